@@ -7,13 +7,14 @@
 //!                └ held until the command applied here, or cannot apply any more
 //! ```
 //!
-//! A replica has one [`ConcurrencyManager`], which owns six data structures that know nothing of each other:
+//! A replica has one [`ConcurrencyManager`], which owns seven data structures that know nothing of each other:
 //!
 //! - [`latches`] isolate overlapping requests while they run;
 //! - the [`lock_table`] orders those that wait for transactions;
 //! - the [`timestamp_cache`] keeps writes above the reads served;
 //! - the [`wait_for_graph`] remembers who waits for whom;
 //! - the [`txn_status_cache`] remembers which writers a read need not ask about again;
+//! - [`heartbeats`] remembers which coordinators are alive;
 //! - [`committed`] remembers which intents need not be waited for.
 //!
 //! A blocked request waits in a [`LockWaiter`], which pushes the holder and looks for deadlocks.
@@ -24,6 +25,7 @@
 //! Source: CockroachDB's `concurrency.Manager`.
 
 pub mod committed;
+pub mod heartbeats;
 pub mod latches;
 mod leftovers;
 pub mod lock_table;

@@ -41,6 +41,7 @@ pub(crate) use records::{OldRecord, TxnRecordStore, find_old_records};
 use crate::api::*;
 use crate::command::{Command, Trigger};
 use crate::concurrency::committed::{Commit, CommittedIntents};
+use crate::concurrency::heartbeats::ReceivedHeartbeats;
 use crate::concurrency::lock_table::{Holding, LockTable};
 use crate::concurrency::timestamp_cache::{ReadMark, TimestampCache};
 use crate::concurrency::wait_for_graph::WaitForGraph;
@@ -62,6 +63,7 @@ pub(crate) struct Input<'a> {
     pub locks: &'a LockTable,
     pub waits: &'a WaitForGraph,
     pub committed: &'a CommittedIntents,
+    pub heartbeats: &'a ReceivedHeartbeats,
     pub history: &'a WriteHistory,
     /// The reader sees the entries of the log up to this one, and perhaps more.
     pub applied_index: u64,

@@ -36,6 +36,7 @@ mod lease;
 mod load;
 mod load_split;
 mod local;
+mod log_progress;
 mod merge;
 mod propose;
 mod proposer;

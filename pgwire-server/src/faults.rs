@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   POST /faults/link?node=2&delay_us=1000&cut=true ─▶ links ─▶ wraps the transport
+//!   POST /faults/link?node=2&bytes_per_second=62500 ─▶ throttle, inside the transport
 //!   POST /faults/clock?offset_us=-3000              ─▶ clock ─▶ wraps the time source
 //!   POST /faults/disk?sync_delay_us=20000           ─▶ disk  ─▶ wraps the log's directory
 //!   POST /faults/engine?stalled=true                ─▶ engine ─▶ wraps the storage engine
@@ -33,6 +34,8 @@ pub use links::{FaultyTransport, LinkFault};
 pub struct Hooks {
     /// Its links to other nodes.
     pub links: Arc<FaultyTransport>,
+    /// The bandwidth of those links.
+    pub throttle: Arc<raft_groups::network::Throttle>,
     /// Its clock.
     pub clock: Arc<FaultyTime>,
     /// Its log's disk.

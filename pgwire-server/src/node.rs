@@ -165,19 +165,20 @@ impl StartingNode {
         watchdog::start(&stalls);
         let mut storage = raft.blocking(move || Storage::open(&path, time, error, memory, security, &stalls)).await?;
         let (tls, kv_callers) = (options.certificates.clone(), Some(clients.clone()));
-        let config = GrpcConfig { tls, kv_callers, ..GrpcConfig::default() };
+        let throttle = options.fault_hooks.then(Arc::default);
+        let config = GrpcConfig { tls, kv_callers, throttle: throttle.clone(), ..GrpcConfig::default() };
         let transport = GrpcTransport::new(NodeId(0), 0, Arc::clone(&storage.hlc), raft.clone(), config);
         let bound = transport.serve(options.rpc_addr).await;
         let bound = bound.with_context(|| format!("cannot listen for other nodes on {}", options.rpc_addr))?;
         let rpc_address = options.advertise_addr.clone().unwrap_or_else(|| bound.to_string());
         let faulty = options.faulty || options.fault_hooks;
         let faults = faulty.then(|| FaultyTransport::new(Arc::new(transport.clone())));
-        let hooks = clock.zip(faults.clone()).map(|(clock, links)| {
+        let hooks = clock.zip(faults.clone()).zip(throttle).map(|((clock, links), throttle)| {
             let disk = FaultyDir::new(Arc::clone(&storage.log_dir));
             storage.log_dir = Arc::clone(&disk) as Arc<dyn Dir>;
             let engine = FaultyEngine::new(Arc::clone(&storage.engine));
             storage.engine = engine.clone();
-            Hooks { links, clock, disk, engine }
+            Hooks { links, throttle, clock, disk, engine }
         });
         let random = Random::from_entropy();
         let http = scope(&runtimes.http);

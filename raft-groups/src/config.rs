@@ -25,14 +25,14 @@ pub struct GroupConfig {
     pub lag_bytes: u64,
     /// Largest number of entries in one message between replicas.
     pub entries_per_message: u64,
-    /// How long one chunk of a snapshot may take, and what its bytes need beside. Then it is sent again: the answer may be lost.
+    /// How long one chunk of a snapshot may go without progress. Then it is sent again: the answer may be lost.
     pub snapshot_chunk_timeout_ms: u64,
     /// How long the installation at its end may take.
     pub snapshot_install_timeout_ms: u64,
 }
 
 impl GroupConfig {
-    /// The longest that one step of a snapshot may take, but for what its bytes need.
+    /// The longest that one step of a snapshot may go without progress.
     pub fn longest_snapshot_step(&self) -> Duration {
         Duration::from_millis(self.snapshot_chunk_timeout_ms.max(self.snapshot_install_timeout_ms))
     }

@@ -28,6 +28,7 @@ mod serve;
 mod snapshot;
 mod start;
 mod state_machine_adapter;
+mod transfers;
 mod types;
 mod wire;
 
@@ -36,6 +37,7 @@ mod tests;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -145,6 +147,9 @@ struct Inner {
     /// Locked after `metrics`, and before `vote`.
     contact: Arc<Mutex<Contact>>,
     vote: Arc<Mutex<Option<Vote>>>,
+    transfers: Arc<Mutex<transfers::Transfers>>,
+    /// Set when the group stops, which ends its large appends.
+    is_stopping: Arc<AtomicBool>,
     synced: SyncedMark,
     in_use: tokio::sync::Mutex<InUse>,
     /// Cleared when the group stops, so that the watcher of its leadership ends.
@@ -213,6 +218,7 @@ impl Group {
                 let peer = status.peers.entry(ReplicaId(*replica)).or_default();
                 let confirmed = contact.of(*replica, status.term).map(|known| known.round.began.elapsed());
                 peer.heard_ago = heard.map(|heard| heard.elapsed()).into_iter().chain(confirmed).min();
+                peer.transferred_ago = self.inner.transfers.lock().moved_ago(*replica);
             }
         }
         status
@@ -400,6 +406,7 @@ impl Group {
         if let Some(watcher) = self.inner.watcher.lock().take() {
             watcher.abort();
         }
+        self.inner.is_stopping.store(true, Ordering::Relaxed);
         self.inner.receiver.clear();
         // openraft's workers end by themselves after its core, once they are through with what they are at.
         let mut in_use = self.inner.in_use.lock().await;

@@ -17,6 +17,7 @@ mod multi_raft;
 pub mod mutation;
 pub mod network;
 mod position;
+pub mod progress;
 pub mod state_machine;
 mod status;
 pub mod wal;

@@ -24,14 +24,17 @@ use crate::group::{
     Group, GroupEnd, GroupError, GroupParts, Heartbeats, NodeBatching, Probe, RaftAnswer, RaftCall, RaftRequest, Round,
     SnapshotRequest, gather_answers, raft_config, start,
 };
-use crate::network::{Class, Handler, Transport};
+use crate::network::{Class, Handler, Transport, is_large};
 use crate::state_machine::StateMachine;
 use crate::wal::Wal;
-use crate::{GroupConfig, GroupId, NodeId, ReplicaId};
+use crate::{GroupConfig, GroupId, NodeId, ReplicaId, progress};
 
 /// How many quiescent followers get their election timers back in one tick, beside those that a request waits for. When a node is lost,
 /// thousands of elections at once would all time out.
 const RESUMED_A_TICK: usize = 64;
+
+/// For how long writing a large append to the log counts as progress. Receiving it again would not be quicker.
+const LARGE_APPEND_WRITE_MAX: Duration = Duration::from_secs(10);
 
 /// Told of messages for a group that does not run here: which, for which replica, from which node. Answers whether the group is about to
 /// run, so that the message should wait for it.
@@ -347,8 +350,8 @@ impl MultiRaft {
     async fn serve_bulk(&self, from: NodeId, body: Bytes) -> Result<Bytes, String> {
         let request = SnapshotRequest::decode(body).map_err(|error| error.to_string())?;
         let group = self.find(request.group, request.to_replica, from).await?;
-        let step = request.step.ok_or("the request is empty")?;
         let sender = (from, ReplicaId(request.from_replica));
+        let Some(step) = request.step else { return group.keep_snapshot_alive(sender).map(|()| Bytes::new()) };
         let answer = group.serve_snapshot(sender, request.transfer_id, step).await?;
         Ok(Bytes::from(answer.encode_to_vec()))
     }
@@ -373,9 +376,13 @@ impl Handler for MultiRaftHandler {
     async fn handle(&self, from: NodeId, class: Class, body: Bytes) -> Result<Bytes, String> {
         let multi_raft = self.multi_raft.upgrade().ok_or("the node shuts down")?;
         match class {
+            Class::Raft if is_large(body.len()) => {
+                let until = Instant::now() + LARGE_APPEND_WRITE_MAX;
+                progress::sample(Box::pin(multi_raft.serve_raft(from, body)), || Instant::now() < until).await
+            }
             Class::Raft => multi_raft.serve_raft(from, body).await,
             Class::Bulk => multi_raft.serve_bulk(from, body).await,
-            Class::Kv => Err("not a request for groups".to_owned()),
+            _ => Err("not a request for groups".to_owned()),
         }
     }
 }

@@ -3,6 +3,10 @@
 clock::mutants! {
     /// The log answers before it has synced.
     AnswerBeforeSync = "answer-before-sync",
+    /// Heartbeats and pings share the streams of other messages, and large messages are sent whole.
+    HeartbeatsBehindBulk = "heartbeats-behind-bulk",
+    /// Timeouts expire although a transfer makes progress.
+    TimeoutIgnoresProgress = "timeout-ignores-progress",
     /// A vote is acknowledged, and not written.
     VoteForgotten = "vote-forgotten",
     /// Entries are applied before this node's log has synced them.

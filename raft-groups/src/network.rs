@@ -10,13 +10,18 @@
 //! far ahead is refused unread. Requests are neither ordered nor delivered once: each may be lost, come
 //! late, or be handled without its answer reaching the caller.
 //!
+//! Invariants: `bulk_yields` (a large message travels in [pieces](window), which small messages overtake);
+//! `slow_is_not_dead` (a call times out only on lack of [progress](crate::progress)).
+//!
 //! [`GrpcTransport`] is the production one, [`SimNetwork`] its simulated twin. The seam knows nothing of
 //! what the bodies say.
 
+mod bottleneck;
 mod endpoint;
 mod frame;
 mod grpc;
 mod sim;
+mod window;
 mod wire_versions;
 
 #[cfg(test)]
@@ -28,11 +33,14 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 
+pub use bottleneck::Throttle;
 pub use grpc::{GrpcConfig, GrpcTransport, NODE_NAME, NodeTls};
 pub use sim::{LinkFaults, Observer, Passage, SimNetwork, SimTransport, Stage};
+pub(crate) use window::is_large;
 pub use wire_versions::WireVersions;
 
 use crate::NodeId;
+use crate::mutation::{self, Mutant};
 
 /// Largest body of one frame, in bytes.
 pub const MESSAGE_BYTES_MAX: usize = 64 << 20;
@@ -40,21 +48,39 @@ pub const MESSAGE_BYTES_MAX: usize = 64 << 20;
 /// What a message is about; each class has streams of its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Class {
-    /// Raft's votes, heartbeats and entries.
+    /// Raft's entries.
     Raft = 0,
     /// Requests to ranges, and the cluster's own housekeeping.
     Kv = 1,
     /// Snapshots.
     Bulk = 2,
+    /// Raft's votes and heartbeats. The receiver sees [`Class::Raft`].
+    RaftControl,
+    /// Pings, clock readings, and the heartbeats of nodes and transactions. The receiver sees [`Class::Kv`].
+    KvControl,
 }
 
 impl Class {
-    /// All classes, in the order of their numbers on the wire.
+    /// The classes that have handlers, in the order of their numbers on the wire.
     pub const ALL: [Class; 3] = [Class::Raft, Class::Kv, Class::Bulk];
 
     /// The class's number on the wire.
     pub fn index(self) -> usize {
-        self as usize
+        self.base() as usize
+    }
+
+    /// The class whose handler answers this one.
+    pub fn base(self) -> Class {
+        match self {
+            Class::RaftControl => Class::Raft,
+            Class::KvControl => Class::Kv,
+            other => other,
+        }
+    }
+
+    /// The class whose stream carries this one.
+    fn stream(self) -> Class {
+        if mutation::is(Mutant::HeartbeatsBehindBulk) { self.base() } else { self }
     }
 }
 
@@ -134,8 +160,8 @@ pub trait Handler: Send + Sync + 'static {
 /// One node's end of the network.
 #[async_trait]
 pub trait Transport: Send + Sync + 'static {
-    /// Sends a request and waits for its answer, at most for `timeout`. A call to the node itself goes
-    /// straight to its handler.
+    /// Sends a request and waits for its answer. `timeout` starts again whenever the request, the answer or the
+    /// handler makes [progress](crate::progress). A call to the node itself goes straight to its handler.
     ///
     /// # Errors
     /// [`NetworkError`], which also says whether the request may have been handled.

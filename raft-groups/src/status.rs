@@ -35,6 +35,8 @@ pub struct PeerProgress {
     pub matched: Option<u64>,
     /// How long ago it was last heard; `None` if never in this term.
     pub heard_ago: Option<Duration>,
+    /// How long ago a large append or a snapshot to it last made progress.
+    pub transferred_ago: Option<Duration>,
 }
 
 impl GroupStatus {

@@ -18,6 +18,7 @@ use clock::Timestamp;
 use parking_lot::Mutex;
 
 use super::committed::{Commit, CommittedIntents};
+use super::heartbeats::ReceivedHeartbeats;
 use super::latches::{LatchGuard, LatchSpan, Latches};
 use super::lock_table::{Blocked, Holding, LockAccess, LockRequest, LockSpan, LockTable};
 use super::timestamp_cache::{ReadMark, TimestampCache};
@@ -35,6 +36,7 @@ pub struct ConcurrencyManager {
     wait_for_graph: WaitForGraph,
     statuses: TxnStatusCache,
     committed: CommittedIntents,
+    heartbeats: ReceivedHeartbeats,
     /// When the latest holder that a push found to have ended was last seen active.
     abandoned_at: Mutex<Timestamp>,
 }
@@ -92,8 +94,14 @@ impl ConcurrencyManager {
             wait_for_graph: WaitForGraph::default(),
             statuses: TxnStatusCache::default(),
             committed: CommittedIntents::default(),
+            heartbeats: ReceivedHeartbeats::default(),
             abandoned_at: Mutex::new(Timestamp::MIN),
         }
+    }
+
+    /// The transaction heartbeats that have arrived.
+    pub fn heartbeats(&self) -> &ReceivedHeartbeats {
+        &self.heartbeats
     }
 
     /// Takes latches on all spans at once, after every conflicting request that asked before.

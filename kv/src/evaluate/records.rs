@@ -202,7 +202,8 @@ impl Evaluation<'_> {
             return Ok(answer(pushee, record, true));
         }
         let heard = found.as_ref().and_then(|record| record.heartbeat).unwrap_or(Timestamp::MIN);
-        let heard = heard.max(pushee.begin_timestamp).max(push.last_active);
+        let heard =
+            heard.max(pushee.begin_timestamp).max(push.last_active).max(self.input.heartbeats.newest(pushee.id));
         let patience = Duration::from_millis(self.input.settings.txn_heartbeat_ms) * MISSED_HEARTBEATS;
         let silent = heard.plus(patience) < self.input.now;
         if let Some(record) = found.as_ref().filter(|record| record.status() == TxnStatus::Staging) {

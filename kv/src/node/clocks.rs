@@ -89,7 +89,7 @@ impl Shared {
             };
         }
         let question = NodeRequest::encode_kind(NodeRequestKind::ReadClock(Ping {}));
-        let answer = self.transport.call(NodeId(node_id), Class::Kv, question, READING_TIMEOUT).await;
+        let answer = self.transport.call(NodeId(node_id), Class::KvControl, question, READING_TIMEOUT).await;
         let (theirs, is_shared) = match answer.ok().and_then(|answer| NodeAnswer::decode(answer).ok()?.kind) {
             Some(NodeAnswerKind::Clock(ClockReading { earliest_ns, latest_ns, is_shared })) => {
                 (Some(Interval { earliest_ns, latest_ns }), is_shared)

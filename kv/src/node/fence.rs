@@ -165,7 +165,7 @@ impl Readings<'_> {
     async fn compare_with(&self, peer: u64) -> (Comparison, Option<Disagreement>) {
         let question = NodeRequest::encode_kind(NodeRequestKind::ReadClock(Ping {}));
         let asked = self.hlc.interval();
-        let answer = self.transport.call(NodeId(peer), Class::Kv, question, READING_TIMEOUT).await;
+        let answer = self.transport.call(NodeId(peer), Class::KvControl, question, READING_TIMEOUT).await;
         let answered = self.hlc.interval();
         let bound_ns = u64::try_from(self.hlc.max_clock_error().as_nanos()).unwrap_or(u64::MAX);
         let compared = match answer.map(NodeAnswer::decode) {

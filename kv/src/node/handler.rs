@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use clock::Interval;
 use prost::Message;
+use raft_groups::progress::{self, Bridge};
 use raft_groups::{Class, Handler, NodeId};
 
 use super::Shared;
@@ -120,8 +121,16 @@ impl Shared {
             return self.store.serve(from.0, &batch).await;
         }
         let store = self.store.clone();
-        let served = self.tasks.spawn("long request", async move { store.serve(from.0, &batch).await });
-        served.await.unwrap_or_else(|ended| Err(KvError::ambiguous(format!("the request was cut short: {ended}"))))
+        let bridge = Bridge::default();
+        let reporter = bridge.clone();
+        let served = self.tasks.spawn("long request", async move {
+            let serving = std::pin::pin!(store.serve(from.0, &batch));
+            progress::observe(serving, || reporter.report()).await
+        });
+        bridge
+            .receive(served)
+            .await
+            .unwrap_or_else(|ended| Err(KvError::ambiguous(format!("the request was cut short: {ended}"))))
     }
 
     /// Gives a new node its identity.

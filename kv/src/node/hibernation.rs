@@ -102,7 +102,10 @@ impl Shared {
             let heard_ago = self.registry.is_live(replica.node_id).then_some(Duration::ZERO);
             let members = if replica.role() == ReplicaRole::Voter { &mut status.voters } else { &mut status.learners };
             members.insert(replica.replica_id.into(), replica.node_id.into());
-            status.peers.insert(replica.replica_id.into(), PeerProgress { matched: Some(0), heard_ago });
+            status.peers.insert(
+                replica.replica_id.into(),
+                PeerProgress { matched: Some(0), heard_ago, ..PeerProgress::default() },
+            );
         }
         Some(status)
     }

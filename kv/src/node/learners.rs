@@ -5,7 +5,7 @@
 //!
 //!   close behind the leader, or its last round was quick    it has caught up
 //!   many rounds, none of them quick                         stuck: it is slower than the range is written
-//!   one round that takes too long                           stuck: it gets nothing, or cannot take it
+//!   no progress for too long                                stuck: it gets nothing, or cannot take it
 //! ```
 //!
 //! Rounds are from section 4.2.1 of Ongaro's thesis on Raft: under load a learner is never level with its leader, and needs not
@@ -100,6 +100,13 @@ impl Learners {
         for round in self.ranges.get_mut(&range_id).into_iter().flat_map(|range| range.rounds.values_mut()) {
             round.excused =
                 (round.excused + delay).min(Duration::from_nanos(now.wall_ns.saturating_sub(round.begun.wall_ns)));
+        }
+    }
+
+    /// Data reached a replica at this time. If it is a learner, its patience counts from then.
+    pub fn note_progress(&mut self, range_id: u64, replica: u64, at: Timestamp) {
+        if let Some(round) = self.ranges.get_mut(&range_id).and_then(|range| range.rounds.get_mut(&replica)) {
+            round.excused = round.excused.max(Duration::from_nanos(at.wall_ns.saturating_sub(round.begun.wall_ns)));
         }
     }
 

@@ -31,9 +31,14 @@ pub(super) fn view_of(
     let now = shared.wall_now();
     let matched_by = |id: &ReplicaId| status.peers.get(id).and_then(|peer| peer.matched);
     let matched = status.learners.keys().map(|id| (id.0, matched_by(id))).collect();
-    let (newest, patience) = (status.last_log.unwrap_or(0), shared.settings.learner_patience(bytes));
+    let (newest, patience) = (status.last_log.unwrap_or(0), shared.settings.learner_patience());
     let (standings, avoided) = shared.maintenance.with_learners(|learners| {
         learners.excuse(range_id, shared.store.take_snapshot_delay(range_id), now);
+        for (replica, peer) in &status.peers {
+            if let Some(ago) = peer.transferred_ago {
+                learners.note_progress(range_id, replica.0, now.minus(ago));
+            }
+        }
         (learners.look(range_id, &matched, newest, now, patience), learners.avoided(range_id))
     });
     let that_are = |wanted: Standing| {

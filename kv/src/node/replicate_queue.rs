@@ -255,7 +255,7 @@ fn avoid_stuck(shared: &Shared, view: &RangeView, replicas: &[u64]) {
     let is_stuck = |replica: &&ReplicaDescriptor| {
         replicas.contains(&replica.replica_id) && view.stuck.contains(&replica.replica_id)
     };
-    let (now, patience) = (shared.wall_now(), shared.settings.learner_patience(view.bytes));
+    let (now, patience) = (shared.wall_now(), shared.settings.learner_patience());
     for replica in view.descriptor.replicas.iter().filter(is_stuck) {
         let avoid = |learners: &mut Learners| {
             learners.avoid(view.descriptor.range_id, replica.node_id, now, patience);

@@ -15,6 +15,7 @@ mod leader_leases;
 mod leases;
 mod locks;
 mod merges;
+mod narrow_links;
 mod recovery;
 mod runs;
 mod scans;

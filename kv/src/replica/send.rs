@@ -14,12 +14,14 @@ use std::time::Duration;
 use async_trait::async_trait;
 use clock::Timestamp;
 use parking_lot::Mutex;
-use tokio::task::unconstrained;
+use raft_groups::progress;
 
 use super::lease::HeldLease;
+use super::log_progress::LogProgress;
 use super::propose::ProposalOutcome;
 use super::{Replica, merge, resolve};
 use crate::api::*;
+use crate::concurrency::heartbeats::plain_heartbeat;
 use crate::concurrency::latches::LatchGuard;
 use crate::concurrency::lock_table::{Blocked, Holding, LockAccess};
 use crate::concurrency::{LockUpdate, LockWaiter, QueuedRequest};
@@ -110,17 +112,24 @@ impl Replica {
         evaluate::check_shape(batch)?;
         evaluate::check_key_limits(batch)?;
         self.absorb(batch)?;
+        let heartbeat = plain_heartbeat(batch);
+        if let Some((txn, at)) = heartbeat {
+            let retention = Duration::from_millis(self.settings.txn_heartbeat_ms) * MISSED_HEARTBEATS;
+            self.concurrency.heartbeats().note(txn, at.min(self.clock_now()?), retention);
+        }
+
         let timeout = self.timeout_of(batch);
         let phase = Mutex::new(Phase::Begun);
         let run = pin!(self.run(batch, &phase));
-        tokio::select! {
-            biased;
-            result = run => result,
-            // Most reads are answered at once, and need no timer.
-            () = async { unconstrained(tokio::time::sleep(timeout)).await } => {
-                Err(self.timed_out(std::mem::replace(&mut phase.lock(), Phase::Begun), timeout))
-            }
-        }
+        let mut log = LogProgress::default();
+        // Heartbeats keep coming, and would pile up in front of their transaction's commit.
+        let is_moving = || {
+            let may_extend = heartbeat.is_none() && !matches!(*phase.lock(), Phase::Locked(_));
+            may_extend && self.proposer.get().is_some_and(|proposer| log.is_transferring(&proposer.status()))
+        };
+
+        let result = progress::timeout(timeout, progress::sample(run, is_moving)).await;
+        result.unwrap_or_else(|| Err(self.timed_out(std::mem::replace(&mut phase.lock(), Phase::Begun), timeout)))
     }
 
     fn timeout_of(&self, batch: &BatchRequest) -> Duration {
@@ -380,6 +389,7 @@ impl Replica {
             locks: self.concurrency.lock_table(),
             waits: self.concurrency.wait_for_graph(),
             committed: self.concurrency.committed_intents(),
+            heartbeats: self.concurrency.heartbeats(),
             history: &self.history,
             applied_index,
             settings: &self.settings,

@@ -1,18 +1,19 @@
 //! Trying the replicas of one range until one of them answers for it.
 
 use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use prost::Message;
-use raft_groups::{Class, NetworkError, NodeId};
+use raft_groups::{Class, NetworkError, NodeId, progress};
 
 use super::cache::CachedRange;
 use super::circuit_breaker::Approach;
 use super::outcome::{self, commit_of};
 use super::request_state::{Backoff, RequestState};
 use super::{GRACE, Routed, Router, spans};
-use crate::api::{BatchHeader, BatchRequest, BatchResponse, KvError, error_detail};
+use crate::api::{BatchHeader, BatchRequest, BatchResponse, KvError, Request, RequestKind, error_detail};
 use crate::descriptor::RangeDescriptor;
 use crate::directory;
 use crate::keys;
@@ -32,6 +33,10 @@ const RELEARN_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How many hints are followed before the other replicas are asked in turn.
 const HINTS: u32 = 3;
+
+/// How many attempts may extend a batch's deadline by their progress. A large batch that every replica refuses would
+/// otherwise be sent forever.
+const EXTENDING_ATTEMPTS: u32 = 4;
 
 /// What one replica said.
 enum Verdict {
@@ -53,6 +58,7 @@ impl Router {
     ) -> Result<BatchResponse, Routed> {
         let (mut backoff, mut nearest) = (Backoff::new(), self.nearest_follower(&range, &batch.header));
         let mut network_rounds = 0;
+        let mut extending_attempts = 0;
         loop {
             state.enter(&range.descriptor);
             batch.header.range_id = range.descriptor.range_id;
@@ -67,7 +73,21 @@ impl Router {
                 batch.header.follower_read = nearest.take().is_some();
                 network_rounds += u32::from(node != self.transport.node_id().0);
                 batch.header.timeout_ms = state.remaining_ms();
-                match self.try_node(node, &range, batch, state).await {
+
+                let mut has_extended = false;
+                let extend = || {
+                    if extending_attempts < EXTENDING_ATTEMPTS {
+                        has_extended = true;
+                        state.renew();
+                    }
+                };
+                let verdict = {
+                    let attempt = pin!(self.try_node(node, &range, batch, state));
+                    progress::observe(attempt, extend).await
+                };
+                extending_attempts += u32::from(has_extended);
+
+                match verdict {
                     Verdict::Answer(mut response) => {
                         response.cost.network_rounds = network_rounds;
                         if range.leaseholder != Some(node) && response.cost.follower_reads == 0 {
@@ -212,7 +232,9 @@ impl Router {
             return Err(NetworkError::Unreachable { node, reason });
         }
         let body = NodeRequest::encode_kind(NodeRequestKind::Batch(batch.clone()));
-        let mut call = pin!(self.transport.call(node, Class::Kv, body, state.remaining() + GRACE));
+        let call = self.transport.call(node, class_of(batch), body, state.remaining() + GRACE);
+        let has_moved = AtomicBool::new(false);
+        let mut call = pin!(progress::observe(call, || has_moved.store(true, Ordering::Relaxed)));
         let mut misses = 0;
         let answer = loop {
             if misses == 0 {
@@ -222,12 +244,18 @@ impl Router {
                     () = tokio::time::sleep(PING_AFTER) => {}
                 }
             }
+            has_moved.store(false, Ordering::Relaxed);
             let there = tokio::select! {
                 biased;
                 answer = &mut call => break answer,
                 there = self.ping(node.0) => there,
             };
             misses = if there { 0 } else { misses + 1 };
+            // Progress proves that the node is there, even if the ping was late.
+            if !there && has_moved.load(Ordering::Relaxed) {
+                self.breaker.reset(node.0);
+                misses = 1;
+            }
             if misses >= PINGS {
                 let timeout_ms = u64::try_from((PING_AFTER + PINGS * PING_TIMEOUT).as_millis()).unwrap_or(u64::MAX);
                 return Err(NetworkError::Timeout { node, timeout_ms });
@@ -252,7 +280,7 @@ impl Router {
     /// Whether a node answers at all, in short time.
     async fn ping(&self, node: u64) -> bool {
         let ping = NodeRequest::encode_kind(NodeRequestKind::Ping(Ping {}));
-        let answers = self.transport.call(NodeId(node), Class::Kv, ping, PING_TIMEOUT).await.is_ok();
+        let answers = self.transport.call(NodeId(node), Class::KvControl, ping, PING_TIMEOUT).await.is_ok();
         if answers {
             self.breaker.reset(node)
         } else {
@@ -348,6 +376,20 @@ impl Router {
             self.learn(&first);
         }
     }
+}
+
+/// The heartbeats of transactions and nodes do not share a stream with other batches.
+fn class_of(batch: &BatchRequest) -> Class {
+    let [Request { kind: Some(kind) }] = &batch.requests[..] else { return Class::Kv };
+    match kind {
+        RequestKind::HeartbeatTxn(_) => Class::KvControl,
+        RequestKind::Put(put) if keys::is_system(&put.key) && is_liveness(&put.key) => Class::KvControl,
+        _ => Class::Kv,
+    }
+}
+
+fn is_liveness(key: &Bytes) -> bool {
+    (keys::node_liveness(0)..=keys::node_liveness(u64::MAX)).contains(key)
 }
 
 fn same_bounds(a: &RangeDescriptor, b: &RangeDescriptor) -> bool {

@@ -16,9 +16,6 @@ use crate::descriptor::RangeDescriptor;
 use crate::keys;
 use crate::version::ClusterVersion;
 
-/// A copy on its way that is slower than this gets nowhere.
-const COPIED_BYTES_A_SECOND_MIN: u64 = 2 << 20;
-
 /// How many voters the ranges of the directory and the system have at least, where there are nodes enough.
 pub const SYSTEM_REPLICAS: usize = 5;
 
@@ -83,7 +80,7 @@ pub struct Settings {
     pub lease_rebalancing: bool,
     /// How often a leaseholder looks at its ranges' size and placement when no event makes it look earlier.
     pub placement_interval_ms: u64,
-    /// A learner may take this long, and what its range's bytes need beside, before another node is tried in its place. Longer than any one
+    /// A learner may go this long without progress before another node is tried in its place. Longer than any one
     /// step of a snapshot may take: one whose answer was lost is sent anew.
     pub learner_patience_ms: u64,
     /// How often a leaseholder compares its ranges' directory entries with what it knows.
@@ -174,9 +171,9 @@ impl Settings {
         self.voters_of(range, replication_factor).min(most).max(replication_factor)
     }
 
-    /// How long a learner of a range of so many bytes may take.
-    pub fn learner_patience(&self, bytes: u64) -> Duration {
-        Duration::from_millis(self.learner_patience_ms) + Duration::from_secs(bytes / COPIED_BYTES_A_SECOND_MIN)
+    /// How long a learner may go without progress.
+    pub fn learner_patience(&self) -> Duration {
+        Duration::from_millis(self.learner_patience_ms)
     }
 
     /// The newest timestamp that may be closed when a clock reads so.

@@ -84,7 +84,7 @@ impl Transport for FaultyTransport {
         }
         let call = self.call_over(fault, to, class, body, timeout);
         let late = NetworkError::Timeout { node: to, timeout_ms: timeout.as_millis() as u64 };
-        tokio::time::timeout(timeout, call).await.unwrap_or(Err(late))
+        raft_groups::progress::timeout(timeout, call).await.unwrap_or(Err(late))
     }
 
     async fn call_address(

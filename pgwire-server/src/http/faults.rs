@@ -1,5 +1,6 @@
 //! Orders to suffer, from tests.
 
+use std::num::NonZeroU64;
 use std::time::Duration;
 
 use axum::extract::{RawQuery, State};
@@ -11,19 +12,25 @@ use crate::faults::{Hooks, LinkFault};
 
 type Answer = (StatusCode, &'static str);
 
-/// `POST /faults/link?node=2&delay_us=1000&cut=true`: the link from here to a node.
+/// `POST /faults/link?node=2&delay_us=1000&cut=true&bytes_per_second=62500`: the link from here to a node. Omitted
+/// faults are lifted.
 pub(super) async fn set_link(State(state): State<HttpState>, RawQuery(query): RawQuery) -> Answer {
-    obey(&state, query, "expected ?node=<node ID>&delay_us=<microseconds>&cut=<true or false>\n", |hooks, query| {
+    let expected =
+        "expected ?node=<node ID>&delay_us=<microseconds>&cut=<true or false>&bytes_per_second=<1 or more>\n";
+    obey(&state, query, expected, |hooks, query| {
         let (mut node, mut fault) = (None, LinkFault::default());
+        let mut bytes_per_second = None;
         for (name, value) in pairs(query) {
             match name {
                 "node" => node = Some(NodeId(value.parse().ok()?)),
                 "delay_us" => fault.delay = Duration::from_micros(value.parse().ok()?),
+                "bytes_per_second" => bytes_per_second = Some(value.parse::<NonZeroU64>().ok()?.get()),
                 "cut" => fault.cut = value.parse().ok()?,
                 _ => return None,
             }
         }
         hooks.links.set(node?, fault);
+        hooks.throttle.set(node?, bytes_per_second);
         Some(())
     })
 }

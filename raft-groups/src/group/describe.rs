@@ -87,7 +87,7 @@ fn step_words(step: Option<&SnapshotStep>) -> String {
         Some(SnapshotStep::Begin(head)) => format!("snapshot begins, up to {}", index(head.last.map(|at| at.index))),
         Some(SnapshotStep::Chunk(chunk)) => format!("snapshot chunk {}, {} bytes", chunk.sequence, chunk.data.len()),
         Some(SnapshotStep::Finish(tail)) => format!("snapshot ends after {} chunks", tail.chunks),
-        None => "an unknown snapshot step".to_owned(),
+        None => "snapshot keep-alive".to_owned(),
     }
 }
 

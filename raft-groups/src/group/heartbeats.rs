@@ -63,7 +63,7 @@ impl Heartbeats {
         tokio::time::sleep(GATHERING).await;
         let (heartbeats, waiting): (_, Vec<_>) = self.queued.lock().remove(&to).into_iter().flatten().unzip();
         let body = RaftRequest { heartbeats, ..RaftRequest::default() }.encode_to_vec();
-        let Ok(answer) = self.transport.call(to, Class::Raft, body.into(), timeout).await else { return };
+        let Ok(answer) = self.transport.call(to, Class::RaftControl, body.into(), timeout).await else { return };
         for (tell, answer) in waiting.into_iter().zip(RaftAnswer::decode(answer).unwrap_or_default().heartbeats) {
             // Its group may have stopped waiting.
             let _ = tell.send(answer.outcome);

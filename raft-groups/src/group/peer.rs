@@ -3,8 +3,11 @@
 //! Appends are pipelined: up to [`APPENDS_IN_FLIGHT`] requests are on their way at a time, answered in
 //! order. What is proposed while all are on their way goes with the next one, which batches by itself
 //! under load. A request that overtook another and met a gap is not a conflict, and is sent again.
+//!
+//! The transport lets small messages overtake a large one, so an append waits until the previous one is queued whole.
 
 use std::future::Future;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -24,25 +27,26 @@ use openraft::raft::{
 use openraft::type_config::alias::SnapshotOf;
 use parking_lot::Mutex;
 use prost::Message;
+use tokio::sync::OwnedMutexGuard;
 
 use super::batching::{Follower, NodeBatching, batched, last_of};
 use super::contact::Contact;
 use super::heartbeats::Heartbeats;
 use super::snapshot;
 use super::state_machine_adapter::SnapshotHandle;
-use super::types::{LogId, Types, Vote, command_bytes};
+use super::transfers::Transfers;
+use super::types::{LogId, Types, Vote};
 use super::wire::{RaftAnswer, RaftCall, RaftOutcome, RaftRequest};
 use crate::config::GroupConfig;
-use crate::network::{Class, NetworkError, Transport};
+use crate::network::{Class, NetworkError, Transport, is_large};
 use crate::state_machine::StateMachine;
-use crate::{GroupId, NodeId, ReplicaId};
+use crate::{GroupId, NodeId, ReplicaId, progress};
 
 /// Appends to one replica that may be on their way at a time.
 const APPENDS_IN_FLIGHT: usize = 4;
 
-/// The slowest way of entries to a follower's disk that is waited for, in bytes a second: one that is given up too early is sent again
-/// whole, and again, for as long as the way is that slow.
-const APPEND_BYTES_A_SECOND: u64 = 4 << 20;
+/// A large append may go this many times longer without progress than a small one, because resending it is costly.
+const LARGE_APPEND_TIMEOUTS: u32 = 4;
 
 /// What all clients of one replica share.
 pub(crate) struct PeerContext {
@@ -52,6 +56,9 @@ pub(crate) struct PeerContext {
     pub heartbeats: Arc<Heartbeats>,
     pub batching: NodeBatching,
     pub contact: Arc<Mutex<Contact>>,
+    pub vote: Arc<Mutex<Option<Vote>>>,
+    pub transfers: Arc<Mutex<Transfers>>,
+    pub is_stopping: Arc<AtomicBool>,
     /// Only asked which commands are urgent.
     pub state_machine: Weak<dyn StateMachine>,
     pub random: clock::Random,
@@ -71,6 +78,9 @@ pub(crate) struct PeerClient {
     is_for_heartbeats: bool,
 }
 
+/// Holds back the next append of a session.
+type SendOrder = Option<OwnedMutexGuard<()>>;
+
 type RpcResult<T> = Result<T, RPCError<Types>>;
 
 impl RaftNetworkFactory<Types> for PeerFactory {
@@ -86,20 +96,29 @@ impl RaftNetworkFactory<Types> for PeerFactory {
 }
 
 impl PeerClient {
-    async fn call(&self, kind: RPCTypes, call: RaftCall, timeout: Duration) -> RpcResult<RaftOutcome> {
-        let request = RaftRequest {
+    fn request(&self, call: RaftCall) -> RaftRequest {
+        RaftRequest {
             group: self.context.group.0,
             to_replica: self.target,
             from_replica: self.context.replica.0,
             call: Some(call),
             ..RaftRequest::default()
-        };
+        }
+    }
+
+    async fn call(&self, kind: RPCTypes, call: RaftCall, timeout: Duration) -> RpcResult<RaftOutcome> {
+        self.send(kind, self.request(call), timeout).await
+    }
+
+    async fn send(&self, kind: RPCTypes, request: RaftRequest, timeout: Duration) -> RpcResult<RaftOutcome> {
         if self.is_for_heartbeats {
             let outcome = self.context.heartbeats.send(self.node, request, timeout).await;
             return outcome.ok_or_else(|| unreachable("the heartbeat was not answered"));
         }
-        let body = Bytes::from(request.encode_to_vec());
-        let answer = self.context.transport.call(self.node, Class::Raft, body, timeout).await;
+        // A transfer of leadership must not overtake the entries that its target needs.
+        let class = if matches!(kind, RPCTypes::Vote) { Class::RaftControl } else { Class::Raft };
+        let body = Bytes::from({ request }.encode_to_vec());
+        let answer = self.context.transport.call(self.node, class, body, timeout).await;
         let answer = answer.map_err(|error| self.rpc_error(kind, timeout, error))?;
         let answer = RaftAnswer::decode(answer).map_err(|error| unreachable(error.to_string()))?;
         answer.outcome.ok_or_else(|| unreachable("the answer is empty"))
@@ -115,30 +134,68 @@ impl PeerClient {
         }
     }
 
-    /// How long an append without entries may take.
+    /// How long a small append may take.
     fn append_timeout(&self, option: &RPCOption) -> Duration {
         option.soft_ttl().max(Duration::from_millis(self.context.config.election_ms_min))
     }
 
-    async fn append(&self, request: AppendEntriesRequest<Types>, timeout: Duration) -> RpcResult<AppendResult<Types>> {
-        let timeout = timeout + time_for_bytes(command_bytes(&request.entries));
+    async fn append(
+        &self,
+        request: AppendEntriesRequest<Types>,
+        timeout: Duration,
+        order: SendOrder,
+    ) -> RpcResult<AppendResult<Types>> {
+        let term = request.vote.leader_id.term;
         let (previous, last) = (request.prev_log_id, last_of(&request));
         if self.is_for_heartbeats {
-            let (term, committed) = (request.vote.leader_id.term, request.leader_commit.map(|last| last.index()));
+            let committed = request.leader_commit.map(|last| last.index());
             let lately = Duration::from_millis(self.context.config.election_ms_min);
             // The answer to a heartbeat counts towards no commit.
             if self.context.contact.lock().is_level(self.target, term, committed, lately) {
                 return Ok(Ok(last));
             }
         }
-        let outcome = self.call(RPCTypes::AppendEntries, RaftCall::Append(request.into()), timeout).await?;
+
+        let request = self.request(RaftCall::Append(request.into()));
+        let outcome = if is_large(request.encoded_len()) {
+            Box::pin(self.send_large(request, term, timeout * LARGE_APPEND_TIMEOUTS, order)).await?
+        } else {
+            drop(order);
+            self.send(RPCTypes::AppendEntries, request, timeout).await?
+        };
         outcome.into_append(previous, last).ok_or_else(|| unreachable("the answer is of another kind"))
     }
-}
 
-/// How long so many bytes may be on their way to another node's disk.
-pub(super) fn time_for_bytes(bytes: u64) -> Duration {
-    Duration::from_millis(bytes * 1_000 / APPEND_BYTES_A_SECOND)
+    /// Sends an append that may take long, and records its progress.
+    async fn send_large(
+        &self,
+        request: RaftRequest,
+        term: u64,
+        timeout: Duration,
+        mut order: SendOrder,
+    ) -> RpcResult<RaftOutcome> {
+        let PeerContext { vote, transfers, is_stopping, .. } = &*self.context;
+        let sending = self.send(RPCTypes::AppendEntries, request, timeout);
+        let sending = progress::observe_queued(sending, move || drop(order.take()));
+        let sending = progress::observe(sending, || transfers.lock().moved(self.target));
+
+        // openraft waits for the appends of a closed session instead of cancelling them.
+        let is_obsolete =
+            || is_stopping.load(Ordering::Relaxed) || vote.lock().is_some_and(|vote| vote.leader_id.term > term);
+        let obsolete = async {
+            while !is_obsolete() {
+                tokio::time::sleep(progress::SAMPLE_INTERVAL).await;
+            }
+        };
+
+        let outcome = tokio::select! {
+            biased;
+            outcome = sending => outcome,
+            () = obsolete => return Err(unreachable("this replica no longer leads the group")),
+        };
+        transfers.lock().ended(self.target, outcome.is_ok());
+        outcome
+    }
 }
 
 fn unreachable(reason: impl ToString) -> RPCError<Types> {
@@ -181,7 +238,7 @@ impl RaftNetworkV2<Types> for PeerClient {
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> RpcResult<AppendResult<Types>> {
-        self.append(request, option.soft_ttl()).await
+        self.append(request, option.soft_ttl(), None).await
     }
 
     fn stream_append<'s, S>(
@@ -197,12 +254,15 @@ impl RaftNetworkV2<Types> for PeerClient {
         let state_machine = self.context.state_machine.clone();
         let is_urgent = move |command: &[u8]| state_machine.upgrade().is_none_or(|machine| machine.is_urgent(command));
         let follower = Follower::new(self.node, self.context.batching.clone());
+        let order = Arc::new(tokio::sync::Mutex::new(()));
         let answers = batched(input, follower.clone(), is_urgent)
             .map(move |request| {
                 let (previous, last) = (request.prev_log_id, last_of(&request));
                 let (client, follower, sent) = (client.clone(), follower.clone(), tokio::time::Instant::now());
+                // The lock is fair, and a forced yield would lose the place in its queue.
+                let turn = tokio::task::unconstrained(order.clone().lock_owned());
                 async move {
-                    let response = client.append(request, timeout).await;
+                    let response = client.append(request, timeout, Some(turn.await)).await;
                     if let (Ok(Ok(_)), Some(last)) = (&response, last.filter(|_| last > previous)) {
                         follower.answered(last, sent.elapsed());
                     }
@@ -244,7 +304,10 @@ impl RaftNetworkV2<Types> for PeerClient {
         tokio::select! {
             biased;
             closed = cancel => Err(StreamingError::Closed(closed)),
-            sent = sending => sent,
+            sent = sending => {
+                self.context.transfers.lock().ended(self.target, sent.is_ok());
+                sent
+            }
         }
     }
 

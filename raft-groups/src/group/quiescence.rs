@@ -39,7 +39,9 @@ impl Probes {
     /// A node that does not answer wakes nobody: it would not answer heartbeats either.
     pub async fn send(self, transport: Arc<dyn Transport>, to: NodeId, round: Round, timeout: Duration) {
         let request = RaftRequest { probes: self.probes, ..RaftRequest::default() };
-        let Ok(answer) = transport.call(to, Class::Raft, request.encode_to_vec().into(), timeout).await else { return };
+        let Ok(answer) = transport.call(to, Class::RaftControl, request.encode_to_vec().into(), timeout).await else {
+            return;
+        };
         let mut answers = RaftAnswer::decode(answer).unwrap_or_default().probes.into_iter();
         for (Probe { to_replica, term, .. }, (group, last)) in request.probes.into_iter().zip(self.leaders) {
             let applied = answers.next().and_then(|answer| answer.applied);

@@ -32,6 +32,11 @@ impl Group {
         }
     }
 
+    /// Notes that the sender of a snapshot is still transferring a chunk.
+    pub(crate) fn keep_snapshot_alive(&self, from: (NodeId, ReplicaId)) -> Result<(), String> {
+        self.inner.receiver.keep_alive(from)
+    }
+
     /// Answers one step of receiving a snapshot.
     pub(crate) async fn serve_snapshot(
         &self,

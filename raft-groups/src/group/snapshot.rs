@@ -8,7 +8,8 @@
 //! checksum runs on from chunk to chunk, so that a lost, doubled or damaged one is noticed at the next. A
 //! chunk that is not answered is sent again, so that a transfer resumes where its connection broke. One that stays broken, or whose
 //! receiver was restarted, is begun anew; its receiver drops what it staged. Where none is begun anew, because the log suffices by
-//! now or another node leads, the receiver drops it once it has heard nothing for long.
+//! now or another node leads, the receiver drops it once it has heard nothing for long. A request without a step tells it that a slow
+//! chunk is still on its way.
 
 use std::io;
 use std::sync::Arc;
@@ -25,13 +26,13 @@ use prost::Message;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::peer::{PeerClient, time_for_bytes};
+use super::peer::PeerClient;
 use super::state_machine_adapter::{SnapshotHandle, state_of};
 use super::types::{SnapshotMeta, Types, Vote};
 use super::wire::{SnapshotAnswer, SnapshotChunk, SnapshotHead, SnapshotRequest, SnapshotStep, SnapshotTail};
-use crate::network::{Class, MESSAGE_BYTES_MAX, NetworkError};
+use crate::network::{Class, NetworkError};
 use crate::state_machine::{SnapshotSink, StateMachine};
-use crate::{GroupConfig, NodeId, ReplicaId};
+use crate::{GroupConfig, NodeId, ReplicaId, progress};
 
 /// How long a chunk that did not get through rests before it is sent again.
 const RESUME_PAUSE: Duration = Duration::from_millis(200);
@@ -56,7 +57,7 @@ pub(super) async fn send(
     let (mut sequence, mut running_checksum) = (0, 0);
     while let Some(data) = next {
         running_checksum = crc32c::crc32c_append(running_checksum, &data);
-        sending.step(SnapshotStep::Chunk(SnapshotChunk { sequence, running_checksum, data })).await?;
+        sending.chunk(SnapshotChunk { sequence, running_checksum, data }).await?;
         sequence += 1;
         next = source.next_chunk().await.map_err(unreadable)?;
     }
@@ -80,29 +81,53 @@ struct Sending<'a> {
 }
 
 impl Sending<'_> {
+    /// Sends a chunk, records its progress, and keeps the receiver waiting for as long as it takes.
+    async fn chunk(&self, chunk: SnapshotChunk) -> Result<(), StreamingError<Types>> {
+        let (client, context) = (self.client, &self.client.context);
+        let moved = || context.transfers.lock().moved(client.target);
+        let mut sending = std::pin::pin!(progress::observe(self.step(SnapshotStep::Chunk(chunk)), moved));
+        let interval = Duration::from_millis(context.config.snapshot_chunk_timeout_ms);
+
+        loop {
+            let keep_alive = async {
+                tokio::time::sleep(interval).await;
+                // Receivers of wire version 6 refuse it, which does no harm.
+                let _ = context.transport.call(client.node, Class::Bulk, self.encode(None), interval).await;
+            };
+            tokio::select! {
+                biased;
+                sent = &mut sending => return sent.map(|_| moved()),
+                () = keep_alive => {}
+            }
+        }
+    }
+
+    fn encode(&self, step: Option<SnapshotStep>) -> Bytes {
+        let request = SnapshotRequest {
+            group: self.client.context.group.0,
+            to_replica: self.client.target,
+            from_replica: self.client.context.replica.0,
+            transfer_id: self.transfer_id,
+            step,
+        };
+        request.encode_to_vec().into()
+    }
+
     async fn step(&self, step: SnapshotStep) -> Result<Option<Vote>, StreamingError<Types>> {
         let (client, context) = (self.client, &self.client.context);
-        let timeout = match &step {
-            SnapshotStep::Begin(_) => Duration::from_millis(context.config.snapshot_chunk_timeout_ms),
-            SnapshotStep::Chunk(chunk) => {
-                Duration::from_millis(context.config.snapshot_chunk_timeout_ms)
-                    + time_for_bytes(chunk.data.len() as u64)
-            }
-            SnapshotStep::Finish(_) => Duration::from_millis(context.config.snapshot_install_timeout_ms),
-        };
-        let resumes_until = matches!(step, SnapshotStep::Chunk(_)).then(|| now() + 3 * timeout);
-        let request = SnapshotRequest {
-            group: context.group.0,
-            to_replica: client.target,
-            from_replica: context.replica.0,
-            transfer_id: self.transfer_id,
-            step: Some(step),
-        };
-        let body = Bytes::from(request.encode_to_vec());
+        let timeout = Duration::from_millis(match &step {
+            SnapshotStep::Begin(_) | SnapshotStep::Chunk(_) => context.config.snapshot_chunk_timeout_ms,
+            SnapshotStep::Finish(_) => context.config.snapshot_install_timeout_ms,
+        });
+        let is_chunk = matches!(step, SnapshotStep::Chunk(_));
+        let body = self.encode(Some(step));
+
+        let mut first_failure = None;
+        let mut may_resume = || is_chunk && first_failure.get_or_insert_with(now).elapsed() < 2 * timeout;
         let answer = loop {
             use NetworkError::{Lost, Timeout, Unreachable};
             match context.transport.call(client.node, Class::Bulk, body.clone(), timeout).await {
-                Err(Lost { .. } | Timeout { .. } | Unreachable { .. }) if Some(now()) < resumes_until => {
+                Err(Lost { .. } | Timeout { .. } | Unreachable { .. }) if may_resume() => {
                     tokio::time::sleep(RESUME_PAUSE).await;
                 }
                 answer => break answer,
@@ -115,9 +140,9 @@ impl Sending<'_> {
     }
 }
 
-/// A sender that has not been heard of for so long has given up: twice what its largest chunk may take.
+/// A sender that has not been heard of for so long has given up: longer than it retries a chunk.
 pub(super) fn sender_patience(config: &GroupConfig) -> Duration {
-    2 * (Duration::from_millis(config.snapshot_chunk_timeout_ms) + time_for_bytes(MESSAGE_BYTES_MAX as u64))
+    5 * Duration::from_millis(config.snapshot_chunk_timeout_ms)
 }
 
 /// The snapshot one replica is receiving: one at a time, from the newest leader that sends one.
@@ -217,6 +242,11 @@ impl Receiver {
         sink.prepare().await.map_err(|error| error.to_string())?;
         let meta = incoming.head.meta().map_err(|error| error.to_string())?;
         Ok(Received { vote: incoming.head.vote.into(), meta, sink })
+    }
+
+    /// Notes that the sender has not given up.
+    pub fn keep_alive(&self, from: (NodeId, ReplicaId)) -> Result<(), String> {
+        self.find(from).map(drop)
     }
 
     /// Drops what was received so far.

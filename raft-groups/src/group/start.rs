@@ -93,6 +93,7 @@ async fn open(parts: GroupParts, raft_config: Arc<Config>) -> Result<Group, Grou
     let seed = random.next_u64();
     let election_ms_max = config.election_ms_max;
     let longest_silence = Duration::from_millis(election_ms_max + random.range(0, config.election_ms_min));
+    let (transfers, is_stopping) = (Arc::default(), Arc::default());
     let network = PeerFactory(Arc::new(PeerContext {
         group,
         replica,
@@ -100,6 +101,9 @@ async fn open(parts: GroupParts, raft_config: Arc<Config>) -> Result<Group, Grou
         heartbeats,
         batching,
         contact: Arc::clone(&contact),
+        vote: Arc::clone(&vote),
+        transfers: Arc::clone(&transfers),
+        is_stopping: Arc::clone(&is_stopping),
         state_machine: Arc::downgrade(&state_machine),
         random,
         config: config.clone(),
@@ -125,6 +129,8 @@ async fn open(parts: GroupParts, raft_config: Arc<Config>) -> Result<Group, Grou
         longest_silence,
         contact,
         vote,
+        transfers,
+        is_stopping,
         synced,
         in_use: tokio::sync::Mutex::new(in_use),
         watcher: Mutex::new(None),

@@ -102,7 +102,7 @@ impl Endpoint {
     pub async fn handle(&self, from: NodeId, class: Class, body: Bytes) -> Result<Bytes, String> {
         let handler = self.handlers.read()[class.index()].clone();
         match handler {
-            Some(handler) => handler.handle(from, class, body).await,
+            Some(handler) => handler.handle(from, class.base(), body).await,
             None => Err(format!("nothing answers {class:?} requests here yet")),
         }
     }

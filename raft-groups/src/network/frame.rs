@@ -13,11 +13,11 @@ pub(super) struct Frame {
     /// Which request this is, or answers; 0 in greetings.
     #[prost(uint64, tag = "1")]
     pub request_id: u64,
-    /// The sender's clock.
+    /// The sender's clock; zero in acknowledgements, progress reports and cancellations.
     #[prost(message, required, tag = "2")]
     pub timestamp: Timestamp,
     /// What the frame is.
-    #[prost(oneof = "Content", tags = "3, 4, 5, 6, 7")]
+    #[prost(oneof = "Content", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11")]
     pub content: Option<Content>,
 }
 
@@ -39,6 +39,28 @@ pub(super) enum Content {
     /// The request's timestamp was refused.
     #[prost(string, tag = "7")]
     ClockRefusal(String),
+    /// The next part of a large request or answer. This and the following need wire version 7.
+    #[prost(message, tag = "8")]
+    Piece(Piece),
+    /// Acknowledges the oldest unacknowledged piece of the stream.
+    #[prost(message, tag = "9")]
+    PieceReceived(()),
+    /// The handler has made progress.
+    #[prost(message, tag = "10")]
+    Progress(()),
+    /// The remaining pieces will not be sent, or are not wanted.
+    #[prost(message, tag = "11")]
+    Cancel(()),
+}
+
+/// A part of a large body. The pieces of one body arrive in order.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct Piece {
+    /// The size of the whole body.
+    #[prost(uint64, tag = "1")]
+    pub total_bytes: u64,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub data: Bytes,
 }
 
 /// Who speaks, and what the stream is for.

@@ -12,6 +12,7 @@
 
 mod cork;
 mod link;
+mod pieces;
 mod server;
 mod tls;
 
@@ -23,15 +24,19 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use clock::{Hlc, Tasks};
+use futures::StreamExt;
+use futures::stream::BoxStream;
 use parking_lot::Mutex;
+use prost::Message;
 use tokio::net::TcpListener;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 
 use self::link::Link;
 pub use self::tls::{NODE_NAME, NodeTls};
 use super::endpoint::{Endpoint, Identity};
-use super::{Class, Handler, MESSAGE_BYTES_MAX, NetworkError, Transport, WireVersions};
-use crate::NodeId;
+use super::frame::Frame;
+use super::{Class, Handler, MESSAGE_BYTES_MAX, NetworkError, Throttle, Transport, WireVersions};
+use crate::{NodeId, progress};
 
 /// The gRPC method all frames go through.
 const METHOD: &str = "/meridian.Nodes/Exchange";
@@ -58,6 +63,8 @@ pub struct GrpcConfig {
     /// Where the calling ends of [`Class::Kv`] run, if not with the rest: on the threads of their callers, a request and its answer wake
     /// no other.
     pub kv_callers: Option<Tasks>,
+    /// Bandwidth limits, where fault hooks are switched on.
+    pub throttle: Option<Arc<Throttle>>,
 }
 
 impl Default for GrpcConfig {
@@ -69,6 +76,7 @@ impl Default for GrpcConfig {
             keep_alive_ms: 2_000,
             tls: None,
             kv_callers: None,
+            throttle: None,
         }
     }
 }
@@ -87,6 +95,27 @@ struct Inner {
     strangers: Mutex<BTreeMap<(String, Class), Arc<Link>>>,
     /// Turns true when the transport shuts down.
     closing: watch::Sender<bool>,
+}
+
+impl Inner {
+    /// The frames that one end of a stream writes to its connection.
+    fn outgoing(
+        &self,
+        queue: mpsc::Receiver<Frame>,
+        peer: impl Fn() -> NodeId + Send + 'static,
+    ) -> BoxStream<'static, Frame> {
+        let frames = cork::corked(queue);
+        let Some(throttle) = self.config.throttle.clone() else { return frames };
+
+        let throttled = frames.then(move |frame| {
+            let (throttle, peer) = (throttle.clone(), peer());
+            async move {
+                throttle.pass(peer, frame.encoded_len()).await;
+                frame
+            }
+        });
+        throttled.boxed()
+    }
 }
 
 /// A peer whose address is known.
@@ -153,11 +182,12 @@ impl Transport for GrpcTransport {
     async fn call(&self, to: NodeId, class: Class, body: Bytes, timeout: Duration) -> Result<Bytes, NetworkError> {
         if to == self.node_id() {
             let answer = self.inner.endpoint.handle(to, class, body);
-            return match tokio::time::timeout(timeout, answer).await {
-                Ok(answer) => answer.map_err(|reason| NetworkError::Refused { node: to, reason }),
-                Err(_) => Err(NetworkError::Timeout { node: to, timeout_ms: timeout.as_millis() as u64 }),
+            return match progress::timeout(timeout, answer).await {
+                Some(answer) => answer.map_err(|reason| NetworkError::Refused { node: to, reason }),
+                None => Err(NetworkError::Timeout { node: to, timeout_ms: timeout.as_millis() as u64 }),
             };
         }
+        let class = class.stream();
         let link = self.link_to(to, class)?;
         self.call_link(link, class, body, timeout).await
     }

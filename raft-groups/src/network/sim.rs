@@ -8,6 +8,8 @@
 //! a closed port does. Each message draws its own delay, so that messages overtake each other whenever a
 //! link's delay is an interval. An [`Observer`] sees every message leave, arrive and get lost.
 
+mod narrow;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::sync::Arc;
@@ -20,9 +22,12 @@ use clock::{Hlc, Random, Tasks, Timestamp};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
+use self::narrow::NarrowLinks;
 use super::endpoint::{Endpoint, Identity};
+use super::window::request_timeout;
 use super::{Class, Handler, MESSAGE_BYTES_MAX, NetworkError, Transport, WireVersions};
 use crate::NodeId;
+use crate::progress::{self, Bridge};
 
 /// How one direction of a link behaves.
 #[derive(Clone, Debug, PartialEq)]
@@ -37,6 +42,8 @@ pub struct LinkFaults {
     pub duplication: f64,
     /// Nothing passes.
     pub is_cut: bool,
+    /// The bandwidth that all streams share; `None` is unlimited.
+    pub bytes_per_second: Option<u64>,
 }
 
 impl Default for LinkFaults {
@@ -47,6 +54,7 @@ impl Default for LinkFaults {
             loss: 0.0,
             duplication: 0.0,
             is_cut: false,
+            bytes_per_second: None,
         }
     }
 }
@@ -107,6 +115,7 @@ struct State {
     usual: LinkFaults,
     links: BTreeMap<(NodeId, NodeId), LinkFaults>,
     paused: BTreeSet<NodeId>,
+    narrow: NarrowLinks,
     delivered: u64,
     exchanges: u64,
     observer: Option<Observer>,
@@ -229,6 +238,10 @@ impl Shared {
         state.links.get(&(from, to)).unwrap_or(&state.usual).clone()
     }
 
+    fn is_narrow(&self, from: NodeId, to: NodeId) -> bool {
+        self.faults(from, to).bytes_per_second.is_some()
+    }
+
     async fn wait_while_paused(&self, node: NodeId) {
         loop {
             let resumed = self.resumed.notified();
@@ -266,7 +279,7 @@ impl Shared {
             stage,
             from: message.from.identity().node,
             to: message.to.identity().node,
-            class: message.class,
+            class: message.class.base(),
             is_answer: message.is_answer,
             exchange: message.exchange,
             timestamp: message.timestamp,
@@ -275,7 +288,7 @@ impl Shared {
     }
 
     /// Carries one message over a link.
-    async fn carry(&self, message: Message<'_>) -> Result<(), LostOnTheWay> {
+    async fn carry(self: &Arc<Self>, message: Message<'_>, caller: &Caller) -> Result<(), LostOnTheWay> {
         let (from, to) = (message.from, message.to);
         self.wait_while_paused(from.identity().node).await;
         self.show(&message, Stage::Sent);
@@ -284,7 +297,12 @@ impl Shared {
             self.show(&message, Stage::Lost);
             return Err(LostOnTheWay);
         };
-        tokio::time::sleep(delay).await;
+        if !self.is_narrow(sender, receiver) {
+            tokio::time::sleep(delay).await;
+        } else if Box::pin(narrow::carry(self, &message, delay, caller)).await.is_err() {
+            self.show(&message, Stage::Lost);
+            return Err(LostOnTheWay);
+        }
         self.wait_while_paused(receiver).await;
         if self.faults(sender, receiver).is_cut || !self.is_connected(from) || !self.is_connected(to) {
             self.show(&message, Stage::Lost);
@@ -305,6 +323,13 @@ struct Message<'a> {
     exchange: u64,
     timestamp: Timestamp,
     body: &'a [u8],
+}
+
+/// The caller of a request. The duplicate of a request has none.
+#[derive(Default)]
+struct Caller {
+    reply_to: Option<oneshot::Sender<Reply>>,
+    progress: Bridge,
 }
 
 /// What comes back to a caller.
@@ -331,10 +356,14 @@ impl SimTransport {
         let (reply_to, reply) = oneshot::channel();
         let twice = self.shared.random.chance(self.shared.faults(own.node, peer).duplication);
         if twice {
-            self.send(&to, class, body.clone(), timestamp, None);
+            self.send(&to, class, body.clone(), timestamp, Caller::default());
         }
-        self.send(&to, class, body, timestamp, Some(reply_to));
-        match reply.await {
+        let bridge = Bridge::default();
+        self.send(&to, class, body, timestamp, Caller { reply_to: Some(reply_to), progress: bridge.clone() });
+        if !self.shared.is_narrow(own.node, peer) {
+            progress::report_queued();
+        }
+        match bridge.receive(reply).await {
             Ok(Reply { answer: Err(refused @ NetworkError::Clock { .. }), .. }) => Err(refused),
             Ok(reply) => {
                 self.endpoint.absorb_answer(peer, reply.timestamp)?;
@@ -345,15 +374,8 @@ impl SimTransport {
         }
     }
 
-    /// Sends a request; what becomes of it does not depend on whether the caller still waits.
-    fn send(
-        &self,
-        to: &Arc<Endpoint>,
-        class: Class,
-        body: Bytes,
-        timestamp: Timestamp,
-        reply_to: Option<oneshot::Sender<Reply>>,
-    ) {
+    /// Sends a request. Once all of it is queued, its fate does not depend on whether the caller still waits.
+    fn send(&self, to: &Arc<Endpoint>, class: Class, body: Bytes, timestamp: Timestamp, caller: Caller) {
         let (shared, from, to) = (self.shared.clone(), self.endpoint.clone(), to.clone());
         let exchange = {
             let mut state = shared.state.lock();
@@ -362,13 +384,18 @@ impl SimTransport {
         };
         let delivery = async move {
             let request = Message { from: &from, to: &to, class, is_answer: false, exchange, timestamp, body: &body };
-            if shared.carry(request).await.is_err() {
+            if shared.carry(request, &caller).await.is_err() {
                 return;
             }
             let (sender, receiver) = (from.identity().node, to.identity().node);
+            let report = || {
+                if narrow::has_pieces(&from, &to) && narrow::is_flowing(&shared, &from, &to) {
+                    caller.progress.report();
+                }
+            };
             let answer = match to.absorb(sender, timestamp) {
                 Ok(()) => shared
-                    .while_connected(&to, to.handle(sender, class, body.clone()))
+                    .while_connected(&to, progress::observe(to.handle(sender, class, body.clone()), report))
                     .await
                     .map_err(|reason| NetworkError::Refused { node: receiver, reason }),
                 Err(error @ NetworkError::Clock { .. }) => {
@@ -379,8 +406,8 @@ impl SimTransport {
             let Ok(timestamp) = to.stamp(sender) else { return };
             let said: &[u8] = answer.as_ref().map_or(&[], |body| body);
             let message = Message { from: &to, to: &from, class, is_answer: true, exchange, timestamp, body: said };
-            if shared.carry(message).await.is_ok()
-                && let Some(reply_to) = reply_to
+            if shared.carry(message, &caller).await.is_ok()
+                && let Some(reply_to) = caller.reply_to
             {
                 // The caller may have given up.
                 let _ = reply_to.send(Reply { timestamp, answer });
@@ -405,14 +432,17 @@ impl SimTransport {
         };
         if Arc::ptr_eq(&to, &self.endpoint) {
             let answer = self.endpoint.handle(node, class, body);
-            return match tokio::time::timeout(timeout, answer).await {
-                Ok(answer) => answer.map_err(|reason| NetworkError::Refused { node, reason }),
-                Err(_) => Err(NetworkError::Timeout { node, timeout_ms: timeout.as_millis() as u64 }),
+            return match progress::timeout(timeout, answer).await {
+                Some(answer) => answer.map_err(|reason| NetworkError::Refused { node, reason }),
+                None => Err(NetworkError::Timeout { node, timeout_ms: timeout.as_millis() as u64 }),
             };
         }
-        match tokio::time::timeout(timeout, self.exchange(to, class, body)).await {
-            Ok(answer) => answer,
-            Err(_) => Err(NetworkError::Timeout { node, timeout_ms: timeout.as_millis() as u64 }),
+        // Without a bandwidth limit, the size of a request costs no time.
+        let is_observable = || !self.shared.is_narrow(self.node_id(), node) || narrow::has_pieces(&self.endpoint, &to);
+        let timeout = request_timeout(timeout, body.len(), is_observable);
+        match progress::timeout(timeout, self.exchange(to, class, body)).await {
+            Some(answer) => answer,
+            None => Err(NetworkError::Timeout { node, timeout_ms: timeout.as_millis() as u64 }),
         }
     }
 }

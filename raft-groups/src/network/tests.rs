@@ -372,3 +372,86 @@ async fn raising_the_oldest_wire_version_cuts_off_only_old_members() {
     call(&current, 2).await.unwrap();
     call(&old_client, 2).await.unwrap();
 }
+
+fn patterned(bytes: usize) -> Bytes {
+    (0..bytes).map(|at| (at % 251) as u8).collect()
+}
+
+#[tokio::test]
+async fn interleaved_bodies_arrive_intact_in_both_wire_versions() {
+    for newest in [6, 7] {
+        let (one, two, _echo) = grpc_pair().await;
+        two.set_wire_versions(WireVersions { oldest: 6, newest });
+        let bodies = [3 << 20, 0, 16 << 10, (16 << 10) + 1, 64 << 10, 1_000_003].map(patterned);
+
+        let calls = bodies.iter().map(|body| one.call(NodeId(2), Class::Kv, body.clone(), 60 * SECOND));
+        assert!(futures::future::try_join_all(calls).await.unwrap() == bodies);
+    }
+}
+
+#[tokio::test]
+async fn small_calls_overtake_a_large_request_or_answer_over_tonic() {
+    for limited in [NodeId(1), NodeId(2)] {
+        let throttle = Arc::new(super::Throttle::default());
+        let config = GrpcConfig { throttle: Some(throttle.clone()), ..GrpcConfig::default() };
+        let [one, two] = [1, 2].map(|node| GrpcTransport::new(NodeId(node), 9, hlc(), tasks(), config.clone()));
+        let echo = Arc::new(Echo::default());
+        two.register(Class::Kv, echo.clone());
+        one.set_address(NodeId(2), serve(&two).await);
+        throttle.set(limited, Some(200_000));
+
+        // The large call would take 40 s, and the limit stays until the small ones are answered.
+        let large = one.call(NodeId(2), Class::Kv, vec![7; 8 << 20].into(), 20 * SECOND);
+        let small = async {
+            while limited == NodeId(1) && echo.handled.load(Ordering::Relaxed) == 0 {
+                tokio::task::yield_now().await;
+            }
+            for class in [Class::Kv, Class::KvControl, Class::Kv] {
+                one.call(NodeId(2), class, "hello".into(), 20 * SECOND).await.unwrap();
+            }
+            throttle.set(limited, None);
+        };
+        assert_eq!(tokio::join!(large, small).0.unwrap().len(), 8 << 20);
+    }
+}
+
+#[tokio::test]
+async fn a_handlers_progress_reaches_its_caller_over_tonic() {
+    struct Busy(tokio::sync::Notify);
+
+    #[async_trait]
+    impl Handler for Busy {
+        async fn handle(&self, _: NodeId, _: Class, body: Bytes) -> Result<Bytes, String> {
+            crate::progress::sample(self.0.notified(), || true).await;
+            Ok(body)
+        }
+    }
+
+    let (one, two, _echo) = grpc_pair().await;
+    let busy = Arc::new(Busy(tokio::sync::Notify::new()));
+    two.register(Class::Kv, busy.clone());
+    let call = one.call(NodeId(2), Class::Kv, "hello".into(), 20 * SECOND);
+    assert_eq!(crate::progress::observe(call, || busy.0.notify_one()).await.unwrap(), "hello");
+}
+
+#[tokio::test(start_paused = true)]
+async fn slow_is_not_dead() {
+    let network = SimNetwork::new(Random::from_seed(5), tasks());
+    let one = network.connect(NodeId(1), "one", hlc());
+    network.connect(NodeId(2), "two", hlc()).register(Class::Kv, Arc::new(Echo::default()));
+    network.set_usual(LinkFaults { bytes_per_second: Some(100_000), ..LinkFaults::default() });
+    let call = || one.call(NodeId(2), Class::Kv, patterned(1_000_000), SECOND);
+
+    let start = tokio::time::Instant::now();
+    call().await.unwrap();
+    assert_eq!(start.elapsed().as_secs(), 20, "ten seconds each way");
+
+    let pause = async {
+        tokio::time::sleep(5 * SECOND).await;
+        network.pause(NodeId(2));
+        tokio::time::Instant::now()
+    };
+    let (answer, paused_at) = tokio::join!(call(), pause);
+    assert!(matches!(answer, Err(NetworkError::Timeout { .. })));
+    assert!(paused_at.elapsed() < SECOND * 12 / 10);
+}

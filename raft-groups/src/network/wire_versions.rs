@@ -12,7 +12,8 @@ pub struct WireVersions {
 }
 
 impl WireVersions {
-    /// Every version that this binary speaks. Version 7 adds the fields of the cluster version protocol.
+    /// Every version that this binary speaks. Version 7 adds the fields of the cluster version protocol, and
+    /// the frames for pieces and progress.
     pub const SUPPORTED: WireVersions = WireVersions { oldest: 6, newest: 7 };
 
     /// The newest version that both sides speak.

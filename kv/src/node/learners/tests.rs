@@ -63,8 +63,5 @@ fn a_node_is_avoided_for_a_while_and_by_this_leader_only() {
 #[test]
 fn a_snapshot_is_sent_anew_before_its_learner_is_given_up() {
     let step = raft_groups::GroupConfig::default().longest_snapshot_step();
-    assert!(
-        crate::Settings::default().learner_patience(0) > step,
-        "one lost answer would be taken for a stuck learner"
-    );
+    assert!(crate::Settings::default().learner_patience() > step, "one lost answer would be taken for a stuck learner");
 }

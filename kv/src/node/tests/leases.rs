@@ -68,7 +68,7 @@ async fn churn(seed: u64, skews_ms: [i64; 3], pause_holder: bool) {
         delay_max: Duration::from_millis(15),
         loss: 0.01,
         duplication: 0.2,
-        is_cut: false,
+        ..LinkFaults::default()
     };
     cluster.network.set_usual(usual);
     let registers = [Register::default(), Register::default(), Register::default()];

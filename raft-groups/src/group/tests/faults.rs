@@ -140,7 +140,7 @@ fn loss_duplication_and_reordering_lose_nothing() {
                 delay_max: Duration::from_millis(30),
                 loss: 0.05,
                 duplication: 0.1,
-                is_cut: false,
+                ..LinkFaults::default()
             });
             load(&cluster, 16, 20, acknowledged.clone()).await;
             cluster.network.set_usual(LinkFaults::default());

@@ -10,6 +10,7 @@ fn frames() {
 
     golden::fields! { golden:
         Frame { request_id: U64, timestamp: TIMESTAMP, content: Some(Content::Greeting(Greeting::default())) }
+        Piece { total_bytes: U64, data: blob() }
         Greeting {
             format_version: U32, cluster_id_high: U64, cluster_id_low: U64, node: U64, class: U32, peer: U64,
             newest_version: U32,
@@ -18,12 +19,13 @@ fn frames() {
 
     let variants = golden::variants! { Content:
         Greeting(Greeting::default()), Request(blob()), Answer(blob()), Refusal(text()), ClockRefusal(text()),
+        Piece(Piece::default()), PieceReceived(()), Progress(()), Cancel(()),
     };
     golden.oneof(|content| Frame { content, ..Default::default() }, variants);
 
-    for (label, class) in golden::variants!(Class: Raft, Kv, Bulk) {
+    for (label, class) in golden::variants!(Class: Raft, Kv, Bulk, RaftControl, KvControl) {
         golden.text(label, &class.index().to_string());
-        assert_eq!(Class::ALL[class.index()], class);
+        assert_eq!(Class::ALL[class.index()], class.base());
     }
 
     let old = Greeting {

@@ -1,13 +1,13 @@
 //! The calling end of one stream: one peer, one class.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot, watch};
 use tonic::codec::Streaming;
 use tonic::transport::Endpoint as TonicEndpoint;
@@ -15,10 +15,11 @@ use tonic_prost::ProstCodec;
 
 use super::super::endpoint::Identity;
 use super::super::frame::{Content, Frame, Greeting};
-use super::cork::corked;
+use super::super::window::{has_pieces, request_timeout};
+use super::pieces::{Arrival, Inbox, Outbox};
 use super::{Class, FRAME_BYTES_MAX, Inner, METHOD, STREAM_WINDOW_BYTES};
-use crate::NodeId;
 use crate::network::NetworkError;
+use crate::{NodeId, progress};
 
 /// Frames queued for a stream before its callers wait.
 const OUTGOING_FRAMES: usize = 256;
@@ -70,13 +71,30 @@ impl From<NetworkError> for Why {
 
 /// An open stream and the calls that wait for answers on it.
 struct Connection {
-    outgoing: mpsc::Sender<Frame>,
+    outbox: Arc<Outbox>,
     next_request_id: AtomicU64,
     /// Who this node was when it greeted.
     greeted_as: Identity,
     peer_greeting: Greeting,
     /// `None` once the stream has broken.
-    waiting: Mutex<Option<BTreeMap<u64, oneshot::Sender<Result<Bytes, NetworkError>>>>>,
+    waiting: Mutex<Option<BTreeMap<u64, oneshot::Sender<Reply>>>>,
+}
+
+/// The next event of a call.
+enum Reply {
+    Final(Result<Bytes, NetworkError>),
+    /// The call has made progress, and its next event comes through this channel.
+    Progress(oneshot::Receiver<Reply>),
+}
+
+impl Connection {
+    /// Tells a call that it has made progress. Returns false if its caller has given up.
+    fn report_progress(&self, request_id: u64) -> bool {
+        let mut waiting = self.waiting.lock();
+        let Some(reply_to) = waiting.as_mut().and_then(|waiting| waiting.get_mut(&request_id)) else { return false };
+        let (next_to, next) = oneshot::channel();
+        std::mem::replace(reply_to, next_to).send(Reply::Progress(next)).is_ok()
+    }
 }
 
 /// Takes a call off its connection's list however the call ends.
@@ -110,11 +128,11 @@ impl Link {
         body: Bytes,
         timeout: Duration,
     ) -> Result<Bytes, NetworkError> {
-        let timeout_ms = timeout.as_millis() as u64;
-        match tokio::time::timeout(timeout, self.exchange(inner, body)).await {
-            Ok(answer) => answer,
-            Err(_) => Err(NetworkError::Timeout { node: self.peer, timeout_ms }),
-        }
+        let reports_progress = || matches!(&*self.status.borrow(), Status::Open(open) if open.outbox.has_pieces);
+        let timeout = request_timeout(timeout, body.len(), reports_progress);
+        let exchange = pin!(self.exchange(inner, body));
+        let answer = progress::timeout(timeout, exchange).await;
+        answer.unwrap_or(Err(NetworkError::Timeout { node: self.peer, timeout_ms: timeout.as_millis() as u64 }))
     }
 
     async fn exchange(self: &Arc<Self>, inner: &Arc<Inner>, body: Bytes) -> Result<Bytes, NetworkError> {
@@ -128,18 +146,28 @@ impl Link {
             None => return Err(self.unreachable("the stream has just broken")),
         }
         let _waiter = Waiter { connection: &connection, request_id };
-        let frame = Frame { request_id, timestamp, content: Some(Content::Request(body)) };
-        // Without a wait where there is room, so that calls begun in an order are sent in it.
-        let sent = match connection.outgoing.try_send(frame) {
-            Err(TrySendError::Full(frame)) => connection.outgoing.send(frame).await.is_ok(),
-            sent => sent.is_ok(),
+
+        let mut answer = pin!(self.await_answer(answer));
+        let is_queued = tokio::select! {
+            biased;
+            is_queued = connection.outbox.send(request_id, timestamp, Content::Request(body)) => is_queued,
+            answer = &mut answer => return answer,
         };
-        if !sent {
+        if !is_queued {
             return Err(self.unreachable("the stream has just broken"));
         }
-        match answer.await {
-            Ok(answer) => answer,
-            Err(_) => Err(self.lost("the stream closed")),
+        progress::report_queued();
+        answer.await
+    }
+
+    async fn await_answer(&self, mut reply: oneshot::Receiver<Reply>) -> Result<Bytes, NetworkError> {
+        loop {
+            reply = match reply.await {
+                Ok(Reply::Progress(next)) => next,
+                Ok(Reply::Final(answer)) => return answer,
+                Err(_) => return Err(self.lost("the stream closed")),
+            };
+            progress::report();
         }
     }
 
@@ -191,7 +219,7 @@ impl Link {
                 let waiting = connection.waiting.lock().take().unwrap_or_default();
                 for (_, answer_to) in waiting {
                     // The caller may have given up.
-                    let _ = answer_to.send(Err(self.lost(&reason)));
+                    let _ = answer_to.send(Reply::Final(Err(self.lost(&reason))));
                 }
                 reason.into()
             }
@@ -234,14 +262,17 @@ impl Link {
         outgoing.try_send(first).expect("a new channel has room");
         let codec = ProstCodec::<Frame, Frame>::default();
         let path = http::uri::PathAndQuery::from_static(METHOD);
-        let request = tonic::Request::new(corked(frames));
+        let peer = self.peer;
+        let request = tonic::Request::new(inner.outgoing(frames, move || peer));
         let response = grpc.streaming(request, path, codec).await.map_err(|status| status.message().to_owned())?;
         let mut incoming = response.into_inner();
         let first = incoming.message().await.map_err(|status| status.message().to_owned())?;
         let peer_greeting = self.check_greeting(inner, first)?;
+        let version = peer_greeting.negotiate(&inner.endpoint);
+        let outbox = Outbox::new(outgoing, inner.tasks.clone(), version.is_ok_and(has_pieces));
         let waiting = Mutex::new(Some(BTreeMap::new()));
         Ok((
-            Arc::new(Connection { outgoing, next_request_id: AtomicU64::new(1), greeted_as, peer_greeting, waiting }),
+            Arc::new(Connection { outbox, next_request_id: AtomicU64::new(1), greeted_as, peer_greeting, waiting }),
             incoming,
         ))
     }
@@ -263,6 +294,7 @@ impl Link {
     async fn receive(&self, inner: &Inner, connection: &Connection, mut incoming: Streaming<Frame>) -> String {
         let mut closing = inner.closing.subscribe();
         let mut identity = inner.endpoint.watch_identity();
+        let mut inbox = Inbox::new(connection.outbox.clone(), Content::Answer);
         loop {
             let next = tokio::select! {
                 biased;
@@ -277,6 +309,19 @@ impl Link {
                 Ok(None) => return "the peer closed the stream".to_owned(),
                 Err(status) => return status.message().to_owned(),
             };
+
+            let request_id = frame.request_id;
+            let frame = match inbox.accept(frame) {
+                Ok(Arrival::Message(frame)) => frame,
+                Ok(arrival) => {
+                    if !connection.report_progress(request_id) && matches!(arrival, Arrival::Piece) {
+                        connection.outbox.signal(request_id, Content::Cancel(()));
+                    }
+                    continue;
+                }
+                Err(reason) => return reason,
+            };
+
             let answer_to = match connection.waiting.lock().as_mut() {
                 Some(waiting) => waiting.remove(&frame.request_id),
                 None => None,
@@ -284,7 +329,7 @@ impl Link {
             let answer = self.unwrap_answer(inner, frame);
             if let Some(answer_to) = answer_to {
                 // The caller may have given up.
-                let _ = answer_to.send(answer);
+                let _ = answer_to.send(Reply::Final(answer));
             }
         }
     }

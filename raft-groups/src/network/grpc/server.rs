@@ -2,15 +2,17 @@
 
 use std::convert::Infallible;
 use std::future::Future;
-use std::pin::Pin;
-use std::sync::Arc;
+use std::pin::{Pin, pin};
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::StreamExt;
 use futures::stream::BoxStream;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 use tonic::codec::Streaming;
 use tonic::server::{Grpc, NamedService};
 use tonic::transport::Server;
@@ -21,13 +23,17 @@ use tower_service::Service;
 
 use super::super::endpoint::Identity;
 use super::super::frame::{Content, Frame, Greeting};
-use super::cork::corked;
+use super::super::window::has_pieces;
+use super::pieces::{Arrival, Inbox, Outbox};
 use super::{Class, FRAME_BYTES_MAX, Inner, MESSAGE_BYTES_MAX, METHOD, STREAM_WINDOW_BYTES, tls};
-use crate::NodeId;
 use crate::network::NetworkError;
+use crate::{NodeId, progress};
 
 /// Answers queued for a stream before their handlers wait.
 const ANSWER_FRAMES: usize = 256;
+
+/// The shortest time between two progress reports for one request.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(50);
 
 type Answers = BoxStream<'static, Result<Frame, Status>>;
 
@@ -111,19 +117,32 @@ impl Service<Request<Streaming<Frame>>> for ExchangeMethod {
     fn call(&mut self, request: Request<Streaming<Frame>>) -> Self::Future {
         let (answers, queued) = mpsc::channel(ANSWER_FRAMES);
         let inner = self.inner.clone();
-        drop(self.inner.tasks.spawn("node stream", serve_stream(inner, request.into_inner(), answers)));
-        std::future::ready(Ok(Response::new(corked(queued))))
+        let peer = Arc::new(OnceLock::new());
+        drop(self.inner.tasks.spawn("node stream", serve_stream(inner, request.into_inner(), answers, peer.clone())));
+
+        let frames = self.inner.outgoing(queued, move || peer.get().copied().unwrap_or(NodeId(0)));
+        std::future::ready(Ok(Response::new(frames.map(Ok).boxed())))
     }
 }
 
 /// One stream: its greeting, then its requests until it ends.
-async fn serve_stream(inner: Arc<Inner>, mut incoming: Streaming<Frame>, answers: mpsc::Sender<Result<Frame, Status>>) {
+async fn serve_stream(
+    inner: Arc<Inner>,
+    mut incoming: Streaming<Frame>,
+    frames: mpsc::Sender<Frame>,
+    peer: Arc<OnceLock<NodeId>>,
+) {
     let wait = Duration::from_millis(inner.config.connect_timeout_ms);
     let Ok(Ok(Some(first))) = tokio::time::timeout(wait, incoming.message()).await else { return };
     let mut identity = inner.endpoint.watch_identity();
     let own = *identity.borrow_and_update();
-    let (theirs, from, class) = match greet(&inner, own, first) {
+    let greeted = greet(&inner, own, first);
+    let version = greeted.as_ref().ok().and_then(|(theirs, ..)| theirs.negotiate(&inner.endpoint).ok());
+    let answers = Outbox::new(frames, inner.tasks.clone(), version.is_some_and(has_pieces));
+    let mut inbox = Inbox::new(answers.clone(), Content::Request);
+    let (theirs, from, class) = match greeted {
         Ok((theirs, from, class)) => {
+            peer.get_or_init(|| from);
             let greeting = Greeting::new(own, class, from, inner.endpoint.wire_versions(theirs.identity()));
             answer(&inner, &answers, from, 0, Content::Greeting(greeting)).await;
             (theirs, from, class)
@@ -146,6 +165,14 @@ async fn serve_stream(inner: Arc<Inner>, mut incoming: Streaming<Frame>, answers
         if theirs.negotiate(&inner.endpoint).is_err() {
             return;
         }
+        let frame = match inbox.accept(frame) {
+            Ok(Arrival::Message(frame)) => frame,
+            Ok(Arrival::Piece | Arrival::Signal) => continue,
+            Err(reason) => {
+                tracing::warn!(%from, reason, "closing a stream after a protocol error");
+                return;
+            }
+        };
         let Some(Content::Request(body)) = frame.content else { continue };
         let request_id = frame.request_id;
         if let Err(error) = inner.endpoint.absorb(from, frame.timestamp) {
@@ -184,13 +211,21 @@ fn greet(inner: &Inner, own: Identity, first: Frame) -> Result<(Greeting, NodeId
 
 async fn answer_request(
     inner: Arc<Inner>,
-    answers: mpsc::Sender<Result<Frame, Status>>,
+    answers: Arc<Outbox>,
     from: NodeId,
     class: Class,
     request_id: u64,
     body: Bytes,
 ) {
-    let content = match inner.endpoint.handle(from, class, body).await {
+    let mut reported_at = None::<Instant>;
+    let mut report = || {
+        if reported_at.is_none_or(|at| at.elapsed() >= PROGRESS_INTERVAL) {
+            reported_at = Some(Instant::now());
+            answers.signal(request_id, Content::Progress(()));
+        }
+    };
+
+    let content = match progress::observe(inner.endpoint.handle(from, class, body), &mut report).await {
         // What the peer cannot take in would break the stream, and with it whatever else waits on it.
         Ok(body) if body.len() > MESSAGE_BYTES_MAX => {
             Content::Refusal(format!("the answer of {} bytes is larger than a message may be", body.len()))
@@ -198,20 +233,15 @@ async fn answer_request(
         Ok(body) => Content::Answer(body),
         Err(reason) => Content::Refusal(reason),
     };
-    answer(&inner, &answers, from, request_id, content).await;
+    let sending = pin!(answer(&inner, &answers, from, request_id, content));
+    progress::observe(sending, report).await;
 }
 
-async fn answer(
-    inner: &Inner,
-    answers: &mpsc::Sender<Result<Frame, Status>>,
-    to: NodeId,
-    request_id: u64,
-    content: Content,
-) {
+async fn answer(inner: &Inner, answers: &Outbox, to: NodeId, request_id: u64, content: Content) {
     // Without a clock nothing can be said; the peer meets its deadline.
     let Ok(timestamp) = inner.endpoint.stamp(to) else { return };
     // The stream may be gone, and its caller with it.
-    let _ = answers.send(Ok(Frame { request_id, timestamp, content: Some(content) })).await;
+    answers.send(request_id, timestamp, content).await;
 }
 
 /// Begins a request before the next one of its stream is read, so that handlers see the order of arrival;
@@ -220,7 +250,7 @@ fn begin_in_order(inner: &Inner, mut request: Pin<Box<dyn Future<Output = ()> + 
     let mut context = Context::from_waker(Waker::noop());
     // The reader's own scheduling budget must not cut the beginning short.
     let begin = tokio::task::unconstrained(std::future::poll_fn(|context| Poll::Ready(request.as_mut().poll(context))));
-    let begun = std::pin::pin!(begin).poll(&mut context);
+    let begun = pin!(begin).poll(&mut context);
     if !matches!(begun, Poll::Ready(Poll::Ready(()))) {
         drop(inner.tasks.spawn("node request", request));
     }
