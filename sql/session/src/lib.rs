@@ -13,8 +13,8 @@
 //!
 //! Knows nothing of the wire's messages, nor of ranges.
 
-mod admission;
 pub mod cluster;
+mod contention_queue;
 mod notifications;
 pub mod password;
 mod session;

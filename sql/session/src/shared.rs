@@ -15,8 +15,8 @@ use sql_error::SqlError;
 use sql_execute::peers::Peers;
 use sql_execute::{ColumnCacheSize, NodeSequences, Resources};
 
-use crate::admission::Admission;
 use crate::cluster::ClusterView;
+use crate::contention_queue::ContentionQueues;
 use crate::notifications::Notifications;
 use crate::password::Verifier;
 
@@ -92,7 +92,7 @@ pub struct Shared {
     pub(crate) row_ids: Arc<RowIds>,
     pub(crate) sequences: Arc<NodeSequences>,
     pub(crate) notifications: Arc<Notifications>,
-    pub(crate) admission: Arc<Admission>,
+    pub(crate) contention_queues: Arc<ContentionQueues>,
     /// How often it is looked for what nobody needs any more.
     pub(crate) sweep_interval: Duration,
     /// Where the secrets for cancelling come from.
@@ -131,7 +131,7 @@ impl Shared {
                 settings.query_memory_bytes,
                 &settings.column_cache,
             )?),
-            admission: Arc::default(),
+            contention_queues: Arc::default(),
             row_ids,
             database,
             cluster,

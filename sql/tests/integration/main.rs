@@ -1,10 +1,10 @@
 //! Integration tests of the SQL layer. They share one binary, because each binary links DataFusion. Only `growth` and
 //! `panics` stand apart: they install a process-wide allocator and memory meter.
 
-mod admission;
 mod beneath;
 mod column_cache;
 mod constraints;
+mod contention_queue;
 mod definitions;
 mod depth;
 mod distributed;

@@ -30,7 +30,7 @@ use super::as_of::AsOf;
 use super::cursor::Cursors;
 use super::savepoint::Savepoint;
 use super::table_locks::TableLocks;
-use crate::admission::Ticket;
+use crate::contention_queue::Ticket;
 
 /// Where a session's transaction stands.
 #[derive(Default)]
@@ -57,7 +57,7 @@ pub(crate) struct Open {
     pub ends_by: Option<tokio::time::Instant>,
     /// The cursors that it has declared.
     pub cursors: Cursors,
-    /// What admission control knows it by; with its turn, if it has one.
+    /// What the contention queue knows it by; with its turn, if it has one.
     pub ticket: Option<Ticket>,
     /// The transaction proper.
     pub handle: Option<Handle>,

@@ -1,4 +1,4 @@
-//! Which of a session's transactions take turns under [admission control](crate::admission), and what it is told of their ends.
+//! Which of a session's transactions take turns in the [contention queue](crate::contention_queue), and what it is told of their ends.
 //!
 //! Only a SERIALIZABLE block that writes can lose to another what its client has read. A single statement is tried again by the
 //! server, and a block that only reads commits at its snapshot. Whether a block is going to write is not known at its first statement:
@@ -8,7 +8,7 @@ use sql_context::{CancelToken, Deadline};
 use sql_error::{SqlError, code};
 
 use super::{Prepared, Session};
-use crate::admission::{Ending, Ticket, WAIT_MAX};
+use crate::contention_queue::{Ending, Ticket, WAIT_MAX};
 
 /// After a block that wrote, so many are expected to.
 const EXPECTED_WRITERS: u8 = 4;
@@ -34,7 +34,7 @@ impl Session {
         }
         let planned = prepared.planned.load_full();
         let Some(table) = planned.changed.first().or(planned.tables.first()) else { return Ok(()) };
-        let mut ticket = Ticket::new(&self.shared.admission, *table);
+        let mut ticket = Ticket::new(&self.shared.contention_queues, *table);
         let will_write = self.expected_writers > 0 || planned.writes(&prepared.statement).is_some();
         // The block whose turn it is may be waiting for one of this session's advisory locks.
         if will_write && self.advisory_locks.is_empty() {

@@ -22,40 +22,40 @@ impl Waiter {
     }
 }
 
-fn arrive(admission: &Arc<Admission>, table: u32, limit: Duration) -> Waiter {
-    let mut ticket = Ticket::new(admission, table);
+fn arrive(queues: &Arc<ContentionQueues>, table: u32, limit: Duration) -> Waiter {
+    let mut ticket = Ticket::new(queues, table);
     Waiter(Box::pin(async move {
         ticket.wait(limit).await;
         ticket
     }))
 }
 
-fn waiting(admission: &Arc<Admission>, limit: Duration) -> Waiter {
-    let mut waiter = arrive(admission, TABLE, limit);
+fn waiting(queues: &Arc<ContentionQueues>, limit: Duration) -> Waiter {
+    let mut waiter = arrive(queues, TABLE, limit);
     assert!(waiter.admitted().is_none(), "it has to wait");
     waiter
 }
 
 /// A table with a queue, and the block whose turn it is.
-fn contended() -> (Arc<Admission>, Ticket) {
-    let admission = Arc::default();
-    (0..16).for_each(|_| Ticket::new(&admission, TABLE).end(Ending::Conflicted));
-    let first = arrive(&admission, TABLE, WAIT_MAX).admitted().expect("nobody is before it");
-    (admission, first)
+fn contended() -> (Arc<ContentionQueues>, Ticket) {
+    let queues = Arc::default();
+    (0..16).for_each(|_| Ticket::new(&queues, TABLE).end(Ending::Conflicted));
+    let first = arrive(&queues, TABLE, WAIT_MAX).admitted().expect("nobody is before it");
+    (queues, first)
 }
 
 #[tokio::test(start_paused = true)]
 async fn of_a_table_without_conflicts_nothing_is_kept() {
-    let (admission, _first) = contended();
-    let tickets = [(); 3].map(|()| arrive(&admission, TABLE + 1, WAIT_MAX).admitted().expect("it does not wait"));
+    let (queues, _first) = contended();
+    let tickets = [(); 3].map(|()| arrive(&queues, TABLE + 1, WAIT_MAX).admitted().expect("it does not wait"));
     tickets.into_iter().for_each(|ticket| ticket.end(Ending::Committed));
-    assert!(!admission.0.lock().by_table.contains_key(&(TABLE + 1)));
+    assert!(!queues.0.lock().by_table.contains_key(&(TABLE + 1)));
 }
 
 #[tokio::test(start_paused = true)]
 async fn turns_go_in_the_order_of_arrival_past_those_who_left() {
-    let (admission, first) = contended();
-    let [mut second, cancelled, mut third] = [(); 3].map(|()| waiting(&admission, WAIT_MAX));
+    let (queues, first) = contended();
+    let [mut second, cancelled, mut third] = [(); 3].map(|()| waiting(&queues, WAIT_MAX));
     drop(cancelled);
     first.end(Ending::Committed);
     assert!(third.admitted().is_none());
@@ -67,8 +67,8 @@ async fn turns_go_in_the_order_of_arrival_past_those_who_left() {
 
 #[tokio::test(start_paused = true)]
 async fn a_turn_that_is_given_to_one_who_is_cancelled_goes_on() {
-    let (admission, first) = contended();
-    let [cancelled, mut next] = [(); 2].map(|()| waiting(&admission, WAIT_MAX));
+    let (queues, first) = contended();
+    let [cancelled, mut next] = [(); 2].map(|()| waiting(&queues, WAIT_MAX));
     drop(first);
     drop(cancelled);
     assert!(next.admitted().is_some());
@@ -76,8 +76,8 @@ async fn a_turn_that_is_given_to_one_who_is_cancelled_goes_on() {
 
 #[tokio::test(start_paused = true)]
 async fn an_idle_block_loses_its_turn_and_cannot_pass_on_that_of_another() {
-    let (admission, idle) = contended();
-    let [mut second, mut third] = [(); 2].map(|()| waiting(&admission, WAIT_MAX));
+    let (queues, idle) = contended();
+    let [mut second, mut third] = [(); 2].map(|()| waiting(&queues, WAIT_MAX));
     advance(2 * TURN).await;
     assert!(third.admitted().is_none());
     let second = second.admitted().expect("the turn was overdue");
@@ -89,8 +89,8 @@ async fn an_idle_block_loses_its_turn_and_cannot_pass_on_that_of_another() {
 
 #[tokio::test(start_paused = true)]
 async fn who_has_waited_long_enough_goes_on_without_a_turn() {
-    let (admission, first) = contended();
-    let [mut hasty, mut patient] = [TURN / 4, WAIT_MAX].map(|limit| waiting(&admission, limit));
+    let (queues, first) = contended();
+    let [mut hasty, mut patient] = [TURN / 4, WAIT_MAX].map(|limit| waiting(&queues, limit));
     advance(TURN / 2).await;
     let _running = hasty.admitted().expect("its wait is bounded");
     assert!(patient.admitted().is_none());
@@ -100,19 +100,19 @@ async fn who_has_waited_long_enough_goes_on_without_a_turn() {
 
 #[tokio::test(start_paused = true)]
 async fn all_go_on_when_the_queue_is_let_go() {
-    let (admission, _first) = contended();
-    let mut waiters = [(); 3].map(|()| waiting(&admission, WAIT_MAX));
-    (0..512).for_each(|_| Ticket::new(&admission, TABLE).end(Ending::Committed));
+    let (queues, _first) = contended();
+    let mut waiters = [(); 3].map(|()| waiting(&queues, WAIT_MAX));
+    (0..512).for_each(|_| Ticket::new(&queues, TABLE).end(Ending::Committed));
     let admitted = waiters.each_mut().map(Waiter::admitted);
     assert!(admitted.iter().all(Option::is_some));
 }
 
 #[tokio::test(start_paused = true)]
 async fn contention_of_long_ago_is_forgotten() {
-    let (admission, _first) = contended();
+    let (queues, _first) = contended();
     advance(Duration::from_secs(60)).await;
-    let admitted = [(); 2].map(|()| arrive(&admission, TABLE, WAIT_MAX).admitted());
+    let admitted = [(); 2].map(|()| arrive(&queues, TABLE, WAIT_MAX).admitted());
     assert!(admitted.iter().all(Option::is_some));
-    Ticket::new(&admission, TABLE + 1).end(Ending::Conflicted);
-    assert!(!admission.0.lock().by_table.contains_key(&TABLE));
+    Ticket::new(&queues, TABLE + 1).end(Ending::Conflicted);
+    assert!(!queues.0.lock().by_table.contains_key(&TABLE));
 }

@@ -1,4 +1,4 @@
-//! Admission control: transaction blocks that keep failing each other take turns instead.
+//! The contention queue: transaction blocks that keep failing each other take turns instead.
 //!
 //! A SERIALIZABLE block that has sent its client rows cannot be saved once another overwrites them: neither a refresh nor a retry by
 //! the server takes back what the client has seen. The only moment at which waiting helps is before its snapshot. So while the blocks
@@ -35,7 +35,7 @@ pub(crate) const WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// The queues of a node, by the ID of their table.
 #[derive(Default)]
-pub(crate) struct Admission(Mutex<Queues>);
+pub(crate) struct ContentionQueues(Mutex<Queues>);
 
 #[derive(Default)]
 struct Queues {
@@ -53,7 +53,7 @@ struct Queue {
 
 /// A transaction block, from its first statement on. Dropping it gives up its turn, or its place in the queue.
 pub(crate) struct Ticket {
-    admission: Arc<Admission>,
+    queues: Arc<ContentionQueues>,
     table: u32,
     /// What it is known by in the queue, if it has joined one.
     number: Option<u64>,
@@ -71,9 +71,9 @@ pub(crate) enum Ending {
 
 impl Ticket {
     /// For a block that begins with this table, now.
-    pub fn new(admission: &Arc<Admission>, table: u32) -> Ticket {
+    pub fn new(queues: &Arc<ContentionQueues>, table: u32) -> Ticket {
         let now = Instant::now();
-        Ticket { admission: admission.clone(), table, number: None, arrived: now, admitted: now }
+        Ticket { queues: queues.clone(), table, number: None, arrived: now, admitted: now }
     }
 
     /// Returns when the block should take its snapshot: at once unless its table is contended, and after `limit` at the latest.
@@ -91,7 +91,7 @@ impl Ticket {
     /// Counts the block, and gives up its turn.
     pub fn end(self, ending: Ending) {
         let now = Instant::now();
-        let tables = &mut self.admission.0.lock().by_table;
+        let tables = &mut self.queues.0.lock().by_table;
         if tables.get(&self.table).is_none_or(|queue| queue.contention.is_stale(now)) {
             if ending == Ending::Committed {
                 return;
@@ -104,7 +104,7 @@ impl Ticket {
         queue.contention.count(Ended { ending, arrived: self.arrived, admitted: self.admitted, at: now });
         let is_queueing = queue.contention.is_queueing();
         if is_queueing != was_queueing {
-            tracing::debug!(table = self.table, is_queueing, "admission control changes its mind");
+            tracing::debug!(table = self.table, is_queueing, "the contention queue was switched");
             queue.turn = None;
             queue.waiting.clear();
         }
@@ -112,7 +112,7 @@ impl Ticket {
 
     /// Joins the queue, if there is one. Gives what wakes it, unless it can go on at once.
     fn join(&mut self) -> Option<oneshot::Receiver<()>> {
-        let Queues { by_table, last_number } = &mut *self.admission.0.lock();
+        let Queues { by_table, last_number } = &mut *self.queues.0.lock();
         let queue = by_table.get_mut(&self.table)?;
         if !queue.contention.is_queueing() || queue.contention.is_stale(self.arrived) {
             return None;
@@ -131,7 +131,7 @@ impl Ticket {
     /// Passes on a turn that is overdue, and tells when the next will be; `None` when this block is to wait no longer.
     fn next_look(&self, end: Instant) -> Option<Instant> {
         let now = Instant::now();
-        let tables = &mut self.admission.0.lock().by_table;
+        let tables = &mut self.queues.0.lock().by_table;
         let queue = tables.get_mut(&self.table)?;
         let place = queue.waiting.iter().position(|(number, _)| Some(*number) == self.number)?;
         if now >= end {
@@ -148,7 +148,7 @@ impl Ticket {
 impl Drop for Ticket {
     fn drop(&mut self) {
         let Some(own) = self.number else { return };
-        let tables = &mut self.admission.0.lock().by_table;
+        let tables = &mut self.queues.0.lock().by_table;
         let Some(queue) = tables.get_mut(&self.table) else { return };
         if queue.turn.is_some_and(|(number, _)| number == own) {
             queue.pass_turn(Instant::now());
