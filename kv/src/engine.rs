@@ -97,6 +97,11 @@ pub trait Engine: Send + Sync + 'static {
         false
     }
 
+    /// Whether flushes or compactions are so far behind that more bulk writes would soon slow every writer down. Never blocks.
+    fn has_backlog(&self) -> bool {
+        false
+    }
+
     /// Whether a small write would be through at once, so that it is not worth a thread that may block. Never blocks itself.
     fn is_prompt(&self) -> bool {
         false

@@ -41,6 +41,7 @@
 //!
 //! The crate knows nothing of SQL, and of a transaction only what its requests carry and what its record says.
 
+pub mod admission;
 pub mod command;
 mod concurrency;
 pub mod consistency;

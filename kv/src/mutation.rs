@@ -106,6 +106,10 @@ clock::mutants! {
     VictimByWalk = "victim-by-walk",
     /// A store is used although it has lost votes and entries that it had synced.
     StaleStoreVotes = "stale-store-votes",
+    /// Heartbeats, pushes and intent resolution wait in the admission queue.
+    HeartbeatQueued = "heartbeat-queued",
+    /// Bulk writes are proposed however far a live replica has fallen behind.
+    FollowersUnpaced = "followers-unpaced",
     /// A gated feature can be used before the upgrade is finalized.
     GateIgnored = "gate-ignored",
     /// An upgrade is finalized without the members that are down.

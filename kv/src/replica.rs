@@ -64,6 +64,7 @@ pub use local::{first_range_state, local_range};
 pub use proposer::{LocalProposer, Proposer};
 pub use state::{RangeState, ReplicaRecord};
 
+use crate::admission::BulkWindow;
 use crate::api::{BatchRequest, KvError, Sender};
 use crate::concurrency::ConcurrencyManager;
 use crate::consistency::CheckLimits;
@@ -174,6 +175,7 @@ pub struct Replica {
     load: load::LoadMeter,
     split_finder: load_split::SplitFinder,
     split_ahead: runs::SplitAhead,
+    pub(crate) bulk_window: BulkWindow,
     checks: check::Checks,
     limits: Arc<CheckLimits>,
 }
@@ -220,6 +222,7 @@ impl Replica {
             destroyed: false,
         };
         Ok(Arc::new_cyclic(|this| Replica {
+            bulk_window: BulkWindow::new(node_id, range_id, record.replica_id, settings.bulk_window_bytes),
             range_id,
             replica_id: record.replica_id,
             node_id,

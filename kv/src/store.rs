@@ -17,6 +17,7 @@
 //!
 //! It knows nothing of other nodes but that its replicas have peers there.
 
+mod admit;
 mod claims;
 mod cleanup;
 mod data;
@@ -58,6 +59,7 @@ use self::failure::Failure;
 use self::lifecycle::Work;
 use self::log::LogState;
 use crate::Settings;
+use crate::admission::{BatchQueue, NodeLoad};
 use crate::api::{BatchRequest, BatchResponse, KvError, error_detail};
 use crate::consistency::CheckLimits;
 use crate::descriptor::{RangeDescriptor, ReplicaRole};
@@ -107,6 +109,8 @@ pub struct Store {
     /// What all replicas share.
     settings: Arc<Settings>,
     limits: Arc<CheckLimits>,
+    load: Arc<NodeLoad>,
+    queue: Arc<BatchQueue>,
     sending: sending::Sending,
     newborn: hibernation::Newborn,
     split_locks: split_locks::SplitLocks,
@@ -202,7 +206,12 @@ impl Store {
 
     /// What they have done.
     pub fn request_counts(&self) -> RequestCounts {
-        *self.counts.lock()
+        RequestCounts { admission: self.load.read_counts(), ..*self.counts.lock() }
+    }
+
+    /// The CPU load of its node.
+    pub fn load(&self) -> &Arc<NodeLoad> {
+        &self.load
     }
 
     /// Bytes of their keys and values.
@@ -278,7 +287,10 @@ impl Store {
             Some(held) if held.is_initialized() => {
                 held.log.set_used(true);
                 held.replica.count_requests(from, batch);
-                held.replica.serve(batch).await
+                match admit::delay_of(self, from, batch) {
+                    None => held.replica.serve(batch).await,
+                    Some(delay) => Box::pin(admit::serve(self, &held, batch, delay)).await,
+                }
             }
             _ => {
                 let (node, descriptor) = (self.parts.node_id, self.range_in_place_of(batch));

@@ -17,6 +17,7 @@
 //!
 //! Knows nothing of what statements mean. Source: the PostgreSQL manual, "Message Flow".
 
+mod admit;
 mod authentication;
 mod copy;
 mod disconnect;
@@ -46,6 +47,7 @@ use sql::{CancelToken, Session, SqlError, SqlNode, TransactionStatus};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::access::Access;
+use crate::admission::{Admission, Ticket};
 use crate::metrics::Metrics;
 use crate::wire::{Framed, Frontend, WireError, backend};
 use extended::Portal;
@@ -60,6 +62,8 @@ pub struct Shared {
     pub sql: SqlNode,
     /// Who comes in.
     pub access: Access,
+    /// The queue of new transactions.
+    pub admission: Arc<Admission>,
     /// Where connections run.
     pub tasks: Tasks,
     /// What is counted.
@@ -118,6 +122,8 @@ struct Connection<S> {
     dismissals: FuturesUnordered<BoxFuture<'static, ()>>,
     portals: Portals<Portal>,
     scratch: Scratch,
+    /// The admission slot of the open transaction, if it started on a congested node.
+    ticket: Option<Ticket>,
     /// When the statement at hand began.
     begun: tokio::time::Instant,
     /// An error was sent: everything up to the next Sync is skipped.
@@ -150,6 +156,7 @@ pub async fn serve(socket: impl startup::Socket, client: SocketAddr, server: Soc
         shutdown_listener,
         portals: Portals::new(),
         scratch: Scratch::default(),
+        ticket: None,
         begun: tokio::time::Instant::now(),
         skipping: false,
         is_ready: false,
@@ -341,6 +348,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             TransactionStatus::Idle => {
                 // No portal outlives its transaction, whatever ended it.
                 self.portals.clear();
+                self.ticket = None;
                 WireStatus::Idle
             }
             TransactionStatus::InTransaction => WireStatus::Transaction,

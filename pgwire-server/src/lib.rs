@@ -8,6 +8,7 @@
 //! [`node`] assembles a node from all the crates; [`connection`] serves one client; [`wire`] is the protocol; [`access`] says who comes in.
 
 pub mod access;
+pub mod admission;
 pub mod allocator;
 pub mod cli;
 pub mod connection;

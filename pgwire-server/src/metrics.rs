@@ -1,5 +1,6 @@
 //! What a node counts, in Prometheus's text format.
 
+mod admission;
 mod transactions;
 
 use std::sync::Arc;
@@ -14,6 +15,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
 
+use admission::AdmissionMetrics;
 use transactions::TransactionMetrics;
 
 /// The counters of one node.
@@ -41,6 +43,7 @@ pub struct Metrics {
     log_syncs: Counter,
     log_entries: Counter,
     transactions: TransactionMetrics,
+    pub(crate) admission: AdmissionMetrics,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -122,6 +125,7 @@ impl Metrics {
             log_syncs: Counter::default(),
             log_entries: Counter::default(),
             transactions: TransactionMetrics::default(),
+            admission: AdmissionMetrics::default(),
             registry: Mutex::new(Registry::default()),
         };
         *metrics.registry.lock() = metrics.registered();
@@ -185,6 +189,7 @@ impl Metrics {
         registry.register("raft_log_syncs", "Disk syncs of the node's shared Raft log", self.log_syncs.clone());
         registry.register("raft_log_entries", "Entries appended to the Raft log", self.log_entries.clone());
         self.transactions.register(&mut registry);
+        self.admission.register(&mut registry);
         registry
     }
 
@@ -217,6 +222,7 @@ impl Metrics {
 
     /// The text that Prometheus reads.
     pub fn render(&self, readings: Readings) -> String {
+        self.admission.set(readings.store.admission);
         self.transactions.set(&readings.gateway, readings.store);
         self.log_syncs.inner().store(readings.log.batches, Ordering::Relaxed);
         self.log_entries.inner().store(readings.log.entries, Ordering::Relaxed);

@@ -36,6 +36,7 @@ use sql::{ColumnCacheSize, ColumnFileRoom, SqlNode, SqlNodeConfig, SqlSettings};
 use tokio::runtime::Runtime;
 
 use crate::access::Access;
+use crate::admission::Admission;
 use crate::connection::{Shared, Shutdown};
 use crate::faults::{FaultyDir, FaultyEngine, FaultyTime, FaultyTransport, Hooks};
 use crate::http::{self, HttpState, NodeProbe};
@@ -266,7 +267,8 @@ impl StartingNode {
         let sql = start_sql(&kv, &time, &self.clients, &self.queries, &self.random, memory, columns);
         let (sql, counts) = unless_failed(&kv, sql).await?;
         let (access, tasks) = (self.options.access, connections.clone());
-        let shared = Arc::new(Shared { sql, access, tasks, metrics, shutdown: Shutdown::default() });
+        let admission = Admission::new(kv.store().load().clone(), connections.clone(), Arc::clone(&metrics));
+        let shared = Arc::new(Shared { sql, admission, access, tasks, metrics, shutdown: Shutdown::default() });
         // The first and only word on them.
         let _ = transactions.set(counts);
         let _ = probe.set(NodeProbe::new(&kv, &shared));

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use clock::{Hlc, Random, Tasks};
 use futures::future::BoxFuture;
-use kv_types::api::{BatchHeader, BatchRequest, BatchResponse, KvError, Request, Sender, TxnMeta};
+use kv_types::api::{BatchHeader, BatchRequest, BatchResponse, KvError, Request, Sender, TxnMeta, WorkClass};
 use parking_lot::Mutex;
 
 use crate::heartbeat::Heartbeats;
@@ -44,6 +44,11 @@ impl Gateway {
     }
 
     pub fn send(&self, header: BatchHeader, requests: Vec<Request>) -> BoxFuture<'_, Result<BatchResponse, KvError>> {
-        self.sender.send(BatchRequest { header, requests })
+        let mut batch = BatchRequest { header, requests };
+        if batch.is_bulk() {
+            // Marked here, because the parts into which the router splits it may be small.
+            batch.header.set_work_class(WorkClass::Bulk);
+        }
+        self.sender.send(batch)
     }
 }

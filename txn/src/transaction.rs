@@ -45,7 +45,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use clock::Timestamp;
 use kv_types::api::{
-    BatchHeader, BatchResponse, Cost, Isolation, KvError, LockStrength, Request, Span, TxnId, TxnMeta,
+    BatchHeader, BatchResponse, Cost, Isolation, KvError, LockStrength, Request, Span, TxnId, TxnMeta, WorkClass,
 };
 use parking_lot::Mutex;
 
@@ -443,6 +443,10 @@ impl Transaction {
     fn header(&self, state: &State) -> BatchHeader {
         let mut header = self.gateway.header(Some(state.meta.clone()));
         header.companion = state.companion.clone();
+        let holds_locks = state.spills > 0 || !state.lock_ranges.is_empty() || !state.replicated_locks.is_empty();
+        if holds_locks || state.phase == Phase::Committing {
+            header.set_work_class(WorkClass::LockHolder);
+        }
         if let Some(limit) = state.lock_timeout {
             header.lock_timeout_ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX).max(1);
         }

@@ -151,6 +151,10 @@ impl<E: Engine> Engine for BufferedEngine<E> {
         self.engine.is_behind()
     }
 
+    fn has_backlog(&self) -> bool {
+        self.engine.has_backlog()
+    }
+
     fn is_prompt(&self) -> bool {
         self.fill.try_lock().is_some_and(|fill| fill.bytes < self.capacity_bytes) && self.engine.is_prompt()
     }

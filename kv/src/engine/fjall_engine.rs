@@ -373,6 +373,11 @@ impl Engine for FjallEngine {
         self.sealed_memtables() >= SEALED_MEMTABLES_MAX && self.probe().is_ok()
     }
 
+    fn has_backlog(&self) -> bool {
+        self.sealed_memtables() >= SEALED_MEMTABLES_MAX - 1
+            || self.trees.each().any(|tree| tree.tree.l0_run_count() > WAITING_RUNS_MAX)
+    }
+
     fn is_prompt(&self) -> bool {
         // fjall syncs under its lock when it begins another journal, which it does as it flushes a memtable.
         let is_at_rest =

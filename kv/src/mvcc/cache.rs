@@ -235,6 +235,10 @@ impl Engine for CachedEngine {
         self.engine.is_behind()
     }
 
+    fn has_backlog(&self) -> bool {
+        self.engine.has_backlog()
+    }
+
     fn is_prompt(&self) -> bool {
         self.engine.is_prompt()
     }

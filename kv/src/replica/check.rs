@@ -242,6 +242,7 @@ impl Replica {
                 Ok((walk, digest, more))
             };
             let before = digest.bytes;
+            let begun = now();
             match self.tasks.blocking(step).await {
                 Ok((_, digest, false)) => return Progress::Computed(digest),
                 Ok((further, so_far, true)) => (walk, digest) = (further, so_far),
@@ -250,6 +251,7 @@ impl Replica {
                     return Progress::Refused(format!("its engine cannot be read: {error}"));
                 }
             }
+            self.events.yield_after(begun.elapsed()).await;
             self.limits.read(digest.bytes - before).await;
             if self.is_shut_down() || !self.checks.is_wanted(check_id, kept) {
                 return Progress::Refused("it was given up".to_owned());

@@ -1,12 +1,14 @@
 //! What a replica tells whoever holds it, and asks of it.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use raft_groups::{AppliedState, GroupStatus, SnapshotSink, SnapshotSource, StateMachineError};
 
 use super::Replica;
+use crate::admission::AdmissionCounts;
 use crate::command::Split;
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{Engine, EngineError, WriteBatch};
@@ -24,6 +26,8 @@ pub struct RequestCounts {
     pub follower_reads: u64,
     /// Those that could not be, and went on to the leaseholder.
     pub follower_redirects: u64,
+    /// What admission control has done.
+    pub admission: AdmissionCounts,
 }
 
 /// The holder of a replica: the store. Calls come from application, in log order; none may block.
@@ -116,6 +120,9 @@ pub trait ReplicaEvents: Send + Sync + 'static {
 
     /// The replica was asked for a follower read: the holder is to keep its closed timestamp fresh for a while.
     fn follower_read_asked(&self, _range_id: u64) {}
+
+    /// A step of background work took this long: pauses if short statements need the CPU. Never called while applying.
+    async fn yield_after(&self, _worked: Duration) {}
 
     /// Something is to be counted.
     fn count(&self, _count: fn(&mut RequestCounts)) {}

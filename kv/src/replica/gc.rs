@@ -157,6 +157,7 @@ impl Replica {
             self.in_time(self.raise_threshold(threshold)).await?;
         }
         while let Some(start) = from {
+            let begun = crate::pace::now();
             let garbage = self.find_garbage(start, threshold).await?;
             if !garbage.keys.is_empty() {
                 self.in_time(self.raise_threshold(threshold)).await?;
@@ -164,6 +165,10 @@ impl Replica {
             }
             next = next.min(garbage.next_threshold);
             from = garbage.resume;
+            // A requested collection must finish within the timeout of its batch.
+            if from.is_some() && !always {
+                self.events.yield_after(begun.elapsed()).await;
+            }
         }
         Ok(next)
     }

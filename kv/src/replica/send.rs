@@ -132,7 +132,7 @@ impl Replica {
         result.unwrap_or_else(|| Err(self.timed_out(std::mem::replace(&mut phase.lock(), Phase::Begun), timeout)))
     }
 
-    fn timeout_of(&self, batch: &BatchRequest) -> Duration {
+    pub(crate) fn timeout_of(&self, batch: &BatchRequest) -> Duration {
         match batch.header.timeout_ms {
             0 => self.settings.request_timeout(),
             timeout_ms => Duration::from_millis(timeout_ms),

@@ -39,6 +39,10 @@ impl Engine for MonitoredEngine {
         is_behind
     }
 
+    fn has_backlog(&self) -> bool {
+        self.inner.has_backlog()
+    }
+
     fn is_prompt(&self) -> bool {
         self.inner.is_prompt()
     }

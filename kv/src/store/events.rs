@@ -1,6 +1,7 @@
 //! What replicas tell their store, and ask of it.
 
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -148,6 +149,10 @@ impl ReplicaEvents for Store {
 
     fn follower_read_asked(&self, range_id: u64) {
         self.note_follower_read(range_id);
+    }
+
+    async fn yield_after(&self, worked: Duration) {
+        self.load.yield_after(worked).await;
     }
 
     fn count(&self, count: fn(&mut RequestCounts)) {

@@ -18,6 +18,7 @@ use super::log::{Log, LogState};
 use super::sending::Sending;
 use super::{Held, Lifecycle, Store, StoreParts};
 use super::{merge, snapshot};
+use crate::admission::{BatchQueue, NodeLoad};
 use crate::consistency::CheckLimits;
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{EngineError, EngineWriter, WriteBatch};
@@ -72,12 +73,15 @@ impl Store {
         let (work, worker) = mpsc::unbounded_channel();
         let told = failure.clone();
         let panicked = move || told.tell(|| "a proposal has panicked".to_owned());
+        let load = Arc::new(NodeLoad::new(&parts.tasks, &parts.raft_tasks));
         let store = Arc::new_cyclic(|this: &Weak<Store>| Store {
             cleanups: parts.tasks.scope(),
             group_commit: GroupCommit::start(&parts.raft_tasks, parts.settings.commit_siblings, panicked),
             writer: EngineWriter::new(parts.engine.clone(), parts.tasks.clone()),
             settings: Arc::new(parts.settings.clone()),
             limits: Arc::new(CheckLimits::new(parts.cluster.clone())),
+            queue: BatchQueue::new(load.clone(), parts.raft_tasks.clone()),
+            load,
             sending: Sending::new(),
             newborn: Newborn::default(),
             split_locks: Default::default(),

@@ -16,6 +16,7 @@
 
 mod cost;
 mod error;
+mod header;
 mod ingest;
 mod locking;
 mod mvcc_stats;
@@ -26,6 +27,7 @@ mod validator;
 
 pub use cost::Cost;
 pub use error::{KvError, RetryReason, WireError, error_detail};
+pub use header::{BatchHeader, WorkClass};
 pub use ingest::{Ingest, PutRun};
 pub use locking::{AcquireLock, CarriedLock, CarriedLocks, LockInfo, LockStrength};
 pub use mvcc_stats::MvccStats;

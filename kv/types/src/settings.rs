@@ -68,6 +68,8 @@ pub struct Settings {
     pub push_delay_ms: u64,
     /// While so many proposals of the node are in flight, new ones gather for a moment: see `kv::replica::GroupCommit`.
     pub commit_siblings: usize,
+    /// Bytes of a range's bulk writes that a live replica may lack before further ones wait for it.
+    pub bulk_window_bytes: usize,
     /// Bytes of the rows that were read or written by key lately, which a node keeps at hand.
     pub row_cache_bytes: u64,
     /// How often a node says that it lives, and what room it has.
@@ -130,6 +132,7 @@ impl Default for Settings {
             txn_heartbeat_ms: 500,
             push_delay_ms: 50,
             commit_siblings: 3,
+            bulk_window_bytes: 16 << 20,
             row_cache_bytes: 32 << 20,
             liveness_interval_ms: 1_000,
             node_suspect_after_ms: 4_000,

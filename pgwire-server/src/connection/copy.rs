@@ -1,12 +1,18 @@
 //! COPY, both ways.
 
+use std::time::Duration;
+
 use pgwire::messages::copy::{CopyData, CopyDone, CopyInResponse, CopyOutResponse};
 use sql::{CancelToken, CopyFormat, CopyIn, CopyStream, SqlError};
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::time::Instant;
 
 use super::rows::canceled;
 use super::{Connection, Failure, PROTOCOL_VIOLATION};
 use crate::wire::Frontend;
+
+/// How long COPY FROM works before it may pause for short statements.
+const COPY_STEP: Duration = Duration::from_millis(10);
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// Takes the client's data to its end; returns the command tag.
@@ -15,7 +21,19 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         self.send_notices();
         self.framed.send(&CopyInResponse::new(binary.into(), copy.columns as i16, vec![binary.into(); copy.columns]));
         self.framed.flush().await?;
+
+        let mut worked = Duration::ZERO;
         loop {
+            if worked >= COPY_STEP {
+                tokio::select! {
+                    biased;
+                    () = cancel.cancelled() => return Err(canceled().into()),
+                    error = copy.timed_out() => return Err(error.into()),
+                    () = self.shared.admission.load.yield_after(worked) => {}
+                }
+                worked = Duration::ZERO;
+            }
+
             let message = tokio::select! {
                 biased;
                 () = cancel.cancelled() => return Err(canceled().into()),
@@ -26,7 +44,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 return Err(std::io::Error::from(std::io::ErrorKind::UnexpectedEof).into());
             };
             match message {
-                Frontend::CopyData(data) => self.session.write_copy(&mut copy, data, cancel).await?,
+                Frontend::CopyData(data) => {
+                    let begun = Instant::now();
+                    self.session.write_copy(&mut copy, data, cancel).await?;
+                    worked += begun.elapsed();
+                }
                 Frontend::CopyDone => return Ok(self.session.finish_copy(copy, cancel).await?),
                 Frontend::CopyFail(reason) => {
                     return Err(SqlError::new("57014", format!("COPY from stdin failed: {reason}")).into());

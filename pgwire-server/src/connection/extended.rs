@@ -213,6 +213,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         max_rows: u32,
         cancel: &sql::CancelToken,
     ) -> Result<(), Failure> {
+        if matches!(portal.progress, Progress::Bound) && self.needs_admission(&portal.prepared.statement) {
+            Box::pin(self.wait_for_admission(cancel)).await?;
+        }
+
         // A statement that is directly followed by Sync may commit with its own work, in one round.
         let end_of_implicit = self.framed.peek_kind() == Some(b'S');
         let row_limit = (max_rows > 0).then_some(max_rows as usize);

@@ -44,6 +44,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         is_last: bool,
         cancel: &sql::CancelToken,
     ) -> Result<(), Failure> {
+        if self.needs_admission(&statement) {
+            Box::pin(self.wait_for_admission(cancel)).await?;
+        }
+
         let options = self.options(is_last, cancel);
         let prepared = watched(&mut self.framed, cancel, pin!(self.session.prepare(&statement, &[], &options))).await?;
         if let Some(index) = prepared.params.len().checked_sub(1) {

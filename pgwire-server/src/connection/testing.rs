@@ -20,7 +20,10 @@ pub use support::in_runtime;
 pub async fn node(query_memory_bytes: usize) -> Arc<Shared> {
     let settings = SqlSettings { query_memory_bytes, ..SqlSettings::default() };
     let sql = support::nodes(1, 7, settings).await.remove(0);
+    let tasks = Tasks::deterministic(tokio::runtime::Handle::current());
+    let load = Arc::new(kv::admission::NodeLoad::new(&tasks, &tasks));
     Arc::new(Shared {
+        admission: crate::admission::Admission::new(load, tasks, Metrics::new()),
         sql,
         access: Access::new(None, None).expect("it trusts everybody"),
         tasks: Tasks::deterministic(tokio::runtime::Handle::current()),

@@ -1,5 +1,6 @@
 //! What connections hold is counted, and bounded by what they send.
 
+mod admission;
 mod copy;
 mod cursors;
 mod portals;

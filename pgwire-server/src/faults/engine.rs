@@ -27,6 +27,10 @@ impl FaultyEngine {
 
 #[deny(clippy::missing_trait_methods, reason = "a default would hide what the engine does")]
 impl Engine for FaultyEngine {
+    fn has_backlog(&self) -> bool {
+        self.inner.has_backlog()
+    }
+
     fn is_prompt(&self) -> bool {
         self.delay.is_zero() && self.inner.is_prompt()
     }

@@ -31,6 +31,8 @@ pub struct Timeouts {
     pub idle_session: Option<Duration>,
     /// `transaction_timeout`, as PostgreSQL 17 has it.
     pub transaction: Option<Duration>,
+    /// `admission.max_wait`. Older releases accept a dotted name as a custom setting, so storing it needs no version gate.
+    pub admission: Option<Duration>,
 }
 
 impl Default for Timeouts {
@@ -43,6 +45,7 @@ impl Default for Timeouts {
             idle_in_transaction: None,
             idle_session: None,
             transaction: None,
+            admission: Some(Duration::from_secs(60)),
         }
     }
 }
@@ -57,6 +60,7 @@ impl Timeouts {
             "idle_in_transaction_session_timeout" => Some(&mut self.idle_in_transaction),
             "idle_session_timeout" => Some(&mut self.idle_session),
             "transaction_timeout" => Some(&mut self.transaction),
+            "admission.max_wait" => Some(&mut self.admission),
             _ => None,
         }
     }

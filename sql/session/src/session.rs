@@ -282,6 +282,16 @@ impl Session {
         }
     }
 
+    /// Whether a statement would start a transaction while the session holds no locks, so that delaying it blocks nobody else.
+    ///
+    /// That is never BEGIN: if it were refused, statements that the client has sent ahead would run outside a block.
+    pub fn starts_new_work(&self, statement: &Statement) -> bool {
+        let holds_nothing = self.open.handle.is_none() && self.advisory_locks.is_empty();
+        let is_control = || statement.begins_transaction() || statement.ends_transaction();
+        let is_empty = matches!(&**statement.kind, sql_parser::StatementKind::Empty);
+        holds_nothing && !(self.open.failed || is_empty || is_control() || statement.is_about_session())
+    }
+
     /// How long things may take, by the session's settings.
     pub fn timeouts(&self) -> Timeouts {
         self.settings.timeouts()

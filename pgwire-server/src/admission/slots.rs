@@ -1,0 +1,103 @@
+//! Which transactions run and which wait. Pure bookkeeping: the caller supplies the time and the load.
+//!
+//! A slot only counts a transaction; losing it does not stop the transaction. A holder that starts no statement for longer
+//! than the scheduler delay explains is waiting for something other than the CPU: a lock, a commit, an unavailable range,
+//! `pg_sleep` or its client. Its slot then goes to the next waiter.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+/// A holder loses its slot after this long without a new statement, plus [`SILENCE_DELAYS`] scheduler delays.
+const SILENCE_MIN: Duration = Duration::from_millis(20);
+/// How often a short statement may wait for a thread, on all the nodes that it involves.
+const SILENCE_DELAYS: u32 = 30;
+/// Even a busy transaction loses its slot after this long, so long ones cannot keep short ones out.
+const HOLD_MAX: Duration = Duration::from_secs(1);
+
+/// See the module. Nobody waits while a slot is free.
+pub(super) struct Slots {
+    limit: usize,
+    limit_min: usize,
+    last_number: u64,
+    holders: BTreeMap<u64, Holder>,
+    /// By number, which is arrival order. A connection has at most one, so `max_connections` bounds them.
+    waiters: BTreeMap<u64, Waiter>,
+}
+
+struct Holder {
+    admitted: Instant,
+    renewed: Instant,
+}
+
+struct Waiter {
+    deadline: Option<Instant>,
+    /// Dropped unsent to refuse the transaction.
+    admit: oneshot::Sender<()>,
+}
+
+impl Slots {
+    pub fn new(limit_min: usize) -> Self {
+        Slots { limit: limit_min, limit_min, last_number: 0, holders: BTreeMap::new(), waiters: BTreeMap::new() }
+    }
+
+    pub fn waiting(&self) -> usize {
+        self.waiters.len()
+    }
+
+    /// Enters a transaction. Returns its number and, unless a slot was free, the channel that tells its fate.
+    pub fn arrive(&mut self, now: Instant, max_wait: Option<Duration>) -> (u64, Option<oneshot::Receiver<()>>) {
+        self.last_number += 1;
+        let number = self.last_number;
+        if self.holders.len() < self.limit {
+            self.holders.insert(number, Holder { admitted: now, renewed: now });
+            return (number, None);
+        }
+
+        let (admit, turn) = oneshot::channel();
+        self.waiters.insert(number, Waiter { deadline: max_wait.map(|wait| now + wait), admit });
+        (number, Some(turn))
+    }
+
+    pub fn renew(&mut self, number: u64, now: Instant) {
+        if let Some(holder) = self.holders.get_mut(&number) {
+            holder.renewed = now;
+        }
+    }
+
+    pub fn leave(&mut self, number: u64, now: Instant) {
+        if self.holders.remove(&number).is_none() {
+            self.waiters.remove(&number);
+        }
+        self.fill(now);
+    }
+
+    /// Adjusts the limit, takes back expired slots and refuses overdue waiters.
+    pub fn tick(&mut self, now: Instant, is_congested: bool, scheduler_delay: Duration) {
+        if is_congested {
+            self.limit = (self.limit - self.limit.div_ceil(32)).max(self.limit_min);
+        } else if !self.waiters.is_empty() {
+            self.limit += self.limit / 32 + 1;
+        }
+
+        let silence_max = SILENCE_MIN + scheduler_delay * SILENCE_DELAYS;
+        self.holders.retain(|_, holder| now - holder.renewed < silence_max && now - holder.admitted < HOLD_MAX);
+        self.waiters.retain(|_, waiter| waiter.deadline.is_none_or(|deadline| now < deadline));
+        self.fill(now);
+    }
+
+    fn fill(&mut self, now: Instant) {
+        while self.holders.len() < self.limit
+            && let Some((number, waiter)) = self.waiters.pop_first()
+        {
+            if waiter.admit.send(()).is_ok() {
+                self.holders.insert(number, Holder { admitted: now, renewed: now });
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

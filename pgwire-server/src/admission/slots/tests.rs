@@ -1,0 +1,55 @@
+use tokio::sync::oneshot::error::TryRecvError;
+
+use super::*;
+
+const DELAY: Duration = Duration::from_millis(5);
+
+/// One slot, which transaction 1 holds, and the turns of transactions 2, 3 and so on.
+fn full<const N: usize>(max_waits: [Option<Duration>; N]) -> (Slots, Instant, [oneshot::Receiver<()>; N]) {
+    let (mut slots, now) = (Slots::new(1), Instant::now());
+    assert!(slots.arrive(now, None).1.is_none());
+    let turns = max_waits.map(|max_wait| slots.arrive(now, max_wait).1.unwrap());
+    (slots, now, turns)
+}
+
+#[test]
+fn a_slot_passes_to_the_oldest_waiter_that_is_left() {
+    let (mut slots, now, [_cancelled, mut overdue, mut next, mut last]) = full([None, Some(DELAY), None, None]);
+    slots.leave(2, now);
+    slots.tick(now + DELAY, true, DELAY);
+    assert_eq!((overdue.try_recv(), next.try_recv()), (Err(TryRecvError::Closed), Err(TryRecvError::Empty)));
+
+    slots.leave(1, now + DELAY);
+    assert_eq!((next.try_recv(), last.try_recv()), (Ok(()), Err(TryRecvError::Empty)));
+}
+
+#[test]
+fn a_blocked_holder_gives_its_slot_back_once() {
+    let (mut slots, now, [mut next, mut last]) = full([None; 2]);
+    slots.tick(now + HOLD_MAX / 2, true, DELAY);
+    assert_eq!(next.try_recv(), Ok(()));
+
+    slots.leave(1, now + HOLD_MAX / 2);
+    assert_eq!(last.try_recv(), Err(TryRecvError::Empty));
+}
+
+#[test]
+fn a_busy_holder_keeps_its_slot_for_a_bounded_time() {
+    let (mut slots, now, [mut next]) = full([None]);
+    for (held, turn) in [(HOLD_MAX / 2, Err(TryRecvError::Empty)), (HOLD_MAX, Ok(()))] {
+        slots.renew(1, now + held);
+        slots.tick(now + held, true, DELAY);
+        assert_eq!(next.try_recv(), turn);
+    }
+}
+
+#[test]
+fn the_limit_follows_congestion() {
+    let (mut slots, now, _turns) = full([None; 500]);
+    (0..200).for_each(|_| slots.tick(now, false, Duration::ZERO));
+    assert_eq!(slots.waiting(), 0);
+    assert!(slots.limit < 600, "it grows only while transactions wait");
+
+    (0..200).for_each(|_| slots.tick(now, true, DELAY));
+    assert_eq!(slots.limit, 1);
+}

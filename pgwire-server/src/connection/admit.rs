@@ -1,0 +1,35 @@
+//! Takes a connection's statements through [admission control](crate::admission).
+
+use std::pin::pin;
+
+use sql::{CancelToken, SqlError, Statement};
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use super::{Connection, watched};
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
+    /// Whether a statement must [wait for admission](Self::wait_for_admission). If it continues a transaction, renews the slot.
+    pub(super) fn needs_admission(&mut self, statement: &Statement) -> bool {
+        if self.session.starts_new_work(statement) {
+            self.ticket = None;
+            return self.shared.admission.needs_ticket();
+        }
+
+        if let Some(ticket) = &self.ticket {
+            ticket.renew();
+        }
+        false
+    }
+
+    /// # Errors
+    /// 53000, 57014, 25P04.
+    pub(super) async fn wait_for_admission(&mut self, cancel: &CancelToken) -> Result<(), SqlError> {
+        let admitted = pin!(self.shared.admission.clone().admit(self.session.timeouts().admission));
+        let mut deadline = self.session.transaction_deadline();
+        self.ticket = Some(watched(&mut self.framed, cancel, pin!(deadline.hold(cancel, admitted))).await?);
+
+        // The statement's time starts now. Otherwise it could be admitted just in time to waste the CPU and time out.
+        self.begun = tokio::time::Instant::now();
+        Ok(())
+    }
+}
