@@ -70,6 +70,31 @@ pub enum Audited {
         /// The range.
         range: u64,
     },
+    /// A batch enters a leaseholder's admission queue.
+    Queued {
+        /// The range.
+        range: u64,
+        /// How many of its requests keep locks alive or release them.
+        releases: u64,
+    },
+    /// A bulk write is admitted before its longest wait is over.
+    BulkAdmitted {
+        /// The node, range and replica that admit it.
+        by: [u64; 3],
+        /// The last entry that the slowest live replica has synced.
+        synced: u64,
+        /// How far that replica may be behind.
+        window_bytes: u64,
+    },
+    /// A bulk write has reached a quorum.
+    BulkWritten {
+        /// The node, range and replica that proposed it.
+        by: [u64; 3],
+        /// The end of the log.
+        index: u64,
+        /// Its size.
+        bytes: u64,
+    },
     /// A node's clock is fenced.
     Fenced {
         /// The node.
@@ -133,8 +158,10 @@ struct Fields {
     end: Bytes,
 }
 
-const NUMBERS: [&str; 11] =
-    ["node", "range", "sequence", "wall_ns", "logical", "rows", "checksum", "in_force", "replica", "index", "synced"];
+const NUMBERS: [&str; 13] = [
+    "node", "range", "sequence", "wall_ns", "logical", "rows", "checksum", "in_force", "replica", "index", "synced",
+    "releases", "bytes",
+];
 
 impl Fields {
     fn number(&self, name: &str) -> u64 {
@@ -145,6 +172,7 @@ impl Fields {
         let node = self.number("node");
         let at = Timestamp::new(self.number("wall_ns"), u32::try_from(self.number("logical")).ok()?);
         let range = self.number("range");
+        let by = [node, range, self.number("replica")];
         let pushed = |told| Audited::Pushed { node, record: self.start.clone(), told, at };
         let read = || {
             let (start, end) = (self.start.clone(), self.end.clone());
@@ -166,6 +194,11 @@ impl Fields {
             "presumed" => pushed(Told::Presumed),
             "committed" => pushed(Told::Committed),
             "differs" => Audited::Differs { node, range },
+            "queued" => Audited::Queued { range, releases: self.number("releases") },
+            "bulk_admitted" => {
+                Audited::BulkAdmitted { by, synced: self.number("synced"), window_bytes: self.number("bytes") }
+            }
+            "bulk_written" => Audited::BulkWritten { by, index: self.number("index"), bytes: self.number("bytes") },
             "fenced" => Audited::Fenced { node },
             "began" => Audited::Began { node, read: at },
             "acknowledged" => Audited::Acknowledged { node, effect: at },

@@ -12,6 +12,7 @@
 
 mod fault_injection;
 mod images;
+mod overload;
 mod sampling;
 mod striking;
 mod upgrade;

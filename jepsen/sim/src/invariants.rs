@@ -11,6 +11,8 @@
 //! | [`range_tiling`] | the newest descriptors of all ranges |
 //! | [`merge_is_final`] | the replicas of ranges that were frozen |
 //! | [`replica_equality`] | replicas at the same applied index |
+//! | [`release_never_queues`] | every batch that enters an admission queue |
+//! | [`background_yields`] | bulk writes, and how far live replicas have synced |
 //! | [`replica_checks`] | what the nodes' own comparison of replicas finds |
 //! | [`implicit_commit_stable`] | transaction records |
 //! | [`push_stands`] | what pushers are told, and what becomes of their pushees |
@@ -22,6 +24,7 @@
 //! Two more, `progress` and `boundedness`, hold only once all is healed: the [run](super::run) checks them at its end.
 
 pub mod applied_is_synced;
+pub mod background_yields;
 pub mod clock_fencing;
 pub mod closed_ts_final;
 pub mod external_consistency;
@@ -33,6 +36,7 @@ pub mod merge_is_final;
 pub mod push_stands;
 pub mod range_tiling;
 pub mod read_protected;
+pub mod release_never_queues;
 pub mod replica_checks;
 pub mod replica_equality;
 pub mod store_remembers;
@@ -118,6 +122,8 @@ pub fn all(clock_error: Duration, record_retention: Duration) -> Vec<Box<dyn Inv
         Box::new(range_tiling::RangeTiling),
         Box::new(merge_is_final::MergeIsFinal::default()),
         Box::new(replica_equality::ReplicaEquality::default()),
+        Box::new(release_never_queues::ReleaseNeverQueues),
+        Box::new(background_yields::BackgroundYields::default()),
         Box::new(replica_checks::ReplicaChecks),
         Box::new(implicit_commit_stable::ImplicitCommitStable::default()),
         Box::new(push_stands::PushStands::new(record_retention)),

@@ -43,6 +43,7 @@ pub async fn carry_out(cluster: &SimCluster, plan: &[Planned], duration: Duratio
             | Fault::Decommission(_) => staged::hold(cluster, planned).await,
             Fault::MergeStorm(choice) => storms::merges(cluster, choice, planned.hold).await,
             Fault::ZoneStorm(choice) => storms::zones(cluster, choice, planned.hold).await,
+            Fault::Overload(node) => cluster.overload(node, planned.hold).await,
             _ => tokio::time::sleep(planned.hold).await,
         }
         cluster.monitor().note(&format!("fault {}: {name} ends", planned.number));
@@ -165,7 +166,7 @@ fn begin_fault(cluster: &SimCluster, planned: &Planned) {
         | Fault::ZoneStorm(_)
         | Fault::Returning(..)
         | Fault::FullLearner(_) => {}
-        Fault::FullNewcomer | Fault::Unheard(..) | Fault::Decommission(_) => {}
+        Fault::FullNewcomer | Fault::Unheard(..) | Fault::Decommission(_) | Fault::Overload(_) => {}
     }
 }
 

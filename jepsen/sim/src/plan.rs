@@ -104,6 +104,8 @@ pub enum Fault {
     Decommission(usize),
     /// The transactions that a node coordinates send no heartbeats, as if who sends them got no processor time.
     Starved(usize),
+    /// A node is short of CPU time, while reads and bulk writes arrive in an open loop.
+    Overload(usize),
 }
 
 /// Kinds, to draw a subset of.

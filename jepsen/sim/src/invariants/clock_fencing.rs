@@ -34,6 +34,8 @@ impl Invariant for ClockFencing {
             Audited::Applies { .. } | Audited::Applied { .. } => return Ok(()),
             // What others hold is what it is, whatever the time.
             Audited::Differs { .. } => return Ok(()),
+            // Admission uses no timestamps.
+            Audited::Queued { .. } | Audited::BulkAdmitted { .. } | Audited::BulkWritten { .. } => return Ok(()),
             Audited::Read(Read { node, .. })
             | Audited::FollowerRead(Read { node, .. })
             | Audited::Served { node, .. }

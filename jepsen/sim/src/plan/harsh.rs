@@ -92,6 +92,11 @@ pub(super) fn draw(seed: u64, nodes: usize, duration: Duration, number: usize, i
     if random.chance(0.2) && !is_copy_lost {
         add(Duration::ZERO, nearly_all, Fault::ZoneStorm(random.next_u64()));
     }
+    let random = Random::from_seed(seed).fork("overload");
+    if random.chance(0.2) {
+        let (at, hold) = (milliseconds(&random, 500, 12_000), milliseconds(&random, 3_000, 7_000));
+        add(at, hold, Fault::Overload(below(&random, nodes)));
+    }
     plan
 }
 

@@ -48,6 +48,8 @@ pub fn settings_of(options: &RunOptions) -> SimSettings {
         // A simulated disk is small, and its free room is what a fault says it is.
         disk_floor_bytes: 64 << 10,
         disk_ballast_bytes: 16 << 10,
+        // One bulk write of the overload fault.
+        bulk_window_bytes: 100,
         ..usual
     };
     let compact_after_entries = one_of(&[100, 10_000]);
