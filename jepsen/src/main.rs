@@ -54,6 +54,8 @@ enum Command {
     Allocator(AllocatorArguments),
     /// Put closed-loop load on a fresh cluster, and on PostgreSQL where one is installed, side by side.
     Bench(jepsen_bench::BenchArguments),
+    /// Offer a fresh cluster a multiple of its capacity in an open loop, and report goodput, latency and lost leases.
+    Overload(jepsen_bench::overload::OverloadArguments),
 }
 
 #[derive(Debug, Args)]
@@ -138,6 +140,7 @@ async fn obey(command: Command) -> Result<()> {
         Command::Check(arguments) => check(&arguments),
         Command::Allocator(arguments) => jepsen_sim::allocator::run(&arguments),
         Command::Bench(arguments) => jepsen_bench::run(&arguments).await,
+        Command::Overload(arguments) => jepsen_bench::overload::run(&arguments).await,
         Command::Upgrade(arguments) => upgrade::run(&arguments).await,
         Command::Pgbench(arguments) => pgbench::run(&arguments).await,
     }

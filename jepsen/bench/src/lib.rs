@@ -20,6 +20,7 @@ mod closed_loop;
 mod counters;
 mod definitions;
 mod load;
+pub mod overload;
 mod plot;
 mod queries;
 mod report;

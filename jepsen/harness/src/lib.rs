@@ -16,6 +16,7 @@ mod duration;
 mod filter;
 pub mod matrix;
 pub mod nemesis;
+pub mod offered_load;
 pub mod pgbench;
 pub mod postgres;
 pub mod run;

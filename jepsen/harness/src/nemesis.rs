@@ -17,11 +17,13 @@
 //! | `restart` | all nodes are restarted in turn, each with SIGTERM |
 //! | `replace` | a node is killed, its data is removed, and it joins as a new one |
 //! | `mixed` | any of these that can be done here |
+//! | `overload` | other clients offer four times the capacity, beside a bulk load |
 //!
 //! At most a minority of the nodes is broken at any time, and one fault after another; with more nodes than copies a range may still
 //! lose its quorum until the fault is healed.
 
 mod fault;
+mod overload;
 mod shapes;
 
 use std::time::Duration;
@@ -60,6 +62,8 @@ pub enum Fault {
     Replace,
     /// Any of these.
     Mixed,
+    /// Other clients offer four times the capacity, beside a bulk load.
+    Overload,
 }
 
 impl Fault {

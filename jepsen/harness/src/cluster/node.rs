@@ -219,7 +219,8 @@ impl Node {
         }
     }
 
-    fn log_path(&self) -> PathBuf {
+    /// Where its log is written.
+    pub fn log_path(&self) -> PathBuf {
         self.spec.directory.join("log")
     }
 

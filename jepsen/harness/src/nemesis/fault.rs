@@ -111,6 +111,7 @@ impl Injury {
                     cluster.replace(*victim).await?;
                 }
             }
+            Fault::Overload => super::overload::hold(cluster, plan.hold).await?,
             _ => tokio::time::sleep_until(end).await,
         }
         Ok(())
