@@ -1,6 +1,7 @@
 //! DataFusion: how it is set up, where its memory is counted, and what its errors mean.
 
 mod gather;
+mod spill;
 
 pub(crate) use gather::Threads;
 
@@ -10,7 +11,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use datafusion::config::ConfigOptions;
 use datafusion::error::{DataFusionError, Result};
-use datafusion::execution::disk_manager::DiskManager;
 use datafusion::execution::memory_pool::{MemoryPool, MemoryReservation};
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datafusion::execution::{SendableRecordBatchStream, SessionState, SessionStateBuilder, TaskContext};
@@ -34,7 +34,7 @@ pub(crate) struct Engine(SessionState);
 
 impl Engine {
     pub fn new() -> Result<Engine, SqlError> {
-        let runtime = RuntimeEnvBuilder::new().with_max_temp_directory_size(SPILLED_BYTES_MAX);
+        let runtime = RuntimeEnvBuilder::new().with_disk_manager_builder(spill::disk_manager(SPILLED_BYTES_MAX));
         let state = SessionStateBuilder::new()
             .with_config(config())
             .with_runtime_env(runtime.build_arc().map_err(from_datafusion)?);
@@ -60,7 +60,7 @@ impl Engine {
         if let Some(limit) =
             temp_file_limit_kib.map(|kib| (kib as u64) << 10).filter(|limit| *limit < SPILLED_BYTES_MAX)
         {
-            let disk = DiskManager::builder().with_max_temp_directory_size(limit).build()?;
+            let disk = spill::disk_manager(limit).build()?;
             Arc::make_mut(&mut runtime).disk_manager = Arc::new(disk);
         }
         physical.execute(0, Arc::new(TaskContext::from(state).with_runtime(runtime)))
@@ -143,8 +143,7 @@ pub(crate) fn from_datafusion(error: DataFusionError) -> SqlError {
                 Some(cause) if cause.kind() == std::io::ErrorKind::StorageFull => {
                     SqlError::new(code::DISK_FULL, format!("could not write to a temporary file: {cause}"))
                 }
-                // DataFusion has no error kind for this.
-                _ if other.to_string().contains("max_temp_directory_size") => {
+                Some(cause) if cause.kind() == std::io::ErrorKind::FileTooLarge => {
                     SqlError::new("53400", "temporary file size exceeds temp_file_limit or the node's limit")
                 }
                 _ => SqlError::internal(other),
