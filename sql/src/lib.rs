@@ -41,8 +41,8 @@ pub use sql_session::cluster::{
 };
 pub use sql_session::password;
 pub use sql_session::{
-    ExecuteOptions, Notice, Notification, Outcome, Prepared, RowsTag, Session, SessionParams, SqlNodeConfig,
-    SqlSettings, TransactionStatus,
+    ConnectionLimits, ExecuteOptions, Notice, Notification, Outcome, Prepared, RowsTag, Session, SessionParams,
+    SqlNodeConfig, SqlSettings, TransactionStatus,
 };
 pub use sql_types as types;
 

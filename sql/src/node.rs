@@ -63,6 +63,11 @@ impl SqlNode {
         self.shared.ensure_ready().await
     }
 
+    /// Returns when a session has called `pg_reload_conf()` since the last return. Cancel safe.
+    pub async fn reload_requested(&self) {
+        self.shared.resources.reload_requests.notified().await;
+    }
+
     /// Cancels whatever the sessions of this node run.
     pub fn cancel_all(&self) {
         self.shared.sessions.all().iter().for_each(|session| session.cancel());

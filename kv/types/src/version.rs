@@ -58,6 +58,10 @@ impl Feature {
     /// Older nodes ignore collations, and drop them from the descriptors that they rewrite.
     pub const STORED_COLLATIONS: Feature = Feature { name: "storing a collation or locale", since: ClusterVersion(5) };
 
+    /// Older nodes would not enforce the limit, and would drop it when they rewrite the database's descriptor.
+    pub const DATABASE_CONNECTION_LIMIT: Feature =
+        Feature { name: "a connection limit on a database", since: ClusterVersion(5) };
+
     /// Older nodes would drop these fields when they rewrite a table's descriptor.
     pub const STORED_TUNING_HINTS: Feature =
         Feature { name: "storing UNLOGGED, index parameters or column options", since: ClusterVersion(5) };

@@ -90,6 +90,9 @@ pub struct DatabaseDescriptor {
     /// Its `LC_COLLATE` and `LC_CTYPE`.
     #[serde(rename = "locale", default, skip_serializing_if = "Locale::is_default")]
     pub locale: Locale,
+    /// Maximum number of sessions in it on each node. Superusers may exceed it.
+    #[serde(rename = "connection_limit", default, skip_serializing_if = "Option::is_none")]
+    pub connection_limit: Option<u32>,
     /// What its sessions begin with: settings and their values.
     #[serde(rename = "settings", default, skip_serializing_if = "Vec::is_empty")]
     pub settings: Vec<(String, String)>,
@@ -354,6 +357,7 @@ impl DatabaseDescriptor {
             settings: Vec::new(),
             default_privileges: Vec::new(),
             locale: Locale::default(),
+            connection_limit: None,
             zone: ZoneOptions::default(),
             comment: None,
         }

@@ -7,7 +7,7 @@
 //! |---|---|---|
 //! | it does what it says | `DateStyle`, `lock_timeout` | takes effect |
 //! | it tunes what Meridian does not have | `random_page_cost`, `jit` | is kept and shown |
-//! | it asks for diagnostics or socket options that are missing | `log_lock_waits` | is kept and shown, with a warning |
+//! | it asks for diagnostics that are missing | `log_lock_waits` | is kept and shown, with a warning |
 //! | it would change what statements mean | `array_nulls`, `lc_monetary` | is refused by name, unless it says what Meridian does |
 //!
 //! Knows nothing of transactions, which take changes back.
@@ -16,6 +16,7 @@ mod definition;
 mod frequent;
 mod modes;
 mod special;
+mod tcp;
 #[cfg(test)]
 mod tests;
 mod units;
@@ -30,6 +31,7 @@ use sql_types::{TextStyle, TimeZone};
 pub use definition::{Definition, boolean, definition, definitions};
 pub use frequent::{Frequent, Vectorize};
 pub use modes::{IsolationLevel, Modes, Priority};
+pub use tcp::TcpSettings;
 
 use crate::Timeouts;
 
@@ -46,14 +48,16 @@ pub struct Settings {
     pub style: TextStyle,
     /// Those that are limits of time.
     pub timeouts: Timeouts,
+    /// The options of the client's socket.
+    pub tcp: TcpSettings,
     /// Others that every statement asks for.
     pub frequent: Frequent,
 }
 
 impl Default for Settings {
     fn default() -> Self {
-        let (style, timeouts, frequent) = Default::default();
-        Settings { changed: BTreeMap::new(), initial: None, timezone: TimeZone::UTC, style, timeouts, frequent }
+        let (style, timeouts, tcp, frequent) = Default::default();
+        Settings { changed: BTreeMap::new(), initial: None, timezone: TimeZone::UTC, style, timeouts, tcp, frequent }
     }
 }
 

@@ -11,7 +11,7 @@ use sql_context::memory::{ClientMemory, Pool};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use sql_types::Datum;
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore};
 use txn::Transaction;
 
 use crate::column_cache::{ColumnCache, ColumnCacheSize};
@@ -40,6 +40,8 @@ pub struct Resources {
     pub peers: Arc<Peers>,
     /// Where work runs that outlives its statement.
     pub tasks: clock::Tasks,
+    /// Notified by `pg_reload_conf()`.
+    pub reload_requests: Notify,
     pub(crate) engine: Engine,
     pub(crate) columns: ColumnCache,
     /// A permit for each worker of a parallel scan, join or aggregate.
@@ -65,6 +67,7 @@ impl Resources {
             apart: Apart::new(query_tasks).with_pool(&memory),
             memory,
             peers,
+            reload_requests: Notify::new(),
             engine: Engine::new()?,
             columns: ColumnCache::new(column_cache, tasks.clone()),
             tasks,

@@ -15,6 +15,8 @@ pub enum ObjectStatement {
     AlterSequence { if_exists: bool, name: ObjectName, change: SequenceChange },
     /// `CREATE DATABASE [IF NOT EXISTS] name option = value …`, without the options that are DEFAULT.
     CreateDatabase { if_not_exists: bool, name: Ident, options: Vec<(Ident, Expr)> },
+    /// `ALTER DATABASE name [WITH] CONNECTION LIMIT [=] limit`.
+    LimitConnections { name: Ident, limit: String },
     /// `DROP DATABASE [IF EXISTS] name [WITH (FORCE)]`.
     DropDatabase { name: Ident, if_exists: bool, force: bool },
     /// `ALTER {SCHEMA | DATABASE} name OWNER TO owner`.

@@ -14,12 +14,14 @@
 //! Knows nothing of the wire's messages, nor of ranges.
 
 pub mod cluster;
+mod connection_limits;
 mod contention_queue;
 mod notifications;
 pub mod password;
 mod session;
 mod shared;
 
+pub use connection_limits::ConnectionLimits;
 pub use notifications::Notification;
 pub use session::{ExecuteOptions, Notice, Outcome, Prepared, RowsTag, Session, SessionParams, TransactionStatus};
 pub use shared::{Shared, SqlNodeConfig, SqlSettings};

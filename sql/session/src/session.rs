@@ -55,6 +55,7 @@ use sql_execute::SessionSequences;
 use sql_execute::deferred::DeferredChecks;
 use sql_types::PgType;
 
+use crate::connection_limits::ConnectionSlot;
 use crate::notifications::Listener;
 use crate::shared::Shared;
 use settings::{Settings, Severity};
@@ -121,6 +122,8 @@ pub struct Session {
     settings: Settings,
     /// What others are told of it.
     activity: Arc<Activity>,
+    /// Held while a client is connected.
+    connection_slot: Option<ConnectionSlot>,
     open: Open,
     /// By name, each with what its name and its place take.
     prepared: BTreeMap<String, (Arc<Prepared>, Hold)>,
@@ -165,6 +168,7 @@ impl Session {
             shared,
             settings,
             activity,
+            connection_slot: None,
             open: Open::default(),
             prepared: BTreeMap::new(),
             held_cursors: BTreeMap::new(),

@@ -16,6 +16,7 @@ use sql_execute::peers::Peers;
 use sql_execute::{ColumnCacheSize, NodeSequences, Resources};
 
 use crate::cluster::ClusterView;
+use crate::connection_limits::{ConnectionLimits, ConnectionSlots};
 use crate::contention_queue::ContentionQueues;
 use crate::notifications::Notifications;
 use crate::password::Verifier;
@@ -56,6 +57,8 @@ pub struct SqlSettings {
     pub column_cache: ColumnCacheSize,
     /// Values of a sequence a node takes at a time.
     pub sequence_cache: i64,
+    /// How many client sessions the node accepts.
+    pub connections: ConnectionLimits,
     /// How often a node that has listeners looks for notifications that it was not told of.
     pub notification_poll_ms: u64,
     /// How long a notification is kept at least, for nodes that cannot read it at once.
@@ -72,6 +75,7 @@ impl Default for SqlSettings {
             query_memory_bytes: 256 << 20,
             column_cache: ColumnCacheSize { memory_bytes: 128 << 20, file: None },
             sequence_cache: 32,
+            connections: ConnectionLimits::default(),
             notification_poll_ms: 1_000,
             notification_retention_ms: 600_000,
         }
@@ -84,6 +88,7 @@ pub struct Shared {
     pub resources: Arc<Resources>,
     /// Those that are open.
     pub sessions: Arc<Sessions>,
+    pub(crate) connection_slots: Arc<ConnectionSlots>,
     pub(crate) database: txn::Database,
     pub(crate) cluster: Arc<dyn ClusterView>,
     pub(crate) manager: Arc<CatalogManager>,
@@ -141,6 +146,7 @@ impl Shared {
             random,
             sweep_interval: Duration::from_millis(settings.dropped_poll_ms),
             sessions,
+            connection_slots: ConnectionSlots::new(settings.connections),
             next_lock: AtomicU64::new(1),
         });
         garbage::start(&shared);

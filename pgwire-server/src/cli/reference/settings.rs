@@ -83,7 +83,7 @@ const COMPATIBILITY_GROUPS: [[&str; 3]; 3] = [
     [
         "Not implemented. Changing it raises a warning.",
         "### Settings that are not implemented",
-        "These PostgreSQL settings ask for diagnostics or socket options that Meridian lacks. Changing one raises a warning.",
+        "These PostgreSQL settings ask for diagnostics that Meridian lacks. Changing one raises a warning.",
     ],
     [
         "Takes only values that mean what its default does.",

@@ -28,7 +28,8 @@ pub(super) struct CallSyntax<'s> {
 }
 
 /// The functions that the executor computes itself: name, arguments, result.
-const EFFECTS: [(&str, &[PgType], PgType, Effect); 15] = [
+const EFFECTS: [(&str, &[PgType], PgType, Effect); 16] = [
+    ("pg_reload_conf", &[], PgType::Bool, Effect::ReloadConfig),
     ("pg_export_snapshot", &[], PgType::Text, Effect::ExportSnapshot),
     ("clock_timestamp", &[], PgType::TimestampTz, Effect::ClockTimestamp),
     ("nextval", &[PgType::Regclass], PgType::Int8, Effect::NextVal),

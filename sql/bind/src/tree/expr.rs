@@ -143,6 +143,8 @@ pub enum Effect {
     Notify,
     /// `pg_export_snapshot`.
     ExportSnapshot,
+    /// `pg_reload_conf`.
+    ReloadConfig,
     /// `pg_advisory_lock` and its kin.
     Advisory(Advisory),
 }

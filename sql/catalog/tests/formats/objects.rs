@@ -54,6 +54,7 @@ fn database(golden: &mut Golden) -> DatabaseDescriptor {
         id: 1,
         name: "sales".into(),
         locale: sql_catalog::Locale::default(),
+        connection_limit: None,
         owner: 10,
         acl: acl(),
         zone: zone(),
@@ -63,6 +64,10 @@ fn database(golden: &mut Golden) -> DatabaseDescriptor {
     };
     let locale = golden.json("Locale", sql_catalog::Locale::new(Some("C".into()), None));
     golden.json("DatabaseDescriptor, with a locale", DatabaseDescriptor { locale, ..database.clone() });
+    golden.json(
+        "DatabaseDescriptor, with a connection limit",
+        DatabaseDescriptor { connection_limit: Some(2), ..database.clone() },
+    );
     golden.json("DatabaseDescriptor", database)
 }
 

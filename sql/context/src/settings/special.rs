@@ -42,6 +42,7 @@ pub(super) fn apply(settings: &mut Settings, known: &Definition, mut value: Stri
         name if crate::names::is_name_list(name) && sql_types::identifiers::name_list(&value).is_none() => {
             return Err(known.invalid(&value).detail("List syntax is invalid."));
         }
+        name if name.starts_with("tcp_") => value = settings.tcp.set(known, &value),
         "xmloption" => settings.style.xml_is_document = value == "document",
         "bytea_output" => settings.style.escapes_bytea = value == "escape",
         "extra_float_digits" => {

@@ -9,7 +9,7 @@ fn every_setting_is_found_and_shows_its_default_as_it_is_given() {
             Err(error) => assert_eq!(error.code, "55P02", "{}", known.name),
             Ok(()) => assert_eq!(settings.changed(known.name), None, "{}", known.name),
         }
-        assert_eq!((settings.style, settings.timeouts), Default::default(), "{}", known.name);
+        assert_eq!((settings.style, settings.timeouts, settings.tcp), Default::default(), "{}", known.name);
     }
 }
 

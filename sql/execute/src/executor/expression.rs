@@ -161,6 +161,15 @@ fn needed_on_sequence(effect: Effect) -> Option<Privileges> {
     })
 }
 
+/// `pg_reload_conf`. As in PostgreSQL, it does not wait for the outcome.
+fn request_reload(running: &crate::Running) -> Result<Datum> {
+    if !running.catalog.enabled_in(&running.view).is_superuser {
+        return Err(sql_error::SqlError::denied("permission denied for function pg_reload_conf"));
+    }
+    running.resources.reload_requests.notify_one();
+    Ok(Datum::Bool(true))
+}
+
 async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> Result<Datum> {
     let number = |place: usize| args[place].as_i64().unwrap_or_default();
     let (sequences, sequence) = (&running.sequences, |function| running.sequence_to_move(number(0) as u32, function));
@@ -197,6 +206,7 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
             return given.await.map(Datum::Bool);
         }
         Effect::Size(function) => return crate::size::call(running, function, args).await,
+        Effect::ReloadConfig => return request_reload(running),
         Effect::BlockingPids => {
             let locks = running.resources.peers.locks(Some(&running.view.activity), true).await;
             let pids = blocking_pids(&locks, number(0) as u32).into_iter().map(|pid| Datum::Int4(pid as i32));

@@ -178,6 +178,21 @@ impl Grammar<'_, '_> {
         Ok(StatementKind::Object(Box::new(ObjectStatement::CreateDatabase { if_not_exists, name, options })))
     }
 
+    /// `DATABASE name [WITH] CONNECTION LIMIT [=] limit`.
+    pub(super) fn limit_connections(&mut self) -> Result<ObjectStatement> {
+        self.advance();
+        let name = self.name()?;
+        self.take("with");
+        self.expect("connection")?;
+        self.expect("limit")?;
+        self.take("=");
+        let limit = if self.take("default") { "-1".to_owned() } else { self.signed_number()? };
+        if self.at_name() {
+            return Err(SqlError::unsupported("ALTER DATABASE with options other than CONNECTION LIMIT"));
+        }
+        Ok(ObjectStatement::LimitConnections { name, limit })
+    }
+
     /// `DATABASE [IF EXISTS] name [[WITH] (FORCE)]`.
     pub(super) fn drop_database(&mut self) -> Result<ObjectStatement> {
         self.advance();

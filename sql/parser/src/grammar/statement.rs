@@ -141,6 +141,9 @@ impl Grammar<'_, '_> {
             "partition" | "range" => self.configure_zone(),
             "database" if self.peek_nth(2) == "configure" => self.configure_zone(),
             "database" if matches!(self.peek_nth(2), "set" | "reset") => self.configure_database().map(access),
+            "database" if self.peek_nth(2) == "connection" || self.peek_nth(3) == "connection" => {
+                self.limit_connections().map(object)
+            }
             "role" | "user" | "group" if !self.at("user mapping") => self.alter_role().map(access),
             "default" => self.default_privileges().map(access),
             "function" | "procedure" | "routine" => self.alter_routine().map(routine),

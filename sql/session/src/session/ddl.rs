@@ -128,6 +128,7 @@ impl Session {
             ObjectStatement::CreateDatabase { if_not_exists, name, options } => {
                 self.create_database(normalize(name), *if_not_exists, options).await
             }
+            ObjectStatement::LimitConnections { name, limit } => self.limit_database_connections(name, limit).await,
             ObjectStatement::DropDatabase { name, if_exists, force } => {
                 self.drop_database(&normalize(name), *if_exists, *force).await
             }

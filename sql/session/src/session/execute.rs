@@ -152,6 +152,7 @@ impl Session {
 
     /// The client is gone: rolls back whatever is open. Its temporary tables go in the background.
     pub async fn close(mut self) {
+        drop(self.connection_slot.take());
         self.roll_back().await;
         if self.has_temporary {
             let tasks = self.shared.tasks.clone();

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use sql_catalog::{DatabaseDescriptor, Privileges, RoleDescriptor};
 use sql_context::activity::Phase;
+use sql_context::settings::TcpSettings;
 use sql_error::{SqlError, code};
 
 use super::{Session, SessionParams};
@@ -13,7 +14,7 @@ impl Session {
     /// Opens a session.
     ///
     /// # Errors
-    /// 28000 when the role does not exist or may not log in, 53300 when it has too many sessions; 3D000 when the database does not
+    /// 28000 when the role does not exist or may not log in, 53300 at a connection limit; 3D000 when the database does not
     /// exist, 42501 when the role may not connect to it; 22023 for a setting that does not fit.
     pub async fn open(shared: Arc<Shared>, params: SessionParams) -> Result<Session, SqlError> {
         let refused = |message: &str| SqlError::new(code::INVALID_AUTHORIZATION_SPECIFICATION, message);
@@ -33,14 +34,9 @@ impl Session {
             return Err(SqlError::denied(format!("permission denied for database \"{}\"", database.name))
                 .detail("User does not have CONNECT privilege."));
         }
+        let slot = shared.connection_slots.acquire(role, database)?;
         let mut session = Session::new(shared, role.user(), database)?;
-        let count = || session.shared.sessions.all().iter().filter(|other| other.user.id == role.id).count();
-        if !role.is_superuser && role.connection_limit.is_some_and(|limit| count() > limit as usize) {
-            return Err(SqlError::new(
-                code::TOO_MANY_CONNECTIONS,
-                format!("too many connections for role \"{}\"", role.name),
-            ));
-        }
+        session.connection_slot = Some(slot);
         session.take_first_settings(role, database, &params)?;
         session.activity.rests(Phase::Idle, &session.settings.frequent().application_name);
         Ok(session)
@@ -49,6 +45,11 @@ impl Session {
     /// Records the two ends of the session's connection, for `inet_client_addr()` and related functions.
     pub fn set_addresses(&self, client: std::net::SocketAddr, server: std::net::SocketAddr) {
         self.activity.state.lock().addresses = Some([client, server]);
+    }
+
+    /// The options that the connection is to set on its socket.
+    pub fn tcp_settings(&self) -> TcpSettings {
+        self.settings.base().settings.tcp
     }
 
     /// Each overrides those before it: the database's, the role's, the role's in the database, the client's.
@@ -74,7 +75,7 @@ impl Session {
             self.set_setting("application_name", Some(&params.application_name), false)?;
         }
         params.settings.iter().try_for_each(|(name, value)| self.set_setting(name, Some(value), false))?;
-        self.settings.begin(&database.locale, params.has_tls);
+        self.settings.begin(&database.locale, params.has_tls, self.shared.connection_slots.limits);
         self.parameter_changes.clear();
         Ok(())
     }

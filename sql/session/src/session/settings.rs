@@ -20,6 +20,7 @@ use sql_types::TypeSettings;
 
 pub(super) use users::RoutineSettings;
 
+use crate::connection_limits::ConnectionLimits;
 use crate::shared::Shared;
 
 /// Settings told to the client at the start and whenever they change.
@@ -108,10 +109,12 @@ impl Settings {
     }
 
     /// The session begins: what is set so far is what RESET goes back to.
-    pub fn begin(&mut self, locale: &sql_catalog::Locale, has_tls: bool) {
+    pub fn begin(&mut self, locale: &sql_catalog::Locale, has_tls: bool, connections: ConnectionLimits) {
         self.before = None;
         let base = Arc::make_mut(&mut self.base);
         base.settings.tell("ssl", if has_tls { "on" } else { "off" });
+        base.settings.tell("max_connections", &connections.max.to_string());
+        base.settings.tell("superuser_reserved_connections", &connections.reserved.to_string());
         base.settings.tell("lc_collate", &locale.collate);
         base.settings.tell("lc_ctype", &locale.ctype);
         base.settings.begin();

@@ -54,7 +54,7 @@ pub(super) fn pg_database(table: &SystemTable, context: &Context) -> Vec<Row> {
             Datum::Int4(UTF8),
             char('c'),
             TRUE,
-            Datum::Int4(-1),
+            Datum::Int4(database.connection_limit.map_or(-1, u32::cast_signed)),
             oid(DEFAULT_TABLESPACE),
             text(database.locale.collate.as_str()),
             text(database.locale.ctype.as_str()),
@@ -90,6 +90,7 @@ pub(super) fn pg_settings(table: &SystemTable, context: &Context) -> Vec<Row> {
         let source = match value {
             _ if value != reset => "session",
             _ if let Some(source) = stored_source(context, known, value) => source,
+            _ if value != known.default && known.context == "postmaster" => "command line",
             _ if value != known.default => "client",
             _ => "default",
         };
@@ -120,7 +121,9 @@ fn stored_source(context: &Context, setting: &Definition, value: &str) -> Option
     let database = context.catalog.database_by_id(context.session.database_id)?;
     let gives = |name: &str, stored: &str| {
         name.eq_ignore_ascii_case(setting.name)
-            && setting.checked(stored).is_ok_and(|stored| stored.eq_ignore_ascii_case(value))
+            && setting
+                .checked(stored)
+                .is_ok_and(|stored| setting.in_base_unit(&stored).eq_ignore_ascii_case(&setting.in_base_unit(value)))
     };
     let role_gives = |id: u32| role.settings.iter().any(|(own, name, stored)| *own == id && gives(name, stored));
 

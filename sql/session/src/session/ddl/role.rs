@@ -11,6 +11,7 @@ use sql_types::{Datum, PgType, parse_text};
 use sqlparser::ast::{Ident, Owner};
 
 use super::ownership::{objects_in, roles_in};
+use crate::connection_limits::parse_connection_limit;
 use crate::password::Verifier;
 use crate::session::utility::{plain, setting_value};
 use crate::session::{Outcome, Session, done};
@@ -109,12 +110,7 @@ impl Session {
             }
             match option {
                 RoleOption::Attribute(name, is_on) => *attribute(&mut role, name) = *is_on,
-                RoleOption::ConnectionLimit(limit) => {
-                    let invalid =
-                        || SqlError::new(code::INVALID_PARAMETER_VALUE, format!("invalid connection limit: {limit}"));
-                    role.connection_limit =
-                        u32::try_from(limit.parse::<i32>().ok().filter(|limit| *limit >= -1).ok_or_else(invalid)?).ok();
-                }
+                RoleOption::ConnectionLimit(limit) => role.connection_limit = parse_connection_limit(limit)?,
                 RoleOption::Password(Some(password)) if password.is_empty() => {
                     self.notice("empty string is not a valid password, clearing password");
                     role.password = None;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kv_types::version::Feature;
 use sql_bind::{name_parts, normalize};
 use sql_catalog::{CatalogPart, DatabaseDescriptor, Descriptor, Privileges, SchemaDescriptor};
 use sql_context::names::quote_identifier;
@@ -9,6 +10,7 @@ use sql_error::{SqlError, code};
 use sql_parser::{AccessStatement, ObjectStatement, RoutineStatement, Statement, StatementKind, TableStatement};
 use sqlparser::ast;
 
+use crate::connection_limits::parse_connection_limit;
 use crate::session::utility::setting_text;
 use crate::session::{Outcome, Session, done};
 
@@ -162,6 +164,26 @@ impl Session {
             .and(done("ALTER DATABASE"))
     }
 
+    pub(super) async fn limit_database_connections(
+        &mut self,
+        name: &ast::Ident,
+        limit: &str,
+    ) -> Result<Outcome, SqlError> {
+        let connection_limit = self.database_connection_limit(limit)?;
+        let database = self.database_to_change(name).await?;
+        self.put_descriptor(Descriptor::Database(DatabaseDescriptor { connection_limit, ..database })).await?;
+        done("ALTER DATABASE")
+    }
+
+    /// Parses a database's limit, and checks that every node can enforce it.
+    fn database_connection_limit(&self, text: &str) -> Result<Option<u32>, SqlError> {
+        let limit = parse_connection_limit(text)?;
+        if limit.is_some() {
+            self.shared.cluster.require(Feature::DATABASE_CONNECTION_LIMIT)?;
+        }
+        Ok(limit)
+    }
+
     pub(super) async fn create_database(
         &mut self,
         name: String,
@@ -172,9 +194,11 @@ impl Session {
             return Err(SqlError::denied("permission denied to create database"));
         }
         let mut owner = self.view().user().id;
+        let mut connection_limit = None;
         for (option, value) in options {
             match (&*normalize(option), setting_text(value, "")) {
                 ("owner", role) => owner = self.own_role(&ast::Owner::Ident(ast::Ident::with_quote('"', role)))?,
+                ("connection limit", limit) => connection_limit = self.database_connection_limit(&limit)?,
                 (option, value) => check_database_option(option, &value)?,
             }
         }
@@ -191,6 +215,7 @@ impl Session {
         self.begin_ddl_of(CatalogPart::Database(id)).await?;
         let database = DatabaseDescriptor {
             locale: super::collation::database_locale(options),
+            connection_limit,
             ..DatabaseDescriptor::new(id, &name, owner)
         };
         let schema = database.public_schema(public);
@@ -244,7 +269,6 @@ fn check_database_option(option: &str, value: &str) -> Result<(), SqlError> {
         "locale" | "lc_collate" | "lc_ctype" => &["c", "posix", "c.utf-8", "c.utf8"],
         "locale_provider" => &["libc"],
         "tablespace" => &["pg_default"],
-        "connection limit" => &["-1"],
         "allow_connections" => &["true", "on"],
         "is_template" => &["false", "off"],
         "strategy" => &["wal_log", "file_copy"],
