@@ -60,6 +60,7 @@ pub use admin::{Admin, NodeInfo, RangeInfo, SettingError, StatusInfo};
 pub use checker::{CheckCounts, CheckInfo};
 pub use clocks::{ClockInfo, Solitude, error_bound};
 pub use explain::DecisionInfo;
+pub use init::has_cluster;
 pub use peers::{LISTED_LOCKS_MAX, PeerHandler};
 pub use zones::Conformance;
 
@@ -177,13 +178,13 @@ pub enum NodeError {
     Store(#[from] StoreError),
     /// The node's clock error bound is not the cluster's.
     #[error(
-        "the cluster was founded with a clock error of {cluster_ms} ms, this node was started with {own_ms} ms: start it with the cluster's"
+        "--clock-error is {own:?} on this node but {cluster:?} in the cluster: start it with the same --clock-error as the others"
     )]
     ClockError {
         /// The cluster's bound.
-        cluster_ms: u64,
+        cluster: Duration,
         /// This node's.
-        own_ms: u64,
+        own: Duration,
     },
     /// The clock refuses to go on.
     #[error("the clock failed")]

@@ -9,30 +9,39 @@
 pub mod certificates;
 mod rules;
 
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anyhow::{Context, Result};
-use raft_groups::network::NodeTls;
+use anyhow::{Context, Result, ensure};
+use parking_lot::Mutex;
+use raft_groups::network::{NodeTls, ReloadableTls};
+use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::server::WebPkiClientVerifier;
-use rustls::{RootCertStore, ServerConfig};
 use tokio_rustls::TlsAcceptor;
 use x509_certificate::{DigestAlgorithm, X509Certificate};
 
-pub use rules::{Method, Rules, Visitor};
+pub use rules::{ClientCertificate, Method, Requirement, Rules, Visitor};
 
-/// What a node demands of its clients.
+/// A node's certificates and authentication rules, which can be reloaded from their files.
 pub struct Access {
-    /// None for a node without certificates.
-    pub tls: Option<ClientTls>,
-    /// Which client has to show what.
-    pub rules: Rules,
-    /// What the salts of roles without a password follow from.
+    certificates: Option<Certificates>,
+    hba_file: Option<PathBuf>,
+    rules: Mutex<Arc<Rules>>,
+    /// What the salts of roles without a password follow from. A reload keeps it, so that they stay as stable as real ones.
     pub secret: Vec<u8>,
 }
 
+/// The loaded contents of a certificate directory.
+struct Certificates {
+    directory: PathBuf,
+    for_nodes: ReloadableTls,
+    for_clients: Mutex<ClientTls>,
+    /// Whether other nodes would have accepted them at startup. A single node may use a certificate that suits only clients.
+    suit_nodes: bool,
+}
+
 /// A node's side of TLS with clients.
+#[derive(Clone)]
 pub struct ClientTls {
     /// Takes a certificate of the cluster's authority from a client that has one.
     pub acceptor: TlsAcceptor,
@@ -44,46 +53,101 @@ impl Access {
     /// Without rules, a node with certificates demands TLS and a certificate or a password; one without trusts everybody.
     ///
     /// # Errors
-    /// When a certificate or the key cannot be read, or they do not fit.
-    pub fn new(certificates: Option<&NodeTls>, rules: Option<Rules>) -> Result<Access> {
-        let default = || {
-            Rules::parse(if certificates.is_some() {
-                "hostssl all all all cert-password"
-            } else {
-                "host all all all trust"
-            })
+    /// When a file cannot be read or is invalid.
+    pub fn load(certs_dir: Option<&Path>, hba_file: Option<&Path>) -> Result<Access> {
+        let rules = match (hba_file, certs_dir) {
+            (Some(path), _) => Rules::read(path)?,
+            (None, Some(_)) => Rules::parse("hostssl all all all cert-password", Path::new(""))?,
+            (None, None) => Rules::parse("host all all all trust", Path::new(""))?,
         };
-        // The node's key is the same after a restart, and so are the salts.
-        let secret = certificates
-            .map_or_else(|| sql::password::random_bytes::<32>().map(Vec::from), |own| Ok(own.key.clone()))?;
-        Ok(Access {
-            tls: certificates.map(ClientTls::new).transpose()?,
-            rules: rules.map_or_else(default, Ok)?,
-            secret,
-        })
+        if rules.is_empty() {
+            tracing::warn!("--hba-file has no rule for TCP connections: every client will be rejected");
+        }
+
+        let (certificates, secret) = match certs_dir {
+            Some(directory) => {
+                let files = certificates::load(directory)?;
+                // The node's key is the same after a restart, and so are the salts.
+                (Some(Certificates::new(directory, &files).with_context(|| flag(directory))?), files.key)
+            }
+            None => (None, Vec::from(sql::password::random_bytes::<32>()?)),
+        };
+        Ok(Access { certificates, hba_file: hba_file.map(Path::to_owned), rules: Mutex::new(Arc::new(rules)), secret })
+    }
+
+    /// The current rules.
+    pub fn rules(&self) -> Arc<Rules> {
+        Arc::clone(&self.rules.lock())
+    }
+
+    /// The current TLS configuration for SQL clients, if the node has certificates.
+    pub fn client_tls(&self) -> Option<ClientTls> {
+        self.certificates.as_ref().map(|loaded| loaded.for_clients.lock().clone())
+    }
+
+    /// The TLS configuration for other nodes, which follows reloads.
+    pub fn node_tls(&self) -> Option<ReloadableTls> {
+        self.certificates.as_ref().map(|loaded| loaded.for_nodes.clone())
+    }
+
+    /// Reads the certificates again. Returns whether the node has any.
+    ///
+    /// # Errors
+    /// When they are invalid. The previous ones stay in use.
+    pub fn reload_certificates(&self) -> Result<bool> {
+        let Some(loaded) = &self.certificates else { return Ok(false) };
+        loaded.reload().with_context(|| flag(&loaded.directory))?;
+        Ok(true)
+    }
+
+    /// Reads the rules again. Returns whether the node has a file of rules.
+    ///
+    /// # Errors
+    /// When the file is invalid, or empty as while it is being saved. The previous rules stay in use.
+    pub fn reload_rules(&self) -> Result<bool> {
+        let Some(path) = &self.hba_file else { return Ok(false) };
+        let rules = Rules::read(path)?;
+        ensure!(!rules.is_empty(), "--hba-file {} has no rule for TCP connections", path.display());
+        *self.rules.lock() = Arc::new(rules);
+        Ok(true)
+    }
+}
+
+fn flag(certs_dir: &Path) -> String {
+    format!("--certs-dir {}", certs_dir.display())
+}
+
+impl Certificates {
+    fn new(directory: &Path, files: &NodeTls) -> Result<Certificates> {
+        let for_nodes = ReloadableTls::new(files)?;
+        let for_clients = Mutex::new(ClientTls::new(files)?);
+        let verified = files.verify();
+        if let Err(error) = &verified {
+            tracing::warn!(%error, "other nodes and `meridian node` may reject this node's certificate");
+        }
+        Ok(Certificates { directory: directory.to_owned(), for_nodes, for_clients, suit_nodes: verified.is_ok() })
+    }
+
+    fn reload(&self) -> Result<()> {
+        let files = certificates::load(&self.directory)?;
+        let for_clients = ClientTls::new(&files)?;
+        if self.suit_nodes {
+            files.verify()?;
+        }
+
+        self.for_nodes.replace(&files)?;
+        *self.for_clients.lock() = for_clients;
+        Ok(())
     }
 }
 
 impl ClientTls {
-    fn new(certificates: &NodeTls) -> Result<ClientTls> {
-        let read = |pem: &[u8]| CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>();
-        let (mut authorities, provider) = (RootCertStore::empty(), Arc::new(rustls::crypto::ring::default_provider()));
-        read(&certificates.authority)?.into_iter().try_for_each(|authority| authorities.add(authority))?;
-        let clients = WebPkiClientVerifier::builder_with_provider(Arc::new(authorities), provider.clone());
-        let chain = read(&certificates.certificate)?;
-        let own = X509Certificate::from_der(chain.first().context("the node's certificate is empty")?).ok();
-        let hash = own.and_then(|own| own.signature_algorithm()?.digest_algorithm());
-        let end_point = hash.map(|hash| {
-            if hash == DigestAlgorithm::Sha1 { DigestAlgorithm::Sha256 } else { hash }.digest_data(&chain[0])
-        });
-        let config = ServerConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()?
-            .with_client_cert_verifier(clients.allow_unauthenticated().build()?)
-            .with_single_cert(
-                chain,
-                PrivateKeyDer::from_pem_slice(&certificates.key).context("the node's key cannot be read")?,
-            )
-            .context("the node's key does not fit its certificate")?;
+    fn new(files: &NodeTls) -> Result<ClientTls> {
+        let config = files.server_config(false)?;
+        let own = CertificateDer::from_pem_slice(&files.certificate)?;
+        let hash = X509Certificate::from_der(&own).ok().and_then(|own| own.signature_algorithm()?.digest_algorithm());
+        let end_point = hash
+            .map(|hash| if hash == DigestAlgorithm::Sha1 { DigestAlgorithm::Sha256 } else { hash }.digest_data(&own));
         Ok(ClientTls { acceptor: Arc::new(config).into(), end_point })
     }
 }

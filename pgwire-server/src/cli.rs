@@ -21,6 +21,7 @@ mod permissions;
 mod recover;
 mod reference;
 mod remote;
+mod signals;
 mod start;
 mod time_zones;
 
@@ -38,9 +39,8 @@ use crate::access::certificates::{create_authority, create_client, create_node};
 /// Runs the command that the process's arguments name.
 pub fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    crate::logging::start(arguments.log_format, arguments.log_directives());
+    crate::logging::start(arguments.log_format, &arguments.log_directives());
     crate::mutants::check_selected();
-    raise_file_limit();
     sql::install_meter(crate::allocator::held_bytes);
     let result = match arguments.command {
         Command::Demo(demo) => demo::run(&demo),

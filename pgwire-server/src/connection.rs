@@ -22,7 +22,9 @@ mod authentication;
 mod copy;
 mod disconnect;
 mod extended;
+mod keepalive;
 mod portals;
+mod refusal;
 mod rows;
 mod shutdown;
 mod simple;
@@ -43,6 +45,7 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use pgwire::messages::response::{NotificationResponse, ReadyForQuery, TransactionStatus as WireStatus};
 use pgwire::messages::startup::ParameterStatus;
+use raft_groups::network::SocketHandle;
 use sql::{CancelToken, Session, SqlError, SqlNode, TransactionStatus};
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -51,7 +54,9 @@ use crate::admission::{Admission, Ticket};
 use crate::metrics::Metrics;
 use crate::wire::{Framed, Frontend, WireError, backend};
 use extended::Portal;
+use keepalive::Keepalive;
 use portals::Portals;
+pub use refusal::refuse;
 use rows::Scratch;
 pub use shutdown::Shutdown;
 use shutdown::ShutdownListener;
@@ -61,7 +66,7 @@ pub struct Shared {
     /// Where sessions are opened.
     pub sql: SqlNode,
     /// Who comes in.
-    pub access: Access,
+    pub access: Arc<Access>,
     /// The queue of new transactions.
     pub admission: Arc<Admission>,
     /// Where connections run.
@@ -124,6 +129,8 @@ struct Connection<S> {
     scratch: Scratch,
     /// The admission slot of the open transaction, if it started on a congested node.
     ticket: Option<Ticket>,
+    /// Absent unless the connection is over TCP.
+    keepalive: Option<Keepalive>,
     /// When the statement at hand began.
     begun: tokio::time::Instant,
     /// An error was sent: everything up to the next Sync is skipped.
@@ -132,12 +139,19 @@ struct Connection<S> {
     is_ready: bool,
 }
 
-/// Serves the client at an address until it leaves.
-pub async fn serve(socket: impl startup::Socket, client: SocketAddr, server: SocketAddr, shared: Arc<Shared>) {
-    let (probing, is_disconnected) = disconnect::probe(&socket);
+/// Serves the client at an address until it leaves. `tcp` refers to the socket, if it came from a listener.
+pub async fn serve(
+    socket: impl startup::Socket,
+    tcp: Option<SocketHandle>,
+    client: SocketAddr,
+    server: SocketAddr,
+    shared: Arc<Shared>,
+) {
+    let is_disconnected = disconnect::probe(tcp.clone());
     let mut shutdown_listener = shared.shutdown.listen();
     let started = Box::pin(startup::start(Box::new(socket), client.ip(), &shared, &mut shutdown_listener)).await;
     let Some((mut framed, session)) = started else { return };
+    let keepalive = tcp.inspect(SocketHandle::admit).map(|tcp| Keepalive::start(tcp, &session, &shared));
     session.set_addresses(client, server);
     session.watch_client(is_disconnected);
     framed.give_up_at(session.termination().clone());
@@ -157,6 +171,7 @@ pub async fn serve(socket: impl startup::Socket, client: SocketAddr, server: Soc
         portals: Portals::new(),
         scratch: Scratch::default(),
         ticket: None,
+        keepalive,
         begun: tokio::time::Instant::now(),
         skipping: false,
         is_ready: false,
@@ -164,7 +179,6 @@ pub async fn serve(socket: impl startup::Socket, client: SocketAddr, server: Soc
     if let Err(error) = connection.run().await {
         connection.say_goodbye(error).await;
     }
-    drop(probing);
     connection.portals.clear();
     connection.session.close().await;
     connection.framed.close().await;
@@ -342,7 +356,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         self.framed.send(&backend::error("ERROR", error));
     }
 
+    fn follow_tcp_settings(&self) {
+        if let Some(keepalive) = &self.keepalive {
+            keepalive.follow(self.session.tcp_settings());
+        }
+    }
+
     async fn ready(&mut self) -> Result<(), WireError> {
+        self.follow_tcp_settings();
         self.send_notices();
         let status = match self.session.transaction_status() {
             TransactionStatus::Idle => {

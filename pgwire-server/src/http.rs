@@ -14,7 +14,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use clock::Tasks;
 use kv::node::Waiting;
-use tokio::net::TcpListener;
+use raft_groups::network::{AcceptedSocket, BoundedListener};
 use tokio::task::JoinHandle;
 
 use crate::faults::Hooks;
@@ -55,7 +55,7 @@ impl HttpState {
 }
 
 /// Serves on a bound listener until the task is ended.
-pub fn serve(listener: TcpListener, state: HttpState, tasks: &Tasks) -> JoinHandle<()> {
+pub fn serve(listener: BoundedListener, state: HttpState, tasks: &Tasks) -> JoinHandle<()> {
     let router = Router::new()
         .route("/health", get(health))
         .route("/health/live", get(live))
@@ -66,18 +66,26 @@ pub fn serve(listener: TcpListener, state: HttpState, tasks: &Tasks) -> JoinHand
         .route("/faults/engine", post(faults::set_engine))
         .with_state(state);
     tasks.spawn("http", async move {
-        if let Err(error) = axum::serve(listener, router).await {
+        if let Err(error) = axum::serve(HttpListener(listener), router).await {
             tracing::error!(%error, "the HTTP port stopped");
         }
     })
 }
 
-/// Where the HTTP port listens.
-///
-/// # Errors
-/// When the address cannot be bound.
-pub async fn bind(address: SocketAddr) -> std::io::Result<TcpListener> {
-    TcpListener::bind(address).await
+/// Admits no socket, so the oldest connections make room when the port is full.
+struct HttpListener(BoundedListener);
+
+impl axum::serve::Listener for HttpListener {
+    type Io = AcceptedSocket;
+    type Addr = SocketAddr;
+
+    async fn accept(&mut self) -> (AcceptedSocket, SocketAddr) {
+        self.0.accept().await
+    }
+
+    fn local_addr(&self) -> std::io::Result<SocketAddr> {
+        Ok(self.0.address())
+    }
 }
 
 /// Always 200: a node that needs a restart exits by itself.

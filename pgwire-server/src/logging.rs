@@ -30,6 +30,21 @@ pub enum LogFormat {
     Json,
 }
 
+/// Libraries that report routine events, such as a peer that has not started yet, as warnings or errors.
+const QUIET_LIBRARIES: [(&str, &str); 3] = [
+    ("openraft", "openraft=error,openraft::raft::raft_inner=off,openraft::core::heartbeat=off"),
+    ("fjall", "fjall=warn"),
+    ("lsm_tree", "lsm_tree=warn"),
+];
+
+/// Extends a filter whose general level is `warn` or `info`, to silence the routine messages of libraries it does not name.
+pub(crate) fn with_quiet_libraries(filter: &str) -> String {
+    let is_for_operators =
+        filter.split(',').any(|directive| matches!(&*directive.to_ascii_lowercase(), "warn" | "info"));
+    let quiet = QUIET_LIBRARIES.iter().filter(|(library, _)| is_for_operators && !filter.contains(*library));
+    quiet.fold(filter.to_owned(), |all, (_, directives)| format!("{all},{directives}"))
+}
+
 /// Starts logging. A second start in one process changes nothing.
 pub fn start(format: LogFormat, directives: &str) {
     let filter = EnvFilter::try_new(directives).unwrap_or_else(|error| {

@@ -1,6 +1,7 @@
 //! What a node counts, in Prometheus's text format.
 
 mod admission;
+mod clients;
 mod transactions;
 
 use std::sync::Arc;
@@ -16,10 +17,13 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
 
 use admission::AdmissionMetrics;
+pub use clients::ClientMetrics;
 use transactions::TransactionMetrics;
 
 /// The counters of one node.
 pub struct Metrics {
+    /// Limits, refusals and reloads.
+    pub clients: ClientMetrics,
     registry: Mutex<Registry>,
     connections: Gauge,
     connections_total: Counter,
@@ -102,6 +106,7 @@ impl Metrics {
     /// Counters at zero.
     pub fn new() -> Arc<Self> {
         let metrics = Metrics {
+            clients: ClientMetrics::default(),
             connections: Gauge::default(),
             connections_total: Counter::<u64, AtomicU64>::default(),
             statements: Counter::default(),
@@ -137,6 +142,7 @@ impl Metrics {
         let mut registry = Registry::with_prefix("meridian");
         registry.register("sql_connections", "Open SQL connections", self.connections.clone());
         registry.register("sql_connections_opened", "SQL connections opened", self.connections_total.clone());
+        self.clients.register(&mut registry);
         registry.register("sql_statements", "Successful SQL statements", self.statements.clone());
         registry.register(
             "sql_statement_seconds",
@@ -226,6 +232,7 @@ impl Metrics {
         self.transactions.set(&readings.gateway, readings.store);
         self.log_syncs.inner().store(readings.log.batches, Ordering::Relaxed);
         self.log_entries.inner().store(readings.log.entries, Ordering::Relaxed);
+        self.clients.count_open_files();
         self.replicas.set(readings.replicas);
         self.leases.set(readings.leases);
         self.requests.set(readings.requests);

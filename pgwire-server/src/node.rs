@@ -10,10 +10,13 @@
 //! queries, one for the HTTP port.
 
 pub mod cluster_view;
+mod files;
 mod memory;
+mod reload;
 mod runtimes;
 mod security_history;
 mod sql_port;
+mod startup_status;
 mod storage;
 mod time;
 mod time_zones;
@@ -26,14 +29,16 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clock::{ClockFault, Random, Tasks, TimeSource};
+use kv::liveness::Membership;
 use kv::locality::Locality;
 use kv::node::{Begin, Node, NodeConfig, Waiting};
 use kv::stall::StallMonitor;
 use raft_groups::disk::Dir;
-use raft_groups::network::{GrpcConfig, GrpcTransport, NodeTls};
+use raft_groups::network::{BoundedListener, GrpcConfig, GrpcTransport};
 use raft_groups::{GroupConfig, NodeId, Transport, WalOptions};
 use sql::{ColumnCacheSize, ColumnFileRoom, SqlNode, SqlNodeConfig, SqlSettings};
 use tokio::runtime::Runtime;
+use tokio::sync::Notify;
 
 use crate::access::Access;
 use crate::admission::Admission;
@@ -41,9 +46,12 @@ use crate::connection::{Shared, Shutdown};
 use crate::faults::{FaultyDir, FaultyEngine, FaultyTime, FaultyTransport, Hooks};
 use crate::http::{self, HttpState, NodeProbe};
 use crate::metrics::Metrics;
+pub use files::FileBudget;
 pub use memory::{MemoryBudget, machine_bytes};
 pub use runtimes::Runtimes;
 pub use security_history::SecurityMode;
+use sql_port::SqlPort;
+use startup_status::StartupStatus;
 pub(crate) use storage::Storage;
 pub use time::{NodeTime, UNKEPT_CLOCK_ERROR};
 
@@ -70,12 +78,14 @@ pub struct NodeOptions {
     pub advertise_addr: Option<String>,
     /// Where health and metrics are asked for.
     pub http_addr: SocketAddr,
-    /// What it shows to other nodes and demands of them; without, it speaks to anybody in the clear.
-    pub certificates: Option<NodeTls>,
     /// The security flags, which are checked against the store's history.
     pub security: SecurityMode,
-    /// What it demands of clients.
-    pub access: Access,
+    /// Its certificates, and what it demands of clients.
+    pub access: Arc<Access>,
+    /// Notified to make it reload those.
+    pub reload_requests: Arc<Notify>,
+    /// The file descriptors that its parts may hold.
+    pub files: FileBudget,
     /// Where it stands.
     pub locality: Locality,
     /// Its clock.
@@ -97,14 +107,19 @@ pub struct NodeOptions {
 }
 
 impl NodeOptions {
-    fn column_cache_size(&self, data: &dyn Dir) -> ColumnCacheSize {
+    fn sql_settings(&self, data: &dyn Dir) -> SqlSettings {
         let file = ColumnFileRoom {
             directory: self.data.clone(),
             capacity_bytes: self.memory.column_file_on(data.free_bytes().unwrap_or(0)),
             // Long before writes are refused.
             free_bytes_min: self.settings.disk_floor_bytes.saturating_mul(4),
         };
-        ColumnCacheSize { memory_bytes: self.memory.column_cache, file: Some(file) }
+        SqlSettings {
+            query_memory_bytes: self.memory.sql,
+            column_cache: ColumnCacheSize { memory_bytes: self.memory.column_cache, file: Some(file) },
+            connections: self.files.connections,
+            ..SqlSettings::default()
+        }
     }
 }
 
@@ -161,13 +176,20 @@ impl StartingNode {
         let clock = options.fault_hooks.then(|| FaultyTime::new(Arc::clone(&time)));
         let time = clock.clone().map_or(time, |clock| clock as Arc<dyn TimeSource>);
         let (path, error, memory) = (options.data.clone(), options.time.max_error(), options.memory);
-        let security = options.security;
+        let (security, files) = (options.security, options.files);
         let stalls = Arc::clone(&options.stalls);
         watchdog::start(&stalls);
-        let mut storage = raft.blocking(move || Storage::open(&path, time, error, memory, security, &stalls)).await?;
-        let (tls, kv_callers) = (options.certificates.clone(), Some(clients.clone()));
+        let mut storage =
+            raft.blocking(move || Storage::open(&path, time, error, memory, files, security, &stalls)).await?;
+        let (tls, kv_callers) = (options.access.node_tls(), Some(clients.clone()));
         let throttle = options.fault_hooks.then(Arc::default);
-        let config = GrpcConfig { tls, kv_callers, throttle: throttle.clone(), ..GrpcConfig::default() };
+        let config = GrpcConfig {
+            tls,
+            kv_callers,
+            sockets: files.rpc_sockets(),
+            throttle: throttle.clone(),
+            ..GrpcConfig::default()
+        };
         let transport = GrpcTransport::new(NodeId(0), 0, Arc::clone(&storage.hlc), raft.clone(), config);
         let bound = transport.serve(options.rpc_addr).await;
         let bound = bound.with_context(|| format!("cannot listen for other nodes on {}", options.rpc_addr))?;
@@ -211,22 +233,51 @@ impl StartingNode {
         }
     }
 
+    /// Binds the SQL port and the HTTP port.
+    async fn bind(&self) -> Result<(BoundedListener, BoundedListener)> {
+        let NodeOptions { sql_addr, http_addr, files, .. } = self.options;
+        let sql = BoundedListener::bind(sql_addr, files.sql_sockets()).await;
+        let sql = sql.with_context(|| format!("cannot listen for clients on {sql_addr}"))?;
+        let http = self.http.spawn("bind", BoundedListener::bind(http_addr, files.http_sockets())).await?;
+        Ok((sql, http.with_context(|| format!("cannot listen on {http_addr}"))?))
+    }
+
+    /// Starts answering SQL clients and reload requests, neither of which may wait for the cluster.
+    fn start_sql_port(
+        &self,
+        listener: BoundedListener,
+        waiting: &Waiting,
+        metrics: &Arc<Metrics>,
+        tasks: &Tasks,
+    ) -> Arc<SqlPort> {
+        let NodeOptions { access, reload_requests, files, beginning, .. } = &self.options;
+        metrics.clients.set_limits(files.connections.max, files.process_limit);
+        reload::start(Arc::clone(reload_requests), Arc::clone(access), Arc::clone(metrics), tasks);
+
+        let join = match beginning {
+            Beginning::Join(join) if self.storage.is_new => {
+                Some(join.iter().chain([&self.rpc_address]).cloned().collect())
+            }
+            _ => None,
+        };
+        let startup = StartupStatus::new(self.seen_transport(), join, waiting.clone());
+        SqlPort::start(listener, startup, Arc::clone(access), Arc::clone(metrics), tasks)
+    }
+
     /// Becomes part of a cluster, and serves clients.
     ///
     /// # Errors
     /// When the cluster refuses it, or a port is taken.
     pub async fn serve(self) -> Result<RunningNode> {
-        let sql_listener = sql_port::bind(self.options.sql_addr).await?;
-        let sql_addr = sql_listener.local_addr()?;
-        let http_listener = self.http.spawn("bind", http::bind(self.options.http_addr)).await?;
-        let http_listener = http_listener.with_context(|| format!("cannot listen on {}", self.options.http_addr))?;
-        let http_addr = http_listener.local_addr()?;
+        let (sql_listener, http_listener) = self.bind().await?;
+        let (sql_addr, http_addr) = (sql_listener.address(), http_listener.address());
         let transport = self.seen_transport();
-        let columns = self.options.column_cache_size(&*self.storage.dir);
-        let begin = begin(self.options.beginning, &self.rpc_address, &transport, &self.storage);
+        let settings = self.options.sql_settings(&*self.storage.dir);
         // From here on those who watch the node hear what it waits for.
         let (metrics, waiting, probe) = (Metrics::new(), Waiting::default(), Arc::new(OnceLock::new()));
         let (connections, transactions) = (self.clients.scope(), Arc::new(OnceLock::new()));
+        let sql_port = self.start_sql_port(sql_listener, &waiting, &metrics, &connections);
+        let begin = begin(self.options.beginning, &self.rpc_address, &transport, &self.storage);
         let state = HttpState {
             node: Arc::clone(&probe),
             transactions: Arc::clone(&transactions),
@@ -247,13 +298,7 @@ impl StartingNode {
             tasks: self.clients.clone(),
             raft_tasks: self.raft.clone(),
             random: self.random.clone(),
-            settings: kv::Settings {
-                row_cache_bytes: memory.row_cache as u64,
-                awake_replicas: memory.awake_replicas as u64,
-                // Gathering spares processor time and costs latency, so it begins where processors are short.
-                commit_siblings: std::thread::available_parallelism().map_or(1, usize::from) + 1,
-                ..self.options.settings
-            },
+            settings: kv_settings(self.options.settings, memory),
             groups: GroupConfig::default(),
             wal: WalOptions { cache_bytes: memory.memtable, ..WalOptions::default() },
             locality: self.options.locality,
@@ -264,7 +309,7 @@ impl StartingNode {
             waiting,
         };
         let kv = self.clients.spawn("start node", Node::start(config)).await??;
-        let sql = start_sql(&kv, &time, &self.clients, &self.queries, &self.random, memory, columns);
+        let sql = start_sql(&kv, &time, &self.clients, &self.queries, &self.random, memory, settings);
         let (sql, counts) = unless_failed(&kv, sql).await?;
         let (access, tasks) = (self.options.access, connections.clone());
         let admission = Admission::new(kv.store().load().clone(), connections.clone(), Arc::clone(&metrics));
@@ -272,7 +317,8 @@ impl StartingNode {
         // The first and only word on them.
         let _ = transactions.set(counts);
         let _ = probe.set(NodeProbe::new(&kv, &shared));
-        drop(sql_port::serve(sql_listener, Arc::clone(&shared)));
+        sql_port.open(Arc::clone(&shared));
+        drop(connections.spawn("pg_reload_conf", reload::forward(shared.sql.clone(), self.options.reload_requests)));
         let kv = Arc::new(kv);
         drop(connections.spawn("compare time zone rules", time_zones::watch(Arc::clone(&shared))));
         drop(connections.spawn("drain", drain(Arc::clone(&kv), Arc::clone(&shared), self.options.drain_grace)));
@@ -300,6 +346,17 @@ async fn drain(kv: Arc<Node>, clients: Arc<Shared>, grace: Duration) {
     kv.on_drain(clients.stop(grace)).await;
 }
 
+/// Adds the settings that follow from the machine.
+fn kv_settings(given: kv::Settings, memory: MemoryBudget) -> kv::Settings {
+    kv::Settings {
+        row_cache_bytes: memory.row_cache as u64,
+        awake_replicas: memory.awake_replicas as u64,
+        // Gathering spares processor time and costs latency, so it begins where processors are short.
+        commit_siblings: std::thread::available_parallelism().map_or(1, usize::from) + 1,
+        ..given
+    }
+}
+
 /// Transactions and SQL over a node's ranges.
 async fn start_sql(
     kv: &Node,
@@ -308,7 +365,7 @@ async fn start_sql(
     queries: &Tasks,
     random: &Random,
     memory: MemoryBudget,
-    column_cache: ColumnCacheSize,
+    settings: SqlSettings,
 ) -> Result<(SqlNode, txn::SharedCounts)> {
     time.register(kv).await.map_err(|error| anyhow::anyhow!("the node cannot be registered: {error}"))?;
     let database = txn::Database::new(
@@ -327,7 +384,7 @@ async fn start_sql(
         tasks: clients.clone(),
         query_tasks: queries.clone(),
         random: random.fork("sql"),
-        settings: SqlSettings { query_memory_bytes: memory.sql, column_cache, ..SqlSettings::default() },
+        settings,
     });
     Ok((sql.await.map_err(|error| anyhow::anyhow!("the catalog cannot be read: {error}"))?, counts))
 }
@@ -393,6 +450,14 @@ impl RunningNode {
     /// Returns once the node cannot go on, with the reason: it must be [abandoned](RunningNode::abandon) then.
     pub async fn failed(&self) -> String {
         self.kv.failed().await
+    }
+
+    /// Whether the cluster has removed this node for good.
+    pub fn is_decommissioned(&self) -> bool {
+        let nodes = self.kv.admin().nodes();
+        nodes
+            .iter()
+            .any(|node| node.descriptor.node_id == self.node_id() && node.membership == Membership::Decommissioned)
     }
 
     /// Stops at once, as a process that is killed: what the node would still say or write may be wrong. Readiness is gone

@@ -15,5 +15,6 @@ pub mod backend;
 mod framed;
 mod frontend;
 
+pub(crate) use framed::MAX_STARTUP_BYTES;
 pub use framed::{Framed, WireError};
 pub use frontend::{Bind, Frontend, Parse, StartupPacket, Target};

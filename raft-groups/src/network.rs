@@ -20,6 +20,7 @@ mod bottleneck;
 mod endpoint;
 mod frame;
 mod grpc;
+mod listener;
 mod sim;
 mod window;
 mod wire_versions;
@@ -34,7 +35,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 
 pub use bottleneck::Throttle;
-pub use grpc::{GrpcConfig, GrpcTransport, NODE_NAME, NodeTls};
+pub use grpc::{GrpcConfig, GrpcTransport, NODE_NAME, NodeTls, ReloadableTls};
+pub use listener::{AcceptedSocket, BoundedListener, SocketHandle, SocketLimits};
 pub use sim::{LinkFaults, Observer, Passage, SimNetwork, SimTransport, Stage};
 pub(crate) use window::is_large;
 pub use wire_versions::WireVersions;

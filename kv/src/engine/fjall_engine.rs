@@ -98,11 +98,13 @@ pub struct FjallOptions {
     /// Threads for flushes and compactions; at least 1. The first of several only flushes, and spins for as long as a compaction waits
     /// for one of the others: so there should be more of those than compactions run at once.
     pub worker_threads: usize,
+    /// How many table and blob files stay open; at least 10.
+    pub cached_files: usize,
 }
 
 impl Default for FjallOptions {
     fn default() -> Self {
-        FjallOptions { cache_bytes: 64 << 20, memtable_bytes: 16 << 20, worker_threads: 4 }
+        FjallOptions { cache_bytes: 64 << 20, memtable_bytes: 16 << 20, worker_threads: 4, cached_files: 900 }
     }
 }
 
@@ -165,6 +167,7 @@ impl FjallEngine {
     pub fn open(path: &Path, options: FjallOptions) -> Result<Self, EngineError> {
         let database = Database::builder(path)
             .cache_size(options.cache_bytes)
+            .max_cached_files(Some(options.cached_files))
             .worker_threads(options.worker_threads.max(1))
             .max_journaling_size(u64::MAX)
             .open()

@@ -35,7 +35,10 @@ pub(super) async fn establish(
     let own_ns = u64::try_from(config.hlc.max_clock_error().as_nanos()).unwrap_or(u64::MAX);
     let cluster_ns = identity.max_clock_error_ns;
     if own_ns != cluster_ns {
-        return Err(NodeError::ClockError { cluster_ms: cluster_ns / 1_000_000, own_ms: own_ns / 1_000_000 });
+        return Err(NodeError::ClockError {
+            cluster: Duration::from_nanos(cluster_ns),
+            own: Duration::from_nanos(own_ns),
+        });
     }
     let identity = upgrade(config, identity)?;
     super::upgrade::enforce(&identity, &config.settings, &*config.transport, registry.gates());
@@ -118,8 +121,10 @@ async fn join(config: &NodeConfig, addresses: &[String]) -> Joined {
     loop {
         for address in addresses.iter().filter(|address| **address != config.address) {
             let answer = config.transport.call_address(address, Class::Kv, body.clone(), JOIN_TIMEOUT).await;
+            let needs_operator = matches!(answer, Err(raft_groups::NetworkError::Clock { .. }));
             match answer.map_err(|error| error.to_string()).and_then(read_joined) {
                 Ok(joined) => return joined,
+                Err(reason) if needs_operator && rounds % 50 == 10 => tracing::error!(address, reason, "cannot join"),
                 Err(reason) if rounds % 50 == 10 => tracing::info!(address, reason, "not joined yet"),
                 Err(reason) => tracing::debug!(address, reason, "not joined yet"),
             }

@@ -59,6 +59,16 @@ impl Begin {
     }
 }
 
+/// Whether the node at an address answers, and belongs to a cluster or is founding one.
+pub async fn has_cluster(transport: &dyn Transport, address: &str) -> bool {
+    let ping = NodeRequest::encode_kind(NodeRequestKind::Ping(Ping {}));
+    match transport.call_address(address, Class::Kv, ping, PROBE_TIMEOUT).await {
+        Ok(_) => true,
+        Err(NetworkError::Refused { reason, .. }) => reason != UNINITIALIZED,
+        Err(_) => false,
+    }
+}
+
 struct InitHandler {
     peers: Vec<String>,
     address: String,

@@ -8,7 +8,7 @@
 //!
 //! The authority's key is kept elsewhere: whoever has it can come in as anybody. No file is ever overwritten.
 
-#![allow(clippy::disallowed_methods, reason = "these files are read before a node runs, and never in the simulator")]
+#![allow(clippy::disallowed_methods, reason = "these files are never read in the simulator")]
 
 use std::fs::{self, OpenOptions};
 use std::io::Write;

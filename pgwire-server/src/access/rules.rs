@@ -6,11 +6,21 @@
 //!   hostssl                         shop,wiki  all        all          scram-sha-256
 //! ```
 //!
-//! The first line that fits decides; a client that none fits is refused. What PostgreSQL has besides is refused when the file is read.
+//! The first line that fits decides; a client that none fits is refused. Lines for Unix sockets or GSSAPI
+//! encryption fit no client. Anything else that we cannot honour is an error when the file is read.
+
+mod network;
+mod syntax;
+#[cfg(test)]
+mod tests;
 
 use std::net::IpAddr;
+use std::path::Path;
 
 use anyhow::{Context, Result, bail, ensure};
+
+use network::Network;
+use syntax::{Field, Token};
 
 /// All of them, in order.
 #[derive(Debug)]
@@ -20,11 +30,28 @@ pub struct Rules(Vec<Rule>);
 struct Rule {
     /// Whether it is for connections with TLS, or for those without; none for both.
     is_encrypted: Option<bool>,
-    databases: Vec<String>,
-    users: Vec<String>,
-    /// A network and the length of its prefix; none for all.
-    network: Option<(IpAddr, u32)>,
-    method: Method,
+    databases: Field,
+    users: Field,
+    network: Network,
+    requirement: Requirement,
+}
+
+/// What a rule demands of a client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Requirement {
+    /// The authentication method.
+    pub method: Method,
+    /// The option `clientcert`, which applies in addition.
+    pub certificate: Option<ClientCertificate>,
+}
+
+/// The values of the option `clientcert`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClientCertificate {
+    /// Any certificate from the CA.
+    VerifyCa,
+    /// One for the client's user.
+    VerifyFull,
 }
 
 /// How a client shows who it is.
@@ -58,50 +85,105 @@ pub struct Visitor<'a> {
 }
 
 impl Rules {
-    /// Reads the text of a file.
-    ///
-    /// # Errors
-    /// For the first line that is not understood, with its number.
-    pub fn parse(text: &str) -> Result<Rules> {
-        let lines =
-            (1..).zip(text.lines()).map(|(number, line)| (number, line.split('#').next().unwrap_or_default().trim()));
-        let rules = lines
-            .filter(|(_, line)| !line.is_empty())
-            .map(|(number, line)| Rule::parse(line).with_context(|| format!("line {number}")));
-        rules.collect::<Result<_>>().map(Rules)
+    /// Reads a file. An error names the file, the line and the cause.
+    pub(super) fn read(path: &Path) -> Result<Rules> {
+        syntax::read(path)
+            .and_then(|text| Rules::parse(&text, path))
+            .with_context(|| format!("--hba-file {}", path.display()))
     }
 
-    /// The method of the first rule that fits. `is_member` says whether the visitor's user is a member of a role.
-    pub fn method(&self, visitor: Visitor<'_>, is_member: impl Fn(&str) -> bool) -> Option<Method> {
-        let is_database = |name: &String| match &**name {
-            "all" => true,
-            "sameuser" => visitor.database == visitor.user,
-            "samerole" => is_member(visitor.database),
-            name => name == visitor.database,
+    /// Parses the text of the file at `path`.
+    pub(super) fn parse(text: &str, path: &Path) -> Result<Rules> {
+        let mut rules = Vec::new();
+        for (line, fields) in syntax::lines(text, path, 0)? {
+            match Rule::parse(fields).with_context(|| format!("line {line}"))? {
+                Some(rule) => rules.push(rule),
+                None => tracing::info!(line, "a local or hostgssenc rule in --hba-file matches no client"),
+            }
+        }
+        Ok(Rules(rules))
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// What the first rule that fits demands. `is_member` says whether the visitor's user is a member of a role.
+    pub fn requirement(&self, visitor: Visitor<'_>, is_member: impl Fn(&str) -> bool) -> Option<Requirement> {
+        let is_database = |name: &Token| match name.keyword() {
+            Some("all") => true,
+            Some("sameuser") => visitor.database == visitor.user,
+            Some("samerole" | "samegroup") => is_member(visitor.database),
+            // Stands for physical replication connections, which are refused.
+            Some("replication") => false,
+            _ => name.text == visitor.database,
         };
-        let is_user = |name: &String| name.strip_prefix('+').map_or(name == "all" || name == visitor.user, &is_member);
+        let is_user = |name: &Token| match name.keyword() {
+            Some("all") => true,
+            Some(word) if word.starts_with('+') => is_member(&word[1..]),
+            _ => name.text == visitor.user,
+        };
         let fits = |rule: &&Rule| {
             rule.is_encrypted.is_none_or(|wanted| wanted == visitor.is_encrypted)
-                && rule.network.is_none_or(|network| is_within(visitor.address.to_canonical(), network))
+                && rule.network.contains(visitor.address)
                 && rule.databases.iter().any(is_database)
                 && rule.users.iter().any(is_user)
         };
-        self.0.iter().find(fits).map(|rule| rule.method)
+        self.0.iter().find(fits).map(|rule| rule.requirement)
+    }
+}
+
+/// The fields of a line that have not been read yet.
+struct Fields(std::vec::IntoIter<Field>);
+
+impl Fields {
+    fn list(&mut self, what: &str) -> Result<Field> {
+        self.0.next().with_context(|| format!("the line ends before the {what}"))
+    }
+
+    fn single(&mut self, what: &str) -> Result<String> {
+        let mut list = self.list(what)?;
+        ensure!(list.len() == 1, "expected one {what}, found a comma-separated list");
+        Ok(list.remove(0).text)
     }
 }
 
 impl Rule {
-    fn parse(line: &str) -> Result<Rule> {
-        ensure!(!line.contains(['"', '@']), "quotes and included files are not supported");
-        let [kind, databases, users, address, method] = line.split_whitespace().collect::<Vec<_>>()[..] else {
-            bail!("expected five fields: type, databases, users, address and method");
-        };
-        let is_encrypted = match kind {
-            "host" => None,
+    /// `None` for a kind of connection that the node does not offer.
+    fn parse(fields: Vec<Field>) -> Result<Option<Rule>> {
+        let mut fields = Fields(fields.into_iter());
+        let kind = fields.single("connection type")?;
+        let is_encrypted = match kind.as_str() {
+            "host" | "hostnogssenc" => None,
             "hostssl" | "hostnossl" => Some(kind == "hostssl"),
-            other => bail!("the type `{other}` is not supported: use host, hostssl or hostnossl"),
+            "local" | "hostgssenc" => return Ok(None),
+            other => bail!("invalid connection type {other:?}: use host, hostssl or hostnossl"),
         };
-        let method = match method {
+
+        let databases = fields.list("database")?;
+        let users = fields.list("user")?;
+        let address = fields.single("address")?;
+        let network = Network::parse(&address, || fields.single("netmask"))?;
+        let method = Method::parse(&fields.single("authentication method")?)?;
+
+        let mut certificate = None;
+        for option in fields.0.flatten() {
+            certificate = Some(match option.text.as_str() {
+                "clientcert=verify-ca" => ClientCertificate::VerifyCa,
+                "clientcert=verify-full" => ClientCertificate::VerifyFull,
+                other => {
+                    bail!("option {other:?} is not supported: only clientcert=verify-ca and clientcert=verify-full are")
+                }
+            });
+            ensure!(kind == "hostssl", "clientcert can only be set on hostssl lines");
+        }
+        Ok(Some(Rule { is_encrypted, databases, users, network, requirement: Requirement { method, certificate } }))
+    }
+}
+
+impl Method {
+    fn parse(name: &str) -> Result<Method> {
+        Ok(match name {
             "trust" => Method::Trust,
             "reject" => Method::Reject,
             "password" => Method::Password,
@@ -109,64 +191,8 @@ impl Rule {
             "cert" => Method::Certificate,
             "cert-password" => Method::CertificateOrScram,
             other => bail!(
-                "the method `{other}` is not supported: use trust, reject, password, scram-sha-256, cert or cert-password"
+                "method {other:?} is not supported: use trust, reject, password, scram-sha-256, cert or cert-password"
             ),
-        };
-        let network = (address != "all").then(|| {
-            network_of(address)
-                .with_context(|| format!("`{address}` is neither `all` nor a network such as 10.0.0.0/8"))
-        });
-        let [databases, users] = [databases, users].map(|list| list.split(',').map(str::to_owned).collect());
-        Ok(Rule { is_encrypted, databases, users, network: network.transpose()?, method })
-    }
-}
-
-fn network_of(text: &str) -> Option<(IpAddr, u32)> {
-    let (address, bits) = text.split_once('/')?;
-    Some((address.parse().ok()?, bits.parse().ok()?))
-        .filter(|(address, bits): &(IpAddr, u32)| *bits <= if address.is_ipv4() { 32 } else { 128 })
-}
-
-fn is_within(address: IpAddr, (network, bits): (IpAddr, u32)) -> bool {
-    match (address, network) {
-        (IpAddr::V4(one), IpAddr::V4(other)) => (one.to_bits() ^ other.to_bits()).leading_zeros() >= bits,
-        (IpAddr::V6(one), IpAddr::V6(other)) => (one.to_bits() ^ other.to_bits()).leading_zeros() >= bits,
-        _ => false,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_first_rule_that_fits_decides() {
-        let text = "# Nobody else.\nhost all eve all reject\nhostssl all +admins 10.1.0.0/16 cert\nhostnossl sameuser,shop all ::1/128 md5 # old\n";
-        let rules = Rules::parse(text).unwrap();
-        let method = |address: &str, is_encrypted, database, user| {
-            rules.method(Visitor { address: address.parse().unwrap(), is_encrypted, database, user }, |role| {
-                role == "admins" && user != "bob"
-            })
-        };
-        assert_eq!(method("10.1.2.3", true, "shop", "eve"), Some(Method::Reject));
-        assert_eq!(method("::ffff:10.1.2.3", true, "shop", "ann"), Some(Method::Certificate));
-        assert_eq!(method("::1", false, "bob", "bob"), Some(Method::Scram));
-        assert_eq!(method("10.0.2.3", true, "shop", "ann"), None);
-        assert_eq!(method("10.1.2.3", false, "shop", "ann"), None);
-        assert_eq!(method("10.1.2.3", true, "shop", "bob"), None);
-        assert_eq!(method("::1", false, "wiki", "bob"), None);
-    }
-
-    #[test]
-    fn what_is_not_understood_is_refused() {
-        for line in [
-            "local all all peer",
-            "host all all all ldap",
-            "host all all ::1/129 trust",
-            "host all all example.org trust",
-            "host all all all cert map=a",
-        ] {
-            assert_eq!(Rules::parse(&format!("\n{line}")).unwrap_err().to_string(), "line 2");
-        }
+        })
     }
 }

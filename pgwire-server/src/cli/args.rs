@@ -26,18 +26,10 @@ pub(super) struct Arguments {
 }
 
 impl Arguments {
-    /// What to log: as told, or what suits the command. Below our own lines, openraft's complaint about a peer that is not
-    /// there yet says nothing to an operator: liveness reports peers.
-    pub fn log_directives(&self) -> &str {
-        match (&self.log, &self.command) {
-            (Some(directives), _) => directives,
-            (None, Command::Demo(_) | Command::Debug(_)) => {
-                "warn,openraft=error,openraft::raft::raft_inner=off,openraft::core::heartbeat=off"
-            }
-            (None, _) => {
-                "info,openraft=error,openraft::raft::raft_inner=off,openraft::core::heartbeat=off,fjall=warn,lsm_tree=warn"
-            }
-        }
+    /// What to log: as told, or what suits the command.
+    pub fn log_directives(&self) -> String {
+        let default = if matches!(self.command, Command::Demo(_) | Command::Debug(_)) { "warn" } else { "info" };
+        crate::logging::with_quiet_libraries(self.log.as_deref().unwrap_or(default))
     }
 }
 
@@ -308,9 +300,16 @@ pub(super) struct Start {
     /// Run without certificates: nothing is encrypted, anybody may pose as a node, and clients are trusted unless --hba-file says otherwise.
     #[arg(long, conflicts_with = "certs_dir")]
     pub insecure: bool,
-    /// Client authentication rules in the format of pg_hba.conf, read at startup.
+    /// Client authentication rules in the format of pg_hba.conf. SIGHUP reloads them, and the certificates.
     #[arg(long, value_name = "FILE")]
     pub hba_file: Option<PathBuf>,
+    /// Maximum number of SQL sessions on this node. Further clients get SQLSTATE 53300. [default: as many as the limit
+    /// of open files and the memory allow]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=262_143))]
+    pub max_connections: Option<u32>,
+    /// Sessions within --max-connections that only superusers may open. [default: 3]
+    #[arg(long, value_name = "N")]
+    pub superuser_reserved_connections: Option<u32>,
     /// Compiled tz database to use instead of the built-in time zone rules, such as /usr/share/zoneinfo. Read at startup.
     #[arg(long, value_name = "DIR")]
     pub time_zone_dir: Option<PathBuf>,

@@ -2,6 +2,7 @@
 //!
 //! The nodes are whole nodes, with logs, engines and a network of their own; they share the process, its clock and the runtimes.
 
+use std::io::Write;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -12,11 +13,13 @@ use kv::locality::Locality;
 use raft_groups::NodeId;
 
 use super::args::Demo;
-use super::start::stop_signal;
+use super::files::raise_file_limit;
+use super::signals::{self, stop_signal};
 use crate::access::Access;
 use crate::faults::LinkFault;
 use crate::node::{
-    Beginning, MemoryBudget, NodeOptions, NodeTime, RunningNode, Runtimes, SecurityMode, StartingNode, machine_bytes,
+    Beginning, FileBudget, MemoryBudget, NodeOptions, NodeTime, RunningNode, Runtimes, SecurityMode, StartingNode,
+    machine_bytes,
 };
 
 /// Names of regions, until there are more of them than names.
@@ -24,6 +27,7 @@ const REGIONS: [&str; 5] = ["amsterdam", "frankfurt", "dublin", "paris", "milan"
 
 pub(super) fn run(demo: &Demo) -> Result<()> {
     let runtimes = Runtimes::start()?;
+    let terminal_closed = signals::terminal_closed(&runtimes)?;
     super::permissions::create_private_files();
     let (path, temporary) = directory(demo)?;
     let result = runtimes.clients.block_on(async {
@@ -33,10 +37,12 @@ pub(super) fn run(demo: &Demo) -> Result<()> {
         let failed = futures::future::select_all(nodes.iter().map(|node| Box::pin(node.failed())));
         tokio::select! {
             signal = stop_signal() => signal?,
+            () = terminal_closed => {}
             (fault, _, _) = fenced => println!("\nthe clock must not be relied on: {fault}"),
             (failure, index, _) = failed => println!("\nnode {} cannot go on: {failure}", index + 1),
         }
-        println!("stopping");
+        // The terminal may be gone.
+        let _ = writeln!(std::io::stdout(), "stopping");
         for node in nodes {
             // Each hands its leases to those that are left.
             node.shutdown().await?;
@@ -72,7 +78,13 @@ fn region(demo: &Demo, index: u16) -> String {
     REGIONS.get(number).map_or_else(|| format!("region-{}", number + 1), |name| (*name).to_owned())
 }
 
-fn options(demo: &Demo, index: u16, path: &std::path::Path, beginning: Beginning) -> Result<NodeOptions> {
+fn options(
+    demo: &Demo,
+    index: u16,
+    path: &std::path::Path,
+    files: FileBudget,
+    beginning: Beginning,
+) -> Result<NodeOptions> {
     let local = |port: u16| SocketAddr::from(([127, 0, 0, 1], port));
     let locality: Locality = format!("region={}", region(demo, index)).parse().context("a region has a name")?;
     let data = path.join(format!("n{}", index + 1));
@@ -84,9 +96,10 @@ fn options(demo: &Demo, index: u16, path: &std::path::Path, beginning: Beginning
         rpc_addr: local(0),
         advertise_addr: None,
         http_addr: local(demo.http_port + index),
-        certificates: None,
         security: SecurityMode::Insecure,
-        access: Access::new(None, None)?,
+        access: Arc::new(Access::load(None, None)?),
+        reload_requests: Arc::default(),
+        files,
         locality,
         // One process has one clock.
         time: Arc::new(NodeTime::configured(Duration::ZERO)),
@@ -101,12 +114,13 @@ fn options(demo: &Demo, index: u16, path: &std::path::Path, beginning: Beginning
 }
 
 async fn start(demo: &Demo, path: &std::path::Path, runtimes: &Runtimes) -> Result<Vec<RunningNode>> {
-    let first = StartingNode::open(options(demo, 0, path, Beginning::Bootstrap)?, runtimes).await?;
+    let files = FileBudget::of(raise_file_limit(), machine_bytes(), usize::from(demo.nodes));
+    let first = StartingNode::open(options(demo, 0, path, files, Beginning::Bootstrap)?, runtimes).await?;
     let address = first.rpc_address().to_owned();
     let others = (1..demo.nodes).map(|index| {
         let join = Beginning::Join(vec![address.clone()]);
         async move {
-            let node = StartingNode::open(options(demo, index, path, join)?, runtimes).await?;
+            let node = StartingNode::open(options(demo, index, path, files, join)?, runtimes).await?;
             node.serve().await
         }
     });

@@ -16,7 +16,7 @@ use raft_groups::{Wal, WalOptions};
 use sql::catalog::{Catalog, id_counter_key, readable_end, readable_key};
 
 use super::args::RecoverCommand;
-use crate::node::{MemoryBudget, SecurityMode, Storage, machine_bytes};
+use crate::node::{FileBudget, MemoryBudget, SecurityMode, Storage, machine_bytes};
 
 pub(super) fn run(command: RecoverCommand) -> Result<()> {
     // Surveys and plans contain keys.
@@ -76,6 +76,7 @@ fn on_store(data: &Path, work: impl AsyncFnOnce(&Storage, &Wal) -> Result<()>) -
             Arc::new(SystemTime::with_error(Duration::ZERO)),
             Duration::ZERO,
             MemoryBudget::of(machine_bytes()),
+            FileBudget::of(super::files::raise_file_limit(), machine_bytes(), 1),
             SecurityMode::Insecure,
             &Arc::default(),
         )?;

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, anyhow, bail};
 use clock::{Hlc, SystemTime, Tasks, Timestamp, VolatileCeiling};
 use kv::message::{NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind};
 use prost::Message;
-use raft_groups::network::{GrpcConfig, GrpcTransport};
+use raft_groups::network::{GrpcConfig, GrpcTransport, ReloadableTls};
 use raft_groups::{Class, NodeId, Transport};
 
 use super::args::Host;
@@ -32,6 +32,7 @@ impl Remote {
         let time = Arc::new(SystemTime::with_error(Duration::ZERO));
         let hlc = Arc::new(Hlc::new(time, ANY_CLOCK_ERROR, Arc::new(VolatileCeiling), Timestamp::MIN));
         let tls = host.certs_dir.as_deref().filter(|_| !host.insecure).map(certificates::load).transpose()?;
+        let tls = tls.as_ref().map(ReloadableTls::new).transpose().context("--certs-dir")?;
         let transport = GrpcTransport::new(NodeId(0), 0, hlc, tasks, GrpcConfig { tls, ..GrpcConfig::default() });
         let remote = Remote { address: host.host.clone(), transport };
         runtime.block_on(command(&remote))

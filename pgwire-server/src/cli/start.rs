@@ -7,13 +7,15 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use clock::{Adjtimex, KernelClock, TimeSource};
 use kv::node::error_bound;
-use raft_groups::network::NodeTls;
+use tokio::sync::Notify;
 
 use super::args::{ClockError, Start};
-use crate::access::{Access, Rules, certificates};
+use super::files::raise_file_limit;
+use super::signals::{self, stop_signal};
+use crate::access::Access;
 use crate::node::{
-    Beginning, MemoryBudget, NodeOptions, NodeTime, Runtimes, SecurityMode, StartingNode, UNKEPT_CLOCK_ERROR,
-    machine_bytes,
+    Beginning, FileBudget, MemoryBudget, NodeOptions, NodeTime, Runtimes, SecurityMode, StartingNode,
+    UNKEPT_CLOCK_ERROR, machine_bytes,
 };
 
 pub(super) fn run_single(start: Start) -> Result<()> {
@@ -32,15 +34,17 @@ pub(super) fn run(start: Start) -> Result<()> {
 }
 
 fn run_node(start: Start, beginning: Beginning) -> Result<()> {
+    let runtimes = Runtimes::start()?;
+    // Before any file is read, so that no reload is missed.
+    let reload_requests = signals::reload_requests(&runtimes)?;
     if let Some(directory) = &start.time_zone_dir {
         super::time_zones::install(directory).with_context(|| format!("--time-zone-dir {}", directory.display()))?;
     }
-    let options = options(start, beginning)?;
+    let options = options(start, beginning, reload_requests)?;
     super::permissions::protect_store(&options.data);
 
     let time = Arc::clone(&options.time);
     let security = options.security;
-    let runtimes = Runtimes::start()?;
     let result = runtimes.clients.block_on(async {
         let node = StartingNode::open(options, &runtimes).await?;
         if security == SecurityMode::Unspecified {
@@ -72,7 +76,12 @@ fn run_node(start: Start, beginning: Beginning) -> Result<()> {
             }
             fault = node.fenced() => Some(fault),
             failure = node.failed() => {
+                let is_decommissioned = node.is_decommissioned();
                 node.abandon().await;
+                if is_decommissioned {
+                    tracing::info!("{failure}");
+                    return Ok(());
+                }
                 bail!("this node cannot go on: {failure}");
             }
         };
@@ -84,17 +93,6 @@ fn run_node(start: Start, beginning: Beginning) -> Result<()> {
     });
     runtimes.stop();
     result
-}
-
-/// Returns when the process is asked to stop.
-pub(super) async fn stop_signal() -> Result<()> {
-    use tokio::signal::unix::{SignalKind, signal};
-    let mut terminate = signal(SignalKind::terminate()).context("signals cannot be received")?;
-    tokio::select! {
-        _ = terminate.recv() => {}
-        interrupted = tokio::signal::ctrl_c() => interrupted.context("signals cannot be received")?,
-    }
-    Ok(())
 }
 
 /// Without a security flag, every address must be on loopback. The store's history is checked when it is opened.
@@ -127,16 +125,11 @@ fn is_loopback(address: &str) -> bool {
 }
 
 /// The node's certificates, and its rules for authenticating clients.
-fn credentials(start: &Start) -> Result<(Option<NodeTls>, Access)> {
-    let rules = start.hba_file.as_ref().map(|path| {
-        let read = || Rules::parse(&std::fs::read_to_string(path)?);
-        read().with_context(|| format!("--hba-file {}", path.display()))
-    });
-    let certificates = start.certs_dir.as_deref().map(certificates::load).transpose()?;
+fn credentials(start: &Start) -> Result<Access> {
     if start.insecure {
         tracing::warn!(sql = %start.sql_addr, rpc = %start.rpc_addr, "INSECURE: anyone who reaches these addresses may read and change everything");
     }
-    Ok((certificates.clone(), Access::new(certificates.as_ref(), rules.transpose()?)?))
+    Access::load(start.certs_dir.as_deref(), start.hba_file.as_deref())
 }
 
 /// Each commit waits for about as long as the clock's interval is wide, unless all nodes read that one clock.
@@ -155,9 +148,12 @@ fn announce_clock_error(time: &NodeTime, is_shared: bool) {
     }
 }
 
-fn options(start: Start, beginning: Beginning) -> Result<NodeOptions> {
+fn options(start: Start, beginning: Beginning, reload_requests: Arc<Notify>) -> Result<NodeOptions> {
     let security = security_mode(&start)?;
-    let (certificates, access) = credentials(&start)?;
+    let access = Arc::new(credentials(&start)?);
+    let memory_bytes = start.memory_mib.map_or_else(machine_bytes, |mib| (mib as usize) << 20);
+    let files = FileBudget::of(raise_file_limit(), memory_bytes, 1)
+        .with_connections(start.max_connections, start.superuser_reserved_connections)?;
     let locality = start.locality.parse().with_context(|| format!("--locality {}", start.locality))?;
     let settings = kv::Settings {
         replication_target: start.replication_factor,
@@ -174,9 +170,10 @@ fn options(start: Start, beginning: Beginning) -> Result<NodeOptions> {
         rpc_addr: start.rpc_addr,
         advertise_addr: start.advertise_addr,
         http_addr: start.http_addr,
-        certificates,
         security,
         access,
+        reload_requests,
+        files,
         locality,
         time: Arc::new(time_source(start.clock_error, maintained, matches!(beginning, Beginning::Bootstrap))?),
         settings,

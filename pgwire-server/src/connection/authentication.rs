@@ -15,7 +15,7 @@ use sql::{SessionParams, SqlError, code};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::{PROTOCOL_VIOLATION, Shared};
-use crate::access::{Method, Visitor};
+use crate::access::{ClientCertificate, Method, Visitor};
 use crate::wire::{Framed, Frontend};
 
 const SCRAM: &str = "SCRAM-SHA-256";
@@ -25,8 +25,10 @@ const SCRAM_PLUS: &str = "SCRAM-SHA-256-PLUS";
 pub(super) struct Channel {
     pub address: IpAddr,
     pub is_encrypted: bool,
-    /// The user of the certificate that it has shown.
+    /// The user of the certificate that it has shown; empty if that names none.
     pub certified: Option<String>,
+    /// The channel binding of the certificate that the node has shown, which a reload may have replaced since.
+    pub end_point: Option<Vec<u8>>,
 }
 
 /// Returns once the client has shown that it is the user it says. `false`: it has left, as psql does to ask for a password.
@@ -49,11 +51,19 @@ where
     };
     let verifier =
         || shared.sql.password_of(user).unwrap_or_else(|| Verifier::unmatchable(&shared.access.secret, user));
-    let is_proved = match shared
-        .access
-        .rules
-        .method(Visitor { address, is_encrypted, database, user }, |role| shared.sql.is_member(user, role))
-    {
+
+    let visitor = Visitor { address, is_encrypted, database, user };
+    let requirement = shared.access.rules().requirement(visitor, |role| shared.sql.is_member(user, role));
+    let lacks_certificate = match requirement.and_then(|requirement| requirement.certificate) {
+        Some(ClientCertificate::VerifyCa) => channel.certified.is_none(),
+        Some(ClientCertificate::VerifyFull) => channel.certified.as_ref() != Some(user),
+        None => false,
+    };
+    if lacks_certificate {
+        return refused(format!("connection requires a valid client certificate for user \"{user}\""));
+    }
+
+    let is_proved = match requirement.map(|requirement| requirement.method) {
         None => return refused(format!("no authentication rule for {}", whom())),
         Some(Method::Reject) => {
             return refused(format!("an authentication rule rejects the connection for {}", whom()));
@@ -68,9 +78,7 @@ where
             password.map(|password| password.strip_suffix(&[0]).is_some_and(|password| verifier().matches(password)))
         }
         Some(Method::Scram | Method::CertificateOrScram) => {
-            let end_point =
-                shared.access.tls.as_ref().filter(|_| is_encrypted).and_then(|tls| tls.end_point.as_deref());
-            scram(framed, &verifier(), end_point).await?
+            scram(framed, &verifier(), channel.end_point.as_deref()).await?
         }
     };
     match is_proved {

@@ -1,10 +1,8 @@
 //! Detects a disconnected client without reading from its socket, for computations that occupy the connection's task.
 
-use std::any::Any;
 use std::os::fd::{AsRawFd, RawFd};
-use std::sync::Arc;
 
-use tokio::net::TcpStream;
+use raft_groups::network::SocketHandle;
 
 /// Reported when the peer has closed its side, even if unread data remains.
 #[cfg(target_os = "linux")]
@@ -13,12 +11,10 @@ const CLOSED: libc::c_short = libc::POLLRDHUP;
 const CLOSED: libc::c_short = libc::POLLHUP;
 
 /// Returns a function that tells whether the peer of a TCP socket has disconnected.
-///
-/// The function stops probing when the returned guard is dropped. Drop it with the socket, whose descriptor is then reused.
-pub(super) fn probe(socket: &dyn Any) -> (Arc<Option<RawFd>>, impl Fn() -> bool + Send + Sync + use<>) {
-    let guard = Arc::new(socket.downcast_ref::<TcpStream>().map(AsRawFd::as_raw_fd));
-    let descriptor = Arc::downgrade(&guard);
-    (guard, move || descriptor.upgrade().and_then(|descriptor| *descriptor).is_some_and(is_closed))
+pub(super) fn probe(socket: Option<SocketHandle>) -> impl Fn() -> bool + Send + Sync {
+    move || {
+        socket.as_ref().is_some_and(|socket| socket.with(|stream| Ok(is_closed(stream.as_raw_fd()))).unwrap_or(false))
+    }
 }
 
 fn is_closed(descriptor: RawFd) -> bool {

@@ -119,5 +119,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// The statement has ended.
     pub(super) fn end_cancellable(&mut self) {
         self.session.end_cancellable();
+        self.follow_tcp_settings();
     }
 }

@@ -15,7 +15,7 @@ use crate::access::user_of;
 use crate::wire::{Framed, StartupPacket, WireError, backend};
 
 /// A client that has not started its session within this time is let go.
-const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Protocol 3.0. The manual calls the negotiated field a minor version, but PostgreSQL sends, and libpq expects, the whole number.
 const PROTOCOL_VERSION: i32 = 3 << 16;
@@ -42,7 +42,7 @@ pub(super) async fn start(
     listener: &mut ShutdownListener,
 ) -> Option<(Client, Session)> {
     let (mut channel, deadline) =
-        (Channel { address, is_encrypted: false, certified: None }, Instant::now() + STARTUP_TIMEOUT);
+        (Channel { address, is_encrypted: false, certified: None, end_point: None }, Instant::now() + STARTUP_TIMEOUT);
     loop {
         let mut framed = Framed::new(socket, &shared.sql.client_memory());
         let wish = tokio::select! {
@@ -57,18 +57,18 @@ pub(super) async fn start(
             }
             Ok(Wish::Session(session)) => return Some((framed, *session)),
             Ok(Wish::Tls) => {
-                let handshake =
-                    timeout_at(deadline, shared.access.tls.as_ref()?.acceptor.accept(framed.into_socket()?))
-                        .await
-                        .ok()?;
+                let tls = shared.access.client_tls()?;
+                let handshake = timeout_at(deadline, tls.acceptor.accept(framed.into_socket()?)).await.ok()?;
                 let stream = handshake
                     .inspect_err(|error| tracing::info!(%error, %address, "a client's TLS handshake failed"))
                     .ok()?;
                 let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-                channel = Channel { address, is_encrypted: true, certified: certificate.and_then(user_of) };
+                let certified = certificate.map(|certificate| user_of(certificate).unwrap_or_default());
+                channel = Channel { address, is_encrypted: true, certified, end_point: tls.end_point };
                 socket = Box::new(stream);
             }
             Err(error) => {
+                shared.metrics.clients.refused(error.code);
                 if error.code.starts_with("28") {
                     tracing::info!(%error, %address, "a client was not let in");
                 }
@@ -82,10 +82,11 @@ pub(super) async fn start(
 }
 
 async fn negotiate(framed: &mut Client, shared: &Shared, channel: &Channel) -> Result<Wish, SqlError> {
+    let has_tls = shared.access.client_tls().is_some();
     loop {
         match framed.read_startup().await {
             Ok(Some(request @ (StartupPacket::Tls | StartupPacket::Gss))) => {
-                let is_granted = request == StartupPacket::Tls && shared.access.tls.is_some() && !channel.is_encrypted;
+                let is_granted = request == StartupPacket::Tls && has_tls && !channel.is_encrypted;
                 framed.send_byte(if is_granted { b'S' } else { b'N' });
                 if framed.flush().await.is_err() {
                     return Ok(Wish::Nothing);
@@ -102,7 +103,7 @@ async fn negotiate(framed: &mut Client, shared: &Shared, channel: &Channel) -> R
             }
             Ok(Some(StartupPacket::Start { minor, parameters })) => {
                 negotiate_version(framed, minor, &parameters);
-                let params = SessionParams { has_tls: shared.access.tls.is_some(), ..session_params(parameters)? };
+                let params = SessionParams { has_tls, ..session_params(parameters)? };
                 if !authenticate(framed, shared, channel, &params).await? {
                     return Ok(Wish::Nothing);
                 }

@@ -25,7 +25,7 @@ pub async fn node(query_memory_bytes: usize) -> Arc<Shared> {
     Arc::new(Shared {
         admission: crate::admission::Admission::new(load, tasks, Metrics::new()),
         sql,
-        access: Access::new(None, None).expect("it trusts everybody"),
+        access: Arc::new(Access::load(None, None).expect("it trusts everybody")),
         tasks: Tasks::deterministic(tokio::runtime::Handle::current()),
         metrics: Metrics::new(),
         shutdown: Shutdown::default(),
@@ -53,7 +53,7 @@ impl Client {
         let (near, far) = tokio::io::duplex(64 << 10);
         drop(shared.tasks.spawn(
             "connection",
-            serve(far, ([127, 0, 0, 1], 50_000).into(), ([127, 0, 0, 1], 5432).into(), Arc::clone(shared)),
+            serve(far, None, ([127, 0, 0, 1], 50_000).into(), ([127, 0, 0, 1], 5432).into(), Arc::clone(shared)),
         ));
         Client(near)
     }

@@ -1,73 +1,92 @@
-//! The SQL port: one task for each client.
+//! The SQL port: one task for each client, from before the node has started until it stops.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
-use futures::StreamExt;
-use futures::stream::FuturesUnordered;
-use tokio::net::TcpListener;
-use tokio::task::JoinHandle;
+use clock::Tasks;
+use raft_groups::network::{AcceptedSocket, BoundedListener};
+use sql::SqlError;
+use tokio::net::TcpStream;
+use tokio::sync::SetOnce;
 
+use super::startup_status::StartupStatus;
+use crate::access::Access;
 use crate::connection::{self, Shared};
+use crate::metrics::Metrics;
 
-/// Listens.
-pub(super) async fn bind(address: SocketAddr) -> Result<TcpListener> {
-    TcpListener::bind(address).await.with_context(|| format!("cannot listen for clients on {address}"))
+/// How long a client waits for a starting node before it may be refused. Longer than the backoff of a link to another
+/// node, and shorter than libpq's smallest `connect_timeout`.
+const STARTUP_POLL: Duration = Duration::from_millis(1_250);
+
+/// What the port needs to answer clients.
+pub(super) struct SqlPort {
+    node: SetOnce<Arc<Shared>>,
+    startup: StartupStatus,
+    access: Arc<Access>,
+    metrics: Arc<Metrics>,
 }
 
-/// Accepts clients until the tasks that they share are ended, their connections among them.
-pub(super) fn serve(listener: TcpListener, shared: Arc<Shared>) -> JoinHandle<()> {
-    let tasks = shared.tasks.clone();
-    tasks.spawn("sql port", async move {
-        let mut connections = FuturesUnordered::new();
-        let mut open = Some((listener, shared.shutdown.listen()));
+impl SqlPort {
+    /// Accepts clients until the node announces its shutdown. Stopping the tasks ends their connections.
+    pub fn start(
+        listener: BoundedListener,
+        startup: StartupStatus,
+        access: Arc<Access>,
+        metrics: Arc<Metrics>,
+        tasks: &Tasks,
+    ) -> Arc<SqlPort> {
+        let port = Arc::new(SqlPort { node: SetOnce::new(), startup, access, metrics });
+        drop(tasks.spawn("sql port", Arc::clone(&port).accept(listener, tasks.clone())));
+        port
+    }
+
+    /// Lets clients in, including those that are waiting. Only the first call counts.
+    pub fn open(&self, node: Arc<Shared>) {
+        let _ = self.node.set(node);
+    }
+
+    async fn accept(self: Arc<Self>, mut listener: BoundedListener, tasks: Tasks) {
+        let mut stopping = std::pin::pin!(async { self.node.wait().await.shutdown.listen().announced().await });
         loop {
-            let arrival = async {
-                match &mut open {
-                    Some((listener, shutdown_listener)) => tokio::select! {
-                        biased;
-                        () = shutdown_listener.announced() => None,
-                        accepted = listener.accept() => Some(accepted),
-                    },
-                    None => std::future::pending().await,
-                }
-            };
             tokio::select! {
-                arrived = arrival => match arrived {
-                    Some(Ok((socket, peer))) => {
-                        let shared = Arc::clone(&shared);
-                        let serving = serve_one(socket, peer, Arc::clone(&shared));
-                        connections.push(shared.tasks.spawn("connection", serving));
-                    }
-                    Some(Err(error)) => {
-                        // Out of file descriptors, say: those that are open go on, and some will close.
-                        tracing::warn!(%error, "a client was not accepted");
-                        tokio::time::sleep(Duration::from_millis(50)).await;
-                    }
-                    // The node stops.
-                    None => open = None,
-                },
-                Some(ended) = connections.next(), if !connections.is_empty() => {
-                    if let Err(error) = ended
-                        && error.is_panic()
-                    {
-                        tracing::error!(%error, "a connection ended in a panic");
-                    }
+                biased;
+                () = &mut stopping => return,
+                (socket, peer) = listener.accept() => {
+                    drop(tasks.spawn("connection", Arc::clone(&self).serve(socket, peer)));
                 }
             }
         }
-    })
-}
+    }
 
-async fn serve_one(socket: tokio::net::TcpStream, peer: SocketAddr, shared: Arc<Shared>) {
-    let local = match socket.set_nodelay(true).and_then(|()| socket.local_addr()) {
-        Ok(local) => local,
-        Err(error) => return tracing::debug!(%error, "a client left at once"),
-    };
-    let metrics = Arc::clone(&shared.metrics);
-    metrics.connection_opened();
-    connection::serve(socket, peer, local, shared).await;
-    metrics.connection_closed();
+    async fn serve(self: Arc<Self>, socket: AcceptedSocket, peer: SocketAddr) {
+        let handle = socket.handle();
+        let Ok(local) = handle.with(TcpStream::local_addr) else { return };
+
+        self.metrics.connection_opened();
+        match self.started().await {
+            Ok(node) => connection::serve(socket, Some(handle), peer, local, node).await,
+            Err(error) => {
+                self.metrics.clients.refused(error.code);
+                connection::refuse(socket, self.access.client_tls(), &error).await;
+            }
+        }
+        self.metrics.connection_closed();
+    }
+
+    async fn started(&self) -> Result<Arc<Shared>, SqlError> {
+        let refused = async {
+            loop {
+                tokio::time::sleep(STARTUP_POLL).await;
+                if let Some(error) = self.startup.refusal().await {
+                    return error;
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            node = self.node.wait() => Ok(Arc::clone(node)),
+            error = refused => Err(error),
+        }
+    }
 }

@@ -16,7 +16,7 @@ const MAX_MESSAGE_BYTES: usize = 64 << 20;
 /// A message that claims to be longer is no message: PostgreSQL's own bound.
 const MAX_CLAIMED_BYTES: usize = 0x3fff_fffe;
 /// The longest startup packet.
-const MAX_STARTUP_BYTES: usize = 10_000;
+pub(crate) const MAX_STARTUP_BYTES: usize = 10_000;
 /// Output is sent once this much is buffered, so that a large result needs bounded memory.
 const SEND_ABOVE_BYTES: usize = 64 << 10;
 /// A message longer than this is counted before it is read, and its buffer goes with it.

@@ -113,7 +113,7 @@ const CANCEL_CODE: i32 = 80_877_102;
 
 impl StartupPacket {
     /// Decodes the body of a startup packet: what follows its length.
-    pub(super) fn decode(body: Bytes) -> Result<Self, WireError> {
+    pub(crate) fn decode(body: Bytes) -> Result<Self, WireError> {
         let mut body = Body(body, Encoding::UTF8);
         match body.i32()? {
             TLS_CODE => Ok(StartupPacket::Tls),

@@ -71,6 +71,11 @@ impl Endpoint {
         if peer.cluster_id == 0 { WireVersions::SUPPORTED } else { *self.wire_versions.read() }
     }
 
+    /// The node's bound on clock errors. `None` for a command-line client, which registers no handler.
+    pub fn max_clock_error(&self) -> Option<std::time::Duration> {
+        self.handlers.read().iter().any(Option::is_some).then(|| self.hlc.max_clock_error())
+    }
+
     pub fn register(&self, class: Class, handler: Arc<dyn Handler>) {
         self.handlers.write()[class.index()] = Some(handler);
     }

@@ -83,10 +83,13 @@ pub(super) struct Greeting {
     /// The newest wire version that the speaker understands; 0 if it speaks only one.
     #[prost(uint32, tag = "7")]
     pub newest_version: u32,
+    /// The speaker's `--clock-error`, used only in error messages. Commands and binaries of wire version 6 omit it.
+    #[prost(uint64, optional, tag = "8")]
+    pub max_clock_error_ns: Option<u64>,
 }
 
 impl Greeting {
-    pub fn new(identity: Identity, class: Class, peer: NodeId, versions: WireVersions) -> Self {
+    pub fn new(identity: Identity, class: Class, peer: NodeId, versions: WireVersions, own: &Endpoint) -> Self {
         Greeting {
             format_version: versions.oldest,
             newest_version: versions.newest,
@@ -95,6 +98,7 @@ impl Greeting {
             node: identity.node.0,
             class: class.index() as u32,
             peer: peer.0,
+            max_clock_error_ns: own.max_clock_error().and_then(|error| u64::try_from(error.as_nanos()).ok()),
         }
     }
 
@@ -112,6 +116,15 @@ impl Greeting {
     pub fn negotiate(&self, own: &Endpoint) -> Result<u32, String> {
         let theirs = WireVersions { oldest: self.format_version, newest: self.newest_version.max(self.format_version) };
         own.wire_versions(self.identity()).negotiate(theirs)
+    }
+
+    /// Says so if the sender runs with another `--clock-error`. That makes correct clocks refuse each other's timestamps.
+    pub fn clock_error_mismatch(&self, own: &Endpoint) -> Option<String> {
+        let theirs = std::time::Duration::from_nanos(self.max_clock_error_ns?);
+        let ours = own.max_clock_error().filter(|ours| *ours != theirs)?;
+        Some(format!(
+            "the two nodes differ in --clock-error ({ours:?} and {theirs:?}): start all nodes with the same value"
+        ))
     }
 
     /// Whether this side may talk to the one that sent the greeting.

@@ -11,6 +11,7 @@
 //! again by the next call. The service is written by hand, so that no compiler of protocols is needed.
 
 mod cork;
+mod incoming;
 mod link;
 mod pieces;
 mod server;
@@ -28,13 +29,13 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use parking_lot::Mutex;
 use prost::Message;
-use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 
 use self::link::Link;
-pub use self::tls::{NODE_NAME, NodeTls};
+pub use self::tls::{NODE_NAME, NodeTls, ReloadableTls};
 use super::endpoint::{Endpoint, Identity};
 use super::frame::Frame;
+use super::listener::{BoundedListener, SocketLimits};
 use super::{Class, Handler, MESSAGE_BYTES_MAX, NetworkError, Throttle, Transport, WireVersions};
 use crate::{NodeId, progress};
 
@@ -59,7 +60,9 @@ pub struct GrpcConfig {
     /// A silent connection is probed this often, and dropped when a probe is not answered for as long again.
     pub keep_alive_ms: u64,
     /// With it, connections are encrypted, and only nodes are called and answered. Without it, whoever reaches the port is a node.
-    pub tls: Option<NodeTls>,
+    pub tls: Option<ReloadableTls>,
+    /// Room for incoming connections. Those of nodes are admitted, however many they are.
+    pub sockets: SocketLimits,
     /// Where the calling ends of [`Class::Kv`] run, if not with the rest: on the threads of their callers, a request and its answer wake
     /// no other.
     pub kv_callers: Option<Tasks>,
@@ -75,6 +78,7 @@ impl Default for GrpcConfig {
             backoff_ms_max: 1_000,
             keep_alive_ms: 2_000,
             tls: None,
+            sockets: SocketLimits { admitted: 0, pending: 256 },
             kv_callers: None,
             throttle: None,
         }
@@ -136,13 +140,14 @@ impl GrpcTransport {
     /// Listens for peers and answers them until [`GrpcTransport::close`]; returns where it listens.
     ///
     /// # Errors
-    /// When the address cannot be bound, or the certificates cannot be used.
+    /// When the address cannot be bound.
     pub async fn serve(&self, listen: SocketAddr) -> std::io::Result<SocketAddr> {
         // Bound on the runtime of the tasks, so that its reactor drives the sockets.
-        let bound = self.inner.tasks.spawn("bind rpc port", TcpListener::bind(listen)).await;
+        let bound =
+            self.inner.tasks.spawn("bind rpc port", BoundedListener::bind(listen, self.inner.config.sockets)).await;
         let listener = bound.map_err(std::io::Error::other)??;
-        let address = listener.local_addr()?;
-        server::start(self.inner.clone(), listener).map_err(std::io::Error::other)?;
+        let address = listener.address();
+        server::start(self.inner.clone(), listener);
         Ok(address)
     }
 

@@ -27,6 +27,7 @@ pub(super) fn page() -> Result<Page> {
 fn sample_exposition() -> String {
     let metrics = Metrics::new();
     metrics.statement_failed("40001");
+    metrics.clients.refused("53300");
 
     let gateway = txn::Counts {
         statement_retries: [("sample", 1)].into(),

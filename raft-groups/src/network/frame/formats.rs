@@ -13,7 +13,7 @@ fn frames() {
         Piece { total_bytes: U64, data: blob() }
         Greeting {
             format_version: U32, cluster_id_high: U64, cluster_id_low: U64, node: U64, class: U32, peer: U64,
-            newest_version: U32,
+            newest_version: U32, max_clock_error_ns: Some(U64),
         }
     }
 

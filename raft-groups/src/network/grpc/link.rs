@@ -17,7 +17,7 @@ use super::super::endpoint::Identity;
 use super::super::frame::{Content, Frame, Greeting};
 use super::super::window::{has_pieces, request_timeout};
 use super::pieces::{Arrival, Inbox, Outbox};
-use super::{Class, FRAME_BYTES_MAX, Inner, METHOD, STREAM_WINDOW_BYTES};
+use super::{Class, FRAME_BYTES_MAX, Inner, METHOD, STREAM_WINDOW_BYTES, tls};
 use crate::network::NetworkError;
 use crate::{NodeId, progress};
 
@@ -250,13 +250,21 @@ impl Link {
             .keep_alive_while_idle(true)
             .connect()
             .await
-            .map_err(|error| format!("{} does not accept: {}", self.address, with_causes(&error)))?;
+            .map_err(|error| {
+                format!(
+                    "{} does not accept: {}",
+                    self.address,
+                    tls::explain(&error).unwrap_or_else(|| with_causes(&error))
+                )
+            })?;
         let mut grpc = tonic::client::Grpc::new(channel).max_decoding_message_size(FRAME_BYTES_MAX);
-        grpc.ready().await.map_err(|error| with_causes(&error))?;
+        let closed_early = tls::explain_early_close(inner.config.tls.is_some());
+        grpc.ready().await.map_err(|_| closed_early)?;
 
         let (outgoing, frames) = mpsc::channel(OUTGOING_FRAMES);
         let greeted_as = inner.endpoint.identity();
-        let greeting = Greeting::new(greeted_as, self.class, self.peer, inner.endpoint.wire_versions(greeted_as));
+        let greeting =
+            Greeting::new(greeted_as, self.class, self.peer, inner.endpoint.wire_versions(greeted_as), &inner.endpoint);
         let timestamp = inner.endpoint.stamp(self.peer)?;
         let first = Frame { request_id: 0, timestamp, content: Some(Content::Greeting(greeting)) };
         outgoing.try_send(first).expect("a new channel has room");
@@ -264,7 +272,10 @@ impl Link {
         let path = http::uri::PathAndQuery::from_static(METHOD);
         let peer = self.peer;
         let request = tonic::Request::new(inner.outgoing(frames, move || peer));
-        let response = grpc.streaming(request, path, codec).await.map_err(|status| status.message().to_owned())?;
+        let response = grpc.streaming(request, path, codec).await.map_err(|status| match status.code() {
+            tonic::Code::PermissionDenied | tonic::Code::Unimplemented => status.message().to_owned(),
+            _ => closed_early.to_owned(),
+        })?;
         let mut incoming = response.into_inner();
         let first = incoming.message().await.map_err(|status| status.message().to_owned())?;
         let peer_greeting = self.check_greeting(inner, first)?;
@@ -281,7 +292,10 @@ impl Link {
         match first {
             Some(Frame { timestamp, content: Some(Content::Greeting(greeting)), .. }) => {
                 greeting.check(inner.endpoint.identity())?;
-                inner.endpoint.absorb(self.peer, timestamp)?;
+                inner.endpoint.absorb(self.peer, timestamp).map_err(|error| {
+                    let mismatch = greeting.clock_error_mismatch(&inner.endpoint);
+                    mismatch.map_or_else(|| Why::from(error), |reason| Why { reason, by_clock: true })
+                })?;
                 Ok(greeting)
             }
             Some(Frame { content: Some(Content::Refusal(reason)), .. }) => Err(reason.into()),

@@ -10,22 +10,21 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tonic::codec::Streaming;
 use tonic::server::{Grpc, NamedService};
 use tonic::transport::Server;
-use tonic::transport::server::TcpIncoming;
 use tonic::{Request, Response, Status};
 use tonic_prost::ProstCodec;
 use tower_service::Service;
 
 use super::super::endpoint::Identity;
 use super::super::frame::{Content, Frame, Greeting};
+use super::super::listener::BoundedListener;
 use super::super::window::has_pieces;
 use super::pieces::{Arrival, Inbox, Outbox};
-use super::{Class, FRAME_BYTES_MAX, Inner, MESSAGE_BYTES_MAX, METHOD, STREAM_WINDOW_BYTES, tls};
+use super::{Class, FRAME_BYTES_MAX, Inner, MESSAGE_BYTES_MAX, METHOD, STREAM_WINDOW_BYTES, incoming};
 use crate::network::NetworkError;
 use crate::{NodeId, progress};
 
@@ -49,22 +48,19 @@ struct ExchangeMethod {
 }
 
 /// Answers on the listener until the transport closes.
-pub(super) fn start(inner: Arc<Inner>, listener: TcpListener) -> Result<(), tonic::transport::Error> {
+pub(super) fn start(inner: Arc<Inner>, listener: BoundedListener) {
     let keep_alive = Duration::from_millis(inner.config.keep_alive_ms);
     let mut closing = inner.closing.subscribe();
     let tasks = inner.tasks.clone();
-    let server = match &inner.config.tls {
-        Some(tls) => Server::builder()
-            .tls_config(tls.of_answerer().timeout(Duration::from_millis(inner.config.connect_timeout_ms)))?,
-        None => Server::builder(),
-    };
-    let serving = server
+    let handshake_timeout = Duration::from_millis(inner.config.connect_timeout_ms);
+    let connections = incoming::connections(listener, inner.config.tls.clone(), handshake_timeout);
+    let serving = Server::builder()
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(STREAM_WINDOW_BYTES)
         .http2_keepalive_interval(Some(keep_alive))
         .http2_keepalive_timeout(Some(keep_alive))
         .add_service(Exchange { inner })
-        .serve_with_incoming_shutdown(TcpIncoming::from(listener).with_nodelay(Some(true)), async move {
+        .serve_with_incoming_shutdown(connections, async move {
             // An error means that the transport is gone, which closes it too.
             let _ = closing.wait_for(|closing| *closing).await;
         });
@@ -73,7 +69,6 @@ pub(super) fn start(inner: Arc<Inner>, listener: TcpListener) -> Result<(), toni
             tracing::error!(%error, "the rpc server ended");
         }
     }));
-    Ok(())
 }
 
 impl NamedService for Exchange {
@@ -95,7 +90,7 @@ impl Service<http::Request<tonic::body::Body>> for Exchange {
             if request.uri().path() != METHOD {
                 return Ok(Status::unimplemented("there is no such method").into_http());
             }
-            if method.inner.config.tls.is_some() && !tls::is_from_node(&request) {
+            if !incoming::admit(&request) {
                 return Ok(Status::permission_denied("the certificate is not a node's").into_http());
             }
             let codec = ProstCodec::<Frame, Frame>::default();
@@ -143,7 +138,8 @@ async fn serve_stream(
     let (theirs, from, class) = match greeted {
         Ok((theirs, from, class)) => {
             peer.get_or_init(|| from);
-            let greeting = Greeting::new(own, class, from, inner.endpoint.wire_versions(theirs.identity()));
+            let greeting =
+                Greeting::new(own, class, from, inner.endpoint.wire_versions(theirs.identity()), &inner.endpoint);
             answer(&inner, &answers, from, 0, Content::Greeting(greeting)).await;
             (theirs, from, class)
         }
@@ -205,7 +201,9 @@ fn greet(inner: &Inner, own: Identity, first: Frame) -> Result<(Greeting, NodeId
     let class = theirs.class().ok_or_else(unknown)?;
     let from = theirs.identity().node;
     let absorbed = inner.endpoint.absorb(from, first.timestamp);
-    absorbed.map_err(|error| refusal(&error))?;
+    absorbed.map_err(|error| {
+        theirs.clock_error_mismatch(&inner.endpoint).map_or_else(|| refusal(&error), Content::ClockRefusal)
+    })?;
     Ok((theirs, from, class))
 }
 

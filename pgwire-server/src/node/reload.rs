@@ -1,0 +1,44 @@
+//! Reloads certificates and access rules on SIGHUP and `pg_reload_conf()`.
+
+use std::sync::Arc;
+
+use clock::Tasks;
+use sql::SqlNode;
+use tokio::sync::Notify;
+
+use crate::access::Access;
+use crate::metrics::Metrics;
+
+/// Serves requests one at a time, until the tasks are stopped.
+pub(super) fn start(requests: Arc<Notify>, access: Arc<Access>, metrics: Arc<Metrics>, tasks: &Tasks) {
+    let pool = tasks.clone();
+    drop(tasks.spawn("reload", async move {
+        loop {
+            requests.notified().await;
+            let access = Arc::clone(&access);
+            let has_failed = pool.blocking(move || reload(&access)).await;
+            metrics.clients.reloaded(has_failed);
+        }
+    }));
+}
+
+/// Turns calls of `pg_reload_conf()` into requests.
+pub(super) async fn forward(sql: SqlNode, requests: Arc<Notify>) {
+    loop {
+        sql.reload_requested().await;
+        requests.notify_one();
+    }
+}
+
+/// Returns whether a part failed. That does not hold back the other.
+fn reload(access: &Access) -> bool {
+    let outcomes = [("certificates", access.reload_certificates()), ("access rules", access.reload_rules())];
+    for (part, outcome) in &outcomes {
+        match outcome {
+            Ok(true) => tracing::info!("reloaded {part}"),
+            Ok(false) => tracing::info!("no {part} to reload"),
+            Err(error) => tracing::error!("failed to reload {part}, keeping the previous ones: {error:#}"),
+        }
+    }
+    outcomes.iter().any(|(_, outcome)| outcome.is_err())
+}
