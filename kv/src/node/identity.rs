@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use prost::Message;
-use raft_groups::Class;
+use raft_groups::{Class, NetworkError};
 
 use super::founding::{self, FOUNDER};
 use super::{Begin, NodeConfig, NodeError};
@@ -121,10 +121,14 @@ async fn join(config: &NodeConfig, addresses: &[String]) -> Joined {
     loop {
         for address in addresses.iter().filter(|address| **address != config.address) {
             let answer = config.transport.call_address(address, Class::Kv, body.clone(), JOIN_TIMEOUT).await;
-            let needs_operator = matches!(answer, Err(raft_groups::NetworkError::Clock { .. }));
+            if let Err(NetworkError::Clock { reason, .. }) = &answer
+                && rounds % 50 == 10
+            {
+                tracing::error!(address, reason, "cannot join the cluster");
+                continue;
+            }
             match answer.map_err(|error| error.to_string()).and_then(read_joined) {
                 Ok(joined) => return joined,
-                Err(reason) if needs_operator && rounds % 50 == 10 => tracing::error!(address, reason, "cannot join"),
                 Err(reason) if rounds % 50 == 10 => tracing::info!(address, reason, "not joined yet"),
                 Err(reason) => tracing::debug!(address, reason, "not joined yet"),
             }

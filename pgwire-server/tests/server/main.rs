@@ -4,15 +4,20 @@
 #![allow(clippy::disallowed_methods, reason = "tests of real processes use the real world")]
 
 mod cli;
+mod connections;
 mod corpus;
 mod health;
 mod long_keys;
 mod manual;
+mod operator_errors;
 mod privacy;
 mod reference;
+mod reload;
 mod startup;
 mod statement_log;
 mod stores;
 mod support;
 mod temp_file_limit;
 mod time_zones;
+#[cfg(target_os = "linux")]
+mod vanished_clients;

@@ -30,6 +30,23 @@ pub fn meridian() -> Command {
     command
 }
 
+/// Runs a `meridian` command to its end. If it fails, the error is its output.
+pub async fn run(arguments: &[&str]) -> Result<()> {
+    let output = tokio::time::timeout(TIMEOUT, meridian().args(arguments).output()).await??;
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    Ok(())
+}
+
+/// Polls until a condition holds.
+pub async fn eventually(condition: impl AsyncFn() -> bool) -> Result<()> {
+    let polling = async {
+        while !condition().await {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    Ok(tokio::time::timeout(TIMEOUT, polling).await?)
+}
+
 /// Three consecutive free loopback ports.
 ///
 /// They are below the ephemeral range and handed out once, so neither an outgoing connection nor a parallel test takes
@@ -64,14 +81,50 @@ impl Node {
     /// Like [`Node::start`] with the given subcommand and flags, to which `--data` and the addresses are added.
     /// If the process exits instead of serving, the error contains its output.
     pub async fn start_with(data: &Path, arguments: &[&str]) -> Result<Node> {
+        Node::launch(meridian(), data, arguments)?.ready().await
+    }
+
+    /// Like [`Node::start_with`] for a prepared [`meridian`] command, without waiting.
+    pub fn launch(mut command: Command, data: &Path, arguments: &[&str]) -> Result<Node> {
         let [sql_port, rpc_port, http_port] = free_ports();
-        let mut command = meridian();
         command.args(arguments).arg("--data").arg(data);
         for (flag, port) in [("--sql-addr", sql_port), ("--rpc-addr", rpc_port), ("--http-addr", http_port)] {
             command.arg(flag).arg(format!("127.0.0.1:{port}"));
         }
 
-        Node::spawn(command, &[sql_port]).await
+        Node::spawn(command, sql_port)
+    }
+
+    /// Waits until it accepts SQL.
+    pub async fn ready(self) -> Result<Node> {
+        let port = self.sql_port;
+        self.wait_for_sql(&[port]).await
+    }
+
+    /// The address for `--join` and `--host`.
+    pub fn rpc_address(&self) -> String {
+        format!("127.0.0.1:{}", self.sql_port + 1)
+    }
+
+    /// Opens a session, and keeps the server's error if that fails.
+    pub async fn log_in(&self, user: &str, database: &str) -> Result<Client, tokio_postgres::Error> {
+        let options = format!("host=127.0.0.1 port={} user={user} dbname={database}", self.sql_port);
+        let (client, connection) = tokio_postgres::connect(&options, tokio_postgres::NoTls).await?;
+        tokio::spawn(connection);
+        Ok(client)
+    }
+
+    /// Waits until the log contains a text.
+    pub async fn logged(&self, text: &str) -> Result<()> {
+        eventually(async || self.log().contains(text)).await.with_context(|| format!("no {text:?} in:\n{}", self.log()))
+    }
+
+    /// Sends a signal.
+    pub fn signal(&self, signal: libc::c_int) -> Result<()> {
+        let pid = self.process.id().context("meridian has already exited")?;
+        // SAFETY: kill(2) takes no pointers. The child has not been reaped, so the PID is still its own.
+        ensure!(unsafe { libc::kill(pid.try_into()?, signal) } == 0, std::io::Error::last_os_error());
+        Ok(())
     }
 
     /// Runs `meridian demo`, and waits until its three nodes accept SQL. Sessions go to the first node.
@@ -82,7 +135,7 @@ impl Node {
         command.arg("demo").arg("--data").arg(data);
         command.args(["--sql-port", &sql_ports[0].to_string(), "--http-port", &http_port.to_string()]);
 
-        Node::spawn(command, &sql_ports).await
+        Node::spawn(command, sql_ports[0])?.wait_for_sql(&sql_ports).await
     }
 
     /// Opens a superuser session in the database `postgres`.
@@ -102,9 +155,7 @@ impl Node {
 
     /// Sends SIGTERM and waits for a clean exit.
     pub async fn stop(mut self) -> Result<()> {
-        let pid = self.process.id().context("meridian has already exited")?;
-        // SAFETY: kill(2) takes no pointers. The child has not been reaped, so the PID is still its own.
-        ensure!(unsafe { libc::kill(pid.try_into()?, libc::SIGTERM) } == 0, std::io::Error::last_os_error());
+        self.signal(libc::SIGTERM)?;
 
         let exited = tokio::time::timeout(TIMEOUT, self.process.wait()).await;
         let status = exited.with_context(|| format!("meridian did not stop:\n{}", self.log()))??;
@@ -123,11 +174,13 @@ impl Node {
         Ok(self.process.kill().await?)
     }
 
-    async fn spawn(mut command: Command, sql_ports: &[u16]) -> Result<Node> {
+    fn spawn(mut command: Command, sql_port: u16) -> Result<Node> {
         let log = NamedTempFile::new()?;
         let process = command.stdout(log.as_file().try_clone()?).stderr(log.as_file().try_clone()?).spawn()?;
-        let mut node = Node { sql_port: sql_ports[0], process, log };
+        Ok(Node { sql_port, process, log })
+    }
 
+    async fn wait_for_sql(mut self, sql_ports: &[u16]) -> Result<Node> {
         let accepts_sql = async {
             for port in sql_ports {
                 while connect(*port).await.is_err() {
@@ -136,11 +189,11 @@ impl Node {
             }
         };
         tokio::select! {
-            status = node.process.wait() => bail!("meridian ended with {}:\n{}", status?, node.log()),
+            status = self.process.wait() => bail!("meridian ended with {}:\n{}", status?, self.log()),
             ready = tokio::time::timeout(TIMEOUT, accepts_sql) => {
-                ready.with_context(|| format!("meridian did not start:\n{}", node.log()))?;
+                ready.with_context(|| format!("meridian did not start:\n{}", self.log()))?;
             }
         }
-        Ok(node)
+        Ok(self)
     }
 }
