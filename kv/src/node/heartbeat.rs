@@ -131,6 +131,8 @@ pub(super) async fn run(shared: Arc<Shared>) {
     let timeout_ms = shared.settings.liveness_interval_ms;
     let mut is_registered = false;
     loop {
+        // Counted from the start of the round, so that one that timed out is repeated before the node looks dead.
+        let next_round = tokio::time::sleep(interval);
         if !is_registered {
             match liveness::write_descriptor(&*shared.router, &shared.descriptor, timeout_ms).await {
                 Ok(()) => is_registered = true,
@@ -157,7 +159,7 @@ pub(super) async fn run(shared: Arc<Shared>) {
             shared.shed_leases().await;
         }
         shared.keep_hints().await;
-        tokio::time::sleep(interval).await;
+        next_round.await;
     }
 }
 
