@@ -52,6 +52,7 @@ use clock::{ClockFault, Hlc, Random, Tasks, Timestamp};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use raft_groups::disk::Dir;
+use raft_groups::network::RelayTransport;
 use raft_groups::wal::{Wal, WalError, WalOptions};
 use raft_groups::{Class, GroupConfig, GroupError, MultiRaft, NodeId, Transport};
 use tokio::sync::{oneshot, watch};
@@ -211,6 +212,8 @@ pub(crate) struct Shared {
     registry: Arc<Registry>,
     transport: Arc<dyn Transport>,
     lineage: Arc<GuardedTransport>,
+    /// The innermost layer of the transport, for the state of its links.
+    relay: Arc<RelayTransport>,
     wal: Wal,
     stalls: Arc<StallMonitor>,
     hlc: Arc<Hlc>,
@@ -251,6 +254,8 @@ impl Node {
     async fn open(mut config: NodeConfig) -> Result<Node, NodeError> {
         config.tasks = config.tasks.scope();
         config.raft_tasks = config.raft_tasks.scope();
+        let relay = RelayTransport::new(config.transport, config.raft_tasks.clone());
+        config.transport = relay.clone();
         stalls::install(&mut config);
         let (bytes, seed) = (config.settings.row_cache_bytes, config.random.fork("row cache").next_u64());
         config.engine = Arc::new(CachedEngine::new(config.engine, bytes, seed));
@@ -297,6 +302,7 @@ impl Node {
             registry,
             transport: config.transport,
             lineage,
+            relay,
             wal,
             stalls: config.stalls,
             hlc: config.hlc,

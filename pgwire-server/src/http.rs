@@ -146,6 +146,7 @@ async fn metrics(State(state): State<HttpState>) -> Response {
         disk_stalled: status.stall.is_some(),
         ready,
         live_nodes: count(live_nodes),
+        relayed_links: status.relayed_links,
         clock_error: status.clock_error,
         gateway: state.transactions.get().map(txn::SharedCounts::read).unwrap_or_default(),
         store: status.counts,

@@ -2,6 +2,7 @@
 
 mod admission;
 mod clients;
+mod links;
 mod transactions;
 
 use std::sync::Arc;
@@ -18,6 +19,7 @@ use prometheus_client::registry::Registry;
 
 use admission::AdmissionMetrics;
 pub use clients::ClientMetrics;
+use links::LinkMetrics;
 use transactions::TransactionMetrics;
 
 /// The counters of one node.
@@ -40,6 +42,7 @@ pub struct Metrics {
     disk_stalled: Gauge,
     ready: Gauge,
     live_nodes: Gauge<i64, std::sync::atomic::AtomicI64>,
+    links: LinkMetrics,
     checks: Family<CheckLabel, Gauge>,
     clock_fenced: Gauge,
     clock_error: Gauge<f64, AtomicU64>,
@@ -88,6 +91,8 @@ pub struct Readings {
     pub ready: bool,
     /// Nodes heard of lately.
     pub live_nodes: i64,
+    /// Peers that are reached only through another node.
+    pub relayed_links: Vec<raft_groups::network::RelayedLink>,
     /// Checks of replicas begun by this node, by result.
     pub checks: [(&'static str, i64); 3],
     /// 1 while the node does not serve for its clock's sake.
@@ -123,6 +128,7 @@ impl Metrics {
             disk_stalled: Gauge::default(),
             ready: Gauge::default(),
             live_nodes: Gauge::default(),
+            links: LinkMetrics::default(),
             checks: Family::default(),
             clock_fenced: Gauge::default(),
             clock_error: Gauge::default(),
@@ -172,6 +178,7 @@ impl Metrics {
         registry.register("disk_stalled", "1 while the disk is stalled, otherwise 0", self.disk_stalled.clone());
         registry.register("ready", "1 while /health returns 200, otherwise 0", self.ready.clone());
         registry.register("live_nodes", "Nodes that this node considers live", self.live_nodes.clone());
+        self.links.register(&mut registry);
         registry.register(
             "replica_checks",
             "Replica consistency checks run by this node since startup: consistent, inconsistent or indeterminate",
@@ -250,8 +257,11 @@ impl Metrics {
         for (result, count) in readings.checks.into_iter().filter(|(result, _)| !result.is_empty()) {
             self.checks.get_or_create(&CheckLabel { result }).set(count);
         }
+
+        let registry = self.registry.lock();
+        self.links.set(&readings.relayed_links);
         let mut text = String::new();
-        match prometheus_client::encoding::text::encode(&mut text, &self.registry.lock()) {
+        match prometheus_client::encoding::text::encode(&mut text, &registry) {
             Ok(()) => text,
             Err(error) => format!("# {error}\n"),
         }

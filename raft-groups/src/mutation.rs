@@ -7,6 +7,10 @@ clock::mutants! {
     HeartbeatsBehindBulk = "heartbeats-behind-bulk",
     /// Timeouts expire although a transfer makes progress.
     TimeoutIgnoresProgress = "timeout-ignores-progress",
+    /// Requests stay on a failed link, although another node could forward them.
+    CutLinkNotForwarded = "cut-link-not-forwarded",
+    /// A request that was in flight on a failed link is reported as never sent.
+    AbandonedIsUnsent = "abandoned-is-unsent",
     /// A vote is acknowledged, and not written.
     VoteForgotten = "vote-forgotten",
     /// Entries are applied before this node's log has synced them.

@@ -95,6 +95,17 @@ pub enum Audited {
         /// Its size.
         bytes: u64,
     },
+    /// A caller is told that its request did not reach the peer.
+    Unreachable {
+        /// The caller's node.
+        node: u64,
+        /// The node that it called.
+        peer: u64,
+        /// The size of the request.
+        bytes: u64,
+        /// The time since the call began.
+        waited_ns: u64,
+    },
     /// A node's clock is fenced.
     Fenced {
         /// The node.
@@ -158,9 +169,22 @@ struct Fields {
     end: Bytes,
 }
 
-const NUMBERS: [&str; 13] = [
-    "node", "range", "sequence", "wall_ns", "logical", "rows", "checksum", "in_force", "replica", "index", "synced",
-    "releases", "bytes",
+const NUMBERS: [&str; 15] = [
+    "node",
+    "range",
+    "sequence",
+    "wall_ns",
+    "logical",
+    "rows",
+    "checksum",
+    "in_force",
+    "replica",
+    "index",
+    "synced",
+    "releases",
+    "peer",
+    "bytes",
+    "waited_ns",
 ];
 
 impl Fields {
@@ -199,6 +223,12 @@ impl Fields {
                 Audited::BulkAdmitted { by, synced: self.number("synced"), window_bytes: self.number("bytes") }
             }
             "bulk_written" => Audited::BulkWritten { by, index: self.number("index"), bytes: self.number("bytes") },
+            "unreachable" => Audited::Unreachable {
+                node,
+                peer: self.number("peer"),
+                bytes: self.number("bytes"),
+                waited_ns: self.number("waited_ns"),
+            },
             "fenced" => Audited::Fenced { node },
             "began" => Audited::Began { node, read: at },
             "acknowledged" => Audited::Acknowledged { node, effect: at },

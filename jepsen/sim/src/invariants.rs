@@ -41,6 +41,7 @@ pub mod replica_checks;
 pub mod replica_equality;
 pub mod store_remembers;
 pub mod timestamp_bound;
+pub mod unreachable_is_unsent;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -119,6 +120,7 @@ pub fn all(clock_error: Duration, record_retention: Duration) -> Vec<Box<dyn Inv
         Box::new(applied_is_synced::AppliedIsSynced),
         Box::new(lease_disjointness::LeaseDisjointness::default()),
         Box::new(store_remembers::StoreRemembers::default()),
+        Box::new(unreachable_is_unsent::UnreachableIsUnsent::default()),
         Box::new(range_tiling::RangeTiling),
         Box::new(merge_is_final::MergeIsFinal::default()),
         Box::new(replica_equality::ReplicaEquality::default()),

@@ -17,6 +17,13 @@ pub enum LinkFault {
         /// The receiver.
         to: usize,
     },
+    /// The same, and no other node can relay between the two.
+    Severed {
+        /// The sender.
+        from: usize,
+        /// The receiver.
+        to: usize,
+    },
     /// Messages from one to the other take so much longer, at least and at most: they overtake each other.
     Slow {
         /// The sender.
@@ -30,6 +37,16 @@ pub enum LinkFault {
     Loss(f64),
     /// A part of all requests arrives twice.
     Duplication(f64),
+}
+
+impl LinkFault {
+    /// Turns a cut into one that nodes cannot route around.
+    pub(crate) fn severed(self) -> LinkFault {
+        match self {
+            LinkFault::Cut { from, to } => LinkFault::Severed { from, to },
+            other => other,
+        }
+    }
 }
 
 /// The links of a cluster.
@@ -99,6 +116,9 @@ impl Links {
                     let faults = self.of(from, to);
                     network.set_link(*from_id, *to_id, faults);
                 }
+                if self.faults.values().flatten().any(|fault| *fault == LinkFault::Severed { from, to }) {
+                    network.sever(*from_id, *to_id);
+                }
             }
         }
     }
@@ -117,7 +137,7 @@ impl Links {
                 }
                 LinkFault::Loss(part) => link.loss = link.loss.max(*part),
                 LinkFault::Duplication(part) => link.duplication = link.duplication.max(*part),
-                LinkFault::Cut { .. } | LinkFault::Slow { .. } => {}
+                LinkFault::Cut { .. } | LinkFault::Severed { .. } | LinkFault::Slow { .. } => {}
             }
         }
         link

@@ -224,10 +224,10 @@ impl Monitor {
         }
         self.write(|| {
             let arrow = if passage.stage == Stage::Lost { "-x " } else { "→ " };
-            let what = match passage.class {
-                Class::Kv => kv::message::describe(passage.body, passage.is_answer),
-                class => describe_message(passage.body, passage.is_answer, class == Class::Bulk),
-            };
+            let what = raft_groups::network::describe_relayed(passage.body, |body| match passage.class {
+                Class::Kv => kv::message::describe(body, passage.is_answer),
+                class => describe_message(body, passage.is_answer, class == Class::Bulk),
+            });
             let (mark, exchange) = (if passage.is_answer { "<" } else { ">" }, passage.exchange);
             format!("n{} {arrow}n{}  {mark}{exchange:<6} {what}", passage.from.0, passage.to.0)
         });

@@ -106,14 +106,19 @@ fn restart(cluster: &SimCluster, index: usize) {
 
 fn begin_fault(cluster: &SimCluster, planned: &Planned) {
     let cut = |faults: Vec<LinkFault>| cluster.change_links(|links| links.begin(planned.number, faults));
+    // Every other partial partition cannot be routed around, so that Raft and leases still face lasting ones.
+    let cut_partly = |faults: Vec<LinkFault>| match planned.number % 2 {
+        0 => cut(faults.into_iter().map(LinkFault::severed).collect()),
+        _ => cut(faults),
+    };
     let count = cluster.len();
     match &planned.fault {
         Fault::Partition(side) => cut(between(count, |from, to| side.contains(&from) != side.contains(&to))),
-        Fault::Ring => cut(between(count, |from, to| {
+        Fault::Ring => cut_partly(between(count, |from, to| {
             let apart = from.abs_diff(to);
             apart != 1 && apart != count - 1
         })),
-        Fault::Bridge(bridge) => cut(between(count, |from, to| {
+        Fault::Bridge(bridge) => cut_partly(between(count, |from, to| {
             let side = |node: usize| node % 2;
             from != *bridge && to != *bridge && (side(from) != side(to) || count == 3)
         })),
@@ -122,7 +127,7 @@ fn begin_fault(cluster: &SimCluster, planned: &Planned) {
                 cut(between(count, |from, to| from == holder || to == holder));
             }
         }
-        Fault::OneWay(from, to) => cut(vec![LinkFault::Cut { from: *from, to: *to }]),
+        Fault::OneWay(from, to) => cut(vec![LinkFault::Severed { from: *from, to: *to }]),
         Fault::Slow(from, to, most) => cut(vec![LinkFault::Slow { from: *from, to: *to, by: (Duration::ZERO, *most) }]),
         Fault::Loss(part) => cut(vec![LinkFault::Loss(*part)]),
         Fault::Duplication(part) => cut(vec![LinkFault::Duplication(*part)]),

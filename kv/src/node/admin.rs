@@ -82,6 +82,8 @@ pub struct StatusInfo {
     pub node_id: u64,
     /// What its Raft log has written.
     pub log: raft_groups::wal::WalStats,
+    /// The peers that it reaches only through another node.
+    pub relayed_links: Vec<raft_groups::network::RelayedLink>,
     /// How many replicas it holds.
     pub replicas: usize,
     /// How many of them hibernate.
@@ -489,6 +491,7 @@ impl Admin for Shared {
         StatusInfo {
             counts: self.store.request_counts(),
             log: self.wal.stats(),
+            relayed_links: self.relay.relayed_links(),
             cluster_id: self.identity.cluster_id(),
             node_id: self.identity.node_id,
             replicas: held.len(),

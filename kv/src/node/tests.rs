@@ -3,6 +3,7 @@ mod checks;
 mod clocks;
 mod cluster;
 mod commits;
+mod cut_links;
 mod departure;
 mod directory;
 mod follower_reads;

@@ -116,6 +116,8 @@ struct State {
     links: BTreeMap<(NodeId, NodeId), LinkFaults>,
     paused: BTreeSet<NodeId>,
     narrow: NarrowLinks,
+    /// Origins and targets between which nothing is relayed.
+    unrelayed: BTreeSet<(NodeId, NodeId)>,
     delivered: u64,
     exchanges: u64,
     observer: Option<Observer>,
@@ -180,6 +182,12 @@ impl SimNetwork {
         state.links.entry((from, to)).or_insert(usual).is_cut = true;
     }
 
+    /// Cuts one direction of a link, and keeps its ends from reaching each other through a relay.
+    pub fn sever(&self, from: NodeId, to: NodeId) {
+        self.cut(from, to);
+        self.shared.state.lock().unrelayed.extend([(from, to), (to, from)]);
+    }
+
     /// Cuts every link between the two sides, both ways. Links within a side stay.
     pub fn partition(&self, one_side: &[NodeId], other_side: &[NodeId]) {
         for one in one_side {
@@ -194,6 +202,7 @@ impl SimNetwork {
     pub fn heal(&self) {
         let mut state = self.shared.state.lock();
         state.links.clear();
+        state.unrelayed.clear();
         state.usual.is_cut = false;
     }
 
@@ -240,6 +249,13 @@ impl Shared {
 
     fn is_narrow(&self, from: NodeId, to: NodeId) -> bool {
         self.faults(from, to).bytes_per_second.is_some()
+    }
+
+    /// Whether a message asks to be relayed around a [severed](SimNetwork::sever) link.
+    fn bypasses_severed_link(&self, message: &Message<'_>) -> bool {
+        let origin = message.from.identity().node;
+        let target = super::relay::forwarding_target(message.body);
+        target.is_some_and(|target| self.state.lock().unrelayed.contains(&(origin, target)))
     }
 
     async fn wait_while_paused(&self, node: NodeId) {
@@ -293,7 +309,7 @@ impl Shared {
         self.wait_while_paused(from.identity().node).await;
         self.show(&message, Stage::Sent);
         let (sender, receiver) = (from.identity().node, to.identity().node);
-        let Some(delay) = self.draw_delay(sender, receiver) else {
+        let Some(delay) = self.draw_delay(sender, receiver).filter(|_| !self.bypasses_severed_link(&message)) else {
             self.show(&message, Stage::Lost);
             return Err(LostOnTheWay);
         };

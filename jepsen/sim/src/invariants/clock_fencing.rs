@@ -36,6 +36,8 @@ impl Invariant for ClockFencing {
             Audited::Differs { .. } => return Ok(()),
             // Admission uses no timestamps.
             Audited::Queued { .. } | Audited::BulkAdmitted { .. } | Audited::BulkWritten { .. } => return Ok(()),
+            // A failed call serves nothing.
+            Audited::Unreachable { .. } => return Ok(()),
             Audited::Read(Read { node, .. })
             | Audited::FollowerRead(Read { node, .. })
             | Audited::Served { node, .. }

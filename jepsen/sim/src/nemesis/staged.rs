@@ -53,8 +53,8 @@ pub(super) async fn hold(cluster: &SimCluster, planned: &Planned) {
             tokio::time::sleep((end - tokio::time::Instant::now()) / 3).await;
             let unheard = leaders_but_the_directorys(cluster).into_iter().filter(|leader| *leader != node);
             let cut = |leader| match is_deaf {
-                true => LinkFault::Cut { from: leader, to: node },
-                false => LinkFault::Cut { from: node, to: leader },
+                true => LinkFault::Severed { from: leader, to: node },
+                false => LinkFault::Severed { from: node, to: leader },
             };
             let cuts = unheard.map(cut).collect();
             cluster.change_links(|links| links.begin(planned.number, cuts));
@@ -138,7 +138,7 @@ async fn return_unheard(cluster: &SimCluster, number: usize, node: usize, other:
         sample.newest_states().into_iter().find(|state| state.descriptor.range_id == kv::directory::FIRST_RANGE_ID);
     let directory = directory.map(|state| state.lease.node);
     let unheard = leaders.filter(|leader| *leader != node && id_of(cluster, *leader) != directory);
-    let cuts = unheard.map(|leader| LinkFault::Cut { from: leader, to: node }).collect();
+    let cuts = unheard.map(|leader| LinkFault::Severed { from: leader, to: node }).collect();
     cluster.change_links(|links| links.begin(number, cuts));
     super::restart(cluster, node);
     if id_of(cluster, other) != directory {

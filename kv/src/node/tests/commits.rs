@@ -42,7 +42,7 @@ async fn split_while_the_answer_is_lost(cluster: &Cluster) -> (Timestamp, Result
     assert_eq!(cluster.get(gateway, "a").await.expect("read").as_deref(), Some("0"));
     let batch = commit_of_two(cluster, gateway, 7, ["a", "z"], "1");
     let begun = batch.header.txn.as_ref().map(|txn| txn.write_timestamp).expect("there is one");
-    cluster.network.cut(holder.into(), gateway.into());
+    cluster.network.sever(holder.into(), gateway.into());
     let sent = cluster.send_batch(gateway, batch);
     let meanwhile = async {
         tokio::time::sleep(Duration::from_millis(500)).await;
@@ -91,7 +91,7 @@ fn a_commit_that_never_arrived_is_refused_by_the_ranges_as_they_are_now() {
         let answer = cluster.send_batch(gateway, commit_of_two(&cluster, gateway, 8, ["a", "z"], "1")).await;
         assert!(matches!(answer, Err(KvError::NotOnePhase(_))), "{answer:?}");
         // Its request is lost now, while the gateway believes in one range still: whether it arrived is not known there.
-        cluster.network.cut(gateway.into(), holder.into());
+        cluster.network.sever(gateway.into(), holder.into());
         let batch = commit_of_two(&cluster, gateway, 9, ["b", "c"], "1");
         let header = BatchHeader { timeout_ms: 3_000, ..batch.header.clone() };
         let answer = cluster.send_batch(gateway, BatchRequest { header, ..batch }).await;

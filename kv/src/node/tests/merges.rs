@@ -131,7 +131,7 @@ fn a_node_that_misses_a_merge_catches_up_by_the_log_or_by_a_snapshot() {
             cluster.settings.snapshot_batch_bytes = [16, 1 << 20][seed as usize / 6 % 2];
             let request = freeze(&cluster).await;
             tokio::time::sleep(Duration::from_millis(seed / 6)).await;
-            cluster.network.cut(NodeId(1), NodeId(3));
+            cluster.network.sever(NodeId(1), NodeId(3));
             pass(2).await;
             let is_merged = cluster.ranges().await.len() == 1;
             let has_missed = is_merged && cluster.node(3).store().all().len() == 3;

@@ -37,7 +37,7 @@ fn a_replica_that_learns_late_of_its_removal_lets_its_successor_in() {
         lead_from_second(&cluster).await;
         cluster.crash(4).await;
         tokio::time::sleep(Duration::from_secs(30)).await;
-        cluster.network.cut(NodeId(2), NodeId(3));
+        cluster.network.sever(NodeId(2), NodeId(3));
         cluster.start(3).await;
         tokio::time::sleep(Duration::from_secs(20)).await;
         cluster.network.heal();
@@ -60,7 +60,7 @@ fn a_learner_that_never_catches_up_stops_nothing() {
         }
         cluster.replicated(3).await;
         lead_from_second(&cluster).await;
-        cluster.network.cut(NodeId(2), NodeId(4));
+        cluster.network.sever(NodeId(2), NodeId(4));
         cluster.add("").await;
         cluster.crash(3).await;
         tokio::time::sleep(Duration::from_secs(30)).await;

@@ -36,6 +36,7 @@ fn sample_exposition() -> String {
     };
     metrics.render(Readings {
         actions: vec![("sample", 1)],
+        relayed_links: vec![raft_groups::network::RelayedLink { peer: 2.into(), relay: 3.into() }],
         checks: [("sample", 1); 3],
         gateway,
         ..Readings::default()
