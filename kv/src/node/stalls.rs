@@ -21,6 +21,7 @@ pub(super) fn install(config: &mut NodeConfig) {
 pub(super) async fn run(shared: Arc<Shared>) {
     loop {
         shared.stalls.set_has_peers(!shared.registry.is_alone());
+        shared.stalls.update_has_successor(|| shared.transferable_ranges() > 0);
         if let Some(failure) = shared.stalls.failure() {
             return shared.store.fail(failure.to_owned());
         }

@@ -34,11 +34,10 @@ impl Operation {
         Operation::FileMaintenance,
     ];
 
-    /// How long a call may make no progress. Failover takes up to five seconds more, and must end within ten.
+    /// How long a call may make no progress. Failover takes up to six seconds more, and must end within ten.
     pub(super) fn threshold(self) -> Duration {
         Duration::from_secs(match self {
-            Operation::Log | Operation::Ceiling => 3,
-            Operation::EngineRead | Operation::EngineWrite => 4,
+            Operation::Log | Operation::Ceiling | Operation::EngineRead | Operation::EngineWrite => 3,
             // These sync many megabytes at once, and requests do not normally wait for them.
             Operation::EngineMaintenance | Operation::FileMaintenance => 20,
         })

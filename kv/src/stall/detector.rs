@@ -2,6 +2,9 @@
 //!
 //! It counts samples instead of reading a clock, so time during which the process was stopped does not count. Neither
 //! does a sample in which the calling thread computes or waits for a CPU. Any I/O on a call's behalf restarts its count.
+//!
+//! A leader also stalls when successive log syncs each take about half a lease's duration: its leases expire about as fast
+//! as it renews them. That rule applies only while another node could lead, since a slow follower delays nobody.
 
 #[cfg(test)]
 mod tests;
@@ -19,15 +22,34 @@ pub(crate) const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 /// A stall ends after this many samples without an overdue call.
 const RECOVERY_SAMPLES: u32 = 4;
 
-/// A call that is overdue.
+/// A log call of this duration is slow.
+const SLOW_LOG_CALL: Duration = Duration::from_millis(750);
+
+/// How many samples a slow leader stays away: enough for an election.
+const SLOW_LOG_SAMPLES: u32 = 12;
+
+/// A call that is overdue, or the latest of a long run of slow ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Stall {
     pub operation: Operation,
     pub duration: Duration,
 }
 
+impl Stall {
+    pub fn is_overdue(&self) -> bool {
+        self.duration >= self.operation.threshold()
+    }
+
+    fn is_slow_log_call(&self) -> bool {
+        self.operation == Operation::Log && self.duration >= SLOW_LOG_CALL
+    }
+}
+
 impl fmt::Display for Stall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if !self.is_overdue() {
+            return write!(f, "{} is too slow to keep leases", self.operation.description());
+        }
         write!(f, "{} has made no progress for {} s", self.operation.description(), self.duration.as_secs())
     }
 }
@@ -43,10 +65,20 @@ struct Wait {
 pub(super) struct Detector {
     waits: BTreeMap<Call, Wait>,
     stall: Option<Stall>,
-    healthy_samples: u32,
+    /// Samples until the stall ends.
+    recovery_samples: u32,
+    /// The total duration of the slow log calls that have completed back to back.
+    slow_log_time: Duration,
+    /// Whether the node leads a range that another node could lead. Needed only while [`Detector::is_log_slow`].
+    pub has_successor: bool,
 }
 
 impl Detector {
+    /// Whether the log is busy, and its last call was slow.
+    pub fn is_log_slow(&self) -> bool {
+        !self.slow_log_time.is_zero()
+    }
+
     /// Takes the next sample, and returns the current stall.
     pub fn observe(&mut self, calls: &[Call], threads: &dyn ThreadActivity) -> Option<Stall> {
         let previous = std::mem::take(&mut self.waits);
@@ -56,12 +88,26 @@ impl Detector {
             self.waits.insert(*call, wait.unwrap_or_default());
         }
 
-        let waits = self.waits.iter().map(|(call, wait)| Stall { operation: call.operation, duration: wait.duration });
-        let overdue = waits.filter(|stall| stall.duration >= stall.operation.threshold());
-        let longest = overdue.max_by_key(|stall| stall.duration);
+        let as_stall = |(call, wait): (&Call, &Wait)| Stall { operation: call.operation, duration: wait.duration };
+        let completed = previous.iter().filter(|(call, _)| !self.waits.contains_key(*call)).map(as_stall);
+        let completed = completed.filter(|call| call.operation == Operation::Log).max_by_key(|call| call.duration);
+        let is_log_busy = calls.iter().any(|call| call.operation == Operation::Log);
+        self.slow_log_time = match completed {
+            Some(call) if call.is_slow_log_call() => self.slow_log_time + call.duration,
+            None if is_log_busy => self.slow_log_time,
+            _ => Duration::ZERO,
+        };
 
-        self.healthy_samples = if longest.is_some() { 0 } else { self.healthy_samples.saturating_add(1) };
-        self.stall = longest.or(self.stall.filter(|_| self.healthy_samples < RECOVERY_SAMPLES));
+        let counts = |stall: &Stall| {
+            let is_long_run =
+                stall.is_slow_log_call() && self.slow_log_time + stall.duration >= Operation::Log.threshold();
+            stall.is_overdue() || (self.has_successor && is_long_run)
+        };
+        let longest = self.waits.iter().map(as_stall).filter(counts).max_by_key(|stall| stall.duration);
+
+        let hold = longest.map_or(0, |stall| if stall.is_overdue() { RECOVERY_SAMPLES } else { SLOW_LOG_SAMPLES });
+        self.recovery_samples = self.recovery_samples.saturating_sub(1).max(hold);
+        self.stall = longest.or(self.stall.filter(|_| self.recovery_samples > 0));
         self.stall
     }
 }

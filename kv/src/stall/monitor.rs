@@ -21,6 +21,8 @@ pub struct StallMonitor {
     pub(super) calls: Calls,
     limit: Option<Duration>,
     has_peers: AtomicBool,
+    has_successor: AtomicBool,
+    is_log_slow: AtomicBool,
     is_withdrawn: AtomicBool,
     stall: Mutex<Option<Stall>>,
     failure: OnceLock<String>,
@@ -47,6 +49,11 @@ impl StallMonitor {
         self.has_peers.store(has_peers, Ordering::Relaxed);
     }
 
+    /// Says whether the node leads a range that another could lead. That is computed only while the log is slow.
+    pub(crate) fn update_has_successor(&self, compute: impl FnOnce() -> bool) {
+        self.has_successor.store(self.is_log_slow.load(Ordering::Relaxed) && compute(), Ordering::Relaxed);
+    }
+
     /// Fails with the reason while the node is withdrawn from the cluster.
     pub(crate) fn check(&self) -> Result<(), String> {
         let stall = if self.is_withdrawn.load(Ordering::Relaxed) { self.stall() } else { None };
@@ -60,7 +67,9 @@ impl StallMonitor {
         let mut detector = Detector::default();
         let mut sample = move |threads: &dyn ThreadActivity| {
             let Some(monitor) = monitor.upgrade() else { return false };
+            detector.has_successor = monitor.has_successor.load(Ordering::Relaxed);
             monitor.publish(detector.observe(&monitor.calls.sample(), threads));
+            monitor.is_log_slow.store(detector.is_log_slow(), Ordering::Relaxed);
             true
         };
 
@@ -86,7 +95,9 @@ impl StallMonitor {
         self.is_withdrawn.store(withdraws, Ordering::Relaxed);
 
         let limit = self.limit.or(has_peers.then_some(DEFAULT_LIMIT)).filter(|limit| !limit.is_zero());
-        if let Some((stall, _)) = stall.zip(limit).filter(|(stall, limit)| stall.duration >= *limit) {
+        if let Some((stall, _)) =
+            stall.zip(limit).filter(|(stall, limit)| stall.is_overdue() && stall.duration >= *limit)
+        {
             self.failure
                 .get_or_init(|| format!("disk stalled: {stall}; check the disk, then restart or replace the node"));
         }
@@ -96,7 +107,7 @@ impl StallMonitor {
                 tracing::error!("disk stalled: {stall}; this node stops serving so that others take over its ranges");
             }
             (None, Some(stall)) => tracing::error!("disk stalled: {stall}"),
-            (Some(stall), None) => tracing::warn!(stalled_for = ?stall.duration, "the disk has recovered"),
+            (Some(_), None) => tracing::warn!("the disk stall is over"),
             _ => {}
         }
     }

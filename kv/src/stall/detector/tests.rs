@@ -69,3 +69,14 @@ fn compactions_excuse_only_engine_writes() {
     assert_eq!(stalled(&[(Operation::EngineWrite, 2)], &threads), None);
     assert_eq!(stalled(&[(Operation::Log, 2)], &threads), Some(Operation::Log));
 }
+
+#[test]
+fn a_run_of_very_slow_syncs_stalls_only_a_leader_with_a_successor() {
+    for has_successor in [false, true] {
+        let calls = Calls::default();
+        let mut detector = Detector { has_successor, ..Detector::default() };
+        let mut sync =
+            || calls.track(Operation::Log, || (0..5).any(|_| detector.observe(&calls.sample(), &NoThreads).is_some()));
+        assert_eq!([sync(), sync(), sync()], [false, false, has_successor]);
+    }
+}
