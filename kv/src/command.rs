@@ -13,11 +13,10 @@
 
 use clock::Timestamp;
 
-use crate::api::{CarriedLocks, FrozenRange, KvError, Span};
+use crate::api::{CarriedLocks, FrozenRange, Span};
 use crate::descriptor::RangeDescriptor;
 use crate::engine::WriteBatch;
 use crate::lease::LeaseChange;
-use crate::limits::{ENGINE_KEY_BYTES_MAX, REPLICATED_KEY_BYTES_MAX};
 use crate::mvcc::{Ingested, MvccStats};
 
 /// An evaluated request on its way through the log.
@@ -63,17 +62,6 @@ impl Command {
             self.stats_delta.get_or_insert_default().add(delta);
         }
         self.closed_timestamp = self.closed_timestamp.max(later.closed_timestamp);
-    }
-
-    /// Checks that every replica's engine can take the batch (`proposed_is_applicable`).
-    pub(crate) fn check_key_limits(&self) -> Result<(), KvError> {
-        for op in &self.batch.ops {
-            let limit = if op.value.is_some() { REPLICATED_KEY_BYTES_MAX } else { ENGINE_KEY_BYTES_MAX };
-            if op.key.len() > limit {
-                return Err(KvError::too_large(op.key.len(), limit));
-            }
-        }
-        Ok(())
     }
 
     /// The proposal ID of an encoded command, which is its first field.

@@ -19,7 +19,6 @@
 
 mod declare;
 mod end_txn;
-mod key_limits;
 mod locks;
 mod prefetch;
 mod reads;
@@ -35,7 +34,6 @@ use clock::Timestamp;
 
 pub(crate) use declare::{Declared, check_shape, declare, is_span_within, is_within};
 pub(crate) use end_txn::find_outcome;
-pub(crate) use key_limits::check_key_limits;
 pub(crate) use records::{OldRecord, TxnRecordStore, find_old_records};
 
 use crate::api::*;

@@ -56,6 +56,8 @@ clock::mutants! {
     RetentionFromSnapshot = "retention-from-snapshot",
     /// The record of a commit is forgotten although intents that it names are not resolved.
     RecordBeforeIntents = "record-before-intents",
+    /// Commands are proposed without a check of the engine's limits.
+    LimitsUnchecked = "limits-unchecked",
     /// One replica skips a write now and then.
     ReplicaDiverges = "replica-diverges",
     /// A range that is frozen for a merge goes on serving.

@@ -44,6 +44,7 @@ mod recover;
 mod resolve;
 mod runs;
 mod send;
+mod size_limits;
 pub mod state;
 mod touched;
 

@@ -7,6 +7,7 @@
 
 mod boundedness;
 mod drawn;
+mod extreme_keys;
 mod founding;
 mod liveness;
 mod progress;
@@ -205,6 +206,7 @@ async fn safety_and_liveness(
         if !options.plain {
             stale_store::run(cluster, options.seed).await;
         }
+        extreme_keys::send(cluster, options.seed).await;
         return Some(verdict);
     }
     // Everything fell to the faults, which may be so. Now that they are over, it may not.

@@ -213,7 +213,10 @@ impl Engine for MemoryEngine {
         let mut undo = Vec::with_capacity(batch.ops.len());
         for op in batch.ops {
             let bytes = op.key.len();
-            assert!(bytes <= crate::limits::ENGINE_KEY_BYTES_MAX, "proposed_is_applicable: a key has {bytes} bytes");
+            assert!(
+                (1..=crate::limits::ENGINE_KEY_BYTES_MAX).contains(&bytes),
+                "proposed_is_applicable: a key has {bytes} bytes"
+            );
             let before = state.set(op.key.clone(), op.value, oldest_reader);
             undo.push((op.key, before));
         }

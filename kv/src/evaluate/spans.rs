@@ -67,7 +67,7 @@ impl Evaluation<'_> {
         let intents_before = self.stats.intent_count;
         let rest = mvcc::clear_span(&mut self.overlay, &mut self.stats, &start, &end, KEYS_A_PIECE)?;
         if self.stats.intent_count < intents_before {
-            let end = rest.map_or(end, |rest| rest.start);
+            let end = rest.map_or(end, |rest| keys::next(&rest.start));
             return Err(Refusal::Intents(mvcc::first_intents(self.input.reader, &start, &end)?));
         }
         self.rest(rest.map(|span| RequestKind::ClearSpan(ClearSpan { span, ..clear.clone() })))

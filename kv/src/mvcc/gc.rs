@@ -29,6 +29,9 @@ use super::write::KeyState;
 use crate::engine::{EngineError, Overlay, Reader};
 use crate::mutation::{self, Mutant};
 
+/// A version counts once more for each so many bytes of its key, which bounds the command that removes a walk's garbage.
+const KEY_BYTES_PER_VERSION: usize = 256;
+
 /// How much a walk takes in before it stops.
 #[derive(Clone, Copy, Debug)]
 pub struct GarbageLimits {
@@ -77,7 +80,7 @@ pub fn find_garbage(
                 found.resume = if is_cut { found.keys.last().map(|(key, _)| key.clone()) } else { Some(name) };
                 return Ok(false);
             }
-            key = KeyWalk { name, ..KeyWalk::default() };
+            key = KeyWalk { name, weight: 1 + entry.prefix.len() / KEY_BYTES_PER_VERSION, ..KeyWalk::default() };
         }
         key.visit(entry, threshold, limits.max_versions, &mut found.next_threshold)?;
         Ok(true)
@@ -94,6 +97,8 @@ pub fn find_garbage(
 #[derive(Default)]
 struct KeyWalk {
     name: Bytes,
+    /// How much each version counts against [`GarbageLimits::max_versions`].
+    weight: usize,
     /// The version before, which is newer.
     newer: Option<Timestamp>,
     /// The newest version at or below the threshold was met.
@@ -131,21 +136,21 @@ impl KeyWalk {
             }
         }
         self.garbage.push_back(timestamp);
-        if self.garbage.len() > max_versions.max(1) {
+        if self.garbage.len() > (max_versions / self.weight).max(1) {
             self.garbage.pop_front();
             self.is_cut = true;
         }
         Ok(())
     }
 
-    /// Hands over what was found; answers how many versions that is.
+    /// Hands over what was found; answers how many versions that counts as.
     fn finish(&mut self, found: &mut Garbage) -> usize {
         let garbage: Vec<Timestamp> = std::mem::take(&mut self.garbage).into_iter().rev().collect();
         let versions = garbage.len();
         if versions > 0 {
             found.keys.push((std::mem::take(&mut self.name), garbage));
         }
-        versions
+        versions * self.weight
     }
 }
 

@@ -14,6 +14,7 @@ use super::{MvccStats, key};
 use crate::api::{Done, Ingest, Span, TxnMeta};
 use crate::engine::{EngineError, Reader, Run, RunVisitor};
 use crate::keys;
+use crate::limits::ENGINE_KEY_BYTES_MAX;
 
 /// Entries that are stepped over on the way to a key before it is sought.
 const STEPS_BEFORE_SEEK: usize = 16;
@@ -112,6 +113,29 @@ impl Ingested {
     pub fn entries(&self) -> impl Iterator<Item = Entry<'_>> {
         self.runs.iter().flat_map(Ingest::entries)
     }
+
+    /// The engine key length of its first version that is too long to store, if any.
+    pub(crate) fn oversized_key_bytes(&self) -> Option<usize> {
+        self.entries().find_map(|(key, _)| oversized_version_bytes(key))
+    }
+
+    /// Removes the entries whose versions are too long to store, and returns their number.
+    pub(crate) fn remove_oversized_keys(&mut self) -> usize {
+        let fits = |(key, _): &Entry<'_>| oversized_version_bytes(key).is_none();
+        let removed = self.entries().filter(|entry| !fits(entry)).count();
+        if removed > 0 {
+            let rest = Ingest::of(self.entries().filter(fits));
+            self.runs = Vec::from_iter(rest);
+        }
+        removed
+    }
+}
+
+/// The length of the engine keys of a key's versions, if it exceeds the engine's limit.
+fn oversized_version_bytes(key: &[u8]) -> Option<usize> {
+    // Escaping at most doubles a key, so ordinary ones need not be encoded.
+    let is_long = key.len() > ENGINE_KEY_BYTES_MAX / 4;
+    is_long.then(|| key::version(key, Timestamp::MIN).len()).filter(|bytes| *bytes > ENGINE_KEY_BYTES_MAX)
 }
 
 impl Run for Ingested {

@@ -16,7 +16,7 @@ use crate::mutation::{self, Mutant};
 use crate::placement::{self, Neighbour};
 use crate::replica::{RangeState, Replica};
 use crate::store::CATCH_UP_TIMEOUT;
-use crate::{directory, keys};
+use crate::{directory, keys, limits};
 
 /// A range is cold below this part of what it would be split for: two of them stay well below that.
 const COLD_PART: f64 = 0.25;
@@ -62,6 +62,8 @@ impl Shared {
         let kept_from = self.wall_now().minus(self.zones.get()?.at(&own.start).gc_ttl);
         let keeps_past = left.gc_threshold.max(replica.gc_threshold()) <= kept_from;
         let descriptor = left.descriptor.filter(|left| left.end == own.start && is_cold && keeps_past)?;
+        // An earlier release could split at a key that is too long for a merge's writes. The range would stay frozen.
+        limits::check_local(&descriptor.start).and(limits::check_local(&own.start)).ok()?;
         Some(Neighbour { descriptor, bytes: left.bytes })
     }
 

@@ -36,8 +36,8 @@ use crate::mvcc::{self, Garbage, GarbageLimits, MvccStats};
 
 /// How much one step of a walk for versions takes in.
 const GARBAGE_LIMITS: GarbageLimits = GarbageLimits { max_versions: 10_000, max_entries: 200_000 };
-/// Records removed in one command.
-const RECORDS_A_PIECE: usize = 1_000;
+/// Records removed in one command. With keys of the greatest length, that is 32 MiB.
+const RECORDS_A_PIECE: usize = 512;
 /// Intents resolved in one batch.
 const INTENTS_A_BATCH: usize = 500;
 /// A walk waits for this part of the age at which anything is collected, beyond that age.

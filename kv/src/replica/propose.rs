@@ -26,15 +26,12 @@ use tokio::sync::oneshot;
 
 use super::group_commit::Flight;
 use super::lease::HeldLease;
-use super::{Proposer, Replica};
+use super::{Proposer, Replica, size_limits};
 use crate::api::KvError;
 use crate::command::Command;
 use crate::concurrency::LockUpdate;
 use crate::concurrency::latches::LatchGuard;
 use crate::mutation::{self, Mutant};
-
-/// A command larger than this is refused; the log carries up to 64 MiB a message.
-const COMMAND_LIMIT_BYTES: usize = 48 << 20;
 
 /// A command up to this size is kept until it applies, so that its proposer need not decode it. A larger one is not held twice.
 /// Commands that share an entry stay within it, too.
@@ -142,10 +139,7 @@ impl Replica {
         command.lease_sequence = held.sequence;
         command.closed_timestamp = Some(self.closed_timestamp()).filter(|closed| !closed.is_min());
         let bytes = command.encoded_len();
-        if bytes > COMMAND_LIMIT_BYTES {
-            return Err(KvError::too_large(bytes, COMMAND_LIMIT_BYTES));
-        }
-        command.check_key_limits()?;
+        size_limits::check_command(&command, bytes)?;
         let (done, mut outcome) = oneshot::channel();
         let (own, waiter) = (command.proposal, Waiter { latches: Some(latches), lock_updates, done: Some(done) });
         let (proposal, encoded) = if bytes <= KEPT_COMMAND_BYTES {
@@ -206,7 +200,14 @@ impl Replica {
     /// The command of a log entry: as it was kept, if this process proposed it.
     pub(super) fn command_of(&self, entry: Bytes) -> Result<Command, prost::DecodeError> {
         let kept = Command::proposal_of(&entry).and_then(|id| self.proposals.lock().open.get_mut(&id)?.command.take());
-        kept.map_or_else(|| Command::decode(entry), Ok)
+        let mut command = kept.map_or_else(|| Command::decode(entry), Ok)?;
+
+        let was_repaired = size_limits::make_storable(self.range_id, &mut command);
+        assert!(
+            !(was_repaired && self.is_open(command.proposal)),
+            "proposed_is_applicable: this process proposed a key that is too long for the engine"
+        );
+        Ok(command)
     }
 
     /// Whether this process proposed it, and its outcome is open.

@@ -19,7 +19,7 @@ use raft_groups::progress;
 use super::lease::HeldLease;
 use super::log_progress::LogProgress;
 use super::propose::ProposalOutcome;
-use super::{Replica, merge, resolve};
+use super::{Replica, merge, resolve, size_limits};
 use crate::api::*;
 use crate::concurrency::heartbeats::plain_heartbeat;
 use crate::concurrency::latches::LatchGuard;
@@ -110,7 +110,7 @@ impl Replica {
     /// Any [`KvError`].
     pub async fn serve(&self, batch: &BatchRequest) -> Result<BatchResponse, KvError> {
         evaluate::check_shape(batch)?;
-        evaluate::check_key_limits(batch)?;
+        size_limits::check_request(batch)?;
         self.absorb(batch)?;
         let heartbeat = plain_heartbeat(batch);
         if let Some((txn, at)) = heartbeat {
@@ -439,6 +439,8 @@ impl Replica {
                 ProposalOutcome::Applied
             }
             Some(command) => {
+                size_limits::check_new_data(batch, &command)?;
+
                 // The command is acknowledged before it applies, and a release latches no key. If it waited until then, it could
                 // remove a lock that the transaction has taken again since rolling back to a savepoint.
                 let releases = lock_updates.extract_if(.., |update| matches!(update, LockUpdate::Release { .. }));

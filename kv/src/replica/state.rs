@@ -97,7 +97,13 @@ impl RangeState {
     pub fn write_descriptor(&self, replica_id: u64, batch: &mut WriteBatch) {
         let record = ReplicaRecord { replica_id, descriptor: self.descriptor.clone() };
         put(batch, self.descriptor.range_id, RangeLocal::Replica, &record);
-        batch.put(keys::range_descriptor(&self.descriptor.start), self.descriptor.encode_to_vec());
+
+        // An earlier release could split at a key that is too long for this copy. Only merges need it, and a merge at
+        // such a key is never proposed.
+        let by_key = keys::range_descriptor(&self.descriptor.start);
+        if by_key.len() <= crate::limits::ENGINE_KEY_BYTES_MAX {
+            batch.put(by_key, self.descriptor.encode_to_vec());
+        }
     }
 
     /// What was applied, and the statistics.

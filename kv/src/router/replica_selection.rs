@@ -199,7 +199,9 @@ impl Router {
                     return Verdict::Failed(KvError::ambiguous(error.to_string()));
                 }
                 match error {
-                    NetworkError::TooLarge { .. } => Verdict::Failed(KvError::invalid(error.to_string())),
+                    NetworkError::TooLarge { bytes } => {
+                        Verdict::Failed(KvError::too_large(bytes, raft_groups::network::MESSAGE_BYTES_MAX))
+                    }
                     _ => Verdict::Elsewhere(None),
                 }
             }

@@ -23,7 +23,7 @@ use std::borrow::Cow;
 use bytes::Bytes;
 
 use crate::api::{Span, TxnId};
-use crate::encoding;
+use crate::{encoding, limits};
 
 /// First byte of keys that belong to a range but lie outside its span.
 pub const LOCAL: u8 = 0x01;
@@ -110,10 +110,16 @@ pub fn merge_record(left_start: &[u8], right_range_id: u64) -> Bytes {
 }
 
 /// Where the record of a transaction anchored at `anchor` is kept.
+///
+/// Earlier releases chose anchors that are too long for a record's key, and their intents still name them. Such a record
+/// is kept under a prefix of its anchor.
 pub fn txn_record(anchor: &[u8], txn: TxnId) -> Bytes {
     let mut key = key_local_prefix(anchor);
     key.push(b't');
     key.extend_from_slice(&txn.to_bytes());
+    if key.len() > limits::ENGINE_KEY_BYTES_MAX {
+        return txn_record(&limits::local_prefix(&Bytes::copy_from_slice(anchor)), txn);
+    }
     key.into()
 }
 

@@ -18,11 +18,9 @@ use crate::api::KvError;
 /// The longest key that the storage engine takes.
 pub const ENGINE_KEY_BYTES_MAX: usize = 65_535;
 
-/// The longest engine key that a command may put. A snapshot is staged under a prefix of 12 bytes.
-pub const REPLICATED_KEY_BYTES_MAX: usize = ENGINE_KEY_BYTES_MAX - 12;
-
-/// The longest key after escaping. The rest is for the longest prefix and suffix: those of a transaction record.
-const ESCAPED_KEY_BYTES_MAX: usize = REPLICATED_KEY_BYTES_MAX - 20;
+/// The longest key after escaping. The rest is for prefixes and suffixes, of which a transaction record's are the
+/// longest, at 20 bytes.
+const ESCAPED_KEY_BYTES_MAX: usize = ENGINE_KEY_BYTES_MAX - 32;
 
 /// Checks that versions and intents of a key can be stored.
 ///
