@@ -33,23 +33,34 @@
 //!
 //! An I/O error, even in a background flush or compaction, poisons the database for good: each later write fails until it is opened
 //! anew, and one that finds four sealed memtables waits for a flush that never comes. Hence [`Engine::probe`].
+//!
+//! fjall does not know how much of its journal was synced. [`syncer`] records that, and [`recovery`] checks it at the next start.
 
+mod blob_names;
+mod error;
+mod journal;
+mod manifests;
 mod reader;
+mod recovery;
+mod sync_record;
+mod syncer;
 #[cfg(test)]
 mod tests;
 
-use std::fs::File;
 use std::ops::{Bound, RangeBounds};
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use fjall::compaction::Leveled;
 use fjall::config::RestartIntervalPolicy;
 use fjall::{AbstractTree, Database, Keyspace, KeyspaceCreateOptions, KvSeparationOptions, PersistMode, Snapshot};
 use parking_lot::{Mutex, MutexGuard};
 
-use self::reader::{FjallReader, SENTINEL_KEY, Trees, is_row, storage};
+use self::blob_names::BlobNames;
+use self::error::Fault;
+use self::reader::{FjallReader, SENTINEL_KEY, Trees, is_row};
+use self::syncer::JournalSyncer;
 use super::{Engine, EngineError, Reader, Run, WriteBatch, WriteOp};
 
 /// What fjall calls the trees. A store that was made with only the first keeps everything there.
@@ -112,8 +123,9 @@ impl Default for FjallOptions {
 pub struct FjallEngine {
     // Fields drop in order: the trees before their database.
     trees: Arc<Trees>,
+    syncer: JournalSyncer,
     database: Database,
-    path: PathBuf,
+    blob_names: Vec<BlobNames>,
     memtable_bytes: u64,
     /// Held by whoever writes to a memtable or seals one.
     writing: Mutex<Newest>,
@@ -165,13 +177,19 @@ impl FjallEngine {
     /// # Errors
     /// [`EngineError::Storage`] when the directory cannot be used, is in use, or what it holds cannot be recovered.
     pub fn open(path: &Path, options: FjallOptions) -> Result<Self, EngineError> {
+        // lsm-tree panics on some malformed files.
+        let opened = std::panic::catch_unwind(|| Self::recover(path, options));
+        opened.unwrap_or_else(|_| Err(Fault::Damage("a file is malformed".to_owned()))).map_err(|fault| fault.at(path))
+    }
+
+    fn recover(path: &Path, options: FjallOptions) -> Result<Self, Fault> {
+        let journals = recovery::prepare(path)?;
         let database = Database::builder(path)
             .cache_size(options.cache_bytes)
             .max_cached_files(Some(options.cached_files))
             .worker_threads(options.worker_threads.max(1))
             .max_journaling_size(u64::MAX)
-            .open()
-            .map_err(storage)?;
+            .open()?;
         let settings = || {
             KeyspaceCreateOptions::default()
                 .max_memtable_size(u64::MAX)
@@ -181,12 +199,20 @@ impl FjallEngine {
         };
         let has_one_tree = database.keyspace_exists(SYSTEM_TREE) && !database.keyspace_exists(ROWS_TREE);
         // First, so that a store whose making was cut short is not taken for such a one.
-        let rows = database.keyspace(if has_one_tree { SYSTEM_TREE } else { ROWS_TREE }, settings).map_err(storage)?;
-        let system = database.keyspace(SYSTEM_TREE, settings).map_err(storage)?;
+        let rows = database.keyspace(if has_one_tree { SYSTEM_TREE } else { ROWS_TREE }, settings)?;
+        let system = database.keyspace(SYSTEM_TREE, settings)?;
+
+        let trees = Arc::new(Trees { system, rows, path: path.to_owned(), damage: OnceLock::new() });
+        let blob_names = trees
+            .each()
+            .filter(|tree| tree.is_kv_separated())
+            .map(BlobNames::reserve)
+            .collect::<Result<Vec<_>, _>>()?;
         Ok(FjallEngine {
-            trees: Arc::new(Trees { system, rows }),
+            syncer: JournalSyncer::start(&database, trees.clone(), journals)?,
+            trees,
             database,
-            path: path.to_owned(),
+            blob_names,
             memtable_bytes: options.memtable_bytes,
             writing: Mutex::default(),
             before_write: Mutex::default(),
@@ -206,7 +232,7 @@ impl FjallEngine {
 
     /// Keeps writers out, once the journal has little left to sync.
     fn exclude_writers(&self) -> MutexGuard<'_, Newest> {
-        self.sync_ahead();
+        self.syncer.sync_ahead();
         self.writing.lock()
     }
 
@@ -214,7 +240,7 @@ impl FjallEngine {
     fn make_last(&self, newest: &mut Newest, tree: &Keyspace, wanted: Lasting) -> fjall::Result<()> {
         let lasting = newest.of(&self.trees, tree);
         if *lasting < wanted {
-            tree.insert(SENTINEL_KEY, [])?;
+            self.syncer.track(&self.database, || tree.insert(SENTINEL_KEY, []))?;
             *lasting = Lasting::ForEver;
         }
         Ok(())
@@ -227,7 +253,8 @@ impl FjallEngine {
         if !is_due() {
             return Ok(());
         }
-        self.at_length(|| {
+        self.reserve_blob_names()?;
+        self.at_length(|| -> Result<(), Fault> {
             let mut newest = self.exclude_writers();
             if !is_due() {
                 return Ok(());
@@ -239,31 +266,32 @@ impl FjallEngine {
                 }
                 self.make_last(&mut newest, tree, Lasting::UntilReplaced)?;
             }
-            self.database.persist(PersistMode::SyncData)?;
+            self.syncer.sync(&self.database)?;
             self.was_sealed_early.store(false, Ordering::Relaxed);
-            self.trees.each().try_for_each(|tree| tree.rotate_memtable().map(drop))
+            Ok(self.trees.each().try_for_each(|tree| tree.rotate_memtable().map(drop))?)
         })
-        .map_err(storage)
+        .map_err(|error| self.trees.error(error))
     }
 
     /// Writes a run into tables of its own. All that was written to the tree before is flushed first, and writers wait for that.
     fn write_run(&self, tree: &Keyspace, run: &dyn Run) -> Result<(), EngineError> {
-        let (mut ingestion, mut deletes) = (tree.start_ingestion().map_err(storage)?, false);
+        self.reserve_blob_names()?;
+        let (mut ingestion, mut deletes) = (tree.start_ingestion().map_err(|error| self.trees.error(error))?, false);
         run.try_for_each(&mut |key, value| {
             deletes |= value.is_none();
             match value {
                 Some(value) => ingestion.write(key, value),
                 None => ingestion.write_tombstone(key),
             }
-            .map_err(storage)
+            .map_err(|error| self.trees.error(error))
         })?;
-        self.at_length(|| {
+        self.at_length(|| -> Result<(), Fault> {
             let mut newest = self.exclude_writers();
             self.make_last(&mut newest, tree, if deletes { Lasting::ForEver } else { Lasting::UntilReplaced })?;
-            self.database.persist(PersistMode::SyncData)?;
-            ingestion.finish()
+            self.syncer.sync(&self.database)?;
+            Ok(ingestion.finish()?)
         })
-        .map_err(storage)
+        .map_err(|error| self.trees.error(error))
     }
 
     /// Whether a run is to get tables of its own; and if so, takes it that it does.
@@ -297,7 +325,7 @@ impl FjallEngine {
         let mut sentinel = WriteBatch::new();
         sentinel.put(SENTINEL_KEY, "");
         self.write_run(tree, &sentinel.sorted())?;
-        tree.tree.drop_range::<&[u8], _>(span).map_err(|error| storage(error.into()))?;
+        tree.tree.drop_range::<&[u8], _>(span).map_err(|error| self.trees.error(error))?;
         // Files that no reader needs are deleted when a memtable is next sealed, which on a quiet node takes hours.
         self.has_dropped.store(true, Ordering::SeqCst);
         self.seal(0, |other| *other == self.trees.system)
@@ -307,20 +335,8 @@ impl FjallEngine {
         self.trees.each().map(Keyspace::sealed_memtable_count).max().unwrap_or(0)
     }
 
-    /// Syncs what the journal holds so far, without fjall's lock. Only a head start: what fails here is found again by
-    /// fjall's own sync, which the kernel tells of every error since its file was opened. Sealed journals were synced as they
-    /// were sealed.
-    #[allow(clippy::disallowed_methods, reason = "fjall's own files, which are behind the engine's seam")]
-    fn sync_ahead(&self) {
-        let Ok(entries) = std::fs::read_dir(&self.path) else { return };
-        let number = |path: &PathBuf| -> Option<u64> {
-            let is_journal = path.extension().is_some_and(|extension| extension == "jnl");
-            path.file_stem().filter(|_| is_journal)?.to_str()?.parse().ok()
-        };
-        let journals = entries.flatten().filter_map(|entry| Some((number(&entry.path())?, entry.path())));
-        if let Some(journal) = journals.max().and_then(|(_, path)| File::open(path).ok()) {
-            let _ = journal.sync_data();
-        }
+    fn reserve_blob_names(&self) -> Result<(), EngineError> {
+        self.blob_names.iter().try_for_each(BlobNames::refill).map_err(|error| self.trees.error(error))
     }
 }
 
@@ -336,6 +352,9 @@ impl Engine for FjallEngine {
     }
 
     fn write(&self, batch: WriteBatch) -> Result<(), EngineError> {
+        if batch.is_empty() {
+            return Ok(());
+        }
         let mut writes = self.database.batch().durability(Some(PersistMode::Buffer));
         // All writes of a batch share one sequence number in fjall, where the order of two writes to one key would be lost.
         let batch = batch.sorted();
@@ -353,11 +372,15 @@ impl Engine for FjallEngine {
                 *newest.of(&self.trees, self.trees.of(&of_tree[0].key)) = lasting;
             }
             *self.before_write.lock() = Some(self.database.snapshot());
-            let committed = writes.commit();
+            let committed = self.syncer.track(&self.database, || writes.commit());
             *self.before_write.lock() = None;
             committed
         };
-        if ops.len() > PROMPT_WRITES_MAX { self.at_length(commit) } else { commit() }.map_err(storage)?;
+        if ops.len() > PROMPT_WRITES_MAX { self.at_length(commit) } else { commit() }
+            .map_err(|error| self.trees.error(error))?;
+        if self.syncer.has_unrecorded_journal() {
+            self.sync()?;
+        }
         self.seal(self.memtable_bytes, |_| false)
     }
 
@@ -389,6 +412,7 @@ impl Engine for FjallEngine {
     }
 
     fn compact_if_due(&self) -> Result<(), EngineError> {
+        self.reserve_blob_names()?;
         let is_idle = self.database.active_compactions() == 0 && self.sealed_memtables() == 0;
         // fjall looks for work only after a flush: what came in during the last compaction of a load would stay as it is.
         let is_due = |tree: &Keyspace| tree.tree.l0_run_count() >= COMPACTED_RUNS_MIN;
@@ -401,14 +425,17 @@ impl Engine for FjallEngine {
 
     fn sync(&self) -> Result<(), EngineError> {
         self.at_length(|| {
-            self.sync_ahead();
-            self.database.persist(PersistMode::SyncData).map_err(storage)
+            self.syncer.sync_ahead();
+            self.syncer.sync(&self.database).map_err(|error| self.trees.error(error))
         })
     }
 
     fn probe(&self) -> Result<(), EngineError> {
+        if let Some(damage) = self.trees.damage.get() {
+            return Err(damage.at(&self.trees.path));
+        }
         // Nothing is left to flush after a write: this only asks whether fjall is poisoned.
-        self.database.persist(PersistMode::Buffer).map_err(storage)
+        self.database.persist(PersistMode::Buffer).map_err(|error| self.trees.error(error))
     }
 
     fn disk_bytes(&self) -> u64 {

@@ -228,6 +228,7 @@ fn fjall_takes_writes_after_a_kill_that_left_many_sealed_journals() {
     {
         let engine = FjallEngine::open(life.path(), options).expect("opens");
         copy_tree(life.path(), killed.path());
+        std::fs::remove_file(killed.path().join("SYNCED")).expect("it would not list the journals");
         let value = Bytes::from(vec![7; 1 << 20]);
         let mut written = 0;
         while written < 6 * JOURNAL_BYTES {
@@ -264,7 +265,7 @@ fn inode(path: &std::path::Path) -> Option<u64> {
 }
 
 #[allow(clippy::disallowed_methods, reason = "as above")]
-fn copy_tree(from: &std::path::Path, to: &std::path::Path) {
+pub(super) fn copy_tree(from: &std::path::Path, to: &std::path::Path) {
     for entry in std::fs::read_dir(from).expect("a directory").flatten() {
         let target = to.join(entry.file_name());
         if entry.path().is_dir() {

@@ -1,11 +1,13 @@
 //! The two trees of a store, read as one keyspace.
 
 use std::ops::Bound;
-use std::sync::Arc;
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use fjall::{Keyspace, Readable, Snapshot, UserKey, UserValue};
 
+use super::error::Fault;
 use crate::engine::{Cursor, EngineError, Reader};
 use crate::keys;
 use crate::limits::ENGINE_KEY_BYTES_MAX;
@@ -24,17 +26,25 @@ const ROWS_START: &[u8] = &[keys::TABLE];
 pub(super) struct Trees {
     pub system: Keyspace,
     pub rows: Keyspace,
+    /// The store's directory.
+    pub path: PathBuf,
+    /// The first damage that was found. A failed read does not poison fjall, and its caller may only try again.
+    pub damage: OnceLock<Fault>,
 }
 
 pub(super) fn is_row(key: &[u8]) -> bool {
     key.first().is_some_and(|first| *first >= ROWS_START[0])
 }
 
-pub(super) fn storage(error: fjall::Error) -> EngineError {
-    EngineError::Storage(Box::new(error))
-}
-
 impl Trees {
+    /// The error for a failure in this store. Damage is remembered.
+    pub fn error(&self, fault: impl Into<Fault>) -> EngineError {
+        match fault.into() {
+            damage @ Fault::Damage(_) => self.damage.get_or_init(|| damage).at(&self.path),
+            other => other.at(&self.path),
+        }
+    }
+
     pub fn of(&self, key: &[u8]) -> &Keyspace {
         if is_row(key) { &self.rows } else { &self.system }
     }
@@ -74,7 +84,11 @@ impl Reader for FjallReader {
         if key.len() > ENGINE_KEY_BYTES_MAX {
             return Ok(None);
         }
-        Ok(self.snapshot.get(self.trees.of(key), key).map_err(storage)?.map(|value| to_bytes(&value)))
+        Ok(self
+            .snapshot
+            .get(self.trees.of(key), key)
+            .map_err(|error| self.trees.error(error))?
+            .map(|value| to_bytes(&value)))
     }
 
     fn cursor(&self, start: &[u8], end: &[u8], reverse: bool) -> Box<dyn Cursor + '_> {
@@ -86,11 +100,12 @@ impl Reader for FjallReader {
         if reverse && rest.is_some() {
             std::mem::swap(&mut entries, &mut rest);
         }
-        Box::new(FjallCursor { entries, rest, reverse, entry: None })
+        Box::new(FjallCursor { trees: &self.trees, entries, rest, reverse, entry: None })
     }
 }
 
-struct FjallCursor {
+struct FjallCursor<'a> {
+    trees: &'a Trees,
     entries: Option<fjall::Iter>,
     /// What follows in the other tree.
     rest: Option<fjall::Iter>,
@@ -98,17 +113,17 @@ struct FjallCursor {
     entry: Option<(UserKey, UserValue)>,
 }
 
-impl FjallCursor {
+impl FjallCursor<'_> {
     fn entry(&self) -> &(UserKey, UserValue) {
         self.entry.as_ref().expect("a cursor is read only where it stands on an entry")
     }
 }
 
-impl Cursor for FjallCursor {
+impl Cursor for FjallCursor<'_> {
     fn advance(&mut self) -> Result<bool, EngineError> {
         while let Some(entries) = &mut self.entries {
             if let Some(next) = if self.reverse { entries.next_back() } else { entries.next() } {
-                self.entry = Some(next.into_inner().map_err(storage)?);
+                self.entry = Some(next.into_inner().map_err(|error| self.trees.error(error))?);
                 return Ok(true);
             }
             self.entries = self.rest.take();

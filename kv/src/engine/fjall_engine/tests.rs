@@ -37,7 +37,7 @@ fn the_runs_of_a_load_are_written_once() {
 }
 
 /// Returns once all that was written is in tables.
-fn flush(engine: &FjallEngine) {
+pub(super) fn flush(engine: &FjallEngine) {
     engine.seal(0, |_| false).expect("sealed");
     while engine.sealed_memtables() > 0 {
         std::thread::yield_now();
@@ -220,4 +220,20 @@ fn reads_take_keys_and_bounds_that_are_too_long_to_store() {
         }
         assert!(!cursor.advance().unwrap());
     }
+}
+
+#[test]
+fn blob_files_take_names_that_were_reserved_before() {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = open(directory.path());
+    let rows = &engine.trees.rows;
+    for key in 0..40 {
+        let reserved = journal::numbered_entries(&rows.path().join("blobs"), "").unwrap();
+        let mut batch = WriteBatch::new();
+        batch.put(vec![4, key], vec![key; if key % 3 == 0 { APART_FROM_BYTES as usize } else { 1 }]);
+        if key % 2 == 0 { engine.write(batch) } else { engine.write_run(rows, &batch.sorted()) }.unwrap();
+        flush(&engine);
+        assert!(rows.tree.current_version().blob_files.list_ids().all(|id| reserved.contains(id)));
+    }
+    assert_eq!(rows.blob_file_count(), 14);
 }
