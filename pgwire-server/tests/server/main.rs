@@ -3,6 +3,8 @@
 //! They share one test binary. It does not use the `pgwire-server` library, so it links without the database.
 #![allow(clippy::disallowed_methods, reason = "tests of real processes use the real world")]
 
+#[cfg(target_os = "linux")]
+mod call_limits;
 mod cli;
 mod connections;
 mod corpus;
