@@ -42,6 +42,10 @@ enum Command {
     Differential(jepsen_suite::differential::DifferentialArguments),
     /// Run PostgreSQL's regression scripts on a fresh cluster and on PostgreSQL, and print how many statements end alike.
     Regress(jepsen_suite::regress::RegressArguments),
+    /// Send mutated input to the parsers of a fresh node, and report panics, hangs and excess memory.
+    Fuzz(jepsen_fuzz::FuzzArguments),
+    /// Call every built-in function, operator, cast and aggregate with large arguments under a memory cap.
+    Sweep(jepsen_fuzz::SweepArguments),
     /// Run workloads against PostgreSQL, at each isolation level, and compare what is found with what it promises.
     Control(control::ControlArguments),
     /// Check a history that a run left behind, again.
@@ -137,6 +141,8 @@ async fn obey(command: Command) -> Result<()> {
         Command::Differential(arguments) => jepsen_suite::differential::run(&arguments).await,
         Command::Regress(arguments) => jepsen_suite::regress::run(&arguments).await,
         Command::Control(arguments) => control::run(&arguments).await,
+        Command::Fuzz(arguments) => jepsen_fuzz::fuzz(&arguments).await,
+        Command::Sweep(arguments) => jepsen_fuzz::sweep(&arguments).await,
         Command::Check(arguments) => check(&arguments),
         Command::Allocator(arguments) => jepsen_sim::allocator::run(&arguments),
         Command::Bench(arguments) => jepsen_bench::run(&arguments).await,

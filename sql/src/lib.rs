@@ -35,7 +35,7 @@ pub use sql_execute::copy::{CopyChunk, CopyFormat, CopyIn, CopyStream};
 pub use sql_execute::peers::{Peer, PeerHandler, PeerNetwork};
 pub use sql_execute::{Cell, ColumnCacheSize, ColumnFileRoom, RowStream, Rows};
 pub use sql_functions::{aggregate_names, signatures};
-pub use sql_parser::Statement;
+pub use sql_parser::{Statement, parse};
 pub use sql_session::cluster::{
     CheckView, ClockView, ClusterView, ConformanceView, DecisionView, NodeView, RangeView, SettingView,
 };

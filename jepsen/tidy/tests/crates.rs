@@ -46,7 +46,19 @@ const EDGES: &[(&str, &[&str])] = &[
     ("sql", &["sql-parser", "sql-catalog", "sql-functions", "sql-execute", "sql-session"]),
     ("pgwire-server", &["raft-groups", "kv", "txn", "sql"]),
     ("jepsen-sim", &["raft-groups", "kv", "txn", "sql", "pgwire-server", "jepsen-workloads", "jepsen-harness"]),
-    ("jepsen", &["pgwire-server", "jepsen-workloads", "jepsen-harness", "jepsen-sim", "jepsen-suite", "jepsen-bench"]),
+    ("jepsen-fuzz", &["sql", "jepsen-harness"]),
+    (
+        "jepsen",
+        &[
+            "pgwire-server",
+            "jepsen-fuzz",
+            "jepsen-workloads",
+            "jepsen-harness",
+            "jepsen-sim",
+            "jepsen-suite",
+            "jepsen-bench",
+        ],
+    ),
 ];
 const EVERYWHERE: &str = "clock";
 const EVERY_ROOM: [&str; 3] = ["sql-error", "sql-types", "sql-context"];
