@@ -108,6 +108,10 @@ pub struct NodeAnswer {
     /// Which one.
     #[prost(oneof = "NodeAnswerKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 16, 17")]
     pub kind: Option<NodeAnswerKind>,
+    /// The answering node's scheduler delay, for admission control at the gateway. Only a hint: nodes of cluster version 4
+    /// neither send nor read it.
+    #[prost(uint64, tag = "100")]
+    pub scheduler_delay_us: u64,
 }
 
 /// The kinds of answer. Earlier builds give tag 15 another meaning.
@@ -344,7 +348,7 @@ impl NodeRequest {
 impl NodeAnswer {
     /// The answer as it goes over the wire.
     pub fn encode_kind(kind: NodeAnswerKind) -> Bytes {
-        Bytes::from(NodeAnswer { kind: Some(kind) }.encode_to_vec())
+        Bytes::from(NodeAnswer { kind: Some(kind), scheduler_delay_us: 0 }.encode_to_vec())
     }
 }
 

@@ -52,6 +52,9 @@ pub trait LocalRanges: Send + Sync + 'static {
     /// # Errors
     /// Any [`KvError`]; `NotLeaseholder` without a hint when there is no such replica.
     async fn send_local(&self, batch: &BatchRequest) -> Result<BatchResponse, KvError>;
+
+    /// Another node has answered a batch, and reported its scheduler delay.
+    fn note_peer_delay(&self, _batch: &BatchRequest, _delay: Duration) {}
 }
 
 /// Sends batches to the leaseholders of their ranges. Share it in an `Arc`.

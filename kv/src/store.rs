@@ -59,8 +59,8 @@ use self::failure::Failure;
 use self::lifecycle::Work;
 use self::log::LogState;
 use crate::Settings;
-use crate::admission::{BatchQueue, NodeLoad};
-use crate::api::{BatchRequest, BatchResponse, KvError, error_detail};
+use crate::admission::{BatchQueue, NodeLoad, classify};
+use crate::api::{BatchRequest, BatchResponse, KvError, WorkClass, error_detail};
 use crate::consistency::CheckLimits;
 use crate::descriptor::{RangeDescriptor, ReplicaRole};
 use crate::engine::{Engine, EngineError, EngineWriter, WriteBatch};
@@ -311,6 +311,12 @@ impl Store {
 impl LocalRanges for Store {
     async fn send_local(&self, batch: &BatchRequest) -> Result<BatchResponse, KvError> {
         self.serve(self.parts.node_id, batch).await
+    }
+
+    fn note_peer_delay(&self, batch: &BatchRequest, delay: std::time::Duration) {
+        if classify(batch).is_some_and(|class| class != WorkClass::Bulk) {
+            self.load.note_peer_delay(delay);
+        }
     }
 }
 

@@ -8,9 +8,9 @@
 //!
 //! Most CPU time goes to SQL, so this is where excess work has to wait: before it has a plan, a snapshot or locks. Later
 //! statements of the transaction, nested statements and fragments of distributed queries never queue. The number of slots
-//! follows the node's scheduler delay, and slots expire, so no transaction can block the queue.
+//! follows the [scheduler delay](NodeLoad), and slots expire, so no transaction can block the queue.
 //!
-//! Knows nothing of what a statement will cost, or of the load on other nodes.
+//! Knows nothing of what a statement will cost, or of which ranges it will use.
 
 mod slots;
 

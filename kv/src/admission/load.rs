@@ -3,6 +3,9 @@
 //! A probe on the clients' runtime and one on Raft's measure the *scheduler delay*: how long a runnable task waits for a
 //! thread and a CPU. Unlike request latency, it does not rise with lock waits, distant replicas or slow clients. The probes
 //! run only while short statements arrive, so an idle node pays nothing and a bulk load alone is not slowed down.
+//!
+//! Nodes report their own delay in every answer. A gateway averages these reports, so that it also holds transactions back
+//! when the bottleneck is a leaseholder that it uses a lot.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -70,9 +73,20 @@ impl NodeLoad {
         self.clients.backlog.note();
     }
 
-    /// The recent average scheduler delay of the slower runtime; zero while no short work arrives.
+    /// Records the delay of a node that has answered a short batch.
+    pub(crate) fn note_peer_delay(&self, delay: Duration) {
+        self.note_short_work();
+        self.clients.peer_delay.add(delay, 16);
+    }
+
+    /// The recent scheduler delay of this node or of the leaseholders that it uses, whichever is longer.
     pub fn scheduler_delay(&self) -> Duration {
-        self.clients.delay().max(self.raft.delay())
+        self.own_delay().max(self.clients.peer_delay.get())
+    }
+
+    /// The recent scheduler delay of this node's slower runtime; zero while no short work arrives.
+    pub(crate) fn own_delay(&self) -> Duration {
+        self.clients.delay.get().max(self.raft.delay.get())
     }
 
     /// Whether more concurrency would only lengthen the run queues.
@@ -81,7 +95,7 @@ impl NodeLoad {
     }
 
     pub(crate) fn is_raft_congested(&self) -> bool {
-        self.raft.delay() > CONGESTED_DELAY
+        self.raft.delay.get() > CONGESTED_DELAY
     }
 
     /// Pauses after a step of background work that took `worked`, if short statements need the CPU.
@@ -110,7 +124,7 @@ impl NodeLoad {
     }
 
     pub(crate) fn read_counts(&self) -> AdmissionCounts {
-        AdmissionCounts { scheduler_delay: self.scheduler_delay(), ..*self.counts.lock() }
+        AdmissionCounts { scheduler_delay: self.own_delay(), ..*self.counts.lock() }
     }
 }
 
@@ -119,8 +133,8 @@ impl NodeLoad {
 struct Probe {
     tasks: Tasks,
     is_running: AtomicBool,
-    /// An exponential moving average.
-    delay_us: AtomicU64,
+    delay: Average,
+    peer_delay: Average,
     short_work: History,
     backlog: History,
 }
@@ -130,14 +144,11 @@ impl Probe {
         Arc::new(Probe {
             tasks: tasks.clone(),
             is_running: AtomicBool::new(false),
-            delay_us: AtomicU64::new(0),
+            delay: Average::default(),
+            peer_delay: Average::default(),
             short_work: History::default(),
             backlog: History::default(),
         })
-    }
-
-    fn delay(&self) -> Duration {
-        Duration::from_micros(self.delay_us.load(Relaxed))
     }
 
     fn keep_running(self: &Arc<Self>) {
@@ -154,14 +165,36 @@ impl Probe {
             // A task that a timer wakes may skip the run queue.
             tokio::task::yield_now().await;
 
-            let sample = begun.elapsed().saturating_sub(PROBE_INTERVAL + TIMER_RESOLUTION).min(SAMPLE_MAX);
-            self.delay_us.store(((self.delay() * 7 + sample) / 8).as_micros() as u64, Relaxed);
+            self.delay.add(begun.elapsed().saturating_sub(PROBE_INTERVAL + TIMER_RESOLUTION), 8);
+            // Reports fade, so a peer that is rarely used counts for little.
+            self.peer_delay.add(Duration::ZERO, 64);
             self.short_work.advance();
             self.backlog.advance();
         }
 
-        self.delay_us.store(0, Relaxed);
+        self.delay.clear();
+        self.peer_delay.clear();
         self.is_running.store(false, Relaxed);
+    }
+}
+
+/// An exponential moving average of delays, in microseconds. Concurrent updates may lose a sample.
+#[derive(Debug, Default)]
+struct Average(AtomicU64);
+
+impl Average {
+    fn get(&self) -> Duration {
+        Duration::from_micros(self.0.load(Relaxed))
+    }
+
+    /// Adds a sample with the weight `1 / span`.
+    fn add(&self, sample: Duration, span: u64) {
+        let sample_us = sample.min(SAMPLE_MAX).as_micros() as u64;
+        self.0.store((self.0.load(Relaxed) * (span - 1) + sample_us) / span, Relaxed);
+    }
+
+    fn clear(&self) {
+        self.0.store(0, Relaxed);
     }
 }
 

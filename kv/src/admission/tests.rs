@@ -110,3 +110,18 @@ async fn background_work_keeps_a_share_and_pauses_only_under_load() {
     assert!(duration_of(load.yield_after(SECOND)).await < SECOND / 2, "the pause ends with the overload");
     assert_eq!(duration_of(load.yield_after(SECOND)).await, Duration::ZERO);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_congested_leaseholder_congests_its_gateway_but_is_not_reported_onward() {
+    let load = NodeLoad::new(&tasks(), &tasks());
+    let delay = Duration::from_millis(20);
+    load.note_peer_delay(delay);
+    assert!(!load.is_congested(), "one answer is not enough");
+
+    (0..20).for_each(|_| load.note_peer_delay(delay));
+    assert!(load.is_congested());
+    assert_eq!(load.own_delay(), Duration::ZERO);
+
+    tokio::time::sleep(SECOND).await;
+    assert!(!load.is_congested());
+}

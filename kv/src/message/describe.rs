@@ -19,8 +19,8 @@ pub fn describe(body: &[u8], is_answer: bool) -> String {
         };
     }
     match NodeAnswer::decode(body) {
-        Ok(NodeAnswer { kind: Some(kind) }) => answer_words(&kind),
-        Ok(NodeAnswer { kind: None }) => "refused".to_owned(),
+        Ok(NodeAnswer { kind: Some(kind), .. }) => answer_words(&kind),
+        Ok(NodeAnswer { kind: None, .. }) => "refused".to_owned(),
         Err(error) => format!("an unreadable answer: {error}"),
     }
 }

@@ -169,7 +169,10 @@ impl Readings<'_> {
         let answered = self.hlc.interval();
         let bound_ns = u64::try_from(self.hlc.max_clock_error().as_nanos()).unwrap_or(u64::MAX);
         let compared = match answer.map(NodeAnswer::decode) {
-            Ok(Ok(NodeAnswer { kind: Some(NodeAnswerKind::Clock(ClockReading { earliest_ns, latest_ns, .. })) })) => {
+            Ok(Ok(NodeAnswer {
+                kind: Some(NodeAnswerKind::Clock(ClockReading { earliest_ns, latest_ns, .. })),
+                ..
+            })) => {
                 let theirs = Interval { earliest_ns, latest_ns };
                 let comparison = Comparison::of(asked, theirs, answered);
                 let skew_ns = Ok(Comparison::skew_ns(asked, theirs, answered));

@@ -101,7 +101,8 @@ impl Handler for KvHandler {
             }
             NodeRequestKind::Init(_) => return Err("the node is part of a cluster already".to_owned()),
         };
-        Ok(NodeAnswer::encode_kind(answer))
+        let scheduler_delay_us = node.store.load().own_delay().as_micros() as u64;
+        Ok(NodeAnswer { kind: Some(answer), scheduler_delay_us }.encode_to_vec().into())
     }
 }
 

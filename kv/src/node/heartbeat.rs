@@ -60,7 +60,7 @@ impl Shared {
 
     /// Takes note of what another node knows.
     async fn hear(&self, answer: Bytes) {
-        if let Ok(NodeAnswer { kind: Some(NodeAnswerKind::Known(known)) }) = NodeAnswer::decode(answer) {
+        if let Ok(NodeAnswer { kind: Some(NodeAnswerKind::Known(known)), .. }) = NodeAnswer::decode(answer) {
             for node in &known.nodes {
                 self.meet(node).await;
             }

@@ -269,7 +269,11 @@ impl Router {
                 self.breaker.trip(node.0);
             }
         })?;
-        match NodeAnswer::decode(answer).map(|answer| answer.kind) {
+        let answer = NodeAnswer::decode(answer);
+        if let (Ok(answer), Some(local)) = (&answer, self.local.get().and_then(std::sync::Weak::upgrade)) {
+            local.note_peer_delay(batch, Duration::from_micros(answer.scheduler_delay_us));
+        }
+        match answer.map(|answer| answer.kind) {
             Ok(Some(NodeAnswerKind::Batch(response))) => Ok(Ok(response)),
             Ok(Some(NodeAnswerKind::Error(error))) => Ok(Err(error.kind.unwrap_or_else(|| {
                 KvError::ambiguous("the error is of an unknown kind; is a node of a newer version about?")
@@ -372,7 +376,7 @@ impl Router {
 
     async fn discover_from(&self, node: u64, ask: Bytes, timeout: Duration) {
         let Ok(answer) = self.transport.call(NodeId(node), Class::Kv, ask, timeout).await else { return };
-        if let Ok(NodeAnswer { kind: Some(NodeAnswerKind::Known(known)) }) = NodeAnswer::decode(answer)
+        if let Ok(NodeAnswer { kind: Some(NodeAnswerKind::Known(known)), .. }) = NodeAnswer::decode(answer)
             && let Some(first) = known.first_range
         {
             self.learn(&first);

@@ -17,7 +17,7 @@ fn node_rpcs() {
 
     golden::fields! { golden:
         NodeRequest { kind: Some(NodeRequestKind::Batch(BatchRequest::default())) }
-        NodeAnswer { kind: Some(NodeAnswerKind::Batch(BatchResponse::default())) }
+        NodeAnswer { kind: Some(NodeAnswerKind::Batch(BatchResponse::default())), scheduler_delay_us: U64 }
         ClockReading { earliest_ns: U64, latest_ns: U64, is_shared: true }
         Join {
             address: text(), locality: Locality { tiers: vec![Tier::default()] }, format_version: U32,
@@ -64,7 +64,7 @@ fn node_rpcs() {
         Nodes(NodeList::default()), MembershipSet(MembershipSet::default()), Drained(Drained::default()),
         Explained(Explained::default()), Peer(blob()), Closed(ClosedTimestamps::default()),
     };
-    golden.oneof(|kind| NodeAnswer { kind }, variants);
+    golden.oneof(|kind| NodeAnswer { kind, ..Default::default() }, variants);
 }
 
 #[test]
