@@ -10,6 +10,7 @@
 //! queries, one for the HTTP port.
 
 pub mod cluster_view;
+mod failure;
 mod files;
 mod memory;
 mod reload;
@@ -29,14 +30,14 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clock::{ClockFault, Random, Tasks, TimeSource};
-use kv::liveness::Membership;
+use kv::api::KvError;
 use kv::locality::Locality;
 use kv::node::{Begin, Node, NodeConfig, Waiting};
 use kv::stall::StallMonitor;
 use raft_groups::disk::Dir;
 use raft_groups::network::{BoundedListener, GrpcConfig, GrpcTransport};
 use raft_groups::{GroupConfig, NodeId, Transport, WalOptions};
-use sql::{ColumnCacheSize, ColumnFileRoom, SqlNode, SqlNodeConfig, SqlSettings};
+use sql::{ColumnCacheSize, ColumnFileRoom, SqlError, SqlNode, SqlNodeConfig, SqlSettings};
 use tokio::runtime::Runtime;
 use tokio::sync::Notify;
 
@@ -46,6 +47,7 @@ use crate::connection::{Shared, Shutdown};
 use crate::faults::{FaultyDir, FaultyEngine, FaultyTime, FaultyTransport, Hooks};
 use crate::http::{self, HttpState, NodeProbe};
 use crate::metrics::Metrics;
+pub use failure::Decommissioned;
 pub use files::FileBudget;
 pub use memory::{MemoryBudget, machine_bytes};
 pub use runtimes::Runtimes;
@@ -367,7 +369,10 @@ async fn start_sql(
     memory: MemoryBudget,
     settings: SqlSettings,
 ) -> Result<(SqlNode, txn::SharedCounts)> {
-    time.register(kv).await.map_err(|error| anyhow::anyhow!("the node cannot be registered: {error}"))?;
+    let is_unavailable = |error: &KvError| matches!(error, KvError::Unavailable(_) | KvError::Ambiguous(_));
+    let registered = failure::until_available(|| time.register(kv), is_unavailable).await;
+    registered.map_err(|error| anyhow::anyhow!("the node cannot be registered: {error}"))?;
+
     let database = txn::Database::new(
         kv.sender(),
         Arc::clone(kv.hlc()),
@@ -377,15 +382,18 @@ async fn start_sql(
         txn::Settings { bulk_batch_bytes: memory.bulk_batch, ..txn::Settings::default() },
     );
     let counts = database.counts();
-    let sql = SqlNode::start(SqlNodeConfig {
-        database,
+    let config = || SqlNodeConfig {
+        database: database.clone(),
         cluster: cluster_view::with_time(&kv.admin(), time),
         node_id: kv.node_id(),
         tasks: clients.clone(),
         query_tasks: queries.clone(),
         random: random.fork("sql"),
-        settings,
-    });
+        settings: settings.clone(),
+    };
+    let is_unavailable =
+        |error: &SqlError| matches!(error.code, sql::code::SYSTEM_ERROR | sql::code::STATEMENT_COMPLETION_UNKNOWN);
+    let sql = failure::until_available(|| SqlNode::start(config()), is_unavailable);
     Ok((sql.await.map_err(|error| anyhow::anyhow!("the catalog cannot be read: {error}"))?, counts))
 }
 
@@ -401,7 +409,7 @@ fn begin(beginning: Beginning, address: &str, transport: &Arc<dyn Transport>, st
 async fn unless_failed<T>(kv: &Node, step: impl Future<Output = Result<T>>) -> Result<T> {
     tokio::select! {
         biased;
-        failure = kv.failed() => anyhow::bail!("this node cannot go on: {failure}"),
+        error = failure::wait(kv) => Err(error),
         done = step => done,
     }
 }
@@ -448,16 +456,8 @@ impl RunningNode {
     }
 
     /// Returns once the node cannot go on, with the reason: it must be [abandoned](RunningNode::abandon) then.
-    pub async fn failed(&self) -> String {
-        self.kv.failed().await
-    }
-
-    /// Whether the cluster has removed this node for good.
-    pub fn is_decommissioned(&self) -> bool {
-        let nodes = self.kv.admin().nodes();
-        nodes
-            .iter()
-            .any(|node| node.descriptor.node_id == self.node_id() && node.membership == Membership::Decommissioned)
+    pub async fn failed(&self) -> anyhow::Error {
+        failure::wait(&self.kv).await
     }
 
     /// Stops at once, as a process that is killed: what the node would still say or write may be wrong. Readiness is gone

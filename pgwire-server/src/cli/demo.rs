@@ -39,7 +39,7 @@ pub(super) fn run(demo: &Demo) -> Result<()> {
             signal = stop_signal() => signal?,
             () = terminal_closed => {}
             (fault, _, _) = fenced => println!("\nthe clock must not be relied on: {fault}"),
-            (failure, index, _) = failed => println!("\nnode {} cannot go on: {failure}", index + 1),
+            (failure, index, _) = failed => println!("\nnode {}: {failure}", index + 1),
         }
         // The terminal may be gone.
         let _ = writeln!(std::io::stdout(), "stopping");

@@ -14,7 +14,7 @@ use super::files::raise_file_limit;
 use super::signals::{self, stop_signal};
 use crate::access::Access;
 use crate::node::{
-    Beginning, FileBudget, MemoryBudget, NodeOptions, NodeTime, Runtimes, SecurityMode, StartingNode,
+    Beginning, Decommissioned, FileBudget, MemoryBudget, NodeOptions, NodeTime, Runtimes, SecurityMode, StartingNode,
     UNKEPT_CLOCK_ERROR, machine_bytes,
 };
 
@@ -45,7 +45,7 @@ fn run_node(start: Start, beginning: Beginning) -> Result<()> {
 
     let time = Arc::clone(&options.time);
     let security = options.security;
-    let result = runtimes.clients.block_on(async {
+    let result: Result<()> = runtimes.clients.block_on(async {
         let node = StartingNode::open(options, &runtimes).await?;
         if security == SecurityMode::Unspecified {
             tracing::warn!(
@@ -76,13 +76,8 @@ fn run_node(start: Start, beginning: Beginning) -> Result<()> {
             }
             fault = node.fenced() => Some(fault),
             failure = node.failed() => {
-                let is_decommissioned = node.is_decommissioned();
                 node.abandon().await;
-                if is_decommissioned {
-                    tracing::info!("{failure}");
-                    return Ok(());
-                }
-                bail!("this node cannot go on: {failure}");
+                return Err(failure);
             }
         };
         node.shutdown().await?;
@@ -92,7 +87,13 @@ fn run_node(start: Start, beginning: Beginning) -> Result<()> {
         }
     });
     runtimes.stop();
-    result
+    match result {
+        Err(end) if end.is::<Decommissioned>() => {
+            tracing::info!("{end}");
+            Ok(())
+        }
+        other => other,
+    }
 }
 
 /// Without a security flag, every address must be on loopback. The store's history is checked when it is opened.

@@ -64,3 +64,18 @@ async fn a_decommissioned_node_exits_with_success() -> Result<()> {
     assert_eq!(second.exit_code().await?, Some(0), "{}", second.log());
     Ok(())
 }
+
+#[tokio::test]
+async fn a_node_that_starts_without_a_quorum_waits_for_one() -> Result<()> {
+    let home = TempDir::new()?;
+    let first = Node::start_with(&home.path().join("n1"), &["start-single-node", "--insecure"]).await?;
+    let join = first.rpc_address();
+    let flags = ["start", "--insecure", "--join", &join];
+    Node::start_with(&home.path().join("n2"), &flags).await?.kill().await?;
+
+    first.signal(libc::SIGSTOP)?;
+    let second = Node::launch(meridian(), &home.path().join("n2"), &flags)?;
+    second.logged("waiting for a quorum").await?;
+    first.signal(libc::SIGCONT)?;
+    second.ready().await?.kill().await
+}
