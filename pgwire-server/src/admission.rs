@@ -27,7 +27,7 @@ use tokio::time::Instant;
 use crate::metrics::Metrics;
 use slots::Slots;
 
-/// The fewest slots per CPU: enough to fill group commits, and to keep the CPU busy while transactions replicate.
+/// Slots per CPU under moderate congestion: enough to fill group commits, and to keep the CPU busy while transactions replicate.
 const SLOTS_PER_CPU: usize = 16;
 /// How often the limit is adjusted, and slots and waiters expire.
 const TICK: Duration = Duration::from_millis(10);
@@ -61,9 +61,9 @@ impl Admission {
         Admission::with_slots(SLOTS_PER_CPU * cpus, load, tasks, metrics)
     }
 
-    /// A queue that has at least `slots_min` slots, however congested the node is.
-    pub(crate) fn with_slots(slots_min: usize, load: Arc<NodeLoad>, tasks: Tasks, metrics: Arc<Metrics>) -> Arc<Self> {
-        let slots = Mutex::new(Slots::new(slots_min));
+    /// A queue that has `count` slots under moderate congestion.
+    pub(crate) fn with_slots(count: usize, load: Arc<NodeLoad>, tasks: Tasks, metrics: Arc<Metrics>) -> Arc<Self> {
+        let slots = Mutex::new(Slots::new(count));
         Arc::new(Admission { load, tasks, metrics, is_engaged: AtomicBool::new(false), slots })
     }
 

@@ -67,10 +67,11 @@ pub async fn run(arguments: &OverloadArguments) -> Result<()> {
     );
     println!("{:<24} goodput/s    late/s refused/s  unsent/s    p50 ms    p99 ms COPY MB/s", "");
     let (mut peak_clients, mut best) = (0, 0.0);
-    for clients in [24, 96, 192] {
+    for clients in [12, 48, 192] {
         let burst = load.burst(Arrivals::Closed(clients), time / 2, false).await?;
+        let is_overload = burst.refused > 0;
         let goodput = report(&format!("{clients} clients"), burst, time / 2, deadline);
-        if goodput > best {
+        if goodput > best && !is_overload {
             (peak_clients, best) = (clients, goodput);
         }
     }
@@ -79,8 +80,10 @@ pub async fn run(arguments: &OverloadArguments) -> Result<()> {
     let mut variants = [("", false, Vec::new()), (" with COPY", true, Vec::new())];
     for _ in 0..rounds {
         let burst = load.burst(Arrivals::Closed(peak_clients), time, false).await?;
-        let peak = report(&format!("peak, {peak_clients} clients"), burst, time, deadline);
-        ensure!(peak > 0.0, "no request met the deadline in a closed loop");
+        // Late answers count here, so that a slow burst does not flatter the comparison.
+        let peak = burst.latencies.len() as f64 / time.as_secs_f64();
+        report(&format!("peak, {peak_clients} clients"), burst, time, deadline);
+        ensure!(peak > 0.0, "no closed loop was served within the deadline and without refusals");
 
         let rate = peak * f64::from(factor);
         for (name, with_copy, shares) in &mut variants {

@@ -22,8 +22,13 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(10);
 const TIMER_RESOLUTION: Duration = Duration::from_millis(1);
 /// Bounds the effect of a single stall on the average.
 const SAMPLE_MAX: Duration = Duration::from_millis(50);
-/// The average scheduler delay above which a runtime is congested.
-const CONGESTED_DELAY: Duration = Duration::from_millis(3);
+/// How much of a timer's lateness counts. Other processes cause it too, and holding transactions back does not help against
+/// them, so lateness alone makes a node busy but never congested.
+const LATENESS_MAX: Duration = Duration::from_millis(3);
+/// The average scheduler delay above which work is ordered by priority.
+const BUSY_DELAY: Duration = Duration::from_millis(2);
+/// The average scheduler delay above which new transactions are held back.
+const CONGESTED_DELAY: Duration = Duration::from_millis(4);
 
 /// Background work pauses for this multiple of its working time while short statements queue, which leaves it 5 %.
 const OVERLOADED_PAUSE_FACTOR: u32 = 19;
@@ -74,9 +79,9 @@ impl NodeLoad {
     }
 
     /// Records the delay of a node that has answered a short batch.
-    pub(crate) fn note_peer_delay(&self, delay: Duration) {
+    pub fn note_peer_delay(&self, delay: Duration) {
         self.note_short_work();
-        self.clients.peer_delay.add(delay, 16);
+        self.clients.peer_delay.add(delay, 8);
     }
 
     /// The recent scheduler delay of this node or of the leaseholders that it uses, whichever is longer.
@@ -94,8 +99,8 @@ impl NodeLoad {
         self.scheduler_delay() > CONGESTED_DELAY
     }
 
-    pub(crate) fn is_raft_congested(&self) -> bool {
-        self.raft.delay.get() > CONGESTED_DELAY
+    pub(crate) fn is_raft_busy(&self) -> bool {
+        self.raft.delay.get() > BUSY_DELAY
     }
 
     /// Pauses after a step of background work that took `worked`, if short statements need the CPU.
@@ -120,7 +125,7 @@ impl NodeLoad {
         if self.clients.backlog.is_frequent() {
             return OVERLOADED_PAUSE_FACTOR;
         }
-        u32::from(self.is_congested() && self.clients.short_work.is_frequent())
+        u32::from(self.scheduler_delay() > BUSY_DELAY && self.clients.short_work.is_frequent())
     }
 
     pub(crate) fn read_counts(&self) -> AdmissionCounts {
@@ -162,12 +167,14 @@ impl Probe {
         while !self.short_work.is_empty() {
             let begun = now();
             tokio::time::sleep(PROBE_INTERVAL).await;
-            // A task that a timer wakes may skip the run queue.
+            let woken = now();
+            let lateness = (woken - begun).saturating_sub(PROBE_INTERVAL + TIMER_RESOLUTION);
+            // This takes time only if the node's own tasks are waiting for the thread.
             tokio::task::yield_now().await;
 
-            self.delay.add(begun.elapsed().saturating_sub(PROBE_INTERVAL + TIMER_RESOLUTION), 8);
+            self.delay.add(lateness.min(LATENESS_MAX) + woken.elapsed(), 8);
             // Reports fade, so a peer that is rarely used counts for little.
-            self.peer_delay.add(Duration::ZERO, 64);
+            self.peer_delay.add(Duration::ZERO, 128);
             self.short_work.advance();
             self.backlog.advance();
         }

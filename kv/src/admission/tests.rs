@@ -84,7 +84,7 @@ async fn bulk_writes_wait_a_bounded_time_and_only_for_live_replicas() {
     (1..=5).for_each(|index| window.record(index, 100));
 
     for (matched, silent_s, waited_s) in [(Some(3), 0, 0), (Some(2), 0, 1), (Some(2), 5, 0), (None, 0, 0)] {
-        let peer = PeerProgress { matched, heard_ago: Some(SECOND * silent_s) };
+        let peer = PeerProgress { matched, heard_ago: Some(SECOND * silent_s), ..PeerProgress::default() };
         let status = GroupStatus { last_log: Some(5), peers: [(ReplicaId(2), peer)].into(), ..GroupStatus::default() };
         assert_eq!(duration_of(window.wait(|| status.clone(), SECOND)).await, SECOND * waited_s, "{status:?}");
     }

@@ -28,7 +28,7 @@ pub(super) fn delay_of(store: &Store, from: u64, batch: &BatchRequest) -> Option
     }
 
     // Local batches do not run on Raft's threads, and this node has already admitted their transactions.
-    let is_queued = from != store.node_id() && store.load.is_raft_congested();
+    let is_queued = from != store.node_id() && store.load.is_raft_busy();
     (is_queued || class == WorkClass::Bulk).then_some(Delay { class, is_queued })
 }
 

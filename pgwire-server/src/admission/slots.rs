@@ -17,10 +17,21 @@ const SILENCE_DELAYS: u32 = 30;
 /// Even a busy transaction loses its slot after this long, so long ones cannot keep short ones out.
 const HOLD_MAX: Duration = Duration::from_secs(1);
 
+/// Above this scheduler delay the limit falls below its usual value. Transactions would otherwise get slow enough to need
+/// heartbeats and to outlast their slots, and both add load.
+const SEVERE_DELAY: Duration = Duration::from_millis(12);
+/// The share of the usual limit that always remains.
+const SEVERE_SHARE: f64 = 0.25;
+/// The factor by which the limit changes per tick.
+const STEP: f64 = 1.02;
+/// The same under severe congestion, when ticks are late too.
+const SEVERE_STEP: f64 = 1.08;
+
 /// See the module. Nobody waits while a slot is free.
 pub(super) struct Slots {
-    limit: usize,
-    limit_min: usize,
+    limit: f64,
+    /// The limit under moderate congestion.
+    usual_limit: f64,
     last_number: u64,
     holders: BTreeMap<u64, Holder>,
     /// By number, which is arrival order. A connection has at most one, so `max_connections` bounds them.
@@ -39,8 +50,9 @@ struct Waiter {
 }
 
 impl Slots {
-    pub fn new(limit_min: usize) -> Self {
-        Slots { limit: limit_min, limit_min, last_number: 0, holders: BTreeMap::new(), waiters: BTreeMap::new() }
+    pub fn new(usual_limit: usize) -> Self {
+        let usual_limit = usual_limit as f64;
+        Slots { limit: usual_limit, usual_limit, last_number: 0, holders: BTreeMap::new(), waiters: BTreeMap::new() }
     }
 
     pub fn waiting(&self) -> usize {
@@ -51,7 +63,7 @@ impl Slots {
     pub fn arrive(&mut self, now: Instant, max_wait: Option<Duration>) -> (u64, Option<oneshot::Receiver<()>>) {
         self.last_number += 1;
         let number = self.last_number;
-        if self.holders.len() < self.limit {
+        if self.has_free_slot() {
             self.holders.insert(number, Holder { admitted: now, renewed: now });
             return (number, None);
         }
@@ -76,11 +88,15 @@ impl Slots {
 
     /// Adjusts the limit, takes back expired slots and refuses overdue waiters.
     pub fn tick(&mut self, now: Instant, is_congested: bool, scheduler_delay: Duration) {
-        if is_congested {
-            self.limit = (self.limit - self.limit.div_ceil(32)).max(self.limit_min);
-        } else if !self.waiters.is_empty() {
-            self.limit += self.limit / 32 + 1;
-        }
+        let is_severe = scheduler_delay > SEVERE_DELAY;
+        let step = if is_severe { SEVERE_STEP } else { STEP };
+        let target = match is_congested {
+            true if is_severe => self.usual_limit * SEVERE_SHARE,
+            true => self.usual_limit,
+            false if self.waiters.is_empty() => self.limit.max(self.usual_limit),
+            false => f64::INFINITY,
+        };
+        self.limit = target.clamp(self.limit / step, self.limit * step);
 
         let silence_max = SILENCE_MIN + scheduler_delay * SILENCE_DELAYS;
         self.holders.retain(|_, holder| now - holder.renewed < silence_max && now - holder.admitted < HOLD_MAX);
@@ -88,8 +104,12 @@ impl Slots {
         self.fill(now);
     }
 
+    fn has_free_slot(&self) -> bool {
+        (self.holders.len() as f64) < self.limit
+    }
+
     fn fill(&mut self, now: Instant) {
-        while self.holders.len() < self.limit
+        while self.has_free_slot()
             && let Some((number, waiter)) = self.waiters.pop_first()
         {
             if waiter.admit.send(()).is_ok() {

@@ -45,7 +45,7 @@ impl Default for Timeouts {
             idle_in_transaction: None,
             idle_session: None,
             transaction: None,
-            admission: Some(Duration::from_secs(60)),
+            admission: None,
         }
     }
 }

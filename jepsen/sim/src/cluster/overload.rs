@@ -11,8 +11,8 @@ use tokio::time::{Instant, sleep};
 
 use super::SimCluster;
 
-/// The victim alternately stands still and runs for this long.
-const SLICE: Duration = Duration::from_millis(40);
+/// The victim runs for this long, and then stands still for three times as long.
+const SLICE: Duration = Duration::from_millis(8);
 /// Its log syncs take up to this long, so that it falls behind as a follower.
 const SYNC_MAX: Duration = Duration::from_millis(150);
 /// More than a leaseholder admits in one round.
@@ -29,14 +29,16 @@ impl SimCluster {
         self.set_log_faults(victim, SimFaults { sync_delay: (Duration::ZERO, SYNC_MAX), ..SimFaults::default() });
 
         let mut round: u8 = 0;
-        while Instant::now() + 2 * SLICE <= end {
+        while Instant::now() + 4 * SLICE <= end {
             // Another fault may have paused it for longer.
             let was_paused = self.shared.slots.lock()[victim].gate.is_closed();
             self.pause(victim);
 
-            let put = Put { key: key(round), value: vec![round; 64].into(), ..Put::default() };
-            self.send_unawaited(gateway, WorkClass::Bulk, RequestKind::Put(put));
-            let reads = if round.is_multiple_of(8) { BURST_READS } else { 1 };
+            if round.is_multiple_of(2) {
+                let put = Put { key: key(round), value: vec![round; 64].into(), ..Put::default() };
+                self.send_unawaited(gateway, WorkClass::Bulk, RequestKind::Put(put));
+            }
+            let reads = if round.is_multiple_of(20) { BURST_READS } else { 1 };
             for row in 0..reads {
                 self.send_unawaited(
                     gateway,
@@ -45,7 +47,7 @@ impl SimCluster {
                 );
             }
 
-            sleep(SLICE).await;
+            sleep(3 * SLICE).await;
             if !was_paused {
                 self.resume(victim);
             }

@@ -46,10 +46,13 @@ fn a_busy_holder_keeps_its_slot_for_a_bounded_time() {
 #[test]
 fn the_limit_follows_congestion() {
     let (mut slots, now, _turns) = full([None; 500]);
-    (0..200).for_each(|_| slots.tick(now, false, Duration::ZERO));
+    (0..400).for_each(|_| slots.tick(now, false, Duration::ZERO));
     assert_eq!(slots.waiting(), 0);
-    assert!(slots.limit < 600, "it grows only while transactions wait");
+    assert!(slots.limit < 600.0, "it grows only while transactions wait");
 
-    (0..200).for_each(|_| slots.tick(now, true, DELAY));
-    assert_eq!(slots.limit, 1);
+    (0..400).for_each(|_| slots.tick(now, true, DELAY));
+    assert_eq!(slots.limit, 1.0);
+
+    (0..400).for_each(|_| slots.tick(now, true, SEVERE_DELAY * 2));
+    assert_eq!(slots.limit, SEVERE_SHARE);
 }

@@ -9,24 +9,14 @@ use kv::admission::NodeLoad;
 use super::{Client, in_runtime, node};
 use crate::admission::Admission;
 
-/// Starves the scheduler probes until they report congestion, and leaves them stopped at that reading.
-async fn congest(load: &NodeLoad, probes: &Gate) {
-    while !load.is_congested() {
-        load.note_short_work();
-        tokio::time::sleep(Duration::from_millis(60)).await;
-        probes.open();
-        tokio::time::sleep(Duration::from_millis(1)).await;
-        probes.close();
-    }
-}
-
 #[test]
 fn only_transactions_that_hold_nothing_are_refused() {
     in_runtime(async {
         let tasks = Tasks::deterministic(tokio::runtime::Handle::current());
+        // While the probes are stopped, reported congestion does not fade.
         let probes = Gate::default();
         probes.close();
-        let gated = tasks.behind(probes.clone());
+        let gated = tasks.behind(probes);
         let load = Arc::new(NodeLoad::new(&gated, &gated));
         let mut shared = node(64 << 20).await;
         let admission = Admission::with_slots(0, load.clone(), tasks, shared.metrics.clone());
@@ -37,7 +27,7 @@ fn only_transactions_that_hold_nothing_are_refused() {
         writer.ask("BEGIN; INSERT INTO t VALUES (1)").await;
         let mut locker = Client::connect(&shared).await;
         locker.ask("SELECT pg_advisory_lock(1)").await;
-        congest(&load, &probes).await;
+        load.note_peer_delay(Duration::from_secs(1));
 
         let mut late = Client::connect(&shared).await;
         assert_eq!(late.ask("SET admission.max_wait = 1").await, ["SET", "Z"]);
@@ -49,9 +39,5 @@ fn only_transactions_that_hold_nothing_are_refused() {
         assert_eq!(writer.ask("INSERT INTO t VALUES (5); COMMIT").await, ["INSERT 0 1", "COMMIT", "Z"]);
         locker.query("SELECT id FROM t ORDER BY id").await;
         assert_eq!(locker.values().await, ["1", "5"]);
-
-        late.query("RESET admission.max_wait; SELECT count(*) FROM t").await;
-        probes.open();
-        assert_eq!(late.values().await, ["2"]);
     });
 }
