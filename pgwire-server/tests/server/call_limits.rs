@@ -42,6 +42,13 @@ async fn amplifying_calls_run_out_of_budget() {
         assert_eq!(sqlstate(client.batch_execute(&format!("SELECT {call}"))).await, "53200", "{call}");
     }
 
+    let assignment = format!("DO $$ DECLARE n int := {nested}; BEGIN END $$");
+    assert_eq!(sqlstate(client.batch_execute(&assignment)).await, "53200");
+
+    let plans: Vec<_> = (0..10).map(|number| format!("PREPARE p{number} AS SELECT 'a'::char(10000000)")).collect();
+    assert_eq!(sqlstate(client.batch_execute(&plans.join(";"))).await, "53200");
+    client.batch_execute("DEALLOCATE ALL").await.unwrap();
+
     let elements = vec![None::<i32>; 1_000_000];
     assert_eq!(sqlstate(client.query("SELECT $1::int[] IS NULL", &[&elements])).await, "53200");
 

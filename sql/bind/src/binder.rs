@@ -117,6 +117,8 @@ pub struct Binder<'a> {
     subplans: usize,
     /// Within how many places this stands that constants say are never reached.
     unreached: u32,
+    /// See [`Binder::constant_growth_bytes`].
+    constant_growth: std::sync::atomic::AtomicIsize,
     constraints: domain::KnownConstraints,
 }
 
@@ -151,6 +153,7 @@ impl<'a> Binder<'a> {
             named: Vec::new(),
             subplans: 0,
             unreached: 0,
+            constant_growth: 0.into(),
             constraints: Default::default(),
         }
     }

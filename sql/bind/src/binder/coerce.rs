@@ -1,5 +1,7 @@
 //! Casts: asked for, by assignment, and to the type that several values have in common. Constants are folded here.
 
+use std::sync::atomic::Ordering;
+
 use sql_catalog::ColumnDescriptor;
 use sql_error::{SqlError, code};
 use sql_functions::Volatility;
@@ -30,10 +32,23 @@ impl Binder<'_> {
             return Ok(expr);
         }
         match expr.eval(&EvalContext::new(self.context)) {
-            Ok(value) => Ok(Expr::constant(value, expr.ty)),
+            Ok(value) => {
+                self.count_constant(&value, expr.args.iter().filter_map(Expr::as_const).map(Datum::heap_bytes).sum());
+                Ok(Expr::constant(value, expr.ty))
+            }
             Err(_) if self.unreached > 0 => Ok(expr),
             Err(error) => Err(error),
         }
+    }
+
+    /// How much larger the constants are than their text, as with `'a'::char(1000000)`.
+    pub fn constant_growth_bytes(&self) -> usize {
+        self.constant_growth.load(Ordering::Relaxed).max(0).cast_unsigned()
+    }
+
+    fn count_constant(&self, value: &Datum, replaced_bytes: usize) {
+        self.constant_growth
+            .fetch_add(value.heap_bytes().cast_signed() - replaced_bytes.cast_signed(), Ordering::Relaxed);
     }
 
     pub(super) fn test(&self, op: Op, args: Vec<Expr>) -> Result<Expr> {
@@ -81,7 +96,9 @@ impl Binder<'_> {
                     if let Datum::Text(text) = value {
                         // The fields of an interval type say what a bare number counts.
                         let typmod = if to.base == PgType::Interval { to.typmod } else { -1 };
-                        *value = self.parse_literal(text, to.base, typmod)?;
+                        let parsed = self.parse_literal(text, to.base, typmod)?;
+                        self.count_constant(&parsed, text.len());
+                        *value = parsed;
                     }
                     expr.ty = Type { typmod: -1, ..to.clone() };
                 }

@@ -4,6 +4,7 @@
 //! checked again when the error leaves code that ran as another role.
 
 use sql_catalog::{Catalog, ColumnDescriptor, EnabledRoles, Privileges, RelationRef, Table};
+use sql_context::interrupt::guarded;
 use sql_error::SqlError;
 use sql_functions::FunctionContext;
 use sql_types::{Datum, to_text};
@@ -64,7 +65,12 @@ pub(super) fn with_failing_row(
 }
 
 fn text(column: &ColumnDescriptor, value: &Datum, context: FunctionContext<'_>) -> String {
-    if value.is_null() { "null".to_owned() } else { to_text(value, column.ty, column.typmod, &context.session.types) }
+    if value.is_null() {
+        return "null".to_owned();
+    }
+    // The statement fails anyway, so a value that is too large to show is left out.
+    guarded(|| Ok(to_text(value, column.ty, column.typmod, &context.session.types)))
+        .unwrap_or_else(|_| "...".to_owned())
 }
 
 fn clipped(mut value: String) -> String {

@@ -93,7 +93,7 @@ impl Execution<'_> {
         while cursor.next(self).await? {
             self.eval_all(&plan.outputs).await?;
         }
-        Ok(self.nodes())
+        interrupt::guarded(|| Ok(self.nodes()))
     }
 
     fn nodes(&self) -> Vec<PlanNode> {

@@ -9,6 +9,7 @@ use sql_bind::{Binder, ProcedureCall, Query, Variables, find_relation, find_tabl
 use sql_catalog::{LockMode, TableUse};
 use sql_context::Column;
 use sql_context::interrupt::guarded;
+use sql_context::memory::Hold;
 use sql_error::SqlError;
 use sql_error::stack::{contained, with_room};
 use sql_execute::dml::foreign_key::{changed_along, related_tables};
@@ -69,6 +70,8 @@ pub(crate) struct Planned {
     pub settings_version: u64,
     /// How deep its statement nests.
     pub levels: usize,
+    /// Counts the constants that are larger than the statement's text.
+    _constants: Hold,
 }
 
 impl Drop for Planned {
@@ -91,6 +94,7 @@ impl Planned {
         (given, variables): (&[Option<PgType>], Option<&Variables>),
         context: FunctionContext<'_>,
         settings_version: u64,
+        mut constants: Hold,
     ) -> Result<Self, SqlError> {
         let (levels, catalog_version) = (statement.levels(), context.catalog.version);
         let statistics_version = context.catalog.statistics.version();
@@ -142,6 +146,7 @@ impl Planned {
                 || matches!(**statement.kind, StatementKind::Do { .. });
             let is_eager = binder.has_effects() || calls_routines || binder.changes_settings;
             Ok(Planned {
+                _constants: constants.resize(binder.constant_growth_bytes()).map(|()| constants)?,
                 row_modes: row_modes(&changed, &binder),
                 only_inserts: !is_eager && inserts_unread(&plan, &binder),
                 plan,

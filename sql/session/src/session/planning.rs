@@ -33,13 +33,14 @@ impl Session {
         let mut refreshed = false;
         loop {
             let (catalog, view) = (self.catalog(), self.view());
+            let hold = self.memory.nothing();
             let result = if statement.text.len() > LONG_TEXT_BYTES || statement.levels() > PLANNED_HERE_LEVELS_MAX {
                 let (statement, given, catalog) = (statement.clone(), given.to_vec(), catalog.clone());
                 let (resources, variables) = (self.shared.resources.clone(), variables.clone());
                 let plan = move || {
                     let _entered = interrupt::enter(&resources.apart.work(interrupt::current(), &resources.memory));
                     let context = FunctionContext { catalog: &catalog, session: &view };
-                    Planned::new(&statement, (&given, variables.as_deref()), context, settings_version)
+                    Planned::new(&statement, (&given, variables.as_deref()), context, settings_version, hold)
                 };
                 self.shared.resources.apart.run(async move { contained(0, plan) }).await
             } else {
@@ -48,6 +49,7 @@ impl Session {
                     (given, variables.as_deref()),
                     FunctionContext { catalog: &catalog, session: &view },
                     settings_version,
+                    hold,
                 )
             };
             // A node that has not yet heard of an acknowledged change of a table still has that table as locked.

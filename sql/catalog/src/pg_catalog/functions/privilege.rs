@@ -3,7 +3,7 @@
 //! Each function takes a role, unless it is about the current user; an object; and names of privileges, of which one is enough. Roles and
 //! objects are given by name or by OID. A name that leads to nothing is an error, and such an OID gives NULL.
 
-use sql_error::{SqlError, code};
+use sql_error::{SqlError, checkpoint, code};
 use sql_types::{Datum, PgType};
 
 use super::{Compute, Definition, existing_relation, fallible, oid_argument, strict};
@@ -117,6 +117,7 @@ fn role_id(context: &Context, role: &Datum) -> Result<u32, SqlError> {
 /// The names in a list of privileges, in upper case, each with whether it asks for the right to pass it on.
 fn names_in(list: &Datum) -> impl Iterator<Item = (String, bool)> {
     list.as_str().unwrap_or_default().split(',').map(|name| {
+        checkpoint::step();
         let name = name.trim().to_uppercase();
         let plain = name.strip_suffix(" WITH GRANT OPTION").or_else(|| name.strip_suffix(" WITH ADMIN OPTION"));
         (plain.unwrap_or(&name).to_owned(), plain.is_some())

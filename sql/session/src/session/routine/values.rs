@@ -161,7 +161,7 @@ pub(super) fn convert(names: &Context, value: Datum, from: &Type, to: &Type) -> 
     let value = match cast_context(from.base, to.base) {
         _ if value.is_null() => Expr::constant(value, PgType::Unknown),
         Some(least) if least <= CastContext::Assignment => Expr::constant(value, from.clone()),
-        _ => Expr::constant(Datum::Text(text_of(names, &value, from)), PgType::Unknown),
+        _ => Expr::constant(Datum::Text(text_of(names, &value, from)?), PgType::Unknown),
     };
     evaluate(names, |binder| binder.assign_to(value, to, String::new))
 }
@@ -176,8 +176,8 @@ pub(super) fn evaluate(
 }
 
 /// A value that is not NULL as the session writes it.
-pub(super) fn text_of(names: &Context, value: &Datum, ty: &Type) -> String {
-    to_text(value, ty.base, ty.typmod, &names.session.types)
+pub(super) fn text_of(names: &Context, value: &Datum, ty: &Type) -> Result<String, SqlError> {
+    guarded(|| Ok(to_text(value, ty.base, ty.typmod, &names.session.types)))
 }
 
 fn other_structure(given: usize, wanted: usize) -> SqlError {

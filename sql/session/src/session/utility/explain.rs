@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use sql_context::Column;
+use sql_context::interrupt::guarded;
 use sql_context::settings::{Settings, boolean, definitions};
 use sql_error::{SqlError, code};
 use sql_execute::report::{Format, Property, Report, ReportOptions, modifying};
@@ -115,7 +116,7 @@ impl Session {
                 });
                 self.serve(routines, &planned.tables, analyzed).await?
             }
-            Plan::Rows(plan) => executor::explain(plan, &running),
+            Plan::Rows(plan) => guarded(|| Ok(executor::explain(plan, &running)))?,
             Plan::Modify(modification) => {
                 let ((table, source), mut done) = (modification.parts(), None);
                 if options.analyze {
@@ -123,14 +124,14 @@ impl Session {
                     let changed = self.serve(running.routines.clone(), &planned.tables, changed).await?;
                     done = Some((self.since(begun), changed.rows));
                 }
-                modifying(executor::explain(source, &running), modification.verb(), &table.name, done)
+                modifying(guarded(|| Ok(executor::explain(source, &running)))?, modification.verb(), &table.name, done)
             }
             Plan::Empty | Plan::Utility | Plan::Cursor(_) => {
                 let message = "only SELECT, VALUES, INSERT, UPDATE, DELETE, MERGE and EXECUTE can be explained";
                 return Err(SqlError::syntax(message));
             }
         };
-        report.nodes.append(&mut planned.with.explain(&running));
+        report.nodes.append(&mut guarded(|| Ok(planned.with.explain(&running)))?);
         if options.analyze {
             report.summary.push(("Execution Time", Property::Time(self.since(begun))));
             let transaction = &running.transaction;

@@ -121,9 +121,12 @@ impl Interpreter<'_> {
 
         let names = self.session.names();
         let shown = parameters.iter().map(|(name, value, ty)| match value {
-            Datum::Null => format!("{name} = NULL"),
-            _ => format!("{name} = '{}'", text_of(&names, value, ty).replace('\'', "''")),
+            Datum::Null => Ok(format!("{name} = NULL")),
+            _ => text_of(&names, value, ty).map(|text| format!("{name} = '{}'", text.replace('\'', "''"))),
         });
-        error.detail(format!("parameters: {}", shown.collect::<Vec<_>>().join(", ")))
+        match shown.collect::<std::result::Result<Vec<_>, SqlError>>() {
+            Ok(shown) => error.detail(format!("parameters: {}", shown.join(", "))),
+            Err(interrupted) => interrupted,
+        }
     }
 }

@@ -109,7 +109,7 @@ impl<'a> Interpreter<'a> {
 
     async fn text(&mut self, sql: Sql) -> Result<Option<String>, SqlError> {
         let (value, ty) = self.value(sql).await?;
-        Ok((!value.is_null()).then(|| text_of(&self.session.names(), &value, &ty)))
+        (!value.is_null()).then(|| text_of(&self.session.names(), &value, &ty)).transpose()
     }
 
     pub(super) async fn assert(&mut self, condition: Sql, message: Option<Sql>) -> Result<(), SqlError> {
