@@ -132,7 +132,7 @@ impl Fuzzer {
     /// Ignores the parts of a message that repeat the input.
     fn is_new(&mut self, input: &Input, outcome: &str) -> bool {
         let start = outcome.split(['"', '\'', ':']).next().unwrap_or_default();
-        let words = start.split(' ').enumerate().filter(|(at, word)| *at == 0 || word.chars().all(char::is_alphabetic));
+        let words = start.split(' ').enumerate().filter(|(at, word)| *at == 0 || word.chars().all(char::is_lowercase));
         self.outcomes.insert(words.take(7).fold(input.variant(), |all, (_, word)| all + word))
     }
 
@@ -185,6 +185,26 @@ mod tests {
     use clap::Parser;
 
     use super::*;
+
+    #[tokio::test]
+    async fn the_node_accepts_the_copy_seeds_and_the_literals() {
+        let arguments = FuzzArguments::parse_from(["fuzz", "--target", "copy"]);
+        let mut server = Server::start(&arguments.server, &SETUP.map(str::to_owned)).await.unwrap();
+        let literals = crate::seeds::literals().into_iter().map(|(ty, text)| Input::Value {
+            ty,
+            is_binary: false,
+            bytes: text.into(),
+        });
+        let mut rejected = Vec::new();
+        for input in Target::Copy.seeds(&arguments.corpus).unwrap().into_iter().chain(literals) {
+            match server.judge(&input.conversation(&Random::from_seed(1))).await.unwrap() {
+                Verdict::Answered(errors) => rejected.extend(errors),
+                Verdict::Fault(fault) => rejected.push(fault),
+                Verdict::Abandoned => {}
+            }
+        }
+        assert!(rejected.is_empty(), "{rejected:#?}");
+    }
 
     #[tokio::test]
     async fn a_short_run_of_each_target_finds_no_fault() {

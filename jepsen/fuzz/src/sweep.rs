@@ -21,7 +21,7 @@ pub struct SweepArguments {
     #[arg(long, allow_hyphen_values = true)]
     only: Vec<String>,
     /// Random combinations of arguments for each signature, besides the fixed ones.
-    #[arg(long, default_value_t = 4)]
+    #[arg(long, default_value_t = 2)]
     combinations: usize,
     /// Selects the combinations.
     #[arg(long, default_value_t = 1)]
@@ -43,7 +43,10 @@ pub async fn sweep(arguments: &SweepArguments) -> Result<()> {
 
     let mut uncalled: BTreeSet<&str> = calls.values().map(|call| call.name).collect();
     let mut counts = BTreeMap::<&str, usize>::new();
-    for (label, call) in &calls {
+    for (number, (label, call)) in calls.iter().enumerate() {
+        if number % 500 == 0 {
+            println!("{number} of {} signatures, {:.0?} of CPU time", calls.len(), server.cpu_time);
+        }
         let random = Random::from_seed(arguments.seed).fork(label);
         for statement in statements(call, &samples, &random, arguments.combinations)? {
             let outcome = match server.judge(&session(&[query(statement.as_bytes())])).await? {
@@ -78,7 +81,7 @@ fn is_unresolved(error: &str) -> bool {
         && !error.contains("jsonpath")
 }
 
-/// All arguments large; each in turn small beside large ones; then random combinations.
+/// All arguments large; each in turn replaced by other samples; then random combinations.
 fn statements(call: &Call, samples: &Samples, random: &Random, combinations: usize) -> Result<BTreeSet<String>> {
     let choices: Vec<Vec<String>> = call.arguments.iter().map(|ty| samples.of(*ty)).collect();
     ensure!(!choices.iter().any(Vec::is_empty), "literals.tsv lacks one of the types {:?}", call.arguments);
@@ -86,17 +89,20 @@ fn statements(call: &Call, samples: &Samples, random: &Random, combinations: usi
     let large: Vec<String> = choices.iter().map(|values| values[0].clone()).collect();
     let mut lists = vec![large.clone()];
     for (place, ty) in call.arguments.iter().enumerate() {
-        if let Some(small) = samples.small(*ty).into_iter().next() {
+        // The samples that follow the first are its worst cases for searching and matching.
+        let others = choices[place].iter().skip(1).take(match choices.len() {
+            1 if !call.template.contains(" FROM ") => usize::MAX,
+            2 | 3 if place == 1 => 2,
+            _ => 0,
+        });
+        for other in samples.small(*ty).iter().take(1).chain(others) {
             let mut list = large.clone();
-            list[place] = small;
+            list[place].clone_from(other);
             lists.push(list);
         }
     }
     for _ in 0..combinations {
         lists.push(choices.iter().map(|values| pick(random, values).clone()).collect());
-    }
-    if let ("cast", [values]) = (call.name, &choices[..]) {
-        lists.extend(values.iter().map(|value| vec![value.clone()]));
     }
 
     let fill = |list: &Vec<String>| list.iter().fold(call.template.clone(), |text, value| text.replacen('§', value, 1));
