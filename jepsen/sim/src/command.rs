@@ -5,12 +5,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use clap::Args;
+use clap::{Args, ValueEnum};
 use jepsen_harness::parse_duration;
 use jepsen_workloads::workload;
 
 use super::monitor::Timeline;
 use super::parallel_runner::{self, Finished, RunnerOptions};
+use super::plan::grey::GreyFault;
 use super::run::{Outcome, RunOptions, founding_of, plan_of, run_seed, settings_of};
 
 /// `jepsen sim`.
@@ -52,6 +53,10 @@ pub struct SimArguments {
     /// Leave out the rolling upgrade that some seeds draw.
     #[arg(long)]
     pub no_upgrade: bool,
+    /// Inject only one long fault of this kind, and check that clients are served during it. Every fifth fresh seed does
+    /// this by default.
+    #[arg(long, value_enum, conflicts_with_all = ["faults", "plain", "kept"])]
+    pub grey: Option<GreyFault>,
     /// Write here who sent what to whom, and when; "-" for standard output. With --seed.
     #[arg(long)]
     pub timeline: Option<PathBuf>,
@@ -71,7 +76,17 @@ impl SimArguments {
             Some(list) => Some(list.split(',').map(str::parse).collect::<Result<Vec<usize>, _>>()?),
         };
         let (workload, duration, rate, log) = (workload.to_owned(), self.time, self.rate, self.log.clone());
-        Ok(RunOptions { seed, workload, duration, rate, faults, plain: self.plain, no_upgrade: self.no_upgrade, log })
+        Ok(RunOptions {
+            seed,
+            workload,
+            duration,
+            rate,
+            faults,
+            plain: self.plain,
+            no_upgrade: self.no_upgrade,
+            grey: self.grey,
+            log,
+        })
     }
 }
 
@@ -170,6 +185,7 @@ fn kept(arguments: &SimArguments) -> Result<Vec<RunOptions>> {
                 match word {
                     "plain" => options.plain = true,
                     "upgrade" => options.no_upgrade = false,
+                    kind if GreyFault::named(kind).is_some() => options.grey = GreyFault::named(kind),
                     time => options.duration = parse_duration(time).map_err(anyhow::Error::msg)?,
                 }
             }
@@ -188,6 +204,11 @@ fn fresh(arguments: &SimArguments) -> Result<Vec<RunOptions>> {
     for number in 0..arguments.seeds {
         let in_turn = names[usize::try_from(number)? % names.len()];
         runs.push(arguments.options(fresh.next_u64() >> 32, arguments.workload.as_deref().unwrap_or(in_turn))?);
+    }
+    if arguments.grey.is_none() && arguments.faults.is_none() && !arguments.plain {
+        for (run, kind) in runs.iter_mut().skip(4).step_by(5).zip(GreyFault::value_variants().iter().cycle()) {
+            run.grey = Some(*kind);
+        }
     }
     Ok(runs)
 }

@@ -37,6 +37,8 @@ pub enum LinkFault {
     Loss(f64),
     /// A part of all requests arrives twice.
     Duplication(f64),
+    /// Every link carries this many bytes a second in each direction.
+    Bandwidth(u64),
 }
 
 impl LinkFault {
@@ -135,6 +137,7 @@ impl Links {
                     link.delay_min += by.0;
                     link.delay_max += by.1;
                 }
+                LinkFault::Bandwidth(bytes) => link.bytes_per_second = Some(*bytes),
                 LinkFault::Loss(part) => link.loss = link.loss.max(*part),
                 LinkFault::Duplication(part) => link.duplication = link.duplication.max(*part),
                 LinkFault::Cut { .. } | LinkFault::Severed { .. } | LinkFault::Slow { .. } => {}

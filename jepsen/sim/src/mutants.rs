@@ -12,6 +12,7 @@ use jepsen_workloads::workload;
 use pgwire_server::mutants::names;
 
 use super::parallel_runner::{self, RunnerOptions};
+use super::plan::grey::GreyFault;
 use super::run::RunOptions;
 
 /// The bounds, as kept in the repository.
@@ -40,6 +41,8 @@ pub struct Bound {
     pub seeds: usize,
     /// By which workload; all in turn for `None`.
     pub workload: Option<String>,
+    /// The grey failure that it needs, if any.
+    pub grey: Option<GreyFault>,
 }
 
 /// The bounds kept in the repository.
@@ -58,7 +61,9 @@ pub fn bounds() -> Result<Vec<Bound>> {
 }
 
 fn bound(line: &str) -> Result<Bound> {
-    let words: Vec<&str> = line.split_whitespace().collect();
+    let mut words: Vec<&str> = line.split_whitespace().collect();
+    let grey = words.last().copied().and_then(GreyFault::named);
+    words.truncate(words.len() - usize::from(grey.is_some()));
     let [name, seeds, workload] = words[..] else { bail!("expected a name, a number of seeds and a workload: {line}") };
     let mutant = names().into_iter().find(|mutant| *mutant == name);
     let mutant = mutant.with_context(|| format!("there is no mutant {name}"))?;
@@ -69,7 +74,7 @@ fn bound(line: &str) -> Result<Bound> {
             Some(name.to_owned())
         }
     };
-    Ok(Bound { mutant, seeds: seeds.parse()?, workload })
+    Ok(Bound { mutant, seeds: seeds.parse()?, workload, grey })
 }
 
 /// Runs the suite against each mutant, with a line of a table for each.
@@ -133,7 +138,7 @@ async fn hunt(bound: &Bound, seed: u64, jobs: usize) -> Result<Hunt> {
     let names = workload::names();
     let runs = (0..bound.seeds).map(|number| {
         let workload = bound.workload.as_deref().unwrap_or(names[number % names.len()]);
-        RunOptions::new(random.next_u64() >> 32, workload)
+        RunOptions { grey: bound.grey, ..RunOptions::new(random.next_u64() >> 32, workload) }
     });
     let name = bound.mutant;
     let binary = std::env::current_exe()?;

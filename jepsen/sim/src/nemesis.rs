@@ -131,6 +131,13 @@ fn begin_fault(cluster: &SimCluster, planned: &Planned) {
         Fault::Slow(from, to, most) => cut(vec![LinkFault::Slow { from: *from, to: *to, by: (Duration::ZERO, *most) }]),
         Fault::Loss(part) => cut(vec![LinkFault::Loss(*part)]),
         Fault::Duplication(part) => cut(vec![LinkFault::Duplication(*part)]),
+        Fault::CutLink(from, to, both_ways) => {
+            let directions = [(*from, *to), (*to, *from)].into_iter().take(1 + usize::from(*both_ways));
+            cut(directions.map(|(from, to)| LinkFault::Cut { from, to }).collect());
+        }
+        Fault::NarrowLinks(bytes) => cut(vec![LinkFault::Bandwidth(*bytes)]),
+        Fault::LogStall(node) => cluster.log_disk(*node).set_stalled(true),
+        Fault::EngineStall(node) => cluster.set_engine_stalled(*node, true),
         Fault::PowerLoss(node) => cluster.crash(*node, Death::PowerLoss),
         Fault::Blackout => (0..count).for_each(|node| cluster.crash(node, Death::PowerLoss)),
         Fault::Kill(node) => cluster.crash(*node, Death::Kill),
@@ -180,6 +187,11 @@ fn end_fault(cluster: &SimCluster, planned: &Planned) {
         Fault::PowerLoss(node) | Fault::Kill(node) => restart(cluster, *node),
         Fault::Blackout => restart_all(cluster),
         Fault::Pause(node) => cluster.resume(*node),
+        Fault::LogStall(node) | Fault::EngineStall(node) => {
+            cluster.log_disk(*node).set_stalled(false);
+            cluster.set_engine_stalled(*node, false);
+            restart(cluster, *node);
+        }
         Fault::SlowSync(node, _) | Fault::SyncError(node) | Fault::WriteError(node) | Fault::DiskFull(node) => {
             cluster.set_log_faults(*node, SimFaults::default());
             clear_data_faults(cluster, *node);
@@ -215,7 +227,7 @@ fn between(count: usize, is_cut: impl Fn(usize, usize) -> bool) -> Vec<LinkFault
 }
 
 /// The number of the node that holds the lease of one of the ranges, as some store has it.
-fn leaseholder(cluster: &SimCluster, choice: u64) -> Option<usize> {
+pub fn leaseholder(cluster: &SimCluster, choice: u64) -> Option<usize> {
     let sample = cluster.sample();
     let leases: Vec<u64> = sample.nodes.first()?.ranges.iter().map(|state| state.lease.node).collect();
     let node = *leases.get(pick(choice, leases.len())?)?;

@@ -227,6 +227,9 @@ pub fn arguments(options: &RunOptions) -> Vec<String> {
         let numbers: Vec<String> = faults.iter().map(usize::to_string).collect();
         add("--faults", if numbers.is_empty() { "none".to_owned() } else { numbers.join(",") });
     }
+    if let Some(kind) = options.grey {
+        add("--grey", kind.name());
+    }
     if options.no_upgrade {
         arguments.push("--no-upgrade".to_owned());
     }

@@ -8,6 +8,7 @@
 //! go on meaning what they meant.
 
 pub mod founding;
+pub mod grey;
 pub mod harsh;
 
 use std::time::Duration;
@@ -46,6 +47,14 @@ pub enum Fault {
     OneWay(usize, usize),
     /// Messages in this direction are slow by up to so much, and overtake each other.
     Slow(usize, usize, Duration),
+    /// The link from one node to another is cut, and if true, also the way back. Other nodes can forward its messages.
+    CutLink(usize, usize, bool),
+    /// Every link carries this many bytes a second.
+    NarrowLinks(u64),
+    /// Syncs of a node's log hang.
+    LogStall(usize),
+    /// Writes to a node's storage engine hang.
+    EngineStall(usize),
     /// A part of all messages is lost.
     Loss(f64),
     /// A part of all requests arrives twice.
@@ -161,6 +170,7 @@ pub fn draw(seed: u64, nodes: usize, duration: Duration, plain: bool) -> Vec<Pla
     }
     let number = plan.len();
     plan.extend(harsh::draw(seed, nodes, duration, number, is_copy_lost));
+    grey::add_to(&mut plan, seed, nodes, duration);
     plan
 }
 

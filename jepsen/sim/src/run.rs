@@ -9,6 +9,7 @@ mod boundedness;
 mod drawn;
 mod extreme_keys;
 mod founding;
+mod grey;
 mod liveness;
 mod progress;
 mod stale_store;
@@ -24,6 +25,7 @@ use super::cluster::SimCluster;
 use super::monitor::{self, Monitor, Timeline, Violation};
 use super::nemesis;
 use super::plan::Planned;
+use super::plan::grey::GreyFault;
 
 pub use drawn::{founding_of, plan_of, settings_of};
 
@@ -45,6 +47,8 @@ pub struct RunOptions {
     pub plain: bool,
     /// Leave out the rolling upgrade that some seeds draw.
     pub no_upgrade: bool,
+    /// Replaces the planned faults by one long fault of this kind, during which clients must be served.
+    pub grey: Option<GreyFault>,
     /// What to log, as for meridian's --log.
     pub log: String,
 }
@@ -61,6 +65,7 @@ impl RunOptions {
             faults: None,
             plain: false,
             no_upgrade: false,
+            grey: None,
             log,
         }
     }
@@ -144,7 +149,9 @@ struct Ran {
 async fn run(options: &RunOptions, monitor: Monitor) -> Ran {
     let cluster = SimCluster::new(options.seed, settings_of(options), monitor.clone());
     let (plan, founding) = (plan_of(options, cluster.len()), founding_of(options, cluster.len()));
-    let faults = plan.len() + founding.as_ref().map_or(0, |founding| founding.faults.len());
+    let faults = plan.len()
+        + usize::from(options.grey.is_some())
+        + founding.as_ref().map_or(0, |founding| founding.faults.len());
     let mut verdict = None;
     let whole = async {
         let founded = match &founding {
@@ -193,12 +200,22 @@ async fn safety_and_liveness(
     let nemesis = async {
         // Not while tables are set up: what is loaded into one that nobody can see yet may land below any read.
         cluster.set_reads_followers(true);
-        let faults = nemesis::carry_out(cluster, plan, options.duration, &recorder);
+        let faults = async {
+            let Some(kind) = options.grey else {
+                return nemesis::carry_out(cluster, plan, options.duration, &recorder).await;
+            };
+            if let Err(problem) = grey::inject(cluster, kind, options, &recorder).await {
+                cluster.monitor().report("majority_serves", &format!("{problem:#}"));
+            }
+        };
         futures::future::join(faults, cluster.roll_upgrade(options.duration)).await;
         cluster.set_reads_followers(false);
         Ok(())
     };
     let failed = |problem: anyhow::Error| cluster.monitor().report("liveness", &format!("{problem:#}"));
+    if options.grey.is_some() {
+        grey::prepare(cluster).await.map_err(failed).ok()?;
+    }
     let (_, verdict) = workload::drive(workload, database, load, &recorder, nemesis).await.map_err(failed).ok()?;
     liveness::liveness(cluster, database).await;
     cluster.expect_finalization().await;

@@ -127,6 +127,11 @@ impl SimCluster {
         self.shared.slots.lock()[index].log.set_faults(faults);
     }
 
+    /// Makes a node's storage engine hang, or lets it continue.
+    pub fn set_engine_stalled(&self, index: usize, is_stalled: bool) {
+        self.shared.slots.lock()[index].engine.set_stalled(is_stalled);
+    }
+
     /// The disk under a node's log.
     pub fn log_disk(&self, index: usize) -> SimDir {
         self.shared.slots.lock()[index].log.clone()

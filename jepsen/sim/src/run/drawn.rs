@@ -14,6 +14,9 @@ pub(super) const DEAD_AFTER_MS_MAX: u64 = 12_000;
 
 /// The faults of a run, beside its workload.
 pub fn plan_of(options: &RunOptions, nodes: usize) -> Vec<Planned> {
+    if options.grey.is_some() {
+        return Vec::new();
+    }
     let mut plan = plan::draw(options.seed, nodes, options.duration, options.plain);
     retain(options, &mut plan);
     plan
@@ -21,7 +24,7 @@ pub fn plan_of(options: &RunOptions, nodes: usize) -> Vec<Planned> {
 
 /// How the cluster of a run is founded, where something disturbs it.
 pub fn founding_of(options: &RunOptions, nodes: usize) -> Option<Founding> {
-    if options.plain {
+    if options.plain || options.grey.is_some() {
         return None;
     }
     let mut founding = plan::founding::draw(options.seed, nodes)?;
@@ -68,8 +71,24 @@ pub fn settings_of(options: &RunOptions) -> SimSettings {
         rate: Some(options.rate),
         ..SimSettings::default()
     };
-    make_rarer(options, &mut settings);
+    match options.grey {
+        None => make_rarer(options, &mut settings),
+        Some(_) => use_default_timing(options, &mut settings),
+    }
     settings
+}
+
+/// The recovery bound is promised for default lease durations, range sizes and retention, also for idle ranges.
+fn use_default_timing(options: &RunOptions, settings: &mut SimSettings) {
+    let (kv, usual) = (&mut settings.kv, kv::Settings::default());
+    kv.lease_duration_ms = usual.lease_duration_ms;
+    kv.range_split_bytes = usual.range_split_bytes;
+    kv.gc_ttl_ms = usual.gc_ttl_ms;
+
+    let random = Random::from_seed(options.seed).fork("hibernation");
+    if random.chance(0.5) {
+        kv.hibernate_after_ms = random.range(1, 500);
+    }
 }
 
 /// What is rarer still, each drawn by itself.

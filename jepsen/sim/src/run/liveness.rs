@@ -131,7 +131,7 @@ async fn everybody_answers(cluster: &SimCluster, database: &dyn Database) -> Res
 }
 
 /// `progress`, which is not asked for where nodes are gone that nobody takes for dead within a run.
-async fn makes_progress(cluster: &SimCluster) -> Result<(), String> {
+pub(super) async fn makes_progress(cluster: &SimCluster) -> Result<(), String> {
     let end = tokio::time::Instant::now() + LIVENESS_BOUND;
     if cluster.has_lost_nodes() && cluster.kv_settings().node_dead_after_ms > DEAD_AFTER_MS_MAX {
         return Ok(());
