@@ -11,9 +11,12 @@
 //! | `partition` | one cut off, two halves, halves with a bridge, or a ring where each sees a majority |
 //! | `one-way` | what one node sends is lost, or what is sent to it |
 //! | `latency` | all links of one node are slow |
+//! | `cut-link` | one link is cut, in one direction or both |
+//! | `narrow-link` | all links carry 20 Mbit/s, and a bulk load fills them |
 //! | `clock` | clocks jump about, each within the bound it promised |
 //! | `disk-full` | one node's disk has no room |
 //! | `disk-slow` | one node's log takes long to sync |
+//! | `disk-stall` | one node's log hangs |
 //! | `restart` | all nodes are restarted in turn, each with SIGTERM |
 //! | `replace` | a node is killed, its data is removed, and it joins as a new one |
 //! | `mixed` | any of these that can be done here |
@@ -28,11 +31,13 @@ mod shapes;
 
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use clock::Random;
+use jepsen_workloads::availability::{self, RECOVERY_BOUND};
 use jepsen_workloads::history::Recorder;
 
 use crate::cluster::Cluster;
+use crate::database::ProcessDatabase;
 use fault::Injury;
 
 /// What is done to the cluster.
@@ -50,12 +55,18 @@ pub enum Fault {
     OneWay,
     /// Links are slow.
     Latency,
+    /// One link is cut, while both ends reach the other nodes.
+    CutLink,
+    /// Links carry 20 Mbit/s during a bulk load.
+    NarrowLink,
     /// Clocks jump, within their bound.
     Clock,
     /// A disk is full.
     DiskFull,
     /// A disk is slow.
     DiskSlow,
+    /// A disk hangs.
+    DiskStall,
     /// All nodes are restarted in turn.
     Restart,
     /// A node is replaced by a new one.
@@ -68,15 +79,18 @@ pub enum Fault {
 
 impl Fault {
     /// All that can be mixed.
-    const SINGLE: [Fault; 10] = [
+    const SINGLE: [Fault; 13] = [
         Fault::Kill,
         Fault::Pause,
         Fault::Partition,
         Fault::OneWay,
         Fault::Latency,
+        Fault::CutLink,
+        Fault::NarrowLink,
         Fault::Clock,
         Fault::DiskFull,
         Fault::DiskSlow,
+        Fault::DiskStall,
         Fault::Restart,
         Fault::Replace,
     ];
@@ -94,7 +108,7 @@ impl Fault {
 
     /// Whether nodes need network namespaces to have it done by the kernel.
     pub fn cuts_links(self) -> bool {
-        matches!(self, Fault::Partition | Fault::OneWay | Fault::Mixed)
+        matches!(self, Fault::Partition | Fault::OneWay | Fault::CutLink | Fault::Mixed)
     }
 
     /// Whether nodes need clocks that may be wrong.
@@ -133,16 +147,31 @@ pub async fn run(cluster: &mut Cluster, plan: Plan, recorder: &Recorder) -> Resu
         Fault::Mixed => Fault::SINGLE.into_iter().filter(|kind| is_possible(cluster, &plan, *kind)).collect(),
         one => vec![one],
     };
+    // A shorter fault cannot exceed the bound.
+    let is_probed = plan.hold > RECOVERY_BOUND && cluster.len() >= 3;
+    let database = ProcessDatabase::of(cluster);
+    if is_probed || kinds.contains(&Fault::NarrowLink) {
+        availability::set_up(&database).await?;
+    }
     let rest = plan.hold.min(Duration::from_secs(3));
     tokio::time::sleep(rest).await;
+    ensure!(!is_probed || tokio::time::Instant::now() + plan.hold < end, "--time leaves no room for one fault");
     while tokio::time::Instant::now() + plan.hold < end {
         let kind = kinds[random.range(0, kinds.len() as u64) as usize];
-        let injury = Injury::choose(kind, cluster.len(), &random);
+        let leaseholder = if is_probed { cluster.leaseholder(availability::TABLE).await.ok() } else { None };
+        let injury = Injury::choose(kind, cluster.len(), leaseholder, &random);
         let (name, detail) = (kind.name(), injury.to_string());
         tracing::info!(fault = name, detail, "begins");
         recorder.fault_begins(&name, detail.as_str());
         injury.begin(cluster).await?;
-        injury.hold(cluster, &plan, &random).await?;
+        let probe = async {
+            if is_probed && injury.spares_majority() {
+                let gap = availability::watch(&database, injury.sick_node(), plan.hold).await?;
+                println!("{name} {detail}: longest gap on a healthy node {:.1} s", gap.as_secs_f64());
+            }
+            anyhow::Ok(())
+        };
+        tokio::try_join!(injury.hold(cluster, &plan, &random), probe)?;
         injury.heal(cluster).await?;
         recorder.fault_ends(&name, detail.as_str());
         tracing::info!(fault = name, detail, "healed");

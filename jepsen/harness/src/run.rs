@@ -51,8 +51,10 @@ pub struct RunArguments {
     /// For how long; seconds, if no unit is given.
     #[arg(long, default_value = "60s", value_parser = parse_time)]
     pub time: Duration,
-    /// How long each fault is held.
+    /// How long each fault is held; 15s for disk-stall, cut-link and narrow-link. Beyond 10s, clients must be served
+    /// during the fault.
     #[arg(long, default_value = "5s", value_parser = parse_time)]
+    #[arg(default_value_ifs(["disk-stall", "cut-link", "narrow-link"].map(|name| ("nemesis", name, "15s"))))]
     pub hold: Duration,
     /// How many clients.
     #[arg(long, default_value_t = 10)]

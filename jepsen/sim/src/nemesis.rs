@@ -131,10 +131,7 @@ fn begin_fault(cluster: &SimCluster, planned: &Planned) {
         Fault::Slow(from, to, most) => cut(vec![LinkFault::Slow { from: *from, to: *to, by: (Duration::ZERO, *most) }]),
         Fault::Loss(part) => cut(vec![LinkFault::Loss(*part)]),
         Fault::Duplication(part) => cut(vec![LinkFault::Duplication(*part)]),
-        Fault::CutLink(from, to, both_ways) => {
-            let directions = [(*from, *to), (*to, *from)].into_iter().take(1 + usize::from(*both_ways));
-            cut(directions.map(|(from, to)| LinkFault::Cut { from, to }).collect());
-        }
+        Fault::CutLink(from, to, both_ways) => cut(single_link(*from, *to, *both_ways)),
         Fault::NarrowLinks(bytes) => cut(vec![LinkFault::Bandwidth(*bytes)]),
         Fault::LogStall(node) => cluster.log_disk(*node).set_stalled(true),
         Fault::EngineStall(node) => cluster.set_engine_stalled(*node, true),
@@ -218,6 +215,11 @@ fn end_fault(cluster: &SimCluster, planned: &Planned) {
         Fault::SplitStorm(..) | Fault::FullLearner(_) | Fault::FullNewcomer | Fault::Decommission(_) => {}
         _ => cluster.change_links(|links| links.end(planned.number)),
     }
+}
+
+fn single_link(from: usize, to: usize, both_ways: bool) -> Vec<LinkFault> {
+    let back = both_ways.then_some(LinkFault::Cut { from: to, to: from });
+    std::iter::once(LinkFault::Cut { from, to }).chain(back).collect()
 }
 
 fn between(count: usize, is_cut: impl Fn(usize, usize) -> bool) -> Vec<LinkFault> {

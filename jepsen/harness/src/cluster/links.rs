@@ -16,6 +16,7 @@ struct Link {
     cut: bool,
     /// Beyond what the distance of the regions takes.
     delay: Duration,
+    bytes_per_second: Option<u64>,
 }
 
 /// All links of a cluster.
@@ -63,6 +64,15 @@ impl Cluster {
         self.set_hook(from, to).await
     }
 
+    /// Limits the bandwidth of each link from a node, or lifts the limit.
+    ///
+    /// # Errors
+    /// When the node's fault hook refuses.
+    pub async fn set_bandwidth(&mut self, from: usize, bytes_per_second: Option<u64>) -> Result<()> {
+        self.links.faults[from].iter_mut().for_each(|link| link.bytes_per_second = bytes_per_second);
+        self.set_hooks(from).await
+    }
+
     /// Tells a node all that is wrong with its links.
     pub(super) async fn set_hooks(&self, from: usize) -> Result<()> {
         for to in 0..self.len() {
@@ -80,6 +90,6 @@ impl Cluster {
         if from == to || nothing_to_say {
             return Ok(());
         }
-        self.nodes[from].set_link(self.node_ids[to], distance + fault.delay, cut).await
+        self.nodes[from].set_link(self.node_ids[to], distance + fault.delay, cut, fault.bytes_per_second).await
     }
 }

@@ -262,12 +262,19 @@ impl Node {
         health["node_id"].as_u64().context("/health names no node")
     }
 
-    /// Sets the delay of the link from this node to another (by node ID), or cuts it.
+    /// Sets the delay and bandwidth of the link from this node to another (by node ID), or cuts it.
     ///
     /// # Errors
     /// When the node does not take the order.
-    pub async fn set_link(&self, node_id: u64, delay: Duration, cut: bool) -> Result<()> {
-        let target = format!("/faults/link?node={node_id}&delay_us={}&cut={cut}", delay.as_micros());
+    pub async fn set_link(
+        &self,
+        node_id: u64,
+        delay: Duration,
+        cut: bool,
+        bytes_per_second: Option<u64>,
+    ) -> Result<()> {
+        let limit = bytes_per_second.map_or_else(String::new, |bytes| format!("&bytes_per_second={bytes}"));
+        let target = format!("/faults/link?node={node_id}&delay_us={}&cut={cut}{limit}", delay.as_micros());
         self.http("POST", &target).await.map(|_| ())
     }
 

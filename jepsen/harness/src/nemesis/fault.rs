@@ -3,12 +3,14 @@
 use std::fmt;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use clock::Random;
+use jepsen_workloads::availability::{self, RECOVERY_BOUND};
 
 use super::shapes::{self, Cuts};
 use super::{Fault, Plan};
 use crate::cluster::{Cluster, Signal};
+use crate::database::ProcessDatabase;
 
 /// What is left of a full disk, in bytes.
 const LEFT_BYTES: u64 = 1 << 20;
@@ -16,6 +18,10 @@ const LEFT_BYTES: u64 = 1 << 20;
 const DELAY_MS: (u64, u64) = (50, 300);
 /// Bounds of how slow a slow disk is, in milliseconds.
 const SYNC_MS: (u64, u64) = (20, 200);
+/// How long a sync of a stalled disk takes, unless it is healed.
+const STALL: Duration = Duration::from_secs(3_600);
+/// The bandwidth of a narrow link: 20 Mbit/s.
+const NARROW_BYTES_PER_SECOND: u64 = 2_500_000;
 /// How often clocks jump while that fault is held.
 const JUMP_INTERVAL: Duration = Duration::from_millis(500);
 /// How long the copies of a node that was replaced may take to be made anew.
@@ -46,8 +52,8 @@ impl fmt::Display for Injury {
 }
 
 impl Injury {
-    pub fn choose(kind: Fault, nodes: usize, random: &Random) -> Injury {
-        let victim = random.range(0, nodes as u64) as usize;
+    pub fn choose(kind: Fault, nodes: usize, victim: Option<usize>, random: &Random) -> Injury {
+        let victim = victim.unwrap_or_else(|| random.range(0, nodes as u64) as usize);
         let between = |(least, most): (u64, u64)| Duration::from_millis(random.range(least, most + 1));
         let mut injury = Injury { kind, victims: vec![victim], cuts: Cuts::new(), shape: "", amount: Duration::ZERO };
         match kind {
@@ -58,12 +64,26 @@ impl Injury {
             }
             Fault::Partition => (injury.shape, injury.cuts) = shapes::partition(nodes, random),
             Fault::OneWay => (injury.shape, injury.cuts) = shapes::one_way(nodes, random),
+            Fault::CutLink => (injury.shape, injury.cuts) = ("link", shapes::single_link(victim, nodes, random)),
             Fault::Latency => injury.amount = between(DELAY_MS),
             Fault::DiskSlow => injury.amount = between(SYNC_MS),
-            Fault::Clock | Fault::Restart => injury.victims = (0..nodes).collect(),
+            Fault::Clock | Fault::Restart | Fault::NarrowLink => injury.victims = (0..nodes).collect(),
             _ => {}
         }
         injury
+    }
+
+    /// The node that cannot be expected to serve, if there is exactly one.
+    pub fn sick_node(&self) -> Option<usize> {
+        match (self.kind, &self.victims[..]) {
+            (Fault::Kill | Fault::Pause | Fault::DiskSlow | Fault::DiskStall, [victim]) => Some(*victim),
+            _ => None,
+        }
+    }
+
+    /// Whether every range certainly keeps a healthy, connected majority.
+    pub fn spares_majority(&self) -> bool {
+        self.sick_node().is_some() || matches!(self.kind, Fault::CutLink | Fault::NarrowLink)
     }
 
     pub async fn begin(&self, cluster: &mut Cluster) -> Result<()> {
@@ -73,6 +93,8 @@ impl Injury {
                 Fault::Pause => cluster.node_mut(victim).signal(Signal::Stop).await?,
                 Fault::Latency => slow_down(cluster, victim, self.amount).await?,
                 Fault::DiskSlow => cluster.node(victim).set_sync_delay(self.amount).await?,
+                Fault::DiskStall => cluster.node(victim).set_sync_delay(STALL).await?,
+                Fault::NarrowLink => cluster.set_bandwidth(victim, Some(NARROW_BYTES_PER_SECOND)).await?,
                 Fault::DiskFull => {
                     cluster.node(victim).volume().context("the node's disk is not limited")?.fill(LEFT_BYTES)?;
                 }
@@ -98,6 +120,19 @@ impl Injury {
                     }
                     tokio::time::sleep(JUMP_INTERVAL).await;
                 }
+            }
+            Fault::DiskStall if plan.hold > RECOVERY_BOUND => {
+                tokio::time::sleep(RECOVERY_BOUND).await;
+                let health = cluster.node(self.victims[0]).http("GET", "/health").await;
+                ensure!(health.is_err(), "{self} reports good health although its disk has stalled");
+                tokio::time::sleep_until(end).await;
+            }
+            Fault::NarrowLink => {
+                // The load crosses up to two links in turn, and fills each for a third of the fault.
+                let bytes = NARROW_BYTES_PER_SECOND * plan.hold.as_secs() / 3;
+                let database = ProcessDatabase { timeout: HEAL_TIMEOUT + plan.hold, ..ProcessDatabase::of(cluster) };
+                availability::bulk_load(&database, random.range(0, cluster.len() as u64) as usize, bytes).await?;
+                tokio::time::sleep_until(end).await;
             }
             Fault::Restart => {
                 for victim in &self.victims {
@@ -125,6 +160,13 @@ impl Injury {
                 Fault::Latency => slow_down(cluster, victim, Duration::ZERO).await?,
                 Fault::Clock => cluster.node(victim).set_clock_offset(0).await?,
                 Fault::DiskSlow => cluster.node(victim).set_sync_delay(Duration::ZERO).await?,
+                Fault::DiskStall => {
+                    let has_exited = cluster.node(victim).set_sync_delay(Duration::ZERO).await.is_err();
+                    if has_exited {
+                        cluster.restart(victim).await?;
+                    }
+                }
+                Fault::NarrowLink => cluster.set_bandwidth(victim, None).await?,
                 Fault::DiskFull => {
                     cluster.node(victim).volume().context("the node's disk is not limited")?.free()?;
                 }

@@ -29,6 +29,16 @@ pub(super) fn one_way(nodes: usize, random: &Random) -> (&'static str, Cuts) {
     }
 }
 
+/// One link of a node, in one direction or both.
+pub(super) fn single_link(victim: usize, nodes: usize, random: &Random) -> Cuts {
+    let other = shuffled(nodes, random).into_iter().find(|node| *node != victim).unwrap_or(victim);
+    match random.range(0, 3) {
+        0 => Cuts::from([(victim, other)]),
+        1 => Cuts::from([(other, victim)]),
+        _ => between(&[victim], &[other]),
+    }
+}
+
 /// A minority on one side, the majority on the other.
 fn halves(order: &[usize]) -> Cuts {
     let (minority, majority) = order.split_at((order.len() - 1) / 2);
