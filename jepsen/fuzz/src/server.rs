@@ -71,6 +71,9 @@ impl Server {
         let cluster = Cluster::found(config).await?;
         let client = cluster.connect(0).await?;
         client.batch_execute("CREATE USER app; GRANT ALL ON SCHEMA public TO app").await?;
+        for extension in ["pgcrypto", "pg_trgm", "uuid-ossp"] {
+            client.batch_execute(&format!("CREATE EXTENSION \"{extension}\"")).await?;
+        }
         client.batch_execute("SET ROLE app").await?;
         for statement in setup {
             client.batch_execute(statement).await.with_context(|| statement.clone())?;
