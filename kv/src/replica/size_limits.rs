@@ -26,7 +26,7 @@ const COMMAND_BYTES_MAX: usize = 56 << 20;
 // A Raft message or a snapshot chunk can hold 4 MiB of other entries beside the largest one.
 const _: () = assert!(COMMAND_BYTES_MAX + (4 << 20) < raft_groups::network::MESSAGE_BYTES_MAX);
 
-/// The most that a command's sorted runs may expand to in a replica's memory. Each intent repeats its transaction's anchor.
+/// The most that a batch's writes may expand to in a replica's memory. Each intent repeats its transaction's anchor.
 const EXPANDED_BYTES_MAX: usize = 256 << 20;
 
 /// Checks every key that the batch writes. Reads may name keys of any length.
@@ -36,6 +36,8 @@ pub(super) fn check_request(batch: &BatchRequest) -> Result<(), KvError> {
     }
     if let Some(txn) = &batch.header.txn {
         limits::check_local(&txn.anchor)?;
+        // Evaluation would build all of these intents before their size is known.
+        at_most(intent_count(batch) * txn.anchor.len(), EXPANDED_BYTES_MAX)?;
     }
 
     for request in &batch.requests {
@@ -53,6 +55,20 @@ pub(super) fn check_request(batch: &BatchRequest) -> Result<(), KvError> {
         }
     }
     Ok(())
+}
+
+/// How many intents and replicated locks a transaction's batch writes.
+fn intent_count(batch: &BatchRequest) -> usize {
+    let mut count = 0;
+    for request in &batch.requests {
+        match &request.kind {
+            Some(RequestKind::Put(_) | RequestKind::Delete(_) | RequestKind::AcquireLock(_)) => count += 1,
+            Some(RequestKind::PutRun(put)) => count += put.run.entries().count(),
+            Some(RequestKind::EndTxn(end)) if end.one_phase => return 0,
+            _ => {}
+        }
+    }
+    count
 }
 
 /// Checks that the intents and locks that a batch was evaluated into are small enough to be resolved later.

@@ -160,6 +160,12 @@ fn a_run_that_would_expand_to_gigabytes_of_intents_is_refused() {
         let run = Ingest::of(rows.iter().map(|key| (&key[..], &b""[..]))).unwrap();
         let kind = RequestKind::PutRun(Box::new(PutRun { run, sequence: 1, ..Default::default() }));
         assert!(matches!(send(&cluster, Some(&txn), kind).await, Err(KvError::TooLarge(_))));
+
+        // Single puts are refused by an estimate, before their intents are built.
+        let header = BatchHeader { txn: Some(txn), ..BatchHeader::default() };
+        let requests = rows.iter().take(5_000).map(|key| put(key, 0).into()).collect();
+        let refused = cluster.send_batch(1, BatchRequest { header, requests }).await;
+        assert!(matches!(refused, Err(KvError::TooLarge(detail)) if detail.limit == 256 << 20));
     });
 }
 
