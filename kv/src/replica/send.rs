@@ -355,7 +355,11 @@ impl Replica {
     pub(super) fn engine_failed(&self, error: &EngineError) -> KvError {
         tracing::error!(range = self.range_id, %error, "the engine failed under a request");
         self.events.engine_failed(error);
-        KvError::invalid(format!("the storage engine failed: {error}"))
+        match error {
+            // This node is about to exit, and another replica can serve the request.
+            EngineError::Storage(_) => self.not_leaseholder(0),
+            _ => KvError::invalid(format!("the storage engine failed: {error}")),
+        }
     }
 
     /// Evaluates a batch, a long one where it delays no other task.
