@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use kv::api::{BatchHeader, BatchRequest, Get, Put, RequestKind, WorkClass};
+use kv::api::{BatchHeader, BatchRequest, Get, Put, QueryTxn, RequestKind, WorkClass};
 use kv::keys;
 use raft_groups::disk::SimFaults;
 use tokio::time::{Instant, sleep};
@@ -17,6 +17,8 @@ const SLICE: Duration = Duration::from_millis(8);
 const SYNC_MAX: Duration = Duration::from_millis(150);
 /// More than a leaseholder admits in one round.
 const BURST_READS: u8 = 48;
+/// When the victim, which is likely a follower until then, is given the lease.
+const LEASEHOLDER_FROM_ROUND: u8 = 50;
 /// A table that no workload uses.
 const TABLE_ID: u64 = 1 << 30;
 
@@ -38,6 +40,11 @@ impl SimCluster {
                 let put = Put { key: key(round), value: vec![round; 64].into(), ..Put::default() };
                 self.send_unawaited(gateway, WorkClass::Bulk, RequestKind::Put(put));
             }
+            let query = QueryTxn { anchor: key(0), ..QueryTxn::default() };
+            self.send_unawaited(gateway, WorkClass::Normal, RequestKind::QueryTxn(query));
+            if round == LEASEHOLDER_FROM_ROUND {
+                self.move_lease(key(0), victim);
+            }
             let reads = if round.is_multiple_of(20) { BURST_READS } else { 1 };
             for row in 0..reads {
                 self.send_unawaited(
@@ -55,6 +62,14 @@ impl SimCluster {
             round = round.wrapping_add(1);
         }
         self.set_log_faults(victim, SimFaults::default());
+    }
+
+    fn move_lease(&self, key: Bytes, to: usize) {
+        let Some((admin, node_id)) = self.node(to).map(|node| (node.admin(), node.node_id())) else { return };
+        self.spawn("lease transfer", async move {
+            // Other faults may prevent it.
+            let _ = admin.transfer_lease(key, node_id).await;
+        });
     }
 
     fn send_unawaited(&self, gateway: usize, class: WorkClass, request: RequestKind) {
