@@ -96,7 +96,7 @@ impl NodeLoad {
 
     /// Whether more concurrency would only lengthen the run queues.
     pub fn is_congested(&self) -> bool {
-        self.scheduler_delay() > CONGESTED_DELAY
+        self.scheduler_delay() > CONGESTED_DELAY || self.clients.is_overdue()
     }
 
     pub(crate) fn is_raft_busy(&self) -> bool {
@@ -138,6 +138,9 @@ impl NodeLoad {
 struct Probe {
     tasks: Tasks,
     is_running: AtomicBool,
+    created: tokio::time::Instant,
+    /// When the sample in progress becomes overdue, since `created`; `u64::MAX` if there is none.
+    overdue_us: AtomicU64,
     delay: Average,
     peer_delay: Average,
     short_work: History,
@@ -149,11 +152,18 @@ impl Probe {
         Arc::new(Probe {
             tasks: tasks.clone(),
             is_running: AtomicBool::new(false),
+            created: now(),
+            overdue_us: AtomicU64::new(u64::MAX),
             delay: Average::default(),
             peer_delay: Average::default(),
             short_work: History::default(),
             backlog: History::default(),
         })
+    }
+
+    /// Whether the probe itself is stuck behind other tasks. A sudden burst would otherwise start in full before it is measured.
+    fn is_overdue(&self) -> bool {
+        self.created.elapsed() > Duration::from_micros(self.overdue_us.load(Relaxed))
     }
 
     fn keep_running(self: &Arc<Self>) {
@@ -166,6 +176,7 @@ impl Probe {
     async fn run(self: Arc<Self>) {
         while !self.short_work.is_empty() {
             let begun = now();
+            self.overdue_us.store((begun - self.created + SAMPLE_MAX).as_micros() as u64, Relaxed);
             tokio::time::sleep(PROBE_INTERVAL).await;
             let woken = now();
             let lateness = (woken - begun).saturating_sub(PROBE_INTERVAL + TIMER_RESOLUTION);
@@ -179,6 +190,7 @@ impl Probe {
             self.backlog.advance();
         }
 
+        self.overdue_us.store(u64::MAX, Relaxed);
         self.delay.clear();
         self.peer_delay.clear();
         self.is_running.store(false, Relaxed);

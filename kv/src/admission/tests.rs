@@ -125,3 +125,19 @@ async fn a_congested_leaseholder_congests_its_gateway_but_is_not_reported_onward
     tokio::time::sleep(SECOND).await;
     assert!(!load.is_congested());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_starved_probe_means_congestion_only_until_it_finds_the_run_queue_empty() {
+    let gate = clock::Gate::default();
+    let load = NodeLoad::new(&tasks().behind(gate.clone()), &tasks());
+    load.note_short_work();
+    tokio::time::sleep(SECOND / 200).await;
+
+    gate.close();
+    tokio::time::sleep(SECOND).await;
+    assert!(load.is_congested());
+
+    gate.open();
+    tokio::time::sleep(SECOND / 200).await;
+    assert!(!load.is_congested());
+}
