@@ -35,7 +35,7 @@ use super::heartbeats::Heartbeats;
 use super::snapshot;
 use super::state_machine_adapter::SnapshotHandle;
 use super::transfers::Transfers;
-use super::types::{LogId, Types, Vote};
+use super::types::{LogId, Types, Vote, command_bytes};
 use super::wire::{RaftAnswer, RaftCall, RaftOutcome, RaftRequest};
 use crate::config::GroupConfig;
 use crate::network::{Class, NetworkError, Transport, is_large};
@@ -166,6 +166,26 @@ impl PeerClient {
         outcome.into_append(previous, last).ok_or_else(|| unreachable("the answer is of another kind"))
     }
 
+    /// Asks first whether the follower's log matches. openraft searches for the match with full appends.
+    async fn append_if_matching(
+        &self,
+        request: AppendEntriesRequest<Types>,
+        timeout: Duration,
+        order: SendOrder,
+    ) -> RpcResult<AppendResult<Types>> {
+        let probe = AppendEntriesRequest::<Types> {
+            vote: request.vote,
+            prev_log_id: request.prev_log_id,
+            entries: Vec::new(),
+            leader_commit: request.leader_commit,
+        };
+        let matched = self.append(probe, timeout * LARGE_APPEND_TIMEOUTS, None).await?;
+        if matched.is_err() {
+            return Ok(matched);
+        }
+        self.append(request, timeout, order).await
+    }
+
     /// Sends an append that may take long, and records its progress.
     async fn send_large(
         &self,
@@ -256,13 +276,19 @@ impl RaftNetworkV2<Types> for PeerClient {
         let follower = Follower::new(self.node, self.context.batching.clone());
         let order = Arc::new(tokio::sync::Mutex::new(()));
         let answers = batched(input, follower.clone(), is_urgent)
-            .map(move |request| {
+            .enumerate()
+            .map(move |(number, request)| {
                 let (previous, last) = (request.prev_log_id, last_of(&request));
                 let (client, follower, sent) = (client.clone(), follower.clone(), tokio::time::Instant::now());
                 // The lock is fair, and a forced yield would lose the place in its queue.
                 let turn = tokio::task::unconstrained(order.clone().lock_owned());
                 async move {
-                    let response = client.append(request, timeout, Some(turn.await)).await;
+                    let order = Some(turn.await);
+                    let response = if number == 0 && is_large(command_bytes(&request.entries) as usize) {
+                        Box::pin(client.append_if_matching(request, timeout, order)).await
+                    } else {
+                        client.append(request, timeout, order).await
+                    };
                     if let (Ok(Ok(_)), Some(last)) = (&response, last.filter(|_| last > previous)) {
                         follower.answered(last, sent.elapsed());
                     }

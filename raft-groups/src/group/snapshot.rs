@@ -59,7 +59,7 @@ pub(super) async fn send(
         running_checksum = crc32c::crc32c_append(running_checksum, &data);
         sending.chunk(SnapshotChunk { sequence, running_checksum, data }).await?;
         sequence += 1;
-        next = source.next_chunk().await.map_err(unreadable)?;
+        next = sending.keeping_alive(source.next_chunk()).await.map_err(unreadable)?;
     }
     drop(source);
     drop(in_use);
@@ -81,11 +81,19 @@ struct Sending<'a> {
 }
 
 impl Sending<'_> {
-    /// Sends a chunk, records its progress, and keeps the receiver waiting for as long as it takes.
+    /// Sends a chunk, and records its progress.
     async fn chunk(&self, chunk: SnapshotChunk) -> Result<(), StreamingError<Types>> {
         let (client, context) = (self.client, &self.client.context);
         let moved = || context.transfers.lock().moved(client.target);
-        let mut sending = std::pin::pin!(progress::observe(self.step(SnapshotStep::Chunk(chunk)), moved));
+        self.keeping_alive(progress::observe(self.step(SnapshotStep::Chunk(chunk)), moved)).await?;
+        moved();
+        Ok(())
+    }
+
+    /// Keeps the receiver waiting for as long as `work` takes.
+    async fn keeping_alive<F: Future>(&self, work: F) -> F::Output {
+        let (client, context) = (self.client, &self.client.context);
+        let mut work = std::pin::pin!(work);
         let interval = Duration::from_millis(context.config.snapshot_chunk_timeout_ms);
 
         loop {
@@ -96,7 +104,7 @@ impl Sending<'_> {
             };
             tokio::select! {
                 biased;
-                sent = &mut sending => return sent.map(|_| moved()),
+                done = &mut work => return done,
                 () = keep_alive => {}
             }
         }

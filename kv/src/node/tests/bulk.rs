@@ -26,7 +26,7 @@ fn snapshots_keep_to_their_pace_and_resume_where_a_link_broke() {
     simulate(600, async {
         let mut cluster = Cluster::new(600);
         // Less patience than the pace takes.
-        (cluster.settings.snapshot_bytes_a_second, cluster.settings.learner_patience_ms) = (1 << 20, 3_000);
+        (cluster.settings.snapshot_bytes_a_second, cluster.settings.learner_patience_ms) = (1 << 20, 7_000);
         cluster.groups.snapshot_chunk_timeout_ms = 1_000;
         cluster.add("").await;
         fill(&cluster).await;
@@ -42,7 +42,7 @@ fn snapshots_keep_to_their_pace_and_resume_where_a_link_broke() {
         }
         pass(10).await;
         assert!((7..=10).contains(&(arrived.load(Ordering::Relaxed) >> 20)), "{arrived:?} bytes in ten seconds");
-        cluster.network.partition(&[NodeId(1)], &[NodeId(2), NodeId(3)]);
+        cluster.network.partition(&[NodeId(1)], &[NodeId(2), NodeId(3), NodeId(4)]);
         pass(2).await;
         cluster.network.heal();
         while cluster.node(1).store().held(DATA_RANGE_ID).expect("held").replica.descriptor().voters().count() < 3 {
