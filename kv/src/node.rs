@@ -281,17 +281,7 @@ impl Node {
         let as_local: Arc<dyn LocalRanges> = store.clone();
         router.set_local(Arc::downgrade(&as_local));
         config.hlc.keep_ceiling(&config.tasks);
-        let descriptor = NodeDescriptor {
-            node_id,
-            address: config.address,
-            sql_address: config.sql_address,
-            locality: config.locality,
-            started: config.hlc.now()?,
-            version: config.version,
-            clock_identity: config.hlc.identity().to_owned(),
-            newest_version: config.settings.newest_version.0,
-            store_version: identity.format_version,
-        };
+        let descriptor = own_descriptor(&config, &identity)?;
         registry.learn(&descriptor);
         let shared = Arc::new(Shared {
             identity,
@@ -483,6 +473,21 @@ async fn open_store(
     })
     .await?;
     Ok(store)
+}
+
+/// The descriptor of a node that starts now.
+fn own_descriptor(config: &NodeConfig, identity: &StoreIdentity) -> Result<NodeDescriptor, NodeError> {
+    Ok(NodeDescriptor {
+        node_id: identity.node_id,
+        address: config.address.clone(),
+        sql_address: config.sql_address.clone(),
+        locality: config.locality.clone(),
+        started: config.hlc.now()?,
+        version: config.version.clone(),
+        clock_identity: config.hlc.identity().to_owned(),
+        newest_version: config.settings.newest_version.0,
+        store_version: identity.format_version,
+    })
 }
 
 /// Waits until the timestamps of the node's former life lie in the past.
