@@ -21,10 +21,26 @@ pub(super) fn install(config: &mut NodeConfig) {
 pub(super) async fn run(shared: Arc<Shared>) {
     loop {
         shared.stalls.set_has_peers(!shared.registry.is_alone());
-        shared.stalls.update_has_successor(|| shared.transferable_ranges() > 0);
+        shared.stalls.update_has_successor(|| has_successors(&shared));
         if let Some(failure) = shared.stalls.failure() {
             return shared.store.fail(failure.to_owned());
         }
         tokio::time::sleep(SAMPLE_INTERVAL).await;
     }
+}
+
+/// Whether the node leads a range, and every range that it leads has a responsive quorum without it.
+///
+/// This goes by Raft's contact with the voters. Liveness records go stale when their own range is the slow one.
+fn has_successors(shared: &Shared) -> bool {
+    let mut leads_any = false;
+    for (_, held) in shared.store.awake() {
+        let Some(responsive) = shared.live_voters(&held) else { continue };
+        let others = responsive.iter().filter(|node| **node != shared.identity.node_id).count();
+        if others <= held.replica.descriptor().voters().count() / 2 {
+            return false;
+        }
+        leads_any = true;
+    }
+    leads_any
 }

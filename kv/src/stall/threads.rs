@@ -22,6 +22,11 @@ pub(super) trait ThreadActivity {
         false
     }
 
+    /// Whether the thread, a flush or a compaction is waiting for the disk, as opposed to a lock.
+    fn is_engine_in_disk_io(&self, _thread: ThreadId) -> bool {
+        false
+    }
+
     /// Bytes that the thread has read and written.
     fn io_bytes(&self, _thread: ThreadId) -> u64 {
         0
@@ -45,9 +50,23 @@ fn read(thread: ThreadId, file: &str) -> String {
     std::fs::read_to_string(format!("/proc/self/task/{thread}/{file}")).unwrap_or_default()
 }
 
+fn has_state(thread: ThreadId, state: char) -> bool {
+    read(thread, "stat").rsplit_once(") ").is_some_and(|(_, fields)| fields.starts_with(state))
+}
+
+fn engine_threads() -> impl Iterator<Item = ThreadId> {
+    let entries = std::fs::read_dir("/proc/self/task").into_iter().flatten().flatten();
+    let threads = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<ThreadId>().ok());
+    threads.filter(|thread| read(*thread, "comm").starts_with(ENGINE_THREAD_PREFIX))
+}
+
 impl ThreadActivity for ProcessThreads {
     fn is_runnable(&self, thread: ThreadId) -> bool {
-        read(thread, "stat").rsplit_once(") ").is_some_and(|(_, fields)| fields.starts_with('R'))
+        has_state(thread, 'R')
+    }
+
+    fn is_engine_in_disk_io(&self, thread: ThreadId) -> bool {
+        has_state(thread, 'D') || engine_threads().any(|worker| has_state(worker, 'D'))
     }
 
     fn io_bytes(&self, thread: ThreadId) -> u64 {
@@ -57,9 +76,6 @@ impl ThreadActivity for ProcessThreads {
     }
 
     fn background_io_bytes(&self) -> u64 {
-        let entries = std::fs::read_dir("/proc/self/task").into_iter().flatten().flatten();
-        let threads = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<ThreadId>().ok());
-        let workers = threads.filter(|thread| read(*thread, "comm").starts_with(ENGINE_THREAD_PREFIX));
-        workers.map(|thread| self.io_bytes(thread)).sum()
+        engine_threads().map(|thread| self.io_bytes(thread)).sum()
     }
 }

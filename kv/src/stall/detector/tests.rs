@@ -4,12 +4,16 @@ use super::*;
 use crate::stall::calls::Calls;
 use crate::stall::threads::{NoThreads, ThreadId};
 
-/// Thread 1 is always runnable, and compactions always advance if there is a counter for them.
+/// Thread 1 is always runnable, thread 3 waits for the disk, and compactions always advance if there is a counter for them.
 struct Busy(Option<Cell<u64>>);
 
 impl ThreadActivity for Busy {
     fn is_runnable(&self, thread: ThreadId) -> bool {
         thread == 1
+    }
+
+    fn is_engine_in_disk_io(&self, thread: ThreadId) -> bool {
+        thread == 3
     }
 
     fn background_io_bytes(&self) -> u64 {
@@ -79,4 +83,18 @@ fn a_run_of_very_slow_syncs_stalls_only_a_leader_with_a_successor() {
             || calls.track(Operation::Log, || (0..5).any(|_| detector.observe(&calls.sample(), &NoThreads).is_some()));
         assert_eq!([sync(), sync(), sync()], [false, false, has_successor]);
     }
+}
+
+#[test]
+fn a_write_behind_a_large_sync_has_the_threshold_of_maintenance() {
+    use Operation::{EngineMaintenance, EngineWrite, Log};
+    assert_eq!(stalled(&[(EngineWrite, 2), (EngineWrite, 3)], &Busy(None)), Some(EngineMaintenance));
+    assert_eq!(stalled(&[(Log, 3)], &Busy(None)), Some(Log));
+}
+
+#[test]
+fn a_slow_leader_stays_away_once_a_minute() {
+    let mut detector = Detector { has_successor: true, ..Detector::default() };
+    let samples = (0..240).map(|sample| Call { operation: Operation::Log, thread: 0, sequence: sample / 5 });
+    assert_eq!(samples.filter_map(|call| detector.observe(&[call], &NoThreads)).count(), 16);
 }
