@@ -17,7 +17,7 @@ use anyhow::{Context, Result, bail};
 use clock::{Hlc, TimeSource};
 use kv::engine::{BufferedEngine, Engine, FjallEngine, FjallOptions};
 use kv::stall::{MonitoredCeiling, StallMonitor};
-use kv::store::StoreIdentity;
+use kv::store::{DiskGuard, StoreIdentity};
 use raft_groups::disk::{CeilingCell, Dir, DirLock, DurableCell, OsDir};
 
 use super::files::FileBudget;
@@ -30,6 +30,9 @@ const WRITE_BUFFER_BYTES: usize = 1 << 20;
 /// How often the directory's lock is tried, and the pause after each attempt: ten seconds in all.
 const LOCK_ATTEMPTS: u32 = 400;
 const LOCK_PAUSE: Duration = Duration::from_millis(25);
+
+/// Enough free space to open the engine.
+const ENGINE_OPEN_BYTES: u64 = 1 << 20;
 
 /// A data directory, opened.
 pub struct Storage {
@@ -70,13 +73,18 @@ impl Storage {
         let dir = OsDir::open(path).with_context(place)?;
         let lock = wait_for_lock(&dir).with_context(place)?;
         let log_dir = Arc::new(dir.subdirectory("log").with_context(place)?);
+        let dir: Arc<dyn Dir> = Arc::new(dir);
+
+        // Opening the engine can create files, so a full disk gives up its ballast first.
+        if dir.free_bytes().is_ok_and(|free| free < ENGINE_OPEN_BYTES) {
+            DiskGuard::new(Arc::clone(&dir), &kv::Settings::default()).look().with_context(place)?;
+        }
         let (cache_bytes, memtable_bytes) = (memory.block_cache as u64, memory.memtable as u64);
         let engine = FjallEngine::open(
             &path.join("engine"),
             FjallOptions { cache_bytes, memtable_bytes, cached_files: files.engine, ..FjallOptions::default() },
         )
         .with_context(place)?;
-        let dir: Arc<dyn Dir> = Arc::new(dir);
         let ceiling = CeilingCell::new(DurableCell::new(Arc::clone(&dir), "ceiling"));
         let former = ceiling.read().with_context(place)?;
 
