@@ -41,6 +41,8 @@ const LONGEST_WALK: usize = 64;
 const RESOLVED_KEYS_MAX: usize = 256;
 /// Whoever has met so many intents of an ended holder expects more, and resolves all that lie ahead of it.
 const MANY_INTENTS: usize = 32;
+/// An intent that is first met this long after its commit timestamp counts as abandoned by its gateway.
+const CLEANUP_TIME: Duration = Duration::from_secs(2);
 
 /// What a push found.
 #[derive(Debug, PartialEq)]
@@ -188,9 +190,11 @@ impl LockWaiter<'_> {
                 return Pushed::Cleared;
             }
         }
-        if ended {
+        if status == TxnStatus::Aborted || (ended && timestamp.plus(CLEANUP_TIME) < holder.last_active) {
             let mut abandoned_at = self.queued.abandoned_at.lock();
             *abandoned_at = holder.last_active.max(*abandoned_at);
+        }
+        if ended {
             self.queued.locks.release_unreplicated(&[], &[], holder.txn.id);
         }
         if !holder.holding.is_replicated() {

@@ -37,7 +37,7 @@ pub struct ConcurrencyManager {
     statuses: TxnStatusCache,
     committed: CommittedIntents,
     heartbeats: ReceivedHeartbeats,
-    /// When the latest holder that a push found to have ended was last seen active.
+    /// When the latest holder that a push found abandoned was last seen active.
     abandoned_at: Mutex<Timestamp>,
 }
 
