@@ -3,6 +3,8 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
+use prost::Message;
+
 use super::{Held, Store};
 use crate::admission::{BulkWindow, classify};
 use crate::api::{BatchRequest, BatchResponse, KvError, WorkClass};
@@ -11,6 +13,8 @@ use crate::replica::Proposer;
 
 /// A shorter wait is not deducted from the batch's timeout, which saves copying the batch.
 const NEGLIGIBLE_WAIT: Duration = Duration::from_millis(20);
+/// A bulk batch that took longer than this per byte was waiting, for a lock or a quorum, and owes no pause for that.
+const WORK_NS_PER_BYTE_MAX: u64 = 50;
 const ENGINE_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// How a batch is delayed.
@@ -63,8 +67,10 @@ pub(super) async fn serve(
         held.replica.bulk_window.record(held.log.status().last_log.unwrap_or(0), bulk_bytes);
     }
     if is_bulk {
+        let bytes = (bulk_bytes + response.encoded_len()) as u64;
+        let worked = admitted.elapsed().min(Duration::from_nanos(bytes * WORK_NS_PER_BYTE_MAX));
         // Holding the response back delays the job's next batch, on whichever node the job runs.
-        let _ = tokio::time::timeout(time_left() / 2, store.load.yield_after(admitted.elapsed())).await;
+        let _ = tokio::time::timeout(time_left() / 2, store.load.yield_after(worked)).await;
     }
     Ok(response)
 }
