@@ -481,6 +481,13 @@ impl SimCluster {
     pub fn database(&self) -> Box<dyn jepsen_workloads::client::Database> {
         Box::new(self.shared.database.clone())
     }
+
+    /// The same for clients that wait this long for the answer to a statement.
+    pub(crate) fn database_with_timeout(&self, timeout: Duration) -> Box<dyn jepsen_workloads::client::Database> {
+        let mut database = self.shared.database.clone();
+        database.answer_timeout = timeout;
+        Box::new(database)
+    }
 }
 
 /// A number within the limit, either way, both ends included.

@@ -32,6 +32,8 @@ pub(super) struct SimDatabase {
     monitor: Monitor,
     pacer: Option<Pacer>,
     clients: Clients,
+    /// How long clients wait for the answer to a statement.
+    pub answer_timeout: Duration,
 }
 
 /// How clients are.
@@ -91,7 +93,7 @@ impl Pacer {
 impl SimDatabase {
     pub fn new(monitor: Monitor, time: SimulatedTime, clients: Clients) -> SimDatabase {
         let pacer = |rate: u64| Pacer { time, interval_ns: 1_000_000_000 / rate.max(1), next_ns: Arc::default() };
-        SimDatabase { nodes: Arc::default(), monitor, pacer: clients.rate.map(pacer), clients }
+        SimDatabase { nodes: Arc::default(), monitor, pacer: clients.rate.map(pacer), clients, answer_timeout: TIMEOUT }
     }
 
     pub fn add_node(&self) {
@@ -175,7 +177,7 @@ impl Client for SimClient {
                 session.close().await;
             }
         }));
-        let result = match tokio::time::timeout(TIMEOUT, answer).await {
+        let result = match tokio::time::timeout(self.database.answer_timeout, answer).await {
             Ok(Ok((session, result))) => {
                 self.session = Some(session);
                 // What a process that is gone has said did not arrive.

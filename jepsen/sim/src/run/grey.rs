@@ -20,6 +20,9 @@ const LEAD_MS: u64 = 4_000;
 /// For how many seconds the bulk load fills a narrow link. It may have to cross two.
 const LOAD_SECONDS: u64 = 4;
 
+/// The load is sent again if the lease moves or its commit is pushed, so it may outlast the usual client timeout.
+const LOAD_TIMEOUT: Duration = Duration::from_secs(60);
+
 /// Creates the probes' tables, and waits until every range has all its replicas.
 pub(super) async fn prepare(cluster: &SimCluster) -> Result<()> {
     availability::set_up(&*cluster.database()).await?;
@@ -44,6 +47,7 @@ pub(super) async fn inject(
         let Fault::NarrowLinks(bytes_per_second) = fault else { return Ok(()) };
         sleep(at).await;
         let gateway = random.range(0, cluster.len() as u64) as usize;
+        let database = cluster.database_with_timeout(LOAD_TIMEOUT);
         availability::bulk_load(&*database, gateway, LOAD_SECONDS * bytes_per_second).await
     };
     let sick = (kind == GreyFault::DiskStall).then_some(victim);
