@@ -52,8 +52,9 @@ async fn amplifying_calls_run_out_of_budget() {
     let elements = vec![None::<i32>; 1_000_000];
     assert_eq!(sqlstate(client.query("SELECT $1::int[] IS NULL", &[&elements])).await, "53200");
 
-    client.batch_execute("CREATE TABLE padded (a char(10000000))").await.unwrap();
-    for data in ["a\n".repeat(20), "\t".repeat(3_000_000)] {
+    let columns = ["a", "b", "c", "d"].map(|name| format!("{name} char(10000000)")).join(", ");
+    client.batch_execute(&format!("CREATE TABLE padded ({columns})")).await.unwrap();
+    for data in ["a\tb\tc\td\n".to_owned(), "\t".repeat(3_000_000)] {
         let mut sink = std::pin::pin!(client.copy_in("COPY padded FROM STDIN").await.unwrap());
         sink.send(bytes::Bytes::from(data)).await.unwrap();
         assert_eq!(sqlstate(sink.finish()).await, "53200");

@@ -95,3 +95,18 @@ fn a_value_that_starts_like_a_byte_order_mark_survives_a_dump() {
         }
     });
 }
+
+#[test]
+fn values_far_larger_than_their_text_are_loaded_in_several_batches() {
+    in_runtime(async {
+        let shared = node(16 << 20).await;
+        let mut client = Client::connect(&shared).await;
+        client.ask("CREATE TABLE t (id serial PRIMARY KEY, a int[])").await;
+
+        // About 1 MB of text, and more than the whole budget once it is parsed.
+        let lines: Vec<String> = (1..=600).map(|first| format!("{{{first}{}}}", ",1".repeat(1_000))).collect();
+        assert_eq!(copy(&mut client, "FORMAT text", lines.join("\n").as_bytes(), 8 << 10).await, "COPY 600");
+        client.query("SELECT count(*) FROM t WHERE a[1] = id").await;
+        assert_eq!(client.values().await, ["600"]);
+    });
+}

@@ -33,6 +33,8 @@ use crate::routines::Routines;
 const BATCH_ROWS: usize = 1024;
 /// The values of a smaller row are covered by the estimate from its text.
 const UNCOUNTED_ROW_BYTES: usize = 4 << 10;
+/// A batch ends early once its values are this much larger than their text.
+const BATCH_GROWTH_BYTES: usize = 2 << 20;
 /// Characters of the data that an error shows.
 const MAX_SHOWN: usize = 100;
 
@@ -345,8 +347,14 @@ impl CopyIn {
         (self.pending_bytes, self.is_held_back) = (0, false);
         self.new_rows.rules.begin(&self.running, &mut self.unchecked).await?;
         let is_at_once = self.load.is_none() && !self.new_rows.rules.go_row_by_row();
-        for lines in pending.chunks(if is_at_once { usize::MAX } else { self.new_rows.batch_rows() }) {
-            let (rows, numbers) = self.admit(lines).await?;
+        let batch_rows = if is_at_once { usize::MAX } else { self.new_rows.batch_rows() };
+        let mut rest = pending.as_slice();
+        while !rest.is_empty() {
+            let (given, _growth) = self.parse_batch(&rest[..rest.len().min(batch_rows)]).await?;
+            let (lines, later) = rest.split_at(given.len());
+            rest = later;
+
+            let (rows, numbers) = self.admit(lines, given).await?;
             self.written += rows.len() as u64;
             let mut writer = Writer::new(&self.running, &self.new_rows.rules, &mut self.unchecked);
             let written = match &mut self.load {
@@ -362,20 +370,31 @@ impl CopyIn {
         self.gathered.resize(0)
     }
 
-    /// The rows of the next lines that are to be written, and which of all rows each is.
-    async fn admit(&mut self, lines: &[Fields]) -> Result<(Vec<Row>, Vec<u64>), SqlError> {
+    /// Parses the first line, and as many more as fit in a batch. The hold counts what their values take beyond their text.
+    async fn parse_batch(&mut self, lines: &[Fields]) -> Result<(Vec<Row>, Hold), SqlError> {
         let (mut given, mut slice) = (Vec::with_capacity(lines.len()), TimeSlice::begin());
+        let mut growth = self.running.memory.nothing();
         for fields in lines {
             self.lines += 1;
             let row = guarded(|| self.row(fields)).map_err(|error| self.in_line(error, fields))?;
             // Batches are sized by their text, but a short field such as `1e100000` can be a large value.
             let value_bytes: usize = row.iter().map(Datum::heap_bytes).sum();
-            if value_bytes > UNCOUNTED_ROW_BYTES {
-                self.gathered.grow(value_bytes.saturating_sub(fields.bytes()))?;
-            }
             given.push(row);
+            if value_bytes > UNCOUNTED_ROW_BYTES {
+                match growth.grow(value_bytes.saturating_sub(fields.bytes())) {
+                    Ok(()) if growth.bytes() < BATCH_GROWTH_BYTES => {}
+                    Err(error) if given.len() == 1 => return Err(self.in_line(error, fields)),
+                    _ => break,
+                }
+            }
             slice.give_way().await;
         }
+        Ok((given, growth))
+    }
+
+    /// The rows of the lines just parsed that are to be written, and which of all rows each is.
+    async fn admit(&mut self, lines: &[Fields], given: Vec<Row>) -> Result<(Vec<Row>, Vec<u64>), SqlError> {
+        let mut slice = TimeSlice::begin();
         let completed = self.new_rows.complete(&self.running, given).await?;
         let (mut rows, mut numbers) = (Vec::with_capacity(lines.len()), Vec::with_capacity(lines.len()));
         self.lines -= lines.len() as u64;
