@@ -25,11 +25,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// 53000, 57014, 25P04.
     pub(super) async fn wait_for_admission(&mut self, cancel: &CancelToken) -> Result<(), SqlError> {
         let admitted = pin!(self.shared.admission.clone().admit(self.session.timeouts().admission));
-        let mut deadline = self.session.transaction_deadline();
+        let mut deadline = self.session.deadline(&self.options(false, cancel));
         self.ticket = Some(watched(&mut self.framed, cancel, pin!(deadline.hold(cancel, admitted))).await?);
-
-        // The statement's time starts now. Otherwise it could be admitted just in time to waste the CPU and time out.
-        self.begun = tokio::time::Instant::now();
         Ok(())
     }
 }

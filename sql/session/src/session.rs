@@ -215,7 +215,7 @@ impl Session {
     }
 
     /// When a statement that is executed so has to be over.
-    fn deadline(&self, options: &ExecuteOptions) -> Deadline {
+    pub fn deadline(&self, options: &ExecuteOptions) -> Deadline {
         Deadline::since(options.begun, self.settings.timeouts().statement)
             .within(self.open.ends_by)
             .with_limits(self.limits.clone())

@@ -36,6 +36,9 @@ fn only_transactions_that_hold_nothing_are_refused() {
         assert_eq!(late.ask("INSERT INTO t VALUES (4)").await, ["ERROR 25P02", "Z"]);
         assert_eq!(late.ask("COMMIT").await, ["ROLLBACK", "Z"]);
 
+        late.ask("RESET admission.max_wait; SET statement_timeout = 200").await;
+        assert_eq!(late.ask("INSERT INTO t VALUES (2)").await, ["ERROR 57014", "Z"]);
+
         assert_eq!(writer.ask("INSERT INTO t VALUES (5); COMMIT").await, ["INSERT 0 1", "COMMIT", "Z"]);
         locker.query("SELECT id FROM t ORDER BY id").await;
         assert_eq!(locker.values().await, ["1", "5"]);
