@@ -17,6 +17,8 @@ const SILENCE_DELAYS: u32 = 30;
 /// Even a busy transaction loses its slot after this long, so long ones cannot keep short ones out.
 const HOLD_MAX: Duration = Duration::from_secs(1);
 
+/// While all running transactions are younger than this, congestion is harmless, and concurrency improves batching.
+const QUICK_AGE: Duration = Duration::from_millis(100);
 /// Above this scheduler delay the limit falls below its usual value. Transactions would otherwise get slow enough to need
 /// heartbeats and to outlast their slots, and both add load.
 const SEVERE_DELAY: Duration = Duration::from_millis(12);
@@ -88,9 +90,12 @@ impl Slots {
 
     /// Adjusts the limit, takes back expired slots and refuses overdue waiters.
     pub fn tick(&mut self, now: Instant, is_congested: bool, scheduler_delay: Duration) {
-        let is_severe = scheduler_delay > SEVERE_DELAY;
+        // Not an average age, which admitting more transactions would lower.
+        let oldest = self.holders.values().next();
+        let must_limit = is_congested && oldest.is_some_and(|holder| now - holder.admitted > QUICK_AGE);
+        let is_severe = must_limit && scheduler_delay > SEVERE_DELAY;
         let step = if is_severe { SEVERE_STEP } else { STEP };
-        let target = match is_congested {
+        let target = match must_limit {
             true if is_severe => self.usual_limit * SEVERE_SHARE,
             true => self.usual_limit,
             false if self.waiters.is_empty() => self.limit.max(self.usual_limit),

@@ -16,10 +16,10 @@ fn full<const N: usize>(max_waits: [Option<Duration>; N]) -> (Slots, Instant, [o
 fn a_slot_passes_to_the_oldest_waiter_that_is_left() {
     let (mut slots, now, [_cancelled, mut overdue, mut next, mut last]) = full([None, Some(DELAY), None, None]);
     slots.leave(2, now);
-    slots.tick(now + DELAY, true, DELAY);
+    slots.tick(now + QUICK_AGE + DELAY, true, DELAY);
     assert_eq!((overdue.try_recv(), next.try_recv()), (Err(TryRecvError::Closed), Err(TryRecvError::Empty)));
 
-    slots.leave(1, now + DELAY);
+    slots.leave(1, now + QUICK_AGE + DELAY);
     assert_eq!((next.try_recv(), last.try_recv()), (Ok(()), Err(TryRecvError::Empty)));
 }
 
@@ -50,6 +50,10 @@ fn the_limit_follows_congestion() {
     assert_eq!(slots.waiting(), 0);
     assert!(slots.limit < 600.0, "it grows only while transactions wait");
 
+    (0..400).for_each(|_| slots.tick(now, true, SEVERE_DELAY * 2));
+    assert!(slots.limit > 500.0, "quick transactions are not limited");
+
+    let now = now + QUICK_AGE + DELAY;
     (0..400).for_each(|_| slots.tick(now, true, DELAY));
     assert_eq!(slots.limit, 1.0);
 
