@@ -444,7 +444,7 @@ async fn slow_is_not_dead() {
 
     let start = tokio::time::Instant::now();
     call().await.unwrap();
-    assert_eq!(start.elapsed().as_secs(), 20, "ten seconds each way");
+    assert_eq!(start.elapsed().as_secs(), 20, "slow_is_not_dead: ten seconds each way");
 
     let pause = async {
         tokio::time::sleep(5 * SECOND).await;

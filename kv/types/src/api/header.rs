@@ -2,7 +2,7 @@
 
 use clock::Timestamp;
 
-use super::TxnMeta;
+use super::txn_meta::TxnMeta;
 
 /// What holds for every request of a batch.
 #[derive(Clone, PartialEq, prost::Message)]
