@@ -42,6 +42,10 @@ async fn amplifying_calls_run_out_of_budget() {
         assert_eq!(sqlstate(client.batch_execute(&format!("SELECT {call}"))).await, "53200", "{call}");
     }
 
+    client.batch_execute("CREATE TABLE written (id int)").await.unwrap();
+    let committed = format!("INSERT INTO written VALUES (1) RETURNING {nested}");
+    assert_eq!(sqlstate(client.batch_execute(&committed)).await, "40003");
+
     let assignment = format!("DO $$ DECLARE n int := {nested}; BEGIN END $$");
     assert_eq!(sqlstate(client.batch_execute(&assignment)).await, "53200");
 

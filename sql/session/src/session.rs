@@ -152,6 +152,8 @@ pub struct Session {
     parameter_changes: Vec<(String, String)>,
     /// Of the EXPLAIN ANALYZE in hand, until it is known how its statement is committed.
     report: Option<sql_execute::report::Report>,
+    /// Whether the latest statement has committed changes, so that no later error may suggest a rollback.
+    has_committed_writes: bool,
     /// The running statement, if its duration may have to be logged.
     timed_statement: Option<Box<statement_log::TimedStatement>>,
 }
@@ -186,6 +188,7 @@ impl Session {
             listener: None,
             notices: Vec::new(),
             report: None,
+            has_committed_writes: false,
             timed_statement: None,
             parameter_changes: Vec::new(),
         })

@@ -45,6 +45,7 @@ impl Session {
                 format!("{} parameters were given where {} are needed", params.len(), prepared.params.len()),
             ));
         }
+        self.has_committed_writes = false;
         let is_alone = options.end_of_implicit && !self.open.has_several_statements();
         self.activity.runs(&prepared.statement.sql, self.now_micros(), !is_alone);
         self.timed_statement = super::statement_log::begin(self, prepared, options.begun);

@@ -1,7 +1,7 @@
 //! The statement's limits for work that the connection does itself: decoding parameters and formatting results.
 
 use sql_context::{CancelToken, Deadline};
-use sql_error::SqlError;
+use sql_error::{SqlError, code};
 
 use super::{ExecuteOptions, Session};
 
@@ -28,7 +28,7 @@ impl Session {
     /// Like [`Session::compute`], for formatting a result. A statement that has committed can no longer be cancelled.
     ///
     /// # Errors
-    /// As [`Session::compute`].
+    /// As [`Session::compute`], but 40003 once changes are committed.
     pub fn format_result(
         &self,
         options: &ExecuteOptions,
@@ -39,7 +39,11 @@ impl Session {
         }
         let formatted = self.untimed().compute(&CancelToken::new(), format);
         formatted.map_err(|error| {
-            error.hint("Only sending the result failed. Any changes that the statement made are committed.")
+            if !self.has_committed_writes {
+                return error;
+            }
+            let message = format!("the statement was committed, but its result cannot be sent: {}", error.message);
+            SqlError::new(code::STATEMENT_COMPLETION_UNKNOWN, message)
         })
     }
 

@@ -259,12 +259,16 @@ impl Session {
         handle.transaction.rely_on(handle.pin.leased_reads(|table| locked.contains(table)));
         self.advisory_locks.fence(&handle.transaction);
         if handle.ddl.is_some() || !locked.is_empty() {
-            return Box::pin(self.commit_and_publish(handle, locked, abandoned)).await.map(|()| None);
+            Box::pin(self.commit_and_publish(handle, locked, abandoned)).await?;
+            self.has_committed_writes = true;
+            return Ok(None);
         }
         let result = contained_commit(pin!(handle.transaction.commit()).err_into()).await;
         drop(handle);
         self.clear(abandoned);
-        Ok(Some(result?))
+        let outcome = result?;
+        self.has_committed_writes |= outcome.wrote;
+        Ok(Some(outcome))
     }
 
     /// The session's part of a commit. Answers what was open.
