@@ -76,7 +76,7 @@ pub enum Error {
     #[error("the transaction has ended")]
     Finished,
     /// The node's clock may not be used.
-    #[error("the clock does not answer")]
+    #[error("this node cannot issue timestamps: {0}")]
     Clock(#[source] Arc<HlcError>),
     /// A range refused the request as making no sense: a fault in Meridian or a peer of another version.
     #[error("internal error: {0}")]
