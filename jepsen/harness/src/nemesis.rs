@@ -164,14 +164,13 @@ pub async fn run(cluster: &mut Cluster, plan: Plan, recorder: &Recorder) -> Resu
         tracing::info!(fault = name, detail, "begins");
         recorder.fault_begins(&name, detail.as_str());
         injury.begin(cluster).await?;
-        let probe = async {
-            if is_probed && injury.spares_majority() {
-                let gap = availability::watch(&database, injury.sick_node(), plan.hold).await?;
-                println!("{name} {detail}: longest gap on a healthy node {:.1} s", gap.as_secs_f64());
-            }
-            anyhow::Ok(())
-        };
-        tokio::try_join!(injury.hold(cluster, &plan, &random), probe)?;
+        let held = injury.hold(cluster, &plan, &random);
+        if is_probed && injury.spares_majority() {
+            let gap = availability::watch(&database, injury.sick_node(), held).await?;
+            println!("{name} {detail}: longest gap on a healthy node {:.1} s", gap.as_secs_f64());
+        } else {
+            held.await?;
+        }
         injury.heal(cluster).await?;
         recorder.fault_ends(&name, detail.as_str());
         tracing::info!(fault = name, detail, "healed");

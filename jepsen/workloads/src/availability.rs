@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use futures::future::join_all;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep};
 
 use crate::client::{Client, Database, Failure, run_anywhere, split};
 
@@ -39,14 +39,22 @@ pub async fn set_up(database: &dyn Database) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Probes all nodes for `duration`, and returns the longest gap on a node other than `sick`.
+/// Probes all nodes until `fault` completes, and returns the longest gap on a node other than `sick`.
 ///
 /// # Errors
-/// When that gap exceeds [`RECOVERY_BOUND`].
-pub async fn watch(database: &dyn Database, sick: Option<usize>, duration: Duration) -> Result<Duration> {
-    let end = Instant::now() + duration;
+/// When `fault` fails, or that gap exceeds [`RECOVERY_BOUND`].
+pub async fn watch(
+    database: &dyn Database,
+    sick: Option<usize>,
+    fault: impl Future<Output = Result<()>>,
+) -> Result<Duration> {
     let mut probes: Vec<Probe> = (0..database.nodes()).map(Probe::new).collect();
-    let _ = timeout_at(end, join_all(probes.iter_mut().map(|probe| probe.run(database)))).await;
+    tokio::select! {
+        biased;
+        held = fault => held?,
+        _ = join_all(probes.iter_mut().map(|probe| probe.run(database))) => {}
+    }
+    let end = Instant::now();
 
     let healthy = probes.iter().filter(|probe| Some(probe.node) != sick);
     let worst = healthy.max_by_key(|probe| probe.longest_gap_until(end)).context("no node is healthy")?;

@@ -83,7 +83,7 @@ impl Injury {
 
     /// Whether every range certainly keeps a healthy, connected majority.
     pub fn spares_majority(&self) -> bool {
-        self.sick_node().is_some() || matches!(self.kind, Fault::CutLink | Fault::NarrowLink)
+        self.sick_node().is_some() || matches!(self.kind, Fault::CutLink | Fault::NarrowLink | Fault::Overload)
     }
 
     pub async fn begin(&self, cluster: &mut Cluster) -> Result<()> {

@@ -51,7 +51,10 @@ pub(super) async fn inject(
         availability::bulk_load(&*database, gateway, LOAD_SECONDS * bytes_per_second).await
     };
     let sick = (kind == GreyFault::DiskStall).then_some(victim);
-    let watch = availability::watch(&*database, sick, at + hold);
+    let watch = availability::watch(&*database, sick, async {
+        sleep(at + hold).await;
+        Ok(())
+    });
     let ((), loaded, watched) =
         futures::join!(nemesis::carry_out(cluster, &plan, options.duration, recorder), load, watch);
 
