@@ -221,7 +221,7 @@ async fn safety_and_liveness(
     cluster.expect_finalization().await;
     if verdict.counts.ok > 0 {
         if !options.plain {
-            stale_store::run(cluster, options.seed).await;
+            stale_store::run(cluster, options.seed, plan).await;
         }
         extreme_keys::send(cluster, options.seed).await;
         return Some(verdict);

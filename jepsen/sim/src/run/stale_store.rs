@@ -22,6 +22,7 @@ use tokio::time::sleep;
 use super::liveness::everybody_runs;
 use crate::cluster::{SimCluster, Standing};
 use crate::nemesis;
+use crate::plan::{Fault, Planned};
 use crate::strike::Death;
 
 /// The share of runs that have this phase.
@@ -36,9 +37,11 @@ const BOUND: Duration = Duration::from_secs(240);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Runs the phase if the seed draws it and the cluster can afford to lose a store.
-pub(super) async fn run(cluster: &SimCluster, seed: u64) {
+pub(super) async fn run(cluster: &SimCluster, seed: u64, plan: &[Planned]) {
     let random = Random::from_seed(seed).fork("stale store");
-    if !random.chance(CHANCE) || !is_healthy(cluster) {
+    // A zone may then ask for more replicas than there are nodes, and no node may be decommissioned.
+    let has_random_zones = plan.iter().any(|planned| matches!(planned.fault, Fault::ZoneStorm(_)));
+    if !random.chance(CHANCE) || has_random_zones || !is_healthy(cluster) {
         return;
     }
 
