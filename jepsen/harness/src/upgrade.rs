@@ -28,7 +28,8 @@ const HOLD_TIME: Duration = Duration::from_secs(19);
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Statements that need the new cluster version.
-const GATED: [&str; 2] = [
+const GATED: [&str; 3] = [
+    "ALTER DATABASE postgres CONNECTION LIMIT 500",
     "SET CLUSTER SETTING server.time_until_store_dead = '10m'",
     "CREATE VIEW common AS SELECT s1.items.id FROM s1.items WHERE EXISTS (SELECT FROM s2.items WHERE s2.items.id = s1.items.id)",
 ];
