@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   first statement ─▶ congested lately? ─ no ───────────────────────────────────▶ runs, uncounted
-//!                             └ yes ─▶ FIFO ─┬─ a slot is free ──────────────────▶ runs, until its transaction ends
+//!                             └ yes ─▶ queue ┬─ a slot is free ──────────────────▶ runs, until its transaction ends
 //!                                            └─ admission.max_wait has passed ───▶ 53000
 //! ```
 //!

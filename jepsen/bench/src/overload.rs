@@ -13,6 +13,8 @@ use jepsen_harness::cluster::{Cluster, ClusterConfig};
 use jepsen_harness::offered_load::{Arrivals, Burst, OfferedLoad};
 use jepsen_harness::parse_duration;
 
+const WARM_UP: Duration = Duration::from_secs(8);
+
 /// `jepsen overload`
 #[derive(Clone, Debug, Args)]
 pub struct OverloadArguments {
@@ -66,6 +68,8 @@ pub async fn run(arguments: &OverloadArguments) -> Result<()> {
         "{connections} connections, {rows} rows a request, deadline {deadline:?}, admission.max_wait {max_wait:?}"
     );
     println!("{:<24} goodput/s    late/s refused/s  unsent/s    p50 ms    p99 ms COPY MB/s", "");
+    // The initial load is still being resolved and compacted, which would make the peak look lower.
+    load.burst(Arrivals::Closed(12), WARM_UP, false).await?;
     let (mut peak_clients, mut best) = (0, 0.0);
     for clients in [12, 48, 192] {
         let burst = load.burst(Arrivals::Closed(clients), time / 2, false).await?;

@@ -22,6 +22,8 @@ const QUICK_AGE: Duration = Duration::from_millis(100);
 /// Above this scheduler delay the limit falls below its usual value. Transactions would otherwise get slow enough to need
 /// heartbeats and to outlast their slots, and both add load.
 const SEVERE_DELAY: Duration = Duration::from_millis(12);
+/// It falls only while some transaction is this old. Refusals raise the delay too, and fewer slots do not help against them.
+const SLOW_AGE: Duration = Duration::from_millis(250);
 /// The share of the usual limit that always remains.
 const SEVERE_SHARE: f64 = 0.25;
 /// The factor by which the limit changes per tick.
@@ -46,7 +48,8 @@ struct Holder {
 }
 
 struct Waiter {
-    deadline: Option<Instant>,
+    arrived: Instant,
+    max_wait: Option<Duration>,
     /// Dropped unsent to refuse the transaction.
     admit: oneshot::Sender<()>,
 }
@@ -71,7 +74,7 @@ impl Slots {
         }
 
         let (admit, turn) = oneshot::channel();
-        self.waiters.insert(number, Waiter { deadline: max_wait.map(|wait| now + wait), admit });
+        self.waiters.insert(number, Waiter { arrived: now, max_wait, admit });
         (number, Some(turn))
     }
 
@@ -91,9 +94,9 @@ impl Slots {
     /// Adjusts the limit, takes back expired slots and refuses overdue waiters.
     pub fn tick(&mut self, now: Instant, is_congested: bool, scheduler_delay: Duration) {
         // Not an average age, which admitting more transactions would lower.
-        let oldest = self.holders.values().next();
-        let must_limit = is_congested && oldest.is_some_and(|holder| now - holder.admitted > QUICK_AGE);
-        let is_severe = must_limit && scheduler_delay > SEVERE_DELAY;
+        let oldest_age = self.holders.values().next().map_or(Duration::ZERO, |holder| now - holder.admitted);
+        let must_limit = is_congested && oldest_age > QUICK_AGE;
+        let is_severe = must_limit && oldest_age > SLOW_AGE && scheduler_delay > SEVERE_DELAY;
         let step = if is_severe { SEVERE_STEP } else { STEP };
         let target = match must_limit {
             true if is_severe => self.usual_limit * SEVERE_SHARE,
@@ -105,7 +108,7 @@ impl Slots {
 
         let silence_max = SILENCE_MIN + scheduler_delay * SILENCE_DELAYS;
         self.holders.retain(|_, holder| now - holder.renewed < silence_max && now - holder.admitted < HOLD_MAX);
-        self.waiters.retain(|_, waiter| waiter.deadline.is_none_or(|deadline| now < deadline));
+        self.waiters.retain(|_, waiter| waiter.max_wait.is_none_or(|max_wait| now - waiter.arrived < max_wait));
         self.fill(now);
     }
 
@@ -113,9 +116,17 @@ impl Slots {
         (self.holders.len() as f64) < self.limit
     }
 
+    /// The oldest waiter, or the newest once the oldest has used half of its time. Some will be refused either way then, and
+    /// arrival order would make all the others wait almost as long.
+    fn next_waiter(&mut self, now: Instant) -> Option<(u64, Waiter)> {
+        let oldest = self.waiters.values().next()?;
+        let is_shedding = oldest.max_wait.is_some_and(|max_wait| now - oldest.arrived > max_wait / 2);
+        if is_shedding { self.waiters.pop_last() } else { self.waiters.pop_first() }
+    }
+
     fn fill(&mut self, now: Instant) {
         while self.has_free_slot()
-            && let Some((number, waiter)) = self.waiters.pop_first()
+            && let Some((number, waiter)) = self.next_waiter(now)
         {
             if waiter.admit.send(()).is_ok() {
                 self.holders.insert(number, Holder { admitted: now, renewed: now });

@@ -24,6 +24,13 @@ fn a_slot_passes_to_the_oldest_waiter_that_is_left() {
 }
 
 #[test]
+fn the_newest_waiter_goes_first_while_the_oldest_is_about_to_be_refused() {
+    let (mut slots, now, [mut oldest, mut newest]) = full([Some(DELAY * 3); 2]);
+    slots.leave(1, now + DELAY * 2);
+    assert_eq!((oldest.try_recv(), newest.try_recv()), (Err(TryRecvError::Empty), Ok(())));
+}
+
+#[test]
 fn a_blocked_holder_gives_its_slot_back_once() {
     let (mut slots, now, [mut next, mut last]) = full([None; 2]);
     slots.tick(now + HOLD_MAX / 2, true, DELAY);
@@ -57,6 +64,6 @@ fn the_limit_follows_congestion() {
     (0..400).for_each(|_| slots.tick(now, true, DELAY));
     assert_eq!(slots.limit, 1.0);
 
-    (0..400).for_each(|_| slots.tick(now, true, SEVERE_DELAY * 2));
+    (0..400).for_each(|_| slots.tick(now + SLOW_AGE, true, SEVERE_DELAY * 2));
     assert_eq!(slots.limit, SEVERE_SHARE);
 }
