@@ -194,7 +194,8 @@ impl LockWaiter<'_> {
             let mut abandoned_at = self.queued.abandoned_at.lock();
             *abandoned_at = holder.last_active.max(*abandoned_at);
         }
-        if ended {
+        // A release wakes this waiter too. Repeating it would turn a resolution that keeps failing into a busy loop.
+        if ended && holder.holding.unreplicated != LockStrength::None {
             self.queued.locks.release_unreplicated(&[], &[], holder.txn.id);
         }
         if !holder.holding.is_replicated() {
