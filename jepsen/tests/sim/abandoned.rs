@@ -36,7 +36,7 @@ fn a_load_is_repeated_over_dead_intents() {
 }
 
 #[test]
-fn a_delete_is_repeated_over_dead_in_memory_locks() {
+fn a_delete_is_repeated_after_its_gateway_died() {
     let delete = "DELETE FROM t WHERE id > 1000";
     after_death_of(&[delete], delete, "0");
 }
@@ -46,4 +46,18 @@ fn the_waits_for_many_dead_holders_of_replicated_locks_overlap() {
     let lock = |first| format!("SELECT id FROM t WHERE id >= {first} AND id < {first} + 300 FOR UPDATE");
     let locks: Vec<String> = (1001..3400).step_by(300).map(lock).collect();
     after_death_of(&Vec::from_iter(locks.iter().map(String::as_str)), "DELETE FROM t WHERE id > 1000", "0");
+}
+
+#[test]
+fn rows_are_inserted_over_the_unresolved_intents_of_a_committed_delete() {
+    in_three_regions(Duration::from_millis(1), async |cluster, near, far| {
+        let load = "INSERT INTO t SELECT x, x FROM generate_series(1001, 10000) x";
+        near.run(load).await.expect("loaded");
+        far.run("DELETE FROM t").await.expect("deleted");
+        cluster.crash(1, Death::Kill);
+
+        let begun = Instant::now();
+        near.run(load).await.expect("loaded again");
+        assert!(begun.elapsed() < RECOVERY_BOUND, "the load took {:?}", begun.elapsed());
+    });
 }
