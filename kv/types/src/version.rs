@@ -55,6 +55,22 @@ impl Feature {
     pub const BPCHAR_BLANKS: Feature =
         Feature { name: "storing trailing blanks in a bpchar without a length", since: ClusterVersion(5) };
 
+    /// Older nodes can read definitions only as SQL text.
+    pub const RESOLVED_DEFINITIONS: Feature =
+        Feature { name: "a definition that cannot be stored as SQL text", since: ClusterVersion(5) };
+
+    /// Older nodes do not know the row types of relations, and could not decode their values.
+    pub const ROW_TYPES: Feature = Feature { name: "storing a relation's row type", since: ClusterVersion(5) };
+
+    /// Older nodes neither adopt jobs nor respect their protected timestamps.
+    pub const JOBS: Feature = Feature { name: "a background job", since: ClusterVersion(5) };
+
+    /// Older nodes would not maintain the indexes that are being built.
+    pub const ONLINE_SCHEMA_CHANGES: Feature = Feature { name: "an online schema change", since: ClusterVersion(5) };
+
+    /// Older nodes lock a whole database for DDL, and ignore locks on single objects.
+    pub const OBJECT_LOCKS: Feature = Feature { name: "locking single catalog objects", since: ClusterVersion(5) };
+
     /// Older nodes ignore collations, and drop them from the descriptors that they rewrite.
     pub const STORED_COLLATIONS: Feature = Feature { name: "storing a collation or locale", since: ClusterVersion(5) };
 
