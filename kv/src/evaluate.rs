@@ -147,7 +147,8 @@ pub(crate) fn evaluate(input: &Input<'_>) -> Result<Evaluated, Refusal> {
         };
         // Those in spans are found only by meeting them.
         let (Err(Refusal::Intents(met)), known) = (&evaluated, committed.len()) else { return evaluated };
-        if input.batch.requests.iter().any(|request| matches!(request.kind, Some(RequestKind::ClearSpan(_)))) {
+        let clears = input.batch.requests.iter().any(|request| matches!(request.kind, Some(RequestKind::ClearSpan(_))));
+        if clears || input.batch.header.backfill {
             // A mark is not enough for that: the record may be STAGING still.
             return evaluated;
         }
@@ -342,7 +343,8 @@ impl<'a> Evaluation<'a> {
         if mutation::is(Mutant::ThresholdUnchecked) {
             return Ok(());
         }
-        if snapshot < threshold && self.input.batch.requests.iter().any(reads) {
+        // A backfill relies on the tombstones above its timestamp.
+        if snapshot < threshold && (self.input.batch.header.backfill || self.input.batch.requests.iter().any(reads)) {
             let conflict = error_detail::Conflict { key: Bytes::new(), actual: threshold, other: None };
             return Err(Refusal::Error(KvError::BelowGcThreshold(conflict)));
         }

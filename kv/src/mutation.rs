@@ -112,6 +112,8 @@ clock::mutants! {
     HeartbeatQueued = "heartbeat-queued",
     /// Bulk writes are proposed however far a live replica has fallen behind.
     FollowersUnpaced = "followers-unpaced",
+    /// A backfill writes its entry above a later deletion.
+    BackfillRevivesDeleted = "backfill-revives-deleted",
     /// A gated feature can be used before the upgrade is finalized.
     GateIgnored = "gate-ignored",
     /// An upgrade is finalized without the members that are down.

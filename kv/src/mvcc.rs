@@ -64,7 +64,7 @@ pub use stats::compute_stats;
 
 pub use crate::api::MvccStats;
 pub use value::{Intent, PastValue};
-pub use write::{WriteMode, WriteOutcome, write};
+pub use write::{WriteMode, WriteOutcome, backfill, write};
 pub(crate) use write_history::WriteHistory;
 
 /// Intents in its way after which a walk stops: its caller must wait for them anyway.

@@ -139,7 +139,10 @@ pub(crate) fn declare(
                 out.read(refresh.span.start.clone(), end, LockStrength::None, read, reading);
             }
             RequestKind::Ingest(Ingest { span, .. }) => {
-                out.latch(&span.start, Some(span.end.clone()), LatchAccess::Write(write))
+                let (start, end) = (span.start.clone(), Some(span.end.clone()));
+                out.latch(&start, end.clone(), LatchAccess::Write(write));
+                // Like a read, a backfill waits only for intents that may commit at or below its timestamp.
+                out.locks.extend(batch.header.backfill.then_some(LockSpan { start, end, access: reading }));
             }
             RequestKind::PutRun(put) => out.put_run(&put.run, write),
             RequestKind::Put(put) => out.write(&put.key, write, LockStrength::of_write(false)),

@@ -156,7 +156,25 @@ impl Evaluation<'_> {
             );
         }
         let existing = self.ingested.add(self.input.reader, run, &mut self.stats)?;
+        if self.input.batch.header.backfill {
+            return self.backfill(existing);
+        }
         existing.into_iter().try_for_each(|(key, value)| self.ingest_over(key, Some(Bytes::copy_from_slice(value))))
+    }
+
+    /// Backfills keys that have versions or intents, without hiding a later write (`backfill_is_online`).
+    fn backfill(&mut self, entries: Vec<(&[u8], &[u8])>) -> Result<(), Refusal> {
+        let mut intents = Vec::new();
+        for (key, value) in entries {
+            match mvcc::backfill(&mut self.overlay, &mut self.stats, key, value, self.stand.write)? {
+                WriteOutcome::Blocked(intent) => intents.push(intent),
+                WriteOutcome::TooOld { newest } if mutation::is(Mutant::BackfillRevivesDeleted) => {
+                    mvcc::backfill(&mut self.overlay, &mut self.stats, key, value, newest.next())?;
+                }
+                _ => {}
+            }
+        }
+        if intents.is_empty() { Ok(()) } else { Err(Refusal::Intents(intents)) }
     }
 
     fn ingest_over(&mut self, key: &[u8], value: Option<Bytes>) -> Result<(), Refusal> {

@@ -165,6 +165,36 @@ impl KeyState {
     }
 }
 
+/// Writes a committed version in the past, unless the key has one that is at least as new. An intent above it stays.
+///
+/// # Errors
+/// [`EngineError`] when the store cannot be read.
+pub fn backfill(
+    overlay: &mut Overlay<'_>,
+    stats: &mut MvccStats,
+    key: &[u8],
+    value: &[u8],
+    write_timestamp: Timestamp,
+) -> Result<WriteOutcome, EngineError> {
+    let mut state = KeyState::load(overlay, key)?;
+    let newest = state.newest_timestamp();
+    if write_timestamp <= newest {
+        return Ok(WriteOutcome::TooOld { newest });
+    }
+
+    let intent = state.intent.as_ref().map(|(intent, _)| intent.clone());
+    if let Some(intent) = intent.as_ref().filter(|intent| intent.write_timestamp() <= write_timestamp) {
+        return Ok(WriteOutcome::Blocked(FoundIntent { key: Bytes::copy_from_slice(key), txn: intent.txn.clone() }));
+    }
+
+    let live_since = state.newest.and_then(|(timestamp, is_live, _)| is_live.then_some(timestamp));
+    state.put_version(overlay, stats, write_timestamp, Some(value), false);
+    if let Some(intent) = intent {
+        state.put_intent(overlay, stats, intent);
+    }
+    Ok(WriteOutcome::Written { write_timestamp, newest, live_since })
+}
+
 /// Writes a key; without a value it deletes it. The statistics are adjusted by what changed.
 ///
 /// # Errors

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use clock::Timestamp;
-use kv_types::api::{BatchResponse, Ingest, KvError, Request, RequestKind, TxnMeta};
+use kv_types::api::{BatchHeader, BatchResponse, Ingest, KvError, Request, RequestKind, TxnMeta};
 use tokio::task::JoinHandle;
 
 use super::Transaction;
@@ -82,6 +82,33 @@ impl Transaction {
                 }
             }
         }
+        Ok(())
+    }
+
+    /// Durably writes entries that were derived from this historical snapshot, at its timestamp. Keys with a version at or
+    /// above that are left alone, so the call can be repeated, and transactions may write the same keys meanwhile.
+    ///
+    /// REQUIRES: no query reads the keys yet, and the cluster version is at least 5.
+    ///
+    /// # Errors
+    /// Those of the ranges, after which some entries may be written.
+    ///
+    /// # Panics
+    /// If the transaction is not historical.
+    pub async fn backfill(&self, batch: BulkBatch) -> Result<(), Error> {
+        assert!(self.historical, "backfill_is_online: a backfill's timestamp never moves");
+        batch.iter().try_for_each(|(key, value)| {
+            let (bytes, limit) = (key.len() + value.len(), self.gateway.settings.max_write_bytes);
+            if bytes > limit { Err(Error::TooLarge { bytes, limit }) } else { Ok(()) }
+        })?;
+        if batch.is_empty() {
+            return Ok(());
+        }
+
+        let meta = self.state.lock().meta.clone();
+        let header = BatchHeader { backfill: true, ..self.gateway.header(Some(meta)) };
+        let runs = self.gateway.tasks.blocking(|| into_runs(batch)).await;
+        self.gateway.send(header, runs).await?;
         Ok(())
     }
 

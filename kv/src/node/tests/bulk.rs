@@ -162,6 +162,44 @@ fn runs_that_overlap_and_come_twice_are_ingested_once_over_ranges() {
     });
 }
 
+#[test]
+fn a_backfill_lands_above_earlier_writes_and_below_later_ones() {
+    simulate(640, async {
+        let cluster = Cluster::of(640, 1).await;
+        let delete = |key| RequestKind::Delete(Delete { key: row(key), ..Delete::default() });
+        cluster.send(1, delete("1")).await.expect("deleted");
+        let backfill = TxnMeta { read_timestamp: cluster.now(1), ..TxnMeta::default() };
+        cluster.send(1, delete("2")).await.expect("deleted");
+        cluster.put(1, "3", "later").await.expect("written");
+
+        let (id, now) = (TxnId::from_random(1), cluster.now(1));
+        let writer = TxnMeta { id, anchor: row("4"), read_timestamp: now, write_timestamp: now, ..TxnMeta::default() };
+        let writer = TxnMeta { begin_timestamp: now, ..writer };
+        let send = async |txn: &TxnMeta, request: RequestKind| {
+            let backfill = matches!(request, RequestKind::Ingest(_));
+            let header = BatchHeader { txn: Some(txn.clone()), backfill, ..BatchHeader::default() };
+            cluster.send_batch(1, BatchRequest { header, requests: vec![request.into()] }).await.expect("done")
+        };
+        send(&writer, delete("4")).await;
+
+        let keys = ["0", "1", "2", "3", "4"].map(row);
+        for value in ["first", "repeated"] {
+            let run = Ingest::of(keys.iter().map(|key| (&key[..], value.as_bytes()))).expect("it has entries");
+            send(&backfill, RequestKind::Ingest(run)).await;
+        }
+        assert_eq!(intents_left(&cluster), 1);
+        let intents = vec![Span { start: row("4"), end: Bytes::new() }];
+        send(&writer, RequestKind::EndTxn(EndTxn { commit: false, intents, ..EndTxn::default() })).await;
+
+        let rows = cluster.scan(1, "0", "9", false, 0).await.expect("read").rows;
+        let expected = [("0", "first"), ("1", "first"), ("3", "later"), ("4", "first")];
+        assert_eq!(
+            Vec::from_iter(rows.into_iter().map(|row| (row.key, row.value))),
+            expected.map(|(key, value)| (row(key), Bytes::from(value)))
+        );
+    });
+}
+
 /// Whether the statistics of all ranges of rows are as counted; answers their intents.
 fn intents_left(cluster: &Cluster) -> i64 {
     let intents = cluster.node(1).store().all().into_iter().map(|(_, held)| {

@@ -52,6 +52,10 @@ pub struct BatchHeader {
     /// The batch's priority on a busy leaseholder. Only a hint: nodes of cluster version 4 neither send nor read it.
     #[prost(enumeration = "WorkClass", tag = "15")]
     pub work_class: i32,
+    /// Its `Ingest` requests fill a span that transactions also write. Their versions go exactly at the write timestamp,
+    /// and never above another writer's. Requires cluster version 5.
+    #[prost(bool, tag = "16")]
+    pub backfill: bool,
 }
 
 /// The priority of a batch in admission control. Requests that bypass admission are recognized by their kind instead.
