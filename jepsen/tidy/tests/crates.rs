@@ -40,8 +40,22 @@ const EDGES: &[(&str, &[&str])] = &[
         &["kv-types", "txn", "sql-parser", "sql-storage", "sql-catalog", "sql-functions", "sql-bind", "sql-plan"],
     ),
     (
-        "sql-session",
+        "sql-schema",
         &["kv-types", "txn", "sql-parser", "sql-catalog", "sql-functions", "sql-bind", "sql-plan", "sql-execute"],
+    ),
+    (
+        "sql-session",
+        &[
+            "kv-types",
+            "txn",
+            "sql-parser",
+            "sql-catalog",
+            "sql-functions",
+            "sql-bind",
+            "sql-plan",
+            "sql-execute",
+            "sql-schema",
+        ],
     ),
     ("sql", &["sql-parser", "sql-catalog", "sql-functions", "sql-execute", "sql-session"]),
     ("pgwire-server", &["raft-groups", "kv", "txn", "sql"]),

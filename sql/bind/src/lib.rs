@@ -21,5 +21,5 @@ pub mod tree;
 pub use binder::{
     Binder, Clause, ColumnInfo, Examined, Output, ProcedureCall, Qualifier, Query, Reference, Steps, VariableName,
     Variables, Written, WrittenRow, find_collation, find_relation, find_stored_type, find_table, find_type,
-    find_type_named, is_bare, is_built_in, name_parts, normalize,
+    find_type_named, is_bare, is_built_in, name_parts, normalize, routine_type,
 };

@@ -93,11 +93,3 @@ impl Drop for ConnectionSlot {
         }
     }
 }
-
-/// Parses the argument of `CONNECTION LIMIT`, where -1 means no limit.
-pub(crate) fn parse_connection_limit(text: &str) -> Result<Option<u32>, SqlError> {
-    match text.parse::<i32>() {
-        Ok(limit) if limit >= -1 => Ok(u32::try_from(limit).ok()),
-        _ => Err(SqlError::new(code::INVALID_PARAMETER_VALUE, format!("invalid connection limit: {text}"))),
-    }
-}

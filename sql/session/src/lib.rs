@@ -13,11 +13,9 @@
 //!
 //! Knows nothing of the wire's messages, nor of ranges.
 
-pub mod cluster;
 mod connection_limits;
 mod contention_queue;
 mod notifications;
-pub mod password;
 mod session;
 mod shared;
 
@@ -25,3 +23,4 @@ pub use connection_limits::ConnectionLimits;
 pub use notifications::Notification;
 pub use session::{ExecuteOptions, Notice, Outcome, Prepared, RowsTag, Session, SessionParams, TransactionStatus};
 pub use shared::{Shared, SqlNodeConfig, SqlSettings};
+pub use sql_schema::{cluster, password};

@@ -7,10 +7,10 @@ mod conflict;
 mod constraints;
 mod copy;
 mod cursor;
-mod ddl;
 mod execute;
 mod fragments;
 mod limits;
+mod lock_table;
 mod log_in;
 mod modes;
 mod notify;
@@ -21,12 +21,14 @@ mod prepared;
 mod routine;
 mod row_limit;
 mod savepoint;
+mod schema_host;
 mod settings;
 mod signals;
 mod statement_log;
 mod table_locks;
 mod table_use;
 mod table_wait;
+mod temporary;
 mod transaction;
 mod turns;
 mod utility;
@@ -43,7 +45,6 @@ use sql_parser::Statement;
 pub use outcome::{Outcome, RowsTag};
 pub use prepared::Prepared;
 
-pub(crate) use transaction::{DdlState, Handle};
 pub(crate) use utility::done;
 
 use sql_catalog::{Catalog, DatabaseDescriptor, EnabledRoles};
@@ -363,6 +364,13 @@ impl Session {
     /// Whose privileges it has.
     fn roles(&self) -> EnabledRoles {
         self.catalog().enabled_in(self.settings.base())
+    }
+
+    /// The context for DDL in the session's transaction.
+    fn ddl(&mut self) -> sql_schema::Ddl<'_> {
+        let node = self.shared.schema_node();
+        let activity = self.activity.clone();
+        sql_schema::Ddl::new(schema_host::SchemaHost::new(self), node, activity)
     }
 
     /// Microseconds since the Unix epoch, while the clock answers.

@@ -154,6 +154,17 @@ impl Shared {
         Ok(shared)
     }
 
+    /// The services that schema changes use.
+    pub(crate) fn schema_node(&self) -> sql_schema::Node {
+        sql_schema::Node {
+            database: self.database.clone(),
+            cluster: self.cluster.clone(),
+            manager: self.manager.clone(),
+            sequences: self.sequences.clone(),
+            resources: self.resources.clone(),
+        }
+    }
+
     /// What is kept of the password of a role, if it has one that is still valid.
     pub fn password_of(&self, user: &str) -> Option<Verifier> {
         let (catalog, now) = (self.manager.current(), self.database.now().ok());

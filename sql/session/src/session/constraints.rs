@@ -53,7 +53,7 @@ impl Session {
                     running.transaction.rewind(mark)?;
                 }
                 Err(error) => return Err(of_whole_transaction(error)),
-                Ok(()) => return self.act_on_commit().await.map_err(of_whole_transaction),
+                Ok(()) => return sql_schema::act_on_commit(&mut self.ddl()).await.map_err(of_whole_transaction),
             }
         }
     }

@@ -1,5 +1,9 @@
 //! COPY: which table or query it is about, and where its rows go.
 
+mod staging;
+
+pub(super) use staging::may_stage;
+
 use std::pin::pin;
 use std::sync::Arc;
 

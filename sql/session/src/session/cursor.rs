@@ -96,7 +96,7 @@ impl Session {
     pub fn columns_of(&self, prepared: &Prepared) -> Option<Arc<[Column]>> {
         match prepared.statement.ast() {
             Some(ast::Statement::Execute { name: Some(name), .. }) => {
-                self.prepared(&super::utility::plain(name)).ok()?.columns.clone()
+                self.prepared(&sql_schema::dotted_name(name)).ok()?.columns.clone()
             }
             _ => self
                 .fetched_by(prepared)

@@ -63,7 +63,7 @@ impl Session {
             Ok(mut outcome) => {
                 if let Outcome::CopyIn(copy) = &mut outcome
                     && is_alone
-                    && super::ddl::may_stage(copy.table())
+                    && super::copy::may_stage(copy.table())
                 {
                     copy.hold_back();
                 }

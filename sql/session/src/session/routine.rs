@@ -36,8 +36,6 @@ use sql_parser::Statement;
 use sql_parser::plpgsql::NameConflict;
 use sql_types::{CastContext, Datum, PgType, cast_context};
 
-pub(super) use values::routine_type;
-
 use super::Session;
 use super::plan::Plan;
 use body::{Body, Wanted};

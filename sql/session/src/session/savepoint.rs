@@ -16,10 +16,10 @@ use sql_context::memory::Hold;
 use sql_error::{SqlError, code};
 use sql_execute::AdvisoryMark;
 use sql_execute::deferred::ConstraintModes;
+use sql_schema::DdlState;
 use sqlparser::ast;
 
 use super::settings::SettingsMark;
-use super::transaction::DdlState;
 use super::{ExecuteOptions, Outcome, Session};
 
 /// What a savepoint takes, beside its name and the settings it may go back to.

@@ -11,8 +11,8 @@ use sqlparser::ast;
 use tokio::time::Instant;
 
 use super::plan::Plan;
-use super::utility::plain;
 use super::{Prepared, Session};
+use sql_schema::dotted_name;
 
 /// A running statement, whose duration is logged when this is dropped.
 pub(super) struct TimedStatement {
@@ -94,7 +94,7 @@ fn modifies(session: &Session, prepared: &Prepared) -> bool {
             | ast::Statement::Truncate(_),
         ) => true,
         Some(ast::Statement::Execute { name: Some(name), .. }) => {
-            session.prepared(&plain(name)).is_ok_and(|inner| !inner.planned.load().changed.is_empty())
+            session.prepared(&dotted_name(name)).is_ok_and(|inner| !inner.planned.load().changed.is_empty())
         }
         _ => !prepared.planned.load().changed.is_empty(),
     }

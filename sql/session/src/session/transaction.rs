@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::TryFutureExt;
-use sql_catalog::{Catalog, CatalogWriter, Descriptor, Pin, dropped};
+use sql_catalog::{Catalog, CatalogPart, CatalogWriter, Descriptor, Pin, dropped};
 use sql_context::SessionView;
 use sql_context::memory::Hold;
 use sql_context::settings::Modes;
@@ -21,6 +21,7 @@ use sql_error::stack::{contained_as, contained_async};
 use sql_error::{SqlError, code};
 use sql_execute::Running;
 use sql_execute::outbox::Outbox;
+use sql_schema::DdlState;
 use sql_types::Datum;
 use txn::{CommitOutcome, Timestamp, Transaction, TxnOptions};
 
@@ -90,44 +91,6 @@ const CLEAR_ATTEMPTS: u32 = 20;
 /// Bounds of how long it rests in between.
 const CLEAR_PAUSE_MIN: Duration = Duration::from_secs(1);
 const CLEAR_PAUSE_MAX: Duration = Duration::from_secs(60);
-
-/// What a transaction has changed in the catalog.
-#[derive(Clone)]
-pub(crate) struct DdlState {
-    pub writer: CatalogWriter,
-    /// Tables that it has made itself, which nobody else can use and it need not lock.
-    pub created: BTreeSet<u32>,
-    /// Tables and indexes (table, index) that nobody else can see before the commit.
-    pub fresh: BTreeSet<(u32, u32)>,
-    /// Indexes (table, index) that nobody uses after the commit.
-    pub stale: BTreeSet<(u32, u32)>,
-    /// It has changed something that has no lock, so that the other nodes may not know of a change: the commit waits until they do.
-    pub is_awaited: bool,
-    /// The sequences that it has altered without RESTART, in order.
-    pub handovers: Vec<sql_execute::CounterHandover>,
-}
-
-impl DdlState {
-    /// Nothing yet.
-    pub fn new(writer: CatalogWriter) -> Self {
-        DdlState {
-            writer,
-            created: BTreeSet::new(),
-            fresh: BTreeSet::new(),
-            stale: BTreeSet::new(),
-            is_awaited: false,
-            handovers: Vec::new(),
-        }
-    }
-
-    /// After the commit: the indexes (table, index) that nobody has ever seen, those of statements that were repeated among them.
-    fn unused(mut self) -> BTreeSet<(u32, u32)> {
-        let catalog = &self.writer.catalog;
-        let is_used = |table: u32, index: u32| catalog.table(table).is_some_and(|table| table.has_index_at(index));
-        self.fresh.retain(|(table, index)| !is_used(*table, *index));
-        self.fresh
-    }
-}
 
 impl Handle {
     /// The catalog as the transaction sees it, its own changes included.
@@ -403,6 +366,26 @@ impl Session {
                 }
             }
         });
+    }
+
+    /// Makes the transaction one that changes the session's database.
+    pub(crate) async fn begin_ddl(&mut self) -> Result<(), SqlError> {
+        let handle = self.handle().await?;
+        let part = CatalogPart::Database(handle.view.database_id);
+        self.begin_ddl_of(part).await
+    }
+
+    /// Makes the transaction one that changes this part of the catalog.
+    pub(crate) async fn begin_ddl_of(&mut self, part: CatalogPart) -> Result<(), SqlError> {
+        let handle = self.handle().await?;
+        // What it reads of the catalog, and of the tables that it alters, must hold when it commits.
+        handle.transaction.promote();
+        let catalog = &handle.catalog;
+        let ddl = handle.ddl.get_or_insert_with(|| DdlState::new(CatalogWriter::new(catalog.clone())));
+        ddl.writer.enter(&handle.transaction, part).await?;
+        // Entering may have waited, or reloaded the catalog at the transaction's snapshot.
+        self.follow_access();
+        Ok(())
     }
 
     /// The open transaction proper. REQUIRES: it has begun.

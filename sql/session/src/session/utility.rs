@@ -12,11 +12,10 @@ use std::sync::Arc;
 use sql_bind::tree::Traits;
 use sql_bind::{Binder, find_type, normalize};
 use sql_context::Column;
-use sql_context::names::{is_name_list, quote_identifier};
-use sql_context::settings::definition;
 use sql_error::{SqlError, code};
 use sql_execute::executor::Projection;
 use sql_parser::{Annotations, Statement, StatementKind};
+use sql_schema::{dotted_name, setting_text, setting_value};
 use sql_types::Datum;
 use sqlparser::ast::{self, Expr};
 
@@ -44,7 +43,7 @@ impl Session {
         params: &Arc<[Datum]>,
     ) -> Result<Outcome, SqlError> {
         self.check_operator(&statement.kind)?;
-        super::ddl::require_schema_usage(self, &statement.kind).await?;
+        sql_schema::require_schema_usage(&mut self.ddl(), &statement.kind).await?;
         match &**statement.kind {
             StatementKind::Empty => Ok(Outcome::Empty),
             StatementKind::Do { body } => self.run_do(body).await.and(done("DO")),
@@ -56,24 +55,11 @@ impl Session {
                 self.notice(format!("{tag} does nothing: {why}"));
                 done(*tag)
             }
-            StatementKind::Table(about_table) => {
-                self.check_kept_literals(statement)?;
-                Box::pin(self.run_table_statement(statement, about_table, params)).await
-            }
             StatementKind::SetConstraints { names, are_deferred } => self.set_constraints(names, *are_deferred).await,
-            StatementKind::Type(about_type) => {
-                self.check_kept_literals(statement)?;
-                Box::pin(self.run_type_statement(about_type)).await
-            }
-            StatementKind::CreateSchema { if_not_exists, name, owner, elements } => {
-                if let Some(schema) =
-                    Box::pin(self.create_schema(name.as_ref(), owner.as_ref(), *if_not_exists)).await?
-                {
-                    Box::pin(self.fill_schema(statement, &schema, elements)).await?;
-                }
-                done("CREATE SCHEMA")
-            }
-            StatementKind::Object(about_object) => Box::pin(self.run_object_statement(statement, about_object)).await,
+            StatementKind::Table(_)
+            | StatementKind::Type(_)
+            | StatementKind::CreateSchema { .. }
+            | StatementKind::Object(_) => self.run_ddl(statement, params).await,
             StatementKind::Cursor(about_cursor) => self.use_cursor(about_cursor).await,
             StatementKind::Channel(about_channel) => self.run_channel_statement(about_channel),
             StatementKind::Sessions(about_sessions) => Box::pin(self.run_sessions_statement(*about_sessions)).await,
@@ -105,7 +91,9 @@ impl Session {
         }
         if self.has_temporary && matches!(what, ast::DiscardObject::ALL | ast::DiscardObject::TEMP) {
             let schema = self.view().temporary_schema.clone();
-            Box::pin(self.drop_temporary_schema(&schema)).await.map_err(of_whole_transaction)?;
+            Box::pin(sql_schema::drop_temporary_schema(&mut self.ddl(), &schema))
+                .await
+                .map_err(of_whole_transaction)?;
             // From here on the transaction cannot be begun anew behind the client's back.
             self.open.statements += 1;
         }
@@ -127,7 +115,7 @@ impl Session {
             ast::Statement::Reset(reset) => {
                 match &reset.reset {
                     ast::Reset::ALL => self.settings.reset_all(&mut self.parameter_changes)?,
-                    ast::Reset::ConfigurationParameter(name) => self.set_setting(&plain(name), None, false)?,
+                    ast::Reset::ConfigurationParameter(name) => self.set_setting(&dotted_name(name), None, false)?,
                 }
                 done("RESET")
             }
@@ -144,7 +132,7 @@ impl Session {
                 done("PREPARE")
             }
             ast::Statement::Execute { name: Some(name), parameters, .. } => {
-                let prepared = self.prepared(&plain(name))?;
+                let prepared = self.prepared(&dotted_name(name))?;
                 let params = Box::pin(self.execute_arguments(statement, &prepared, parameters)).await?;
                 Box::pin(self.run_nested(&prepared, params)).await
             }
@@ -162,15 +150,20 @@ impl Session {
                 Box::pin(self.explain(statement.inner((**inner).clone()), explain::options(sql)?, params)).await
             }
             ast::Statement::Lock(lock) => Box::pin(self.lock_tables(lock)).await,
-            _ => self.run_ddl(statement, sql).await,
+            ast::Statement::Copy { .. } => self.copy(statement, sql).await,
+            _ => self.run_ddl(statement, params).await,
         }
+    }
+
+    async fn run_ddl(&mut self, statement: &Statement, params: &Arc<[Datum]>) -> Result<Outcome, SqlError> {
+        done(Box::pin(sql_schema::execute(&mut self.ddl(), statement, &statement.kind, params)).await?)
     }
 
     fn set(&mut self, set: &ast::Set, annotations: &Annotations) -> Result<Outcome, SqlError> {
         match set {
             ast::Set::SingleAssignment { scope, variable, values, .. } => {
                 let local = matches!(scope, Some(ast::ContextModifier::Local));
-                let name = plain(variable);
+                let name = dotted_name(variable);
                 let value = setting_value(&name, values)?;
                 if !self.set_mode(&name, value.as_deref())? {
                     self.set_setting(&name, value.as_deref(), local)?;
@@ -253,32 +246,4 @@ impl Session {
 /// A statement that has nothing to return.
 pub(crate) fn done(tag: impl Into<String>) -> Result<Outcome, SqlError> {
     Ok(Outcome::Command { tag: tag.into() })
-}
-
-pub(super) fn plain(name: &ast::ObjectName) -> String {
-    name.0.iter().filter_map(|part| part.as_ident()).map(normalize).collect::<Vec<_>>().join(".")
-}
-
-/// What SET gives a setting; none for DEFAULT.
-pub(super) fn setting_value(name: &str, values: &[Expr]) -> Result<Option<String>, SqlError> {
-    match values {
-        [Expr::Identifier(word)] if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("default") => {
-            Ok(None)
-        }
-        [_, _, ..] if definition(name).is_none_or(|known| !known.is_list()) => {
-            Err(SqlError::new(code::INVALID_PARAMETER_VALUE, format!("SET {name} takes only one argument")))
-        }
-        values => Ok(Some(values.iter().map(|value| setting_text(value, name)).collect::<Vec<_>>().join(", "))),
-    }
-}
-
-/// One value of a setting as text.
-pub(super) fn setting_text(value: &Expr, name: &str) -> String {
-    let text = match value {
-        Expr::Value(value) => value.value.clone().into_string().unwrap_or_else(|| value.to_string()),
-        Expr::Identifier(ident) => normalize(ident),
-        other => other.to_string(),
-    };
-    // An empty list of tablespaces stays empty, which is its only supported value.
-    if is_name_list(name) && (name == "search_path" || !text.is_empty()) { quote_identifier(&text) } else { text }
 }

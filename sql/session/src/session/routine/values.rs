@@ -3,40 +3,15 @@
 use std::sync::Arc;
 
 use sql_bind::tree::{EvalContext, Expr};
-use sql_bind::{Binder, find_relation, find_stored_type, find_type, name_parts};
+use sql_bind::{Binder, find_stored_type, routine_type};
 use sql_catalog::RoutineType;
 use sql_catalog::pg_catalog::Context;
 use sql_context::Column;
 use sql_context::interrupt::guarded;
 use sql_error::{SqlError, code};
-use sql_execute::dml::clauses::find_column;
 use sql_functions::FunctionContext;
 use sql_parser::TypeSyntax;
 use sql_types::{CastContext, Datum, Field, PgType, Type, cast_context, to_text};
-use sqlparser::ast::DataType;
-
-/// The type that is written so, with its modifier.
-pub(in crate::session) fn routine_type(
-    Context { catalog, session }: &Context,
-    written: &TypeSyntax,
-) -> Result<(RoutineType, i32), SqlError> {
-    let row_of = |name| Ok((RoutineType::Row(find_relation(catalog, session, &name_parts(name)?)?.id), -1));
-    let ty = match written {
-        TypeSyntax::RowOf(name) => return row_of(name),
-        TypeSyntax::Named(data_type) => match (find_type(catalog, session, data_type), data_type) {
-            (Err(error), DataType::Custom(name, _)) => return row_of(name).map_err(|_: SqlError| error),
-            (found, _) => found?,
-        },
-        TypeSyntax::TypeOf(name) => {
-            let mut parts = name_parts(name)?;
-            let unknown = || SqlError::syntax(format!("invalid type name \"{name}%TYPE\""));
-            let column = parts.pop().filter(|_| !parts.is_empty()).ok_or_else(unknown)?;
-            let table = find_relation(catalog, session, &parts)?;
-            table.columns[find_column(&table, &column)?].full_type()
-        }
-    };
-    Ok((RoutineType::Plain(ty.declared()), ty.typmod))
-}
 
 /// The same for a variable. Earlier releases ignored invalid modifiers, as in `text(3)`, so stored bodies may have them.
 pub(super) fn variable_type(names: &Context, written: &TypeSyntax) -> Result<(RoutineType, i32), SqlError> {

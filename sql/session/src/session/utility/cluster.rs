@@ -85,14 +85,23 @@ impl Session {
     ) -> Result<Outcome, SqlError> {
         let kind = &**statement.kind;
         let (rows, tag) = match kind {
-            StatementKind::SplitAt { relation, rows, is_undone } => {
-                (self.split_at(*is_undone, statement, relation, rows, params).await?, "ALTER TABLE")
+            StatementKind::SplitAt { relation, rows, is_undone } => (
+                sql_schema::split_at(&mut self.ddl(), *is_undone, statement, relation, rows, params).await?,
+                "ALTER TABLE",
+            ),
+            StatementKind::PartitionBy { relation, by } => {
+                return sql_schema::partition_by(&mut self.ddl(), statement, relation, by).await.and_then(super::done);
             }
-            StatementKind::PartitionBy { relation, by } => return self.partition_by(statement, relation, by).await,
-            StatementKind::ShowPartitions { relation } => (self.show_partitions(relation)?, "SHOW"),
-            StatementKind::ConfigureZone { target, change } => return self.configure_zone(target, change).await,
-            StatementKind::ShowZones { target: Some(target) } => (self.show_zone(target).await?, "SHOW"),
-            StatementKind::ShowZones { target: None } => (self.show_zones().await?, "SHOW"),
+            StatementKind::ShowPartitions { relation } => {
+                (sql_schema::show_partitions(&mut self.ddl(), relation)?, "SHOW")
+            }
+            StatementKind::ConfigureZone { target, change } => {
+                return sql_schema::configure_zone(&mut self.ddl(), target, change).await.and_then(super::done);
+            }
+            StatementKind::ShowZones { target: Some(target) } => {
+                (sql_schema::show_zone(&mut self.ddl(), target).await?, "SHOW")
+            }
+            StatementKind::ShowZones { target: None } => (sql_schema::show_zones(&mut self.ddl()).await?, "SHOW"),
             StatementKind::ShowZoneViolations => (self.zone_violations().await?, "SHOW"),
             StatementKind::ShowCriticalLocalities => (self.critical_localities().await?, "SHOW"),
             StatementKind::ShowCluster => (vec![self.cluster_totals()], "SHOW"),

@@ -14,9 +14,9 @@ use sql_types::{Datum, PgType};
 use sqlparser::ast;
 use txn::{CommitOutcome, Cost};
 
-use super::plain;
 use crate::session::plan::Plan;
 use crate::session::{Outcome, RowsTag, Session};
+use sql_schema::dotted_name;
 
 /// The first of the summary's last lines: how many requests to ranges were waited for one after the other.
 const ROUNDS: &str = "Rounds";
@@ -91,7 +91,7 @@ impl Session {
     ) -> Result<Outcome, SqlError> {
         let (mut params, mut given) = (params.clone(), params.iter().map(Datum::natural_type).collect::<Vec<_>>());
         if let Some(ast::Statement::Execute { name: Some(name), parameters, .. }) = statement.ast() {
-            let prepared = self.prepared(&plain(name))?;
+            let prepared = self.prepared(&dotted_name(name))?;
             params = Box::pin(self.execute_arguments(&statement, &prepared, parameters)).await?.into();
             (statement, given) = (prepared.statement.clone(), prepared.given.clone());
         }

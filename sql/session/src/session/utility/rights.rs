@@ -11,7 +11,7 @@ use sql_error::SqlError;
 use sql_parser::{SessionsStatement, StatementKind, ZoneTarget};
 
 use crate::session::Session;
-use crate::session::ddl::table_or_index;
+use sql_schema::table_or_index;
 
 impl Session {
     /// # Errors

@@ -159,7 +159,7 @@ impl Session {
     pub(super) fn shown_span(&self, name: Option<&ast::ObjectName>) -> Result<(Bytes, Bytes), SqlError> {
         let Some(name) = name else { return Ok((kv_types::keys::MIN.into(), kv_types::keys::MAX.into())) };
         let running = self.running(Arc::from([]));
-        let (table, index) = crate::session::ddl::table_or_index(&running.catalog, &running.view, name)?;
+        let (table, index) = sql_schema::table_or_index(&running.catalog, &running.view, name)?;
         Ok(index.map_or_else(|| table.span(), |index| table.index_span(&index)))
     }
 

@@ -1,0 +1,247 @@
+//! ALTER TABLE and ALTER VIEW, and the storage parameters of ALTER INDEX.
+
+pub(crate) mod column;
+mod constraint;
+mod identity;
+mod order;
+pub(crate) mod rename;
+mod tuning;
+
+use std::sync::Arc;
+
+use sql_bind::{find_relation, name_parts, normalize};
+use sql_catalog::{Descriptor, RelationRef, SequenceDescriptor, Table, TableDescriptor};
+use sql_error::{SqlError, code};
+use sql_execute::dml::clauses::find_column;
+use sql_parser::{SequenceChange, Statement, TableChange};
+use sqlparser::ast::{
+    self, AlterColumnOperation, AlterTableOperation as Operation, DropBehavior, ObjectName, ObjectType,
+    RenameTableNameKind,
+};
+
+pub(crate) use constraint::named as constraint_named;
+
+use self::order::{Pass, in_execution_order, pass_of};
+use crate::alter::column::{add_column, alter_column, alter_types, drop_column, rename_column};
+use crate::alter::constraint::{
+    add_constraint, add_using_index, drop_constraint, rename_constraint, set_deferrability, validate_constraint,
+};
+use crate::alter::identity::alter_identity;
+use crate::alter::rename::{rename_table, set_schema};
+use crate::context::{CommandTag, Ddl, done};
+use crate::index::{add_index, rename_index};
+use crate::index_definition::IndexDefinition;
+use crate::names::resolve;
+use crate::ownership::{new_owner, put_with_owner};
+use crate::sequence::alter_sequence;
+use crate::storage_parameters::{self, Target};
+use crate::trigger::set_firing;
+
+pub(crate) async fn alter_table(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    (kind, name): (ObjectType, &ObjectName),
+    if_exists: bool,
+    changes: &[TableChange],
+) -> Result<CommandTag, SqlError> {
+    let (parts, tag) = (name_parts(name)?, format!("ALTER {kind}"));
+    let (catalog, view) = (ddl.catalog(), ddl.view());
+    if let (ObjectType::Table, Some(change)) = (kind, as_sequence_change(changes))
+        && let Ok((Some(RelationRef::Sequence(_)), _)) = resolve(&catalog, &view, name)
+    {
+        return alter_sequence(ddl, name, if_exists, &change).await.and(done(tag));
+    }
+    if let (ObjectType::Table, Some(SequenceChange::Rename(new))) = (kind, as_sequence_change(changes))
+        && let Ok((Some(RelationRef::Index { .. }), _)) = resolve(&catalog, &view, name)
+    {
+        return rename_index(ddl, name, if_exists, normalize(&new)).await.and(done(tag));
+    }
+    if matches!(kind, ObjectType::Table | ObjectType::Index)
+        && let Ok((Some(RelationRef::Index { table, index }), _)) = resolve(&catalog, &view, name)
+    {
+        let mut table = ddl.table_to_change_by_id(table).await?.descriptor().clone();
+        let found = std::iter::once(&mut table.primary).chain(&mut table.indexes).find(|own| own.id == index);
+        let index = found.ok_or_else(|| {
+            SqlError::new(code::UNDEFINED_TABLE, format!("relation \"{}\" does not exist", parts.join(".")))
+        })?;
+        changes.iter().try_for_each(|change| tuning::tune_index(index, change))?;
+        return ddl.put_table(table).await.and(done(tag));
+    }
+    let found = match ddl.find_to_change(|catalog, view| find_relation(catalog, view, &parts)).await {
+        Err(error) if if_exists && error.code == code::UNDEFINED_TABLE => {
+            ddl.notice(format!("relation \"{}\" does not exist, skipping", parts.join(".")));
+            return done(tag);
+        }
+        found => found?,
+    };
+    check_kind(&found, kind, changes)?;
+    let table = ddl.table_to_change_by_id(found.id).await?;
+    apply_changes(ddl, statement, &table, changes).await.and(done(tag))
+}
+
+async fn apply_changes(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    original: &Arc<Table>,
+    changes: &[TableChange],
+) -> Result<(), SqlError> {
+    let mut table = original.clone();
+    let changes = in_execution_order(original, changes);
+    for changes in changes.chunk_by(|one, next| [pass_of(one), pass_of(next)] == [Pass::Type; 2]) {
+        table = match &changes[0] {
+            TableChange::ColumnType { .. } => alter_types(ddl, statement, original, &table, changes).await?,
+            TableChange::AddExclusion(exclusion) => {
+                add_index(ddl, statement, &table, IndexDefinition::of_exclusion(exclusion)?).await?
+            }
+            TableChange::Identity(column, change) => {
+                alter_identity(ddl, statement, &table, &normalize(column), change).await?
+            }
+            TableChange::Triggers(words, which) => set_firing(ddl, &table, words, which).await?,
+            TableChange::RowSecurity(is_on) => {
+                put_changed(ddl, &table, |table| table.row_security.is_enabled = *is_on).await?
+            }
+            TableChange::ForceRowSecurity(is_on) => {
+                put_changed(ddl, &table, |table| table.row_security.is_forced = *is_on).await?
+            }
+            TableChange::ResetOptions(names) => {
+                put_changed(ddl, &table, |table| storage_parameters::reset(&mut table.options, names)).await?
+            }
+            TableChange::AddUsingIndex { name, is_primary, index } => {
+                let name = normalize(name.as_ref().unwrap_or(index));
+                add_using_index(ddl, statement, &table, &normalize(index), name, *is_primary).await?
+            }
+            TableChange::Deferrability(name, when) => set_deferrability(ddl, &table, &normalize(name), *when).await?,
+            TableChange::Tune(column, change) => {
+                let changed = tuning::with_tuned_column(&table, column, change, &ddl.activity)?;
+                ddl.put_table(changed).await?
+            }
+            TableChange::Unlogged(is_unlogged) => {
+                let changed = tuning::with_persistence(&table, *is_unlogged, &ddl.catalog())?;
+                ddl.put_table(changed).await?
+            }
+            TableChange::Needless(reason) => {
+                ddl.notice(format!("there is nothing to change: {reason}"));
+                table
+            }
+            TableChange::SetSchema(schema) => set_schema(ddl, &table, schema).await?,
+            TableChange::Sql(operation) => alter_once(ddl, statement, table, operation).await?,
+        };
+    }
+    Ok(())
+}
+
+async fn alter_once(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    table: Arc<Table>,
+    operation: &Operation,
+) -> Result<Arc<Table>, SqlError> {
+    let cascades = |behavior: &Option<DropBehavior>| *behavior == Some(DropBehavior::Cascade);
+    match operation {
+        Operation::AddColumn { if_not_exists, column_def, .. } => {
+            add_column(ddl, statement, table, column_def, *if_not_exists).await
+        }
+        Operation::DropColumn { column_names, if_exists, drop_behavior, .. } => {
+            let name = normalize(&column_names[0]);
+            if *if_exists && table.column(&name).is_none_or(|column| column.hidden) {
+                ddl.notice(format!("column \"{name}\" of relation \"{}\" does not exist, skipping", table.name));
+                return Ok(table);
+            }
+            let id = table.columns[find_column(&table, &name)?].id;
+            drop_column(ddl, table, id, cascades(drop_behavior)).await
+        }
+        Operation::RenameColumn { old_column_name, new_column_name } => {
+            rename_column(ddl, &table, old_column_name, new_column_name).await
+        }
+        Operation::AlterColumn { column_name, op } => {
+            alter_column(ddl, statement, &table, &normalize(column_name), op).await
+        }
+        Operation::AddConstraint { constraint, not_valid } => {
+            add_constraint(ddl, statement, &table, constraint, *not_valid).await
+        }
+        Operation::ValidateConstraint { name } => validate_constraint(ddl, &table, &normalize(name)).await,
+        Operation::RenameConstraint { old_name, new_name } => {
+            rename_constraint(ddl, &table, &normalize(old_name), normalize(new_name)).await
+        }
+        Operation::DropConstraint { if_exists, name, drop_behavior } => {
+            match constraint::named(&table, &normalize(name)) {
+                Err(error) if *if_exists => {
+                    ddl.notice(format!("{}, skipping", error.message));
+                    Ok(table)
+                }
+                id => drop_constraint(ddl, &table, id?, cascades(drop_behavior)).await,
+            }
+        }
+        Operation::RenameTable { table_name: RenameTableNameKind::As(name) | RenameTableNameKind::To(name) } => {
+            rename_table(ddl, &table, name_parts(name)?.pop().unwrap_or_default()).await
+        }
+        Operation::OwnerTo { new_owner } => set_owner(ddl, &table, new_owner).await,
+        Operation::SetOptionsParens { options } => {
+            let target = if table.is_plain_view() { Target::View } else { Target::Table };
+            let mut changed = table.descriptor().clone();
+            storage_parameters::set(&mut changed.options, options, target)?;
+            crate::view::check_may_have_check_option(&changed)?;
+            ddl.put_table(changed).await
+        }
+        Operation::ReplicaIdentity { identity: ast::ReplicaIdentity::Default } => Ok(table),
+        other => Err(SqlError::unsupported(format!("ALTER TABLE {other}"))),
+    }
+}
+
+async fn set_owner(ddl: &mut Ddl<'_>, table: &Arc<Table>, owner: &ast::Owner) -> Result<Arc<Table>, SqlError> {
+    let owner = new_owner(ddl, owner, table.schema_id)?;
+    for sequence in ddl.catalog().owned_sequences(table.id, None) {
+        put_with_owner(ddl, Descriptor::Sequence(SequenceDescriptor::clone(sequence)), owner).await?;
+    }
+    put_with_owner(ddl, Descriptor::Table(Box::new(table.descriptor().clone())), owner).await?;
+    ddl.locked_table(table.id).await
+}
+
+/// Writes a table with a change that touches no row.
+async fn put_changed(
+    ddl: &mut Ddl<'_>,
+    table: &Table,
+    change: impl FnOnce(&mut TableDescriptor),
+) -> Result<Arc<Table>, SqlError> {
+    let mut descriptor = table.descriptor().clone();
+    change(&mut descriptor);
+    ddl.put_table(descriptor).await
+}
+
+/// The change of a sequence that ALTER TABLE can make, if that is what these are.
+fn as_sequence_change(changes: &[TableChange]) -> Option<SequenceChange> {
+    match changes {
+        [TableChange::Sql(Operation::OwnerTo { new_owner })] => Some(SequenceChange::SetOwner(new_owner.clone())),
+        [TableChange::Sql(Operation::RenameTable { table_name: RenameTableNameKind::To(name) })] => {
+            name.0.last()?.as_ident().cloned().map(SequenceChange::Rename)
+        }
+        [TableChange::SetSchema(schema)] => Some(SequenceChange::SetSchema(schema.clone())),
+        _ => None,
+    }
+}
+
+/// ALTER TABLE takes any relation; of a view only names, options and the owner can be changed.
+fn check_kind(table: &Table, kind: ObjectType, changes: &[TableChange]) -> Result<(), SqlError> {
+    let (asked, name) = (kind.to_string().to_lowercase(), &table.name);
+    if kind != ObjectType::Table && asked != table.kind() {
+        let article = if kind == ObjectType::Index { "an" } else { "a" };
+        return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{name}\" is not {article} {asked}")));
+    }
+    let fits_views = |change: &TableChange| {
+        use Operation::{OwnerTo, RenameColumn, RenameTable, SetOptionsParens};
+        matches!(
+            change,
+            TableChange::Sql(RenameTable { .. } | RenameColumn { .. } | OwnerTo { .. } | SetOptionsParens { .. })
+                | TableChange::ResetOptions(_)
+                | TableChange::SetSchema(_)
+        ) || (matches!(change, TableChange::Tune(..)) && !table.is_plain_view())
+    };
+    if table.view.is_none() || changes.iter().all(fits_views) {
+        return Ok(());
+    }
+    if let [TableChange::Sql(Operation::AlterColumn { op: AlterColumnOperation::SetDefault { .. }, .. })] = changes {
+        return Err(SqlError::unsupported("a default for a column of a view"));
+    }
+    Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("this ALTER action cannot be performed on relation \"{name}\""))
+        .detail(format!("This operation is not supported for {}s.", table.kind())))
+}

@@ -1,0 +1,219 @@
+//! ALTER TABLE, as far as it is about constraints.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use sql_bind::Binder;
+use sql_catalog::{IndexColumn, Table};
+use sql_context::names::is_named;
+use sql_error::{SqlError, code};
+use sql_parser::Statement;
+use sqlparser::ast::{ConstraintCharacteristics, TableConstraint};
+
+use crate::backfill::rewrite;
+use crate::build::{check_constraint_name, table_builder};
+use crate::context::Ddl;
+use crate::dependents;
+use crate::dependents::drop_dependents;
+use crate::foreign_key::add_foreign_key;
+use crate::index::{add_index, remove_index};
+use crate::index_definition::{IndexDefinition, deferrability};
+use crate::kept::functions;
+use crate::names::exists_already;
+use crate::verify::{verify_foreign_key, verify_rows};
+
+pub(super) async fn add_constraint(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    table: &Arc<Table>,
+    constraint: &TableConstraint,
+    not_valid: bool,
+) -> Result<Arc<Table>, SqlError> {
+    let mut builder = table_builder(ddl, table, statement);
+    match constraint {
+        TableConstraint::ForeignKey(key) => add_foreign_key(ddl, statement, table, key, not_valid).await,
+        TableConstraint::Check(_) => {
+            builder.add_constraint(constraint).await?;
+            builder.verify()?;
+            builder.table.checks.last_mut().into_iter().for_each(|added| added.not_valid = not_valid);
+            let new = ddl.put_table(builder.table).await?;
+            if not_valid { Ok(new) } else { verify_rows(ddl, &new).await.map(|()| new) }
+        }
+        _ if not_valid => Err(SqlError::unsupported(format!("{constraint} NOT VALID"))),
+        TableConstraint::Unique(unique) => {
+            add_index(ddl, statement, table, IndexDefinition::of_unique(unique, &statement.annotations)?).await
+        }
+        _ => {
+            builder.add_constraint(constraint).await?;
+            rewrite(ddl, table, builder.table, BTreeMap::new()).await
+        }
+    }
+}
+
+/// Makes a unique index that of a constraint, under the constraint's name. For a primary key the table is written anew, in that order.
+pub(super) async fn add_using_index(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    table: &Arc<Table>,
+    index: &str,
+    name: String,
+    is_primary: bool,
+) -> Result<Arc<Table>, SqlError> {
+    let refuse = |code, why: &str| Err(SqlError::new(code, format!("index \"{index}\" {why}")));
+    let is_plain = |part: &IndexColumn| {
+        !part.descending
+            && !part.nulls_first
+            && table.column_by_id(part.column_id).is_some_and(|column| !column.is_virtual())
+    };
+    let found = match table.all_indexes().find(|own| is_named(&own.name, index)) {
+        None => return refuse(code::UNDEFINED_OBJECT, "does not exist for this table"),
+        Some(own) if own.constraint => {
+            return refuse(code::OBJECT_NOT_IN_PREREQUISITE_STATE, "is already associated with a constraint");
+        }
+        Some(own) if own.unique && own.predicate.is_none() && own.columns.iter().all(is_plain) => own,
+        Some(_) => {
+            return refuse(
+                code::WRONG_OBJECT_TYPE,
+                "is not a unique index of all rows, by plain columns in their default order",
+            );
+        }
+    };
+    if name != found.name && ddl.catalog().relation(table.schema_id, &name).is_some() {
+        return Err(exists_already(&name));
+    }
+    check_constraint_name(table, &name)?;
+    if !is_primary {
+        ddl.change_index(table, found.id, |index| (index.name, index.constraint) = (name, true)).await?;
+        return ddl.locked_table(table.id).await;
+    }
+    if ddl.catalog().references_to(table.id).any(|(_, key)| key.referenced_index == found.id) {
+        return Err(SqlError::unsupported("PRIMARY KEY USING an index that a foreign key refers to"));
+    }
+    let definition = IndexDefinition {
+        name: Some(name),
+        constraint: true,
+        nulls_not_distinct: false,
+        ..IndexDefinition::like(table, found)?
+    };
+    let mut descriptor = table.descriptor().clone();
+    remove_index(ddl, &mut descriptor, found.id);
+    let table = ddl.put_table(descriptor).await?;
+    let mut builder = table_builder(ddl, &table, statement);
+    builder.set_primary(definition).await?;
+    rewrite(ddl, &table, builder.table, BTreeMap::new()).await
+}
+
+/// ALTER CONSTRAINT, which only a foreign key takes.
+pub(super) async fn set_deferrability(
+    ddl: &mut Ddl<'_>,
+    table: &Table,
+    name: &str,
+    when: Option<ConstraintCharacteristics>,
+) -> Result<Arc<Table>, SqlError> {
+    let (id, mut descriptor) = (named(table, name)?, table.descriptor().clone());
+    let Some(key) = descriptor.foreign_keys.iter_mut().find(|key| key.id == id) else {
+        let message = format!("constraint \"{name}\" of relation \"{}\" is not a foreign key constraint", table.name);
+        return Err(SqlError::new(code::WRONG_OBJECT_TYPE, message));
+    };
+    key.deferrability = deferrability(when)?;
+    ddl.put_table(descriptor).await
+}
+
+pub(super) async fn validate_constraint(
+    ddl: &mut Ddl<'_>,
+    table: &Arc<Table>,
+    name: &str,
+) -> Result<Arc<Table>, SqlError> {
+    let (id, mut descriptor) = (named(table, name)?, table.descriptor().clone());
+    let of_check = descriptor.checks.iter_mut().find(|check| check.id == id).map(|check| &mut check.not_valid);
+    let of_key = descriptor.foreign_keys.iter_mut().find(|key| key.id == id).map(|key| &mut key.not_valid);
+    let Some(not_valid) = of_check.or(of_key) else {
+        let message =
+            format!("constraint \"{name}\" of relation \"{}\" is not a foreign key or check constraint", table.name);
+        return Err(SqlError::new(code::WRONG_OBJECT_TYPE, message));
+    };
+    if !std::mem::take(not_valid) {
+        return Ok(table.clone());
+    }
+    let new = ddl.put_table(descriptor).await?;
+    match new.foreign_keys.iter().find(|key| key.id == id) {
+        Some(key) => {
+            ddl.host.use_tables(&[key.referenced_table], &[]).await?;
+            verify_foreign_key(ddl, &new, key).await?;
+        }
+        None => verify_rows(ddl, &new).await?,
+    }
+    Ok(new)
+}
+
+pub(super) async fn rename_constraint(
+    ddl: &mut Ddl<'_>,
+    table: &Table,
+    old: &str,
+    new: String,
+) -> Result<Arc<Table>, SqlError> {
+    let (id, mut descriptor) = (named(table, old)?, table.descriptor().clone());
+    if table.all_indexes().any(|index| index.id == id)
+        && ddl.context().catalog.relation(table.schema_id, &new).is_some()
+    {
+        return Err(exists_already(&new));
+    }
+    check_constraint_name(table, &new)?;
+    let indexes = std::iter::once(&mut descriptor.primary).chain(&mut descriptor.indexes);
+    let names = indexes
+        .map(|index| (index.id, &mut index.name))
+        .chain(descriptor.checks.iter_mut().map(|check| (check.id, &mut check.name)))
+        .chain(descriptor.foreign_keys.iter_mut().map(|key| (key.id, &mut key.name)));
+    names.filter(|(own, _)| *own == id).for_each(|(_, name)| name.clone_from(&new));
+    ddl.put_table(descriptor).await
+}
+
+/// Drops the constraint of this OID. Without its primary key a table is written anew, under a hidden row ID.
+pub(super) async fn drop_constraint(
+    ddl: &mut Ddl<'_>,
+    table: &Table,
+    id: u32,
+    cascade: bool,
+) -> Result<Arc<Table>, SqlError> {
+    if let Some(index) = table.all_indexes().find(|index| index.id == id) {
+        let (what, on) =
+            (format!("constraint {} on table {}", index.name, table.name), format!("index {}", index.name));
+        let referring = dependents::foreign_keys(&ddl.context().catalog, table, &on, |key| key.referenced_index == id);
+        drop_dependents(ddl, &what, referring, cascade).await?;
+    }
+    let table = ddl.table_to_change_by_id(table.id).await?;
+    if table.primary.id == id {
+        let nothing = Statement::empty();
+        let mut builder = table_builder(ddl, &table, &nothing);
+        builder.set_row_id().await?;
+        let new = rewrite(ddl, &table, builder.table, BTreeMap::new()).await?;
+        return verify_views(ddl, &new).map(|()| new);
+    }
+    let mut descriptor = table.descriptor().clone();
+    descriptor.checks.retain(|check| check.id != id);
+    descriptor.foreign_keys.retain(|key| key.id != id);
+    remove_index(ddl, &mut descriptor, id);
+    ddl.put_table(descriptor).await
+}
+
+/// A view may group by a primary key alone, and select what that determines.
+fn verify_views(ddl: &mut Ddl<'_>, table: &Table) -> Result<(), SqlError> {
+    let context = ddl.context();
+    let views = context.catalog.tables().filter_map(|view| Some((view, view.view.as_ref()?)));
+    for (view, definition) in views.filter(|(_, definition)| definition.dependency_on(table.id).is_some()) {
+        let bound = Binder::new(functions(&context), "", &[]).unchecked().view_query(view.id, definition);
+        if bound.is_err_and(|error| error.code == code::GROUPING_ERROR) {
+            let message =
+                format!("cannot drop the primary key of table {} because view {} depends on it", table.name, view.name);
+            return Err(SqlError::new(code::DEPENDENT_OBJECTS_STILL_EXIST, message).hint("Drop the view first."));
+        }
+    }
+    Ok(())
+}
+
+/// The OID of a table's constraint.
+pub(crate) fn named(table: &Table, name: &str) -> Result<u32, SqlError> {
+    let found = table.constraints().find(|(_, own, _)| is_named(own, name));
+    let message = || format!("constraint \"{name}\" of relation \"{}\" does not exist", table.name);
+    found.map(|(id, ..)| id).ok_or_else(|| SqlError::new(code::UNDEFINED_OBJECT, message()))
+}

@@ -1,0 +1,92 @@
+//! The subcommands of ALTER TABLE and ALTER INDEX that change tuning hints.
+
+use sql_bind::normalize;
+use sql_catalog::{Catalog, ColumnDescriptor, IndexDescriptor, Table, TableDescriptor};
+use sql_context::activity::Activity;
+use sql_error::{SqlError, code};
+use sql_execute::dml::clauses::find_column;
+use sql_parser::{TableChange, TuningChange};
+use sqlparser::ast::{AlterTableOperation, Ident};
+
+use crate::storage_parameters::{self, Target};
+
+const STATISTICS_TARGET_MAX: i32 = 10_000;
+
+/// The table with a changed hint on one of its columns.
+pub(super) fn with_tuned_column(
+    table: &Table,
+    column: &Ident,
+    change: &TuningChange,
+    session: &Activity,
+) -> Result<TableDescriptor, SqlError> {
+    let mut changed = table.descriptor().clone();
+    let column = &mut changed.columns[find_column(table, &normalize(column))?];
+
+    match change {
+        TuningChange::Statistics(target) => column.tuning.statistics_target = statistics_target(*target, session)?,
+        TuningChange::Storage(mode) => column.tuning.storage = Some(storage_letter(column, &mode.value)?),
+        TuningChange::SetOptions(options) => {
+            storage_parameters::set(&mut column.tuning.options, options, Target::Column)?
+        }
+        TuningChange::ResetOptions(names) => storage_parameters::reset(&mut column.tuning.options, names),
+    }
+    Ok(changed)
+}
+
+/// The table after SET LOGGED or SET UNLOGGED.
+pub(super) fn with_persistence(
+    table: &Table,
+    is_unlogged: bool,
+    catalog: &Catalog,
+) -> Result<TableDescriptor, SqlError> {
+    if catalog.is_temporary(table.schema_id) {
+        let message = format!("cannot change logged status of table \"{}\" because it is temporary", table.name);
+        return Err(SqlError::new(code::INVALID_TABLE_DEFINITION, message));
+    }
+    Ok(TableDescriptor { is_unlogged, ..table.descriptor().clone() })
+}
+
+/// Applies `SET (…)` or `RESET (…)` to an index.
+pub(super) fn tune_index(index: &mut IndexDescriptor, change: &TableChange) -> Result<(), SqlError> {
+    let method = index.declared_method().to_owned();
+    match change {
+        TableChange::Sql(AlterTableOperation::SetOptionsParens { options }) => {
+            storage_parameters::set(&mut index.options, options, Target::Index(&method))?
+        }
+        TableChange::ResetOptions(names) => storage_parameters::reset(&mut index.options, names),
+        _ => {
+            let message = format!("this ALTER action cannot be performed on relation \"{}\"", index.name);
+            return Err(
+                SqlError::new(code::WRONG_OBJECT_TYPE, message).detail("This operation is not supported for indexes.")
+            );
+        }
+    }
+    Ok(())
+}
+
+/// `None` for -1, which restores the default.
+fn statistics_target(target: i32, session: &Activity) -> Result<Option<u16>, SqlError> {
+    if target < -1 {
+        return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, format!("statistics target {target} is too low")));
+    }
+    if target > STATISTICS_TARGET_MAX {
+        let message = format!("lowering statistics target to {STATISTICS_TARGET_MAX}");
+        session.warn(SqlError::new(code::INVALID_PARAMETER_VALUE, message));
+    }
+    Ok(u16::try_from(target.min(STATISTICS_TARGET_MAX)).ok())
+}
+
+fn storage_letter(column: &ColumnDescriptor, mode: &str) -> Result<char, SqlError> {
+    let letter = match &*mode.to_ascii_lowercase() {
+        "plain" => 'p',
+        "external" => 'e',
+        "extended" => 'x',
+        "main" => 'm',
+        _ => return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, format!("invalid storage type \"{mode}\""))),
+    };
+    if letter != 'p' && column.ty.typlen() != -1 {
+        let message = format!("column data type {} can only have storage PLAIN", column.ty);
+        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
+    }
+    Ok(letter)
+}

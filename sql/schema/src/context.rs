@@ -1,0 +1,111 @@
+//! The context that one DDL statement runs in.
+
+use std::sync::Arc;
+
+use sql_catalog::pg_catalog::Context;
+use sql_catalog::{Catalog, CatalogManager, EnabledRoles, Table};
+use sql_context::activity::Activity;
+use sql_context::{SessionView, User};
+use sql_error::{SqlError, code};
+use sql_execute::routines::Routines;
+use sql_execute::{NodeSequences, Resources, Running};
+use sql_types::Datum;
+
+use crate::cluster::ClusterView;
+use crate::host::Host;
+use crate::state::DdlState;
+
+/// PostgreSQL's command tag, such as `CREATE TABLE`.
+pub(crate) type CommandTag = String;
+
+/// The node's services that schema changes use.
+#[derive(Clone)]
+pub struct Node {
+    /// Begins transactions.
+    pub database: txn::Database,
+    /// Ranges, nodes and the cluster version.
+    pub cluster: Arc<dyn ClusterView>,
+    /// The cached catalog and its lease.
+    pub manager: Arc<CatalogManager>,
+    /// Sequence counters.
+    pub sequences: Arc<NodeSequences>,
+    /// Memory, threads and peers.
+    pub resources: Arc<Resources>,
+}
+
+/// The context of one DDL statement.
+pub struct Ddl<'a> {
+    pub(crate) host: Box<dyn Host + 'a>,
+    pub(crate) node: Node,
+    pub(crate) activity: Arc<Activity>,
+}
+
+impl<'a> Ddl<'a> {
+    /// A context in the transaction of `host`. Waits and warnings are reported to `activity`.
+    pub fn new(host: impl Host + 'a, node: Node, activity: Arc<Activity>) -> Self {
+        Ddl { host: Box::new(host), node, activity }
+    }
+
+    /// The catalog, including the transaction's own changes.
+    pub(crate) fn catalog(&self) -> Arc<Catalog> {
+        self.host.catalog()
+    }
+
+    pub(crate) fn view(&self) -> Arc<SessionView> {
+        self.host.view()
+    }
+
+    /// The catalog and settings that names are resolved in.
+    pub(crate) fn context(&self) -> Context {
+        Context { catalog: self.catalog(), session: self.view() }
+    }
+
+    pub(crate) fn table_by_id(&self, id: u32) -> Option<Arc<Table>> {
+        self.catalog().table(id).cloned()
+    }
+
+    /// The roles whose privileges the statement has.
+    pub(crate) fn roles(&self) -> EnabledRoles {
+        self.catalog().enabled_in(self.host.settings())
+    }
+
+    pub(crate) fn user_of(&self, role: u32) -> Result<User, SqlError> {
+        let user = self.catalog().role(role).map(|role| role.user());
+        user.ok_or_else(|| SqlError::new(code::UNDEFINED_OBJECT, format!("role with OID {role} does not exist")))
+    }
+
+    /// The transaction's schema changes. REQUIRES: [`Ddl::begin_ddl`].
+    pub(crate) fn state(&mut self) -> Result<&mut DdlState, SqlError> {
+        self.host.state().ok_or_else(|| SqlError::internal("the transaction has not begun DDL"))
+    }
+
+    pub(crate) fn notice(&mut self, message: impl Into<String>) {
+        self.host.notice(message.into());
+    }
+
+    pub(crate) fn warning(&mut self, warning: SqlError) {
+        self.host.warning(warning);
+    }
+
+    pub(crate) fn running(&self, params: Arc<[Datum]>) -> Running {
+        self.host.running(params)
+    }
+
+    /// [`Host::serve`] for work that has a result.
+    pub(crate) async fn serve<T: Send>(
+        &mut self,
+        routines: Option<Arc<Routines>>,
+        tables: &[u32],
+        work: impl Future<Output = Result<T, SqlError>> + Send,
+    ) -> Result<T, SqlError> {
+        let mut result = None;
+        let work = async { work.await.map(|value| result = Some(value)) };
+        self.host.serve(routines, tables, Box::pin(work)).await?;
+        Ok(result.expect("the host succeeds only if the work has finished"))
+    }
+}
+
+/// The result of a statement that succeeded.
+pub(crate) fn done(tag: impl Into<String>) -> Result<CommandTag, SqlError> {
+    Ok(tag.into())
+}

@@ -1,0 +1,128 @@
+//! CREATE TABLE, and CREATE TABLE AS.
+
+use std::sync::Arc;
+
+use sql_catalog::{Descriptor, OnCommit, Table, TableDescriptor};
+use sql_error::{SqlError, code};
+use sql_parser::{NewRelation, Statement, TableElement};
+use sql_types::{Datum, Type};
+use sqlparser::ast;
+
+use crate::build::{TableBuilder, blank_table, name_of_column, table_builder};
+use crate::context::{CommandTag, Ddl, done};
+use crate::foreign_key::put_foreign_key;
+use crate::names::exists_already;
+use crate::storage_parameters::{self, Target};
+use crate::temporary::place_object;
+
+pub(crate) async fn create_table(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    new: &NewRelation,
+    elements: &[TableElement],
+) -> Result<CommandTag, SqlError> {
+    if let Some(blank) = begin_relation(ddl, new, new.is_temporary, false).await? {
+        let mut builder = table_builder(ddl, &blank, statement);
+        builder.add_elements(elements).await?;
+        put_new_table(ddl, builder).await?;
+    }
+    done("CREATE TABLE")
+}
+
+/// `params` are the statement's; none for WITH NO DATA.
+pub(crate) async fn create_table_as(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    new: &NewRelation,
+    query: &ast::Query,
+    params: Option<&Arc<[Datum]>>,
+) -> Result<CommandTag, SqlError> {
+    let Some(blank) = begin_relation(ddl, new, new.is_temporary, false).await? else {
+        return done("CREATE TABLE AS");
+    };
+
+    let query = statement.inner(ast::Statement::Query(Box::new(query.clone())));
+    let columns = ddl.host.plan_source(&query, params.map_or(&[], |params| &params[..])).await?;
+    let mut builder = table_builder(ddl, &blank, statement);
+    add_columns_of_query(&mut builder, &new.columns, columns.iter().map(|(name, ty)| (name.as_str(), ty)))?;
+    let table = put_new_table(ddl, builder).await?;
+
+    let Some(params) = params else { return done("CREATE TABLE AS") };
+    done(format!("SELECT {}", ddl.host.insert_source(table, params).await?))
+}
+
+/// The descriptor, with nothing in it yet, of a table or a view that is to be made; none if it exists and may.
+pub(crate) async fn begin_relation(
+    ddl: &mut Ddl<'_>,
+    new: &NewRelation,
+    is_temporary: bool,
+    is_view: bool,
+) -> Result<Option<TableDescriptor>, SqlError> {
+    let (schema_id, name) = place_object(ddl, &new.name, is_temporary).await?;
+    let catalog = ddl.catalog();
+    if new.on_commit.is_some() && !catalog.is_temporary(schema_id) {
+        return Err(SqlError::new(code::INVALID_TABLE_DEFINITION, "ON COMMIT can only be used on temporary tables"));
+    }
+    if catalog.relation(schema_id, &name).is_some() {
+        if !new.if_not_exists {
+            return Err(exists_already(&name));
+        }
+        ddl.notice(format!("relation \"{name}\" already exists, skipping"));
+        return Ok(None);
+    }
+    crate::user_type::check_no_type(&catalog, schema_id, &name)?;
+    if new.is_unlogged && catalog.is_temporary(schema_id) {
+        let message = "only temporary relations may be created in temporary schemas";
+        return Err(SqlError::new(code::INVALID_TABLE_DEFINITION, message));
+    }
+    let target = if is_view { Target::View } else { Target::Table };
+    let options = storage_parameters::of_new_relation(&new.options, target)?;
+    let on_commit = match new.on_commit {
+        Some(ast::OnCommit::DeleteRows) => Some(OnCommit::DeleteRows),
+        Some(ast::OnCommit::Drop) => Some(OnCommit::Drop),
+        _ => None,
+    };
+    if on_commit.is_some() {
+        ddl.host.expect_commit_actions();
+    }
+    Ok(Some(TableDescriptor {
+        options,
+        on_commit,
+        is_unlogged: new.is_unlogged,
+        ..blank_table(ddl, schema_id, name).await?
+    }))
+}
+
+/// Writes a new table with all that belongs to it. One without a primary key gets a hidden row ID.
+pub(crate) async fn put_new_table(ddl: &mut Ddl<'_>, mut builder: TableBuilder<'_>) -> Result<Arc<Table>, SqlError> {
+    if !builder.table.has_primary_key {
+        builder.set_row_id().await?;
+    }
+    builder.verify()?;
+    for sequence in builder.sequences {
+        ddl.put_descriptor(Descriptor::Sequence(sequence)).await?;
+    }
+    ddl.mark_created(builder.table.id);
+    let mut table = ddl.put_table(builder.table).await?;
+    ddl.begin_indexes(&table).await?;
+    for key in &builder.foreign_keys {
+        table = put_foreign_key(ddl, builder.statement, &table, key, false).await?;
+    }
+    Ok(table)
+}
+
+/// Gives a table the columns of a query, the first ones under other names.
+pub(crate) fn add_columns_of_query<'c>(
+    builder: &mut TableBuilder<'_>,
+    names: &[ast::Ident],
+    columns: impl ExactSizeIterator<Item = (&'c str, &'c Type)>,
+) -> Result<(), SqlError> {
+    if names.len() > columns.len() {
+        return Err(SqlError::syntax("too many column names were specified"));
+    }
+    for (place, (name, ty)) in columns.enumerate() {
+        let name = name_of_column(names.get(place).unwrap_or(&ast::Ident::with_quote('"', name)))?;
+        builder.add_plain_column(&name, ty)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,235 @@
+//! Sends each DDL statement to the module of its object.
+
+use std::sync::Arc;
+
+use sql_bind::normalize;
+use sql_catalog::SchemaDescriptor;
+use sql_context::names::quote_identifier;
+use sql_error::SqlError;
+use sql_parser::{
+    AccessStatement, GrantClauses, ObjectStatement, RoutineStatement, Statement, StatementKind, TableStatement,
+};
+use sql_types::Datum;
+use sqlparser::ast;
+
+use crate::alter::alter_table;
+use crate::comment::comment;
+use crate::context::{CommandTag, Ddl, done};
+use crate::create::{create_table, create_table_as};
+use crate::drop::{drop_database, drop_objects};
+use crate::extension::{create_extension, drop_extensions};
+use crate::grant::{alter_default_privileges, grant_privileges};
+use crate::host::Scope;
+use crate::index::{create_index, rename_index};
+use crate::kept::check_kept_literals;
+use crate::ownership::{drop_owned, reassign_owned};
+use crate::policy::put_policy;
+use crate::reindex;
+use crate::rename_schema::rename_schema;
+use crate::role::{alter_role, configure, create_role, drop_roles, grant_roles, rename_role};
+use crate::routine::{alter_routine, create_routine, drop_routines};
+use crate::schema::{
+    create_database, create_schema, limit_database_connections, rename_database, set_database_owner, set_schema_owner,
+    turn_of,
+};
+use crate::schema_usage::require_schema_usage;
+use crate::sequence::{alter_sequence, create_sequence};
+use crate::statistics::run_statistics_statement;
+use crate::trigger::{create_trigger, drop_named_part, rename_part};
+use crate::truncate::truncate;
+use crate::user_type::run_type_statement;
+use crate::view::{create_materialized_view, create_view, refresh, refresh_concurrently};
+
+/// Executes `kind`, which is `statement` or an element of it. Returns the command tag.
+///
+/// # Errors
+/// 0A000 if it is not supported DDL, and the errors of the statement.
+pub async fn execute(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    kind: &StatementKind,
+    params: &Arc<[Datum]>,
+) -> Result<CommandTag, SqlError> {
+    match kind {
+        StatementKind::Table(table) => {
+            check_kept_literals(ddl, statement)?;
+            Box::pin(run_table_statement(ddl, statement, table, params)).await
+        }
+        StatementKind::Type(user_type) => {
+            check_kept_literals(ddl, statement)?;
+            Box::pin(run_type_statement(ddl, user_type)).await
+        }
+        StatementKind::CreateSchema { if_not_exists, name, owner, elements } => {
+            if let Some(schema) = Box::pin(create_schema(ddl, name.as_ref(), owner.as_ref(), *if_not_exists)).await? {
+                Box::pin(fill_schema(ddl, statement, &schema, elements)).await?;
+            }
+            done("CREATE SCHEMA")
+        }
+        StatementKind::Object(object) => Box::pin(run_object_statement(ddl, statement, object)).await,
+        StatementKind::Sql(sql) => Box::pin(run_ddl(ddl, statement, sql)).await,
+        _ => Err(SqlError::unsupported(statement.verbs())),
+    }
+}
+
+/// Executes the statements within CREATE SCHEMA, as the schema's owner and with the schema first on the search path.
+async fn fill_schema(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    schema: &SchemaDescriptor,
+    elements: &[StatementKind],
+) -> Result<(), SqlError> {
+    if elements.is_empty() {
+        return Ok(());
+    }
+    check_kept_literals(ddl, statement)?;
+    let turns = elements.iter().map(|element| Ok((turn_of(element, &schema.name)?, element)));
+    let mut elements = turns.collect::<Result<Vec<_>, SqlError>>()?;
+    elements.sort_by_key(|(turn, _)| *turn);
+    let path: Vec<String> =
+        [&schema.name].into_iter().chain(&ddl.view().search_path).map(|name| quote_identifier(name)).collect();
+    let values = [("search_path".to_owned(), path.join(", "))];
+
+    ddl.host.enter(Scope::Settings { user: Some(ddl.user_of(schema.owner)?), values: values.into() })?;
+    for (_, element) in elements {
+        require_schema_usage(ddl, element).await?;
+        Box::pin(execute(ddl, statement, element, &Arc::from([]))).await?;
+    }
+    ddl.host.leave();
+    Ok(())
+}
+
+/// Executes a statement that changes the catalog, or whatever else has no plan.
+async fn run_ddl(ddl: &mut Ddl<'_>, statement: &Statement, sql: &ast::Statement) -> Result<CommandTag, SqlError> {
+    match sql {
+        ast::Statement::CreateIndex(create) => {
+            check_kept_literals(ddl, statement)?;
+            create_index(ddl, statement, create).await
+        }
+        ast::Statement::CreateSequence { .. } => create_sequence(ddl, sql, &statement.annotations).await,
+        ast::Statement::Drop { .. } => drop_objects(ddl, sql).await,
+        ast::Statement::Truncate(tables) => truncate(ddl, tables).await,
+        _ => Err(SqlError::unsupported(statement.verbs())),
+    }
+}
+
+/// Executes a statement that makes or changes a table or a view.
+async fn run_table_statement(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    about_table: &TableStatement,
+    params: &Arc<[Datum]>,
+) -> Result<CommandTag, SqlError> {
+    match about_table {
+        TableStatement::Create { new, elements } => create_table(ddl, statement, new, elements).await,
+        TableStatement::CreateAs { new, query, with_data } => {
+            create_table_as(ddl, statement, new, query, with_data.then_some(params)).await
+        }
+        TableStatement::CreateView { new, query, or_replace } => {
+            create_view(ddl, statement, new, query, *or_replace).await
+        }
+        TableStatement::CreateMaterialized { new, query, with_data } => {
+            create_materialized_view(ddl, statement, new, query, *with_data).await
+        }
+        TableStatement::Refresh { name, concurrently: true, .. } => refresh_concurrently(ddl, name).await,
+        TableStatement::Refresh { name, with_data, .. } => refresh(ddl, name, *with_data).await,
+        TableStatement::Reindex { kind, name } => reindex::reindex(ddl, *kind, name).await,
+        TableStatement::Alter { kind, if_exists, name, changes } => {
+            alter_table(ddl, statement, (*kind, name), *if_exists, changes).await
+        }
+    }
+}
+
+/// Executes a statement that makes or changes any other object.
+async fn run_object_statement(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    about: &ObjectStatement,
+) -> Result<CommandTag, SqlError> {
+    match about {
+        ObjectStatement::Comment { target, text } => comment(ddl, target, text.clone()).await,
+        ObjectStatement::AlterSequence { if_exists, name, change } => {
+            alter_sequence(ddl, name, *if_exists, change).await
+        }
+        ObjectStatement::CreateDatabase { if_not_exists, name, options } => {
+            create_database(ddl, normalize(name), *if_not_exists, options).await
+        }
+        ObjectStatement::LimitConnections { name, limit } => limit_database_connections(ddl, name, limit).await,
+        ObjectStatement::DropDatabase { name, if_exists, force } => {
+            drop_database(ddl, &normalize(name), *if_exists, *force).await
+        }
+        ObjectStatement::SetOwner { kind: ast::ObjectType::Schema, name, owner } => {
+            set_schema_owner(ddl, name, owner).await
+        }
+        ObjectStatement::SetOwner { name, owner, .. } => set_database_owner(ddl, name, owner).await,
+        ObjectStatement::Rename { kind: ast::ObjectType::Schema, name, new } => {
+            Box::pin(rename_schema(ddl, name, normalize(new))).await
+        }
+        ObjectStatement::Rename { name, new, .. } => rename_database(ddl, name, normalize(new)).await,
+        ObjectStatement::RenameIndex { if_exists, name, new } => {
+            rename_index(ddl, name, *if_exists, normalize(new)).await
+        }
+        ObjectStatement::Access(about) => Box::pin(run_access_statement(ddl, statement, about)).await,
+        ObjectStatement::Routine(about) => Box::pin(run_routine_statement(ddl, statement, about)).await,
+        ObjectStatement::Statistics(about) => Box::pin(run_statistics_statement(ddl, about)).await,
+        ObjectStatement::DropPart { part, if_exists } => drop_named_part(ddl, part, *if_exists).await,
+        ObjectStatement::RenamePart { part, name } => rename_part(ddl, part, normalize(name)).await,
+    }
+}
+
+async fn run_access_statement(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    about: &AccessStatement,
+) -> Result<CommandTag, SqlError> {
+    let verb = |change: &GrantClauses| if change.is_grant { "GRANT" } else { "REVOKE" };
+    match about {
+        AccessStatement::CreateRole { name, is_user, options } => {
+            create_role(ddl, normalize(name), *is_user, options).await
+        }
+        AccessStatement::AlterRole { role, options } => alter_role(ddl, role, options).await,
+        AccessStatement::RenameRole { role, name } => rename_role(ddl, role, normalize(name)).await,
+        AccessStatement::DropRoles { roles, if_exists } => drop_roles(ddl, roles, *if_exists).await,
+        AccessStatement::Configure { role, database, change } => {
+            configure(ddl, role.as_ref(), database.as_ref(), change).await
+        }
+        AccessStatement::Membership { roles, change } => {
+            grant_roles(ddl, roles, change).await.and(done(format!("{} ROLE", verb(change))))
+        }
+        AccessStatement::Privileges { privileges, class, objects, change } => {
+            grant_privileges(ddl, privileges, *class, objects, change).await.and(done(verb(change)))
+        }
+        AccessStatement::DefaultPrivileges { roles, schemas, privileges, class, change } => {
+            alter_default_privileges(ddl, (roles, schemas), privileges, *class, change).await
+        }
+        AccessStatement::ReassignOwned { roles, to } => reassign_owned(ddl, roles, to).await,
+        AccessStatement::DropOwned { roles, cascade } => drop_owned(ddl, roles, *cascade).await,
+        AccessStatement::Policy(clauses) => {
+            check_kept_literals(ddl, statement)?;
+            put_policy(ddl, clauses).await
+        }
+    }
+}
+
+async fn run_routine_statement(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    about: &RoutineStatement,
+) -> Result<CommandTag, SqlError> {
+    match about {
+        RoutineStatement::Create(new) => create_routine(ddl, new).await,
+        RoutineStatement::Alter { routine, change } => alter_routine(ddl, routine, change).await,
+        RoutineStatement::Drop { routines, if_exists, cascade } => {
+            drop_routines(ddl, routines, *if_exists, *cascade).await
+        }
+        RoutineStatement::CreateTrigger(new) => {
+            check_kept_literals(ddl, statement)?;
+            create_trigger(ddl, new).await
+        }
+        RoutineStatement::CreateExtension { name, if_not_exists, schema, version } => {
+            create_extension(ddl, normalize(name), *if_not_exists, schema.as_ref(), version.as_deref()).await
+        }
+        RoutineStatement::DropExtensions { names, if_exists, cascade } => {
+            drop_extensions(ddl, names, *if_exists, *cascade).await
+        }
+    }
+}

@@ -1,0 +1,176 @@
+//! The definition of a foreign key.
+//!
+//! The referenced table is locked too, though its descriptor does not change: whoever deletes its rows must have heard of the constraint.
+
+use std::sync::Arc;
+
+use sql_bind::{find_table, name_parts, normalize};
+use sql_catalog::{
+    ColumnDescriptor, ForeignKeyDescriptor, IndexDescriptor, Privileges, ReferentialAction, Table, TableDescriptor,
+};
+use sql_error::{SqlError, code};
+use sql_parser::Statement;
+use sql_types::{PgType, common_type};
+use sqlparser::ast::{self, Ident};
+
+use crate::build::constraint_name;
+use crate::context::Ddl;
+use crate::index_definition::deferrability;
+use crate::verify::verify_foreign_key;
+
+/// Gives a locked table a foreign key, and verifies its rows unless that is NOT VALID.
+pub(crate) async fn add_foreign_key(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    table: &Table,
+    key: &ast::ForeignKeyConstraint,
+    not_valid: bool,
+) -> Result<Arc<Table>, SqlError> {
+    let table = put_foreign_key(ddl, statement, table, key, not_valid).await?;
+    if let Some(added) = table.foreign_keys.last().filter(|_| !not_valid) {
+        verify_foreign_key(ddl, &table, added).await?;
+    }
+    Ok(table)
+}
+
+/// The same without a look at the rows.
+pub(crate) async fn put_foreign_key(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    table: &Table,
+    key: &ast::ForeignKeyConstraint,
+    not_valid: bool,
+) -> Result<Arc<Table>, SqlError> {
+    let parts = name_parts(&key.foreign_table)?;
+    let id = ddl.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await?.id;
+    let referenced =
+        ddl.locked_table_if(id, |roles, table| roles.require_on_columns(table, &[], Privileges::REFERENCES)).await?;
+    check_kinds(ddl, table, &referenced)?;
+    let columns = column_ids(table, &key.columns)?;
+    let (index, referenced_columns) = referenced_key(&referenced, &key.referred_columns)?;
+    let positions: Vec<usize> = referenced_columns.iter().filter_map(|id| referenced.position_of_id(*id)).collect();
+    ddl.roles().require_on_columns(&referenced, &positions, Privileges::REFERENCES)?;
+    if columns.len() != referenced_columns.len() {
+        return Err(invalid("number of referencing and referenced columns for foreign key disagree"));
+    }
+    let set_on_delete = column_ids(table, statement.annotations.set_on_delete(key))?;
+    if set_on_delete.iter().any(|id| !columns.contains(id)) {
+        let message = "a column referenced in ON DELETE SET action must be part of foreign key";
+        return Err(SqlError::new(code::INVALID_COLUMN_REFERENCE, message));
+    }
+    let names: Vec<String> = key.columns.iter().map(normalize).collect();
+    let added = ForeignKeyDescriptor {
+        name: constraint_name(table, key.name.as_ref().map(normalize), &names.join("_"), "fkey")?,
+        id: ddl.node.manager.allocate_id().await?,
+        columns,
+        referenced_table: referenced.id,
+        referenced_columns,
+        referenced_index: index.id,
+        on_delete: action(key.on_delete),
+        set_on_delete,
+        on_update: action(key.on_update),
+        is_match_full: key.match_kind == Some(ast::ConstraintReferenceMatchKind::Full),
+        deferrability: deferrability(key.characteristics)?,
+        not_valid,
+    };
+    check_columns(&added, table, &referenced)?;
+    let mut table = table.descriptor().clone();
+    table.foreign_keys.push(added);
+    ddl.put_table(table).await
+}
+
+fn check_kinds(ddl: &mut Ddl<'_>, table: &Table, referenced: &Table) -> Result<(), SqlError> {
+    if referenced.view.is_some() {
+        let message = format!("referenced relation \"{}\" is not a table", referenced.name);
+        return Err(SqlError::new(code::WRONG_OBJECT_TYPE, message));
+    }
+    let catalog = ddl.context().catalog;
+    let kind = match (catalog.is_temporary(table.schema_id), catalog.is_temporary(referenced.schema_id)) {
+        (true, false) => "temporary",
+        (false, true) => "permanent",
+        _ if referenced.on_commit.is_some() && table.on_commit != referenced.on_commit => {
+            return Err(SqlError::unsupported("a foreign key between tables with different ON COMMIT settings"));
+        }
+        _ => return Ok(()),
+    };
+    let message = format!("constraints on {kind} tables may reference only {kind} tables");
+    Err(SqlError::new(code::INVALID_TABLE_DEFINITION, message))
+}
+
+/// Refuses a foreign key between columns that do not compare by their keys, or whose actions would write a generated one.
+pub(crate) fn check_columns(
+    key: &ForeignKeyDescriptor,
+    table: &TableDescriptor,
+    referenced: &TableDescriptor,
+) -> Result<(), SqlError> {
+    let pairs = key.columns.iter().zip(&key.referenced_columns);
+    for (own, other) in pairs.filter_map(|(own, other)| table.column_by_id(*own).zip(referenced.column_by_id(*other))) {
+        let sets = key.on_update.writes() || (key.on_delete.writes() && key.on_delete != ReferentialAction::Cascade);
+        if own.generated.is_some() && sets {
+            return Err(SqlError::syntax("invalid action for foreign key constraint containing generated column"));
+        }
+        if !have_equal_keys(own, other) {
+            let (types, names) =
+                (format!("{} and {}", own.ty, other.ty), format!("\"{}\" and \"{}\"", own.name, other.name));
+            return Err(match common_type([own.ty, other.ty].into_iter()) {
+                Ok(_) => SqlError::unsupported(format!("a foreign key between columns of the types {types}")),
+                Err(_) => SqlError::new(
+                    code::DATATYPE_MISMATCH,
+                    format!("foreign key constraint \"{}\" cannot be implemented", key.name),
+                )
+                .detail(format!("Key columns {names} are of incompatible types: {types}.")),
+            });
+        }
+    }
+    Ok(())
+}
+
+fn have_equal_keys(one: &ColumnDescriptor, other: &ColumnDescriptor) -> bool {
+    let are_both = |is_such: fn(PgType) -> bool| is_such(one.ty) && is_such(other.ty);
+    one.ty == other.ty || are_both(PgType::is_integer) || are_both(|ty| matches!(ty, PgType::Text | PgType::Varchar))
+}
+
+/// The unique index on these columns, or the primary key if none are named; and the IDs of the columns.
+fn referenced_key<'t>(table: &'t Table, names: &[Ident]) -> Result<(&'t IndexDescriptor, Vec<u32>), SqlError> {
+    let of_table = format!("referenced table \"{}\"", table.name);
+    if names.is_empty() {
+        let missing = || SqlError::new(code::UNDEFINED_OBJECT, format!("there is no primary key for {of_table}"));
+        return table.primary_key().map(|index| (index, index.column_ids().collect())).ok_or_else(missing);
+    }
+    let ids = column_ids(table, names)?;
+    let fits = |index: &&IndexDescriptor| {
+        index.unique && index.column_ids().count() == ids.len() && index.column_ids().all(|id| ids.contains(&id))
+    };
+    let fitting = table.primary_key().into_iter().chain(&table.indexes).filter(fits);
+    match fitting.min_by_key(|index| !index.has_unique_keys()) {
+        Some(index) if index.has_unique_keys() => Ok((index, ids)),
+        Some(_) => {
+            let message = format!("cannot use a deferrable unique constraint for {of_table}");
+            Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message))
+        }
+        None => Err(invalid(&format!("there is no unique constraint matching given keys for {of_table}"))),
+    }
+}
+
+fn column_ids(table: &Table, names: &[Ident]) -> Result<Vec<u32>, SqlError> {
+    let id = |name: String| {
+        let message = format!("column \"{name}\" referenced in foreign key constraint does not exist");
+        let column = table.column(&name).filter(|column| !column.hidden);
+        column.map(|column| column.id).ok_or_else(|| SqlError::new(code::UNDEFINED_COLUMN, message))
+    };
+    names.iter().map(normalize).map(id).collect()
+}
+
+fn action(written: Option<ast::ReferentialAction>) -> ReferentialAction {
+    match written {
+        None | Some(ast::ReferentialAction::NoAction) => ReferentialAction::NoAction,
+        Some(ast::ReferentialAction::Restrict) => ReferentialAction::Restrict,
+        Some(ast::ReferentialAction::Cascade) => ReferentialAction::Cascade,
+        Some(ast::ReferentialAction::SetNull) => ReferentialAction::SetNull,
+        Some(ast::ReferentialAction::SetDefault) => ReferentialAction::SetDefault,
+    }
+}
+
+fn invalid(message: &str) -> SqlError {
+    SqlError::new(code::INVALID_FOREIGN_KEY, message)
+}

@@ -1,0 +1,359 @@
+//! GRANT and REVOKE of privileges, and ALTER DEFAULT PRIVILEGES.
+//!
+//! A table is locked for it as for ALTER TABLE, so that once a REVOKE is acknowledged no transaction has what it took.
+//!
+//! Source: PostgreSQL 15 manual on these statements.
+
+use sql_bind::{find_type_named, name_parts, normalize};
+use sql_catalog::pg_catalog::Context;
+use sql_catalog::{
+    Acl, AclItem, DefaultPrivileges, Descriptor, ObjectKind, PUBLIC, Privileges, RelationRef, Securable, grant, revoke,
+};
+use sql_error::{SqlError, code};
+use sql_parser::{GrantClauses, GrantObjects, NamedPrivilege, ObjectClass};
+use sqlparser::ast::{Ident, ObjectName, Owner};
+
+use crate::context::{CommandTag, Ddl, done};
+use crate::names::resolve;
+use crate::ownership::{grantees, own_role, role_of, unsaid};
+use crate::routine::routine_named;
+use crate::schema::{database_named, own_database, schema_named};
+
+/// Privileges on an object, or on its column of this name; and whether they were asked for as ALL.
+type Wanted = (Option<String>, Privileges, bool);
+
+pub(crate) async fn grant_privileges(
+    ddl: &mut Ddl<'_>,
+    named: &[NamedPrivilege],
+    class: ObjectClass,
+    objects: &GrantObjects,
+    change: &GrantClauses,
+) -> Result<(), SqlError> {
+    if change
+        .grantor
+        .as_ref()
+        .map(|role| role_of(ddl, role))
+        .transpose()?
+        .is_some_and(|role| role.id != ddl.host.settings().user().id)
+    {
+        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "grantor must be current user"));
+    }
+    for id in granted_objects(ddl, class, objects).await? {
+        // A first time to see whether anything changes: whoever may grant nothing must not lock a table.
+        let Some(old) = ddl.catalog().descriptor(id) else { continue };
+        let (new, mut warnings) = with_privileges(ddl, old.clone(), named, change)?;
+        let is_owner = old.securable().is_some_and(|object| ddl.roles().has(object.owner));
+        if (is_owner || new != old)
+            && let Some(object) = ddl.descriptor_to_change(id).await?
+        {
+            let new;
+            (new, warnings) = with_privileges(ddl, object, named, change)?;
+            ddl.put_descriptor(new).await?;
+        }
+        warnings.into_iter().for_each(|warning| ddl.warning(warning));
+    }
+    Ok(())
+}
+
+/// The OIDs of what privileges are granted on.
+async fn granted_objects(ddl: &mut Ddl<'_>, class: ObjectClass, objects: &GrantObjects) -> Result<Vec<u32>, SqlError> {
+    let (context, mut ids) = (ddl.context(), Vec::new());
+    match objects {
+        GrantObjects::Named(names) => {
+            return names.iter().map(|name| granted_object(ddl, &context, class, name)).collect();
+        }
+        GrantObjects::Routines(names) => {
+            return names.iter().map(|name| routine_named(ddl, name).map(|routine| routine.id)).collect();
+        }
+        GrantObjects::InSchemas(schemas) => {
+            let catalog = &context.catalog;
+            let is_such = |id: &u32| match (class, catalog.routine(*id)) {
+                (ObjectClass::Table, _) => catalog.table(*id).is_some(),
+                (ObjectClass::Sequence, _) => catalog.sequence(*id).is_some(),
+                (_, routine) => routine.is_some_and(|routine| {
+                    class == ObjectClass::Routine || routine.is_procedure == (class == ObjectClass::Procedure)
+                }),
+            };
+            for schema in schemas {
+                let schema = schema_named(ddl, &normalize(schema))?;
+                catalog.require_schema_usage(&ddl.roles(), schema.id)?;
+                ids.extend(catalog.contents_of(schema.id).filter(is_such));
+            }
+        }
+    }
+    Ok(ids)
+}
+
+fn granted_object(
+    ddl: &Ddl<'_>,
+    Context { catalog, session }: &Context,
+    class: ObjectClass,
+    name: &ObjectName,
+) -> Result<u32, SqlError> {
+    let parts = name_parts(name)?;
+    let own = parts.join(".");
+    match class {
+        ObjectClass::Database | ObjectClass::Schema if parts.len() > 1 => {
+            Err(SqlError::syntax(format!("improper qualified name: {own}")))
+        }
+        ObjectClass::Database => database_named(ddl, &own).map(|database| database.id),
+        ObjectClass::Schema => schema_named(ddl, &own).map(|schema| schema.id),
+        ObjectClass::Type => match find_type_named(catalog, session, &parts)? {
+            Some(ty) if ty.is_array() => {
+                Err(SqlError::new(code::INVALID_GRANT_OPERATION, "cannot set privileges of array types"))
+            }
+            Some(ty) => Ok(ty.oid()),
+            None if sql_types::from_sql_name(&own).is_some() => {
+                Err(SqlError::unsupported("a privilege on a built-in type"))
+            }
+            None => Err(SqlError::new(code::UNDEFINED_OBJECT, format!("type \"{own}\" does not exist"))),
+        },
+        _ => match resolve(catalog, session, name)?.0 {
+            Some(RelationRef::Sequence(id)) => Ok(id),
+            Some(RelationRef::Table(id)) if class == ObjectClass::Table => Ok(id),
+            Some(_) => {
+                let kind = if class == ObjectClass::Table { "table" } else { "sequence" };
+                Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{own}\" is not a {kind}")))
+            }
+            None if parts[0].starts_with("pg_") || parts[0] == "information_schema" => {
+                Err(SqlError::unsupported("a privilege on a system table"))
+            }
+            None => Err(SqlError::new(code::UNDEFINED_TABLE, format!("relation \"{own}\" does not exist"))),
+        },
+    }
+}
+
+/// What a statement makes of an object, and what its client is warned of.
+fn with_privileges(
+    ddl: &Ddl<'_>,
+    mut object: Descriptor,
+    named: &[NamedPrivilege],
+    change: &GrantClauses,
+) -> Result<(Descriptor, Vec<SqlError>), SqlError> {
+    let (old, grantees, mut warnings) = (object.clone(), grantees_of(ddl, change)?, Vec::new());
+    let Some(whole) = old.securable() else { return Ok((object, warnings)) };
+    let (table, roles) = (if let Descriptor::Table(table) = &old { Some(table) } else { None }, ddl.roles());
+    for (column, privileges, is_all) in wanted(named, whole.kind)? {
+        let position = column.map(|name| {
+            let missing = || {
+                SqlError::new(
+                    code::UNDEFINED_COLUMN,
+                    format!("column \"{name}\" of relation \"{}\" does not exist", whole.name),
+                )
+            };
+            table
+                .and_then(|table| table.columns.iter().position(|own| own.name == name && !own.hidden))
+                .ok_or_else(missing)
+        });
+        let position = position.transpose()?;
+        let of_column = table.zip(position).map(|(table, at)| table.securable_column(&table.columns[at]));
+        let lists = Vec::from_iter(of_column.into_iter().chain([whole]));
+        if !roles.has(whole.owner) && lists.iter().all(|list| roles.privileges_on(*list).is_empty()) {
+            return Err(whole.denied());
+        }
+        let (grantor, allowed) = best_grantor(ddl, &lists, privileges);
+        warnings.extend(shortfall(change.is_grant, whole.name, allowed.is_empty(), allowed != privileges && !is_all));
+        for (at, acl) in object.acls_mut().into_iter().enumerate() {
+            // What is revoked on a table is on its columns too.
+            if at == position.map_or(0, |position| position + 1) || (position.is_none() && !change.is_grant) {
+                let kind = if at == 0 { whole.kind } else { ObjectKind::Column };
+                let mut items = acl.items(kind, whole.owner);
+                apply(&mut items, (grantor, whole.owner), &grantees, allowed, change)?;
+                *acl = Acl(Some(items).filter(|items| at == 0 || !items.is_empty()));
+            }
+        }
+    }
+    Ok((object, warnings))
+}
+
+fn grantees_of(ddl: &Ddl<'_>, change: &GrantClauses) -> Result<Vec<u32>, SqlError> {
+    let grantees = grantees(ddl, &change.grantees)?;
+    if change.is_grant && change.has_option && grantees.contains(&PUBLIC) {
+        return Err(SqlError::new(code::INVALID_GRANT_OPERATION, "grant options can only be granted to roles"));
+    }
+    Ok(grantees)
+}
+
+/// The one among the session's roles that may grant the most of these privileges by these lists of an object, and which those are.
+fn best_grantor(ddl: &Ddl<'_>, lists: &[Securable<'_>], wanted: Privileges) -> (u32, Privileges) {
+    let roles = ddl.roles();
+    if roles.has(lists[0].owner) {
+        return (lists[0].owner, wanted);
+    }
+    let items: Vec<AclItem> = lists
+        .iter()
+        .flat_map(|list| list.acl.items(list.kind, list.owner))
+        .filter(|item| roles.has(item.grantee))
+        .collect();
+    let of = |role: u32| {
+        items.iter().filter(|item| item.grantee == role).fold(Privileges::NONE, |all, item| all | item.grantable)
+            & wanted
+    };
+    let candidates = items.iter().map(|item| item.grantee).chain([roles.id]).map(|role| (role, of(role)));
+    candidates.max_by_key(|(_, allowed)| allowed.each().count()).unwrap_or((roles.id, Privileges::NONE))
+}
+
+pub(crate) async fn alter_default_privileges(
+    ddl: &mut Ddl<'_>,
+    (roles, schemas): (&[Owner], &[Ident]),
+    named: &[NamedPrivilege],
+    class: ObjectClass,
+    change: &GrantClauses,
+) -> Result<CommandTag, SqlError> {
+    let invalid = |message: &str| Err(SqlError::new(code::INVALID_GRANT_OPERATION, message));
+    let kind = match class {
+        ObjectClass::Table => ObjectKind::Table,
+        ObjectClass::Sequence => ObjectKind::Sequence,
+        ObjectClass::Type => ObjectKind::Type,
+        ObjectClass::Schema if schemas.is_empty() => ObjectKind::Schema,
+        ObjectClass::Schema | ObjectClass::Database => {
+            return invalid("cannot use IN SCHEMA clause when using GRANT/REVOKE ON SCHEMAS");
+        }
+        ObjectClass::Function | ObjectClass::Procedure | ObjectClass::Routine => ObjectKind::Routine,
+    };
+    let [(None, privileges, _)] = wanted(named, kind)?[..] else {
+        return invalid("default privileges cannot be set for columns");
+    };
+    ddl.begin_ddl().await?;
+    let roles = if roles.is_empty() { &[Owner::CurrentUser] } else { roles };
+    let roles = roles.iter().map(|role| own_role(ddl, role)).collect::<Result<Vec<_>, _>>()?;
+    let mut schemas = schemas
+        .iter()
+        .map(|name| schema_named(ddl, &normalize(name)).map(|schema| schema.id))
+        .collect::<Result<Vec<_>, _>>()?;
+    schemas.extend(schemas.is_empty().then_some(0));
+    let mut database = own_database(ddl)?;
+    for (role, schema_id) in
+        roles.iter().flat_map(|role| schemas.iter().map(|schema| (*role, *schema))).collect::<Vec<_>>()
+    {
+        let known = database
+            .default_privileges
+            .extract_if(.., |entry| (entry.role, entry.schema_id, entry.kind) == (role, schema_id, kind))
+            .next();
+        let mut entry = match known {
+            Some(entry) => entry,
+            None => DefaultPrivileges {
+                id: ddl.node.manager.allocate_id().await?,
+                role,
+                schema_id,
+                kind,
+                items: unsaid(kind, role, schema_id),
+            },
+        };
+        apply(&mut entry.items, (role, role), &grantees_of(ddl, change)?, privileges, change)?;
+        entry.items.sort_by_key(|item| item.grantee);
+        database.default_privileges.extend(Some(entry).filter(|entry| entry.items != unsaid(kind, role, schema_id)));
+    }
+    ddl.put_descriptor(Descriptor::Database(database)).await.and(done("ALTER DEFAULT PRIVILEGES"))
+}
+
+/// What a statement asks for on an object of this kind: on the whole of it first.
+fn wanted(named: &[NamedPrivilege], kind: ObjectKind) -> Result<Vec<Wanted>, SqlError> {
+    let mut all: Vec<Wanted> = Vec::new();
+    for (name, columns) in named {
+        let (name, kind) = (normalize(name), if columns.is_empty() { kind } else { ObjectKind::Column });
+        let unknown = || SqlError::syntax(format!("unrecognized privilege type \"{name}\""));
+        let privileges =
+            if name == "all" { kind.privileges() } else { Privileges::named(&name).ok_or_else(unknown)? };
+        if !kind.privileges().has_any(privileges) {
+            let message =
+                format!("invalid privilege type {} for {}", name.to_uppercase(), format!("{kind:?}").to_lowercase());
+            return Err(SqlError::new(code::INVALID_GRANT_OPERATION, message));
+        }
+        for column in columns.iter().map(|column| Some(normalize(column))).chain(columns.is_empty().then_some(None)) {
+            match all.iter_mut().find(|(own, ..)| *own == column) {
+                Some((_, earlier, _)) => *earlier = *earlier | privileges,
+                None => all.push((column, privileges, name == "all")),
+            }
+        }
+    }
+    all.sort_by_key(|(column, ..)| column.is_some());
+    Ok(all)
+}
+
+/// Grants or revokes privileges in the list of an object of this owner.
+fn apply(
+    items: &mut Vec<AclItem>,
+    (grantor, owner): (u32, u32),
+    grantees: &[u32],
+    privileges: Privileges,
+    change: &GrantClauses,
+) -> Result<(), SqlError> {
+    for grantee in grantees {
+        let item = AclItem::new(*grantee, grantor, privileges);
+        match (change.is_grant, change.has_option) {
+            (true, false) => grant(items, item),
+            (true, true) => {
+                check_no_circle(items, item, owner)?;
+                grant(items, AclItem { grantable: privileges, ..item });
+            }
+            (false, false) => revoke(items, item, owner, change.cascade)?,
+            (false, true) => revoke(
+                items,
+                AclItem { privileges: Privileges::NONE, grantable: privileges, ..item },
+                owner,
+                change.cascade,
+            )?,
+        }
+    }
+    Ok(())
+}
+
+/// Refuses to give grant options to a role that the grantor has its own from: the two would keep each other's after a REVOKE.
+fn check_no_circle(items: &[AclItem], new: AclItem, owner: u32) -> Result<(), SqlError> {
+    let options = |items: &[AclItem]| {
+        items.iter().filter(|item| item.grantee == new.grantor).fold(Privileges::NONE, |all, item| all | item.grantable)
+    };
+    let mut without = items.to_vec();
+    items
+        .iter()
+        .filter(|item| item.grantee == new.grantee)
+        .try_for_each(|item| revoke(&mut without, *item, owner, true))?;
+    if new.grantor != owner && (options(items) - options(&without)).has_any(new.privileges) {
+        return Err(SqlError::new(
+            code::INVALID_GRANT_OPERATION,
+            "grant options cannot be granted back to your own grantor",
+        ));
+    }
+    Ok(())
+}
+
+fn shortfall(is_grant: bool, name: &str, is_nothing: bool, is_partial: bool) -> Option<SqlError> {
+    let (code, verb) = if is_grant {
+        (code::PRIVILEGE_NOT_GRANTED, "were granted")
+    } else {
+        (code::PRIVILEGE_NOT_REVOKED, "could be revoked")
+    };
+    (is_nothing || is_partial).then(|| {
+        SqlError::new(code, format!("{} privileges {verb} for \"{name}\"", if is_nothing { "no" } else { "not all" }))
+    })
+}
+
+/// Grants on a new object what its owner has said is to be.
+pub(crate) fn apply_default_privileges(object: &mut Descriptor, Context { catalog, session }: &Context) {
+    let (Some(Securable { kind, owner, .. }), Some(database)) =
+        (object.securable(), catalog.database_by_id(session.database_id))
+    else {
+        return;
+    };
+    if matches!(object, Descriptor::Schema(schema) if schema.database_id != database.id) {
+        return;
+    }
+    let said = |schema_id| {
+        database
+            .default_privileges
+            .iter()
+            .find(|entry| (entry.role, entry.schema_id, entry.kind) == (owner, schema_id, kind))
+    };
+    let mut items = said(0).map_or_else(|| kind.default_acl(owner), |entry| entry.items.clone());
+    object
+        .schema_id()
+        .and_then(said)
+        .into_iter()
+        .flat_map(|entry| &entry.items)
+        .for_each(|item| grant(&mut items, *item));
+    items.sort_by_key(|item| item.grantee);
+    if let Some(acl) = object.acls_mut().into_iter().next().filter(|_| items != kind.default_acl(owner)) {
+        acl.0 = Some(items);
+    }
+}

@@ -1,0 +1,114 @@
+//! The interface between DDL and the owner of its transaction.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use futures::future::BoxFuture;
+use sql_catalog::{Catalog, CatalogPart, LockMode, RoutineDescriptor, Table, TableUse};
+use sql_context::{SessionBase, SessionView, User};
+use sql_error::SqlError;
+use sql_execute::Running;
+use sql_execute::routines::Routines;
+use sql_parser::Statement;
+use sql_types::{Datum, Type};
+use txn::Transaction;
+
+use crate::state::DdlState;
+
+/// Row work that may call user-defined routines.
+pub type Work<'a> = BoxFuture<'a, Result<(), SqlError>>;
+
+/// A role and settings that apply to a part of a statement.
+pub enum Scope {
+    /// A security-restricted operation as this role. Changes of settings are undone when it ends.
+    Restricted(User),
+    /// Overrides, as in a routine's SECURITY DEFINER and SET clauses.
+    Settings {
+        /// The role to act as; `None` keeps the current one.
+        user: Option<User>,
+        /// Names and values.
+        values: Vec<(String, String)>,
+    },
+}
+
+/// Provides DDL with a transaction, settings and a way to run user code.
+#[async_trait]
+pub trait Host: Send + Sync {
+    /// Begins the transaction, unless it is open.
+    async fn begin(&mut self) -> Result<(), SqlError>;
+
+    /// The transaction. REQUIRES: it has begun.
+    fn transaction(&mut self) -> Arc<Transaction>;
+
+    /// The catalog, including the transaction's own changes.
+    fn catalog(&self) -> Arc<Catalog>;
+
+    /// The transaction's schema changes; `None` before [`Host::begin_ddl_of`].
+    fn state(&mut self) -> Option<&mut DdlState>;
+
+    /// Prepares the transaction to change a part of the catalog.
+    async fn begin_ddl_of(&mut self, part: CatalogPart) -> Result<(), SqlError>;
+
+    /// Locks a table so that the transaction can change its descriptor.
+    async fn lock_for_ddl(&mut self, table: &Table) -> Result<(), SqlError>;
+
+    /// Takes a lock as LOCK TABLE does.
+    async fn lock_table(&mut self, table: &Table, mode: LockMode) -> Result<(), SqlError>;
+
+    /// Registers the tables that the statement reads, and those whose rows it locks or changes.
+    async fn use_tables(&mut self, tables: &[u32], row_modes: &[TableUse]) -> Result<(), SqlError>;
+
+    /// The current roles and settings.
+    fn settings(&self) -> &SessionBase;
+
+    /// The settings in the form that expressions use.
+    fn view(&self) -> Arc<SessionView>;
+
+    /// A setting's value, as SHOW prints it.
+    fn show_setting(&self, name: &str) -> Result<String, SqlError>;
+
+    /// Applies a scope until [`Host::leave`] or a rollback.
+    fn enter(&mut self, scope: Scope) -> Result<(), SqlError>;
+
+    /// Ends the innermost scope.
+    fn leave(&mut self);
+
+    /// Reports a notice.
+    fn notice(&mut self, message: String);
+
+    /// Reports a warning.
+    fn warning(&mut self, warning: SqlError);
+
+    /// The context for reading and writing rows. REQUIRES: the transaction has begun.
+    fn running(&self, params: Arc<[Datum]>) -> Running;
+
+    /// Whether rows may be bulk-loaded, because no other transaction can see the table's indexes.
+    fn may_load(&self, table: &Table) -> bool;
+
+    /// Runs work on `tables`, and executes the routines that it calls.
+    async fn serve(&mut self, routines: Option<Arc<Routines>>, tables: &[u32], work: Work<'_>) -> Result<(), SqlError>;
+
+    /// Like [`Host::serve`], for a table that is being altered and that the routines therefore must not use.
+    async fn serve_alteration(&mut self, running: &Running, table: u32, work: Work<'_>) -> Result<(), SqlError>;
+
+    /// Refuses a routine body whose meaning depends on `standard_conforming_strings`.
+    fn check_strings(&self, body: &str) -> Result<(), SqlError>;
+
+    /// Checks the body of a new routine.
+    async fn check_body(&mut self, routine: Arc<RoutineDescriptor>) -> Result<(), SqlError>;
+
+    /// Plans the query of CREATE TABLE AS. Returns the names and types of its columns.
+    async fn plan_source(&mut self, query: &Statement, params: &[Datum]) -> Result<Vec<(String, Type)>, SqlError>;
+
+    /// Inserts the rows of the query given to [`Host::plan_source`]. Returns their number.
+    async fn insert_source(&mut self, table: Arc<Table>, params: &Arc<[Datum]>) -> Result<u64, SqlError>;
+
+    /// Announces a temporary object. Fails in a security-restricted operation.
+    fn use_temporary_schema(&mut self) -> Result<(), SqlError>;
+
+    /// Announces a table with an ON COMMIT action.
+    fn expect_commit_actions(&mut self);
+
+    /// Whether the transaction may have written to a table.
+    fn may_have_written(&self, table: u32) -> bool;
+}

@@ -1,0 +1,288 @@
+//! What a statement asks of an index, be it by CREATE INDEX or by a constraint.
+
+use std::ops::RangeInclusive;
+
+use sql_bind::normalize;
+use sql_catalog::pg_catalog::Context;
+use sql_catalog::{Deferrability, Exclusion, IndexDescriptor, IndexMethod, Table};
+use sql_error::{SqlError, code};
+use sql_parser::{Annotations, ExclusionConstraint};
+use sqlparser::ast::{self, Expr, IndexOption, IndexType, SqlOption};
+
+use crate::qualifiers::parse_unqualified;
+use crate::storage_parameters::{Parameters, Target, validated};
+
+/// How many buckets a hash-sharded index may have, and has unless it says. Each is a range at least, and a request of every scan.
+const BUCKET_COUNTS: RangeInclusive<u32> = 2..=256;
+const DEFAULT_BUCKET_COUNT: u32 = 16;
+
+/// An index to be made.
+#[derive(Default)]
+pub(crate) struct IndexDefinition {
+    pub name: Option<String>,
+    pub elements: Vec<Element>,
+    /// The names behind INCLUDE.
+    pub included: Vec<String>,
+    pub method: IndexMethod,
+    pub predicate: Option<Expr>,
+    pub unique: bool,
+    pub nulls_not_distinct: bool,
+    /// Whether it belongs to a constraint.
+    pub constraint: bool,
+    pub deferrability: Deferrability,
+    pub exclusion: Option<Exclusion>,
+    pub bucket_count: Option<u32>,
+    pub options: Parameters,
+}
+
+/// A column or an expression that it is sorted by.
+pub(crate) struct Element {
+    pub expr: Expr,
+    pub descending: bool,
+    pub nulls_first: bool,
+    pub operator_class: Option<String>,
+}
+
+impl IndexDefinition {
+    /// That of CREATE INDEX, under its name without a schema.
+    pub fn of_statement(
+        name: Option<String>,
+        create: &ast::CreateIndex,
+        annotations: &Annotations,
+    ) -> Result<Self, SqlError> {
+        if create.with.iter().any(|parameter| parameter.to_string().to_lowercase().contains("bucket_count")) {
+            return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, "\"bucket_count\" must follow USING HASH")
+                .hint("Write CREATE INDEX ON t (c) USING HASH WITH (bucket_count = 8)."));
+        }
+        let method = method(create)?;
+        let options: Vec<SqlOption> = create.with.iter().map(storage_parameter).collect::<Result<_, _>>()?;
+        Ok(IndexDefinition {
+            name,
+            elements: elements(&create.columns),
+            included: create.include.iter().map(normalize).collect(),
+            method,
+            options: validated(&options, Target::Index(method.name()))?,
+            predicate: create.predicate.clone(),
+            unique: create.unique,
+            nulls_not_distinct: create.nulls_distinct == Some(false),
+            bucket_count: bucket_count(&create.index_options, annotations.bucket_count(&create.columns))?,
+            ..IndexDefinition::default()
+        })
+    }
+
+    /// That of PRIMARY KEY.
+    pub fn of_primary_key(primary: &ast::PrimaryKeyConstraint, annotations: &Annotations) -> Result<Self, SqlError> {
+        if !deferrability(primary.characteristics)?.is_immediate() {
+            return Err(SqlError::unsupported("a DEFERRABLE primary key"));
+        }
+        Self::of_key(primary.name.as_ref(), &primary.columns, &primary.index_options, annotations)
+    }
+
+    /// That of UNIQUE.
+    pub fn of_unique(unique: &ast::UniqueConstraint, annotations: &Annotations) -> Result<Self, SqlError> {
+        Ok(IndexDefinition {
+            nulls_not_distinct: unique.nulls_distinct == ast::NullsDistinctOption::NotDistinct,
+            deferrability: deferrability(unique.characteristics)?,
+            ..Self::of_key(unique.name.as_ref(), &unique.columns, &unique.index_options, annotations)?
+        })
+    }
+
+    /// That of EXCLUDE.
+    pub fn of_exclusion(exclusion: &ExclusionConstraint) -> Result<Self, SqlError> {
+        let method = exclusion.method.as_ref().map_or("btree".to_owned(), normalize);
+        // A check looks for rivals from the side of the newer row only.
+        let commutative: &[&str] = match &*method {
+            "btree" | "hash" => &["="],
+            "gist" | "spgist" => &["=", "<>", "&&", "-|-"],
+            other => return Err(SqlError::unsupported(format!("EXCLUDE USING {other}"))),
+        };
+        if let Some(operator) = exclusion.operators.iter().find(|operator| !commutative.contains(&operator.as_str())) {
+            let message = format!("operator {operator} cannot be used in an exclusion constraint using {method}");
+            return Err(SqlError::new(code::WRONG_OBJECT_TYPE, message));
+        }
+        Ok(IndexDefinition {
+            name: exclusion.name.as_ref().map(normalize),
+            elements: elements(&exclusion.elements),
+            predicate: exclusion.predicate.clone(),
+            constraint: true,
+            deferrability: deferrability(exclusion.characteristics)?,
+            options: validated(&exclusion.options, Target::Index(&method))?,
+            exclusion: Some(Exclusion { method, operators: exclusion.operators.clone() }),
+            ..IndexDefinition::default()
+        })
+    }
+
+    /// What would make an index like this one, under a name of its own.
+    pub fn like(table: &Table, index: &IndexDescriptor) -> Result<Self, SqlError> {
+        let expr = |id: u32| match table.column_by_id(id) {
+            Some(column) if !column.is_virtual() => Ok(Expr::Identifier(ast::Ident::with_quote('"', &column.name))),
+            column => parse_unqualified(column.map_or("", |column| column.label())),
+        };
+        let elements = index.columns.iter().map(|part| {
+            Ok(Element {
+                expr: expr(part.column_id)?,
+                descending: part.descending,
+                nulls_first: part.nulls_first,
+                operator_class: index.operator_class(part.column_id).map(str::to_owned),
+            })
+        });
+        Ok(IndexDefinition {
+            name: None,
+            elements: elements.collect::<Result<_, SqlError>>()?,
+            predicate: index.predicate.map(expr).transpose()?,
+            included: index.included.iter().filter_map(|id| Some(table.column_by_id(*id)?.name.clone())).collect(),
+            method: index.method,
+            unique: index.unique,
+            nulls_not_distinct: index.nulls_not_distinct,
+            constraint: index.constraint,
+            deferrability: index.deferrability,
+            exclusion: index.exclusion.clone(),
+            bucket_count: index.bucket_count,
+            options: index.options.clone(),
+        })
+    }
+
+    /// The same under the name that stands before a column's constraint.
+    pub fn named(self, name: Option<String>) -> Self {
+        IndexDefinition { name, ..self }
+    }
+
+    fn of_key(
+        name: Option<&ast::Ident>,
+        columns: &[ast::IndexColumn],
+        options: &[IndexOption],
+        annotations: &Annotations,
+    ) -> Result<Self, SqlError> {
+        if columns.iter().any(|column| !matches!(column.column.expr, Expr::Identifier(_))) {
+            return Err(SqlError::syntax("a key consists of the names of columns").hint("Use CREATE UNIQUE INDEX."));
+        }
+        Ok(IndexDefinition {
+            name: name.map(normalize),
+            elements: elements(columns),
+            included: annotations.included(columns).iter().map(normalize).collect(),
+            unique: true,
+            constraint: true,
+            options: validated(annotations.key_options(columns), Target::Index("btree"))?,
+            bucket_count: bucket_count(options, annotations.bucket_count(columns))?,
+            ..IndexDefinition::default()
+        })
+    }
+}
+
+impl Element {
+    /// What stands for it in the name that an index gets.
+    pub fn label(&self) -> String {
+        let mut expr = &self.expr;
+        loop {
+            expr = match expr {
+                Expr::Nested(inner) | Expr::Cast { expr: inner, .. } | Expr::Collate { expr: inner, .. } => inner,
+                Expr::Identifier(name) => return normalize(name),
+                Expr::Function(call) if let Some(name) = call.name.0.last().and_then(|part| part.as_ident()) => {
+                    return normalize(name);
+                }
+                _ => return "expr".to_owned(),
+            };
+        }
+    }
+}
+
+/// The syntax tree of CREATE INDEX holds storage parameters as expressions.
+fn storage_parameter(parameter: &Expr) -> Result<SqlOption, SqlError> {
+    match parameter {
+        Expr::Identifier(key) => Ok(SqlOption::Ident(key.clone())),
+        Expr::BinaryOp { left, right, .. } if let Expr::Identifier(key) = &**left => {
+            Ok(SqlOption::KeyValue { key: key.clone(), value: (**right).clone() })
+        }
+        other => Err(SqlError::unsupported(other)),
+    }
+}
+
+/// Checks the schemas that the operator classes of an index are qualified with.
+pub(crate) fn check_class_schemas(columns: &[ast::IndexColumn], context: &Context) -> Result<(), SqlError> {
+    for class in columns.iter().filter_map(|column| column.operator_class.as_ref()) {
+        let parts = sql_bind::name_parts(class)?;
+        let [.., schema, name] = &parts[..] else { continue };
+        let named = context.catalog.schema(context.session.database_id, schema).map(|found| found.id);
+        if named.is_none() && schema != "pg_catalog" {
+            return Err(SqlError::new(code::INVALID_SCHEMA_NAME, format!("schema \"{schema}\" does not exist")));
+        }
+        if named != context.extension_of_class(name).map(|extension| extension.schema_id) {
+            return Err(SqlError::new(code::UNDEFINED_OBJECT, format!("operator class \"{class}\" does not exist")));
+        }
+    }
+    Ok(())
+}
+
+/// What an index is USING, if it asks no more of that than PostgreSQL's can do.
+fn method(create: &ast::CreateIndex) -> Result<IndexMethod, SqlError> {
+    let method = match create.using.as_ref().map(|using| using.to_string().to_lowercase()).as_deref() {
+        None | Some("btree") => return Ok(IndexMethod::Btree),
+        Some("hash") => IndexMethod::Hash,
+        Some("gin") => IndexMethod::Gin,
+        Some("gist") => IndexMethod::Gist,
+        Some(other) => return Err(SqlError::unsupported(format!("an index USING {other}"))),
+    };
+    let mut orders = create.columns.iter().map(|element| &element.column.options);
+    let lacking = match method {
+        _ if create.unique => "unique indexes",
+        _ if !create.include.is_empty() => "included columns",
+        _ if orders.any(|order| order.asc.is_some() || order.nulls_first.is_some()) => "ASC/DESC or NULLS options",
+        IndexMethod::Hash if create.columns.len() > 1 => "multicolumn indexes",
+        IndexMethod::Gin | IndexMethod::Gist if !create.index_options.is_empty() => "hash sharding",
+        _ => return Ok(method),
+    };
+    let message = format!("access method \"{}\" does not support {lacking}", method.name());
+    Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message))
+}
+
+/// Of what stands behind an index's columns, with the `bucket_count` that is written there.
+fn bucket_count(options: &[IndexOption], written: Option<&str>) -> Result<Option<u32>, SqlError> {
+    match (options, written) {
+        ([], _) => Ok(None),
+        ([IndexOption::Using(IndexType::Hash)], None) => Ok(Some(DEFAULT_BUCKET_COUNT)),
+        ([IndexOption::Using(IndexType::Hash)], Some(count)) => {
+            count.parse().ok().filter(|count| BUCKET_COUNTS.contains(count)).map(Some).ok_or_else(|| {
+                let (least, most) = BUCKET_COUNTS.into_inner();
+                SqlError::new(
+                    code::INVALID_PARAMETER_VALUE,
+                    format!("value {count} out of bounds for option \"bucket_count\""),
+                )
+                .detail(format!("Valid values are between \"{least}\" and \"{most}\"."))
+            })
+        }
+        ([.., last], _) => Err(SqlError::unsupported(format!("{last} behind the columns of an index"))),
+    }
+}
+
+fn elements(columns: &[ast::IndexColumn]) -> Vec<Element> {
+    let element = |ast::IndexColumn { column, operator_class }: &ast::IndexColumn| {
+        let descending = column.options.asc == Some(false);
+        let operator_class = operator_class.as_ref().and_then(|name| name.0.last()?.as_ident()).map(normalize);
+        // NULLs are larger than everything else.
+        Element {
+            expr: column.expr.clone(),
+            descending,
+            nulls_first: column.options.nulls_first.unwrap_or(descending),
+            operator_class,
+        }
+    };
+    columns.iter().map(element).collect()
+}
+
+/// When a constraint is checked that says this.
+pub(crate) fn deferrability(asked: Option<ast::ConstraintCharacteristics>) -> Result<Deferrability, SqlError> {
+    let asked = asked.unwrap_or_default();
+    refuse_unenforced(asked.enforced)?;
+    Ok(match (asked.deferrable, asked.initially) {
+        (_, Some(ast::DeferrableInitial::Deferred)) => Deferrability::InitiallyDeferred,
+        (Some(true), _) => Deferrability::InitiallyImmediate,
+        _ => Deferrability::NotDeferrable,
+    })
+}
+
+pub(crate) fn refuse_unenforced(enforced: Option<bool>) -> Result<(), SqlError> {
+    match enforced {
+        Some(false) => Err(SqlError::unsupported("a NOT ENFORCED constraint")),
+        _ => Ok(()),
+    }
+}

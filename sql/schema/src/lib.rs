@@ -1,0 +1,73 @@
+//! DDL: turns a statement and a catalog into changed descriptors and the row work that they need.
+//!
+//! ```text
+//!   statement ─▶ dispatch ─▶ one module per kind of object ─▶ Ddl ─▶ Host
+//!                                                              │       └ the transaction, settings and notices
+//!                                                              └ locks objects, writes descriptors
+//! ```
+//!
+//! Changes become visible together when the transaction commits. Indexes that were filled by a transaction that rolls
+//! back are cleared in the background.
+//!
+//! Knows nothing of connections, nor of how nodes agree on the catalog: see [`sql_catalog`].
+
+mod alter;
+mod backfill;
+mod build;
+pub mod cluster;
+mod collation;
+mod comment;
+mod context;
+mod create;
+mod dependents;
+mod dispatch;
+mod drop;
+mod extension;
+mod foreign_key;
+mod grant;
+mod host;
+mod index;
+mod index_definition;
+mod kept;
+mod lock;
+mod names;
+mod ownership;
+mod partition;
+pub mod password;
+mod policy;
+mod print;
+mod qualifiers;
+mod reindex;
+mod rename_schema;
+mod role;
+mod routine;
+mod schema;
+mod schema_usage;
+mod sequence;
+mod setting_value;
+mod split;
+mod state;
+mod statistics;
+mod storage_parameters;
+mod temporary;
+mod trigger;
+mod truncate;
+mod user_type;
+mod verify;
+mod view;
+mod visit;
+mod write;
+mod zone;
+
+pub use context::{Ddl, Node};
+pub use dispatch::execute;
+pub use host::{Host, Scope, Work};
+pub use names::table_or_index;
+pub use partition::{partition_by, show_partitions};
+pub use schema_usage::require_schema_usage;
+pub use setting_value::{dotted_name, setting_text, setting_value};
+pub use split::split_at;
+pub use state::DdlState;
+pub use temporary::{act_on_commit, drop_temporary_schema};
+pub use verify::{Pages, has_rows};
+pub use zone::{configure_zone, show_zone, show_zones};

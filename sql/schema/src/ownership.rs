@@ -1,0 +1,209 @@
+//! Who owns what: new owners, REASSIGN OWNED and DROP OWNED.
+//!
+//! Invariant: no object names a role that is not there. Whoever drops a role has entered all databases, and whoever writes an object
+//! has entered its database and looks for its roles then.
+
+use std::sync::Arc;
+
+use sql_bind::normalize;
+use sql_catalog::{
+    Catalog, Descriptor, ObjectKind, PUBLIC, Privileges, RoleDescriptor, SUPERUSER_OID, Securable, revoke,
+};
+use sql_error::{SqlError, code};
+use sqlparser::ast::Owner;
+
+use crate::context::{CommandTag, Ddl, done};
+use crate::drop::drop_objects_by_id;
+
+/// The role that is named so.
+pub(crate) fn role_of(ddl: &Ddl<'_>, role: &Owner) -> Result<Arc<RoleDescriptor>, SqlError> {
+    let (catalog, session) = (ddl.catalog(), ddl.host.settings());
+    let user = match role {
+        Owner::Ident(name) => return catalog.role_named(&normalize(name)).cloned(),
+        Owner::SessionUser => &session.users.session,
+        Owner::CurrentRole | Owner::CurrentUser => session.user(),
+    };
+    catalog.role(user.id).cloned().ok_or_else(|| dropped(user.id))
+}
+
+/// The OIDs of roles, among which may be PUBLIC.
+pub(crate) fn grantees(ddl: &Ddl<'_>, roles: &[Owner]) -> Result<Vec<u32>, SqlError> {
+    let is_public = |role: &Owner| matches!(role, Owner::Ident(name) if normalize(name) == "public");
+    roles.iter().map(|role| if is_public(role) { Ok(PUBLIC) } else { role_of(ddl, role).map(|role| role.id) }).collect()
+}
+
+/// The OID of a role, if the session is a member of it.
+pub(crate) fn own_role(ddl: &Ddl<'_>, role: &Owner) -> Result<u32, SqlError> {
+    let (role, session) = (role_of(ddl, role)?, ddl.host.settings());
+    match ddl.catalog().may_become(session.user().id, role.id, session.database_id) {
+        true => Ok(role.id),
+        false => Err(SqlError::denied(format!("must be member of role \"{}\"", role.name))),
+    }
+}
+
+/// The role that OWNER TO names for an object of this schema, if it could have made the object there.
+pub(crate) fn new_owner(ddl: &Ddl<'_>, owner: &Owner, schema_id: u32) -> Result<u32, SqlError> {
+    let (id, catalog) = (own_role(ddl, owner)?, ddl.catalog());
+    if let Some(schema) =
+        catalog.schema_by_id(schema_id).filter(|_| !ddl.roles().is_superuser && !catalog.is_temporary(schema_id))
+    {
+        catalog.enabled_roles(id, schema.database_id).require(schema.securable(), Privileges::CREATE)?;
+    }
+    Ok(id)
+}
+
+/// Refuses to drop an object of this schema unless the session owns one of the two.
+pub(crate) fn require_to_drop(ddl: &Ddl<'_>, object: Securable<'_>, schema_id: u32) -> Result<(), SqlError> {
+    let roles = ddl.roles();
+    if ddl.catalog().schema_by_id(schema_id).is_some_and(|schema| roles.has(schema.owner)) {
+        Ok(())
+    } else {
+        roles.require_ownership(object)
+    }
+}
+
+/// Refuses unless the session has a privilege on its database.
+pub(crate) fn require_on_database(ddl: &Ddl<'_>, privilege: Privileges) -> Result<(), SqlError> {
+    let catalog = ddl.catalog();
+    catalog
+        .database_by_id(ddl.activity.database_id)
+        .iter()
+        .try_for_each(|database| ddl.roles().require(database.securable(), privilege))
+}
+
+pub(crate) async fn put_with_owner(ddl: &mut Ddl<'_>, mut object: Descriptor, owner: u32) -> Result<(), SqlError> {
+    object.set_owner(owner);
+    ddl.put_descriptor(object).await
+}
+
+/// The roles that REASSIGN OWNED or DROP OWNED names, and the objects that it is about: the databases, and what is in the session's.
+async fn owners_and_objects(
+    ddl: &mut Ddl<'_>,
+    roles: &[Owner],
+    verb: &str,
+) -> Result<(Vec<u32>, Vec<Descriptor>), SqlError> {
+    ddl.begin_ddl().await?;
+    let ids = roles.iter().map(|role| role_of(ddl, role).map(|role| role.id)).collect::<Result<Vec<_>, _>>()?;
+    if !ids.iter().all(|id| ddl.roles().has(*id)) {
+        return Err(SqlError::denied(format!("permission denied to {verb} objects")));
+    }
+    if ids.contains(&SUPERUSER_OID) {
+        let message =
+            format!("cannot {verb} objects owned by role postgres because they are required by the database system");
+        return Err(SqlError::new(code::DEPENDENT_OBJECTS_STILL_EXIST, message));
+    }
+    let catalog = ddl.catalog();
+    let databases = catalog.databases().map(|database| database.id);
+    let all = objects_in(&catalog, ddl.activity.database_id).chain(databases).filter_map(|id| catalog.descriptor(id));
+    let concerned = all
+        .filter_map(|mut object| roles_in(&mut object).iter().any(|role| ids.contains(role)).then_some(object))
+        .collect();
+    Ok((ids, concerned))
+}
+
+pub(crate) async fn reassign_owned(ddl: &mut Ddl<'_>, roles: &[Owner], to: &Owner) -> Result<CommandTag, SqlError> {
+    let ((ids, objects), new) = (owners_and_objects(ddl, roles, "reassign").await?, role_of(ddl, to)?.id);
+    if !ddl.roles().has(new) {
+        return Err(SqlError::denied("permission denied to reassign objects"));
+    }
+    for id in objects.iter().filter(|object| is_owned(object, &ids)).map(Descriptor::id) {
+        if let Some(object) = ddl.descriptor_to_change(id).await? {
+            put_with_owner(ddl, object, new).await?;
+        }
+    }
+    done("REASSIGN OWNED")
+}
+
+pub(crate) async fn drop_owned(ddl: &mut Ddl<'_>, roles: &[Owner], cascade: bool) -> Result<CommandTag, SqlError> {
+    let (ids, objects) = owners_and_objects(ddl, roles, "drop").await?;
+    let (owned, others): (Vec<_>, Vec<_>) =
+        objects.iter().partition(|object| is_owned(object, &ids) && !matches!(object, Descriptor::Database(_)));
+    drop_objects_by_id(ddl, &Vec::from_iter(owned.iter().map(|object| object.id())), cascade).await?;
+    for id in others.into_iter().map(Descriptor::id) {
+        if let Some(mut object) = ddl.descriptor_to_change(id).await? {
+            ids.iter().try_for_each(|role| take_away(ddl, &mut object, *role))?;
+            ddl.put_descriptor(object).await?;
+        }
+    }
+    done("DROP OWNED")
+}
+
+/// Revokes all that a role has on an object, as far as the session has granted it or owns the object.
+fn take_away(ddl: &Ddl<'_>, object: &mut Descriptor, role: u32) -> Result<(), SqlError> {
+    let (Some(owner), roles) = (object.securable().map(|object| object.owner), ddl.roles()) else { return Ok(()) };
+    for items in object.acls_mut().into_iter().filter_map(|acl| acl.0.as_mut()).filter(|_| role != owner) {
+        for item in items
+            .clone()
+            .into_iter()
+            .filter(|item| item.grantee == role && (roles.has(owner) || roles.has(item.grantor)))
+        {
+            revoke(items, item, owner, true)?;
+        }
+    }
+    match object {
+        Descriptor::Table(table) if roles.has(owner) => table.row_security.policies.retain_mut(|policy| {
+            policy.roles.retain(|own| *own != role);
+            !policy.roles.is_empty()
+        }),
+        Descriptor::Database(database) if database.id == ddl.activity.database_id => {
+            database.default_privileges.retain_mut(|entry| {
+                entry.items.retain(|item| item.grantee != role || !roles.has(entry.role));
+                entry.role != role && entry.items != unsaid(entry.kind, entry.role, entry.schema_id)
+            })
+        }
+        _ => {}
+    }
+    Ok(())
+}
+
+/// The default privileges that hold while nothing is said, for what a role makes in a schema, or in any for 0.
+pub(crate) fn unsaid(kind: ObjectKind, role: u32, schema_id: u32) -> Vec<sql_catalog::AclItem> {
+    if schema_id == 0 { kind.default_acl(role) } else { Vec::new() }
+}
+
+fn is_owned(object: &Descriptor, by: &[u32]) -> bool {
+    object.securable().is_some_and(|object| by.contains(&object.owner))
+}
+
+/// The OIDs of all that is in a database, each schema behind its contents.
+pub(crate) fn objects_in(catalog: &Catalog, database_id: u32) -> impl Iterator<Item = u32> {
+    catalog
+        .schemas()
+        .filter(move |schema| schema.database_id == database_id)
+        .flat_map(|schema| catalog.contents_of(schema.id).chain([schema.id]))
+}
+
+/// The roles that an object names.
+pub(crate) fn roles_in(object: &mut Descriptor) -> Vec<u32> {
+    let mut roles = Vec::from_iter(object.securable().map(|object| object.owner));
+    roles.extend(
+        object
+            .acls_mut()
+            .into_iter()
+            .flat_map(|acl| acl.0.iter().flatten())
+            .flat_map(|item| [item.grantee, item.grantor]),
+    );
+    match object {
+        Descriptor::Table(table) => roles.extend(table.row_security.policies.iter().flat_map(|policy| &policy.roles)),
+        Descriptor::Database(database) => {
+            roles.extend(
+                database
+                    .default_privileges
+                    .iter()
+                    .flat_map(|entry| entry.items.iter().map(|item| item.grantee).chain([entry.role])),
+            );
+        }
+        _ => {}
+    }
+    roles.retain(|role| *role != PUBLIC);
+    roles
+}
+
+/// Refuses to write an object that names a role which was dropped meanwhile.
+pub(crate) fn check_roles_exist(object: &mut Descriptor, catalog: &Catalog) -> Result<(), SqlError> {
+    roles_in(object).into_iter().find(|role| catalog.role(*role).is_none()).map_or(Ok(()), |role| Err(dropped(role)))
+}
+
+fn dropped(role: u32) -> SqlError {
+    SqlError::new(code::UNDEFINED_OBJECT, format!("role {role} was concurrently dropped"))
+}

@@ -1,0 +1,107 @@
+//! REINDEX. Each secondary index is filled again from the table's rows, in a new key span; the old span is cleared after
+//! the commit. A primary index holds the rows themselves, so there is nothing to rebuild it from.
+
+use sql_bind::{find_table, name_parts};
+use sql_catalog::{Catalog, RelationRef, Table, pg_catalog};
+use sql_context::SessionView;
+use sql_error::{SqlError, code};
+use sqlparser::ast::{ObjectName, ObjectType};
+
+use crate::backfill::fill_index;
+use crate::context::{CommandTag, Ddl, done};
+use crate::names::resolve;
+use crate::schema::{own_database, schema_named};
+
+pub(crate) async fn reindex(ddl: &mut Ddl<'_>, kind: ObjectType, name: &ObjectName) -> Result<CommandTag, SqlError> {
+    let parts = name_parts(name)?;
+    match kind {
+        ObjectType::Index => {
+            let (table_id, index_id) = ddl.find_to_change(|catalog, view| find_index(catalog, view, name)).await?;
+            let table = ddl.table_to_change_by_id(table_id).await?;
+            if table.primary.id == index_id {
+                ddl.notice("REINDEX does nothing: the primary index is the table itself");
+            }
+            rebuild(ddl, &table, Some(index_id)).await?;
+        }
+        ObjectType::Table => match ddl.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await {
+            Err(_) if is_system_table(&parts) => {
+                ddl.roles().require_superuser("reindex a system catalog")?;
+                ddl.notice("REINDEX does nothing: system catalogs have no indexes")
+            }
+            found => {
+                let table = ddl.table_to_change_by_id(found?.id).await?;
+                rebuild(ddl, &table, None).await?;
+            }
+        },
+        _ => {
+            for id in indexed_tables(ddl, kind, &parts.concat())? {
+                let table = ddl.locked_table(id).await?;
+                rebuild(ddl, &table, None).await?;
+            }
+        }
+    }
+    done("REINDEX")
+}
+
+/// Rebuilds the secondary indexes of a locked table, or only the one with this OID.
+async fn rebuild(ddl: &mut Ddl<'_>, table: &Table, only: Option<u32>) -> Result<(), SqlError> {
+    let mut descriptor = table.descriptor().clone();
+    let mut rebuilt = Vec::new();
+    for index in &mut descriptor.indexes {
+        if only.is_none_or(|id| id == index.id) {
+            ddl.mark_stale(table.id, index.index_id);
+            index.index_id = ddl.node.manager.allocate_id().await?;
+            ddl.begin_index(table.id, index).await?;
+            rebuilt.push(index.clone());
+        }
+    }
+
+    let table = ddl.put_table(descriptor).await?;
+    for index in &rebuilt {
+        fill_index(ddl, &table, index).await?;
+    }
+    Ok(())
+}
+
+/// The OIDs of an index's table and of the index.
+fn find_index(catalog: &Catalog, view: &SessionView, name: &ObjectName) -> Result<(u32, u32), SqlError> {
+    match resolve(catalog, view, name)? {
+        (Some(RelationRef::Index { table, index }), _) => Ok((table, index)),
+        (Some(_), name) => Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{name}\" is not an index"))),
+        (None, name) => Err(SqlError::new(code::UNDEFINED_TABLE, format!("relation \"{name}\" does not exist"))),
+    }
+}
+
+fn is_system_table(parts: &[String]) -> bool {
+    match parts {
+        [.., schema, name] => pg_catalog::table(schema, name).is_some(),
+        _ => pg_catalog::table("pg_catalog", &parts.concat()).is_some(),
+    }
+}
+
+/// The tables with secondary indexes in a schema or a database, which the current user must own.
+fn indexed_tables(ddl: &Ddl<'_>, kind: ObjectType, name: &str) -> Result<Vec<u32>, SqlError> {
+    let (catalog, view) = (ddl.catalog(), ddl.view());
+    let schema_ids: Vec<u32> = if kind == ObjectType::Database {
+        let database = own_database(ddl)?;
+        if database.name != name {
+            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "can only reindex the currently open database"));
+        }
+        ddl.roles().require_ownership(database.securable())?;
+        catalog
+            .schemas()
+            .filter(|schema| schema.database_id == database.id)
+            .filter(|schema| !catalog.is_temporary(schema.id) || schema.name == view.temporary_schema)
+            .map(|schema| schema.id)
+            .collect()
+    } else if matches!(name, "pg_catalog" | "information_schema") {
+        Vec::new()
+    } else {
+        let schema = schema_named(ddl, name)?;
+        ddl.roles().require_ownership(schema.securable())?;
+        vec![schema.id]
+    };
+
+    let tables = catalog.tables().filter(|table| schema_ids.contains(&table.schema_id) && !table.indexes.is_empty());
+    Ok(tables.map(|table| table.id).collect())
+}

@@ -1,0 +1,389 @@
+//! CREATE, ALTER and DROP of functions and procedures.
+//!
+//! A routine has no lock. A transaction calls it as it was when that began, and the commit that changes it waits until no node begins one
+//! with the old.
+
+use std::sync::Arc;
+
+use sql_bind::{Binder, is_built_in, name_parts, normalize, routine_type};
+use sql_catalog::pg_catalog::Context;
+use sql_catalog::{
+    Acl, Descriptor, Language, Parameter, ParameterMode, PlannerHints, RoutineDescriptor, RoutineType,
+    RoutineVolatility,
+};
+use sql_context::names::unaliased_schema;
+use sql_context::settings::names_user;
+use sql_error::{SqlError, code};
+use sql_parser::{NewRoutine, ObjectClass, ParameterSyntax, RoutineChange, RoutineName, RoutineOption};
+use sql_types::PgType;
+use sqlparser::ast::Ident;
+
+use crate::context::{CommandTag, Ddl, done};
+use crate::dependents;
+use crate::drop::drop_objects_by_id;
+use crate::host::Scope;
+use crate::kept::functions;
+use crate::names::place;
+use crate::ownership::{new_owner, put_with_owner, require_to_drop};
+use crate::role::change_settings;
+use crate::schema::schema_named;
+use crate::temporary::place_object;
+
+/// As in PostgreSQL.
+const PARAMETERS_MAX: usize = 100;
+
+pub(crate) async fn create_routine(ddl: &mut Ddl<'_>, new: &NewRoutine) -> Result<CommandTag, SqlError> {
+    let (schema_id, name) = place_object(ddl, &new.name, false).await?;
+    let context = ddl.context();
+    let parameters = parameters_of(&context, &new.parameters)?;
+    let mut routine = RoutineDescriptor {
+        id: 0,
+        schema_id,
+        name,
+        owner: context.session.user().id,
+        acl: Acl::default(),
+        is_procedure: new.is_procedure,
+        language: language_of(&new.options)?,
+        result: result_of(&context, new, &parameters)?,
+        parameters,
+        returns_set: new.returns_set,
+        volatility: RoutineVolatility::Volatile,
+        is_strict: false,
+        is_security_definer: false,
+        settings: Vec::new(),
+        hints: PlannerHints::default(),
+        body: String::new(),
+        named_types: Vec::new(),
+        comment: None,
+    };
+    take_options(ddl, &mut routine, &new.options)?;
+    check_definition(&context, &routine)?;
+    for ty in routine.types() {
+        crate::user_type::require_usage(&context.catalog, &context.session, &ty.pg_type().into())?;
+    }
+    match namesake(&context, &routine) {
+        Some(old) if new.or_replace => {
+            ddl.roles().require_ownership(old.securable())?;
+            check_replacement(&context, old, &routine)?;
+            (routine.id, routine.owner, routine.acl, routine.comment) =
+                (old.id, old.owner, old.acl.clone(), old.comment.clone());
+        }
+        Some(old) => return Err(exists_already(old)),
+        None => routine.id = ddl.node.manager.allocate_id().await?,
+    }
+    // Before its body is looked at, which may call it.
+    ddl.put_descriptor(Descriptor::Routine(routine.clone())).await?;
+    let tag = format!("CREATE {}", routine.kind().to_uppercase());
+    if ddl.host.show_setting("check_function_bodies")? == "on" {
+        ddl.host.enter(Scope::Settings { user: None, values: routine.settings.clone() })?;
+        let checked = ddl.host.check_body(Arc::new(routine)).await;
+        ddl.host.leave();
+        checked?;
+    }
+    done(tag)
+}
+
+fn take_options(ddl: &Ddl<'_>, routine: &mut RoutineDescriptor, options: &[RoutineOption]) -> Result<(), SqlError> {
+    let positive = |what: &str, text: &str| {
+        let invalid = || SqlError::new(code::INVALID_PARAMETER_VALUE, format!("{what} must be positive"));
+        text.parse().ok().filter(|number: &f32| *number > 0.0 && number.is_finite()).map(Some).ok_or_else(invalid)
+    };
+    for (at, option) in options.iter().enumerate() {
+        let is_repeated =
+            options[..at].iter().any(|earlier| std::mem::discriminant(earlier) == std::mem::discriminant(option));
+        match option {
+            RoutineOption::Setting(change) => change_settings(ddl, &mut routine.settings, change)?,
+            _ if is_repeated => return Err(SqlError::syntax("conflicting or redundant options")),
+            RoutineOption::Body(body) => ddl.host.check_strings(body).map(|()| routine.body.clone_from(body))?,
+            RoutineOption::Language(_) => {}
+            RoutineOption::SecurityDefiner(is_definer) => routine.is_security_definer = *is_definer,
+            _ if routine.is_procedure => return Err(invalid("invalid attribute in procedure definition")),
+            RoutineOption::Volatility("immutable") => routine.volatility = RoutineVolatility::Immutable,
+            RoutineOption::Volatility("stable") => routine.volatility = RoutineVolatility::Stable,
+            RoutineOption::Volatility(_) => routine.volatility = RoutineVolatility::Volatile,
+            RoutineOption::Strict(is_strict) => routine.is_strict = *is_strict,
+            RoutineOption::Leakproof(false) => routine.hints.is_leakproof = false,
+            RoutineOption::Leakproof(true) => {
+                routine.hints.is_leakproof =
+                    ddl.roles().require_superuser("define a leakproof function").map(|()| true)?
+            }
+            RoutineOption::Parallel(word) if word.eq_ignore_ascii_case("unsafe") => routine.hints.parallel = None,
+            RoutineOption::Parallel(word) if matches!(&*word.to_lowercase(), "safe" | "restricted") => {
+                routine.hints.parallel = Some(word.to_uppercase())
+            }
+            RoutineOption::Parallel(_) => {
+                return Err(SqlError::syntax("parameter \"parallel\" must be SAFE, RESTRICTED, or UNSAFE"));
+            }
+            RoutineOption::Cost(cost) => routine.hints.cost = positive("COST", cost)?,
+            RoutineOption::Rows(rows) if routine.returns_set => routine.hints.rows = positive("ROWS", rows)?,
+            RoutineOption::Rows(_) => {
+                return Err(SqlError::new(
+                    code::INVALID_PARAMETER_VALUE,
+                    "ROWS is not applicable when function does not return a set",
+                ));
+            }
+        }
+    }
+    match routine.settings.iter().any(|(name, _)| names_user(name)) {
+        true => Err(SqlError::unsupported("SET role in the definition of a routine").hint("Use SECURITY DEFINER.")),
+        false => Ok(()),
+    }
+}
+
+/// The routine that a statement names.
+pub(crate) fn routine_named(ddl: &mut Ddl<'_>, named: &RoutineName) -> Result<Arc<RoutineDescriptor>, SqlError> {
+    let (context, mut parts) = (ddl.context(), name_parts(&named.name)?);
+    context.catalog.check_database_qualifier(context.session.database_id, &parts)?;
+    let (full, name) = (parts.join("."), parts.pop().unwrap_or_default());
+    let schemas = match parts.pop() {
+        Some(schema) if schema == "pg_catalog" => Vec::new(),
+        Some(schema) => vec![schema_named(ddl, unaliased_schema(&schema, &context.session.search_path))?.id],
+        None => context.function_schemas(),
+    };
+    schemas.iter().try_for_each(|id| context.catalog.require_schema_usage(&ddl.roles(), *id))?;
+    let written = named.parameters.as_ref().map(|parameters| parameters_of(&context, parameters)).transpose()?;
+    let types = |all: &[Parameter], with_outputs: bool| {
+        Vec::from_iter(all.iter().filter(|one| with_outputs || one.mode.is_input()).map(|one| one.ty))
+    };
+    let mut found = context.catalog.routines_named(&schemas, &name);
+    found.retain(|routine| {
+        let fits = |written: &[Parameter], with_outputs| {
+            types(written, with_outputs) == types(&routine.parameters, with_outputs)
+        };
+        written.as_ref().is_none_or(|written| fits(written, false) || (routine.is_procedure && fits(written, true)))
+    });
+    let kind = if named.class == ObjectClass::Procedure { "procedure" } else { "function" };
+    let listed = written.map(|written| {
+        Vec::from_iter(types(&written, false).into_iter().map(|ty| context.routine_type_name(ty))).join(", ")
+    });
+    match (&found[..], listed) {
+        ([only], _) if named.class == ObjectClass::Routine || only.kind() == kind => Ok(Arc::clone(only)),
+        ([only], _) => {
+            Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("{} is not a {kind}", context.routine_signature(only))))
+        }
+        ([], _) if is_built_in(&name) && (full == name || schemas.is_empty()) => {
+            Err(SqlError::unsupported(format!("changing or granting the built-in function {name}")))
+        }
+        ([], Some(listed)) => {
+            Err(SqlError::new(code::UNDEFINED_FUNCTION, format!("{kind} {full}({listed}) does not exist")))
+        }
+        ([], None) => Err(SqlError::new(code::UNDEFINED_FUNCTION, format!("could not find a {kind} named \"{full}\""))),
+        _ => Err(SqlError::new(code::AMBIGUOUS_FUNCTION, format!("{kind} name \"{full}\" is not unique"))
+            .hint(format!("Specify the argument list to select the {kind} unambiguously."))),
+    }
+}
+
+/// A copy of one, for its owner to change it.
+pub(crate) async fn routine_to_change(ddl: &mut Ddl<'_>, named: &RoutineName) -> Result<RoutineDescriptor, SqlError> {
+    ddl.begin_ddl().await?;
+    let routine = routine_named(ddl, named)?;
+    ddl.roles().require_ownership(routine.securable()).map(|()| RoutineDescriptor::clone(&routine))
+}
+
+pub(crate) async fn alter_routine(
+    ddl: &mut Ddl<'_>,
+    named: &RoutineName,
+    change: &RoutineChange,
+) -> Result<CommandTag, SqlError> {
+    let (mut routine, context) = (routine_to_change(ddl, named).await?, ddl.context());
+    let (tag, mut owner) = (format!("ALTER {:?}", named.class).to_uppercase(), routine.owner);
+    let schema = context.catalog.schema_by_id(routine.schema_id).map(|schema| Ident::with_quote('"', &schema.name));
+    let new_name = match change {
+        RoutineChange::Options(options) => take_options(ddl, &mut routine, options).map(|()| None)?,
+        RoutineChange::SetOwner(new) => {
+            owner = new_owner(ddl, new, routine.schema_id)?;
+            None
+        }
+        RoutineChange::Rename(name) => schema.map(|schema| vec![schema, name.clone()]),
+        RoutineChange::SetSchema(schema) => Some(vec![schema.clone(), Ident::with_quote('"', &routine.name)]),
+    };
+    if let Some(name) = new_name {
+        dependents::refuse_if_called_by_name(&context, routine.id)?;
+        (routine.schema_id, routine.name) = place(&context.catalog, &context.session, &name.into())?;
+        namesake(&context, &routine)
+            .filter(|other| other.id != routine.id)
+            .map_or(Ok(()), |other| Err(exists_already(other)))?;
+    }
+    put_with_owner(ddl, Descriptor::Routine(routine), owner).await.and(done(tag))
+}
+
+pub(crate) async fn drop_routines(
+    ddl: &mut Ddl<'_>,
+    names: &[RoutineName],
+    if_exists: bool,
+    cascade: bool,
+) -> Result<CommandTag, SqlError> {
+    ddl.begin_ddl().await?;
+    let mut ids = Vec::new();
+    for name in names {
+        match routine_named(ddl, name) {
+            Err(error)
+                if if_exists
+                    && matches!(
+                        error.code,
+                        code::UNDEFINED_FUNCTION | code::UNDEFINED_OBJECT | code::INVALID_SCHEMA_NAME
+                    ) =>
+            {
+                ddl.notice(format!("{}, skipping", error.message));
+            }
+            found => ids.push(found.and_then(|routine| {
+                require_to_drop(ddl, routine.securable(), routine.schema_id).map(|()| routine.id)
+            })?),
+        }
+    }
+    let class = names.first().map_or(ObjectClass::Routine, |name| name.class);
+    drop_objects_by_id(ddl, &ids, cascade).await.and(done(format!("DROP {class:?}").to_uppercase()))
+}
+
+fn invalid(message: impl Into<String>) -> SqlError {
+    SqlError::new(code::INVALID_FUNCTION_DEFINITION, message)
+}
+
+fn exists_already(routine: &RoutineDescriptor) -> SqlError {
+    SqlError::new(
+        code::DUPLICATE_FUNCTION,
+        format!("{} \"{}\" already exists with same argument types", routine.kind(), routine.name),
+    )
+}
+
+/// The routine that has the same schema, name and inputs.
+fn namesake<'c>(context: &'c Context, routine: &RoutineDescriptor) -> Option<&'c Arc<RoutineDescriptor>> {
+    context
+        .catalog
+        .routines_named(&[routine.schema_id], &routine.name)
+        .into_iter()
+        .find(|other| other.signature() == routine.signature())
+}
+
+fn language_of(options: &[RoutineOption]) -> Result<Language, SqlError> {
+    let name = options
+        .iter()
+        .find_map(|option| if let RoutineOption::Language(name) = option { Some(name.to_lowercase()) } else { None });
+    let language = match &*name.ok_or_else(|| invalid("no language specified"))? {
+        "sql" => Language::Sql,
+        "plpgsql" => Language::Plpgsql,
+        name @ ("c" | "internal") => return Err(SqlError::unsupported(format!("a routine in the language {name}"))),
+        name => return Err(SqlError::new(code::UNDEFINED_OBJECT, format!("language \"{name}\" does not exist"))),
+    };
+    if options.iter().any(|option| matches!(option, RoutineOption::Body(_))) {
+        Ok(language)
+    } else {
+        Err(invalid("no function body specified"))
+    }
+}
+
+fn parameters_of(context: &Context, written: &[ParameterSyntax]) -> Result<Vec<Parameter>, SqlError> {
+    if written.len() > PARAMETERS_MAX {
+        return Err(SqlError::new(
+            code::TOO_MANY_ARGUMENTS,
+            format!("functions cannot have more than {PARAMETERS_MAX} arguments"),
+        ));
+    }
+    let parameter = |written: &ParameterSyntax| {
+        let mode = match written.mode {
+            "out" => ParameterMode::Out,
+            "inout" => ParameterMode::InOut,
+            "variadic" => ParameterMode::Variadic,
+            "table" => ParameterMode::Table,
+            _ => ParameterMode::In,
+        };
+        let name = written.name.as_ref().map(normalize).unwrap_or_default();
+        Ok(Parameter { name, mode, ty: routine_type(context, &written.ty)?.0, default: written.default.clone() })
+    };
+    written.iter().map(parameter).collect()
+}
+
+fn result_of(context: &Context, new: &NewRoutine, parameters: &[Parameter]) -> Result<RoutineType, SqlError> {
+    let outputs: Vec<_> = parameters.iter().filter(|parameter| parameter.mode.is_output()).collect();
+    let implied = match outputs[..] {
+        [] => new.is_procedure.then_some(RoutineType::Plain(PgType::Void)),
+        [only] if !new.is_procedure => Some(only.ty),
+        _ => Some(RoutineType::Plain(PgType::Record)),
+    };
+    match (new.result.as_ref().map(|written| routine_type(context, written)).transpose()?, implied) {
+        (Some((written, _)), Some(implied)) if written != implied => Err(invalid(format!(
+            "function result type must be {} because of OUT parameters",
+            context.routine_type_name(implied)
+        ))),
+        (Some((ty, _)), _) | (None, Some(ty)) => Ok(ty),
+        (None, None) => Err(invalid("function result type must be specified")),
+    }
+}
+
+fn check_definition(context: &Context, routine: &RoutineDescriptor) -> Result<(), SqlError> {
+    let catalog = &context.catalog;
+    for (at, parameter) in routine.parameters.iter().enumerate() {
+        let (earlier, mode, ty) = (&routine.parameters[..at], parameter.mode, parameter.ty.pg_type());
+        let goes_alike = |other: &Parameter| {
+            (other.mode.is_input() && mode.is_input()) || (other.mode.is_output() && mode.is_output())
+        };
+        let needs_argument = mode.is_input() || routine.is_procedure;
+        let message = match &parameter.default {
+            _ if !parameter.name.is_empty()
+                && earlier.iter().any(|other| other.name == parameter.name && goes_alike(other)) =>
+            {
+                &*format!("parameter name \"{}\" used more than once", parameter.name)
+            }
+            _ if needs_argument && earlier.iter().any(|other| other.mode == ParameterMode::Variadic) => {
+                "VARIADIC parameter must be the last input parameter"
+            }
+            _ if mode == ParameterMode::Variadic && !ty.is_array() && ty != PgType::AnyArray => {
+                "VARIADIC parameter must be an array"
+            }
+            _ if ty == PgType::Trigger || routine.is_trigger() => "trigger functions cannot have declared arguments",
+            None if needs_argument && earlier.iter().any(|other| other.default.is_some()) => {
+                "input parameters after one with a default value must also have defaults"
+            }
+            Some(_) if !mode.is_input() => "only input parameters can have default values",
+            Some(default) => {
+                Binder::new(functions(context), "", &[]).parameter_default(default, &catalog.type_of(parameter.ty)?)?;
+                continue;
+            }
+            None => continue,
+        };
+        return Err(invalid(message));
+    }
+    if routine.types().any(RoutineType::is_polymorphic) && !routine.inputs().any(|input| input.ty.is_polymorphic()) {
+        return Err(invalid("cannot determine result data type")
+            .detail("A polymorphic result requires at least one polymorphic input."));
+    }
+    if routine.is_trigger() && (routine.language == Language::Sql || routine.returns_set) {
+        return Err(invalid("only a function in PL/pgSQL that returns no set can return type trigger"));
+    }
+    let is_temporary = |ty| matches!(ty, RoutineType::Row(id) if catalog.table(id).is_some_and(|table| catalog.is_temporary(table.schema_id)));
+    if routine.types().any(is_temporary) {
+        Err(SqlError::unsupported("a routine with the row type of a temporary table"))
+    } else {
+        Ok(())
+    }
+}
+
+/// Whatever calls a routine must find the new one as it did the old.
+fn check_replacement(context: &Context, old: &RoutineDescriptor, new: &RoutineDescriptor) -> Result<(), SqlError> {
+    if old.is_procedure != new.is_procedure {
+        return Err(SqlError::new(code::WRONG_OBJECT_TYPE, "cannot change routine kind").detail(format!(
+            "\"{}\" is a {}.",
+            old.name,
+            old.kind()
+        )));
+    }
+    let result = |of: &RoutineDescriptor| {
+        let outputs =
+            of.parameters.iter().filter(|one| one.mode.is_output() && of.result == RoutineType::Plain(PgType::Record));
+        (of.result, of.returns_set, outputs.map(|one| (one.name.clone(), one.ty)).collect::<Vec<_>>())
+    };
+    let mut inputs = old.inputs().zip(new.inputs());
+    let message = match inputs.find(|(old, new)| {
+        (!old.name.is_empty() && old.name != new.name) || (old.default.is_some() && new.default.is_none())
+    }) {
+        _ if result(old) != result(new) => "cannot change return type of existing function".to_owned(),
+        Some((old, new)) if old.name != new.name => format!("cannot change name of input parameter \"{}\"", old.name),
+        Some(_) => "cannot remove parameter defaults from existing function".to_owned(),
+        None => return Ok(()),
+    };
+    Err(invalid(message).hint(format!(
+        "Use DROP {} {} first.",
+        old.kind().to_uppercase(),
+        context.routine_signature(old)
+    )))
+}

@@ -1,0 +1,177 @@
+//! Validation of `WITH (…)` and `SET (…)` on tables, views, indexes and columns.
+//!
+//! The names, types and bounds are those of PostgreSQL 15. Values are stored as written.
+
+use sql_bind::normalize;
+use sql_context::settings::boolean;
+use sql_error::{SqlError, code};
+use sqlparser::ast::{Expr, Ident, SqlOption};
+
+use self::Values::{Boolean, BooleanOrAuto, Integer, Real, Words};
+
+/// Names with their values, in the order in which they were set.
+pub(crate) type Parameters = Vec<(String, String)>;
+
+/// The kind of object that parameters are given for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Target<'a> {
+    /// A table or a materialized view.
+    Table,
+    View,
+    Column,
+    /// An index with this access method.
+    Index(&'a str),
+}
+
+/// The values that a parameter takes. Bounds are inclusive.
+#[derive(Clone, Copy)]
+enum Values {
+    Boolean,
+    BooleanOrAuto,
+    Integer(i32, i32),
+    Real(f64, f64),
+    Words(&'static [&'static str]),
+}
+
+/// Validates the parameters of a new table or view. `oids = false` and the default tablespace are not stored.
+pub(crate) fn of_new_relation(options: &[SqlOption], target: Target<'_>) -> Result<Parameters, SqlError> {
+    let mut stored = Vec::new();
+    for option in options {
+        if let SqlOption::TableSpace(space) = option {
+            if !space.name.eq_ignore_ascii_case("pg_default") {
+                return Err(SqlError::new(
+                    code::UNDEFINED_OBJECT,
+                    format!("tablespace \"{}\" does not exist", space.name),
+                ));
+            }
+            continue;
+        }
+
+        let (name, value) = name_and_value(option)?;
+        if name != "oids" {
+            stored.push(option.clone());
+        } else if boolean(&name, &value).map_err(|_| SqlError::syntax("oids requires a Boolean value"))? {
+            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "tables declared WITH OIDS are not supported"));
+        }
+    }
+    validated(&stored, target)
+}
+
+/// Validates a list of parameters.
+///
+/// # Errors
+/// 22023 for an unknown or repeated name, or a value outside the parameter's type or bounds.
+pub(crate) fn validated(options: &[SqlOption], target: Target<'_>) -> Result<Parameters, SqlError> {
+    let mut parameters = Parameters::new();
+    for option in options {
+        let (name, value) = name_and_value(option)?;
+        let values = target.values(&name).ok_or_else(|| invalid(format!("unrecognized parameter \"{name}\"")))?;
+        if parameters.iter().any(|(other, _)| *other == name) {
+            return Err(invalid(format!("parameter \"{name}\" specified more than once")));
+        }
+        let value = values.check(&name, value)?;
+        parameters.push((name, value));
+    }
+    Ok(parameters)
+}
+
+/// `SET (…)`. A parameter that is set again moves to the end.
+pub(crate) fn set(parameters: &mut Parameters, options: &[SqlOption], target: Target<'_>) -> Result<(), SqlError> {
+    let new = validated(options, target)?;
+    parameters.retain(|(own, _)| new.iter().all(|(name, _)| name != own));
+    parameters.extend(new);
+    Ok(())
+}
+
+/// `RESET (…)`. As in PostgreSQL, an unknown name is no error.
+pub(crate) fn reset(parameters: &mut Parameters, names: &[Ident]) {
+    parameters.retain(|(own, _)| names.iter().all(|name| normalize(name) != *own));
+}
+
+fn name_and_value(option: &SqlOption) -> Result<(String, String), SqlError> {
+    let text = |value: &Expr| match value {
+        Expr::Identifier(word) => normalize(word),
+        Expr::Value(literal) => literal.value.clone().into_string().unwrap_or_else(|| literal.to_string()),
+        other => other.to_string(),
+    };
+    match option {
+        SqlOption::KeyValue { key, value } => Ok((normalize(key), text(value))),
+        SqlOption::Ident(key) => Ok((normalize(key), "true".to_owned())),
+        other => Err(SqlError::unsupported(other)),
+    }
+}
+
+impl Target<'_> {
+    /// The values of a parameter, if this kind of object has it.
+    fn values(self, name: &str) -> Option<Values> {
+        use Target::{Column, Index, Table, View};
+
+        Some(match (self, name) {
+            (Table | Index("btree" | "hash" | "gist" | "spgist"), "fillfactor") => Integer(10, 100),
+            (Table, "toast_tuple_target") => Integer(128, 8160),
+            (Table, "parallel_workers") => Integer(0, 1024),
+            (Table, "autovacuum_analyze_threshold") => Integer(0, i32::MAX),
+            (Table, "autovacuum_analyze_scale_factor") => Real(0.0, 100.0),
+            (Table, "user_catalog_table")
+            | (View, "security_barrier" | "security_invoker")
+            | (Index("btree"), "deduplicate_items")
+            | (Index("gin"), "fastupdate") => Boolean,
+            (Table, _) => return vacuum_values(name.strip_prefix("toast.").unwrap_or(name)),
+            (View, "check_option") => Words(&["local", "cascaded"]),
+            (Column, "n_distinct" | "n_distinct_inherited") => Real(-1.0, f64::MAX),
+            (Index("btree"), "vacuum_cleanup_index_scale_factor") => Real(0.0, 1e10),
+            (Index("gin"), "gin_pending_list_limit") => Integer(64, i32::MAX),
+            (Index("gist"), "buffering") => Words(&["on", "off", "auto"]),
+            _ => return None,
+        })
+    }
+}
+
+/// The table parameters that also exist with the prefix `toast.`.
+fn vacuum_values(name: &str) -> Option<Values> {
+    Some(match name {
+        "autovacuum_enabled" | "vacuum_truncate" => Boolean,
+        "vacuum_index_cleanup" => BooleanOrAuto,
+        "autovacuum_vacuum_threshold" => Integer(0, i32::MAX),
+        "autovacuum_vacuum_insert_threshold" | "log_autovacuum_min_duration" => Integer(-1, i32::MAX),
+        "autovacuum_vacuum_scale_factor" | "autovacuum_vacuum_insert_scale_factor" | "autovacuum_vacuum_cost_delay" => {
+            Real(0.0, 100.0)
+        }
+        "autovacuum_vacuum_cost_limit" => Integer(1, 10_000),
+        "autovacuum_freeze_min_age" | "autovacuum_multixact_freeze_min_age" => Integer(0, 1_000_000_000),
+        "autovacuum_freeze_max_age" => Integer(100_000, 2_000_000_000),
+        "autovacuum_multixact_freeze_max_age" => Integer(10_000, 2_000_000_000),
+        "autovacuum_freeze_table_age" | "autovacuum_multixact_freeze_table_age" => Integer(0, 2_000_000_000),
+        _ => return None,
+    })
+}
+
+impl Values {
+    /// Returns the value to store.
+    fn check(self, name: &str, value: String) -> Result<String, SqlError> {
+        let malformed = |kind: &str| invalid(format!("invalid value for {kind} option \"{name}\": {value}"));
+        let number = value.trim().parse::<f64>().ok().filter(|number| !number.is_nan());
+        let word = value.to_ascii_lowercase();
+
+        let (number, min, max) = match self {
+            Boolean | BooleanOrAuto if boolean(name, &value).is_ok() => return Ok(value),
+            BooleanOrAuto if word == "auto" => return Ok(word),
+            Words(words) if words.contains(&&*word) => return Ok(word),
+            Boolean => return Err(malformed("boolean")),
+            BooleanOrAuto | Words(_) => return Err(malformed("enum")),
+            Integer(min, max) => {
+                (number.ok_or_else(|| malformed("integer"))?.round_ties_even(), f64::from(min), f64::from(max))
+            }
+            Real(min, max) => (number.ok_or_else(|| malformed("floating point"))?, min, max),
+        };
+        if (min..=max).contains(&number) {
+            return Ok(value);
+        }
+        Err(invalid(format!("value {value} out of bounds for option \"{name}\""))
+            .detail(format!("Valid values are between \"{min}\" and \"{max}\".")))
+    }
+}
+
+fn invalid(message: String) -> SqlError {
+    SqlError::new(code::INVALID_PARAMETER_VALUE, message)
+}

@@ -1,0 +1,96 @@
+//! Temporary tables, views and sequences: ordinary ones in a schema that only their session sees, and that goes with it.
+//!
+//! ```text
+//!   the session ends ─▶ it drops its schema
+//!   that fails, or its node is killed ─▶ the node drops it, at the latest after its next start; any node does once that one is decommissioned
+//! ```
+//!
+//! Source: CockroachDB's temporary schemas.
+
+use std::sync::Arc;
+
+use sql_bind::name_parts;
+use sql_catalog::{Descriptor, OnCommit, Privileges, RelationRef, SUPERUSER_OID, SchemaDescriptor};
+use sql_error::{SqlError, code};
+use sqlparser::ast::ObjectName;
+
+use crate::context::Ddl;
+use crate::dependents::drop_with_dependents;
+use crate::drop::drop_schema_if;
+use crate::names::place;
+use crate::ownership::require_on_database;
+
+/// The schema that a new table, view, sequence or routine goes to, and its name. Makes the transaction one that changes the database.
+pub(crate) async fn place_object(
+    ddl: &mut Ddl<'_>,
+    name: &ObjectName,
+    is_temporary: bool,
+) -> Result<(u32, String), SqlError> {
+    ddl.begin_ddl().await?;
+    let (catalog, view) = (ddl.catalog(), ddl.view());
+    let mut parts = name_parts(name)?;
+    catalog.check_database_qualifier(view.database_id, &parts)?;
+    let (own, schema) = (parts.pop().unwrap_or_default(), parts.pop());
+    let schema = schema.or_else(|| creates_in_pg_temp(&catalog, &view).then(|| "pg_temp".to_owned()));
+    match schema.map(|schema| schema == "pg_temp" || schema == view.temporary_schema) {
+        Some(false) if is_temporary => {
+            let message = "cannot create temporary relation in non-temporary schema";
+            return Err(SqlError::new(code::INVALID_TABLE_DEFINITION, message));
+        }
+        Some(false) | None if !is_temporary => return place(&catalog, &view, name),
+        _ => require_on_database(ddl, Privileges::TEMPORARY)?,
+    }
+    ddl.host.use_temporary_schema()?;
+    if let Some(schema) = catalog.schema(view.database_id, &view.temporary_schema) {
+        return Ok((schema.id, own));
+    }
+    let id = ddl.node.manager.allocate_id().await?;
+    ddl.put_descriptor(Descriptor::Schema(SchemaDescriptor::new(
+        id,
+        view.database_id,
+        &view.temporary_schema,
+        SUPERUSER_OID,
+    )))
+    .await?;
+    Ok((id, own))
+}
+
+/// Does what the session's tables say for ON COMMIT.
+pub async fn act_on_commit(ddl: &mut Ddl<'_>) -> Result<(), SqlError> {
+    let (catalog, view) = (ddl.catalog(), ddl.view());
+    let created = ddl.host.state().map(|state| state.created.clone()).unwrap_or_default();
+    let schema = catalog.schema(view.database_id, &view.temporary_schema);
+    let own = schema.into_iter().flat_map(|schema| catalog.relations_in(schema.id));
+    let own =
+        own.filter_map(|(_, relation)| if let RelationRef::Table(id) = relation { catalog.table(id) } else { None });
+    let is_due = |table: &&Arc<sql_catalog::Table>| match table.on_commit {
+        Some(OnCommit::Drop) => true,
+        Some(OnCommit::DeleteRows) => created.contains(&table.id) || ddl.host.may_have_written(table.id),
+        None => false,
+    };
+    let due: Vec<_> = own.filter(is_due).collect();
+    for table in due {
+        if table.on_commit == Some(OnCommit::Drop) {
+            drop_with_dependents(ddl, table.id).await?;
+        } else {
+            let table = ddl.locked_table(table.id).await?;
+            ddl.put_emptied(table.descriptor().clone()).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Drops a temporary schema of the session's database, if it is there, in the open transaction.
+pub async fn drop_temporary_schema(ddl: &mut Ddl<'_>, name: &str) -> Result<(), SqlError> {
+    ddl.begin_ddl().await?;
+    let (catalog, view) = (ddl.catalog(), ddl.view());
+    match catalog.schema(view.database_id, name) {
+        Some(schema) => drop_schema_if(ddl, schema.id, true).await,
+        None => Ok(()),
+    }
+}
+
+/// Whether the search path names `pg_temp` before any other schema that exists and may be used.
+fn creates_in_pg_temp(catalog: &sql_catalog::Catalog, view: &sql_context::SessionView) -> bool {
+    catalog.explicit_path(view).first() == Some(&view.temporary_schema)
+}

@@ -1,0 +1,85 @@
+//! TRUNCATE: every index gets a new, empty place; the old ones are cleared after the commit. RESTART IDENTITY gives sequences new
+//! counters. Either is undone by a rollback.
+
+use std::sync::Arc;
+
+use sql_bind::{find_table, name_parts};
+use sql_catalog::{Command, Descriptor, EnabledRoles, Privileges, SequenceDescriptor, Table};
+use sql_error::{SqlError, code};
+use sql_execute::Running;
+use sql_execute::dml::triggers::Triggers;
+use sqlparser::ast;
+
+use crate::context::{CommandTag, Ddl, done};
+
+pub(crate) async fn truncate(ddl: &mut Ddl<'_>, truncate: &ast::Truncate) -> Result<CommandTag, SqlError> {
+    let mut tables = Vec::new();
+    for target in &truncate.table_names {
+        let parts = name_parts(&target.name)?;
+        let id = ddl.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await?.id;
+        let table = ddl.locked_table_if(id, may_truncate).await?;
+        if table.view.is_some() {
+            return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", table.name)));
+        }
+        tables.extend(Some(table.id).filter(|id| !tables.contains(id)));
+    }
+    add_referencing(ddl, &mut tables, truncate.cascade == Some(ast::CascadeOption::Cascade))?;
+    for id in &tables {
+        ddl.locked_table_if(*id, may_truncate).await?;
+    }
+    fire_for_truncation(ddl, &tables, true).await?;
+    for id in tables.clone() {
+        let descriptor = ddl.locked_table(id).await?.descriptor().clone();
+        if matches!(truncate.identity, Some(ast::TruncateIdentityOption::Restart)) {
+            for owned in ddl.context().catalog.owned_sequences(id, None) {
+                ddl.roles().require_ownership(owned.securable())?;
+                let mut sequence = SequenceDescriptor::clone(owned);
+                sequence.restart(ddl.node.manager.allocate_id().await?, owned.start);
+                ddl.put_descriptor(Descriptor::Sequence(sequence)).await?;
+            }
+        }
+        ddl.put_emptied(descriptor).await?;
+    }
+    fire_for_truncation(ddl, &tables, false).await.and(done("TRUNCATE TABLE"))
+}
+
+async fn fire_for_truncation(ddl: &mut Ddl<'_>, tables: &[u32], is_before: bool) -> Result<(), SqlError> {
+    for id in tables {
+        let running = Running { routines: Some(Arc::default()), ..ddl.running(Arc::from([])) };
+        if let Some(table) = running.catalog.table(*id) {
+            let triggers = Triggers::bind(table, Command::Truncate, &[], running.functions())?;
+            ddl.serve(running.routines.clone(), tables, Box::pin(triggers.fire_for_statement(&running, is_before)))
+                .await?;
+        }
+    }
+    Ok(())
+}
+
+/// Adds the tables whose foreign keys refer to these, or refuses to.
+fn add_referencing(ddl: &mut Ddl<'_>, tables: &mut Vec<u32>, cascade: bool) -> Result<(), SqlError> {
+    let (catalog, mut at) = (ddl.context().catalog, 0);
+    while let Some(table) = tables.get(at).and_then(|id| catalog.table(*id)) {
+        for (other, _) in catalog.references_to(table.id) {
+            match tables.contains(&other.id) {
+                true => continue,
+                false if cascade => ddl.notice(format!("truncate cascades to table \"{}\"", other.name)),
+                false => {
+                    let message = "cannot truncate a table referenced in a foreign key constraint";
+                    return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message)
+                        .detail(format!("Table \"{}\" references \"{}\".", other.name, table.name))
+                        .hint(format!(
+                            "Truncate table \"{}\" at the same time, or use TRUNCATE ... CASCADE.",
+                            other.name
+                        )));
+                }
+            }
+            tables.push(other.id);
+        }
+        at += 1;
+    }
+    Ok(())
+}
+
+fn may_truncate(roles: &EnabledRoles, table: &Table) -> Result<(), SqlError> {
+    roles.require(table.securable(), Privileges::TRUNCATE)
+}

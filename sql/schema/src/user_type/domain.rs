@@ -1,0 +1,212 @@
+//! The constraints and defaults of domains.
+
+use sql_bind::tree::{EvalContext, Expr};
+use sql_bind::{Binder, find_collation, find_type, name_parts, normalize};
+use sql_catalog::{CheckDescriptor, ColumnDescriptor, DomainDefinition, Table, TypeDefinition};
+use sql_error::{SqlError, code};
+use sql_functions::FunctionContext;
+use sql_parser::{TypeChange, check_kept};
+use sql_types::Datum;
+use sqlparser::ast::{self, ColumnOption, ColumnOptionDef, DataType, Ident, ObjectName};
+use txn::{ReadKind, ScanRequest};
+
+use super::alter::Alteration;
+use super::expressions::verify_domain;
+use super::is_pseudo_type;
+use crate::context::Ddl;
+use crate::index_definition::refuse_unenforced;
+use crate::kept::{kept, without_parentheses};
+use crate::visit::for_each_part;
+
+/// Bytes of rows that are verified at a time.
+const CHUNK_BYTES: u64 = 1 << 20;
+
+pub(super) async fn new_domain(
+    ddl: &mut Ddl<'_>,
+    name: &ObjectName,
+    over: &DataType,
+    options: &[ColumnOptionDef],
+) -> Result<TypeDefinition, SqlError> {
+    ddl.begin_ddl().await?;
+    let (catalog, view) = (ddl.catalog(), ddl.view());
+    let (name, over) = (name_parts(name)?.pop().unwrap_or_default(), find_type(&catalog, &view, over)?);
+    super::require_usage(&catalog, &view, &over)?;
+    if is_pseudo_type(over.base) {
+        let message = format!("\"{}\" is not a valid base type for a domain", over.base);
+        return Err(SqlError::new(code::DATATYPE_MISMATCH, message));
+    }
+    let default = catalog.domains_of(over.declared()).next().and_then(|(_, base)| base.default.clone());
+    let mut domain = DomainDefinition { over, not_null: false, default, checks: Vec::new() };
+    let (mut has_default, mut not_null) = (false, None);
+    for ColumnOptionDef { name: constraint, option } in options {
+        match option {
+            ColumnOption::Null | ColumnOption::NotNull => {
+                domain.not_null = *option == ColumnOption::NotNull;
+                if *not_null.get_or_insert(domain.not_null) != domain.not_null {
+                    return Err(SqlError::syntax("conflicting NULL/NOT NULL constraints"));
+                }
+            }
+            ColumnOption::Default(_) if has_default => {
+                return Err(SqlError::syntax("multiple default expressions"));
+            }
+            ColumnOption::Default(default) => (domain.default, has_default) = (Some(kept(default)?), true),
+            ColumnOption::Check(check) => {
+                refuse_unenforced(check.enforced)?;
+                let id = ddl.node.manager.allocate_id().await?;
+                add_check(&mut domain, &name, id, constraint.as_ref(), &check.expr)?;
+            }
+            ColumnOption::Collation(collation) => domain.over.collation = find_collation(collation, domain.over.base)?,
+            other => return Err(impossible(other)),
+        }
+    }
+    verify_domain(&name, &domain, FunctionContext { catalog: &catalog, session: &view })?;
+    Ok(TypeDefinition::Domain(domain))
+}
+
+/// Makes a change that only ALTER DOMAIN has.
+pub(super) async fn alter_domain(
+    ddl: &mut Ddl<'_>,
+    alteration: &mut Alteration,
+    change: &TypeChange,
+) -> Result<(), SqlError> {
+    let mut domain = alteration.ty.domain().cloned().ok_or_else(|| SqlError::internal("not a domain"))?;
+    let (own, mut to_validate) = (&alteration.ty.name, None);
+    match change {
+        TypeChange::SetDefault(default) => domain.default = default.as_deref().map(kept).transpose()?,
+        TypeChange::SetNotNull(not_null) => {
+            if *not_null && !domain.not_null {
+                verify_stored(ddl, alteration, None).await?;
+            }
+            domain.not_null = *not_null;
+        }
+        TypeChange::AddCheck { name, condition, not_valid } => {
+            let id = ddl.node.manager.allocate_id().await?;
+            add_check(&mut domain, own, id, name.as_ref(), condition)?.not_valid = *not_valid;
+            to_validate = (!not_valid).then_some(domain.checks.len() - 1);
+        }
+        TypeChange::DropCheck { if_exists, name } => match place_of(&domain, own, name) {
+            Err(error) if *if_exists => ddl.notice(format!("{}, skipping", error.message)),
+            place => drop(domain.checks.remove(place?)),
+        },
+        TypeChange::RenameCheck { old, new } => {
+            let place = place_of(&domain, own, old)?;
+            domain.checks[place].name = new_name(&domain, own, new)?;
+        }
+        TypeChange::ValidateCheck(name) => to_validate = Some(place_of(&domain, own, name)?),
+        _ => return Err(SqlError::internal("not a change of a domain")),
+    }
+    let context = FunctionContext { catalog: &alteration.context.catalog, session: &alteration.context.session };
+    verify_domain(own, &domain, context)?;
+    if let Some(place) = to_validate {
+        let condition = Binder::new(context, "", &[]).domain_check(&domain.checks[place].expression, &domain.over)?;
+        verify_stored(ddl, alteration, Some(&condition)).await?;
+        domain.checks[place].not_valid = false;
+    }
+    alteration.ty.definition = TypeDefinition::Domain(domain);
+    Ok(())
+}
+
+/// Verifies all stored values of a domain against a condition; without one, that none is NULL.
+async fn verify_stored(ddl: &mut Ddl<'_>, alteration: &Alteration, condition: Option<&Expr>) -> Result<(), SqlError> {
+    let (catalog, session) = (&alteration.context.catalog, &alteration.context.session);
+    let is_of_domain = |column: &ColumnDescriptor| {
+        catalog.domains_of(column.full_type().declared()).any(|(id, _)| id == alteration.ty.id)
+    };
+    let what = "verifying a new constraint of a domain whose values are in an array or a composite type";
+    alteration.refuse_stored(what, |_, column| !is_of_domain(column))?;
+    let (transaction, context) = (ddl.host.transaction(), EvalContext::new(FunctionContext { catalog, session }));
+    for table in &alteration.tables {
+        let places: Vec<usize> = (0..table.columns.len()).filter(|at| is_of_domain(&table.columns[*at])).collect();
+        let (codec, (start, end)) = (table.codec.only(|at| places.contains(&at)), table.index_span(&table.primary));
+        let first = ScanRequest { max_bytes: CHUNK_BYTES, kind: ReadKind::Unverified, ..ScanRequest::over(start, end) };
+        let mut next = (!places.is_empty()).then_some(first);
+        while let Some(request) = next {
+            let page = transaction.scan(&request).await?;
+            for found in &page.rows {
+                let row = codec.decode(&found.value)?;
+                for at in places.iter().copied() {
+                    let is_refused = match condition {
+                        Some(condition) => {
+                            condition.eval(&EvalContext { row: &row[at..=at], ..context })? == Datum::Bool(false)
+                        }
+                        None => row[at].is_null(),
+                    };
+                    if is_refused {
+                        return Err(violation(table, &table.columns[at].name, condition.is_some()));
+                    }
+                }
+            }
+            next = page.resume.map(|rest| request.resumed(rest));
+        }
+    }
+    Ok(())
+}
+
+fn add_check<'d>(
+    domain: &'d mut DomainDefinition,
+    own: &str,
+    id: u32,
+    name: Option<&Ident>,
+    condition: &ast::Expr,
+) -> Result<&'d mut CheckDescriptor, SqlError> {
+    let name = match name {
+        Some(name) => new_name(domain, own, name)?,
+        None => std::iter::once(format!("{own}_check"))
+            .chain((1..).map(|number| format!("{own}_check{number}")))
+            .find(|name| domain.checks.iter().all(|check| check.name != *name))
+            .expect("the numbers do not end"),
+    };
+    check_kept(condition)?;
+    let mut condition = without_parentheses(condition).clone();
+    // PostgreSQL shows the word in capitals, and tools that compare schemas expect that.
+    for_each_part(&mut condition, |part| match part {
+        ast::Expr::Identifier(word) if normalize(word) == "value" => *word = Ident::new("VALUE"),
+        _ => {}
+    });
+    domain.checks.push(CheckDescriptor {
+        id,
+        name,
+        expression: crate::print::print_expression(condition.clone()),
+        not_valid: false,
+    });
+    Ok(domain.checks.last_mut().expect("one was just added"))
+}
+
+/// A name that no constraint of the domain has yet.
+fn new_name(domain: &DomainDefinition, own: &str, name: &Ident) -> Result<String, SqlError> {
+    let name = normalize(name);
+    if domain.checks.iter().any(|check| check.name == name) {
+        return Err(SqlError::new(
+            code::DUPLICATE_OBJECT,
+            format!("constraint \"{name}\" for domain \"{own}\" already exists"),
+        ));
+    }
+    Ok(name)
+}
+
+fn place_of(domain: &DomainDefinition, own: &str, name: &Ident) -> Result<usize, SqlError> {
+    let name = normalize(name);
+    let missing =
+        || SqlError::new(code::UNDEFINED_OBJECT, format!("constraint \"{name}\" of domain \"{own}\" does not exist"));
+    domain.checks.iter().position(|check| check.name == name).ok_or_else(missing)
+}
+
+fn impossible(option: &ColumnOption) -> SqlError {
+    let kind = match option {
+        ColumnOption::Unique(_) => "unique",
+        ColumnOption::PrimaryKey(_) => "primary key",
+        ColumnOption::ForeignKey(_) => "foreign key",
+        other => return SqlError::unsupported(format!("{other} in a domain")),
+    };
+    SqlError::syntax(format!("{kind} constraints not possible for domains"))
+}
+
+fn violation(table: &Table, column: &str, is_of_check: bool) -> SqlError {
+    let (code, what) = match is_of_check {
+        true => (code::CHECK_VIOLATION, "values that violate the new constraint"),
+        false => (code::NOT_NULL_VIOLATION, "null values"),
+    };
+    SqlError::new(code, format!("column \"{column}\" of table \"{}\" contains {what}", table.name))
+        .table_in(table.schema_id, &table.name)
+        .column(column)
+}

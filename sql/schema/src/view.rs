@@ -1,0 +1,244 @@
+//! CREATE VIEW, CREATE MATERIALIZED VIEW, REFRESH MATERIALIZED VIEW.
+
+use std::sync::Arc;
+
+use kv_types::version::Feature;
+use sql_bind::{Binder, Output, Query, find_table, name_parts};
+use sql_catalog::{IndexDescriptor, LockMode, RelationRef, Table, TableDescriptor, ViewDefinition};
+use sql_error::stack::KEPT_LEVELS_MAX;
+use sql_error::{SqlError, code};
+use sql_execute::Running;
+use sql_execute::dml::insert::InsertPlan;
+use sql_execute::dml::modification::{Modification, WithSteps};
+use sql_parser::{KeptQuery, NewRelation, Statement};
+use sql_plan::QueryPlan;
+use sqlparser::ast::ObjectName;
+
+use crate::build::{TableBuilder, table_builder};
+use crate::context::{CommandTag, Ddl, done};
+use crate::create::{add_columns_of_query, begin_relation, put_new_table};
+use crate::host::Scope;
+use crate::kept::functions;
+use crate::storage_parameters::{self, Target};
+use crate::temporary::place_object;
+use crate::verify::Pages;
+
+pub(crate) async fn create_view(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    new: &NewRelation,
+    query: &KeptQuery,
+    or_replace: bool,
+) -> Result<CommandTag, SqlError> {
+    ddl.begin_ddl().await?;
+    let (_, definition) = define_view(ddl, statement, 0, query)?;
+    let is_temporary = new.is_temporary || reads_temporary(ddl, &definition);
+    let (schema_id, name) = place_object(ddl, &new.name, is_temporary).await?;
+    if is_temporary && !new.is_temporary {
+        ddl.notice(format!("view \"{name}\" will be a temporary view"));
+    }
+    let old = match ddl.context().catalog.relation(schema_id, &name) {
+        Some(RelationRef::Table(id)) if or_replace => Some(ddl.table_to_change_by_id(id).await?),
+        _ => None,
+    };
+    let blank = match &old {
+        Some(old) if !old.is_plain_view() => {
+            return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a view")));
+        }
+        Some(old) => TableDescriptor {
+            columns: Vec::new(),
+            next_column_id: 1,
+            options: storage_parameters::of_new_relation(&new.options, Target::View)?,
+            ..old.descriptor().clone()
+        },
+        None => {
+            begin_relation(ddl, new, is_temporary, true).await?.ok_or_else(|| crate::names::exists_already(&name))?
+        }
+    };
+    let mut view = view_of(ddl, statement, &blank, new, query)?.table;
+    check_may_have_check_option(&view)?;
+    match old {
+        Some(old) => {
+            check_replacement(ddl, &old, &view)?;
+            view.columns.iter_mut().zip(&old.columns).for_each(|(new, old)| new.acl = old.acl.clone());
+        }
+        None => ddl.mark_created(view.id),
+    }
+    ddl.put_table(view).await?;
+    done("CREATE VIEW")
+}
+
+pub(crate) async fn create_materialized_view(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    new: &NewRelation,
+    query: &KeptQuery,
+    with_data: bool,
+) -> Result<CommandTag, SqlError> {
+    let without_rows = || done("CREATE MATERIALIZED VIEW");
+    let Some(blank) = begin_relation(ddl, new, false, false).await? else { return without_rows() };
+    let mut builder = view_of(ddl, statement, &blank, new, query)?;
+    if let Some(view) = &mut builder.table.view {
+        (view.is_materialized, view.is_populated) = (true, with_data);
+        if reads_temporary(ddl, view) {
+            let message = "materialized views must not use temporary tables or views";
+            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
+        }
+    }
+    let table = put_new_table(ddl, builder).await?;
+    if with_data { done(format!("SELECT {}", populate(ddl, table).await?)) } else { without_rows() }
+}
+
+pub(crate) async fn refresh(ddl: &mut Ddl<'_>, name: &ObjectName, with_data: bool) -> Result<CommandTag, SqlError> {
+    let mut table = ddl.table_to_change(&name_parts(name)?).await?.descriptor().clone();
+    let Some(view) = &mut table.view else { return Err(not_materialized(&table.name)) };
+    view.is_populated = with_data;
+    let table = ddl.put_emptied(table).await?;
+    if with_data {
+        populate(ddl, table).await?;
+    }
+    done("REFRESH MATERIALIZED VIEW")
+}
+
+/// Replaces the rows as DELETE and INSERT would, so that others read the old ones until the commit.
+pub(crate) async fn refresh_concurrently(ddl: &mut Ddl<'_>, name: &ObjectName) -> Result<CommandTag, SqlError> {
+    let parts = name_parts(name)?;
+    let table = ddl.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await?;
+    ddl.roles().require_ownership(table.securable())?;
+    ddl.host.lock_table(&table, LockMode::Exclusive).await?;
+    // As it is after the wait.
+    let table = ddl.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await?;
+    ddl.roles().require_ownership(table.securable())?;
+    check_concurrent_refresh(&table)?;
+    ddl.host.use_tables(&[table.id], &[(table.id, LockMode::RowExclusive)]).await?;
+    let running = ddl.running(Arc::from([]));
+    // At an older snapshot it would leave the rows of the last refresh beside its own.
+    running.transaction.refresh_to_now().await?;
+    for index in table.all_indexes() {
+        let mut pages = Pages::new(&running, &table, index);
+        while let Some(page) = pages.next().await? {
+            for entry in page {
+                running.transaction.delete(entry.key).await?;
+            }
+        }
+    }
+    populate(ddl, table).await.and(done("REFRESH MATERIALIZED VIEW"))
+}
+
+/// Gives a materialized view the rows of its query, acting as its owner. Returns how many.
+async fn populate(ddl: &mut Ddl<'_>, table: Arc<Table>) -> Result<u64, SqlError> {
+    ddl.host.enter(Scope::Restricted(ddl.user_of(table.owner)?))?;
+    let count = insert_rows_of_query(ddl, table).await;
+    ddl.host.leave();
+    count
+}
+
+async fn insert_rows_of_query(ddl: &mut Ddl<'_>, table: Arc<Table>) -> Result<u64, SqlError> {
+    let mut running = Running { levels: KEPT_LEVELS_MAX, ..ddl.running(Arc::from([])) };
+    let (source, mut used, calls_routines, is_eager) = {
+        let mut binder = Binder::new(running.functions(), "", &[]);
+        let view = table.view.as_ref().ok_or_else(|| SqlError::internal("a table has no query"))?;
+        let Query { rel, outputs } = binder.view_query(table.id, view)?;
+        let outputs = outputs
+            .into_iter()
+            .zip(&table.visible_positions)
+            .map(|(output, position)| binder.as_view_column(output.expr, &table.columns[*position]))
+            .collect::<Result<_, _>>()?;
+        let is_eager = binder.has_effects() || binder.changes_settings;
+        let calls_routines = binder.calls_routines || binder.changes_settings;
+        let Binder { columns, tables, .. } = binder;
+        (QueryPlan::new(rel, outputs, columns), Vec::from_iter(tables), calls_routines, is_eager)
+    };
+    ddl.host.use_tables(&used, &[]).await?;
+    used.push(table.id);
+    running.routines = calls_routines.then(Arc::default);
+    running.may_load = !is_eager && ddl.host.may_load(&table);
+    let insert = Modification::Insert(InsertPlan::of_query(table, source, running.functions())?);
+    let (routines, with) = (running.routines.clone(), WithSteps::default());
+    Ok(ddl.serve(routines, &used, Box::pin(with.modify(running, &insert))).await?.rows)
+}
+
+/// A blank descriptor with the columns and the definition that a query gives it.
+fn view_of<'a>(
+    ddl: &mut Ddl<'_>,
+    statement: &'a Statement,
+    blank: &TableDescriptor,
+    new: &NewRelation,
+    query: &KeptQuery,
+) -> Result<TableBuilder<'a>, SqlError> {
+    let ((outputs, definition), mut builder) =
+        (define_view(ddl, statement, blank.id, query)?, table_builder(ddl, blank, statement));
+    add_columns_of_query(&mut builder, &new.columns, outputs.iter().map(|output| (&*output.name, &output.expr.ty)))?;
+    builder.table.view = Some(definition);
+    Ok(builder)
+}
+
+fn define_view(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    id: u32,
+    query: &KeptQuery,
+) -> Result<(Vec<Output>, ViewDefinition), SqlError> {
+    let context = ddl.context();
+    let mut binder = Binder::of_statement(functions(&context), statement, &[]);
+    let (bound, definition) = binder.define_view(id, query)?;
+
+    if binder.has_same_named_tables() {
+        ddl.node.cluster.require(Feature::STORED_SAME_NAMED_TABLES)?;
+    }
+    Ok((bound.outputs, definition))
+}
+
+fn reads_temporary(ddl: &mut Ddl<'_>, view: &ViewDefinition) -> bool {
+    let catalog = ddl.context().catalog;
+    view.reads.iter().filter_map(|read| catalog.table(read.table)).any(|table| catalog.is_temporary(table.schema_id))
+}
+
+/// Whoever reads a view finds its columns as they were, and perhaps more behind them.
+fn check_replacement(ddl: &Ddl<'_>, old: &Table, new: &TableDescriptor) -> Result<(), SqlError> {
+    let refuse = |message: String| Err(SqlError::new(code::INVALID_TABLE_DEFINITION, message));
+    if new.columns.len() < old.columns.len() {
+        return refuse("cannot drop columns from view".to_owned());
+    }
+    for (old, new) in old.columns.iter().zip(&new.columns) {
+        if old.name != new.name {
+            return refuse(format!("cannot change name of view column \"{}\" to \"{}\"", old.name, new.name));
+        }
+        if old.full_type() != new.full_type() {
+            let [from, to] = [old, new].map(|of| ddl.view().types.type_name(of.full_type().declared(), of.typmod));
+            return refuse(format!("cannot change data type of view column \"{}\" from {from} to {to}", old.name));
+        }
+    }
+    Ok(())
+}
+
+fn not_materialized(name: &str) -> SqlError {
+    SqlError::new(code::FEATURE_NOT_SUPPORTED, format!("\"{name}\" is not a materialized view"))
+}
+
+/// Refuses what PostgreSQL cannot refresh concurrently.
+fn check_concurrent_refresh(table: &Table) -> Result<(), SqlError> {
+    if !table.view.as_ref().ok_or_else(|| not_materialized(&table.name))?.is_populated {
+        let message = "CONCURRENTLY cannot be used when the materialized view is not populated";
+        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
+    }
+    let is_plain = |id: u32| table.column_by_id(id).is_some_and(|column| !column.is_virtual());
+    let is_key =
+        |index: &IndexDescriptor| index.unique && index.predicate.is_none() && index.column_ids().all(is_plain);
+    if table.indexes.iter().any(is_key) {
+        return Ok(());
+    }
+    let message = format!("cannot refresh materialized view \"{}\" concurrently", table.name);
+    Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+        .hint("Create a unique index with no WHERE clause on one or more columns of the materialized view."))
+}
+
+/// Refuses a view WITH CHECK OPTION whose rows would go nowhere.
+pub(crate) fn check_may_have_check_option(view: &TableDescriptor) -> Result<(), SqlError> {
+    let base = view.view.as_ref().and_then(ViewDefinition::base);
+    if view.check_option().is_none() || base.is_some_and(|base| base.column_ids.iter().any(Option::is_some)) {
+        return Ok(());
+    }
+    let message = "WITH CHECK OPTION is supported only on automatically updatable views";
+    Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message))
+}

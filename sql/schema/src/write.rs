@@ -1,0 +1,132 @@
+//! Writes descriptors, and records which indexes a transaction creates and drops.
+
+use std::sync::Arc;
+
+use kv_types::version::Feature;
+use sql_catalog::{Descriptor, IndexDescriptor, IndexKeys, Table, TableDescriptor};
+use sql_error::SqlError;
+
+use crate::context::Ddl;
+use crate::{collation, grant, ownership, user_type};
+
+impl Ddl<'_> {
+    /// Writes an object. A table's version rises, and its lock goes.
+    pub(crate) async fn put_descriptor(&mut self, mut descriptor: Descriptor) -> Result<(), SqlError> {
+        let warning = collation::remove_gated(&mut descriptor, &self.context().catalog, &*self.node.cluster);
+        if let Some(warning) = warning {
+            self.warning(warning);
+        }
+
+        let context = self.context();
+        let is_new = context.catalog.descriptor(descriptor.id()).is_none();
+        user_type::note_dependencies(&mut descriptor, &context)?;
+        if is_new {
+            grant::apply_default_privileges(&mut descriptor, &context);
+        }
+        ownership::check_roles_exist(&mut descriptor, &context.catalog)?;
+        drop(context);
+
+        let transaction = self.host.transaction();
+        let state = self.state()?;
+        state.is_awaited |= match descriptor {
+            Descriptor::Table(_) => false,
+            Descriptor::Role(_) | Descriptor::Routine(_) | Descriptor::Extension(_) => true,
+            // Whoever does not find a new one looks for a newer catalog.
+            _ => !is_new,
+        };
+        if let Descriptor::Table(table) = &mut descriptor {
+            table.version += 1;
+            table.lock = None;
+            table.prune_comments();
+        }
+        state.writer.put(&transaction, descriptor).await
+    }
+
+    /// Writes a table, and returns it as the transaction now sees it.
+    pub async fn put_table(&mut self, mut descriptor: TableDescriptor) -> Result<Arc<Table>, SqlError> {
+        // The previous release accepts and ignores these hints, so they must not fail a statement during an upgrade. A table
+        // that has some already got them through a node whose gate opened earlier.
+        if let Err(gated) = self.node.cluster.require(Feature::STORED_TUNING_HINTS)
+            && self.table_by_id(descriptor.id).is_none_or(|old| !old.descriptor().clone().clear_gated_hints())
+            && descriptor.clear_gated_hints()
+        {
+            self.activity.warn(gated.detail("The tuning hint was not stored."));
+        }
+
+        let id = descriptor.id;
+        self.put_descriptor(Descriptor::Table(Box::new(descriptor))).await?;
+        let catalog = self.catalog();
+        catalog.table(id).cloned().ok_or_else(|| SqlError::internal("a table vanished while it was written"))
+    }
+
+    pub(crate) async fn delete_descriptor(&mut self, id: u32) -> Result<(), SqlError> {
+        let transaction = self.host.transaction();
+        let state = self.state()?;
+        let catalog = &state.writer.catalog;
+        state.is_awaited |=
+            catalog.role(id).is_some() || catalog.routine(id).is_some() || catalog.extensions().any(|one| one.id == id);
+        state.writer.delete(&transaction, id).await
+    }
+
+    /// Writes a locked table with a new, empty place for each index. The old ones are cleared after the commit.
+    pub(crate) async fn put_emptied(&mut self, mut table: TableDescriptor) -> Result<Arc<Table>, SqlError> {
+        table.all_indexes().for_each(|index| self.mark_stale(table.id, index.index_id));
+        self.give_new_places(&mut table).await?;
+        let table = self.put_table(table).await?;
+        self.begin_indexes(&table).await.map(|()| table)
+    }
+
+    /// Gives every index of the table a new, empty key span.
+    pub async fn give_new_places(&self, table: &mut TableDescriptor) -> Result<(), SqlError> {
+        for index in std::iter::once(&mut table.primary).chain(&mut table.indexes) {
+            index.index_id = self.node.manager.allocate_id().await?;
+        }
+        Ok(())
+    }
+
+    /// Marks a table as one that nobody else can use before the commit.
+    pub(crate) fn mark_created(&mut self, table_id: u32) {
+        if let Some(state) = self.host.state() {
+            state.created.insert(table_id);
+        }
+    }
+
+    /// Marks an index as one that nobody sees before the commit.
+    /// Each of its buckets gets a range.
+    pub(crate) async fn begin_index(&mut self, table_id: u32, index: &IndexDescriptor) -> Result<(), SqlError> {
+        if let Some(state) = self.host.state() {
+            state.fresh.insert((table_id, index.index_id));
+        }
+        for prefix in IndexKeys::of(table_id, index).bucket_prefixes().into_iter().skip(1).rev() {
+            self.node.cluster.split_at(prefix.into()).await?;
+        }
+        Ok(())
+    }
+
+    /// The same of all of a table's.
+    pub(crate) async fn begin_indexes(&mut self, table: &Table) -> Result<(), SqlError> {
+        for index in table.all_indexes() {
+            self.begin_index(table.id, index).await?;
+        }
+        Ok(())
+    }
+
+    /// Changes the index of this OID. REQUIRES: the table is locked.
+    pub(crate) async fn change_index(
+        &mut self,
+        table: &Table,
+        id: u32,
+        change: impl FnOnce(&mut IndexDescriptor),
+    ) -> Result<(), SqlError> {
+        let mut table = table.descriptor().clone();
+        change(table.indexes.iter_mut().find(|index| index.id == id).unwrap_or(&mut table.primary));
+        self.put_table(table).await.map(drop)
+    }
+
+    /// Marks an index as one that nobody uses after the commit.
+    pub fn mark_stale(&mut self, table_id: u32, index_id: u32) {
+        if let Some(state) = self.host.state() {
+            state.stale.insert((table_id, index_id));
+        }
+    }
+}

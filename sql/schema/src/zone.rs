@@ -1,0 +1,212 @@
+//! CONFIGURE ZONE and SHOW ZONE CONFIGURATION. A change commits with its transaction; ranges follow it in the background.
+
+use std::sync::Arc;
+
+use kv_types::zone::{InvalidZone, NUM_REPLICAS, NUM_VOTERS, SYSTEM_REPLICAS, Zone, ZoneOptions};
+use sql_bind::normalize;
+use sql_catalog::{CatalogPart, DatabaseDescriptor, Descriptor, IndexDescriptor, NamedZone, Table};
+use sql_context::Row;
+use sql_context::names::quote_identifier;
+use sql_error::{SqlError, code};
+use sql_parser::{ZoneChange, ZoneTarget};
+use sql_types::Datum;
+
+use crate::context::{CommandTag, Ddl, done};
+use crate::names::table_or_index;
+
+/// What has a zone.
+enum Owner {
+    Range(NamedZone),
+    Database(Arc<DatabaseDescriptor>),
+    Table(Arc<Table>),
+    Index(Arc<Table>, IndexDescriptor),
+    /// By its position in the index.
+    Partition(Arc<Table>, IndexDescriptor, usize),
+}
+
+/// A zone as SQL names it, and what it sets.
+type Level = (String, ZoneOptions);
+
+/// Executes CONFIGURE ZONE.
+pub async fn configure_zone(
+    ddl: &mut Ddl<'_>,
+    target: &ZoneTarget,
+    change: &ZoneChange,
+) -> Result<CommandTag, SqlError> {
+    match zone_owner(ddl, target)? {
+        Owner::Range(_) => ddl.begin_ddl_of(CatalogPart::Databases).await?,
+        Owner::Database(database) => {
+            ddl.roles().require_ownership(database.securable())?;
+            ddl.begin_ddl_of(CatalogPart::Database(database.id)).await?;
+        }
+        Owner::Table(table) | Owner::Index(table, _) | Owner::Partition(table, ..) => {
+            drop(ddl.table_to_change_by_id(table.id).await?)
+        }
+    }
+    // Once more, now that nobody else changes it.
+    let owner = zone_owner(ddl, target)?;
+    let zone = match change {
+        ZoneChange::Discard => ZoneOptions::new(),
+        ZoneChange::Using(variables) => changed_zone(ddl, &owner, variables).await?,
+    };
+    match owner {
+        Owner::Range(named) => named.write(&ddl.host.transaction(), zone).await?,
+        Owner::Database(database) => {
+            ddl.put_descriptor(Descriptor::Database(DatabaseDescriptor { zone, ..(*database).clone() })).await?;
+        }
+        Owner::Table(table) => {
+            let mut table = table.descriptor().clone();
+            table.zone = zone;
+            ddl.put_table(table).await?;
+        }
+        Owner::Index(table, index) => ddl.change_index(&table, index.id, |index| index.zone = zone).await?,
+        Owner::Partition(table, index, at) => {
+            ddl.change_index(&table, index.id, |index| index.partitions[at].zone = zone).await?;
+        }
+    }
+    done("CONFIGURE ZONE")
+}
+
+/// What a zone sets once these variables are changed, if it can be so together with what it inherits.
+async fn changed_zone(
+    ddl: &mut Ddl<'_>,
+    owner: &Owner,
+    variables: &[(String, Option<String>)],
+) -> Result<ZoneOptions, SqlError> {
+    let mut levels = zone_levels(ddl, owner).await?;
+    let (base, own) = (ddl.node.cluster.base_zone()?, &mut levels[0].1);
+    for (at, (name, value)) in variables.iter().enumerate() {
+        if variables[..at].iter().any(|(earlier, _)| earlier == name) {
+            return Err(SqlError::syntax(format!("zone configuration variable \"{name}\" is given twice")));
+        }
+        match value {
+            Some(value) => own.insert(name.clone(), value.clone()),
+            None if base.variables().iter().any(|(known, _)| known == name) => own.remove(name),
+            None => return Err(InvalidZone::Unknown(name.clone()).into()),
+        };
+    }
+    let nodes = ddl.node.cluster.nodes();
+    let places: Vec<_> = nodes.iter().filter_map(|node| node.locality.parse().ok()).collect();
+    effective(base, owner, &levels)?.validate(&places)?;
+    Ok(levels.swap_remove(0).1)
+}
+
+/// Every variable of a zone, its value, and the zone that sets it; NULL where none does.
+pub async fn show_zone(ddl: &mut Ddl<'_>, target: &ZoneTarget) -> Result<Vec<Row>, SqlError> {
+    let owner = zone_owner(ddl, target)?;
+    let levels = zone_levels(ddl, &owner).await?;
+    let row = |(name, value): (&str, String)| {
+        let source = levels.iter().find(|(_, options)| options.contains_key(name));
+        vec![
+            Datum::Text(name.to_owned()),
+            Datum::Text(value),
+            source.map_or(Datum::Null, |(source, _)| Datum::Text(source.clone())),
+        ]
+    };
+    Ok(effective(ddl.node.cluster.base_zone()?, &owner, &levels)?.variables().into_iter().map(row).collect())
+}
+
+/// Every zone that sets something, with the statement that would; of tables and indexes those in the session's database.
+pub async fn show_zones(ddl: &mut Ddl<'_>) -> Result<Vec<Row>, SqlError> {
+    let (catalog, view) = (ddl.catalog(), ddl.view());
+    let mut owners = vec![Owner::Range(NamedZone::Default), Owner::Range(NamedZone::System)];
+    owners.extend(catalog.databases().cloned().map(Owner::Database));
+    for table in catalog.tables_of(view.database_id) {
+        owners.push(Owner::Table(table.clone()));
+        for index in table.all_indexes() {
+            owners.push(Owner::Index(table.clone(), index.clone()));
+            owners.extend((0..index.partitions.len()).map(|at| Owner::Partition(table.clone(), index.clone(), at)));
+        }
+    }
+    let mut rows = Vec::new();
+    for owner in owners {
+        let (target, options) = zone_level(ddl, &owner).await?;
+        let set: Vec<_> =
+            options.iter().map(|(name, value)| format!("{name} = '{}'", value.replace('\'', "''"))).collect();
+        if !set.is_empty() {
+            let statement = format!("ALTER {target} CONFIGURE ZONE USING {}", set.join(", "));
+            rows.push(vec![Datum::Text(target), Datum::Text(statement)]);
+        }
+    }
+    Ok(rows)
+}
+
+fn zone_owner(ddl: &mut Ddl<'_>, target: &ZoneTarget) -> Result<Owner, SqlError> {
+    let (catalog, view) = (ddl.catalog(), ddl.view());
+    Ok(match target {
+        ZoneTarget::DefaultRange => Owner::Range(NamedZone::Default),
+        ZoneTarget::SystemRange => Owner::Range(NamedZone::System),
+        ZoneTarget::Database(name) => {
+            let name = normalize(name);
+            let missing = || SqlError::new(code::INVALID_CATALOG_NAME, format!("database \"{name}\" does not exist"));
+            Owner::Database(catalog.database(&name).cloned().ok_or_else(missing)?)
+        }
+        ZoneTarget::Partition(name, relation) => {
+            let (name, (table, index)) = (normalize(name), table_or_index(&catalog, &view, relation)?);
+            let index = index.unwrap_or_else(|| table.primary.clone());
+            let missing = || SqlError::new(code::UNDEFINED_OBJECT, format!("partition \"{name}\" does not exist"));
+            let at = index.partitions.iter().position(|partition| partition.name == name).ok_or_else(missing)?;
+            Owner::Partition(table, index, at)
+        }
+        ZoneTarget::Relation(name) => match table_or_index(&catalog, &view, name)? {
+            (table, Some(index)) => Owner::Index(table, index),
+            (table, None) => Owner::Table(table),
+        },
+    })
+}
+
+/// The owner's zone, and then those that it inherits from, the nearest first.
+async fn zone_levels(ddl: &mut Ddl<'_>, owner: &Owner) -> Result<Vec<Level>, SqlError> {
+    let (catalog, view) = (ddl.catalog(), ddl.view());
+    let parent = |owner: &Owner| match owner {
+        Owner::Range(NamedZone::Default) => None,
+        Owner::Range(NamedZone::System) | Owner::Database(_) => Some(Owner::Range(NamedZone::Default)),
+        Owner::Table(_) => catalog.database_by_id(view.database_id).cloned().map(Owner::Database),
+        Owner::Index(table, _) => Some(Owner::Table(table.clone())),
+        Owner::Partition(table, index, _) => Some(Owner::Index(table.clone(), index.clone())),
+    };
+    let ancestors: Vec<Owner> = std::iter::successors(parent(owner), parent).collect();
+    let mut levels = vec![zone_level(ddl, owner).await?];
+    for ancestor in &ancestors {
+        levels.push(zone_level(ddl, ancestor).await?);
+    }
+    Ok(levels)
+}
+
+async fn zone_level(ddl: &mut Ddl<'_>, owner: &Owner) -> Result<Level, SqlError> {
+    let catalog = ddl.catalog();
+    let beside = |table: &Table, name: &str| {
+        let schema = catalog.schema_by_id(table.schema_id).map_or("", |schema| &schema.name);
+        format!("{}.{}", quote_identifier(schema), quote_identifier(name))
+    };
+    Ok(match owner {
+        Owner::Range(named) => {
+            let name = if *named == NamedZone::Default { "default" } else { "system" };
+            (format!("RANGE {name}"), named.read(&ddl.host.transaction()).await?)
+        }
+        Owner::Database(database) => (format!("DATABASE {}", quote_identifier(&database.name)), database.zone.clone()),
+        Owner::Table(table) => (format!("TABLE {}", beside(table, &table.name)), table.zone.clone()),
+        Owner::Index(table, index) => (format!("INDEX {}", beside(table, &index.name)), index.zone.clone()),
+        Owner::Partition(table, index, at) => {
+            let (partition, index) = (&index.partitions[*at], beside(table, &index.name));
+            (format!("PARTITION {} OF INDEX {index}", quote_identifier(&partition.name)), partition.zone.clone())
+        }
+    })
+}
+
+/// What holds for an owner with these levels. The system's zone is refused what would have no effect on it.
+fn effective(mut zone: Zone, owner: &Owner, levels: &[Level]) -> Result<Zone, SqlError> {
+    for (name, value) in levels.iter().rev().flat_map(|(_, options)| options) {
+        zone.set(name, value)?;
+    }
+    if let (Owner::Range(NamedZone::System), [(_, own), ..]) = (owner, levels) {
+        let is_too_few = |name, count: Option<usize>| own.contains_key(name) && count < Some(SYSTEM_REPLICAS);
+        if is_too_few(NUM_REPLICAS, zone.num_replicas) || is_too_few(NUM_VOTERS, zone.num_voters) {
+            let words = format!("RANGE system has at least {SYSTEM_REPLICAS} replicas where there are as many nodes");
+            return Err(InvalidZone::Impossible(words).into());
+        }
+        zone.num_replicas = zone.num_replicas.max(Some(SYSTEM_REPLICAS));
+        zone.num_voters = zone.num_voters.map(|voters| voters.max(SYSTEM_REPLICAS));
+    }
+    Ok(zone)
+}

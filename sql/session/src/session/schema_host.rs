@@ -1,0 +1,186 @@
+//! Lends the session's transaction and settings to [`sql_schema`].
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use sql_catalog::{Catalog, CatalogPart, LockMode, RoutineDescriptor, Table, TableUse};
+use sql_context::{SessionBase, SessionView};
+use sql_error::SqlError;
+use sql_execute::Running;
+use sql_execute::dml::insert::InsertPlan;
+use sql_execute::dml::modification::Modification;
+use sql_execute::routines::Routines;
+use sql_parser::Statement;
+use sql_schema::{DdlState, Host, Scope, Work};
+use sql_types::{Datum, Type};
+use txn::Transaction;
+
+use super::Session;
+use super::plan::{Plan, Planned};
+use super::settings::{RoutineSettings, SettingsMark};
+
+/// A session as the host of one DDL statement.
+pub(super) struct SchemaHost<'a> {
+    session: &'a mut Session,
+    /// The innermost is last.
+    scopes: Vec<EnteredScope>,
+    /// The query of CREATE TABLE AS.
+    source: Option<Arc<Planned>>,
+}
+
+/// The state needed to leave a [`Scope`].
+enum EnteredScope {
+    Restricted(SettingsMark),
+    Settings((RoutineSettings, SettingsMark), Vec<(String, String)>),
+}
+
+impl<'a> SchemaHost<'a> {
+    pub fn new(session: &'a mut Session) -> Self {
+        SchemaHost { session, scopes: Vec::new(), source: None }
+    }
+}
+
+#[async_trait]
+impl Host for SchemaHost<'_> {
+    async fn begin(&mut self) -> Result<(), SqlError> {
+        self.session.handle().await.map(drop)
+    }
+
+    fn transaction(&mut self) -> Arc<Transaction> {
+        self.session.open_handle().transaction.clone()
+    }
+
+    fn catalog(&self) -> Arc<Catalog> {
+        self.session.catalog()
+    }
+
+    fn state(&mut self) -> Option<&mut DdlState> {
+        self.session.open.handle.as_mut()?.ddl.as_mut()
+    }
+
+    async fn begin_ddl_of(&mut self, part: CatalogPart) -> Result<(), SqlError> {
+        self.session.begin_ddl_of(part).await
+    }
+
+    async fn lock_for_ddl(&mut self, table: &Table) -> Result<(), SqlError> {
+        self.session.lock_for_ddl(table).await
+    }
+
+    async fn lock_table(&mut self, table: &Table, mode: LockMode) -> Result<(), SqlError> {
+        self.session.lock_strongly(table, mode, false).await
+    }
+
+    async fn use_tables(&mut self, tables: &[u32], row_modes: &[TableUse]) -> Result<(), SqlError> {
+        self.session.use_tables(tables, row_modes).await
+    }
+
+    fn settings(&self) -> &SessionBase {
+        self.session.settings.base()
+    }
+
+    fn view(&self) -> Arc<SessionView> {
+        self.session.view()
+    }
+
+    fn show_setting(&self, name: &str) -> Result<String, SqlError> {
+        Ok(self.session.settings.show(name)?.to_string())
+    }
+
+    fn enter(&mut self, scope: Scope) -> Result<(), SqlError> {
+        let settings = &mut self.session.settings;
+        self.scopes.push(match scope {
+            Scope::Restricted(owner) => EnteredScope::Restricted(settings.enter_restricted(owner)),
+            Scope::Settings { user, values } => {
+                EnteredScope::Settings(settings.enter_routine(user, &values, None)?, values)
+            }
+        });
+        Ok(())
+    }
+
+    fn leave(&mut self) {
+        let Session { settings, parameter_changes, .. } = &mut *self.session;
+        match self.scopes.pop().expect("a scope was entered") {
+            EnteredScope::Restricted(mark) => settings.leave_restricted(&mark, parameter_changes),
+            EnteredScope::Settings(entered, values) => {
+                settings.leave_routine(entered, &values);
+            }
+        }
+    }
+
+    fn notice(&mut self, message: String) {
+        self.session.notice(message);
+    }
+
+    fn warning(&mut self, warning: SqlError) {
+        self.session.warning(warning);
+    }
+
+    fn running(&self, params: Arc<[Datum]>) -> Running {
+        self.session.running(params)
+    }
+
+    fn may_load(&self, table: &Table) -> bool {
+        self.session.may_load(table)
+    }
+
+    async fn serve(&mut self, routines: Option<Arc<Routines>>, tables: &[u32], work: Work<'_>) -> Result<(), SqlError> {
+        self.session.serve(routines, tables, work).await
+    }
+
+    async fn serve_alteration(&mut self, running: &Running, table: u32, work: Work<'_>) -> Result<(), SqlError> {
+        self.session.serve_alteration(running, table, work).await
+    }
+
+    fn check_strings(&self, body: &str) -> Result<(), SqlError> {
+        self.session.check_strings(body)
+    }
+
+    async fn check_body(&mut self, routine: Arc<RoutineDescriptor>) -> Result<(), SqlError> {
+        self.session.check_body(routine).await
+    }
+
+    async fn plan_source(&mut self, query: &Statement, params: &[Datum]) -> Result<Vec<(String, Type)>, SqlError> {
+        let given: Vec<_> = params.iter().map(Datum::natural_type).collect();
+        let planned = self.session.plan(query, &given).await?;
+        self.session.use_planned(&planned).await?;
+
+        let planned = self.source.insert(planned);
+        let (Plan::Rows(source), Some(columns)) = (&planned.plan, &planned.columns) else {
+            return Err(SqlError::internal("the source of a table is not a query"));
+        };
+        Ok(columns
+            .iter()
+            .zip(&source.outputs)
+            .map(|(column, value)| (column.name.to_string(), value.ty.clone()))
+            .collect())
+    }
+
+    async fn insert_source(&mut self, table: Arc<Table>, params: &Arc<[Datum]>) -> Result<u64, SqlError> {
+        let Some(planned @ Planned { plan: Plan::Rows(source), .. }) = self.source.as_deref() else {
+            return Err(SqlError::internal("the source of a table was not planned"));
+        };
+        let mut running = self.session.running_plan(planned, params);
+        running.may_load = !planned.is_eager && self.session.may_load(&table);
+
+        let tables = [&planned.tables[..], &[table.id]].concat();
+        let insert = Modification::Insert(InsertPlan::of_query(table, source.clone(), running.functions())?);
+        let routines = running.routines.clone();
+        let inserted = Box::pin(planned.with.modify(running, &insert));
+        Ok(self.session.serve(routines, &tables, inserted).await?.rows)
+    }
+
+    fn use_temporary_schema(&mut self) -> Result<(), SqlError> {
+        self.session.settings.refuse_if_restricted("create temporary table")?;
+        self.session.has_temporary = true;
+        Ok(())
+    }
+
+    fn expect_commit_actions(&mut self) {
+        self.session.has_commit_actions = true;
+    }
+
+    fn may_have_written(&self, table: u32) -> bool {
+        let handle = self.session.open.handle.as_ref();
+        handle.is_some_and(|handle| handle.pin.has_used(table) && !handle.transaction.is_historical())
+    }
+}
