@@ -2,7 +2,7 @@
 
 With a directory, it writes the rows of those that are taken, and of the functions that these name, as the server's source keeps them:
 
-    catalog.py sql/catalog/src/pg_catalog/rows
+    catalog.py sql/catalog/src/pg_catalog/builtin
 """
 
 import os

@@ -23,7 +23,6 @@ const KNOWN_CYCLES: &[&str] = &[
     "raft-groups::wal::{group_log, queue}",
     "sql-bind::binder::{call, coerce, expression, generated, lock, order, query, scope, window}",
     "sql-bind::tree::{access, constraints, eval, expr, rel}",
-    "sql-catalog::pg_catalog::{context, rows}",
     "sql-execute::executor::{aggregate, buffer, column_scan, cursor, distributed, explain, flow, function, join, \
      kernels, lock, lookup, pipeline, query, scan, set_operation, sort, source, vectorized, window}",
     "sql-parser::grammar::{call, expression}",

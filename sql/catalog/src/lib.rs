@@ -77,7 +77,7 @@ pub use descriptor::{
     TriggerDescriptor, grant, revoke,
 };
 pub use descriptor::{
-    Extension, ExtensionDescriptor, Language, PG_TRGM, PLPGSQL, Parameter, ParameterMode, PlannerHints,
+    EXTENSIONS, Extension, ExtensionDescriptor, Language, PG_TRGM, PLPGSQL, Parameter, ParameterMode, PlannerHints,
     RoutineDescriptor, RoutineType, RoutineVolatility,
 };
 pub use entry_columns::EntryColumns;

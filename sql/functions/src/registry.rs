@@ -290,6 +290,11 @@ impl Resolved {
         matches!(self.overload.implementation, Implementation::Rows(_))
     }
 
+    /// The definition that it prints, if it is a function such as `pg_get_viewdef`. Only the executor can call those.
+    pub fn prints(&self) -> Option<pg_catalog::PrintFunction> {
+        if let Implementation::Catalog(function) = self.overload.implementation { function.prints() } else { None }
+    }
+
     /// What its one value is called in FROM, if that is not as the function is.
     pub fn column_name(&self) -> Option<&'static str> {
         if let Ret::Columns([(name, _)]) = self.overload.result { Some(name) } else { None }

@@ -108,7 +108,7 @@ fn connection(r: &mut Registry) {
 
 fn settings(r: &mut Registry) {
     r.set("pg_show_all_settings", &[], Ret::Columns(&SETTING), |call, _| {
-        let (fields, rows) = (fields_of(&SETTING), pg_settings().rows(&call.context.to_owned()));
+        let (fields, rows) = (fields_of(&SETTING), pg_catalog::pg_settings(pg_settings(), &call.context.to_owned()));
         Ok(Box::new(rows.into_iter().map(move |row| Datum::record(fields.clone(), row))))
     })
     .stable();

@@ -300,6 +300,7 @@ impl Op {
         match self {
             Op::Call(function) => {
                 Traits::COSTLY.when(!function.is_cheap())
+                    | Traits::WAITS.when(function.prints().is_some())
                     | Traits::VOLATILE.when(function.volatility() >= Volatility::Volatile)
                     | (Traits::EFFECTS | Traits::WAITS | Traits::SEES_WRITES)
                         .when(function.volatility() == Volatility::Effects)

@@ -52,7 +52,7 @@ impl StatisticsKind {
     }
 
     /// As `pg_statistic_ext` has it.
-    pub(crate) fn letter(self) -> char {
+    pub fn letter(self) -> char {
         match self {
             Self::Ndistinct => 'd',
             Self::Dependencies => 'f',

@@ -24,12 +24,12 @@ impl ColumnTuning {
     }
 
     /// The option `n_distinct`: a number of values, or if negative a fraction of the rows.
-    pub(crate) fn n_distinct(&self) -> Option<f64> {
+    pub fn n_distinct(&self) -> Option<f64> {
         number(&self.options, "n_distinct").filter(|count| *count != 0.0)
     }
 
     /// The number of distinct values that `n_distinct` declares for a table of this size.
-    pub(crate) fn distinct_among(&self, rows: u64) -> Option<f64> {
+    pub fn distinct_among(&self, rows: u64) -> Option<f64> {
         self.n_distinct().map(|count| if count < 0.0 { -count * rows as f64 } else { count }.max(1.0))
     }
 }

@@ -13,7 +13,7 @@ use sql_error::{SqlError, code};
 use sql_types::identifiers::{self, qualified_name};
 use sql_types::{Names, PgType};
 
-use super::rows::{
+use super::builtin::{
     built_in_type_id, built_in_type_name, function_id, function_inputs, function_name, function_taking, operators,
 };
 use super::{SystemTable, layout};
@@ -33,7 +33,8 @@ pub struct Context {
 
 /// A relation of the session's database, or a system table.
 #[derive(Clone, Debug)]
-pub(super) enum Relation {
+#[allow(missing_docs, reason = "each variant is a kind of relation")]
+pub enum Relation {
     System(&'static SystemTable),
     Table(Arc<Table>),
     Index(Arc<Table>, Box<IndexDescriptor>),
@@ -48,17 +49,17 @@ impl Context {
     }
 
     /// The schemas of the session's database, but for the temporary ones of other sessions.
-    pub(super) fn schemas(&self) -> impl Iterator<Item = &Arc<SchemaDescriptor>> {
+    pub fn schemas(&self) -> impl Iterator<Item = &Arc<SchemaDescriptor>> {
         self.catalog.schemas().filter(|schema| self.is_own_schema(schema.id))
     }
 
     /// The tables and views of the session's database.
-    pub(super) fn tables(&self) -> impl Iterator<Item = &Arc<Table>> {
+    pub fn tables(&self) -> impl Iterator<Item = &Arc<Table>> {
         self.catalog.tables().filter(|table| self.is_own_schema(table.schema_id))
     }
 
     /// The sequences of the session's database.
-    pub(super) fn sequences(&self) -> impl Iterator<Item = &Arc<SequenceDescriptor>> {
+    pub fn sequences(&self) -> impl Iterator<Item = &Arc<SequenceDescriptor>> {
         self.catalog.sequences().filter(|sequence| self.is_own_schema(sequence.schema_id))
     }
 
@@ -70,7 +71,7 @@ impl Context {
     }
 
     /// A schema's name, built-in ones included.
-    pub(super) fn schema_name_of(&self, schema_id: u32) -> Option<&str> {
+    pub fn schema_name_of(&self, schema_id: u32) -> Option<&str> {
         match schema_id {
             PG_CATALOG_OID => Some("pg_catalog"),
             INFORMATION_SCHEMA_OID => Some("information_schema"),
@@ -107,7 +108,7 @@ impl Context {
     }
 
     /// The relation of that OID.
-    pub(super) fn relation(&self, oid: u32) -> Option<Relation> {
+    pub fn relation(&self, oid: u32) -> Option<Relation> {
         if let Some(system) = layout::table_by_oid(oid) {
             return Some(Relation::System(system));
         }
@@ -127,7 +128,7 @@ impl Context {
     }
 
     /// The OID of the relation of that name in a schema.
-    pub(super) fn relation_id(&self, schema_id: u32, name: &str) -> Option<u32> {
+    pub fn relation_id(&self, schema_id: u32, name: &str) -> Option<u32> {
         match schema_id {
             PG_CATALOG_OID => layout::table("pg_catalog", name).map(|table| table.oid),
             INFORMATION_SCHEMA_OID => layout::table("information_schema", name).map(|table| table.oid),
@@ -165,7 +166,7 @@ impl Context {
     }
 
     /// The relation's name as the search path requires it: qualified where it is not visible, quoted where it must be.
-    pub(super) fn display_name(&self, relation: &Relation) -> String {
+    pub fn display_name(&self, relation: &Relation) -> String {
         if self.is_visible(relation) {
             return quote_identifier(relation.name());
         }
@@ -173,7 +174,7 @@ impl Context {
     }
 
     /// The relation's name with its schema.
-    pub(super) fn qualified_name(&self, relation: &Relation) -> String {
+    pub fn qualified_name(&self, relation: &Relation) -> String {
         self.name_in_schema(relation.schema_id(), relation.name())
     }
 
@@ -196,7 +197,8 @@ impl Context {
 }
 
 impl Relation {
-    pub(super) fn oid(&self) -> u32 {
+    /// Its OID.
+    pub fn oid(&self) -> u32 {
         match self {
             Relation::System(table) => table.oid,
             Relation::Table(table) => table.id,
@@ -206,7 +208,8 @@ impl Relation {
         }
     }
 
-    pub(super) fn name(&self) -> &str {
+    /// Its name, without the schema.
+    pub fn name(&self) -> &str {
         match self {
             Relation::System(table) => table.name,
             Relation::Table(table) => &table.name,
@@ -216,7 +219,8 @@ impl Relation {
         }
     }
 
-    pub(super) fn schema_id(&self) -> u32 {
+    /// Its schema's OID.
+    pub fn schema_id(&self) -> u32 {
         match self {
             Relation::System(table) => system_schema_id(table),
             Relation::Table(table) | Relation::Index(table, _) => table.schema_id,
@@ -318,33 +322,33 @@ fn written_signature(name: &str, types: &[u32]) -> Option<String> {
 }
 
 /// The OID of the schema a system table stands in.
-pub(super) fn system_schema_id(table: &SystemTable) -> u32 {
+pub fn system_schema_id(table: &SystemTable) -> u32 {
     if table.schema == "pg_catalog" { PG_CATALOG_OID } else { INFORMATION_SCHEMA_OID }
 }
 
 /// The indexes a user sees: all but a primary index made of the hidden row ID.
-pub(super) fn shown_indexes(table: &Table) -> impl Iterator<Item = &IndexDescriptor> {
+pub fn shown_indexes(table: &Table) -> impl Iterator<Item = &IndexDescriptor> {
     table.primary_key().into_iter().chain(&table.indexes)
 }
 
 /// The columns a user sees.
-pub(super) fn shown_columns(table: &Table) -> impl Iterator<Item = &ColumnDescriptor> {
+pub fn shown_columns(table: &Table) -> impl Iterator<Item = &ColumnDescriptor> {
     table.columns.iter().filter(|column| !column.hidden)
 }
 
 /// The columns of an index, virtual ones too; and behind them those that it includes.
-pub(super) fn index_columns<'a>(table: &'a Table, index: &'a IndexDescriptor) -> Vec<&'a ColumnDescriptor> {
+pub fn index_columns<'a>(table: &'a Table, index: &'a IndexDescriptor) -> Vec<&'a ColumnDescriptor> {
     let ids = index.columns.iter().map(|part| part.column_id).chain(index.included.iter().copied());
     ids.filter_map(|id| table.column_by_id(id)).collect()
 }
 
 /// A column's number in `pg_attribute`; 0 for an expression.
-pub(super) fn attribute_number(column: &ColumnDescriptor) -> usize {
+pub fn attribute_number(column: &ColumnDescriptor) -> usize {
     if column.is_virtual() { 0 } else { column.id as usize }
 }
 
 /// The OID of the collation of a type's values; 0 if they have none.
-pub(super) fn collation_id(ty: &sql_types::Type) -> u32 {
+pub fn collation_id(ty: &sql_types::Type) -> u32 {
     if ty.base.is_collatable() { ty.effective_collation().oid() } else { 0 }
 }
 

@@ -141,7 +141,7 @@ fn of_database(context: &Context, database: &Datum) -> Result<Option<Extent>, Sq
 /// `pg_default` holds all databases, and `pg_global` the roles.
 fn of_tablespace(context: &Context, tablespace: &Datum) -> Result<Option<Extent>, SqlError> {
     let (catalog, mut extent) = (&context.catalog, Extent::default());
-    let Some(row) = context.system_object("pg_tablespace", "tablespace", tablespace)? else { return Ok(None) };
+    let Some(row) = super::builtin::find_object("pg_tablespace", "tablespace", tablespace)? else { return Ok(None) };
 
     if row[1].as_str() == Some("pg_default") {
         catalog.databases().for_each(|database| extent.add_database(catalog, database.id));

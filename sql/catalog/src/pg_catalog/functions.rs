@@ -2,7 +2,6 @@
 
 mod describe;
 mod lookup;
-mod object;
 mod privilege;
 mod size;
 
@@ -11,6 +10,7 @@ use sql_types::identifiers::qualified_name;
 use sql_types::{Datum, Names, PgType};
 
 use super::Context;
+use super::row_builder::optional;
 
 /// One function: its name, its result's type, what it does.
 pub struct Definition {
@@ -28,9 +28,44 @@ pub struct Definition {
 enum Compute {
     Total(fn(&Context, &[Datum]) -> Datum),
     Fallible(fn(&Context, &[Datum]) -> Result<Datum, SqlError>),
+    Print(PrintFunction),
+}
+
+/// A function that prints a definition. It is declared here and implemented by `sql-pg-catalog`, which the executor calls.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PrintFunction {
+    /// `pg_get_expr`.
+    Expression,
+    /// `pg_get_indexdef`.
+    Index,
+    /// `pg_get_constraintdef`.
+    Constraint,
+    /// `pg_get_function_result`.
+    FunctionResult,
+    /// `pg_get_function_arguments`.
+    FunctionArguments,
+    /// `pg_get_function_identity_arguments`.
+    FunctionIdentityArguments,
+    /// `pg_get_functiondef`.
+    Function,
+    /// `pg_get_function_arg_default`.
+    ArgumentDefault,
+    /// `pg_get_triggerdef`.
+    Trigger,
+    /// `pg_get_viewdef`.
+    View,
+    /// `pg_get_ruledef`.
+    Rule,
+    /// `pg_describe_object`.
+    Object,
 }
 
 impl Definition {
+    /// Which definition it prints, if any. [`Definition::call`] cannot compute such a function.
+    pub fn prints(&self) -> Option<PrintFunction> {
+        if let Compute::Print(function) = self.compute { Some(function) } else { None }
+    }
+
     /// The type that an untyped literal or parameter has at a position, where it is not a name.
     pub fn literal_type(&self, position: usize) -> Option<PgType> {
         match (self.name, position) {
@@ -54,6 +89,7 @@ impl Definition {
         match self.compute {
             Compute::Total(compute) => Ok(compute(context, arguments)),
             Compute::Fallible(compute) => compute(context, arguments),
+            Compute::Print(_) => Err(SqlError::unsupported(format!("{} in this context", self.name))),
         }
     }
 }
@@ -80,13 +116,11 @@ const fn fallible(
 
 /// All of them.
 pub fn functions() -> impl Iterator<Item = &'static Definition> {
-    [lookup::FUNCTIONS, describe::FUNCTIONS, object::FUNCTIONS, privilege::FUNCTIONS, size::FUNCTIONS]
-        .into_iter()
-        .flatten()
+    [lookup::FUNCTIONS, describe::FUNCTIONS, privilege::FUNCTIONS, size::FUNCTIONS].into_iter().flatten()
 }
 
 /// An argument that is an OID, or the text of one.
-fn oid_argument(arguments: &[Datum], place: usize) -> Option<u32> {
+pub fn oid_argument(arguments: &[Datum], place: usize) -> Option<u32> {
     let datum = arguments.get(place)?;
     match datum.as_i64() {
         Some(number) => u32::try_from(number).ok(),
@@ -100,7 +134,7 @@ fn relation_argument(context: &Context, arguments: &[Datum], place: usize) -> Op
 }
 
 /// The same for the first argument, with 42P01 for an unknown name and 42501 without USAGE on its schema.
-fn existing_relation(context: &Context, arguments: &[Datum]) -> Result<Option<u32>, SqlError> {
+pub fn existing_relation(context: &Context, arguments: &[Datum]) -> Result<Option<u32>, SqlError> {
     if let Some(name) = arguments[0].as_str() {
         context.check_qualifier(&qualified_name(name)?)?;
     }
@@ -111,20 +145,6 @@ fn existing_relation(context: &Context, arguments: &[Datum]) -> Result<Option<u3
     }
 }
 
-fn optional(value: Option<impl Into<String>>) -> Datum {
-    value.map_or(Datum::Null, |value| Datum::Text(value.into()))
-}
-
 fn null(_: &Context, _: &[Datum]) -> Datum {
     Datum::Null
-}
-
-/// What the function of that name answers, without a plan around it.
-#[cfg(test)]
-pub(super) fn compute(name: &str, context: &Context, arguments: &[Datum]) -> Datum {
-    let definition = functions().find(|definition| definition.name == name).expect("a function of the catalog");
-    if !definition.takes_null && arguments.iter().any(Datum::is_null) {
-        return Datum::Null;
-    }
-    definition.call(context, arguments).expect("arguments that it takes")
 }

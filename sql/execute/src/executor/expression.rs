@@ -135,6 +135,11 @@ impl<'p> Execution<'p> {
                 Op::Effect(effect) => {
                     Box::pin(effect_of(&self.running.with_current_settings(), *effect, &values)).await
                 }
+                Op::Call(function) if let Some(function) = function.prints() => {
+                    sql_context::interrupt::check()?;
+                    let context = self.running.with_current_settings().functions().to_owned();
+                    guarded(|| sql_pg_catalog::print(function, &context, &values))
+                }
                 Op::Call(function)
                     if function.volatility() == Volatility::Effects && self.running.routines.is_some() =>
                 {

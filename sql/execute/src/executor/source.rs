@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use sql_bind::tree::{ColumnId, Cte, Expr, Op, Rel};
-use sql_catalog::pg_catalog::{SystemTable, pg_locks, pg_stat_activity};
+use sql_catalog::pg_catalog::SystemTable;
 use sql_functions::Rows;
+use sql_pg_catalog::{pg_locks, pg_stat_activity};
 use sql_types::{Datum, row_bytes};
 
 use super::buffer::{RowBuffer, packed, replay};
@@ -52,7 +53,7 @@ pub(super) async fn system<'p>(
             let locks = peers.locks(Some(&context.session.activity), false).await;
             pg_locks(table, &context, &locks, (run.running.resources.database.now()?.wall_ns / 1_000) as i64)
         }
-        _ => table.rows(&context),
+        _ => sql_pg_catalog::rows(table, &context),
     };
     let mut rows = RowBuffer::default();
     for row in whole {

@@ -66,7 +66,7 @@ impl Context {
     }
 
     /// The condition of a policy or a trigger as PostgreSQL prints it: in parentheses, if there is an operator at its top.
-    pub(in crate::pg_catalog) fn shown_condition(&self, condition: &ViewDefinition) -> String {
+    pub fn shown_condition(&self, condition: &ViewDefinition) -> String {
         let (text, mut depth, mut quote) = (self.shown_text(condition), 0, None);
         let is_compound = text.chars().any(|next| {
             match (quote, next) {
@@ -116,7 +116,7 @@ impl Context {
     }
 
     /// The same as `pg_get_viewdef` has it: a statement whose columns have the view's names.
-    pub(in crate::pg_catalog) fn view_definition(&self, table: &Table) -> Option<String> {
+    pub fn view_definition(&self, table: &Table) -> Option<String> {
         let view = table.view.as_ref()?;
         let query = self.shown_text(view);
         if shown_columns(table).zip(&view.output_names).all(|(column, name)| column.name == *name) {

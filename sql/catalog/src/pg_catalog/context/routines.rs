@@ -9,11 +9,13 @@ use super::{Context, Relation, may_mention, quote_identifier};
 use crate::{Extension, ExtensionDescriptor, RoutineDescriptor, RoutineType};
 
 impl Context {
-    pub(in crate::pg_catalog) fn routines(&self) -> impl Iterator<Item = &Arc<RoutineDescriptor>> {
+    /// The routines of the session's database.
+    pub fn routines(&self) -> impl Iterator<Item = &Arc<RoutineDescriptor>> {
         self.catalog.routines().filter(|routine| self.is_own_schema(routine.schema_id))
     }
 
-    pub(in crate::pg_catalog) fn extensions(&self) -> impl Iterator<Item = &Arc<ExtensionDescriptor>> {
+    /// The extensions of the session's database.
+    pub fn extensions(&self) -> impl Iterator<Item = &Arc<ExtensionDescriptor>> {
         self.catalog.extensions().filter(|extension| self.is_own_schema(extension.schema_id))
     }
 
@@ -27,7 +29,8 @@ impl Context {
         self.catalog.routines_named(&self.function_schemas(), &routine.name).iter().any(|found| found.id == routine.id)
     }
 
-    pub(in crate::pg_catalog) fn routine_display_name(&self, routine: &RoutineDescriptor) -> String {
+    /// A routine's name, qualified unless the search path finds it.
+    pub fn routine_display_name(&self, routine: &RoutineDescriptor) -> String {
         match self.is_routine_visible(routine) {
             true => quote_identifier(&routine.name),
             false => self.name_in_schema(routine.schema_id, &routine.name),

@@ -11,7 +11,8 @@ use crate::{StatisticsDescriptor, StatisticsKind, Table};
 type Found<'c> = (&'c Arc<Table>, &'c StatisticsDescriptor);
 
 impl Context {
-    pub(crate) fn statistics_objects(&self) -> impl Iterator<Item = Found<'_>> {
+    /// The statistics objects of the session's database.
+    pub fn statistics_objects(&self) -> impl Iterator<Item = Found<'_>> {
         self.tables().flat_map(|table| std::iter::repeat(table).zip(&table.statistics))
     }
 
@@ -39,7 +40,7 @@ impl Context {
     }
 
     /// With its schema where it is not found without.
-    pub(crate) fn statistics_name(&self, id: u32) -> Option<String> {
+    pub fn statistics_name(&self, id: u32) -> Option<String> {
         let (table, object) = self.statistics_by_id(id)?;
         Some(match self.is_statistics_visible(id)? {
             true => quote_identifier(&object.name),

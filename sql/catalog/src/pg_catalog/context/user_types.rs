@@ -20,11 +20,13 @@ impl Context {
         format!("{}.{}", quote_identifier(schema), quote_identifier(&ty.name))
     }
 
-    pub(in crate::pg_catalog) fn types(&self) -> impl Iterator<Item = &Arc<TypeDescriptor>> {
+    /// The user-defined types of the session's database.
+    pub fn types(&self) -> impl Iterator<Item = &Arc<TypeDescriptor>> {
         self.catalog.types().filter(|ty| self.is_own_schema(ty.schema_id))
     }
 
-    pub(in crate::pg_catalog) fn composites(&self) -> impl Iterator<Item = &Arc<TypeDescriptor>> {
+    /// The composite types of the session's database.
+    pub fn composites(&self) -> impl Iterator<Item = &Arc<TypeDescriptor>> {
         self.types().filter(|ty| ty.pg_type().is_row())
     }
 
@@ -38,7 +40,7 @@ impl Context {
     }
 
     /// The name of any type, as `format_type` gives it.
-    pub(in crate::pg_catalog) fn type_name(&self, ty: PgType, typmod: i32) -> String {
+    pub fn type_name(&self, ty: PgType, typmod: i32) -> String {
         match ty.user_oid().and_then(|id| self.catalog.type_by_id(id)) {
             Some(found) => self.type_display_name(found) + if ty.is_array() { "[]" } else { "" },
             None => sql_types::format_type(ty, typmod),
@@ -46,7 +48,7 @@ impl Context {
     }
 
     /// The schema and the name that any type has in `pg_type`.
-    pub(in crate::pg_catalog) fn type_place(&self, ty: PgType) -> (u32, String) {
+    pub fn type_place(&self, ty: PgType) -> (u32, String) {
         match ty.user_oid().and_then(|id| self.catalog.type_by_id(id)) {
             Some(found) => (found.schema_id, format!("{}{}", if ty.is_array() { "_" } else { "" }, found.name)),
             None => (PG_CATALOG_OID, ty.typname().to_owned()),

@@ -3,11 +3,12 @@
 use sql_context::names::quote_identifier;
 use sql_types::{Datum, PgType};
 
-use super::{Compute, Definition, existing_relation, fallible, oid_argument, optional, relation_argument, strict};
+use super::{Compute, Definition, PrintFunction, oid_argument, optional, relation_argument, strict};
 use crate::pg_catalog::Context;
-use crate::pg_catalog::context::{Relation, index_columns};
-use crate::pg_catalog::rows::{Signature, built_in_type_name, comment_on, function_signature};
-use crate::{IndexMethod, RoutineDescriptor, TablePart};
+use crate::pg_catalog::builtin::built_in_type_name;
+use crate::pg_catalog::comments::comment_on;
+use crate::pg_catalog::context::Relation;
+use crate::{IndexMethod, TablePart};
 
 pub(super) const FUNCTIONS: &[Definition] = &[
     Definition {
@@ -17,61 +18,24 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         takes_null: true,
         compute: Compute::Total(format_type),
     },
-    // Expressions are kept as text.
-    strict("pg_get_expr", PgType::Text, (2, 3), |context, arguments| {
-        optional(arguments[0].as_str().map(|expression| context.shown_expression(expression)))
-    }),
-    strict("pg_get_indexdef", PgType::Text, (1, 3), get_index_definition),
+    printing("pg_get_expr", (2, 3), PrintFunction::Expression),
+    printing("pg_get_indexdef", (1, 3), PrintFunction::Index),
+    printing("pg_get_constraintdef", (1, 2), PrintFunction::Constraint),
+    printing("pg_get_function_result", (1, 1), PrintFunction::FunctionResult),
+    printing("pg_get_function_arguments", (1, 1), PrintFunction::FunctionArguments),
+    printing("pg_get_function_identity_arguments", (1, 1), PrintFunction::FunctionIdentityArguments),
+    printing("pg_get_functiondef", (1, 1), PrintFunction::Function),
+    printing("pg_get_function_arg_default", (2, 2), PrintFunction::ArgumentDefault),
+    printing("pg_get_triggerdef", (1, 2), PrintFunction::Trigger),
+    printing("pg_get_viewdef", (1, 2), PrintFunction::View),
+    printing("pg_get_ruledef", (1, 2), PrintFunction::Rule),
+    printing("pg_describe_object", (3, 3), PrintFunction::Object),
     strict("pg_index_column_has_property", PgType::Bool, (3, 3), index_column_has_property),
-    strict("pg_get_constraintdef", PgType::Text, (1, 2), |context, arguments| {
-        let pretty = arguments.get(1) == Some(&Datum::Bool(true));
-        optional(oid_argument(arguments, 0).and_then(|oid| context.constraint_definition(oid, pretty)))
-    }),
-    strict("pg_get_function_result", PgType::Text, (1, 1), |context, arguments| {
-        let of_user = routine(context, arguments).and_then(|routine| context.routine_result(routine));
-        optional(of_user.or_else(|| Some(signature(arguments)?.result.to_owned())))
-    }),
-    strict("pg_get_function_arguments", PgType::Text, (1, 1), |context, arguments| {
-        parameters(context, arguments, true)
-    }),
-    strict("pg_get_function_identity_arguments", PgType::Text, (1, 1), |context, arguments| {
-        parameters(context, arguments, false)
-    }),
-    strict("pg_get_functiondef", PgType::Text, (1, 1), |context, arguments| {
-        optional(routine(context, arguments).map(|routine| context.routine_definition(routine)))
-    }),
-    strict("pg_get_function_arg_default", PgType::Text, (2, 2), |context, arguments| {
-        let place = oid_argument(arguments, 1).and_then(|number| number.checked_sub(1));
-        let parameter =
-            routine(context, arguments).zip(place).and_then(|(found, place)| found.parameters.get(place as usize));
-        optional(parameter.and_then(|parameter| context.parameter_default(parameter)))
-    }),
-    strict("pg_get_triggerdef", PgType::Text, (1, 2), |context, arguments| {
-        let (id, pretty) = (oid_argument(arguments, 0), arguments.get(1) == Some(&Datum::Bool(true)));
-        optional(context.tables().find_map(|table| {
-            let trigger = table.triggers.iter().find(|trigger| Some(trigger.id) == id)?;
-            Some(context.trigger_definition(table, trigger, pretty))
-        }))
-    }),
-    fallible("pg_get_viewdef", PgType::Text, (1, 2), |context, arguments| {
-        let view = existing_relation(context, arguments)?.and_then(|oid| context.catalog.table(oid));
-        Ok(optional(view.and_then(|view| context.view_definition(view))))
-    }),
     strict("pg_get_statisticsobjdef", PgType::Text, (1, 1), |context, arguments| {
         optional(oid_argument(arguments, 0).and_then(|id| context.statistics_definition(id)))
     }),
     strict("pg_get_statisticsobjdef_columns", PgType::Text, (1, 1), |context, arguments| {
         optional(oid_argument(arguments, 0).and_then(|id| context.statistics_columns(id)))
-    }),
-    // The only rules are those of views, which have their view's OID.
-    strict("pg_get_ruledef", PgType::Text, (1, 2), |context, arguments| {
-        optional(oid_argument(arguments, 0).and_then(|id| context.catalog.table(id)).and_then(|view| {
-            let name = context.name_in_definition(view, arguments.get(1) == Some(&Datum::Bool(true)));
-            Some(format!(
-                "CREATE RULE \"_RETURN\" AS\n    ON SELECT TO {name} DO INSTEAD {}",
-                context.view_definition(view)?
-            ))
-        }))
     }),
     // There are no partitioned tables, and all bodies of functions are texts.
     strict("pg_get_function_sqlbody", PgType::Text, (1, 1), super::null),
@@ -87,23 +51,14 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     }),
 ];
 
+const fn printing(name: &'static str, arguments: (usize, usize), function: PrintFunction) -> Definition {
+    Definition { name, result: PgType::Text, arguments, takes_null: false, compute: Compute::Print(function) }
+}
+
 /// The comment on the object of an OID, in the system table that is named, if one is.
 fn object_description(context: &Context, arguments: &[Datum]) -> Datum {
     let class = arguments.get(1).and_then(Datum::as_str);
     optional(oid_argument(arguments, 0).and_then(|oid| comment_on(context, class, oid)))
-}
-
-fn routine<'c>(context: &'c Context, arguments: &[Datum]) -> Option<&'c RoutineDescriptor> {
-    context.catalog.routine(oid_argument(arguments, 0)?).map(|routine| &**routine)
-}
-
-fn parameters(context: &Context, arguments: &[Datum], with_defaults: bool) -> Datum {
-    let of_user = routine(context, arguments).map(|routine| context.routine_arguments(routine, with_defaults));
-    optional(of_user.or_else(|| Some(signature(arguments)?.arguments.to_owned())))
-}
-
-fn signature(arguments: &[Datum]) -> Option<&'static Signature> {
-    oid_argument(arguments, 0).and_then(function_signature)
 }
 
 /// NULL for the modifier, unlike -1, asks for the type's name as one declares it.
@@ -120,23 +75,6 @@ fn format_type(context: &Context, arguments: &[Datum]) -> Datum {
             (None, _) => built_in_type_name(oid).map_or_else(|| "???".to_owned(), quote_identifier),
         },
     })
-}
-
-/// The index's definition, or the name of one of its columns.
-fn get_index_definition(context: &Context, arguments: &[Datum]) -> Datum {
-    let relation = oid_argument(arguments, 0).and_then(|oid| context.relation(oid));
-    let Some(Relation::Index(table, index)) = relation else { return Datum::Null };
-    match arguments.get(1).and_then(Datum::as_i64).and_then(|number| usize::try_from(number).ok()) {
-        None | Some(0) => {
-            Datum::Text(context.index_definition(&table, &index, arguments.get(2) == Some(&Datum::Bool(true))))
-        }
-        Some(number) => Datum::Text(
-            index_columns(&table, &index)
-                .get(number - 1)
-                .map(|column| context.index_column(column))
-                .unwrap_or_default(),
-        ),
-    }
 }
 
 /// What an index can do with one of the columns of its key, counted from 1; NULL for another column or an unknown property.

@@ -5,8 +5,8 @@ use sql_error::{SqlError, code};
 use sql_types::{Datum, Encoding, PgType};
 
 use super::{Definition, fallible, oid_argument, optional, strict};
-use crate::pg_catalog::Context;
-use crate::pg_catalog::rows::function_name;
+use crate::pg_catalog::builtin::{function_name, row_of};
+use crate::pg_catalog::{Context, OF_TRIGRAMS};
 
 pub(super) const FUNCTIONS: &[Definition] = &[
     strict("pg_table_is_visible", PgType::Bool, (1, 1), |context, arguments| {
@@ -28,7 +28,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     }),
     // All of these stand in pg_catalog, which is always searched.
     strict("pg_operator_is_visible", PgType::Bool, (1, 1), |_, arguments| {
-        let found = crate::pg_catalog::rows::operators()
+        let found = crate::pg_catalog::builtin::operators()
             .iter()
             .find(|operator| Some(operator.id) == oid_argument(arguments, 0));
         found.map_or(Datum::Null, |_| Datum::Bool(true))
@@ -108,8 +108,12 @@ pub(super) const FUNCTIONS: &[Definition] = &[
 
 /// True for a row of a system table; NULL for an unknown OID.
 fn visible(context: &Context, table: &str, arguments: &[Datum]) -> Datum {
+    let is_from_extension = |id: u32| {
+        matches!(table, "pg_opclass" | "pg_opfamily")
+            && OF_TRIGRAMS.iter().any(|(own, name, _)| *own == id && context.extension_of_class(name).is_some())
+    };
     oid_argument(arguments, 0)
-        .and_then(|id| super::object::field(context, table, id, "oid"))
+        .filter(|id| row_of(table, *id).is_some() || is_from_extension(*id))
         .map_or(Datum::Null, |_| Datum::Bool(true))
 }
 

@@ -7,9 +7,9 @@ use sql_error::{SqlError, checkpoint, code};
 use sql_types::{Datum, PgType};
 
 use super::{Compute, Definition, existing_relation, fallible, oid_argument, strict};
+use crate::pg_catalog::builtin::{self, function_name};
 use crate::pg_catalog::context::Relation;
-use crate::pg_catalog::rows::{acl_text, function_name};
-use crate::pg_catalog::{Context, layout};
+use crate::pg_catalog::{Context, acl_text, layout};
 use crate::{Acl, AclItem, EnabledRoles, ObjectKind, PUBLIC, Privileges, SUPERUSER_OID, Securable};
 
 type Answer = Result<Datum, SqlError>;
@@ -83,7 +83,7 @@ const DEFAULT_PRIVILEGES: [(&str, &str, &str); 13] = [
 
 fn on_system_object(context: &Context, arguments: &[Datum], table: &str, kind: &str) -> Answer {
     let (roles, arguments) = asker(context, arguments, 2)?;
-    let object = context.system_object(table, kind, &arguments[0])?;
+    let object = builtin::find_object(table, kind, &arguments[0])?;
     let only_privilege = if kind == "tablespace" { "CREATE" } else { "USAGE" };
 
     let mut has = roles.is_superuser;

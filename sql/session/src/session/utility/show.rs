@@ -250,7 +250,7 @@ fn about_table(table: &Table, what: &str, context: &sql_catalog::pg_catalog::Con
                 ]
             })
             .collect(),
-        _ => vec![vec![text(&table.name), text(&context.create_statement(table))]],
+        _ => vec![vec![text(&table.name), text(&sql_pg_catalog::Printer(context).create_statement(table))]],
     }
 }
 

@@ -1,0 +1,175 @@
+//! What is built in and the same everywhere: types, functions, casts, operator classes, as PostgreSQL 15 has them.
+//!
+//! `<table>.tsv` holds a table's rows in COPY's text format, in the order of their OIDs, restricted to the types, functions and operators
+//! there are, and to what these name. `jepsen/clients/catalog.py` writes them from PostgreSQL's, and checks that they are true.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use sql_context::Row;
+use sql_error::{SqlError, code};
+use sql_types::{Datum, TypeSettings, parse_text};
+
+use super::{SystemTable, layout};
+
+const FILES: [(&str, &str); 15] = [
+    ("pg_aggregate", include_str!("builtin/pg_aggregate.tsv")),
+    ("pg_am", include_str!("builtin/pg_am.tsv")),
+    ("pg_amop", include_str!("builtin/pg_amop.tsv")),
+    ("pg_cast", include_str!("builtin/pg_cast.tsv")),
+    ("pg_collation", include_str!("builtin/pg_collation.tsv")),
+    ("pg_language", include_str!("builtin/pg_language.tsv")),
+    ("pg_opclass", include_str!("builtin/pg_opclass.tsv")),
+    ("pg_operator", include_str!("builtin/pg_operator.tsv")),
+    ("pg_opfamily", include_str!("builtin/pg_opfamily.tsv")),
+    ("pg_proc", include_str!("builtin/pg_proc.tsv")),
+    ("pg_range", include_str!("builtin/pg_range.tsv")),
+    ("pg_tablespace", include_str!("builtin/pg_tablespace.tsv")),
+    ("pg_ts_config", include_str!("builtin/pg_ts_config.tsv")),
+    ("pg_ts_parser", include_str!("builtin/pg_ts_parser.tsv")),
+    ("pg_type", include_str!("builtin/pg_type.tsv")),
+];
+
+static ROWS: LazyLock<BTreeMap<&'static str, Vec<Row>>> = LazyLock::new(|| {
+    let _suspended = sql_error::checkpoint::suspend();
+    let read = |(name, file): (&'static str, &'static str)| {
+        let table = layout::table("pg_catalog", name).expect("the files are of tables of pg_catalog");
+        (name, file.lines().map(|line| parse(table, line)).collect())
+    };
+    FILES.into_iter().map(read).collect()
+});
+
+/// How a function is written down.
+pub struct Signature {
+    /// Its result's type.
+    pub result: &'static str,
+    /// Its arguments' types.
+    pub arguments: &'static str,
+}
+
+static SIGNATURES: LazyLock<BTreeMap<u32, Signature>> = LazyLock::new(|| {
+    let _suspended = sql_error::checkpoint::suspend();
+    let read = |line: &'static str| {
+        let mut fields = line.split('\t');
+        let mut next = || fields.next().expect("function_signatures.tsv has three fields a line");
+        let oid = next().parse().expect("function_signatures.tsv starts each line with an OID");
+        (oid, Signature { result: next(), arguments: next() })
+    };
+    include_str!("builtin/function_signatures.tsv").lines().map(read).collect()
+});
+
+/// A built-in table's rows; none for a table there is nothing to say of.
+pub fn rows(table: &SystemTable) -> Vec<Row> {
+    ROWS.get(table.name).cloned().unwrap_or_default()
+}
+
+/// The signature of the function with that OID.
+pub fn function_signature(oid: u32) -> Option<&'static Signature> {
+    SIGNATURES.get(&oid)
+}
+
+/// The name of the function with that OID.
+pub(super) fn function_name(oid: u32) -> Option<&'static str> {
+    row_of("pg_proc", oid)?[1].as_str()
+}
+
+/// The OID of the function of that name, possibly qualified; none if there is not exactly one.
+pub(super) fn function_id(name: &str) -> Option<u32> {
+    let name = name.strip_prefix("pg_catalog.").unwrap_or(name);
+    let mut found = ROWS.get("pg_proc")?.iter().filter(|row| row[1].as_str() == Some(name));
+    let (first, second) = (found.next()?, found.next());
+    if second.is_some() {
+        return None;
+    }
+    u32::try_from(first[0].as_i64()?).ok()
+}
+
+/// The OIDs of the types that the function with that OID takes.
+pub(super) fn function_inputs(oid: u32) -> Option<Vec<u32>> {
+    row_of("pg_proc", oid).map(inputs)
+}
+
+/// The OID of the function of that name, possibly qualified, that takes these types.
+pub(super) fn function_taking(name: &str, types: &[u32]) -> Option<u32> {
+    let name = name.strip_prefix("pg_catalog.").unwrap_or(name);
+    let found = ROWS.get("pg_proc")?.iter().find(|row| row[1].as_str() == Some(name) && inputs(row) == types)?;
+    u32::try_from(found[0].as_i64()?).ok()
+}
+
+/// The OID of the type of that name, which may be a pseudo-type that no value has here, such as `cstring`.
+pub(super) fn built_in_type_id(name: &str) -> Option<u32> {
+    let found = ROWS.get("pg_type")?.iter().find(|row| row[1].as_str() == Some(name))?;
+    u32::try_from(found[0].as_i64()?).ok()
+}
+
+/// The name of a type or a pseudo-type, as `pg_type` has it.
+pub(super) fn built_in_type_name(oid: u32) -> Option<&'static str> {
+    row_of("pg_type", oid)?[1].as_str()
+}
+
+/// A row of `pg_operator`.
+#[derive(Debug)]
+pub struct Operator {
+    /// Its OID.
+    pub id: u32,
+    /// How it is written.
+    pub symbol: &'static str,
+    /// The OIDs of the types of its sides; 0 for the left one of a prefix operator.
+    pub sides: [u32; 2],
+    /// The name of the function that does the same.
+    pub function: &'static str,
+}
+
+/// All operators that are built in.
+pub fn operators() -> &'static [Operator] {
+    /// The places of `oprleft`, `oprright` and `oprcode`.
+    const PLACES: [usize; 3] = [7, 8, 12];
+    static ALL: LazyLock<Vec<Operator>> = LazyLock::new(|| {
+        let _suspended = sql_error::checkpoint::suspend();
+        let read = |row: &'static Row| {
+            let oid = |place: usize| u32::try_from(row[place].as_i64()?).ok();
+            let [left, right, function] = PLACES.map(oid);
+            Some(Operator {
+                id: oid(0)?,
+                symbol: row[1].as_str()?,
+                sides: [left?, right?],
+                function: function_name(function?)?,
+            })
+        };
+        ROWS["pg_operator"].iter().filter_map(read).collect()
+    });
+    &ALL
+}
+
+pub(super) fn row_of(table: &str, oid: u32) -> Option<&'static Row> {
+    let rows = ROWS.get(table)?;
+    rows.binary_search_by_key(&Some(i64::from(oid)), |row| row[0].as_i64()).ok().map(|place| &rows[place])
+}
+
+fn inputs(function: &Row) -> Vec<u32> {
+    /// The place of `proargtypes`.
+    const ARGUMENT_TYPES: usize = 19;
+    function[ARGUMENT_TYPES].elements().iter().filter_map(|ty| u32::try_from(ty.as_i64()?).ok()).collect()
+}
+
+fn parse(table: &SystemTable, line: &str) -> Row {
+    let settings = TypeSettings::default();
+    let parse = |(text, ty)| match text {
+        "\\N" => Datum::Null,
+        text => parse_text(text, ty, -1, &settings).expect("the files hold values of their columns' types"),
+    };
+    let row: Row = line.split('\t').zip(table.columns.iter().map(|column| column.ty)).map(parse).collect();
+    assert_eq!(row.len(), table.columns.len(), "a line of {} has other columns than the table", table.name);
+    row
+}
+
+/// The built-in row of an object, given by name or OID, in a table whose first two columns are the OID and the name.
+///
+/// Returns `None` for an unknown OID, and 42704, which calls the object a `kind`, for an unknown name.
+pub(super) fn find_object(table: &str, kind: &str, object: &Datum) -> Result<Option<&'static Row>, SqlError> {
+    let mut rows = ROWS.get(table).into_iter().flatten();
+    let Some(name) = object.as_str() else { return Ok(rows.find(|row| row[0].as_i64() == object.as_i64())) };
+
+    let missing = || SqlError::new(code::UNDEFINED_OBJECT, format!("{kind} \"{name}\" does not exist"));
+    rows.find(|row| row[1] == *object).map(Some).ok_or_else(missing)
+}

@@ -1,0 +1,28 @@
+//! PostgreSQL 15's system catalogs and `information_schema`, computed from Meridian's descriptors.
+//!
+//! ```text
+//!   descriptors ─▶ rows      pg_class, pg_attribute, information_schema.columns, …
+//!               ─▶ Printer   definitions as SQL ─▶ print: pg_get_viewdef, pg_get_indexdef, …
+//! ```
+//!
+//! Every table has PostgreSQL's columns. Tables for features that Meridian lacks (publications, foreign tables) are
+//! empty. OIDs are descriptor IDs, and PostgreSQL's own for built-in objects.
+//!
+//! Invariants: a row has exactly its table's columns, each NULL or of the column's type; the same catalog gives the
+//! same OIDs.
+//!
+//! Knows nothing of plans: a table's rows are built whole, and the caller filters them.
+//!
+//! Sources: PostgreSQL 15 manual, chapters 53 (system catalogs), 54 (system views), 37 (information schema), 9.26 (system
+//! information functions); the queries that psql 15 sends (`psql -E`).
+
+mod define;
+mod functions;
+mod rows;
+
+pub use define::Printer;
+pub use functions::print;
+pub use rows::{pg_locks, pg_stat_activity, rows};
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,142 @@
+//! The rows of each system table.
+//!
+//! A maker names the columns it fills, and gives rows in that order; the other columns hold what PostgreSQL
+//! has where there is nothing to say: false, 0 and "" in the fixed columns of its catalogs, NULL everywhere else.
+
+mod attribute;
+mod cluster;
+mod comment;
+mod constraint;
+mod depend;
+mod index;
+mod information;
+mod locks;
+mod operator_class;
+mod relation;
+mod roles;
+mod routine;
+mod sequence;
+mod shared_depend;
+mod statistics;
+mod time_zones;
+mod user_types;
+
+pub(crate) use attribute::default_id;
+use attribute::has_default;
+pub use cluster::pg_stat_activity;
+pub use locks::pg_locks;
+
+use sql_catalog::pg_catalog::row_builder::{Rows, optional, text};
+use sql_catalog::pg_catalog::{Context, SystemTable, builtin, layout, pg_settings};
+use sql_context::Row;
+use sql_types::{Datum, PgType};
+
+use crate::define::shown_default;
+
+/// The rows of a system table. Tables that report on other nodes have their own functions, such as [`pg_stat_activity`].
+pub fn rows(table: &SystemTable, context: &Context) -> Vec<Row> {
+    match maker(table) {
+        Some(make) => make(table, context),
+        None => builtin::rows(table),
+    }
+}
+
+type Maker = fn(&SystemTable, &Context) -> Vec<Row>;
+
+/// What makes the rows of a table that tells of the catalog or the session.
+fn maker(table: &SystemTable) -> Option<Maker> {
+    if table.schema == "information_schema" {
+        return information::maker(table);
+    }
+    Some(match table.name {
+        "pg_class" => relation::pg_class,
+        "pg_tables" => relation::pg_tables,
+        "pg_views" => relation::pg_views,
+        "pg_matviews" => relation::pg_matviews,
+        "pg_attribute" => attribute::pg_attribute,
+        "pg_attrdef" => attribute::pg_attrdef,
+        "pg_type" => user_types::pg_type,
+        "pg_enum" => user_types::pg_enum,
+        "pg_index" => index::pg_index,
+        "pg_opclass" => operator_class::pg_opclass,
+        "pg_opfamily" => operator_class::pg_opfamily,
+        "pg_indexes" => index::pg_indexes,
+        "pg_constraint" => constraint::pg_constraint,
+        "pg_depend" => depend::pg_depend,
+        "pg_shdepend" => shared_depend::pg_shdepend,
+        "pg_description" => comment::pg_description,
+        "pg_shdescription" => comment::pg_shdescription,
+        "pg_rewrite" => relation::pg_rewrite,
+        "pg_sequence" => sequence::pg_sequence,
+        "pg_sequences" => sequence::pg_sequences,
+        "pg_namespace" => cluster::pg_namespace,
+        "pg_database" => cluster::pg_database,
+        "pg_roles" => roles::pg_roles,
+        "pg_authid" => roles::pg_authid,
+        "pg_user" | "pg_shadow" => roles::users,
+        "pg_group" => roles::pg_group,
+        "pg_auth_members" => roles::pg_auth_members,
+        "pg_db_role_setting" => roles::pg_db_role_setting,
+        "pg_default_acl" => roles::pg_default_acl,
+        "pg_policy" => roles::pg_policy,
+        "pg_policies" => roles::pg_policies,
+        "pg_proc" => routine::pg_proc,
+        "pg_trigger" => routine::pg_trigger,
+        "pg_extension" => routine::pg_extension,
+        "pg_available_extensions" => routine::pg_available_extensions,
+        "pg_available_extension_versions" => routine::pg_available_extension_versions,
+        "pg_settings" => pg_settings,
+        "pg_prepared_statements" => cluster::pg_prepared_statements,
+        "pg_cursors" => cluster::pg_cursors,
+        "pg_timezone_names" => time_zones::pg_timezone_names,
+        "pg_timezone_abbrevs" => time_zones::pg_timezone_abbrevs,
+        "pg_stat_user_indexes" | "pg_stat_all_indexes" | "pg_statio_user_indexes" | "pg_statio_all_indexes" => {
+            index::pg_stat_indexes
+        }
+        "pg_statistic_ext" => statistics::pg_statistic_ext,
+        "pg_stats_ext" => statistics::pg_stats_ext,
+        "pg_stats" => statistics::pg_stats,
+        "pg_stat_database" => cluster::pg_stat_database,
+        "pg_stat_user_tables" | "pg_stat_all_tables" | "pg_statio_user_tables" | "pg_statio_all_tables" => {
+            relation::pg_stat_tables
+        }
+        _ => return None,
+    })
+}
+
+/// The OID of a table of `pg_catalog`, by which other tables say what kind of object an OID stands for.
+fn class_id(name: &str) -> Datum {
+    oid(layout::table("pg_catalog", name).map_or(0, |table| table.oid))
+}
+
+fn oid(value: u32) -> Datum {
+    Datum::Oid(value)
+}
+
+fn int2(value: usize) -> Datum {
+    Datum::Int2(i16::try_from(value).unwrap_or(i16::MAX))
+}
+
+fn int4(value: usize) -> Datum {
+    Datum::Int4(i32::try_from(value).unwrap_or(i32::MAX))
+}
+
+fn char(value: char) -> Datum {
+    Datum::Text(value.into())
+}
+
+/// An array of texts; NULL for none.
+fn texts(values: impl IntoIterator<Item = String>) -> Datum {
+    let values: Vec<Datum> = values.into_iter().map(Datum::Text).collect();
+    if values.is_empty() { Datum::Null } else { Datum::array(PgType::Text, values) }
+}
+
+/// `reloptions` or `attoptions`. Earlier releases stored a quoted value with its quotes. PostgreSQL shows `toast.`
+/// parameters on the TOAST table instead.
+fn option_list(options: &[(String, String)]) -> Datum {
+    let own = options.iter().filter(|(name, _)| !name.starts_with("toast."));
+    texts(own.map(|(name, value)| format!("{name}={}", value.trim_matches('\''))))
+}
+
+const TRUE: Datum = Datum::Bool(true);
+const FALSE: Datum = Datum::Bool(false);

@@ -1,0 +1,225 @@
+//! Columns and their defaults.
+
+use sql_catalog::pg_catalog::context::{collation_id, index_columns, shown_columns, shown_indexes};
+use sql_catalog::pg_catalog::{Context, SystemTable, layout};
+use sql_catalog::{Acl, ColumnDescriptor, ColumnTuning, Identity};
+use sql_context::Row;
+use sql_types::{Datum, PgType, Type, to_text};
+
+use super::roles::acl;
+use super::{Rows, TRUE, char, int2, int4, oid, option_list, optional, shown_default, text, texts};
+
+/// A sequence's columns, as `SELECT * FROM sequence` shows them.
+const SEQUENCE_COLUMNS: [(&str, PgType); 3] =
+    [("last_value", PgType::Int8), ("log_cnt", PgType::Int8), ("is_called", PgType::Bool)];
+
+/// One column of any relation.
+struct Attribute<'a> {
+    relation: u32,
+    number: usize,
+    name: &'a str,
+    ty: Type,
+    not_null: bool,
+    has_default: bool,
+    missing: Option<&'a str>,
+    tuning: Option<&'a ColumnTuning>,
+    identity: &'static str,
+    is_generated: bool,
+    acl: &'a Acl,
+}
+
+impl<'a> Attribute<'a> {
+    fn plain(relation: u32, number: usize, name: &'a str, ty: impl Into<Type>) -> Self {
+        Attribute {
+            relation,
+            number,
+            name,
+            ty: ty.into(),
+            not_null: false,
+            has_default: false,
+            missing: None,
+            tuning: None,
+            identity: "",
+            is_generated: false,
+            acl: &Acl(None),
+        }
+    }
+
+    fn of(relation: u32, column: &'a ColumnDescriptor) -> Self {
+        Attribute {
+            not_null: !column.nullable,
+            has_default: has_default(column) || column.generated.is_some(),
+            is_generated: column.generated.is_some(),
+            missing: column.missing.as_deref(),
+            tuning: Some(&column.tuning),
+            acl: &column.acl,
+            identity: match column.identity {
+                Some(Identity::Always) => "a",
+                Some(Identity::ByDefault) => "d",
+                None => "",
+            },
+            ..Attribute::plain(relation, column.id as usize, &column.name, column.full_type())
+        }
+    }
+}
+
+/// Whether PostgreSQL would show a default: an identity column's sequence is not one.
+pub(crate) fn has_default(column: &ColumnDescriptor) -> bool {
+    column.default.is_some() && column.identity.is_none()
+}
+
+const ATTRIBUTE_COLUMNS: [&str; 22] = [
+    "attrelid",
+    "attname",
+    "atttypid",
+    "attlen",
+    "attnum",
+    "atttypmod",
+    "attstattarget",
+    "attcacheoff",
+    "attndims",
+    "attbyval",
+    "attalign",
+    "attstorage",
+    "attnotnull",
+    "atthasdef",
+    "atthasmissing",
+    "attidentity",
+    "attgenerated",
+    "attislocal",
+    "attcollation",
+    "attacl",
+    "attoptions",
+    "attmissingval",
+];
+
+pub(super) fn pg_attribute(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows = Rows::new(table, ATTRIBUTE_COLUMNS);
+    for attribute in attributes(context) {
+        let (by_value, align, storage) = physical(attribute.ty.base);
+        let declared = attribute.ty.declared();
+        let missing = texts(attribute.missing.map(str::to_owned));
+        rows.push([
+            oid(attribute.relation),
+            text(attribute.name),
+            oid(declared.oid()),
+            Datum::Int2(attribute.ty.base.typlen()),
+            int2(attribute.number),
+            Datum::Int4(declared_typmod(&attribute.ty)),
+            Datum::Int4(attribute.tuning.and_then(|tuning| tuning.statistics_target).map_or(-1, i32::from)),
+            Datum::Int4(-1),
+            int4(usize::from(declared.is_array())),
+            Datum::Bool(by_value),
+            char(align),
+            char(attribute.tuning.and_then(|tuning| tuning.storage).unwrap_or(storage)),
+            Datum::Bool(attribute.not_null),
+            Datum::Bool(attribute.has_default),
+            Datum::Bool(attribute.missing.is_some()),
+            text(attribute.identity),
+            text(if attribute.is_generated { "s" } else { "" }),
+            TRUE,
+            oid(collation_id(&attribute.ty)),
+            acl(context, attribute.acl),
+            attribute.tuning.map_or(Datum::Null, |tuning| option_list(&tuning.options)),
+            optional(missing.natural_type().map(|ty| to_text(&missing, ty, -1, &context.session.types))),
+        ]);
+    }
+    rows.finish().into_iter().chain(dropped(table, context)).collect()
+}
+
+/// A row for each number that a table's columns leave out: pg_dump wants none missing.
+fn dropped(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows = Rows::new(
+        table,
+        ["attrelid", "attname", "attnum", "atttypmod", "attalign", "attstorage", "attisdropped", "attislocal"],
+    );
+    for user in context.tables() {
+        let last = shown_columns(user).map(|column| column.id).max().unwrap_or(0);
+        for id in (1..last).filter(|id| user.column_by_id(*id).is_none_or(|column| column.hidden)) {
+            let name = text(format!("........pg.dropped.{id}........"));
+            rows.push([oid(user.id), name, int2(id as usize), Datum::Int4(-1), char('i'), char('p'), TRUE, TRUE]);
+        }
+    }
+    rows.finish()
+}
+
+fn attributes(context: &Context) -> Vec<Attribute<'_>> {
+    let mut all = Vec::new();
+    for system in layout::tables() {
+        let columns = system.columns.iter().enumerate();
+        all.extend(columns.map(|(at, column)| Attribute::plain(system.oid, at + 1, column.name, column.ty)));
+    }
+    for table in context.tables() {
+        all.extend(shown_columns(table).map(|column| Attribute::of(table.id, column)));
+        for index in shown_indexes(table) {
+            let columns = index_columns(table, index).into_iter().enumerate();
+            all.extend(columns.map(|(at, column)| {
+                let name = if column.is_virtual() { "expr" } else { &column.name };
+                Attribute::plain(index.id, at + 1, name, column.full_type())
+            }));
+        }
+    }
+    for ty in context.composites() {
+        let fields = (1..).zip(ty.attributes());
+        all.extend(
+            fields.map(|(number, field)| Attribute::plain(ty.relation_id(), number, &field.name, field.ty.clone())),
+        );
+    }
+    for sequence in context.sequences() {
+        let columns = SEQUENCE_COLUMNS.iter().enumerate();
+        all.extend(
+            columns.map(|(at, (name, ty))| Attribute {
+                not_null: true,
+                ..Attribute::plain(sequence.id, at + 1, name, *ty)
+            }),
+        );
+    }
+    all
+}
+
+/// The modifier that a type was declared with: that of a domain's base belongs to the domain.
+pub(super) fn declared_typmod(ty: &Type) -> i32 {
+    if ty.domain.is_some() { -1 } else { ty.typmod }
+}
+
+/// How PostgreSQL would store a value: by value or not, aligned to what, and how if it is large.
+pub(super) fn physical(ty: PgType) -> (bool, char, char) {
+    match (ty, ty.typlen()) {
+        (PgType::MacAddr | PgType::MacAddr8, _) => (false, 'i', 'p'),
+        (PgType::Path | PgType::Polygon, _) => (false, 'd', 'x'),
+        (_, 1) => (true, 'c', 'p'),
+        (_, 2) => (true, 's', 'p'),
+        (_, 4) => (true, 'i', 'p'),
+        (_, 8) => (true, 'd', 'p'),
+        _ if matches!(ty, PgType::Interval | PgType::TimeTz) || ty.is_geometric() => (false, 'd', 'p'),
+        (PgType::Name | PgType::Uuid, _) => (false, 'c', 'p'),
+        (PgType::Int2Vector | PgType::OidVector, _) => (false, 'i', 'p'),
+        (ty, _) if ty.element().unwrap_or(ty).is_row() => (false, 'd', 'x'),
+        (PgType::Numeric | PgType::Inet | PgType::Cidr, _) => (false, 'i', 'm'),
+        _ if ty.subtype().is_some_and(|subtype| subtype.typlen() == 8) => (false, 'd', 'x'),
+        (_, -2) => (false, 'c', 'p'),
+        _ => (false, 'i', 'x'),
+    }
+}
+
+pub(super) fn pg_attrdef(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows = Rows::new(table, ["oid", "adrelid", "adnum", "adbin"]);
+    for user in context.tables() {
+        for column in shown_columns(user) {
+            let default = column.default.as_ref().filter(|_| has_default(column));
+            let Some(default) = default.or(column.generated.as_ref()) else { continue };
+            rows.push([
+                oid(default_id(user.id, column.id)),
+                oid(user.id),
+                int2(column.id as usize),
+                text(shown_default(context, column.ty, default)),
+            ]);
+        }
+    }
+    rows.finish()
+}
+
+/// The OID of a column's default: made of the table's and the column's, apart from all OIDs given to objects.
+pub(crate) fn default_id(table_id: u32, column_id: u32) -> u32 {
+    0x8000_0000 | (table_id.wrapping_mul(1 << 11) & 0x7fff_f800) | (column_id & 0x7ff)
+}

@@ -1,0 +1,162 @@
+//! What stands outside tables: databases, schemas, settings, sessions.
+
+use std::collections::BTreeMap;
+
+use sql_catalog::locks::LockReport;
+use sql_catalog::peer_message::SessionReport;
+use sql_catalog::pg_catalog::{Context, SystemTable};
+use sql_catalog::{INFORMATION_SCHEMA_OID, PG_CATALOG_OID, SUPERUSER_OID};
+use sql_context::Row;
+use sql_types::{Datum, PgType};
+
+use super::locks::lock_type;
+use super::roles::acl;
+use super::{Rows, TRUE, char, oid, text};
+
+/// PostgreSQL's number for UTF-8.
+pub(super) const UTF8: i32 = 6;
+/// The OID of the tablespace `pg_default`.
+const DEFAULT_TABLESPACE: u32 = 1663;
+
+pub(super) fn pg_namespace(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows = Rows::new(table, ["oid", "nspname", "nspowner", "nspacl"]);
+    rows.push([oid(PG_CATALOG_OID), text("pg_catalog"), oid(SUPERUSER_OID), Datum::Null]);
+    rows.push([oid(INFORMATION_SCHEMA_OID), text("information_schema"), oid(SUPERUSER_OID), Datum::Null]);
+    for schema in context.schemas() {
+        rows.push([oid(schema.id), text(schema.name.as_str()), oid(schema.owner), acl(context, &schema.acl)]);
+    }
+    rows.finish()
+}
+
+pub(super) fn pg_database(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows = Rows::new(
+        table,
+        [
+            "oid",
+            "datname",
+            "datdba",
+            "encoding",
+            "datlocprovider",
+            "datallowconn",
+            "datconnlimit",
+            "dattablespace",
+            "datcollate",
+            "datctype",
+            "datacl",
+        ],
+    );
+    for database in context.catalog.databases() {
+        rows.push([
+            oid(database.id),
+            text(database.name.as_str()),
+            oid(database.owner),
+            Datum::Int4(UTF8),
+            char('c'),
+            TRUE,
+            Datum::Int4(database.connection_limit.map_or(-1, u32::cast_signed)),
+            oid(DEFAULT_TABLESPACE),
+            text(database.locale.collate.as_str()),
+            text(database.locale.ctype.as_str()),
+            acl(context, &database.acl),
+        ]);
+    }
+    rows.finish()
+}
+
+/// The rows of `pg_stat_activity`, for which all nodes have to be asked first.
+pub fn pg_stat_activity(
+    table: &SystemTable,
+    context: &Context,
+    sessions: Vec<SessionReport>,
+    locks: &[LockReport],
+) -> Vec<Row> {
+    let mut rows = Rows::new(
+        table,
+        [
+            "datid",
+            "datname",
+            "pid",
+            "usesysid",
+            "usename",
+            "application_name",
+            "xact_start",
+            "query_start",
+            "wait_event_type",
+            "wait_event",
+            "state",
+            "query",
+            "backend_type",
+        ],
+    );
+    let roles = context.roles();
+    let awaited: BTreeMap<_, _> =
+        locks.iter().filter(|lock| !lock.is_granted).filter_map(|lock| Some((lock.backend_pid?, lock))).collect();
+    for session in sessions {
+        let is_shown = roles.sees_sessions_of(session.user_id);
+        let shown = |value: Datum| if is_shown { value } else { Datum::Null };
+        let (wait_type, wait) = match awaited.get(&session.backend_pid) {
+            _ if session.state.starts_with("idle") => (text("Client"), text("ClientRead")),
+            Some(lock) => (text("Lock"), text(lock_type(lock))),
+            None => (Datum::Null, Datum::Null),
+        };
+        rows.push([
+            oid(session.database_id),
+            context
+                .catalog
+                .database_by_id(session.database_id)
+                .map_or(Datum::Null, |database| text(database.name.as_str())),
+            Datum::Int4(session.backend_pid as i32),
+            oid(session.user_id),
+            text(session.user),
+            text(session.application_name),
+            shown(session.transaction_micros.map_or(Datum::Null, Datum::TimestampTz)),
+            shown(session.statement_micros.map_or(Datum::Null, Datum::TimestampTz)),
+            shown(wait_type),
+            shown(wait),
+            shown(text(session.state)),
+            text(if is_shown { &session.statement } else { "<insufficient privilege>" }),
+            shown(text("client backend")),
+        ]);
+    }
+    rows.finish()
+}
+
+pub(super) fn pg_prepared_statements(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows = Rows::new(table, ["name", "statement", "parameter_types", "from_sql", "prepare_time"]);
+    for (name, prepared) in &context.session.activity.state.lock().prepared {
+        let types = Datum::array(PgType::Regtype, prepared.params.iter().map(|ty| oid(ty.oid())).collect());
+        rows.push([
+            text(name.as_str()),
+            text(&*prepared.sql),
+            types,
+            Datum::Bool(prepared.is_from_sql),
+            prepared.prepared_micros.map_or(Datum::Null, Datum::TimestampTz),
+        ]);
+    }
+    rows.finish()
+}
+
+pub(super) fn pg_cursors(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows =
+        Rows::new(table, ["name", "statement", "is_holdable", "is_binary", "is_scrollable", "creation_time"]);
+    for (name, cursor) in &context.session.activity.state.lock().cursors {
+        rows.push([
+            text(name.as_str()),
+            text(&*cursor.text),
+            Datum::Bool(cursor.is_holdable),
+            Datum::Bool(cursor.is_binary),
+            Datum::Bool(cursor.is_scrollable),
+            cursor.created_micros.map_or(Datum::Null, Datum::TimestampTz),
+        ]);
+    }
+    rows.finish()
+}
+
+/// The databases with none of their statistics, which nobody keeps.
+pub(super) fn pg_stat_database(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows = Rows::new(table, ["datid", "datname"]);
+    for database in context.catalog.databases() {
+        rows.push([oid(database.id), text(database.name.as_str())]);
+    }
+    rows.finish()
+}

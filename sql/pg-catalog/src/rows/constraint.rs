@@ -1,0 +1,156 @@
+//! Constraints.
+
+use sql_catalog::pg_catalog::context::{attribute_number, index_columns, shown_columns, shown_indexes};
+use sql_catalog::pg_catalog::input_type;
+use sql_catalog::pg_catalog::{Context, SystemTable};
+use sql_catalog::{Deferrability, ForeignKeyDescriptor, IndexDescriptor, Table};
+use sql_context::Row;
+use sql_types::{Datum, PgType};
+
+use super::builtin::operators;
+use super::{Rows, TRUE, char, int2, oid, optional, text};
+
+/// The columns of `pg_constraint` that there is something to say in.
+const TOLD: [&str; 23] = [
+    "oid",
+    "conname",
+    "connamespace",
+    "contype",
+    "condeferrable",
+    "condeferred",
+    "convalidated",
+    "conrelid",
+    "conindid",
+    "confrelid",
+    "confupdtype",
+    "confdeltype",
+    "confmatchtype",
+    "conislocal",
+    "connoinherit",
+    "conkey",
+    "confkey",
+    "confdelsetcols",
+    "conbin",
+    "conpfeqop",
+    "conppeqop",
+    "conffeqop",
+    "conexclop",
+];
+
+pub(super) fn pg_constraint(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let numbers = |ids: Vec<usize>| Datum::array(PgType::Int2, ids.into_iter().map(int2).collect());
+    let of_ids = |ids: &[u32]| numbers(ids.iter().map(|id| *id as usize).collect());
+    let mut rows = Rows::new(table, TOLD);
+    for user in context.tables() {
+        for (id, name, when) in user.constraints() {
+            let index = shown_indexes(user).find(|index| index.id == id);
+            let check = user.checks.iter().find(|check| check.id == id);
+            let foreign = user.foreign_keys.iter().find(|key| key.id == id);
+            let (kind, key, not_valid) = match (index, check, foreign) {
+                (Some(index), ..) => {
+                    let kind = if index.exclusion.is_some() { 'x' } else { 'u' };
+                    let key = numbers(
+                        index_columns(user, index)
+                            .into_iter()
+                            .take(index.columns.len())
+                            .map(attribute_number)
+                            .collect(),
+                    );
+                    (if id == user.primary.id { 'p' } else { kind }, key, false)
+                }
+                (_, Some(check), _) => {
+                    let columns = shown_columns(user).filter(|column| mentions(&check.expression, &column.name));
+                    ('c', numbers(columns.map(attribute_number).collect()), check.not_valid)
+                }
+                (.., Some(key)) => ('f', of_ids(&key.columns), key.not_valid),
+                _ => continue,
+            };
+            let [across, referenced, own] =
+                foreign.and_then(|key| equality_operators(context, user, key)).unwrap_or_default();
+            rows.push([
+                oid(id),
+                text(name),
+                oid(user.schema_id),
+                char(kind),
+                Datum::Bool(!when.is_immediate()),
+                Datum::Bool(when == Deferrability::InitiallyDeferred),
+                Datum::Bool(!not_valid),
+                oid(user.id),
+                oid(index.map(|index| index.id).or(foreign.map(|key| key.referenced_index)).unwrap_or(0)),
+                oid(foreign.map_or(0, |key| key.referenced_table)),
+                char(foreign.map_or(' ', |key| key.on_update.spelling().1)),
+                char(foreign.map_or(' ', |key| key.on_delete.spelling().1)),
+                char(foreign.map_or(' ', |key| if key.is_match_full { 'f' } else { 's' })),
+                TRUE,
+                Datum::Bool(kind != 'c'),
+                key,
+                foreign.map_or(Datum::Null, |key| of_ids(&key.referenced_columns)),
+                foreign
+                    .filter(|key| !key.set_on_delete.is_empty())
+                    .map_or(Datum::Null, |key| of_ids(&key.set_on_delete)),
+                optional(check.map(|check| &*check.expression)),
+                across,
+                referenced,
+                own,
+                index.and_then(|index| exclusion_operators(user, index)).unwrap_or_default(),
+            ]);
+        }
+    }
+    [rows.finish(), super::user_types::domain_constraints(table, context)].concat()
+}
+
+/// The operators that compare referenced with referencing columns, and each side with itself.
+fn equality_operators(context: &Context, table: &Table, key: &ForeignKeyDescriptor) -> Option<[Datum; 3]> {
+    let types =
+        |table: &Table, ids: &[u32]| Vec::from_iter(ids.iter().filter_map(|id| Some(table.column_by_id(*id)?.ty)));
+    let referenced = types(context.catalog.table(key.referenced_table)?, &key.referenced_columns);
+    let own = types(table, &key.columns);
+    Some([(&referenced, &own), (&referenced, &referenced), (&own, &own)].map(|(left, right)| {
+        Datum::array(PgType::Oid, left.iter().zip(right).map(|(left, right)| operator("=", *left, *right)).collect())
+    }))
+}
+
+fn exclusion_operators(table: &Table, index: &IndexDescriptor) -> Option<Datum> {
+    let pairs = index.exclusion.as_ref()?.operators.iter().zip(index_columns(table, index));
+    Some(Datum::array(PgType::Oid, pairs.map(|(symbol, column)| operator(symbol, column.ty, column.ty)).collect()))
+}
+
+/// The OID of the operator for two types. If there is none, the right side is cast to the type of the left.
+fn operator(symbol: &str, left: PgType, right: PgType) -> Datum {
+    let find = |sides: [u32; 2]| operators().iter().find(|known| known.symbol == symbol && known.sides == sides);
+    let found = find([left, right].map(input_type)).or_else(|| find([input_type(left); 2]));
+    found.map_or(Datum::Null, |operator| oid(operator.id))
+}
+
+/// Whether a stored expression names a column. Strings and the names of functions and types do not count.
+pub(super) fn mentions(expression: &str, column: &str) -> bool {
+    let mut rest = expression;
+    while !rest.is_empty() {
+        let before = &expression[..expression.len() - rest.len()];
+        let (token, after) = rest.split_at(token_length(rest));
+        let name = match token.strip_prefix('"').and_then(|inner| inner.strip_suffix('"')) {
+            Some(quoted) => quoted.replace("\"\"", "\""),
+            None => token.to_ascii_lowercase(),
+        };
+        let is_type = before.ends_with("::") || before.ends_with(" AS ") || after.starts_with(" '");
+        if name == column && !is_type && !before.ends_with("EXTRACT(") && !after.starts_with(['(', '.']) {
+            return true;
+        }
+        rest = after;
+    }
+    false
+}
+
+/// The bytes of the word, quoted name, string or other character that a text starts with.
+fn token_length(text: &str) -> usize {
+    let is_in_word = |next: char| next.is_ascii_alphanumeric() || matches!(next, '_' | '$') || !next.is_ascii();
+    let end = match text.chars().next() {
+        Some(quote @ ('"' | '\'')) => {
+            // Every second quote closes the token, unless it is doubled.
+            let mut ends = text.match_indices(quote).skip(1).step_by(2).map(|(at, _)| at + 1);
+            ends.find(|end| !text[*end..].starts_with(quote))
+        }
+        _ => text.find(|next| !is_in_word(next)),
+    };
+    end.unwrap_or(text.len()).max(1)
+}

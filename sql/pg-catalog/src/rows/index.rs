@@ -1,0 +1,104 @@
+//! Indexes.
+
+use sql_catalog::ColumnDescriptor;
+use sql_catalog::pg_catalog::OperatorClass;
+use sql_catalog::pg_catalog::context::{attribute_number, collation_id, index_columns, shown_indexes};
+use sql_catalog::pg_catalog::{Context, SystemTable};
+use sql_context::Row;
+use sql_types::{Datum, PgType};
+
+use super::{Rows, TRUE, int2, oid, optional, text};
+use crate::Printer;
+
+/// The bits of `pg_index.indoption`.
+const DESCENDING: usize = 1;
+const NULLS_FIRST: usize = 2;
+
+pub(super) fn pg_index(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows = Rows::new(
+        table,
+        [
+            "indexrelid",
+            "indrelid",
+            "indnatts",
+            "indnkeyatts",
+            "indisunique",
+            "indisprimary",
+            "indimmediate",
+            "indisvalid",
+            "indisready",
+            "indislive",
+            "indkey",
+            "indcollation",
+            "indclass",
+            "indoption",
+            "indnullsnotdistinct",
+            "indisexclusion",
+            "indexprs",
+            "indpred",
+        ],
+    );
+    for user in context.tables() {
+        for index in shown_indexes(user) {
+            let columns = index_columns(user, index);
+            let expressions: Vec<&str> =
+                columns.iter().filter(|column| column.is_virtual()).map(|column| column.label()).collect();
+            let keys = &columns[..index.columns.len().min(columns.len())];
+            let options = index.columns.iter().map(|part| {
+                int2(if part.descending { DESCENDING } else { 0 } | if part.nulls_first { NULLS_FIRST } else { 0 })
+            });
+            let class = |column: &ColumnDescriptor| {
+                OperatorClass::find(index.method, column.ty, index.operator_class(column.id))
+                    .map_or(0, |class| class.id)
+            };
+            rows.push([
+                oid(index.id),
+                oid(user.id),
+                int2(columns.len()),
+                int2(keys.len()),
+                Datum::Bool(index.unique),
+                Datum::Bool(user.has_primary_key && index.id == user.primary.id),
+                Datum::Bool(index.deferrability.is_immediate()),
+                TRUE,
+                TRUE,
+                TRUE,
+                Datum::vector(PgType::Int2, columns.iter().map(|column| int2(attribute_number(column))).collect()),
+                Datum::vector(PgType::Oid, keys.iter().map(|column| oid(collation_id(&column.full_type()))).collect()),
+                Datum::vector(PgType::Oid, keys.iter().map(|column| oid(class(column))).collect()),
+                Datum::vector(PgType::Int2, options.collect()),
+                Datum::Bool(index.nulls_not_distinct),
+                Datum::Bool(index.exclusion.is_some()),
+                optional((!expressions.is_empty()).then(|| expressions.join(", "))),
+                optional(Printer(context).predicate(user, index)),
+            ]);
+        }
+    }
+    rows.finish()
+}
+
+pub(super) fn pg_indexes(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows = Rows::new(table, ["schemaname", "tablename", "indexname", "indexdef"]);
+    for user in context.tables() {
+        for index in shown_indexes(user) {
+            rows.push([
+                optional(context.schema_name_of(user.schema_id)),
+                text(user.name.as_str()),
+                text(index.name.as_str()),
+                text(Printer(context).index_definition(user, index, false)),
+            ]);
+        }
+    }
+    rows.finish()
+}
+
+/// Which indexes there are. Their uses are not counted, and so are NULL.
+pub(super) fn pg_stat_indexes(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows = Rows::new(table, ["relid", "indexrelid", "schemaname", "relname", "indexrelname"]);
+    for user in context.tables() {
+        let schema = optional(context.schema_name_of(user.schema_id));
+        for index in shown_indexes(user) {
+            rows.push([oid(user.id), oid(index.id), schema.clone(), text(&*user.name), text(&*index.name)]);
+        }
+    }
+    rows.finish()
+}

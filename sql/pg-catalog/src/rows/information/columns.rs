@@ -1,0 +1,228 @@
+//! `information_schema.columns`.
+
+use sql_catalog::{ColumnDescriptor, Command, Identity, WritePath};
+use sql_types::interval::Qualifier;
+use sql_types::numeric::precision_and_scale;
+use sql_types::{Collation, PgType, Type, format_type};
+
+use super::visibility::sees_column;
+use super::{
+    Context, Datum, Row, Rows, SystemTable, catalog, layout, schema, shown_columns, standard_tables, text, yes_or_no,
+};
+use crate::rows::{has_default, optional, shown_default};
+
+const NAMES: [&str; 36] = [
+    "table_catalog",
+    "table_schema",
+    "table_name",
+    "column_name",
+    "ordinal_position",
+    "column_default",
+    "is_nullable",
+    "data_type",
+    "character_maximum_length",
+    "character_octet_length",
+    "numeric_precision",
+    "numeric_precision_radix",
+    "numeric_scale",
+    "datetime_precision",
+    "interval_type",
+    "collation_catalog",
+    "collation_schema",
+    "collation_name",
+    "domain_catalog",
+    "domain_schema",
+    "domain_name",
+    "udt_catalog",
+    "udt_schema",
+    "udt_name",
+    "dtd_identifier",
+    "is_self_referencing",
+    "is_identity",
+    "identity_generation",
+    "identity_start",
+    "identity_increment",
+    "identity_maximum",
+    "identity_minimum",
+    "identity_cycle",
+    "is_generated",
+    "generation_expression",
+    "is_updatable",
+];
+
+/// The table a column is of, as far as the rows repeat it.
+struct Place<'a> {
+    schema: Datum,
+    table: &'a str,
+    updatable: bool,
+}
+
+pub(super) fn columns(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows = Rows::new(table, NAMES);
+    for system in layout::tables() {
+        let place = Place { schema: text(system.schema), table: system.name, updatable: false };
+        for (at, column) in system.columns.iter().enumerate() {
+            let plain = ColumnDescriptor::new(at as u32 + 1, column.name, &column.ty.into());
+            rows.push(column_row(context, &place, &plain));
+        }
+    }
+    let roles = context.roles();
+    for user in standard_tables(context) {
+        let mut place = Place { schema: schema(context, user.schema_id), table: &user.name, updatable: false };
+        let path = WritePath::of(&context.catalog, user, Command::Update, false).ok();
+        for (position, column) in
+            shown_columns(user).enumerate().filter(|(_, column)| sees_column(&roles, user, column))
+        {
+            place.updatable = path.as_ref().is_some_and(|path| path.positions(position).is_ok());
+            rows.push(column_row(context, &place, column));
+        }
+    }
+    rows.finish()
+}
+
+fn column_row(context: &Context, place: &Place<'_>, column: &ColumnDescriptor) -> [Datum; NAMES.len()] {
+    let number = Datum::Int4(column.id as i32);
+    let declared = column.full_type();
+    let domain = context.catalog.domains_of(declared.declared()).next().map(|(_, domain)| domain);
+    let shown = domain.map_or(&declared, |domain| &domain.over);
+    let [domain_catalog, domain_schema, domain_name] = match domain {
+        Some(_) => type_identifier(context, declared.declared()),
+        None => [Datum::Null, Datum::Null, Datum::Null],
+    };
+    let [udt_catalog, udt_schema, udt_name] = type_identifier(context, shown.declared());
+    let [collation_catalog, collation_schema, collation_name] = collation_identifier(context, &declared);
+    let sizes = Sizes::of(shown.declared(), shown.typmod);
+    let default = column.default.as_deref().filter(|_| has_default(column));
+    let default = default.map(|default| shown_default(context, column.ty, default));
+    let sequence = column.identity.and(column.sequence_id).and_then(|id| context.catalog.sequence(id));
+    let bound = |value: fn(&sql_catalog::SequenceDescriptor) -> i64| {
+        optional(sequence.map(|sequence| value(sequence).to_string()))
+    };
+    let generation = column.identity.map(|identity| match identity {
+        Identity::Always => "ALWAYS",
+        Identity::ByDefault => "BY DEFAULT",
+    });
+    [
+        catalog(context),
+        place.schema.clone(),
+        text(place.table),
+        text(column.name.as_str()),
+        number.clone(),
+        optional(default),
+        yes_or_no(column.nullable && domain.is_none_or(|domain| !domain.not_null)),
+        data_type(shown.declared()),
+        sizes.characters,
+        sizes.octets,
+        sizes.precision,
+        sizes.radix,
+        sizes.scale,
+        sizes.datetime,
+        optional(interval_fields(column.ty, column.typmod)),
+        collation_catalog,
+        collation_schema,
+        collation_name,
+        domain_catalog,
+        domain_schema,
+        domain_name,
+        udt_catalog,
+        udt_schema,
+        udt_name,
+        text(column.id.to_string()),
+        yes_or_no(false),
+        yes_or_no(column.identity.is_some()),
+        optional(generation),
+        bound(|sequence| sequence.start),
+        bound(|sequence| sequence.increment),
+        bound(|sequence| sequence.max),
+        bound(|sequence| sequence.min),
+        yes_or_no(sequence.is_some_and(|sequence| sequence.cycle)),
+        text(if column.generated.is_some() { "ALWAYS" } else { "NEVER" }),
+        optional(column.generated.as_ref().map(|expression| context.shown_expression(expression))),
+        yes_or_no(place.updatable),
+    ]
+}
+
+/// The fields that a column of intervals names: `DAY TO SECOND(3)`.
+pub(super) fn interval_fields(ty: PgType, typmod: i32) -> Option<String> {
+    format_type(ty, typmod).strip_prefix("interval ").filter(|_| !ty.is_array()).map(str::to_uppercase)
+}
+
+/// What the standard calls a type.
+pub(super) fn data_type(ty: PgType) -> Datum {
+    match ty {
+        PgType::User(..) => text("USER-DEFINED"),
+        ty if ty.is_array() && !matches!(ty, PgType::Int2Vector | PgType::OidVector) => text("ARRAY"),
+        ty => text(format_type(ty, -1)),
+    }
+}
+
+/// The database, schema and name of a type's collation; NULL for the default one.
+pub(super) fn collation_identifier(context: &Context, ty: &Type) -> [Datum; 3] {
+    match ty.effective_collation() {
+        Collation::Default => Default::default(),
+        collation => [catalog(context), text("pg_catalog"), text(collation.name())],
+    }
+}
+
+/// A type's database, schema and name.
+pub(super) fn type_identifier(context: &Context, ty: PgType) -> [Datum; 3] {
+    let (schema_id, name) = context.type_place(ty);
+    [catalog(context), schema(context, schema_id), text(name)]
+}
+
+/// How large values of a column can be.
+pub(super) struct Sizes {
+    characters: Datum,
+    octets: Datum,
+    precision: Datum,
+    radix: Datum,
+    scale: Datum,
+    datetime: Datum,
+}
+
+impl Sizes {
+    /// In the order in which all views have them.
+    pub(super) fn listed(ty: PgType, typmod: i32) -> [Datum; 6] {
+        let Sizes { characters, octets, precision, radix, scale, datetime } = Sizes::of(ty, typmod);
+        [characters, octets, precision, radix, scale, datetime]
+    }
+
+    fn of(ty: PgType, typmod: i32) -> Self {
+        let null = || Datum::Null;
+        let mut sizes = Sizes {
+            characters: null(),
+            octets: null(),
+            precision: null(),
+            radix: null(),
+            scale: null(),
+            datetime: null(),
+        };
+        let int = Datum::Int4;
+        match ty {
+            PgType::Varchar | PgType::Bpchar if typmod > 4 => {
+                sizes.characters = int(typmod - 4);
+                sizes.octets = int((typmod - 4).saturating_mul(4));
+            }
+            PgType::Bit | PgType::Varbit if typmod > 0 => sizes.characters = int(typmod),
+            PgType::Text | PgType::Varchar | PgType::Bpchar => sizes.octets = int(1 << 30),
+            PgType::Int2 | PgType::Int4 | PgType::Int8 => {
+                (sizes.precision, sizes.radix, sizes.scale) = (int(i32::from(ty.typlen()) * 8), int(2), int(0));
+            }
+            PgType::Float4 => (sizes.precision, sizes.radix) = (int(24), int(2)),
+            PgType::Float8 => (sizes.precision, sizes.radix) = (int(53), int(2)),
+            PgType::Numeric => {
+                sizes.radix = int(10);
+                if let Some((precision, scale)) = precision_and_scale(typmod) {
+                    (sizes.precision, sizes.scale) = (int(precision), int(scale));
+                }
+            }
+            PgType::Date => sizes.datetime = int(0),
+            PgType::Interval => sizes.datetime = int(Qualifier::of_typmod(typmod).digits().unwrap_or(6)),
+            PgType::Time | PgType::TimeTz | PgType::Timestamp | PgType::TimestampTz => {
+                sizes.datetime = int(if (0..=6).contains(&typmod) { typmod } else { 6 });
+            }
+            _ => {}
+        }
+        sizes
+    }
+}

@@ -1,0 +1,297 @@
+//! Tables, views, indexes and sequences as relations.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use sql_catalog::pg_catalog::context::{index_columns, shown_columns, shown_indexes, system_schema_id};
+use sql_catalog::pg_catalog::{Context, SystemTable, layout};
+use sql_catalog::{ColumnDescriptor, FIRST_INDEX_ID, IndexMethod, SUPERUSER_OID, Table};
+use sql_context::Row;
+use sql_types::Datum;
+
+use super::roles::acl;
+use super::{FALSE, Rows, TRUE, char, int2, int4, oid, option_list, optional, text};
+
+/// The access method of tables.
+const HEAP: u32 = 2;
+/// The unit of `relpages`.
+const PAGE_BYTES: usize = 8192;
+
+/// One relation, as far as `pg_class` tells relations apart.
+struct Class<'a> {
+    id: u32,
+    /// Where its rows are: what changes when it is truncated or rewritten.
+    place: u32,
+    name: &'a str,
+    schema_id: u32,
+    owner: u32,
+    access_method: u32,
+    kind: char,
+    columns: usize,
+    checks: usize,
+    has_indexes: bool,
+    options: Datum,
+}
+
+const CLASS_COLUMNS: [&str; 22] = [
+    "oid",
+    "relname",
+    "relnamespace",
+    "relowner",
+    "relam",
+    "relfilenode",
+    "relkind",
+    "relnatts",
+    "relchecks",
+    "relhasindex",
+    "reloptions",
+    "reltuples",
+    "relpersistence",
+    "relispopulated",
+    "relreplident",
+    "reltype",
+    "relhastriggers",
+    "relhasrules",
+    "relrowsecurity",
+    "relforcerowsecurity",
+    "relacl",
+    "relpages",
+];
+
+pub(super) fn pg_class(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows = Rows::new(table, CLASS_COLUMNS);
+    let row_types: BTreeMap<u32, u32> = context.composites().map(|ty| (ty.relation_id(), ty.id)).collect();
+    let (sizes, unlogged) = (analyzed_sizes(context), unlogged_relations(context));
+    for class in classes(context) {
+        let (tuples, pages) =
+            sizes.get(&class.id).copied().unwrap_or(if class.kind == 'S' { (1.0, 1) } else { (-1.0, 0) });
+        let user = context.catalog.table(class.id);
+        let view = user.and_then(|table| table.view.as_ref());
+        let granted =
+            user.map(|table| &table.acl).or_else(|| context.catalog.sequence(class.id).map(|found| &found.acl));
+        rows.push([
+            oid(class.id),
+            text(class.name),
+            oid(class.schema_id),
+            oid(class.owner),
+            oid(class.access_method),
+            oid(class.place),
+            char(class.kind),
+            int2(class.columns),
+            int2(class.checks),
+            Datum::Bool(class.has_indexes),
+            class.options,
+            Datum::Float4(tuples),
+            char(if context.catalog.is_temporary(class.schema_id) {
+                't'
+            } else if unlogged.contains(&class.id) {
+                'u'
+            } else {
+                'p'
+            }),
+            Datum::Bool(view.is_none_or(|view| view.is_populated)),
+            char(if matches!(class.kind, 'r' | 'm') { 'd' } else { 'n' }),
+            oid(row_types.get(&class.id).copied().unwrap_or(0)),
+            Datum::Bool(has_triggers(context, class.id)),
+            Datum::Bool(view.is_some()),
+            Datum::Bool(user.is_some_and(|table| table.row_security.is_enabled)),
+            Datum::Bool(user.is_some_and(|table| table.row_security.is_forced)),
+            granted.map_or(Datum::Null, |granted| acl(context, granted)),
+            int4(pages),
+        ]);
+    }
+    rows.finish()
+}
+
+/// The rows and the pages of data that ANALYZE found, by the OID of a table or of an index that has all its rows.
+fn analyzed_sizes(context: &Context) -> BTreeMap<u32, (f32, usize)> {
+    let mut sizes = BTreeMap::new();
+    for table in context.tables() {
+        let Some(statistics) = context.catalog.statistics.of(table) else { continue };
+        let size = |columns: Vec<&ColumnDescriptor>| {
+            let found = columns.into_iter().filter_map(|column| statistics.column(column));
+            let width: f64 = found.map(|column| column.width as f64 * (1.0 - column.null_fraction)).sum();
+            (statistics.rows as f32, ((width.max(1.0) * statistics.rows as f64) as usize).div_ceil(PAGE_BYTES))
+        };
+        sizes.insert(table.id, size(shown_columns(table).collect()));
+        for index in shown_indexes(table).filter(|index| index.predicate.is_none()) {
+            sizes.insert(index.id, size(index_columns(table, index)));
+        }
+    }
+    sizes
+}
+
+/// The OIDs of the tables that were declared UNLOGGED, and of their indexes and sequences.
+fn unlogged_relations(context: &Context) -> BTreeSet<u32> {
+    let mut ids = BTreeSet::new();
+    for table in context.tables().filter(|table| table.is_unlogged) {
+        ids.insert(table.id);
+        ids.extend(shown_indexes(table).map(|index| index.id));
+        ids.extend(context.catalog.owned_sequences(table.id, None).map(|sequence| sequence.id));
+    }
+    ids
+}
+
+/// Whether a table would have triggers in PostgreSQL, which checks some constraints by them. psql shows foreign keys only if it has.
+fn has_triggers(context: &Context, id: u32) -> bool {
+    context.catalog.table(id).is_some_and(|table| {
+        !table.triggers.is_empty()
+            || !table.foreign_keys.is_empty()
+            || context.catalog.references_to(id).next().is_some()
+            || table.indexes.iter().any(|index| !index.deferrability.is_immediate())
+    })
+}
+
+fn classes(context: &Context) -> Vec<Class<'_>> {
+    let mut classes: Vec<Class<'_>> = layout::tables().map(system).collect();
+    for table in context.tables() {
+        classes.push(user_table(table));
+        classes.extend(shown_indexes(table).map(|index| Class {
+            id: index.id,
+            place: if index.index_id == FIRST_INDEX_ID { index.id } else { index.index_id },
+            name: &index.name,
+            schema_id: table.schema_id,
+            owner: table.owner,
+            access_method: match index.declared_method() {
+                "hash" => IndexMethod::Hash.oid(),
+                "gist" | "spgist" => IndexMethod::Gist.oid(),
+                _ => index.method.oid(),
+            },
+            kind: 'i',
+            columns: index.columns.len() + index.included.len(),
+            checks: 0,
+            has_indexes: false,
+            options: option_list(&index.options),
+        }));
+    }
+    classes.extend(context.sequences().map(|sequence| Class {
+        id: sequence.id,
+        place: sequence.id,
+        name: &sequence.name,
+        schema_id: sequence.schema_id,
+        owner: sequence.owner,
+        access_method: 0,
+        kind: 'S',
+        columns: 3,
+        checks: 0,
+        has_indexes: false,
+        options: Datum::Null,
+    }));
+    classes.extend(context.composites().map(|ty| Class {
+        id: ty.relation_id(),
+        place: 0,
+        name: &ty.name,
+        schema_id: ty.schema_id,
+        owner: ty.owner,
+        access_method: 0,
+        kind: 'c',
+        columns: ty.attributes().len(),
+        checks: 0,
+        has_indexes: false,
+        options: Datum::Null,
+    }));
+    classes
+}
+
+fn system(table: &'static SystemTable) -> Class<'static> {
+    Class {
+        id: table.oid,
+        place: if table.kind == 'v' { 0 } else { table.oid },
+        name: table.name,
+        schema_id: system_schema_id(table),
+        owner: SUPERUSER_OID,
+        access_method: if table.kind == 'r' { HEAP } else { 0 },
+        kind: table.kind,
+        columns: table.columns.len(),
+        checks: 0,
+        has_indexes: false,
+        options: Datum::Null,
+    }
+}
+
+fn user_table(table: &Table) -> Class<'_> {
+    Class {
+        id: table.id,
+        place: match table.primary.index_id {
+            _ if table.is_plain_view() => 0,
+            FIRST_INDEX_ID => table.id,
+            place => place,
+        },
+        name: &table.name,
+        schema_id: table.schema_id,
+        owner: table.owner,
+        access_method: if table.is_plain_view() { 0 } else { HEAP },
+        kind: table.view.as_ref().map_or('r', |view| if view.is_materialized { 'm' } else { 'v' }),
+        columns: shown_columns(table).map(|column| column.id as usize).max().unwrap_or(0),
+        checks: table.checks.len(),
+        has_indexes: shown_indexes(table).next().is_some(),
+        options: option_list(&table.options),
+    }
+}
+
+pub(super) fn pg_tables(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows = Rows::new(
+        table,
+        ["schemaname", "tablename", "tableowner", "hasindexes", "hasrules", "hastriggers", "rowsecurity"],
+    );
+    for class in classes(context).into_iter().filter(|class| class.kind == 'r') {
+        rows.push([
+            optional(context.schema_name_of(class.schema_id)),
+            text(class.name),
+            text(context.catalog.role_name(class.owner)),
+            Datum::Bool(class.has_indexes),
+            FALSE,
+            Datum::Bool(has_triggers(context, class.id)),
+            Datum::Bool(context.catalog.table(class.id).is_some_and(|table| table.row_security.is_enabled)),
+        ]);
+    }
+    rows.finish()
+}
+
+pub(super) fn pg_views(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows = Rows::new(table, ["schemaname", "viewname", "viewowner", "definition"]);
+    for view in context.tables().filter(|table| table.is_plain_view()) {
+        let schema = optional(context.schema_name_of(view.schema_id));
+        rows.push([
+            schema,
+            text(&*view.name),
+            text(context.catalog.role_name(view.owner)),
+            optional(context.view_definition(view)),
+        ]);
+    }
+    rows.finish()
+}
+
+pub(super) fn pg_matviews(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows =
+        Rows::new(table, ["schemaname", "matviewname", "matviewowner", "hasindexes", "ispopulated", "definition"]);
+    for user in context.tables() {
+        let Some(view) = user.view.as_ref().filter(|view| view.is_materialized) else { continue };
+        rows.push([
+            optional(context.schema_name_of(user.schema_id)),
+            text(&*user.name),
+            text(context.catalog.role_name(user.owner)),
+            Datum::Bool(!user.indexes.is_empty()),
+            Datum::Bool(view.is_populated),
+            optional(context.view_definition(user)),
+        ]);
+    }
+    rows.finish()
+}
+
+/// PostgreSQL keeps the query of a view as a rule, which has the view's OID here. There are no other rules.
+pub(super) fn pg_rewrite(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows = Rows::new(table, ["oid", "rulename", "ev_class", "ev_type", "ev_enabled", "is_instead"]);
+    for view in context.tables().filter(|table| table.view.is_some()) {
+        rows.push([oid(view.id), text("_RETURN"), oid(view.id), char('1'), char('O'), TRUE]);
+    }
+    rows.finish()
+}
+
+/// The tables with none of their statistics, which nobody keeps.
+pub(super) fn pg_stat_tables(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows = Rows::new(table, ["relid", "schemaname", "relname"]);
+    for user in context.tables().filter(|table| !table.is_plain_view()) {
+        rows.push([oid(user.id), optional(context.schema_name_of(user.schema_id)), text(&*user.name)]);
+    }
+    rows.finish()
+}

@@ -1,0 +1,66 @@
+//! `pg_shdepend`: the objects of all databases that a role owns, has privileges on, or is named in.
+
+use std::collections::BTreeSet;
+
+use sql_catalog::{FIRST_USER_ID, Securable};
+use sql_context::Row;
+
+use super::{Context, Rows, SystemTable, char, class_id, int4, oid};
+
+/// The OID of a database or 0, a system table, an OID in it, and a column number or 0.
+type Object = (u32, &'static str, u32, u32);
+
+pub(super) fn pg_shdepend(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let catalog = &context.catalog;
+    let database = |schema_id| catalog.schema_by_id(schema_id).map_or(0, |schema| schema.database_id);
+    let mut all = BTreeSet::new();
+
+    for one in catalog.databases() {
+        all.extend(roles_of((0, "pg_database", one.id, 0), one.securable()));
+    }
+    for one in catalog.schemas() {
+        all.extend(roles_of((one.database_id, "pg_namespace", one.id, 0), one.securable()));
+    }
+    let in_schemas = catalog
+        .tables()
+        .map(|one| (one.schema_id, "pg_class", one.id, one.securable()))
+        .chain(catalog.sequences().map(|one| (one.schema_id, "pg_class", one.id, one.securable())))
+        .chain(catalog.types().map(|one| (one.schema_id, "pg_type", one.id, one.securable())))
+        .chain(catalog.routines().map(|one| (one.schema_id, "pg_proc", one.id, one.securable())))
+        .chain(catalog.extensions().map(|one| (one.schema_id, "pg_extension", one.id, one.securable())));
+    for (schema_id, class, id, securable) in in_schemas {
+        all.extend(roles_of((database(schema_id), class, id, 0), securable));
+    }
+    for one in catalog.tables() {
+        let database = database(one.schema_id);
+        for column in &one.columns {
+            all.extend(roles_of((database, "pg_class", one.id, column.id), one.securable_column(column)));
+        }
+        for policy in &one.row_security.policies {
+            all.extend(policy.roles.iter().map(|role| ((database, "pg_policy", policy.id, 0), *role, 'r')));
+        }
+        all.extend(one.statistics.iter().map(|object| ((database, "pg_statistic_ext", object.id, 0), one.owner, 'o')));
+    }
+
+    // Built-in roles cannot be dropped, so dependencies on them are not listed.
+    let mut rows = Rows::new(table, ["dbid", "classid", "objid", "objsubid", "refclassid", "refobjid", "deptype"]);
+    for ((database, class, id, column), role, kind) in all.into_iter().filter(|(_, role, _)| *role >= FIRST_USER_ID) {
+        rows.push([
+            oid(database),
+            class_id(class),
+            oid(id),
+            int4(column as usize),
+            class_id("pg_authid"),
+            oid(role),
+            char(kind),
+        ]);
+    }
+    rows.finish()
+}
+
+/// The owner (`o`), except of a column, and the other roles in the access list (`a`).
+fn roles_of(object: Object, securable: Securable<'_>) -> Vec<(Object, u32, char)> {
+    let listed = securable.acl.0.iter().flatten().flat_map(|item| [item.grantee, item.grantor]);
+    let owner = (object.3 == 0).then_some((object, securable.owner, 'o'));
+    listed.filter(|role| *role != securable.owner).map(|role| (object, role, 'a')).chain(owner).collect()
+}

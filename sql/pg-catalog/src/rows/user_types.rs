@@ -1,0 +1,157 @@
+//! Enums, composite types and domains in `pg_type`, `pg_enum` and `pg_constraint`.
+
+use sql_catalog::pg_catalog::context::collation_id;
+use sql_catalog::pg_catalog::{Context, SystemTable};
+use sql_catalog::{TypeDefinition, TypeDescriptor};
+use sql_context::Row;
+use sql_types::{Datum, PgType, Type};
+
+use super::attribute::{declared_typmod, physical};
+use super::roles::acl;
+use super::{Rows, TRUE, builtin, char, int4, oid, optional, shown_default, text};
+
+/// The OIDs of PostgreSQL's functions for text input, text output, binary input and binary output.
+const ARRAY_FUNCTIONS: [u32; 4] = [750, 751, 2400, 2401];
+const ENUM_FUNCTIONS: [u32; 4] = [3506, 3507, 3532, 3533];
+const RECORD_FUNCTIONS: [u32; 4] = [2290, 2291, 2402, 2403];
+/// A domain has these for input, and those of its base for output.
+const DOMAIN_INPUT: [u32; 2] = [2597, 2598];
+/// `array_subscript_handler`.
+const ARRAY_SUBSCRIPTS: u32 = 6179;
+
+const TYPE_COLUMNS: [&str; 28] = [
+    "oid",
+    "typname",
+    "typnamespace",
+    "typowner",
+    "typlen",
+    "typbyval",
+    "typtype",
+    "typcategory",
+    "typisdefined",
+    "typdelim",
+    "typrelid",
+    "typsubscript",
+    "typelem",
+    "typarray",
+    "typinput",
+    "typoutput",
+    "typreceive",
+    "typsend",
+    "typalign",
+    "typstorage",
+    "typnotnull",
+    "typbasetype",
+    "typtypmod",
+    "typndims",
+    "typcollation",
+    "typdefaultbin",
+    "typdefault",
+    "typacl",
+];
+
+pub(super) fn pg_type(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let (mut all, mut rows) = (builtin::rows(table), Rows::new(table, TYPE_COLUMNS));
+    let first_function = table.columns.iter().position(|column| column.name == "typinput").unwrap_or_default();
+    let functions = |base: PgType| match base {
+        PgType::UserArray(..) => ARRAY_FUNCTIONS.map(oid),
+        PgType::User(..) => if base.is_row() { RECORD_FUNCTIONS } else { ENUM_FUNCTIONS }.map(oid),
+        _ => {
+            let row = all.iter().find(|row| row[0] == oid(base.oid()));
+            std::array::from_fn(|at| row.map_or(oid(0), |row| row[first_function + at].clone()))
+        }
+    };
+    for ty in context.types() {
+        let own = ty.pg_type();
+        for declared in std::iter::once(own).chain(own.array()) {
+            let base = ty.domain().filter(|_| declared == own).map_or(declared, |domain| domain.over.base);
+            rows.push(type_row(context, ty, (declared, base), functions(base)));
+        }
+    }
+    all.append(&mut rows.finish());
+    all
+}
+
+/// The row of a type or of its array type, whose values are of the type `base`.
+fn type_row(
+    context: &Context,
+    ty: &TypeDescriptor,
+    (declared, base): (PgType, PgType),
+    [mut input, output, mut receive, send]: [Datum; 4],
+) -> [Datum; TYPE_COLUMNS.len()] {
+    let is_array = declared.is_array();
+    let domain = ty.domain().filter(|_| !is_array);
+    if domain.is_some() {
+        [input, receive] = DOMAIN_INPUT.map(oid);
+    }
+    let kind = match ty.definition {
+        _ if is_array => 'b',
+        TypeDefinition::Enum(_) => 'e',
+        TypeDefinition::Composite(_) => 'c',
+        TypeDefinition::Domain(_) => 'd',
+    };
+    let over: Option<&Type> = domain.map(|domain| &domain.over);
+    let default = optional(domain.and_then(|domain| Some(shown_default(context, base, domain.default.as_ref()?))));
+    let (by_value, align, storage) = physical(base);
+    [
+        oid(declared.oid()),
+        text(context.type_place(declared).1),
+        oid(ty.schema_id),
+        oid(ty.owner),
+        Datum::Int2(base.typlen()),
+        Datum::Bool(by_value),
+        char(kind),
+        char(base.category()),
+        TRUE,
+        char(','),
+        oid(if declared.is_row() { ty.relation_id() } else { 0 }),
+        oid(if is_array { ARRAY_SUBSCRIPTS } else { 0 }),
+        oid(declared.element().map_or(0, PgType::oid)),
+        oid(declared.array().map_or(0, PgType::oid)),
+        input,
+        output,
+        receive,
+        send,
+        char(align),
+        char(storage),
+        Datum::Bool(domain.is_some_and(|domain| domain.not_null)),
+        oid(over.map_or(0, |over| over.declared().oid())),
+        Datum::Int4(over.map_or(-1, declared_typmod)),
+        int4(usize::from(over.is_some_and(|over| over.declared().is_array()))),
+        oid(ty.domain().map_or(0, |domain| collation_id(&domain.over))),
+        default.clone(),
+        default,
+        if is_array { Datum::Null } else { acl(context, &ty.acl) },
+    ]
+}
+
+pub(super) fn pg_enum(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows = Rows::new(table, ["oid", "enumtypid", "enumsortorder", "enumlabel"]);
+    for ty in context.types() {
+        let TypeDefinition::Enum(labels) = &ty.definition else { continue };
+        for (number, label) in (1_u32..).zip(labels) {
+            rows.push([
+                oid(label.id),
+                oid(ty.id),
+                Datum::Float4(label.sort_order.unwrap_or(number as f32)),
+                text(&*label.label),
+            ]);
+        }
+    }
+    rows.finish()
+}
+
+/// The rows of `pg_constraint` that are about domains.
+pub(super) fn domain_constraints(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let names = ["oid", "conname", "connamespace", "contype", "convalidated", "contypid", "conislocal", "conbin"];
+    let mut rows = Rows::new(table, names)
+        .with_fixed(table, ["confupdtype", "confdeltype", "confmatchtype"].map(|name| (name, char(' '))));
+    for ty in context.types() {
+        for check in ty.domain().into_iter().flat_map(|domain| &domain.checks) {
+            let (name, is_valid, condition) =
+                (text(&*check.name), Datum::Bool(!check.not_valid), text(&*check.expression));
+            rows.push([oid(check.id), name, oid(ty.schema_id), char('c'), is_valid, oid(ty.id), TRUE, condition]);
+        }
+    }
+    rows.finish()
+}
