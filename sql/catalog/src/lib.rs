@@ -40,6 +40,7 @@
 //! Sources: Rae et al., "Online, Asynchronous Schema Change in F1", VLDB 2013, for leases and the two-versions rule.
 
 mod built_in_trigger;
+pub mod definition;
 mod descriptor;
 pub mod dropped;
 mod entry_columns;

@@ -1,5 +1,6 @@
 //! The whole catalog as of one version, in memory.
 
+mod constants;
 mod current_access;
 mod roles;
 mod routines;

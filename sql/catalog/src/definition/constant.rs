@@ -1,0 +1,33 @@
+//! Typed constants. [`crate::Catalog::constant_value`] converts them to values.
+
+use serde::{Deserialize, Serialize};
+
+/// A value in a form that no setting and no rename affects. Its type is that of its node.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Constant {
+    /// NULL.
+    #[serde(rename = "null")]
+    Null,
+    /// The text format under the default settings, in UTC.
+    #[serde(rename = "text")]
+    Text(String),
+    /// A `regclass` or another OID alias type.
+    #[serde(rename = "object")]
+    Object(u32),
+    /// The enum label with this OID.
+    #[serde(rename = "label")]
+    Label(u32),
+    /// An array of objects, labels or records. Other arrays are text.
+    #[serde(rename = "array")]
+    Array {
+        /// The lower bound and length of each dimension.
+        #[serde(rename = "dimensions", default, skip_serializing_if = "Vec::is_empty")]
+        dimensions: Vec<(i32, i32)>,
+        /// The elements, row by row.
+        #[serde(rename = "elements", default, skip_serializing_if = "Vec::is_empty")]
+        elements: Vec<Constant>,
+    },
+    /// A composite value, by attribute ID. Attributes added later are NULL.
+    #[serde(rename = "record")]
+    Record(Vec<(u32, Constant)>),
+}

@@ -1,0 +1,186 @@
+//! A whole definition.
+
+use std::ops::{Deref, Index};
+use std::sync::Arc;
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use sql_types::{PgType, Type};
+
+use super::constant::Constant;
+use super::node::{Call, CallSyntax, Callee, ColumnRef, Node, NodeId, NodeKind, QueryId, RangeId, Window, WindowId};
+use super::query::Query;
+use super::range::{Range, RangeKind};
+
+/// The format version that this build reads and writes.
+const FORMAT: u32 = 1;
+
+/// An immutable [`Tree`] that is cheap to clone.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Definition(Arc<Tree>);
+
+/// A resolved expression or query. It can be indexed by each kind of ID.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Tree {
+    #[serde(rename = "format", deserialize_with = "supported_format")]
+    format: u32,
+    /// The top of the tree.
+    #[serde(rename = "root")]
+    pub root: Root,
+    /// The nesting depth of a view or condition, as the parser measured it. 0 for other definitions.
+    #[serde(rename = "levels")]
+    pub levels: usize,
+    /// All expression nodes.
+    #[serde(rename = "nodes", default, skip_serializing_if = "Vec::is_empty")]
+    pub nodes: Vec<Node>,
+    /// All queries.
+    #[serde(rename = "queries", default, skip_serializing_if = "Vec::is_empty")]
+    pub queries: Vec<Query>,
+    /// All range entries. Those of [`RangeKind::Owner`] come first.
+    #[serde(rename = "ranges", default, skip_serializing_if = "Vec::is_empty")]
+    pub ranges: Vec<Range>,
+    /// All windows.
+    #[serde(rename = "windows", default, skip_serializing_if = "Vec::is_empty")]
+    pub windows: Vec<Window>,
+    /// The tables whose primary key lets a query select columns that it does not group by.
+    #[serde(rename = "grouped_tables", default, skip_serializing_if = "Vec::is_empty")]
+    pub grouped_tables: Vec<u32>,
+}
+
+/// The top of a [`Tree`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Root {
+    /// An expression, without the assignment cast to its column's type.
+    #[serde(rename = "expression")]
+    Expression(NodeId),
+    /// The query of a view.
+    #[serde(rename = "query")]
+    Query(QueryId),
+}
+
+impl Tree {
+    /// Appends a node.
+    pub fn add(&mut self, kind: NodeKind, args: Vec<NodeId>, ty: impl Into<Type>) -> NodeId {
+        let ty = Type { fields: None, has_explicit_collation: false, ..ty.into() };
+        self.nodes.push(Node { kind, args, ty });
+        NodeId(self.nodes.len() - 1)
+    }
+
+    /// The top node, unless this is a query.
+    pub fn expression(&self) -> Option<&Node> {
+        if let Root::Expression(root) = self.root { Some(&self[root]) } else { None }
+    }
+
+    /// Whether it calls the built-in function with this name.
+    pub fn calls_built_in(&self, name: &str) -> bool {
+        self.nodes.iter().any(|node| match &node.kind {
+            NodeKind::Call(call) => matches!(&call.callee, Callee::BuiltIn(called) if called == name),
+            _ => false,
+        })
+    }
+}
+
+impl Definition {
+    /// `nextval` of a sequence: the default of a serial column.
+    pub fn next_value(sequence_id: u32) -> Definition {
+        let mut tree = Tree::default();
+        let sequence = tree.add(NodeKind::Constant(Constant::Object(sequence_id)), Vec::new(), PgType::Regclass);
+        let call = Call::new(Callee::BuiltIn("nextval".to_owned()), CallSyntax::Plain);
+
+        tree.root = Root::Expression(tree.add(NodeKind::Call(Box::new(call)), vec![sequence], PgType::Int8));
+        tree.into()
+    }
+
+    /// A copy in which the owning table's columns have other IDs, as for `CREATE TABLE … (LIKE …)`.
+    #[must_use]
+    pub fn with_column_ids(&self, new_id: impl Fn(u32) -> u32) -> Definition {
+        let mut tree = Tree::clone(self);
+        for node in &mut tree.nodes {
+            if let NodeKind::Column(ColumnRef { range, column }) = &mut node.kind
+                && self[*range].kind == RangeKind::Owner
+            {
+                *column = new_id(*column);
+            }
+        }
+        tree.into()
+    }
+}
+
+impl Default for Tree {
+    fn default() -> Tree {
+        Tree {
+            format: FORMAT,
+            root: Root::Expression(NodeId(0)),
+            levels: 0,
+            nodes: Vec::new(),
+            queries: Vec::new(),
+            ranges: Vec::new(),
+            windows: Vec::new(),
+            grouped_tables: Vec::new(),
+        }
+    }
+}
+
+impl Index<NodeId> for Tree {
+    type Output = Node;
+
+    fn index(&self, id: NodeId) -> &Node {
+        &self.nodes[id.0]
+    }
+}
+
+impl Index<QueryId> for Tree {
+    type Output = Query;
+
+    fn index(&self, id: QueryId) -> &Query {
+        &self.queries[id.0]
+    }
+}
+
+impl Index<RangeId> for Tree {
+    type Output = Range;
+
+    fn index(&self, id: RangeId) -> &Range {
+        &self.ranges[id.0]
+    }
+}
+
+impl Index<WindowId> for Tree {
+    type Output = Window;
+
+    fn index(&self, id: WindowId) -> &Window {
+        &self.windows[id.0]
+    }
+}
+
+impl From<Tree> for Definition {
+    fn from(tree: Tree) -> Definition {
+        Definition(Arc::new(tree))
+    }
+}
+
+impl Deref for Definition {
+    type Target = Tree;
+
+    fn deref(&self) -> &Tree {
+        &self.0
+    }
+}
+
+impl Serialize for Definition {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        Tree::serialize(self, serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Definition {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Definition, D::Error> {
+        Tree::deserialize(deserializer).map(Definition::from)
+    }
+}
+
+fn supported_format<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u32, D::Error> {
+    match u32::deserialize(deserializer)? {
+        FORMAT => Ok(FORMAT),
+        other => Err(serde::de::Error::custom(format!("expected definition format {FORMAT}, found {other}"))),
+    }
+}
