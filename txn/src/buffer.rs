@@ -250,6 +250,18 @@ impl WriteBuffer {
         requests
     }
 
+    /// Removes the writes of some keys, and returns the last value of each.
+    pub fn extract(&mut self, matches: impl Fn(&[u8]) -> bool) -> Vec<(Bytes, Option<Bytes>)> {
+        for layer in self.savepoints.iter_mut().chain(&mut self.enclosing).chain([&mut self.undo]) {
+            layer.retain(|key, _| !matches(key));
+        }
+        self.layer_bytes = self.savepoints.iter().map(layer_cost).sum();
+
+        let extracted: Vec<_> = self.entries.extract_if(.., |key, _| matches(key)).collect();
+        self.bytes -= extracted.iter().map(|(key, write)| cost(key, write)).sum::<usize>();
+        extracted.into_iter().map(|(key, write)| (key, write.value)).collect()
+    }
+
     /// Forgets every write at or below a sequence number: it became an intent.
     pub fn forget_through(&mut self, sequence: u32) {
         let entries = &mut self.entries;

@@ -23,6 +23,7 @@ mod error;
 mod gateway;
 mod granted_locks;
 mod heartbeat;
+mod local_tables;
 mod locks;
 pub mod mutation;
 mod settings;
@@ -38,6 +39,7 @@ pub use bulk_batch::BulkBatch;
 pub use counts::{Counts, SharedCounts};
 pub use database::Database;
 pub use error::{Conflict, Error};
+pub use local_tables::LocalTables;
 pub use settings::Settings;
 pub use transaction::{
     COMMIT_WINDOW, CommitOutcome, Expiration, GetOptions, HeldLocks, LeafInput, LeafOutput, LeasedReads,

@@ -17,6 +17,8 @@ clock::mutants! {
     StagedBelowWrite = "staged-below-write",
     /// A coordinator whose parallel commit met an error goes on, or fails, without taking its record out of STAGING.
     StagingNotWithdrawn = "staging-not-withdrawn",
+    /// The rows of a local table are moved to the ranges as new writes, which a savepoint can undo.
+    MovedRowsUndone = "moved-rows-undone",
     /// What a leaf transaction has read is not refreshed with its root's reads.
     LeafReadsForgotten = "leaf-reads-forgotten",
     /// Below SERIALIZABLE, what the checks of constraints have read is not verified at the commit.

@@ -30,6 +30,7 @@ mod insert;
 mod isolation;
 mod leaf;
 mod leased;
+mod local;
 mod lock;
 mod nested;
 mod read;
@@ -39,7 +40,7 @@ mod savepoint;
 mod write;
 
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -96,6 +97,7 @@ pub struct Transaction {
     state: Mutex<State>,
     moving: tokio::sync::Mutex<()>,
     bulk: Bulk,
+    local: OnceLock<local::Local>,
     /// See [`Transaction::rounds`].
     rounds: AtomicU32,
     cost: Mutex<Cost>,
@@ -259,6 +261,7 @@ impl Transaction {
             state: Mutex::new(state),
             moving: tokio::sync::Mutex::default(),
             bulk: Bulk::default(),
+            local: OnceLock::new(),
             rounds: AtomicU32::new(0),
             cost: Mutex::default(),
         })

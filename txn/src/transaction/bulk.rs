@@ -73,6 +73,7 @@ impl Transaction {
         for (key, value) in rows {
             tokio::task::coop::consume_budget().await;
             self.check_size(key, Some(value))?;
+            assert!(self.local_table_of(key).is_none(), "local_or_replicated: a local table is loaded in the ranges");
             load.widen(key);
             load.batch.push(key, value);
             if load.batch.bytes() >= self.gateway.settings.bulk_batch_bytes {

@@ -100,7 +100,8 @@ impl Transaction {
             return Err(Error::Finished);
         }
         match self.try_commit().await {
-            Ok(outcome) => {
+            Ok(mut outcome) => {
+                outcome.wrote |= self.commit_local();
                 self.wait_for_release().await;
                 let unknown = |fenced| Error::Ambiguous(format!("it cannot be said yet that it did: {fenced}"));
                 let commit_wait = self.wait_for_effect().await.map_err(unknown)?;
@@ -125,6 +126,7 @@ impl Transaction {
 
     async fn try_commit(&self) -> Result<CommitOutcome, Error> {
         self.finish_bulk().await?;
+        self.seal_local().await?;
         let (wrote, spilled) = {
             let mut state = self.state.lock();
             state.check_active()?;

@@ -41,6 +41,9 @@ impl Transaction {
         if !unique.is_empty() {
             let way = self.state.lock().way_to_insert(&unique, &others, &self.gateway.settings);
             match way {
+                Way::Conditional if unique.iter().chain(&others).any(|(key, _)| self.local_table_of(key).is_some()) => {
+                    Box::pin(self.check_absent(&unique, ReadKind::Snapshot)).await?;
+                }
                 Way::ReadSpans => _ = Box::pin(self.check_absent(&unique, ReadKind::Snapshot)).await?,
                 Way::ReadAt => {
                     condition.read_at = Some(Box::pin(self.check_absent(&unique, ReadKind::Unverified)).await?)

@@ -84,7 +84,9 @@ impl Transaction {
 
     /// Whether a leaf can read a span for it. Buffered writes are known to the root alone, and the past is read at the nearest replica.
     pub fn may_delegate(&self, span: &Span) -> bool {
-        !self.historical && !self.state.lock().buffer.has_any((&span.start, &span.end))
+        !self.historical
+            && self.local_table_of(&span.start).is_none()
+            && !self.state.lock().buffer.has_any((&span.start, &span.end))
     }
 
     /// Has leaves read within some spans, as of the start of the statement, and gives what `work` has made of that. `None` if no leaf can,

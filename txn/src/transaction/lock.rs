@@ -54,7 +54,10 @@ impl Transaction {
         let sequence = {
             let mut state = self.state.lock();
             state.check_active()?;
-            let Some(first) = keys.first() else { return Ok(HeldLocks { sequence: state.next_sequence() }) };
+            let needs_locks = keys.iter().any(|key| self.local_table_of(key).is_none());
+            let Some(first) = keys.first().filter(|_| needs_locks) else {
+                return Ok(HeldLocks { sequence: state.next_sequence() });
+            };
             state.anchor_at(first);
             keys.iter().for_each(|key| state.replicated_locks.insert(point(key.clone()), cap_bytes));
             self.keep_alive(&mut state);

@@ -119,6 +119,9 @@ impl Transaction {
                 own => own,
             }
         };
+        if let Some(local) = self.get_local(&key) {
+            return Ok(own.unwrap_or(local));
+        }
         let span = || vec![point(key.clone())];
         let build = || vec![RequestKind::Get(Get { key: key.clone(), lock: lock as i32 }).into()];
         let response = self.read((lock, ReadKind::Snapshot), span, build, |_| (), |_| [point(key.clone())]).await?;
@@ -167,6 +170,7 @@ impl Transaction {
                         wanted.push(index);
                     }
                     Some(own) => values[index] = own,
+                    None if let Some(local) = self.get_local(key) => values[index] = local,
                     None => wanted.push(index),
                 }
             }
@@ -248,6 +252,14 @@ impl Transaction {
         let before_statement = request.own_writes == OwnWrites::BeforeStatement;
         let statement_sequence = before_statement.then(|| self.state.lock().statement_sequence);
         let whole = Span { start: request.start.clone(), end: request.end.clone() };
+        if let Some(Page { rows, resume }) = self.scan_local(request) {
+            let read = resume.as_ref().map_or_else(|| whole.clone(), |rest| without(&whole, rest, request.reverse));
+            let state = self.state.lock();
+            state.check_active()?;
+            let own = state.visible_buffer(before_statement);
+            let merged = own.overlay(rows, (&read.start, &read.end), request.reverse, before_statement);
+            return Ok(Revalidated::Read(cut(merged, resume, request), None));
+        }
         let limit = |header: &mut BatchHeader| {
             header.max_rows = request.max_rows;
             header.max_bytes = request.max_bytes;

@@ -40,6 +40,9 @@ impl Transaction {
             }
             state.statement_spilled = true;
         }
+        for table in self.local_writes().0 {
+            Box::pin(self.replicate(table)).await?;
+        }
         self.write_intents(true).await
     }
 
@@ -130,7 +133,7 @@ impl Transaction {
         self.keep_alive(state);
     }
 
-    async fn send_writes(&self, mut requests: Vec<Request>) -> Result<(), Error> {
+    pub(super) async fn send_writes(&self, mut requests: Vec<Request>) -> Result<(), Error> {
         self.state.lock().granted.mark(&mut requests);
         let mut attempts = Attempts::default();
         loop {
