@@ -1,4 +1,4 @@
-//! What SQL asks of the cluster beside data, and what it is told.
+//! The interface through which SQL inspects and administers the cluster.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use sql_error::SqlError;
 use sql_execute::peers::PeerNetwork;
 use txn::{Span, Timestamp};
 
-/// What SQL asks of the cluster beside data.
+/// Cluster operations other than reads and writes.
 #[async_trait]
 pub trait ClusterView: PeerNetwork {
     /// The ranges that overlap `[start, end)`, in key order.
@@ -18,7 +18,7 @@ pub trait ClusterView: PeerNetwork {
     /// When the directory does not answer.
     async fn ranges(&self, start: Bytes, end: Bytes) -> Result<Vec<RangeView>, SqlError>;
 
-    /// What was decided lately about where a range's replicas and its lease should be, oldest first.
+    /// Recent placement decisions for a range's replicas and lease, oldest first.
     ///
     /// # Errors
     /// 22023 when there is no such range; when the directory does not answer.
@@ -42,7 +42,7 @@ pub trait ClusterView: PeerNetwork {
     /// As a write.
     async fn unsplit(&self, start: Bytes, end: Bytes) -> Result<Vec<Bytes>, SqlError>;
 
-    /// How the ranges that overlap `[start, end)` stand with their zones, in key order.
+    /// The zone conformance of the ranges that overlap `[start, end)`, in key order.
     ///
     /// # Errors
     /// When the directory does not answer.
@@ -51,13 +51,13 @@ pub trait ClusterView: PeerNetwork {
     /// Keeps what is needed to read at this timestamp or later from garbage collection, in place of what was said before.
     fn protect(&self, from: Timestamp);
 
-    /// Whether nobody may count any more on reading a span below a timestamp, by its zones and by what is protected.
+    /// Whether zones and protected timestamps allow discarding a span's history below a timestamp.
     ///
     /// # Errors
     /// When the directory does not answer.
     async fn has_expired(&self, span: Span, below: Timestamp) -> Result<bool, SqlError>;
 
-    /// What holds where no zone is configured, the number of replicas included.
+    /// The default zone, including the number of replicas.
     ///
     /// # Errors
     /// When the node has stopped.
@@ -72,7 +72,7 @@ pub trait ClusterView: PeerNetwork {
     /// The settings of the cluster.
     fn settings(&self) -> Vec<SettingView>;
 
-    /// Changes a setting of the cluster; `None` for what it is when nobody says otherwise.
+    /// Changes a cluster setting; `None` resets it.
     ///
     /// # Errors
     /// 42704 for an unknown name, 22023 for a value that does not fit; as a write.
@@ -82,11 +82,11 @@ pub trait ClusterView: PeerNetwork {
 /// The clock of one node, as `SHOW CLOCK` prints it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClockView {
-    /// Whose it is.
+    /// The node's ID.
     pub node_id: u64,
-    /// Where its error bound comes from; known of this node's only.
+    /// The source of its error bound; known only for the gateway.
     pub source: Option<&'static str>,
-    /// How far it may be off, if it answers.
+    /// Its error bound, if the node answers.
     pub error_bound: Option<Duration>,
     /// How far it is ahead of this node's, in nanoseconds, if it answers.
     pub offset_ns: Option<i64>,
@@ -94,7 +94,7 @@ pub struct ClockView {
     pub is_shared: bool,
 }
 
-/// What the check of a range came to, as `CHECK REPLICAS` prints it.
+/// The result of a range's consistency check, as `CHECK REPLICAS` prints it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CheckView {
     /// Identity.
@@ -103,13 +103,13 @@ pub struct CheckView {
     pub start: Bytes,
     /// End, exclusive; empty for the end of the keyspace.
     pub end: Bytes,
-    /// In a word.
+    /// The status, in one word.
     pub status: &'static str,
-    /// Which replicas hold what.
+    /// The differences between the replicas.
     pub detail: String,
 }
 
-/// How a range stands with its zone, as `SHOW ZONE VIOLATIONS` and `SHOW CRITICAL LOCALITIES` print it.
+/// A range's zone conformance, as `SHOW ZONE VIOLATIONS` and `SHOW CRITICAL LOCALITIES` print it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ConformanceView {
     /// Identity.
@@ -118,9 +118,9 @@ pub struct ConformanceView {
     pub start: Bytes,
     /// End, exclusive; empty for the end of the keyspace.
     pub end: Bytes,
-    /// What is not as its zone says, a sentence each.
+    /// The violations, one sentence each.
     pub violations: Vec<String>,
-    /// The localities without any one of which it has no quorum.
+    /// The localities whose loss would cost the quorum.
     pub critical_localities: Vec<String>,
 }
 
@@ -131,7 +131,7 @@ pub struct SettingView {
     pub name: &'static str,
     /// Its value.
     pub value: String,
-    /// What it does.
+    /// Its description.
     pub description: &'static str,
 }
 
@@ -167,9 +167,9 @@ pub struct DecisionView {
     pub node_id: u64,
     /// When, in microseconds since the Unix epoch; `None` for what it would do now.
     pub at: Option<i64>,
-    /// What is done.
+    /// The action.
     pub action: String,
-    /// Why.
+    /// The reason.
     pub reason: String,
 }
 
@@ -178,21 +178,21 @@ pub struct DecisionView {
 pub struct NodeView {
     /// Identity.
     pub node_id: u64,
-    /// Where it answers.
+    /// Its address.
     pub address: String,
     /// Its locality, `region=…,zone=…`.
     pub locality: String,
-    /// Whether it was heard of lately.
+    /// Whether it has sent a recent heartbeat.
     pub live: bool,
     /// `active`, `decommissioning` or `decommissioned`.
     pub membership: &'static str,
-    /// How many replicas it said it has, if it said so.
+    /// Its number of replicas, if reported.
     pub replicas: Option<u64>,
-    /// How many leases it said it has, if it said so.
+    /// Its number of leases, if reported.
     pub leases: Option<u64>,
-    /// How many bytes of keys and values, if it said so.
+    /// Bytes of keys and values, if reported.
     pub bytes: Option<u64>,
-    /// How many requests a second it serves under its leases, if it said so.
+    /// Requests per second under its leases, if reported.
     pub requests: Option<u64>,
     /// The build of its binary.
     pub build: String,

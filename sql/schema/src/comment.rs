@@ -1,4 +1,4 @@
-//! COMMENT ON. A comment is kept in the descriptor of its object, or in that of the object's table, and so goes with it.
+//! COMMENT ON. A comment is stored in the descriptor of its object or of that object's table, and is dropped with it.
 
 use sql_bind::{find_relation, name_parts, normalize};
 use sql_catalog::{
@@ -54,7 +54,7 @@ pub(crate) async fn comment(
             let routine = routine_to_change(ddl, name).await?;
             ddl.put_descriptor(Descriptor::Routine(RoutineDescriptor { comment, ..routine })).await?;
         }
-        // Dumps say again what it says.
+        // Dumps repeat the built-in comment.
         CommentTarget::Extension(name)
             if normalize(name) == PLPGSQL.0.name && comment.as_deref() == Some(PLPGSQL.0.comment) => {}
         CommentTarget::Extension(name) => {
@@ -74,7 +74,7 @@ pub(crate) async fn comment(
             ddl.put_descriptor(Descriptor::Schema(SchemaDescriptor { comment, ..schema })).await?;
         }
         CommentTarget::Database(name) => match database_to_change(ddl, name).await {
-            // Old dumps name the database that they were made of.
+            // Old dumps name their source database.
             Err(missing) if missing.code == code::INVALID_CATALOG_NAME => ddl.warning(missing),
             database => ddl.put_descriptor(Descriptor::Database(DatabaseDescriptor { comment, ..database? })).await?,
         },

@@ -29,7 +29,7 @@ pub(crate) async fn create_table(
     done("CREATE TABLE")
 }
 
-/// `params` are the statement's; none for WITH NO DATA.
+/// `params` is `None` for WITH NO DATA.
 pub(crate) async fn create_table_as(
     ddl: &mut Ddl<'_>,
     statement: &Statement,
@@ -51,7 +51,7 @@ pub(crate) async fn create_table_as(
     done(format!("SELECT {}", ddl.host.insert_source(table, params).await?))
 }
 
-/// The descriptor, with nothing in it yet, of a table or a view that is to be made; none if it exists and may.
+/// An empty descriptor for a new table or view; `None` if IF NOT EXISTS skips it.
 pub(crate) async fn begin_relation(
     ddl: &mut Ddl<'_>,
     new: &NewRelation,
@@ -93,7 +93,7 @@ pub(crate) async fn begin_relation(
     }))
 }
 
-/// Writes a new table with all that belongs to it. One without a primary key gets a hidden row ID.
+/// Writes a new table with its sequences and foreign keys. A table without a primary key gets a hidden row ID.
 pub(crate) async fn put_new_table(ddl: &mut Ddl<'_>, mut builder: TableBuilder<'_>) -> Result<Arc<Table>, SqlError> {
     if !builder.table.has_primary_key {
         builder.set_row_id().await?;
@@ -111,7 +111,7 @@ pub(crate) async fn put_new_table(ddl: &mut Ddl<'_>, mut builder: TableBuilder<'
     Ok(table)
 }
 
-/// Gives a table the columns of a query, the first ones under other names.
+/// Adds the columns of a query to a table. `names` renames the first ones.
 pub(crate) fn add_columns_of_query<'c>(
     builder: &mut TableBuilder<'_>,
     names: &[ast::Ident],

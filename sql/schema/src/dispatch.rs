@@ -112,7 +112,7 @@ async fn run_ddl(ddl: &mut Ddl<'_>, statement: &Statement, sql: &ast::Statement)
     }
 }
 
-/// Executes a statement that makes or changes a table or a view.
+/// Executes DDL on a table or a view.
 async fn run_table_statement(
     ddl: &mut Ddl<'_>,
     statement: &Statement,
@@ -139,7 +139,7 @@ async fn run_table_statement(
     }
 }
 
-/// Executes a statement that makes or changes any other object.
+/// Executes DDL on any other object.
 async fn run_object_statement(
     ddl: &mut Ddl<'_>,
     statement: &Statement,

@@ -1,4 +1,4 @@
-//! CREATE and DROP EXTENSION. An extension brings no code: it has functions that are built in found in a schema.
+//! CREATE and DROP EXTENSION. An extension loads no code: it makes built-in functions visible in a schema.
 
 use sql_bind::normalize;
 use sql_catalog::{Descriptor, Extension, ExtensionDescriptor, PLPGSQL, Privileges};
@@ -48,7 +48,7 @@ pub(crate) async fn create_extension(
     ddl.put_descriptor(Descriptor::Extension(extension)).await.and(done("CREATE EXTENSION"))
 }
 
-/// The extension of a name, for its owner to change it.
+/// Finds an extension, and requires its ownership.
 pub(crate) async fn extension_to_change(ddl: &mut Ddl<'_>, name: &Ident) -> Result<ExtensionDescriptor, SqlError> {
     ddl.begin_ddl().await?;
     let (catalog, view) = (ddl.catalog(), ddl.view());

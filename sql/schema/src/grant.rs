@@ -19,7 +19,7 @@ use crate::ownership::{grantees, own_role, role_of, unsaid};
 use crate::routine::routine_named;
 use crate::schema::{database_named, own_database, schema_named};
 
-/// Privileges on an object, or on its column of this name; and whether they were asked for as ALL.
+/// Privileges on an object or on the named column, and whether they were written as ALL.
 type Wanted = (Option<String>, Privileges, bool);
 
 pub(crate) async fn grant_privileges(
@@ -39,7 +39,7 @@ pub(crate) async fn grant_privileges(
         return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "grantor must be current user"));
     }
     for id in granted_objects(ddl, class, objects).await? {
-        // A first time to see whether anything changes: whoever may grant nothing must not lock a table.
+        // A dry run first: a role that may grant nothing must not take a lock.
         let Some(old) = ddl.catalog().descriptor(id) else { continue };
         let (new, mut warnings) = with_privileges(ddl, old.clone(), named, change)?;
         let is_owner = old.securable().is_some_and(|object| ddl.roles().has(object.owner));
@@ -55,7 +55,7 @@ pub(crate) async fn grant_privileges(
     Ok(())
 }
 
-/// The OIDs of what privileges are granted on.
+/// The OIDs of the statement's objects.
 async fn granted_objects(ddl: &mut Ddl<'_>, class: ObjectClass, objects: &GrantObjects) -> Result<Vec<u32>, SqlError> {
     let (context, mut ids) = (ddl.context(), Vec::new());
     match objects {
@@ -123,7 +123,7 @@ fn granted_object(
     }
 }
 
-/// What a statement makes of an object, and what its client is warned of.
+/// The object with its new privileges, and the warnings for the client.
 fn with_privileges(
     ddl: &Ddl<'_>,
     mut object: Descriptor,
@@ -154,7 +154,7 @@ fn with_privileges(
         let (grantor, allowed) = best_grantor(ddl, &lists, privileges);
         warnings.extend(shortfall(change.is_grant, whole.name, allowed.is_empty(), allowed != privileges && !is_all));
         for (at, acl) in object.acls_mut().into_iter().enumerate() {
-            // What is revoked on a table is on its columns too.
+            // Revoking on a table also revokes on its columns.
             if at == position.map_or(0, |position| position + 1) || (position.is_none() && !change.is_grant) {
                 let kind = if at == 0 { whole.kind } else { ObjectKind::Column };
                 let mut items = acl.items(kind, whole.owner);
@@ -174,7 +174,7 @@ fn grantees_of(ddl: &Ddl<'_>, change: &GrantClauses) -> Result<Vec<u32>, SqlErro
     Ok(grantees)
 }
 
-/// The one among the session's roles that may grant the most of these privileges by these lists of an object, and which those are.
+/// The enabled role with the most grant options for these privileges, and the privileges that it may grant.
 fn best_grantor(ddl: &Ddl<'_>, lists: &[Securable<'_>], wanted: Privileges) -> (u32, Privileges) {
     let roles = ddl.roles();
     if roles.has(lists[0].owner) {
@@ -247,7 +247,7 @@ pub(crate) async fn alter_default_privileges(
     ddl.put_descriptor(Descriptor::Database(database)).await.and(done("ALTER DEFAULT PRIVILEGES"))
 }
 
-/// What a statement asks for on an object of this kind: on the whole of it first.
+/// The requested privileges for this kind of object. Those on the whole object come first.
 fn wanted(named: &[NamedPrivilege], kind: ObjectKind) -> Result<Vec<Wanted>, SqlError> {
     let mut all: Vec<Wanted> = Vec::new();
     for (name, columns) in named {
@@ -271,7 +271,7 @@ fn wanted(named: &[NamedPrivilege], kind: ObjectKind) -> Result<Vec<Wanted>, Sql
     Ok(all)
 }
 
-/// Grants or revokes privileges in the list of an object of this owner.
+/// Grants or revokes privileges in an object's ACL.
 fn apply(
     items: &mut Vec<AclItem>,
     (grantor, owner): (u32, u32),
@@ -299,7 +299,7 @@ fn apply(
     Ok(())
 }
 
-/// Refuses to give grant options to a role that the grantor has its own from: the two would keep each other's after a REVOKE.
+/// Refuses circular grant options, which would survive a REVOKE.
 fn check_no_circle(items: &[AclItem], new: AclItem, owner: u32) -> Result<(), SqlError> {
     let options = |items: &[AclItem]| {
         items.iter().filter(|item| item.grantee == new.grantor).fold(Privileges::NONE, |all, item| all | item.grantable)
@@ -329,7 +329,7 @@ fn shortfall(is_grant: bool, name: &str, is_nothing: bool, is_partial: bool) -> 
     })
 }
 
-/// Grants on a new object what its owner has said is to be.
+/// Applies the owner's default privileges to a new object.
 pub(crate) fn apply_default_privileges(object: &mut Descriptor, Context { catalog, session }: &Context) {
     let (Some(Securable { kind, owner, .. }), Some(database)) =
         (object.securable(), catalog.database_by_id(session.database_id))

@@ -9,7 +9,7 @@ use sql_context::names::{generated_name, is_temporary_schema};
 use sql_error::{SqlError, code};
 use sqlparser::ast;
 
-/// The schema that a new object goes to which is not temporary, if the session may create there, and its name.
+/// The schema and name of a new permanent object. Requires CREATE on the schema.
 pub(crate) fn place(catalog: &Catalog, view: &SessionView, name: &ast::ObjectName) -> Result<(u32, String), SqlError> {
     let mut parts = name_parts(name)?;
     catalog.check_database_qualifier(view.database_id, &parts)?;
@@ -43,7 +43,7 @@ pub(crate) fn require_create(context: &pg_catalog::Context, schema_id: u32) -> R
     schema.map_or(Ok(()), |schema| context.roles().require(schema.securable(), Privileges::CREATE))
 }
 
-/// The name that PostgreSQL gives to what a table has on these columns: `table_columns_label`, with a number if that is not free.
+/// PostgreSQL's generated name `table_columns_label`, with a number appended if it is taken.
 pub(crate) fn free_name(table: &str, columns: &str, label: &str, is_free: impl Fn(&String) -> bool) -> String {
     std::iter::once(label.to_owned())
         .chain((1..).map(|number| format!("{label}{number}")))
@@ -57,7 +57,7 @@ pub(crate) fn exists_already(name: &str) -> SqlError {
     SqlError::new(code::DUPLICATE_TABLE, format!("relation \"{name}\" already exists"))
 }
 
-/// What a name stands for, in the open transaction.
+/// Resolves a relation name. Also returns the name for messages.
 pub(crate) fn resolve(
     catalog: &Catalog,
     view: &SessionView,
@@ -68,7 +68,7 @@ pub(crate) fn resolve(
     Ok((catalog.resolve_for(view, &names)?, parts.join(".")))
 }
 
-/// The table of a name, or the index of that name with its table.
+/// Resolves the name of a table, or of an index together with its table.
 ///
 /// # Errors
 /// As [`sql_bind::find_table`].

@@ -1,4 +1,4 @@
-//! Who owns what: new owners, REASSIGN OWNED and DROP OWNED.
+//! OWNER TO, REASSIGN OWNED and DROP OWNED.
 //!
 //! Invariant: no object names a role that is not there. Whoever drops a role has entered all databases, and whoever writes an object
 //! has entered its database and looks for its roles then.
@@ -15,7 +15,7 @@ use sqlparser::ast::Owner;
 use crate::context::{CommandTag, Ddl, done};
 use crate::drop::drop_objects_by_id;
 
-/// The role that is named so.
+/// Resolves a role specification.
 pub(crate) fn role_of(ddl: &Ddl<'_>, role: &Owner) -> Result<Arc<RoleDescriptor>, SqlError> {
     let (catalog, session) = (ddl.catalog(), ddl.host.settings());
     let user = match role {
@@ -26,7 +26,7 @@ pub(crate) fn role_of(ddl: &Ddl<'_>, role: &Owner) -> Result<Arc<RoleDescriptor>
     catalog.role(user.id).cloned().ok_or_else(|| dropped(user.id))
 }
 
-/// The OIDs of roles, among which may be PUBLIC.
+/// The OIDs of roles, which may include PUBLIC.
 pub(crate) fn grantees(ddl: &Ddl<'_>, roles: &[Owner]) -> Result<Vec<u32>, SqlError> {
     let is_public = |role: &Owner| matches!(role, Owner::Ident(name) if normalize(name) == "public");
     roles.iter().map(|role| if is_public(role) { Ok(PUBLIC) } else { role_of(ddl, role).map(|role| role.id) }).collect()
@@ -41,7 +41,7 @@ pub(crate) fn own_role(ddl: &Ddl<'_>, role: &Owner) -> Result<u32, SqlError> {
     }
 }
 
-/// The role that OWNER TO names for an object of this schema, if it could have made the object there.
+/// The new owner for OWNER TO. It must be allowed to create objects in the schema.
 pub(crate) fn new_owner(ddl: &Ddl<'_>, owner: &Owner, schema_id: u32) -> Result<u32, SqlError> {
     let (id, catalog) = (own_role(ddl, owner)?, ddl.catalog());
     if let Some(schema) =
@@ -52,7 +52,7 @@ pub(crate) fn new_owner(ddl: &Ddl<'_>, owner: &Owner, schema_id: u32) -> Result<
     Ok(id)
 }
 
-/// Refuses to drop an object of this schema unless the session owns one of the two.
+/// Requires ownership of an object or of its schema.
 pub(crate) fn require_to_drop(ddl: &Ddl<'_>, object: Securable<'_>, schema_id: u32) -> Result<(), SqlError> {
     let roles = ddl.roles();
     if ddl.catalog().schema_by_id(schema_id).is_some_and(|schema| roles.has(schema.owner)) {
@@ -62,7 +62,7 @@ pub(crate) fn require_to_drop(ddl: &Ddl<'_>, object: Securable<'_>, schema_id: u
     }
 }
 
-/// Refuses unless the session has a privilege on its database.
+/// Requires a privilege on the current database.
 pub(crate) fn require_on_database(ddl: &Ddl<'_>, privilege: Privileges) -> Result<(), SqlError> {
     let catalog = ddl.catalog();
     catalog
@@ -76,7 +76,7 @@ pub(crate) async fn put_with_owner(ddl: &mut Ddl<'_>, mut object: Descriptor, ow
     ddl.put_descriptor(object).await
 }
 
-/// The roles that REASSIGN OWNED or DROP OWNED names, and the objects that it is about: the databases, and what is in the session's.
+/// The roles of REASSIGN OWNED or DROP OWNED, and the candidate objects: all databases and the current one's contents.
 async fn owners_and_objects(
     ddl: &mut Ddl<'_>,
     roles: &[Owner],
@@ -128,7 +128,7 @@ pub(crate) async fn drop_owned(ddl: &mut Ddl<'_>, roles: &[Owner], cascade: bool
     done("DROP OWNED")
 }
 
-/// Revokes all that a role has on an object, as far as the session has granted it or owns the object.
+/// Revokes a role's privileges on an object, if the current user granted them or owns the object.
 fn take_away(ddl: &Ddl<'_>, object: &mut Descriptor, role: u32) -> Result<(), SqlError> {
     let (Some(owner), roles) = (object.securable().map(|object| object.owner), ddl.roles()) else { return Ok(()) };
     for items in object.acls_mut().into_iter().filter_map(|acl| acl.0.as_mut()).filter(|_| role != owner) {
@@ -156,7 +156,7 @@ fn take_away(ddl: &Ddl<'_>, object: &mut Descriptor, role: u32) -> Result<(), Sq
     Ok(())
 }
 
-/// The default privileges that hold while nothing is said, for what a role makes in a schema, or in any for 0.
+/// The built-in default privileges for a role's new objects in a schema. Schema 0 means any.
 pub(crate) fn unsaid(kind: ObjectKind, role: u32, schema_id: u32) -> Vec<sql_catalog::AclItem> {
     if schema_id == 0 { kind.default_acl(role) } else { Vec::new() }
 }
@@ -165,7 +165,7 @@ fn is_owned(object: &Descriptor, by: &[u32]) -> bool {
     object.securable().is_some_and(|object| by.contains(&object.owner))
 }
 
-/// The OIDs of all that is in a database, each schema behind its contents.
+/// The OIDs of a database's objects. Each schema follows its contents.
 pub(crate) fn objects_in(catalog: &Catalog, database_id: u32) -> impl Iterator<Item = u32> {
     catalog
         .schemas()
@@ -173,7 +173,7 @@ pub(crate) fn objects_in(catalog: &Catalog, database_id: u32) -> impl Iterator<I
         .flat_map(|schema| catalog.contents_of(schema.id).chain([schema.id]))
 }
 
-/// The roles that an object names.
+/// The roles that an object references.
 pub(crate) fn roles_in(object: &mut Descriptor) -> Vec<u32> {
     let mut roles = Vec::from_iter(object.securable().map(|object| object.owner));
     roles.extend(
@@ -199,7 +199,7 @@ pub(crate) fn roles_in(object: &mut Descriptor) -> Vec<u32> {
     roles
 }
 
-/// Refuses to write an object that names a role which was dropped meanwhile.
+/// Refuses an object that references a dropped role.
 pub(crate) fn check_roles_exist(object: &mut Descriptor, catalog: &Catalog) -> Result<(), SqlError> {
     roles_in(object).into_iter().find(|role| catalog.role(*role).is_none()).map_or(Ok(()), |role| Err(dropped(role)))
 }

@@ -1,6 +1,6 @@
-//! PARTITION BY and SHOW PARTITIONS: names for parts of a table or an index, by the first columns of its key, that zones can be given to.
+//! PARTITION BY and SHOW PARTITIONS. A partition is a named key range of an index that can have its own zone.
 //!
-//! A partition is no table, as PostgreSQL's is: it constrains no row and changes no plan. Rows that are in none have the index's zone.
+//! Unlike in PostgreSQL, it is not a table: it constrains no row and changes no plan. Other rows use the index's zone.
 //!
 //! Source: CockroachDB's table partitioning.
 

@@ -1,4 +1,4 @@
-//! Passwords as they are kept: SCRAM-SHA-256 verifiers, from which neither the password nor a proof of it follows.
+//! Stored passwords: SCRAM-SHA-256 verifiers, which reveal neither the password nor a proof of it.
 //!
 //! Source: RFC 5802, section 3, and RFC 7677; the text form is that of PostgreSQL's `pg_authid`.
 
@@ -11,15 +11,15 @@ use ring::rand::{SecureRandom, SystemRandom};
 use ring::{digest, hmac, pbkdf2};
 use sql_error::SqlError;
 
-/// How often a password is hashed: as by PostgreSQL.
+/// PostgreSQL's iteration count.
 const ITERATIONS: NonZeroU32 = NonZeroU32::new(4096).unwrap();
-/// The most that a verifier may ask for which a client has made. The server spends them on each password that is sent in the clear.
+/// The maximum iteration count of a client's verifier. The server pays it for each cleartext log-in.
 const ITERATIONS_MAX: u32 = 1 << 20;
 const SALT_BYTES: usize = 16;
 
 type Key = [u8; digest::SHA256_OUTPUT_LEN];
 
-/// What is kept of a password.
+/// The stored form of a password.
 #[derive(Clone)]
 pub struct Verifier {
     iterations: NonZeroU32,
@@ -28,7 +28,7 @@ pub struct Verifier {
     server_key: Key,
 }
 
-/// Bytes that nobody can foresee.
+/// Cryptographically random bytes.
 ///
 /// # Errors
 /// XX000 when the operating system has none.
@@ -41,13 +41,13 @@ pub fn random_bytes<const N: usize>() -> Result<[u8; N], SqlError> {
 }
 
 impl Verifier {
-    /// That of a password, with a new salt.
+    /// Hashes a password with a new salt.
     pub fn new(password: &str) -> Result<Verifier, SqlError> {
         Ok(Verifier::derive(password.as_bytes(), ITERATIONS, random_bytes::<SALT_BYTES>()?.to_vec()))
     }
 
-    /// One that no password fits, for a role that has none or is not there. Its salt follows from a secret and the name, so that
-    /// asking twice does not tell it from a real one.
+    /// A verifier that matches no password, for a missing role or password. Its salt is derived from a secret and the
+    /// name, so repeated attempts cannot tell it from a real one.
     pub fn unmatchable(secret: &[u8], user: &str) -> Verifier {
         let salt = sign(secret, user.as_bytes())[..SALT_BYTES].to_vec();
         Verifier { iterations: ITERATIONS, salt, stored_key: Key::default(), server_key: Key::default() }
@@ -80,7 +80,7 @@ impl Verifier {
         }
     }
 
-    /// Whether it is that of this password.
+    /// Whether the password matches.
     pub fn matches(&self, password: &[u8]) -> bool {
         self.has_stored_key(&Verifier::derive(password, self.iterations, self.salt.clone()).stored_key)
     }
@@ -98,7 +98,7 @@ impl Verifier {
         self.has_stored_key(&hash(&client_key)).then(signature)
     }
 
-    /// Compares in a time that does not depend on where they differ.
+    /// Compares in constant time.
     fn has_stored_key(&self, key: &Key) -> bool {
         hmac::verify(&hmac::Key::new(hmac::HMAC_SHA256, &self.stored_key), &[], &sign(key, &[])).is_ok()
     }

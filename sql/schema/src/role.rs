@@ -1,4 +1,4 @@
-//! CREATE, ALTER and DROP ROLE, who is a member of which, and the settings that sessions begin with.
+//! CREATE, ALTER and DROP ROLE, role membership, and default settings of roles and databases.
 //!
 //! Source: PostgreSQL 15 manual on these statements, also for who may use them.
 
@@ -16,15 +16,15 @@ use crate::password::Verifier;
 use crate::schema::{database_named, database_to_change};
 use crate::setting_value::{dotted_name, parse_connection_limit, setting_value};
 
-/// How many of the objects that keep a role from being dropped an error lists.
+/// The maximum number of dependent objects that an error of DROP ROLE lists.
 const LISTED_MAX: usize = 100;
 
-/// Whether the role that the session acts as is a superuser, or has an attribute itself: attributes are not inherited.
+/// Whether the current role is a superuser or has the attribute. Attributes are not inherited.
 pub(crate) fn has_attribute(ddl: &Ddl<'_>, attribute: fn(&RoleDescriptor) -> bool) -> bool {
     ddl.catalog().role(ddl.host.settings().user().id).is_some_and(|role| role.is_superuser || attribute(role))
 }
 
-/// Refuses to do something to a role, unless the session has CREATEROLE, or is a superuser if the role is one.
+/// Requires CREATEROLE, or SUPERUSER if the target role is a superuser.
 fn require_to_manage(ddl: &Ddl<'_>, role: &RoleDescriptor, verb: &str) -> Result<(), SqlError> {
     if role.is_superuser {
         ddl.roles().require_superuser(&format!("{verb} superusers"))?;
@@ -36,7 +36,7 @@ fn require_to_manage(ddl: &Ddl<'_>, role: &RoleDescriptor, verb: &str) -> Result
     }
 }
 
-/// A copy of a role, which nobody else can change from now on.
+/// Locks a role and returns a copy.
 async fn role_to_change(ddl: &mut Ddl<'_>, role: &Owner) -> Result<RoleDescriptor, SqlError> {
     ddl.begin_ddl_of(CatalogPart::Databases).await?;
     let role = RoleDescriptor::clone(&*role_of(ddl, role)?);
@@ -101,7 +101,7 @@ pub(crate) async fn alter_role(
     ddl.put_descriptor(Descriptor::Role(new)).await.and(done("ALTER ROLE"))
 }
 
-/// What options make of a role.
+/// Applies options to a role.
 fn with_options(ddl: &mut Ddl<'_>, old: &RoleDescriptor, options: &[RoleOption]) -> Result<RoleDescriptor, SqlError> {
     let mut role = old.clone();
     for (at, option) in options.iter().enumerate() {
@@ -279,7 +279,7 @@ pub(crate) async fn configure(
     ddl.put_descriptor(Descriptor::Role(role)).await.and(done("ALTER ROLE"))
 }
 
-/// Changes the settings that are kept with a role, a database or a routine, as far as the session could set them itself.
+/// Changes the stored settings of a role, database or routine. The current user must be allowed to SET them.
 pub(crate) fn change_settings(
     ddl: &Ddl<'_>,
     kept: &mut Vec<(String, String)>,
@@ -338,7 +338,7 @@ fn are_alike(one: &RoleOption, other: &RoleOption) -> bool {
     }
 }
 
-/// What is kept of a password, which the client may have hashed itself.
+/// The verifier to store for a password, which the client may have hashed already.
 fn verifier_of(password: &str) -> Result<String, SqlError> {
     if password
         .strip_prefix("md5")

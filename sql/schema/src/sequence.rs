@@ -51,7 +51,7 @@ pub(crate) async fn create_sequence(
     done("CREATE SEQUENCE")
 }
 
-/// The sequence of a name, for a statement that is about to change it.
+/// Finds the sequence that a statement changes.
 pub(crate) async fn sequence_to_change(
     ddl: &mut Ddl<'_>,
     name: &ast::ObjectName,
@@ -136,7 +136,7 @@ pub(crate) async fn follow_new_name(ddl: &mut Ddl<'_>, sequence: &SequenceDescri
     Ok(())
 }
 
-/// What the clauses of ALTER make of a sequence.
+/// Applies the clauses of ALTER SEQUENCE.
 pub(crate) async fn altered(
     ddl: &mut Ddl<'_>,
     old: SequenceDescriptor,
@@ -270,7 +270,7 @@ fn with_clauses(sequence: SequenceDescriptor, clauses: &SequenceClauses) -> Resu
     Ok(sequence)
 }
 
-/// A sequence whose type changes. A bound that was its old type's is the new one's.
+/// Changes a sequence's type. A bound at the old type's limit moves to the new type's limit.
 fn retyped(sequence: &SequenceDescriptor, ty: PgType) -> Result<SequenceDescriptor, SqlError> {
     let (old, new) = (largest(sequence.ty)?, largest(ty)?);
     let min = if sequence.min == -old - 1 { -new - 1 } else { sequence.min };
@@ -311,7 +311,7 @@ fn plain(id: u32, schema_id: u32, name: &str, owner: u32, ty: PgType) -> Result<
     })
 }
 
-/// Takes in the options of CREATE or ALTER. What they do not say of a new sequence follows from its increment.
+/// Applies the options of CREATE or ALTER. A new sequence's defaults depend on the sign of its increment.
 fn with_options(
     mut sequence: SequenceDescriptor,
     options: &[SequenceOptions],

@@ -17,7 +17,7 @@ use sqlparser::ast::{Expr, ObjectName};
 use crate::context::Ddl;
 use crate::names::table_or_index;
 
-/// Splits at each of the rows, or takes that back; without rows, wherever the table or index was split. Answers the keys.
+/// Splits or unsplits at each row, and returns the keys. Without rows, removes all manual splits.
 /// A hash-sharded index is split there in each of its buckets.
 pub async fn split_at(
     ddl: &mut Ddl<'_>,
@@ -55,7 +55,7 @@ pub async fn split_at(
             changed.extend(cluster.unsplit(key.clone(), kv_types::keys::next(&key)).await?);
         }
     } else {
-        // From the right: the left side keeps its leader, while a right one has first to elect one, and its rows are counted.
+        // Right to left: the left half keeps its leader, while the right half needs an election and a row count.
         for key in keys.iter().collect::<BTreeSet<_>>().into_iter().rev() {
             cluster.split_at(key.clone()).await?;
         }
@@ -65,7 +65,7 @@ pub async fn split_at(
     Ok(changed.iter().map(|key| vec![Datum::Text(formatter.key(key))]).collect())
 }
 
-/// Values of the first columns of an index as its keys have them, behind the prefix.
+/// Encodes values of an index's first columns, without the index prefix.
 pub(crate) fn key_of(
     running: &Running,
     statement: &Statement,

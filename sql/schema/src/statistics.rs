@@ -80,7 +80,7 @@ async fn create_statistics(
     ddl.put_table(table).await.map(drop)
 }
 
-/// The table of the statistics object of that name, locked, and the object's place in it.
+/// Locks the table of a statistics object. Returns it with the object's position.
 pub(crate) async fn statistics_to_change(
     ddl: &mut Ddl<'_>,
     name: &ObjectName,
@@ -102,7 +102,7 @@ pub(crate) async fn statistics_to_change(
     Ok((table, at))
 }
 
-/// Refuses a name that a statistics object of the schema has.
+/// Refuses a name that is in use in the schema.
 pub(crate) fn check_statistics_name(ddl: &mut Ddl<'_>, schema_id: u32, name: &str) -> Result<(), SqlError> {
     match ddl.context().statistics_in(schema_id, name) {
         Some(_) => Err(SqlError::new(code::DUPLICATE_OBJECT, format!("statistics object \"{name}\" already exists"))),
@@ -110,7 +110,7 @@ pub(crate) fn check_statistics_name(ddl: &mut Ddl<'_>, schema_id: u32, name: &st
     }
 }
 
-/// Ascending.
+/// The column IDs, in ascending order.
 fn column_ids(table: &Table, names: &[Ident]) -> Result<Vec<u32>, SqlError> {
     if names.len() > StatisticsDescriptor::COLUMNS_MAX {
         let message = format!("cannot have more than {} columns in statistics", StatisticsDescriptor::COLUMNS_MAX);
@@ -138,7 +138,7 @@ fn column_ids(table: &Table, names: &[Ident]) -> Result<Vec<u32>, SqlError> {
     Ok(ids)
 }
 
-/// All of them for no name.
+/// An empty list means all kinds.
 fn kinds_named(names: &[Ident]) -> Result<Vec<StatisticsKind>, SqlError> {
     let named = |name: String| {
         let kind = StatisticsKind::ALL.into_iter().find(|kind| kind.name() == name);

@@ -14,7 +14,7 @@ use sql_types::Datum;
 use crate::context::{CommandTag, Ddl, done};
 use crate::names::table_or_index;
 
-/// What has a zone.
+/// An object that has a zone.
 enum Owner {
     Range(NamedZone),
     Database(Arc<DatabaseDescriptor>),
@@ -24,7 +24,7 @@ enum Owner {
     Partition(Arc<Table>, IndexDescriptor, usize),
 }
 
-/// A zone as SQL names it, and what it sets.
+/// A zone's SQL name and its variables.
 type Level = (String, ZoneOptions);
 
 /// Executes CONFIGURE ZONE.
@@ -43,7 +43,7 @@ pub async fn configure_zone(
             drop(ddl.table_to_change_by_id(table.id).await?)
         }
     }
-    // Once more, now that nobody else changes it.
+    // Resolve it again, now under the lock.
     let owner = zone_owner(ddl, target)?;
     let zone = match change {
         ZoneChange::Discard => ZoneOptions::new(),
@@ -67,7 +67,7 @@ pub async fn configure_zone(
     done("CONFIGURE ZONE")
 }
 
-/// What a zone sets once these variables are changed, if it can be so together with what it inherits.
+/// Applies changes to a zone, and validates the result together with the inherited values.
 async fn changed_zone(
     ddl: &mut Ddl<'_>,
     owner: &Owner,
@@ -106,7 +106,7 @@ pub async fn show_zone(ddl: &mut Ddl<'_>, target: &ZoneTarget) -> Result<Vec<Row
     Ok(effective(ddl.node.cluster.base_zone()?, &owner, &levels)?.variables().into_iter().map(row).collect())
 }
 
-/// Every zone that sets something, with the statement that would; of tables and indexes those in the session's database.
+/// Every configured zone with its CONFIGURE ZONE statement. Tables and indexes of other databases are left out.
 pub async fn show_zones(ddl: &mut Ddl<'_>) -> Result<Vec<Row>, SqlError> {
     let (catalog, view) = (ddl.catalog(), ddl.view());
     let mut owners = vec![Owner::Range(NamedZone::Default), Owner::Range(NamedZone::System)];
@@ -194,7 +194,7 @@ async fn zone_level(ddl: &mut Ddl<'_>, owner: &Owner) -> Result<Level, SqlError>
     })
 }
 
-/// What holds for an owner with these levels. The system's zone is refused what would have no effect on it.
+/// The effective zone. Variables that have no effect on the system ranges are refused there.
 fn effective(mut zone: Zone, owner: &Owner, levels: &[Level]) -> Result<Zone, SqlError> {
     for (name, value) in levels.iter().rev().flat_map(|(_, options)| options) {
         zone.set(name, value)?;
