@@ -11,6 +11,7 @@ mod index;
 mod index_method;
 mod locale;
 mod ownership;
+mod pending;
 mod role;
 mod routine;
 mod sequence;
@@ -25,6 +26,7 @@ pub use constraint::{CheckDescriptor, Deferrability, Exclusion, ForeignKeyDescri
 pub use index::{FIRST_INDEX_ID, IndexColumn, IndexDescriptor, PartitionDescriptor};
 pub use index_method::IndexMethod;
 pub use locale::Locale;
+pub use pending::{PendingChange, Shadow, ShadowState};
 pub use role::{
     DATABASE_OWNER_OID, Membership, READ_ALL_DATA_OID, READ_ALL_STATS_OID, RoleDescriptor, SIGNAL_BACKEND_OID,
     SUPERUSER_OID, WRITE_ALL_DATA_OID,
@@ -206,6 +208,9 @@ pub struct TableDescriptor {
     /// What COMMENT ON has said of it and of its parts.
     #[serde(rename = "comments", default, skip_serializing_if = "Vec::is_empty")]
     pub comments: Vec<(TablePart, String)>,
+    /// The schema change job that is working on it.
+    #[serde(rename = "pending", default, skip_serializing_if = "Option::is_none")]
+    pub pending: Option<PendingChange>,
     /// Who is changing it.
     #[serde(rename = "lock", default)]
     pub lock: Option<TableLock>,

@@ -37,7 +37,7 @@ pub async fn record(transaction: &Transaction, before: &Catalog, table_id: u32, 
 }
 
 /// Records an index that nobody has ever seen, so that it is cleared at once.
-pub(super) async fn record_unused(transaction: &Transaction, table_id: u32, index_id: u32) -> Result<(), SqlError> {
+pub async fn record_unused(transaction: &Transaction, table_id: u32, index_id: u32) -> Result<(), SqlError> {
     store::write_counter(transaction, keys::dropped_key(table_id, index_id), Timestamp::MIN.wall_ns).await
 }
 

@@ -81,6 +81,7 @@ pub use descriptor::{
     EXTENSIONS, Extension, ExtensionDescriptor, Language, PG_TRGM, PLPGSQL, Parameter, ParameterMode, PlannerHints,
     RoutineDescriptor, RoutineType, RoutineVolatility,
 };
+pub use descriptor::{PendingChange, Shadow, ShadowState};
 pub use entry_columns::EntryColumns;
 pub use index_keys::IndexKeys;
 pub use keys::{AdvisoryKey, CatalogPart, id_counter_key, notifications_key};

@@ -95,6 +95,11 @@ impl Settings {
         self.changed.get(name).map(String::as_str)
     }
 
+    /// The names and values of all settings that differ from their defaults.
+    pub fn all_changed(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.changed.iter().map(|(name, value)| (name.as_str(), value.as_str()))
+    }
+
     /// The value of a setting in its base unit; `None` unless that is a whole number from zero up.
     pub fn integer(&self, name: &str) -> Option<usize> {
         definition(name)?.in_base_unit(self.show(name).ok()?).parse().ok()

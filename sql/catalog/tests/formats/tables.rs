@@ -40,6 +40,7 @@ pub fn table(golden: &mut Golden, user_type: TypeDescriptor) -> TableDescriptor 
         skips_foreign_keys: true,
         row_security: row_security(golden, view.clone()),
         names_routines: true,
+        pending: None,
         view: Some(view),
         on_commit: Some(OnCommit::Drop),
         is_unlogged: false,

@@ -1,0 +1,60 @@
+//! The part of a table's descriptor that belongs to a running schema change job.
+
+use serde::{Deserialize, Serialize};
+
+use super::{IndexDescriptor, TableDescriptor};
+
+/// Reserves a table for a job: other DDL waits. Queries and `pg_catalog` ignore it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct PendingChange {
+    /// The job's ID.
+    #[serde(rename = "job")]
+    pub job: u64,
+    /// Extra work for the table's writers.
+    #[serde(rename = "shadow", default, skip_serializing_if = "Option::is_none")]
+    pub shadow: Option<Shadow>,
+}
+
+/// Indexes and constraints that are not public, because they are being added or dropped.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Shadow {
+    /// A version of the table that has only those secondary indexes and checks. Unless the table is being rewritten, it
+    /// shares the public primary index.
+    #[serde(rename = "table")]
+    pub table: Box<TableDescriptor>,
+    /// How writers maintain it.
+    #[serde(rename = "state")]
+    pub state: ShadowState,
+}
+
+/// How writers maintain a [`Shadow`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ShadowState {
+    /// They delete index entries, but add none.
+    #[serde(rename = "delete_only")]
+    DeleteOnly,
+    /// They delete and add entries, and enforce the constraints.
+    #[serde(rename = "write_only")]
+    WriteOnly,
+    /// The table is being rewritten. They only record the keys of changed rows, in the change log with this index ID.
+    #[serde(rename = "logged")]
+    Logged(u32),
+}
+
+impl TableDescriptor {
+    /// Whether a schema change job has reserved the table.
+    pub fn has_pending_change(&self) -> bool {
+        self.pending.is_some()
+    }
+
+    /// The indexes and constraints that a job is adding or dropping.
+    pub fn shadow(&self) -> Option<&Shadow> {
+        self.pending.as_ref()?.shadow.as_ref()
+    }
+
+    /// The indexes that hold data but are not public.
+    pub fn shadow_indexes(&self) -> impl Iterator<Item = &IndexDescriptor> {
+        let indexes = self.shadow().into_iter().flat_map(|shadow| shadow.table.all_indexes());
+        indexes.filter(|index| !self.has_index_at(index.index_id))
+    }
+}
