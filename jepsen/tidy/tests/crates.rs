@@ -50,6 +50,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "sql-pg-catalog",
         ],
     ),
+    ("sql-routine", &["txn", "sql-parser", "sql-catalog", "sql-functions", "sql-bind", "sql-execute"]),
     (
         "sql-schema",
         &[
@@ -76,6 +77,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "sql-plan",
             "sql-pg-catalog",
             "sql-execute",
+            "sql-routine",
             "sql-schema",
         ],
     ),

@@ -13,6 +13,9 @@
 //!
 //! Knows nothing of the wire's messages, nor of ranges.
 
+// Proving that a statement is `Send` descends through the futures of every layer below.
+#![recursion_limit = "256"]
+
 mod connection_limits;
 mod contention_queue;
 mod notifications;

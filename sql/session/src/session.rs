@@ -13,12 +13,12 @@ mod limits;
 mod lock_table;
 mod log_in;
 mod modes;
+mod nested;
 mod notify;
 mod outcome;
 mod plan;
 mod planning;
 mod prepared;
-mod routine;
 mod row_limit;
 mod savepoint;
 mod schema_host;
@@ -146,7 +146,7 @@ pub struct Session {
     expected_writers: u8,
     /// While it listens on any channel.
     listener: Option<Listener>,
-    calls: routine::Calls,
+    calls: sql_routine::CallStack<nested::NestedPlan>,
     notices: Vec<Notice>,
     /// What those take that routines have raised.
     notices_hold: Hold,
@@ -178,7 +178,7 @@ impl Session {
             settings_hold: memory.nothing(),
             notices_hold: memory.nothing(),
             limits,
-            calls: routine::Calls::default(),
+            calls: sql_routine::CallStack::default(),
             memory,
             sequences,
             deferred: Arc::default(),
@@ -209,7 +209,7 @@ impl Session {
     /// As [`Session::parse`]; 57014, 53200.
     pub async fn parse_in_time(&self, sql: String, options: &ExecuteOptions) -> Result<Vec<Statement>, SqlError> {
         let hold = self.memory.hold(sql.len())?;
-        let has_escapes = self.has_escapes();
+        let has_escapes = self.settings.base().settings.changed("standard_conforming_strings").is_some();
         if sql.len() <= LONG_TEXT_BYTES {
             return parse_held(&sql, has_escapes, hold);
         }

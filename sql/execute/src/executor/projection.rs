@@ -48,7 +48,7 @@ impl Projection {
     /// What is costly is computed on a thread of its own, which writes nothing, so that it can be left behind at any time.
     pub async fn apply(&self, running: &Running, rows: Vec<Row>) -> Result<Vec<Row>> {
         match self.plan.traits.has(Traits::WAITS | Traits::COSTLY) || !self.computed.is_empty() {
-            true => Box::pin(self.execute(running, rows)).await,
+            true => futures::FutureExt::boxed(self.execute(running, rows)).await,
             false => self.evaluate(running, rows),
         }
     }

@@ -109,7 +109,9 @@ impl Session {
         if routines.is_none() {
             return deadline.hold(cancel, pin!(work)).await;
         }
-        deadline.hold(cancel, contained_async(0, Box::pin(self.serve(routines, &[table], Box::pin(work))))).await
+        deadline
+            .hold(cancel, contained_async(0, Box::pin(sql_routine::serve(self, routines, &[table], Box::pin(work)))))
+            .await
     }
 
     /// Refuses a relation that is no table. One that is not there is left to whoever looks for it next.

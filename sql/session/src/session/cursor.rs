@@ -161,7 +161,7 @@ impl Session {
                 }
                 Ok(rows.holding((read_on, statement.hold.clone())))
             });
-            match self.serve(running.routines.clone(), &planned.tables, begun).await {
+            match sql_routine::serve(self, running.routines.clone(), &planned.tables, begun).await {
                 // What they have written is undone only if the statement fails.
                 Err(error) if planned.calls_session => return Err(error),
                 stream => stream,

@@ -443,7 +443,8 @@ impl Session {
             }
             Plan::Rows(_) | Plan::Modify(_) if planned.calls_session => {
                 let running = self.running_plan(planned, params);
-                Box::pin(self.serve(
+                Box::pin(sql_routine::serve(
+                    self,
                     running.routines.clone(),
                     &planned.tables,
                     Box::pin(read_or_write(planned, running, limit)),

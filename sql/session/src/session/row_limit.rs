@@ -88,7 +88,7 @@ impl Session {
             }
             Ok(true)
         });
-        let may_have_more = self.serve(Some(routines.clone()), &tables, compute).await?;
+        let may_have_more = sql_routine::serve(self, Some(routines.clone()), &tables, compute).await?;
 
         let mut computed = RowStream::kept(kept);
         if may_have_more {

@@ -124,19 +124,19 @@ impl Host for SchemaHost<'_> {
     }
 
     async fn serve(&mut self, routines: Option<Arc<Routines>>, tables: &[u32], work: Work<'_>) -> Result<(), SqlError> {
-        self.session.serve(routines, tables, work).await
+        sql_routine::serve(self.session, routines, tables, work).await
     }
 
     async fn serve_alteration(&mut self, running: &Running, table: u32, work: Work<'_>) -> Result<(), SqlError> {
-        self.session.serve_alteration(running, table, work).await
+        sql_routine::serve_alteration(self.session, running, table, work).await
     }
 
     fn check_strings(&self, body: &str) -> Result<(), SqlError> {
-        self.session.check_strings(body)
+        sql_routine::check_strings(self.session.settings.base(), body)
     }
 
     async fn check_body(&mut self, routine: Arc<RoutineDescriptor>) -> Result<(), SqlError> {
-        self.session.check_body(routine).await
+        sql_routine::check_body(self.session, routine).await
     }
 
     async fn plan_source(&mut self, query: &Statement, params: &[Datum]) -> Result<Vec<(String, Type)>, SqlError> {
@@ -166,7 +166,7 @@ impl Host for SchemaHost<'_> {
         let insert = Modification::Insert(InsertPlan::of_query(table, source.clone(), running.functions())?);
         let routines = running.routines.clone();
         let inserted = Box::pin(planned.with.modify(running, &insert));
-        Ok(self.session.serve(routines, &tables, inserted).await?.rows)
+        Ok(sql_routine::serve(self.session, routines, &tables, inserted).await?.rows)
     }
 
     fn use_temporary_schema(&mut self) -> Result<(), SqlError> {

@@ -53,6 +53,8 @@ pub(super) struct Settings {
     newest_version: u64,
     /// The settings that referential actions last ran with, by the OID of the table owner.
     referential_owners: BTreeMap<u32, RoutineSettings>,
+    /// The settings that routines with a SET clause or SECURITY DEFINER last ran with, by OID.
+    routines: BTreeMap<u32, (Arc<sql_catalog::RoutineDescriptor>, RoutineSettings)>,
     /// The last view, and the catalog that it was made for: most transactions see the same, but for their time.
     timeless: Mutex<Option<(Arc<Catalog>, Arc<SessionView>)>>,
 }
@@ -98,6 +100,7 @@ impl Settings {
             version: 0,
             newest_version: 0,
             referential_owners: BTreeMap::new(),
+            routines: BTreeMap::new(),
             timeless: Mutex::new(None),
         };
         settings.put_users(Users {

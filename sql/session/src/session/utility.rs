@@ -46,7 +46,7 @@ impl Session {
         sql_schema::require_schema_usage(&mut self.ddl(), &statement.kind).await?;
         match &**statement.kind {
             StatementKind::Empty => Ok(Outcome::Empty),
-            StatementKind::Do { body } => self.run_do(body).await.and(done("DO")),
+            StatementKind::Do { body } => sql_routine::run_do(self, body).await.and(done("DO")),
             StatementKind::SetTransactionTime => done("SET"),
             StatementKind::Analyze { tag, tables } => Box::pin(self.analyze(tables)).await.and(done(*tag)),
             StatementKind::Maintenance { tag, why, objects } => {

@@ -2,12 +2,16 @@
 
 use std::sync::Arc;
 
+use sql_catalog::RoutineDescriptor;
 use sql_context::settings::{names_user, shown_name};
 use sql_context::{SessionBase, User, Users};
-use sql_error::SqlError;
+use sql_error::{SqlError, code};
 
 use super::{Settings, SettingsMark, search_path};
 use crate::session::Session;
+
+/// Limit on the routines whose settings a session caches.
+const CACHED_ROUTINES_MAX: usize = 256;
 
 /// The settings within a routine that has its own, and those around it: each with its version.
 #[derive(Clone)]
@@ -47,6 +51,12 @@ impl Session {
         settings.after_local.users = local.then(|| after.unwrap_or_else(|| settings.base.users.clone()));
         settings.change_users(users, &mut self.parameter_changes);
         Ok(())
+    }
+
+    /// The role with this OID.
+    pub(in crate::session) fn user_of(&self, id: u32) -> Result<User, SqlError> {
+        let user = self.catalog().role(id).map(|role| role.user());
+        user.ok_or_else(|| SqlError::new(code::UNDEFINED_OBJECT, format!("role with OID {id} does not exist")))
     }
 
     /// Takes in what `set_config` was called with.
@@ -99,6 +109,22 @@ impl Settings {
             return Err(error);
         }
         Ok((RoutineSettings { around, within: (self.base.clone(), self.version) }, mark))
+    }
+
+    /// [`Settings::enter_routine`] for a call. Reuses the settings of the previous call, which keeps its plans valid.
+    pub fn enter_call(
+        &mut self,
+        routine: &Arc<RoutineDescriptor>,
+        definer: Option<User>,
+    ) -> Result<(RoutineSettings, SettingsMark), SqlError> {
+        let previous = self.routines.remove(&routine.id).filter(|(cached, _)| Arc::ptr_eq(cached, routine));
+        let entered = self.enter_routine(definer, &routine.settings, previous.map(|(_, settings)| settings))?;
+
+        if self.routines.len() >= CACHED_ROUTINES_MAX {
+            self.routines.clear();
+        }
+        self.routines.insert(routine.id, (routine.clone(), entered.0.clone()));
+        Ok(entered)
     }
 
     /// It returns. What else it has set stays.

@@ -114,14 +114,14 @@ impl Session {
                     planned.with.before_query(&mut running).await?;
                     executor::analyze(plan, &running).await
                 });
-                self.serve(routines, &planned.tables, analyzed).await?
+                sql_routine::serve(self, routines, &planned.tables, analyzed).await?
             }
             Plan::Rows(plan) => guarded(|| Ok(executor::explain(plan, &running)))?,
             Plan::Modify(modification) => {
                 let ((table, source), mut done) = (modification.parts(), None);
                 if options.analyze {
                     let changed = Box::pin(planned.with.modify(running.clone(), modification));
-                    let changed = self.serve(running.routines.clone(), &planned.tables, changed).await?;
+                    let changed = sql_routine::serve(self, running.routines.clone(), &planned.tables, changed).await?;
                     done = Some((self.since(begun), changed.rows));
                 }
                 modifying(guarded(|| Ok(executor::explain(source, &running)))?, modification.verb(), &table.name, done)

@@ -1,7 +1,7 @@
 //! RAISE, ASSERT, GET DIAGNOSTICS, and blocks that handle exceptions.
 //!
-//! A handler never sees an error after which the transaction cannot go on, nor one for which a statement is executed again: conflicts,
-//! deadlocks, cancellations and failures of the system.
+//! Handlers never see errors that end the transaction or retry a statement: conflicts, deadlocks, cancellations and
+//! system failures.
 
 use std::sync::Arc;
 
@@ -10,33 +10,32 @@ use sql_parser::plpgsql::{Block, Raise, Sql, Step, Target};
 use sql_types::{Datum, PgType};
 
 use super::{Flow, Interpreter};
-use crate::session::Notice;
-use crate::session::routine::values::text_of;
-use crate::session::settings::Severity;
+use crate::host::Host;
+use crate::values::text_of;
 
-/// What a notice takes beside its message.
-const NOTICE_BYTES: usize = 512;
+impl<'a, H: Host> Interpreter<'a, H> {
+    /// Runs a block with exception handlers. Its effects are rolled back before a handler runs.
+    pub(super) async fn run_with_handlers(&mut self, block: &'a Block) -> Result<Flow<'a>, SqlError> {
+        let (transaction, mark) = self.host.begin_subtransaction().await?;
+        let writes = self.host.call_stack().writes;
+        let extent = self.frame.extent();
+        let at = self.at;
 
-impl<'a> Interpreter<'a> {
-    /// The steps of a block that has handlers: what they have done is undone before one of those runs.
-    pub(super) async fn guarded(&mut self, block: &'a Block) -> Result<Flow<'a>, SqlError> {
-        let transaction = self.session.handle().await?.transaction.clone();
-        let (mark, writes, extent, at) = (self.session.mark(), self.session.calls.writes, self.frame.extent(), self.at);
         let nested = self.is_volatile().then(|| transaction.nest());
         let error = match self.steps(&block.steps).await {
             Ok(flow) => return Ok(flow),
             Err(error) => error,
         };
-        let goes_on =
-            self.session.open.handle.as_ref().is_some_and(|handle| Arc::ptr_eq(&handle.transaction, &transaction));
-        let Some(handler) = handler_for(block, &error)?.filter(|_| goes_on) else { return Err(error) };
-        if !nested.map_or(self.session.calls.writes == writes, |nested| nested.undo().is_ok()) {
+
+        let is_still_open = self.host.state().transaction.is_some_and(|open| Arc::ptr_eq(open, &transaction));
+        let Some(handler) = handler_for(block, &error)?.filter(|_| is_still_open) else { return Err(error) };
+        if !nested.map_or(self.host.call_stack().writes == writes, |nested| nested.undo().is_ok()) {
             return Err(error);
         }
-        self.session.settings.base().asked_settings.take();
-        self.session.go_back(&mark).await;
-        self.session.take_in_locked_since(&mark).await?;
-        let error = self.session.in_words(error.context(self.whereabouts())).await;
+
+        let error = error.context(self.error_context());
+        let error = self.host.abort_subtransaction(&mark, error).await?;
+
         self.frame.truncate(extent);
         self.at = at;
         self.frame.declare(None, "sqlstate", PgType::Text, error.sqlstate().into());
@@ -51,8 +50,10 @@ impl<'a> Interpreter<'a> {
         if raise.condition.is_none() && raise.format.is_none() && raise.options.is_empty() {
             return Err(self.handled("RAISE without parameters")?.clone());
         }
-        let (mut condition, mut message, mut parts) =
-            (raise.condition.clone(), self.formatted(raise).await?, Vec::new());
+
+        let mut condition = raise.condition.clone();
+        let mut message = self.format_message(raise).await?;
+        let mut parts = Vec::new();
         for (option, value) in &raise.options {
             let missing = || SqlError::new(code::NULL_VALUE_NOT_ALLOWED, "RAISE statement option cannot be null");
             let text = self.text(*value).await?.ok_or_else(missing)?;
@@ -61,45 +62,38 @@ impl<'a> Interpreter<'a> {
                 "message" => message.replace(text).is_some(),
                 _ => {
                     parts.push((*option, text));
-                    parts.iter().filter(|(own, _)| own == option).count() > 1
+                    parts.iter().filter(|(actual, _)| actual == option).count() > 1
                 }
             };
             if is_repeated {
                 return Err(SqlError::syntax(format!("RAISE option already specified: {}", option.to_uppercase())));
             }
         }
+
         let sqlstate = match (&condition, raise.level) {
             (Some(condition), _) => sqlstates_of(condition).next().ok_or_else(|| unrecognized(condition))?,
             (None, None) => code::RAISE_EXCEPTION,
             (None, Some("WARNING")) => code::WARNING,
             (None, Some(_)) => "00000",
         };
+
         let error =
             SqlError::raised(sqlstate, message.or_else(|| condition.clone()).unwrap_or_else(|| sqlstate.to_owned()));
-        let bytes = NOTICE_BYTES + error.message.len() + parts.iter().map(|(_, text)| text.len()).sum::<usize>();
         let error = parts.into_iter().try_fold(error, with_part)?;
         let Some(severity) = raise.level else { return Err(error) };
-        let levels = [
-            ("DEBUG", Severity::Debug),
-            ("LOG", Severity::Log),
-            ("NOTICE", Severity::Notice),
-            ("WARNING", Severity::Warning),
-        ];
-        if levels.iter().all(|(name, level)| *name != severity || self.session.settings.tells(*level)) {
-            self.session.notices_hold.grow(bytes)?;
-            self.session.notices.push(Notice { severity, error });
-        }
-        Ok(())
+        self.host.send_notice(severity, error)
     }
 
-    /// The format of RAISE with its arguments in it.
-    async fn formatted(&mut self, raise: &Raise) -> Result<Option<String>, SqlError> {
+    /// Substitutes the arguments of RAISE into its format string.
+    async fn format_message(&mut self, raise: &Raise) -> Result<Option<String>, SqlError> {
         let Some(format) = &raise.format else { return Ok(None) };
-        let (mut message, mut arguments, mut rest) = (String::new(), raise.arguments.iter(), &**format);
-        while let Some((before, behind)) = rest.split_once('%') {
+        let mut message = String::new();
+        let mut arguments = raise.arguments.iter();
+        let mut rest = &**format;
+        while let Some((before, after)) = rest.split_once('%') {
             message += before;
-            rest = behind.strip_prefix('%').unwrap_or(behind);
-            match if behind.starts_with('%') { None } else { arguments.next() } {
+            rest = after.strip_prefix('%').unwrap_or(after);
+            match if after.starts_with('%') { None } else { arguments.next() } {
                 Some(argument) => message += self.text(*argument).await?.as_deref().unwrap_or("<NULL>"),
                 None => message.push('%'),
             }
@@ -109,18 +103,19 @@ impl<'a> Interpreter<'a> {
 
     async fn text(&mut self, sql: Sql) -> Result<Option<String>, SqlError> {
         let (value, ty) = self.value(sql).await?;
-        (!value.is_null()).then(|| text_of(&self.session.names(), &value, &ty)).transpose()
+        (!value.is_null()).then(|| text_of(&self.host.context(), &value, &ty)).transpose()
     }
 
     pub(super) async fn assert(&mut self, condition: Sql, message: Option<Sql>) -> Result<(), SqlError> {
-        if self.settings().changed("plpgsql.check_asserts").is_some() || self.holds(Some(condition)).await? {
+        if self.settings().changed("plpgsql.check_asserts").is_some() || self.is_true(Some(condition)).await? {
             return Ok(());
         }
+
         let message = if let Some(message) = message { self.text(message).await? } else { None };
         Err(SqlError::new(code::ASSERT_FAILURE, message.unwrap_or_else(|| "assertion failed".to_owned())))
     }
 
-    /// The error whose handler runs.
+    /// The error being handled.
     fn handled(&self, what: &str) -> Result<&SqlError, SqlError> {
         let outside = || {
             SqlError::new(
@@ -136,7 +131,7 @@ impl<'a> Interpreter<'a> {
             let error = is_stacked.then(|| self.handled("GET STACKED DIAGNOSTICS")).transpose()?;
             let text = match (&**item, error) {
                 ("row_count", None) => Some(self.row_count.to_string()),
-                ("pg_context", _) => Some(self.whereabouts()),
+                ("pg_context", _) => Some(self.error_context()),
                 ("returned_sqlstate", Some(error)) => Some(error.sqlstate().to_owned()),
                 ("message_text", Some(error)) => Some(error.message.clone()),
                 ("pg_exception_detail", Some(error)) => error.detail.clone(),
@@ -176,21 +171,22 @@ fn unrecognized(condition: &str) -> SqlError {
     SqlError::new(code::UNDEFINED_OBJECT, format!("unrecognized exception condition \"{condition}\""))
 }
 
-/// The first handler of a block that is for an error.
+/// The first handler of a block that matches an error.
 fn handler_for<'b>(block: &'b Block, error: &SqlError) -> Result<Option<&'b [Step]>, SqlError> {
     if error.retry != RetryScope::None || matches!(&error.code[..2], "08" | "40" | "57" | "58" | "XX") {
         return Ok(None);
     }
-    let own = error.sqlstate();
+
+    let actual = error.sqlstate();
     for (conditions, steps) in &block.handlers {
         for condition in conditions {
-            let is_for_it = if condition == "others" {
-                !matches!(own, code::ASSERT_FAILURE | code::QUERY_CANCELED)
+            let is_match = if condition == "others" {
+                !matches!(actual, code::ASSERT_FAILURE | code::QUERY_CANCELED)
             } else {
                 sqlstates_of(condition).next().ok_or_else(|| unrecognized(condition))?;
-                sqlstates_of(condition).any(|named| own.starts_with(named.strip_suffix("000").unwrap_or(named)))
+                sqlstates_of(condition).any(|named| actual.starts_with(named.strip_suffix("000").unwrap_or(named)))
             };
-            if is_for_it {
+            if is_match {
                 return Ok(Some(steps));
             }
         }

@@ -1,11 +1,12 @@
-//! The interpreter of PL/pgSQL: how a routine begins and returns, and what goes from one statement to another.
+//! The PL/pgSQL interpreter: entry, return and control flow.
 
 mod checks;
 mod errors;
 mod rows;
 
-pub(super) use checks::check_shadowing;
+pub(crate) use checks::check_shadowing;
 
+use futures::future::BoxFuture;
 use sql_bind::name_parts;
 use sql_bind::tree::RoutineCall;
 use sql_catalog::{RoutineDescriptor, RoutineType, RoutineVolatility};
@@ -17,39 +18,38 @@ use sql_parser::TypeSyntax;
 use sql_parser::plpgsql::{Action, Block, CASE_OPERAND, Declaration, Iteration, Program, Sql, Step};
 use sql_types::{Datum, Dimension, PgType, Type};
 
-use super::Boxed;
-use super::body::Body;
-use super::frame::Frame;
-use super::values::{check_structure, convert, fields_of_type, variable_type, void};
-use crate::session::Session;
+use crate::body::Body;
+use crate::frame::Frame;
+use crate::host::Host;
+use crate::values::{check_structure, convert, fields_of_type, variable_type, void};
 
-/// After so many steps others get their turn, and it is looked whether the statement was cancelled.
-const STEPS_PER_TURN: u64 = 128;
+/// Statement lists between yields, which let other tasks run and cancellation take effect.
+const STEPS_PER_YIELD: u64 = 128;
 
 /// One call of a routine.
-struct Interpreter<'a> {
-    session: &'a mut Session,
-    body: &'a Body,
+struct Interpreter<'a, H: Host> {
+    host: &'a mut H,
+    body: &'a Body<H::Plan>,
     program: &'a Program,
     /// None for DO.
     routine: Option<&'a RoutineDescriptor>,
     frame: Frame,
-    /// The type of what it returns, or of each value of that.
+    /// The result type, or the element type of a set.
     result: Type,
-    /// The variables that are its outputs.
+    /// The variables of the output parameters.
     outputs: Vec<usize>,
     /// The variable FOUND.
     found: usize,
     /// ROW_COUNT.
     row_count: u64,
     returned: KeptRows,
-    /// The errors whose handlers run, the innermost last.
+    /// The errors being handled, innermost last.
     handled: Vec<SqlError>,
-    /// The step at hand, which is the one that has failed while an error is on its way.
+    /// The current step. While an error propagates, the step that raised it.
     at: Option<&'a Step>,
 }
 
-/// How it goes on after a step.
+/// Where control goes after a step.
 #[derive(PartialEq)]
 enum Flow<'a> {
     Next,
@@ -58,95 +58,101 @@ enum Flow<'a> {
     Return,
 }
 
-impl Session {
-    pub(super) async fn run_inline(&mut self, body: &Body) -> Result<(), SqlError> {
-        Interpreter::new(self, body, None, PgType::Void.into())?.run().await.map(drop)
-    }
-
-    pub(super) async fn run_plpgsql_routine(
-        &mut self,
-        body: &Body,
-        call: &RoutineCall,
-        args: Vec<Datum>,
-    ) -> Result<KeptRows, SqlError> {
-        let (routine, mut args) = (&*call.routine, args.into_iter());
-        let mut interpreter = Interpreter::new(self, body, Some(routine), call.result.clone())?;
-        for (number, (parameter, ty)) in (1..).zip(routine.parameters.iter().zip(&call.types)) {
-            let value = if parameter.mode.is_input() { args.next().unwrap_or_default() } else { Datum::Null };
-            let variable = interpreter.frame.declare(Some(&routine.name), &parameter.name, ty.clone(), value);
-            interpreter.frame.name(variable, None, &format!("${number}"));
-            interpreter.outputs.extend(parameter.mode.is_output().then_some(variable));
-        }
-        interpreter.run().await
-    }
-
-    pub(super) async fn run_trigger(
-        &mut self,
-        body: &Body,
-        routine: &RoutineDescriptor,
-        call: TriggerCall,
-    ) -> Result<KeptRows, SqlError> {
-        let (catalog, table) = (self.catalog(), &call.table);
-        let (row, trigger) = (catalog.type_of(RoutineType::Row(table.id))?, &table.triggers[call.place]);
-        let schema = catalog.schema_by_id(table.schema_id).map_or("", |schema| &schema.name);
-        // What any other returns is not looked at.
-        let result = if trigger.is_before && trigger.is_for_each_row { row.clone() } else { PgType::Record.into() };
-        let arguments = trigger.arguments.iter().map(|text| Datum::from(&**text)).collect::<Vec<_>>();
-        let variables = [
-            ("new", row.clone(), call.new),
-            ("old", row, call.old),
-            ("tg_name", PgType::Name.into(), Datum::from(&*trigger.name)),
-            ("tg_when", PgType::Text.into(), trigger.timing().into()),
-            ("tg_level", PgType::Text.into(), trigger.level().into()),
-            ("tg_op", PgType::Text.into(), call.event.word().into()),
-            ("tg_relid", PgType::Oid.into(), Datum::Oid(table.id)),
-            ("tg_relname", PgType::Name.into(), Datum::from(&*table.name)),
-            ("tg_table_name", PgType::Name.into(), Datum::from(&*table.name)),
-            ("tg_table_schema", PgType::Name.into(), schema.into()),
-            ("tg_nargs", PgType::Int4.into(), Datum::Int4(arguments.len() as i32)),
-            ("tg_argv", PgType::TextArray.into(), counted_from_zero(arguments)?),
-        ];
-        let mut interpreter = Interpreter::new(self, body, Some(routine), result)?;
-        for (name, ty, value) in variables {
-            interpreter.frame.declare(Some(&routine.name), name, ty, value);
-        }
-        interpreter.run().await
-    }
+/// Executes a DO block.
+pub(crate) async fn run_inline<H: Host>(host: &mut H, body: &Body<H::Plan>) -> Result<(), SqlError> {
+    Interpreter::new(host, body, None, PgType::Void.into())?.run().await.map(drop)
 }
 
-/// TG_ARGV.
-fn counted_from_zero(texts: Vec<Datum>) -> Result<Datum, SqlError> {
+/// Executes a function or a procedure.
+pub(crate) async fn run_routine<H: Host>(
+    host: &mut H,
+    body: &Body<H::Plan>,
+    call: &RoutineCall,
+    args: Vec<Datum>,
+) -> Result<KeptRows, SqlError> {
+    let routine = &*call.routine;
+    let mut args = args.into_iter();
+    let mut interpreter = Interpreter::new(host, body, Some(routine), call.result.clone())?;
+    for (number, (parameter, ty)) in (1..).zip(routine.parameters.iter().zip(&call.types)) {
+        let value = if parameter.mode.is_input() { args.next().unwrap_or_default() } else { Datum::Null };
+        let variable = interpreter.frame.declare(Some(&routine.name), &parameter.name, ty.clone(), value);
+        interpreter.frame.name(variable, None, &format!("${number}"));
+        interpreter.outputs.extend(parameter.mode.is_output().then_some(variable));
+    }
+    interpreter.run().await
+}
+
+/// Executes a trigger function.
+pub(crate) async fn run_trigger<H: Host>(
+    host: &mut H,
+    body: &Body<H::Plan>,
+    routine: &RoutineDescriptor,
+    call: TriggerCall,
+) -> Result<KeptRows, SqlError> {
+    let catalog = host.context().catalog;
+    let table = &call.table;
+    let row = catalog.type_of(RoutineType::Row(table.id))?;
+    let trigger = &table.triggers[call.place];
+    let schema = catalog.schema_by_id(table.schema_id).map_or("", |schema| &schema.name);
+    // Only the result of a BEFORE ROW trigger is used.
+    let result = if trigger.is_before && trigger.is_for_each_row { row.clone() } else { PgType::Record.into() };
+    let arguments = trigger.arguments.iter().map(|text| Datum::from(&**text)).collect::<Vec<_>>();
+    let variables = [
+        ("new", row.clone(), call.new),
+        ("old", row, call.old),
+        ("tg_name", PgType::Name.into(), Datum::from(&*trigger.name)),
+        ("tg_when", PgType::Text.into(), trigger.timing().into()),
+        ("tg_level", PgType::Text.into(), trigger.level().into()),
+        ("tg_op", PgType::Text.into(), call.event.word().into()),
+        ("tg_relid", PgType::Oid.into(), Datum::Oid(table.id)),
+        ("tg_relname", PgType::Name.into(), Datum::from(&*table.name)),
+        ("tg_table_name", PgType::Name.into(), Datum::from(&*table.name)),
+        ("tg_table_schema", PgType::Name.into(), schema.into()),
+        ("tg_nargs", PgType::Int4.into(), Datum::Int4(arguments.len() as i32)),
+        ("tg_argv", PgType::TextArray.into(), trigger_arguments(arguments)?),
+    ];
+
+    let mut interpreter = Interpreter::new(host, body, Some(routine), result)?;
+    for (name, ty, value) in variables {
+        interpreter.frame.declare(Some(&routine.name), name, ty, value);
+    }
+    interpreter.run().await
+}
+
+/// Builds TG_ARGV, whose lower bound is zero.
+fn trigger_arguments(texts: Vec<Datum>) -> Result<Datum, SqlError> {
     if texts.is_empty() {
         return Ok(Datum::Null);
     }
+
     let dimension = Dimension { lower: 0, length: texts.len() as i32 };
     Datum::shaped_array(PgType::Text, texts, &[dimension])
 }
 
-impl<'a> Interpreter<'a> {
+impl<'a, H: Host> Interpreter<'a, H> {
     fn new(
-        session: &'a mut Session,
-        body: &'a Body,
+        host: &'a mut H,
+        body: &'a Body<H::Plan>,
         routine: Option<&'a RoutineDescriptor>,
         result: Type,
     ) -> Result<Self, SqlError> {
         let program = body.program.as_ref().ok_or_else(|| SqlError::internal("a body is not in PL/pgSQL"))?;
-        let mut frame = Frame::new(checks::name_conflict(program, &session.settings.base().settings));
-        let returned = KeptRows::new(&session.memory);
+        let mut frame = Frame::new(checks::name_conflict(program, &host.state().session.settings));
+        let returned = KeptRows::new(host.state().memory);
         let found = frame.declare(routine.map(|routine| &*routine.name), "found", PgType::Bool, Datum::Bool(false));
-        let (outputs, handled) = (Vec::new(), Vec::new());
+
         Ok(Interpreter {
-            session,
+            host,
             body,
             program,
             routine,
             frame,
             result,
-            outputs,
+            outputs: Vec::new(),
             found,
             row_count: 0,
             returned,
-            handled,
+            handled: Vec::new(),
             at: None,
         })
     }
@@ -163,7 +169,7 @@ impl<'a> Interpreter<'a> {
         let ended = self.block(&self.program.block).await;
         match ended.and_then(|flow| self.finish(flow == Flow::Return)) {
             Ok(()) => Ok(self.returned),
-            Err(error) => Err(error.context(self.whereabouts())),
+            Err(error) => Err(error.context(self.error_context())),
         }
     }
 
@@ -172,6 +178,7 @@ impl<'a> Interpreter<'a> {
         if self.returns_set() || !self.returned.rows().is_empty() {
             return Ok(());
         }
+
         let value = match self.result.base {
             _ if !self.outputs.is_empty() => self.value_of_outputs()?,
             PgType::Void => void(),
@@ -196,11 +203,11 @@ impl<'a> Interpreter<'a> {
         }
     }
 
-    /// Where it stands, as the context of an error says it.
-    fn whereabouts(&self) -> String {
+    /// The current position, for the CONTEXT of an error.
+    fn error_context(&self) -> String {
         let name = self
             .routine
-            .map_or_else(|| "inline_code_block".to_owned(), |routine| self.session.names().routine_signature(routine));
+            .map_or_else(|| "inline_code_block".to_owned(), |routine| self.host.context().routine_signature(routine));
         let step = self.at.map(|step| format!(" line {} at {}", step.line, step.action.name()));
         format!("PL/pgSQL function {name}{}", step.unwrap_or_default())
     }
@@ -210,11 +217,13 @@ impl<'a> Interpreter<'a> {
         for (name, declaration) in &block.declarations {
             self.declare(block.label.as_deref(), name, declaration).await?;
         }
+
         let flow = if block.handlers.is_empty() {
             self.steps(&block.steps).await?
         } else {
-            Box::pin(self.guarded(block)).await?
+            Box::pin(self.run_with_handlers(block)).await?
         };
+
         self.frame.truncate(extent);
         Ok(if block.label.is_some() && flow == Flow::Leave(true, block.label.as_ref()) { Flow::Next } else { flow })
     }
@@ -238,10 +247,12 @@ impl<'a> Interpreter<'a> {
                 format!("variable \"{name}\" has pseudo-type {}", ty.base),
             ));
         }
+
         let first = match default {
             Some(default) => self.value(default).await?,
             None => (Datum::Null, PgType::Unknown.into()),
         };
+
         let variable = self.frame.declare(label, name, ty, Datum::Null);
         self.frame.restrict(variable, false, is_not_null);
         self.assign(&self.frame.whole(variable), first)?;
@@ -249,27 +260,28 @@ impl<'a> Interpreter<'a> {
         Ok(())
     }
 
-    fn declared_type(&self, written: &TypeSyntax) -> Result<Type, SqlError> {
-        let names = self.session.names();
-        if let TypeSyntax::TypeOf(name) = written
-            && let Ok(place) = self.frame.find(&names, &name_parts(name)?)
+    fn declared_type(&self, syntax: &TypeSyntax) -> Result<Type, SqlError> {
+        let context = self.host.context();
+        if let TypeSyntax::TypeOf(name) = syntax
+            && let Ok(place) = self.frame.find(&context, &name_parts(name)?)
         {
             return Ok(place.ty);
         }
-        let (ty, typmod) = variable_type(&names, written)?;
-        names.catalog.type_of(ty).map(|ty| Type { typmod: if typmod < 0 { ty.typmod } else { typmod }, ..ty })
+
+        let (ty, typmod) = variable_type(&context, syntax)?;
+        context.catalog.type_of(ty).map(|ty| Type { typmod: if typmod < 0 { ty.typmod } else { typmod }, ..ty })
     }
 
-    fn steps<'s>(&'s mut self, steps: &'a [Step]) -> Boxed<'s, Flow<'a>> {
+    fn steps<'s>(&'s mut self, steps: &'a [Step]) -> BoxFuture<'s, Result<Flow<'a>, SqlError>> {
         Box::pin(level_async(Box::pin(async move {
-            self.session.calls.steps += 1;
-            if self.session.calls.steps.is_multiple_of(STEPS_PER_TURN) {
+            self.host.call_stack().steps += 1;
+            if self.host.call_stack().steps.is_multiple_of(STEPS_PER_YIELD) {
                 tokio::task::yield_now().await;
             }
             for step in steps {
-                let around = self.at.replace(step);
+                let outer_step = self.at.replace(step);
                 let flow = self.step(&step.action).await?;
-                self.at = around;
+                self.at = outer_step;
                 if flow != Flow::Next {
                     return Ok(flow);
                 }
@@ -291,15 +303,15 @@ impl<'a> Interpreter<'a> {
                 return Ok(flow);
             }
             Action::Leave { is_exit, label, condition } => {
-                return Ok(if self.holds(*condition).await? {
+                return Ok(if self.is_true(*condition).await? {
                     Flow::Leave(*is_exit, label.as_ref())
                 } else {
                     Flow::Next
                 });
             }
             Action::Return(None) => return Ok(Flow::Return),
-            Action::Return(Some(value)) => return self.give(Some(*value), false).await.map(|()| Flow::Return),
-            Action::ReturnNext(value) => self.give(*value, true).await?,
+            Action::Return(Some(value)) => return self.return_value(Some(*value), false).await.map(|()| Flow::Return),
+            Action::ReturnNext(value) => self.return_value(*value, true).await?,
             Action::ReturnQuery(source) => self.return_query(source).await?,
             Action::Assign { target, subscripts, value } => self.assignment(target, subscripts, *value).await?,
             Action::Perform(query) => self.perform(*query).await?,
@@ -313,7 +325,7 @@ impl<'a> Interpreter<'a> {
     }
 
     /// RETURN with a value, or RETURN NEXT.
-    async fn give(&mut self, value: Option<Sql>, is_next: bool) -> Result<(), SqlError> {
+    async fn return_value(&mut self, value: Option<Sql>, is_next: bool) -> Result<(), SqlError> {
         let refuse = |message: &str| Err(SqlError::new(code::DATATYPE_MISMATCH, message));
         let value = match value {
             _ if is_next && !self.returns_set() => return refuse("cannot use RETURN NEXT in a non-SETOF function"),
@@ -329,16 +341,18 @@ impl<'a> Interpreter<'a> {
             None if self.outputs.is_empty() => return Err(SqlError::syntax("RETURN NEXT must have a parameter")),
             None => self.value_of_outputs()?,
             Some(value) => {
-                let ((value, ty), names) = (self.value(value).await?, self.session.names());
-                if fields_of_type(&names, &self.result).is_some() && !matches!(value, Datum::Null | Datum::Record(_)) {
+                let (value, ty) = self.value(value).await?;
+                let context = self.host.context();
+                if fields_of_type(&context, &self.result).is_some() && !matches!(value, Datum::Null | Datum::Record(_))
+                {
                     return refuse("cannot return non-composite value from function returning composite type");
                 }
                 if let Datum::Record(row) = &value
                     && self.result.base.is_row()
                 {
-                    check_structure(&names, &row.fields, &row.values, &self.result)?;
+                    check_structure(&context, &row.fields, &row.values, &self.result)?;
                 }
-                convert(&names, value, &ty, &self.result)?
+                convert(&context, value, &ty, &self.result)?
             }
         };
         self.returned.push(vec![value])
@@ -355,12 +369,14 @@ impl<'a> Interpreter<'a> {
             let (value, ty) = self.value(operand).await?;
             self.frame.declare(None, CASE_OPERAND, ty, value);
         }
+
         for (condition, steps) in branches {
-            if self.holds(Some(*condition)).await? {
+            if self.is_true(Some(*condition)).await? {
                 chosen = Some(steps);
                 break;
             }
         }
+
         self.frame.truncate(extent);
         let missing =
             || SqlError::new(code::CASE_NOT_FOUND, "case not found").hint("CASE statement is missing ELSE part.");
@@ -373,14 +389,15 @@ impl<'a> Interpreter<'a> {
         iteration: &'a Iteration,
         steps: &'a [Step],
     ) -> Result<Flow<'a>, SqlError> {
-        let (mut rounds, mut has_run) = (self.rounds(label, iteration).await?, false);
+        let mut state = self.start_loop(label, iteration).await?;
+        let mut has_run = false;
         let flow = loop {
-            if !self.next_round(&mut rounds).await? {
+            if !self.next_iteration(&mut state).await? {
                 break Flow::Next;
             }
             has_run = true;
             match self.steps(steps).await? {
-                Flow::Leave(is_exit, own) if own.is_none() || own == label => {
+                Flow::Leave(is_exit, target) if target.is_none() || target == label => {
                     if is_exit {
                         break Flow::Next;
                     }

@@ -7,7 +7,8 @@ use sql_parser::plpgsql::{Action, Block, Iteration, NameConflict, Program, Step}
 use sql_types::{Datum, Type};
 
 use super::Interpreter;
-use crate::session::routine::values::text_of;
+use crate::host::Host;
+use crate::values::text_of;
 
 const ERRORS: &str = "plpgsql.extra_errors";
 const WARNINGS: &str = "plpgsql.extra_warnings";
@@ -28,7 +29,7 @@ fn enabled_by(settings: &Settings, check: &str) -> Option<&'static str> {
 }
 
 /// The `shadowed_variables` check of a new routine. Returns its warnings.
-pub(in crate::session::routine) fn check_shadowing(
+pub(crate) fn check_shadowing(
     program: &Program,
     routine: &RoutineDescriptor,
     settings: &Settings,
@@ -55,6 +56,7 @@ impl<'a> Shadowing<'a> {
             }
             self.visible.push(name);
         }
+
         self.steps(&block.steps);
         block.handlers.iter().for_each(|(_, steps)| self.steps(steps));
     }
@@ -80,9 +82,9 @@ impl<'a> Shadowing<'a> {
     }
 }
 
-impl Interpreter<'_> {
+impl<H: Host> Interpreter<'_, H> {
     pub(super) fn settings(&self) -> &Settings {
-        &self.session.settings.base().settings
+        &self.host.state().session.settings
     }
 
     pub(super) fn is_checked(&self, check: &str) -> bool {
@@ -93,7 +95,7 @@ impl Interpreter<'_> {
     pub(super) fn report(&mut self, check: &str, error: SqlError) -> Result<(), SqlError> {
         match enabled_by(self.settings(), check) {
             Some(ERRORS) => return Err(error),
-            Some(_) => self.session.warning(error),
+            Some(_) => self.host.send_notice("WARNING", error)?,
             None => {}
         }
         Ok(())
@@ -104,6 +106,7 @@ impl Interpreter<'_> {
         if sources == targets {
             return Ok(());
         }
+
         let message = "number of source and target fields in assignment does not match";
         self.report("strict_multi_assignment", SqlError::new(code::DATATYPE_MISMATCH, message))
     }
@@ -114,15 +117,16 @@ impl Interpreter<'_> {
             0 => SqlError::new(code::NO_DATA_FOUND, "query returned no rows"),
             _ => SqlError::new(code::TOO_MANY_ROWS, "query returned more than one row"),
         };
+
         let by_setting = self.settings().changed("plpgsql.print_strict_params").is_some();
         if parameters.is_empty() || !self.program.prints_strict_params.unwrap_or(by_setting) {
             return error;
         }
 
-        let names = self.session.names();
+        let context = self.host.context();
         let shown = parameters.iter().map(|(name, value, ty)| match value {
             Datum::Null => Ok(format!("{name} = NULL")),
-            _ => text_of(&names, value, ty).map(|text| format!("{name} = '{}'", text.replace('\'', "''"))),
+            _ => text_of(&context, value, ty).map(|text| format!("{name} = '{}'", text.replace('\'', "''"))),
         });
         match shown.collect::<std::result::Result<Vec<_>, SqlError>>() {
             Ok(shown) => error.detail(format!("parameters: {}", shown.join(", "))),

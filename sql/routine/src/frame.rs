@@ -1,5 +1,6 @@
-//! The variables of a routine that runs. Those of a block lie behind those of the blocks around it, so each has the same place whenever a
-//! statement is reached, and plans can be kept.
+//! The variables of a running routine.
+//!
+//! Variables form a stack, so each has the same index whenever a statement is reached, and plans can be cached.
 
 use sql_bind::{VariableName, Variables};
 use sql_catalog::pg_catalog::Context;
@@ -8,9 +9,9 @@ use sql_error::{SqlError, code};
 use sql_parser::plpgsql::NameConflict;
 use sql_types::{Datum, PgType, Type};
 
-use super::values::{convert, fields_of_type};
+use crate::values::{convert, fields_of_type};
 
-pub(super) struct Frame {
+pub(crate) struct Frame {
     pub variables: Variables,
     slots: Vec<Slot>,
 }
@@ -20,18 +21,18 @@ struct Slot {
     value: Datum,
     is_constant: bool,
     is_not_null: bool,
-    /// It takes the fields of whatever row it is given.
+    /// Declared as `record`, so its type follows the assigned row.
     is_record: bool,
-    /// What a large value takes.
+    /// The memory reservation of a large value.
     hold: Option<Hold>,
 }
 
 /// A variable, or a field within it.
-pub(super) struct Place {
+pub(crate) struct Place {
     variable: usize,
-    /// The place of each field in its row, from the outermost.
+    /// The path of field indexes, outermost first.
     fields: Vec<usize>,
-    /// The type of what is there.
+    /// The type of the variable or field.
     pub ty: Type,
 }
 
@@ -48,29 +49,29 @@ impl Frame {
         self.slots.len() - 1
     }
 
-    /// Gives a variable one more name, within what has this label.
+    /// Adds a name for a variable, qualified by the label of its block.
     pub fn name(&mut self, variable: usize, label: Option<&str>, name: &str) {
         self.variables.names.push(VariableName { label: label.map(str::to_owned), name: name.to_owned(), variable });
     }
 
-    /// The two at once.
+    /// Adds a named variable.
     pub fn declare(&mut self, label: Option<&str>, name: &str, ty: impl Into<Type>, value: Datum) -> usize {
         let variable = self.add(ty.into(), value);
         self.name(variable, label, name);
         variable
     }
 
-    /// From now on a variable is CONSTANT, or NOT NULL.
+    /// Marks a variable as CONSTANT or NOT NULL.
     pub fn restrict(&mut self, variable: usize, is_constant: bool, is_not_null: bool) {
         (self.slots[variable].is_constant, self.slots[variable].is_not_null) = (is_constant, is_not_null);
     }
 
-    /// How many variables and names there are, for [`Frame::truncate`].
+    /// The numbers of variables and names, for [`Frame::truncate`].
     pub fn extent(&self) -> (usize, usize) {
         (self.slots.len(), self.variables.names.len())
     }
 
-    /// Forgets those that were declared since.
+    /// Removes the variables and names declared since [`Frame::extent`].
     pub fn truncate(&mut self, (variables, names): (usize, usize)) {
         self.slots.truncate(variables);
         self.variables.types.truncate(variables);
@@ -91,7 +92,7 @@ impl Frame {
         (0..self.slots.len()).filter(|variable| variables.contains(variable)).filter_map(named).collect()
     }
 
-    /// Gives a variable a value that is of its type, and small.
+    /// Sets a variable without conversion or memory accounting.
     pub fn set(&mut self, variable: usize, value: Datum) {
         self.slots[variable].value = value;
     }
@@ -103,16 +104,17 @@ impl Frame {
         Place { variable, fields: Vec::new(), ty }
     }
 
-    /// What the parts of a name lead to.
-    pub fn find(&self, names: &Context, parts: &[String]) -> Result<Place, SqlError> {
+    /// Resolves a qualified name to a variable or field.
+    pub fn find(&self, context: &Context, parts: &[String]) -> Result<Place, SqlError> {
         let unknown = || SqlError::syntax(format!("\"{}\" is not a known variable", parts.join(".")));
         let (variable, path) = VariableName::find(&self.variables.names, parts).ok_or_else(unknown)?;
         if path.is_empty() {
             return Ok(self.whole(variable));
         }
+
         let mut place = Place { variable, fields: Vec::new(), ty: self.variables.types[variable].clone() };
         for name in path {
-            let fields = fields_of_type(names, &place.ty).ok_or_else(|| match place.ty.base {
+            let fields = fields_of_type(context, &place.ty).ok_or_else(|| match place.ty.base {
                 PgType::Record => SqlError::new(
                     code::OBJECT_NOT_IN_PREREQUISITE_STATE,
                     format!("record \"{}\" is not assigned yet", parts[0]),
@@ -128,7 +130,7 @@ impl Frame {
         Ok(place)
     }
 
-    /// What is in a place.
+    /// The value of a variable or field.
     pub fn read(&self, place: &Place) -> Datum {
         let found = place.fields.iter().try_fold(self.value(place.variable), |row, at| {
             if let Datum::Record(row) = row { row.values.get(*at) } else { None }
@@ -136,15 +138,16 @@ impl Frame {
         found.cloned().unwrap_or_default()
     }
 
-    /// Puts a value of any type in a place.
+    /// Converts a value and assigns it to a variable or field.
     pub fn assign(
         &mut self,
-        names: &Context,
+        context: &Context,
         memory: &ClientMemory,
         place: &Place,
         (value, from): (Datum, &Type),
     ) -> Result<(), SqlError> {
-        let (value, slot) = (convert(names, value, from, &place.ty)?, &mut self.slots[place.variable]);
+        let value = convert(context, value, from, &place.ty)?;
+        let slot = &mut self.slots[place.variable];
         let name =
             || self.variables.names.iter().find(|name| name.variable == place.variable).map_or("", |name| &name.name);
         if slot.is_constant {
@@ -157,6 +160,7 @@ impl Frame {
             let message = format!("null value cannot be assigned to variable \"{}\" declared NOT NULL", name());
             return Err(SqlError::new(code::NULL_VALUE_NOT_ALLOWED, message));
         }
+
         let bytes = value.heap_bytes() + if place.fields.is_empty() { 0 } else { slot.value.heap_bytes() };
         slot.hold = None;
         slot.hold = (bytes > PIECE_BYTES).then(|| memory.hold(bytes)).transpose()?;
@@ -164,7 +168,7 @@ impl Frame {
         if slot.is_record && place.fields.is_empty() {
             *ty = type_of_row(&value);
         }
-        put_within(names, &mut slot.value, ty, &place.fields, value)
+        set_field(context, &mut slot.value, ty, &place.fields, value)
     }
 }
 
@@ -172,15 +176,16 @@ fn type_of_row(value: &Datum) -> Type {
     if let Datum::Record(row) = value { Type::record(row.fields.clone()) } else { PgType::Record.into() }
 }
 
-/// Replaces a value, or the field that a path leads to within it. A row that is NULL becomes one of NULLs first.
-fn put_within(names: &Context, whole: &mut Datum, ty: &Type, path: &[usize], value: Datum) -> Result<(), SqlError> {
-    let (Some((at, rest)), Some(fields)) = (path.split_first(), fields_of_type(names, ty)) else {
+/// Replaces a value, or its field at `path`. A NULL row first becomes a row of NULLs.
+fn set_field(context: &Context, whole: &mut Datum, ty: &Type, path: &[usize], value: Datum) -> Result<(), SqlError> {
+    let (Some((at, rest)), Some(fields)) = (path.split_first(), fields_of_type(context, ty)) else {
         *whole = value;
         return Ok(());
     };
+
     let mut values = if let Datum::Record(row) = std::mem::take(whole) { row.values } else { Vec::new() };
     values.resize(fields.len(), Datum::Null);
-    put_within(names, &mut values[*at], &fields[*at].ty, rest, value)?;
+    set_field(context, &mut values[*at], &fields[*at].ty, rest, value)?;
     *whole = Datum::record(fields, values)?;
     Ok(())
 }

@@ -1,0 +1,59 @@
+//! A routine's parsed body, and the cached plans of its statements.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use sql_catalog::Language;
+use sql_context::Column;
+use sql_context::memory::{ClientMemory, Hold};
+use sql_error::SqlError;
+use sql_parser::plpgsql::Program;
+use sql_parser::{Statement, parse, parse_plpgsql};
+use sql_types::Type;
+
+/// Estimated size of syntax trees and plans, per byte of source text.
+pub(crate) const BYTES_PER_SOURCE_BYTE: usize = 100;
+
+/// A host's plan of a statement, with the properties that routines need.
+pub struct StatementPlan<P> {
+    /// The plan itself.
+    pub executable: P,
+    /// For each parameter, the variable that supplies it and that variable's type when the plan was made.
+    pub variables: Vec<(usize, Type)>,
+    /// For CALL, the variable that receives each output.
+    pub call_targets: Option<Vec<Option<usize>>>,
+    /// The result columns of a query or a RETURNING clause.
+    pub columns: Option<Arc<[Column]>>,
+    /// The IDs of the tables that the statement uses.
+    pub tables: Vec<u32>,
+    /// The name of the command, if it writes or locks.
+    pub write_command: Option<String>,
+    /// Whether it may change rows, even indirectly.
+    pub may_write: bool,
+}
+
+pub(crate) struct Body<P> {
+    /// `None` for a routine in SQL.
+    pub program: Option<Program>,
+    pub statements: Vec<Statement>,
+    /// One slot per statement, filled when the statement is first reached.
+    pub plans: Mutex<Vec<Option<Arc<StatementPlan<P>>>>>,
+    _hold: Hold,
+}
+
+impl<P> Body<P> {
+    pub fn parse(language: Language, text: &str, memory: &ClientMemory) -> Result<Self, SqlError> {
+        let hold = memory.hold(text.len() * BYTES_PER_SOURCE_BYTE)?;
+        let (program, statements) = match language {
+            Language::Sql => (None, parse_statements(text)?),
+            Language::Plpgsql => parse_plpgsql(text).map(|(program, statements)| (Some(program), statements))?,
+        };
+
+        Ok(Body { program, plans: Mutex::new(vec![None; statements.len()]), statements, _hold: hold })
+    }
+}
+
+/// The non-empty statements of a text.
+pub(crate) fn parse_statements(text: &str) -> Result<Vec<Statement>, SqlError> {
+    Ok(parse(text).map_err(SqlError::without_position)?.into_iter().filter(|statement| !statement.is_empty()).collect())
+}

@@ -1,0 +1,124 @@
+//! The routines that a session is executing, and its cache of parsed bodies.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use sql_bind::Variables;
+use sql_catalog::{RoutineDescriptor, Table};
+use sql_context::memory::ClientMemory;
+use sql_error::{SqlError, code};
+use sql_parser::Statement;
+
+use crate::body::Body;
+
+/// Limit on nested routine calls.
+const DEPTH_MAX: usize = 128;
+/// Limit on the cached bodies of a session.
+const BODIES_MAX: usize = 256;
+
+/// A session's routine state. `P` is the host's plan type.
+pub struct CallStack<P> {
+    pub(crate) depth: usize,
+    /// The tables of the statements that are waiting for a routine.
+    pub(crate) tables_in_use: Vec<u32>,
+    /// The subset that is being altered.
+    pub(crate) altered_tables: Vec<u32>,
+    /// The number of writing statements that routines have executed.
+    pub(crate) writes: u64,
+    /// The number of PL/pgSQL statement lists executed.
+    pub(crate) steps: u64,
+    /// The text of the statement that was planned last, and the variables in its scope.
+    variables: Option<(Arc<str>, Arc<Variables>)>,
+    /// Keyed by the routine's OID and, for a trigger, the table's.
+    bodies: BTreeMap<(u32, Option<u32>), (Arc<RoutineDescriptor>, Arc<Body<P>>)>,
+}
+
+impl<P> Default for CallStack<P> {
+    fn default() -> Self {
+        CallStack {
+            depth: 0,
+            tables_in_use: Vec::new(),
+            altered_tables: Vec::new(),
+            writes: 0,
+            steps: 0,
+            variables: None,
+            bodies: BTreeMap::new(),
+        }
+    }
+}
+
+impl<P> CallStack<P> {
+    /// Whether the current statement is within a routine.
+    pub fn is_within(&self) -> bool {
+        self.depth > 0
+    }
+
+    /// Records the variables in scope of a statement. A utility statement needs them again to plan its query.
+    pub fn set_variables(&mut self, statement: &Statement, variables: &Variables) {
+        self.variables = Some((statement.text.clone(), Arc::new(variables.clone())));
+    }
+
+    /// The variables in scope of a routine's statement, or of a part of it.
+    pub fn variables_of(&self, statement: &Statement) -> Option<Arc<Variables>> {
+        let (text, variables) = self.variables.as_ref()?;
+        Arc::ptr_eq(text, &statement.text).then(|| variables.clone())
+    }
+
+    /// Checks that a table may be altered.
+    ///
+    /// # Errors
+    /// 55006 if an enclosing statement uses it.
+    pub fn refuse_if_in_use(&self, table: &Table) -> Result<(), SqlError> {
+        if !self.tables_in_use.contains(&table.id) {
+            return Ok(());
+        }
+
+        let message =
+            format!("cannot alter \"{}\" because it is being used by active queries in this session", table.name);
+        Err(SqlError::new(code::OBJECT_IN_USE, message))
+    }
+
+    /// Empties the stack after the outermost statement has failed, possibly by cancellation in the middle of a call.
+    pub fn abandon(&mut self) {
+        self.depth = 0;
+        self.variables = None;
+        self.tables_in_use.clear();
+        self.altered_tables.clear();
+    }
+
+    pub(crate) fn push(&mut self) -> Result<(), SqlError> {
+        if self.depth >= DEPTH_MAX {
+            return Err(SqlError::new(code::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
+                .hint(format!("Routines may call each other {DEPTH_MAX} levels deep.")));
+        }
+
+        self.depth += 1;
+        Ok(())
+    }
+
+    pub(crate) fn pop(&mut self) {
+        self.depth -= 1;
+    }
+
+    /// The parsed body of a routine. A trigger function has one per table, since its plans depend on the row type.
+    pub(crate) fn body(
+        &mut self,
+        routine: &Arc<RoutineDescriptor>,
+        table_id: Option<u32>,
+        memory: &ClientMemory,
+    ) -> Result<Arc<Body<P>>, SqlError> {
+        let key = (routine.id, table_id);
+        if let Some((cached, body)) = self.bodies.get(&key)
+            && (Arc::ptr_eq(cached, routine) || cached == routine)
+        {
+            return Ok(body.clone());
+        }
+
+        if self.bodies.len() >= BODIES_MAX {
+            self.bodies.clear();
+        }
+        let body = Arc::new(Body::parse(routine.language, &routine.body, memory)?);
+        self.bodies.insert(key, (routine.clone(), body.clone()));
+        Ok(body)
+    }
+}

@@ -1,0 +1,100 @@
+//! The interface between routines and the session in which they run.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use sql_bind::Variables;
+use sql_catalog::RoutineDescriptor;
+use sql_catalog::pg_catalog::Context;
+use sql_context::memory::ClientMemory;
+use sql_context::{SessionBase, User};
+use sql_error::SqlError;
+use sql_execute::{RowStream, SuspendedQuery};
+use sql_parser::Statement;
+use sql_types::Datum;
+use txn::Transaction;
+
+use crate::body::StatementPlan;
+use crate::call_stack::CallStack;
+use crate::result::{Fetch, StatementResult};
+
+/// Plans and executes the statements of routines, and owns the transaction and the settings.
+#[async_trait]
+pub trait Host: Send + Sync + 'static {
+    /// An executable statement.
+    type Plan: Send + Sync;
+    /// The session state that an exception handler restores.
+    type Mark: Send + Sync;
+    /// The role and settings that [`Host::leave`] restores.
+    type SavedSettings: Send;
+
+    /// The running routines.
+    fn call_stack(&mut self) -> &mut CallStack<Self::Plan>;
+
+    /// Read-only session state.
+    fn state(&self) -> HostState<'_>;
+
+    /// The current catalog and settings, for resolving names and converting values.
+    fn context(&self) -> Context;
+
+    /// Queues a message for the client, subject to `client_min_messages`. Fails with 53200 if too many are queued.
+    fn send_notice(&mut self, severity: &'static str, notice: SqlError) -> Result<(), SqlError>;
+
+    /// Applies the pending calls of `set_config`. Fails as SET would.
+    fn apply_set_config(&mut self) -> Result<(), SqlError>;
+
+    /// Switches to the role and settings of a scope. A rollback also ends the scope.
+    fn enter(&mut self, scope: Scope<'_>) -> Result<Self::SavedSettings, SqlError>;
+
+    /// Ends the innermost scope.
+    fn leave(&mut self, saved: Self::SavedSettings);
+
+    /// Plans a statement that can refer to `variables`. Returns `cached` if that plan is still valid.
+    async fn plan_nested(
+        &mut self,
+        statement: &Statement,
+        variables: &Variables,
+        cached: Option<Arc<StatementPlan<Self::Plan>>>,
+    ) -> Result<Arc<StatementPlan<Self::Plan>>, SqlError>;
+
+    /// Executes a statement within the current one. In a volatile routine it sees all earlier writes.
+    async fn execute_nested(
+        &mut self,
+        plan: &StatementPlan<Self::Plan>,
+        statement: &Statement,
+        params: Arc<[Datum]>,
+        is_volatile: bool,
+        fetch: Fetch,
+    ) -> Result<StatementResult, SqlError>;
+
+    /// Computes up to `count` more rows of a query that [`Fetch::Batch`] suspended.
+    async fn fetch_more(&mut self, query: SuspendedQuery, count: usize) -> Result<RowStream, SqlError>;
+
+    /// Records the session state at the start of a block that has exception handlers.
+    async fn begin_subtransaction(&mut self) -> Result<(Arc<Transaction>, Self::Mark), SqlError>;
+
+    /// Restores that state, after the caller has undone the block's writes. Returns `cause` as a client would see it.
+    async fn abort_subtransaction(&mut self, mark: &Self::Mark, cause: SqlError) -> Result<SqlError, SqlError>;
+}
+
+/// The session state that routines read.
+pub struct HostState<'a> {
+    /// The current roles and settings.
+    pub session: &'a SessionBase,
+    /// Changes whenever a setting does.
+    pub settings_version: u64,
+    /// The account for variables, results and cached plans.
+    pub memory: &'a ClientMemory,
+    /// The open transaction.
+    pub transaction: Option<&'a Arc<Transaction>>,
+    /// Whether the client has sent BEGIN.
+    pub is_in_block: bool,
+}
+
+/// A reason to run with another role or other settings.
+pub enum Scope<'a> {
+    /// A routine with SECURITY DEFINER or SET clauses.
+    Routine(&'a Arc<RoutineDescriptor>),
+    /// A referential action, which runs as this table owner.
+    ReferentialAction(User),
+}

@@ -1,0 +1,160 @@
+//! Serves the routine calls of a running statement.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use sql_catalog::{Language, Privileges, RoutineDescriptor};
+use sql_context::User;
+use sql_error::stack::level_async;
+use sql_error::{SqlError, code};
+use sql_execute::dml::error_detail::for_caller;
+use sql_execute::routines::{Invocation, Routines};
+use sql_execute::{KeptRows, Running};
+
+use crate::body::Body;
+use crate::host::{Host, Scope};
+use crate::validate::check_strings;
+use crate::{plpgsql, sql_function};
+
+/// Runs a statement's `work` on `tables`, and executes the routines that it calls through `routines`.
+///
+/// # Errors
+/// The first error of the work or of a routine.
+pub async fn serve<H: Host, T>(
+    host: &mut H,
+    routines: Option<Arc<Routines>>,
+    tables: &[u32],
+    mut work: impl Future<Output = Result<T, SqlError>> + Unpin,
+) -> Result<T, SqlError> {
+    let Some(routines) = routines else { return work.await };
+    loop {
+        let (invocation, owner, reply) = tokio::select! {
+            biased;
+            done = &mut work => return done,
+            next = routines.next() => next,
+        };
+
+        let settings_version = host.state().settings_version;
+        let writes = host.call_stack().writes;
+        let outer_tables = host.call_stack().tables_in_use.len();
+
+        host.call_stack().tables_in_use.extend(tables);
+        let values = invoke_as(host, invocation, owner).await;
+        host.call_stack().tables_in_use.truncate(outer_tables);
+
+        if host.call_stack().writes != writes {
+            routines.note_writes();
+        }
+        if host.state().settings_version != settings_version {
+            routines.changed_view.publish(host.context().session);
+        }
+
+        // The statement may no longer be waiting.
+        let _ = reply.send(Ok(values?));
+    }
+}
+
+/// Like [`serve`], for work on the rows of a table that is being altered.
+///
+/// # Errors
+/// Also 55006 if a routine uses that table.
+pub async fn serve_alteration<H: Host>(
+    host: &mut H,
+    running: &Running,
+    table: u32,
+    work: impl Future<Output = Result<(), SqlError>> + Unpin,
+) -> Result<(), SqlError> {
+    host.call_stack().altered_tables.push(table);
+    let result = serve(host, running.routines.clone(), &[table], work).await;
+    host.call_stack().altered_tables.pop();
+    result
+}
+
+/// Executes the body of a DO statement.
+pub fn run_do<'a, H: Host>(host: &'a mut H, text: &'a str) -> BoxFuture<'a, Result<(), SqlError>> {
+    Box::pin(async move {
+        check_strings(host.state().session, text)?;
+        let body = Body::parse(Language::Plpgsql, text, host.state().memory)?;
+
+        host.call_stack().push()?;
+        let result = plpgsql::run_inline(host, &body).await;
+        host.call_stack().pop();
+        result
+    })
+}
+
+/// Executes a routine, as the `owner` of a table if a referential action calls it.
+async fn invoke_as<H: Host>(host: &mut H, invocation: Invocation, owner: Option<User>) -> Result<KeptRows, SqlError> {
+    let Some(owner) = owner.filter(|owner| host.state().session.users.referential_owner() != Some(owner)) else {
+        return invoke(host, invocation).await;
+    };
+
+    host.apply_set_config()?;
+    let saved = host.enter(Scope::ReferentialAction(owner))?;
+    let values = invoke(host, invocation).await;
+    host.leave(saved);
+    values.map_err(|error| redact(host, error))
+}
+
+fn invoke<H: Host>(host: &mut H, invocation: Invocation) -> BoxFuture<'_, Result<KeptRows, SqlError>> {
+    Box::pin(level_async(Box::pin(async move {
+        let memory = host.state().memory.clone();
+        let catalog = host.context().catalog;
+        let (routine, table_id) = match &invocation {
+            Invocation::Settings => return host.apply_set_config().map(|()| KeptRows::new(&memory)),
+            Invocation::Routine(call, _) => {
+                catalog.enabled_in(host.state().session).require(call.routine.securable(), Privileges::EXECUTE)?;
+                (call.routine.clone(), None)
+            }
+            Invocation::Trigger(call) => {
+                let dropped = || SqlError::new(code::UNDEFINED_FUNCTION, "the function of a trigger was dropped");
+                let routine = catalog.routine(call.table.triggers[call.place].function).ok_or_else(dropped)?;
+                (routine.clone(), Some(call.table.id))
+            }
+        };
+
+        let body = host.call_stack().body(&routine, table_id, &memory)?;
+        host.apply_set_config()?;
+
+        host.call_stack().push()?;
+        let values = run_body(host, &routine, &body, invocation).await;
+        host.call_stack().pop();
+        values
+    })))
+}
+
+/// Executes a body with its routine's role and settings.
+async fn run_body<H: Host>(
+    host: &mut H,
+    routine: &Arc<RoutineDescriptor>,
+    body: &Body<H::Plan>,
+    invocation: Invocation,
+) -> Result<KeptRows, SqlError> {
+    let has_scope = routine.is_security_definer || !routine.settings.is_empty();
+    let saved = has_scope.then(|| host.enter(Scope::Routine(routine))).transpose()?;
+
+    let values = match invocation {
+        Invocation::Routine(call, args) => match routine.language {
+            Language::Sql => sql_function::run(host, body, &call, args).await,
+            Language::Plpgsql => plpgsql::run_routine(host, body, &call, args).await,
+        },
+        Invocation::Trigger(call) => {
+            host.state().session.activity.state.lock().trigger_depth += 1;
+            let values = plpgsql::run_trigger(host, body, routine, call).await;
+            host.state().session.activity.state.lock().trigger_depth -= 1;
+            values
+        }
+        Invocation::Settings => Err(SqlError::internal("a change of settings has no routine")),
+    };
+
+    if let Some(saved) = saved {
+        host.leave(saved);
+    }
+    values.map_err(|error| if routine.is_security_definer { redact(host, error) } else { error })
+}
+
+/// Removes the values that the current role may not read from an error that was raised under another role.
+fn redact(host: &impl Host, error: SqlError) -> SqlError {
+    let catalog = host.context().catalog;
+    for_caller(error, &catalog, &catalog.enabled_in(host.state().session))
+}

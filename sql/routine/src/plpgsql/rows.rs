@@ -1,0 +1,331 @@
+//! SQL within PL/pgSQL: expressions, statements, INTO targets and loops over rows.
+
+use std::sync::Arc;
+
+use sql_bind::tree::Expr;
+use sql_error::{SqlError, code};
+use sql_parser::plpgsql::{Iteration, Source, Sql, Target};
+use sql_types::{Datum, Field, PgType, Type};
+
+use super::Interpreter;
+use crate::frame::Place;
+use crate::host::Host;
+use crate::result::{Fetch, StatementResult};
+use crate::statements;
+use crate::values::{check_structure, convert, evaluate, fields_of_type, is_one_value, row_to_value};
+
+/// PostgreSQL's batch sizes for a FOR loop. They are observable if the query has side effects.
+const FIRST_BATCH_ROWS: usize = 10;
+const LATER_BATCH_ROWS: usize = 50;
+
+/// The remaining iterations of a loop.
+pub(super) enum LoopState<'a> {
+    While(Option<Sql>),
+    /// The variable, its next value, its last one, and the step.
+    Integers(usize, i64, i64, i64),
+    /// The fetched rows, in reverse order.
+    Rows(&'a [Target], Arc<[Field]>, StatementResult),
+    /// The array elements in reverse order, and their type.
+    Elements(&'a [Target], Vec<Datum>, Type),
+}
+
+impl<'a, H: Host> Interpreter<'a, H> {
+    async fn run_static(&mut self, sql: Sql, fetch: Fetch) -> Result<StatementResult, SqlError> {
+        let is_volatile = self.is_volatile();
+        Box::pin(statements::run_static(self.host, self.body, sql, &self.frame, is_volatile, fetch)).await
+    }
+
+    /// The value of an expression, and its type.
+    pub(super) async fn value(&mut self, sql: Sql) -> Result<(Datum, Type), SqlError> {
+        let mut result = self.run_static(sql, Fetch::First(2)).await?;
+        match (result.fields.as_deref().unwrap_or_default(), result.rows.len()) {
+            ([only], 0 | 1) => {
+                Ok((result.rows.pop().and_then(|mut row| row.pop()).unwrap_or_default(), only.ty.clone()))
+            }
+            ([_], _) => Err(SqlError::new(code::CARDINALITY_VIOLATION, "query returned more than one row")),
+            (fields, _) => Err(SqlError::syntax(format!("query returned {} columns", fields.len()))),
+        }
+    }
+
+    /// The value of an expression, converted to a type.
+    pub(super) async fn value_as(&mut self, sql: Sql, to: PgType) -> Result<Datum, SqlError> {
+        let (value, ty) = self.value(sql).await?;
+        convert(&self.host.context(), value, &ty, &to.into())
+    }
+
+    /// Evaluates a condition. A missing condition is true.
+    pub(super) async fn is_true(&mut self, condition: Option<Sql>) -> Result<bool, SqlError> {
+        let Some(condition) = condition else { return Ok(true) };
+        Ok(self.value_as(condition, PgType::Bool).await? == Datum::Bool(true))
+    }
+
+    pub(super) fn assign(&mut self, place: &Place, (value, ty): (Datum, Type)) -> Result<(), SqlError> {
+        self.frame.assign(&self.host.context(), self.host.state().memory, place, (value, &ty))
+    }
+
+    pub(super) fn place(&self, target: &Target) -> Result<Place, SqlError> {
+        self.frame.find(&self.host.context(), target)
+    }
+
+    pub(super) async fn assignment(&mut self, target: &Target, subscripts: &[Sql], value: Sql) -> Result<(), SqlError> {
+        let value = self.value(value).await?;
+        let place = self.place(target)?;
+        if subscripts.is_empty() {
+            return self.assign(&place, value);
+        }
+
+        let no_array =
+            || SqlError::unsupported(format!("assigning by a subscript to a variable of type {}", place.ty.base));
+        let element = Type::new(place.ty.base.element().ok_or_else(no_array)?, place.ty.typmod);
+        let context = self.host.context();
+        let value = Expr::constant(convert(&context, value.0, &value.1, &element)?, element);
+        let mut args = vec![Expr::constant(self.frame.read(&place), place.ty.base), value];
+        for subscript in subscripts {
+            args.push(Expr::constant(self.value_as(*subscript, PgType::Int4).await?, PgType::Int4));
+        }
+        self.assign(&place, (evaluate(&context, |binder| binder.call("[]=", args))?, place.ty.base.into()))
+    }
+
+    async fn run_source(&mut self, source: &Source, fetch: Fetch) -> Result<StatementResult, SqlError> {
+        let in_statement = |error: SqlError, text: &str| error.context(format!("SQL statement \"{text}\""));
+        let (text, using) = match source {
+            Source::Written(sql) => {
+                let statement = &self.body.statements[*sql];
+                return self.run_static(*sql, fetch).await.map_err(|error| in_statement(error, &statement.sql));
+            }
+            Source::Execute(text, using) => (self.value_as(*text, PgType::Text).await?, using),
+        };
+
+        let missing = || SqlError::new(code::NULL_VALUE_NOT_ALLOWED, "query string argument of EXECUTE is null");
+        let text = text.as_str().ok_or_else(missing)?;
+        let is_volatile = self.is_volatile();
+        let mut params = Vec::new();
+        for value in using {
+            params.push(self.value(*value).await?);
+        }
+        Box::pin(statements::run_dynamic(self.host, text, params, is_volatile, fetch))
+            .await
+            .map_err(|error| in_statement(error, text))
+    }
+
+    /// The rows that a FOR loop fetches at once. PostgreSQL fetches one at a time where the routine could commit.
+    fn batch_rows(&mut self, usual: usize) -> usize {
+        let is_top_level = !self.host.state().is_in_block && self.host.call_stack().depth == 1;
+        if is_top_level && self.routine.is_none_or(|routine| routine.is_procedure) { 1 } else { usual }
+    }
+
+    /// The next row of a FOR loop.
+    async fn next_row(&mut self, result: &mut StatementResult) -> Result<Option<Vec<Datum>>, SqlError> {
+        if result.rows.is_empty()
+            && let Some(query) = result.suspended.take()
+        {
+            let count = self.batch_rows(LATER_BATCH_ROWS);
+            let rows = self.host.fetch_more(*query, count).await?;
+            let columns = result.columns.take().unwrap_or_default();
+            *result = StatementResult::from_rows(columns, rows, Fetch::All, self.host.state().memory).await?;
+            result.rows.reverse();
+        }
+        Ok(result.rows.pop())
+    }
+
+    /// Runs a query, and returns its fields and rows.
+    async fn query(&mut self, source: &Source, fetch: Fetch) -> Result<(Arc<[Field]>, StatementResult), SqlError> {
+        let mut result = self.run_source(source, fetch).await?;
+        let no_query =
+            || SqlError::new(code::INVALID_CURSOR_DEFINITION, "cannot open a statement that returns no rows as cursor");
+        Ok((result.fields.take().ok_or_else(no_query)?, result))
+    }
+
+    fn set_row_count(&mut self, count: u64) {
+        self.row_count = count;
+        self.frame.set(self.found, Datum::Bool(count > 0));
+    }
+
+    pub(super) async fn perform(&mut self, query: Sql) -> Result<(), SqlError> {
+        let count = self.run_source(&Source::Written(query), Fetch::Count).await?.count;
+        self.set_row_count(count.unwrap_or_default());
+        Ok(())
+    }
+
+    pub(super) async fn return_query(&mut self, source: &Source) -> Result<(), SqlError> {
+        if !self.returns_set() {
+            return Err(SqlError::new(code::DATATYPE_MISMATCH, "cannot use RETURN QUERY in a non-SETOF function"));
+        }
+
+        let (fields, result) = self.query(source, Fetch::All).await?;
+        let context = self.host.context();
+        result.rows.iter().try_for_each(|row| check_structure(&context, &fields, row, &self.result))?;
+        self.set_row_count(result.rows.len() as u64);
+        result
+            .rows
+            .into_iter()
+            .try_for_each(|row| self.returned.push(vec![row_to_value(&context, row, &fields, &self.result)?]))
+    }
+
+    /// Runs a SQL statement or EXECUTE, and assigns its INTO targets.
+    pub(super) async fn run_sql(&mut self, source: &Source, into: &[Target], is_strict: bool) -> Result<(), SqlError> {
+        let statement = if let Source::Written(sql) = source { Some(&self.body.statements[*sql]) } else { None };
+        let fetch = match statement {
+            None if into.is_empty() => Fetch::Count,
+            // EXECUTE runs its query to the end.
+            None => Fetch::FirstAndCount,
+            Some(_) if is_strict || self.is_checked("too_many_rows") => Fetch::First(2),
+            Some(_) => Fetch::First(1),
+        };
+
+        let mut result = self.run_source(source, fetch).await?;
+        let row = result.rows.drain(..).next();
+        let count = result.count.unwrap_or_default();
+        if let Some(targets) = result.targets.filter(|_| statement.is_some() && into.is_empty()) {
+            return self.assign_outputs(&targets, row.unwrap_or_default(), &result.fields.unwrap_or_default());
+        }
+
+        self.row_count = count;
+        if statement.is_some() && result.count.is_some() {
+            self.set_row_count(self.row_count);
+        }
+
+        let changes_rows =
+            statement.is_some_and(|statement| matches!(&*statement.verb(), "INSERT" | "UPDATE" | "DELETE"));
+        match (result.fields, into.is_empty()) {
+            (Some(_), true) if statement.is_some() => Err(SqlError::syntax("query has no destination for result data")
+                .hint("If you want to discard the results of a SELECT, use PERFORM instead.")),
+            (_, true) => Ok(()),
+            (None, false) => Err(SqlError::syntax("INTO used with a command that cannot return data")),
+            (Some(_), false) if (is_strict && count != 1) || (changes_rows && count > 1) => {
+                Err(self.not_one_row(count, &result.parameters))
+            }
+            (Some(fields), false) => {
+                if statement.is_some() && count > 1 {
+                    self.report("too_many_rows", self.not_one_row(count, &result.parameters))?;
+                }
+                self.assign_row(into, row.unwrap_or_else(|| vec![Datum::Null; fields.len()]), &fields)
+            }
+        }
+    }
+
+    /// Assigns the outputs of CALL to its argument variables.
+    fn assign_outputs(&mut self, targets: &[Option<usize>], row: Vec<Datum>, fields: &[Field]) -> Result<(), SqlError> {
+        for ((target, value), field) in targets.iter().zip(row).zip(fields) {
+            let message = || {
+                format!(
+                    "procedure parameter \"{}\" is an output parameter but corresponding argument is not writable",
+                    field.name
+                )
+            };
+            self.assign(
+                &self.frame.whole(target.ok_or_else(|| SqlError::syntax(message()))?),
+                (value, field.ty.clone()),
+            )?;
+        }
+        Ok(())
+    }
+
+    /// Assigns a row to a row variable or to a list of variables. Extra values are dropped, and missing ones are NULL.
+    fn assign_row(&mut self, targets: &[Target], mut row: Vec<Datum>, fields: &Arc<[Field]>) -> Result<(), SqlError> {
+        let (places, context) =
+            (targets.iter().map(|target| self.place(target)).collect::<Result<Vec<_>, _>>()?, self.host.context());
+        let padding = Field { name: String::new(), ty: PgType::Unknown.into() };
+        let padded = fields.iter().chain(std::iter::repeat(&padding));
+        if let [only] = &places[..]
+            && only.ty.base.is_row()
+            && (only.ty.base == PgType::Record || !is_one_value(&context, fields, &only.ty))
+        {
+            let count = fields_of_type(&context, &only.ty).map_or(fields.len(), |expected| expected.len());
+            self.check_field_counts(fields.len(), count)?;
+            row.resize(count, Datum::Null);
+            return self
+                .assign(only, (Datum::record(padded.take(count).cloned().collect(), row)?, PgType::Record.into()));
+        }
+        if !fields.is_empty() {
+            self.check_field_counts(fields.len(), places.len())?;
+        }
+
+        row.resize(places.len(), Datum::Null);
+        places
+            .iter()
+            .zip(row)
+            .zip(padded)
+            .try_for_each(|((place, value), field)| self.assign(place, (value, field.ty.clone())))
+    }
+
+    /// Evaluates the bounds, query or array of a loop.
+    pub(super) async fn start_loop(
+        &mut self,
+        label: Option<&String>,
+        iteration: &'a Iteration,
+    ) -> Result<LoopState<'a>, SqlError> {
+        Ok(match iteration {
+            Iteration::While(condition) => LoopState::While(*condition),
+            Iteration::Integers { name, is_reverse, from, to, by } => {
+                let from = self.bound(*from, "lower bound").await?;
+                let to = self.bound(*to, "upper bound").await?;
+                let by = if let Some(by) = by { self.bound(*by, "BY value").await? } else { 1 };
+                if by <= 0 {
+                    return Err(SqlError::new(
+                        code::INVALID_PARAMETER_VALUE,
+                        "BY value of FOR loop must be greater than zero",
+                    ));
+                }
+                let variable = self.frame.declare(label.map(String::as_str), name, PgType::Int4, Datum::Null);
+                LoopState::Integers(variable, from, to, if *is_reverse { -by } else { by })
+            }
+            Iteration::Rows(targets, source) => {
+                let fetch =
+                    if self.is_volatile() { Fetch::Batch(self.batch_rows(FIRST_BATCH_ROWS)) } else { Fetch::All };
+                let (fields, mut result) = self.query(source, fetch).await?;
+                result.rows.reverse();
+                if result.rows.is_empty() {
+                    self.assign_row(targets, vec![Datum::Null; fields.len()], &fields)?;
+                }
+                LoopState::Rows(targets, fields, result)
+            }
+            Iteration::Elements(targets, array) => match self.value(*array).await? {
+                (Datum::Null, _) => {
+                    return Err(SqlError::new(code::NULL_VALUE_NOT_ALLOWED, "FOREACH expression must not be null"));
+                }
+                (Datum::Array(array), _) => {
+                    LoopState::Elements(targets, array.values.into_iter().rev().collect(), array.element.into())
+                }
+                (_, ty) => {
+                    let message = format!("FOREACH expression must yield an array, not type {}", ty.base);
+                    return Err(SqlError::new(code::DATATYPE_MISMATCH, message));
+                }
+            },
+        })
+    }
+
+    async fn bound(&mut self, sql: Sql, what: &str) -> Result<i64, SqlError> {
+        let missing = || SqlError::new(code::NULL_VALUE_NOT_ALLOWED, format!("{what} of FOR loop cannot be null"));
+        self.value_as(sql, PgType::Int4).await?.as_i64().ok_or_else(missing)
+    }
+
+    /// Advances the loop variables. Returns false at the end of the loop.
+    pub(super) async fn next_iteration(&mut self, state: &mut LoopState<'a>) -> Result<bool, SqlError> {
+        match state {
+            LoopState::While(condition) => return self.is_true(*condition).await,
+            LoopState::Integers(_, next, last, step) if (*next - *last).signum() == step.signum() => return Ok(false),
+            LoopState::Integers(variable, next, _, step) => {
+                self.frame.set(*variable, Datum::Int4(*next as i32));
+                *next += *step;
+            }
+            LoopState::Rows(targets, fields, result) => match self.next_row(result).await? {
+                Some(row) => self.assign_row(targets, row, fields)?,
+                None => return Ok(false),
+            },
+            LoopState::Elements(targets, elements, ty) => match (elements.pop(), &targets[..]) {
+                (None, _) => return Ok(false),
+                (Some(element), [only]) => self.assign(&self.place(only)?, (element, ty.clone()))?,
+                (Some(Datum::Record(row)), _) => self.assign_row(targets, row.values, &row.fields)?,
+                (Some(Datum::Null), _) => self.assign_row(targets, Vec::new(), &Arc::default())?,
+                _ => {
+                    return Err(SqlError::new(
+                        code::DATATYPE_MISMATCH,
+                        "cannot assign non-composite value to a row variable",
+                    ));
+                }
+            },
+        }
+        Ok(true)
+    }
+}

@@ -1,0 +1,85 @@
+//! The result of a statement within a routine.
+
+use std::sync::Arc;
+
+use sql_context::memory::{ClientMemory, Hold};
+use sql_context::{Column, Row};
+use sql_error::SqlError;
+use sql_execute::{KeptRows, RowStream, SuspendedQuery};
+use sql_types::{Datum, Field, Type};
+
+/// The rows of a statement that a routine needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fetch {
+    /// Only the row count.
+    Count,
+    /// The first row and the row count.
+    FirstAndCount,
+    /// At most this many rows. A query stops there.
+    First(usize),
+    /// This many rows for now if the query has side effects, and otherwise all rows.
+    Batch(usize),
+    /// All rows.
+    All,
+}
+
+/// The rows and the row count of a statement. The default is the result of a statement that has neither.
+#[derive(Default)]
+pub struct StatementResult {
+    /// `None` if the statement cannot return rows.
+    pub(crate) columns: Option<Arc<[Column]>>,
+    /// `columns` with their types resolved.
+    pub(crate) fields: Option<Arc<[Field]>>,
+    pub(crate) rows: Vec<Row>,
+    /// The number of rows returned or changed.
+    pub(crate) count: Option<u64>,
+    /// For CALL, the variable that receives each output.
+    pub(crate) targets: Option<Vec<Option<usize>>>,
+    /// The variables that the statement used, if it should have returned one row and did not.
+    pub(crate) parameters: Vec<(String, Datum, Type)>,
+    /// The rest of a query after [`Fetch::Batch`].
+    pub(crate) suspended: Option<Box<SuspendedQuery>>,
+    _hold: Option<Hold>,
+}
+
+impl StatementResult {
+    /// The result of a statement that returns only a command tag.
+    pub fn from_tag(tag: &str) -> Self {
+        StatementResult { count: tag.rsplit(' ').next().and_then(|last| last.parse().ok()), ..Self::default() }
+    }
+
+    /// Counts the rows of a stream and keeps the requested ones.
+    ///
+    /// # Errors
+    /// Those of the stream; 53200.
+    pub async fn from_rows(
+        columns: Arc<[Column]>,
+        mut stream: RowStream,
+        fetch: Fetch,
+        memory: &ClientMemory,
+    ) -> Result<Self, SqlError> {
+        let limit = match fetch {
+            Fetch::Count => 0,
+            Fetch::FirstAndCount => 1,
+            Fetch::First(rows) => rows,
+            Fetch::Batch(_) | Fetch::All => usize::MAX,
+        };
+
+        let mut kept = KeptRows::new(memory);
+        let mut count = 0;
+        while let Some(batch) = stream.next().await? {
+            count += batch.len() as u64;
+            batch.into_iter().take(limit - kept.rows().len()).try_for_each(|row| kept.push(row))?;
+        }
+
+        let (rows, hold) = kept.into_parts();
+        Ok(StatementResult {
+            columns: Some(columns),
+            rows,
+            count: Some(count),
+            suspended: stream.suspended,
+            _hold: Some(hold),
+            ..Self::default()
+        })
+    }
+}

@@ -1,0 +1,77 @@
+//! Routines in LANGUAGE SQL.
+
+use sql_bind::VariableName;
+use sql_bind::tree::RoutineCall;
+use sql_catalog::RoutineVolatility;
+use sql_catalog::pg_catalog::Context;
+use sql_error::{SqlError, code};
+use sql_execute::KeptRows;
+use sql_parser::plpgsql::NameConflict;
+use sql_types::{Datum, PgType};
+
+use crate::body::Body;
+use crate::frame::Frame;
+use crate::host::Host;
+use crate::result::Fetch;
+use crate::{statements, values};
+
+pub(crate) const NO_ROWS: &str = "Function's final statement must be SELECT or INSERT/UPDATE/DELETE RETURNING.";
+
+/// Executes the statements in order. The last one supplies the result.
+pub(crate) async fn run<H: Host>(
+    host: &mut H,
+    body: &Body<H::Plan>,
+    call: &RoutineCall,
+    args: Vec<Datum>,
+) -> Result<KeptRows, SqlError> {
+    let routine = &call.routine;
+    let frame = input_frame(call, args);
+    let is_volatile = routine.volatility == RoutineVolatility::Volatile;
+    let returns_rows = call.result.base != PgType::Void;
+
+    let mut returned = KeptRows::new(host.state().memory);
+    for index in 0..body.statements.len() {
+        let fetch = match returns_rows && index + 1 == body.statements.len() {
+            true if routine.returns_set => Fetch::All,
+            true => Fetch::First(1),
+            false => Fetch::Count,
+        };
+        let locate =
+            |error: SqlError| error.context(format!("SQL function \"{}\" statement {}", routine.name, index + 1));
+        let mut result = statements::run_static(host, body, index, &frame, is_volatile, fetch).await.map_err(locate)?;
+        if fetch == Fetch::Count {
+            continue;
+        }
+
+        let context = host.context();
+        let fields = result.fields.take().ok_or_else(|| return_type_mismatch(&context, call, NO_ROWS))?;
+        for row in result.rows {
+            returned.push(vec![values::row_to_value(&context, row, &fields, &call.result).map_err(locate)?])?;
+        }
+    }
+
+    if !returns_rows && !routine.returns_set {
+        returned.push(vec![values::void()])?;
+    }
+    Ok(returned)
+}
+
+/// A frame with one variable per input parameter. Missing arguments are NULL.
+pub(crate) fn input_frame(call: &RoutineCall, args: Vec<Datum>) -> Frame {
+    let mut frame = Frame::new(NameConflict::UseColumn);
+    let mut args = args.into_iter();
+    for (parameter, ty) in call.routine.parameters.iter().zip(&call.types) {
+        if parameter.mode.is_input() {
+            frame.add(ty.clone(), args.next().unwrap_or_default());
+        }
+    }
+
+    frame.variables.names = VariableName::of_inputs(&call.routine);
+    frame
+}
+
+pub(crate) fn return_type_mismatch(context: &Context, call: &RoutineCall, detail: &str) -> SqlError {
+    let declared = context.routine_type_name(call.routine.result);
+    let message = format!("return type mismatch in function declared to return {declared}");
+    SqlError::new(code::INVALID_FUNCTION_DEFINITION, message).detail(detail)
+}

@@ -1,0 +1,114 @@
+//! Runs the SQL statements of a routine through its host.
+
+use std::sync::Arc;
+
+use sql_error::{SqlError, code};
+use sql_parser::plpgsql::{NameConflict, Sql};
+use sql_parser::{Statement, StatementKind};
+use sql_types::{Datum, Type};
+use sqlparser::ast;
+
+use crate::body::{BYTES_PER_SOURCE_BYTE, Body, StatementPlan, parse_statements};
+use crate::frame::Frame;
+use crate::host::Host;
+use crate::result::{Fetch, StatementResult};
+use crate::values::fields_of;
+
+/// Plans a statement of a body, or reuses its cached plan.
+pub(crate) async fn plan_static<H: Host>(
+    host: &mut H,
+    body: &Body<H::Plan>,
+    index: Sql,
+    frame: &Frame,
+) -> Result<Arc<StatementPlan<H::Plan>>, SqlError> {
+    // Records and polymorphic parameters can change their types between executions.
+    let is_unchanged = |(variable, planned): &(usize, Type)| {
+        let current = &frame.variables.types[*variable];
+        planned == current && planned.collation == current.collation
+    };
+    let cached = body.plans.lock()[index].clone().filter(|plan| plan.variables.iter().all(is_unchanged));
+
+    let plan = host.plan_nested(&body.statements[index], &frame.variables, cached).await?;
+    body.plans.lock()[index] = Some(plan.clone());
+    Ok(plan)
+}
+
+/// Executes a statement of a body.
+pub(crate) async fn run_static<H: Host>(
+    host: &mut H,
+    body: &Body<H::Plan>,
+    index: Sql,
+    frame: &Frame,
+    is_volatile: bool,
+    fetch: Fetch,
+) -> Result<StatementResult, SqlError> {
+    let plan = plan_static(host, body, index, frame).await?;
+    run_plan(host, &plan, &body.statements[index], frame, is_volatile, fetch).await
+}
+
+/// Executes the command string of EXECUTE, and returns the result of its last statement.
+pub(crate) async fn run_dynamic<H: Host>(
+    host: &mut H,
+    text: &str,
+    params: Vec<(Datum, Type)>,
+    is_volatile: bool,
+    fetch: Fetch,
+) -> Result<StatementResult, SqlError> {
+    let _hold = host.state().memory.hold(text.len() * BYTES_PER_SOURCE_BYTE)?;
+    let mut frame = Frame::new(NameConflict::UseColumn);
+    for (number, (value, ty)) in (1..).zip(params) {
+        frame.declare(None, &format!("${number}"), ty, value);
+    }
+
+    let mut result = StatementResult::default();
+    for statement in parse_statements(text)? {
+        let plan = host.plan_nested(&statement, &frame.variables, None).await?;
+        result = run_plan(host, &plan, &statement, &frame, is_volatile, fetch).await?;
+    }
+    Ok(result)
+}
+
+async fn run_plan<H: Host>(
+    host: &mut H,
+    plan: &StatementPlan<H::Plan>,
+    statement: &Statement,
+    frame: &Frame,
+    is_volatile: bool,
+    fetch: Fetch,
+) -> Result<StatementResult, SqlError> {
+    check_nestable(statement)?;
+    if plan.tables.iter().any(|table| host.call_stack().altered_tables.contains(table)) {
+        let message = "a routine cannot use a table for whose alteration it is called";
+        return Err(SqlError::new(code::OBJECT_IN_USE, message));
+    }
+    if let Some(command) = plan.write_command.as_ref().filter(|_| !is_volatile) {
+        let message = format!("{command} is not allowed in a non-volatile function");
+        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
+    }
+
+    host.call_stack().writes += u64::from(plan.may_write);
+    let params = plan.variables.iter().map(|(variable, _)| frame.value(*variable).clone()).collect();
+    let mut result = host.execute_nested(plan, statement, params, is_volatile, fetch).await?;
+
+    result.fields = result.columns.as_ref().map(|columns| fields_of(&host.context(), columns)).transpose()?;
+    result.targets.clone_from(&plan.call_targets);
+    if matches!(fetch, Fetch::First(2) | Fetch::FirstAndCount) && result.count != Some(1) {
+        result.parameters = frame.named_values(&Vec::from_iter(plan.variables.iter().map(|(variable, _)| *variable)));
+    }
+    Ok(result)
+}
+
+/// Rejects the statements that only a client can run.
+fn check_nestable(statement: &Statement) -> Result<(), SqlError> {
+    let controls = statement.begins_transaction() || statement.ends_transaction() || statement.sets_transaction();
+    let feature = match &**statement.kind {
+        StatementKind::Sql(ast::Statement::Savepoint { .. } | ast::Statement::ReleaseSavepoint { .. }) => "a savepoint",
+        StatementKind::Sql(ast::Statement::Copy { .. }) => "COPY",
+        StatementKind::Sql(ast::Statement::Discard { .. }) => "DISCARD",
+        StatementKind::Cursor(_) => "a cursor",
+        _ if controls => "controlling the transaction",
+        _ if statement.as_of.is_some() => "AS OF SYSTEM TIME",
+        _ => return Ok(()),
+    };
+    Err(SqlError::unsupported(format!("{feature} within a routine")))
+}

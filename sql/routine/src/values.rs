@@ -1,0 +1,165 @@
+//! Declared types of routines and variables, and conversion to them.
+
+use std::sync::Arc;
+
+use sql_bind::tree::{EvalContext, Expr};
+use sql_bind::{Binder, find_stored_type, routine_type};
+use sql_catalog::RoutineType;
+use sql_catalog::pg_catalog::Context;
+use sql_context::Column;
+use sql_context::interrupt::guarded;
+use sql_error::{SqlError, code};
+use sql_functions::FunctionContext;
+use sql_parser::TypeSyntax;
+use sql_types::{CastContext, Datum, Field, PgType, Type, cast_context, to_text};
+
+/// Resolves a variable's type. Earlier releases ignored invalid modifiers, as in `text(3)`, so stored bodies may have them.
+pub(crate) fn variable_type(context: &Context, syntax: &TypeSyntax) -> Result<(RoutineType, i32), SqlError> {
+    match (routine_type(context, syntax), syntax) {
+        (Err(error), TypeSyntax::Named(name))
+            if [code::SYNTAX_ERROR, code::INVALID_PARAMETER_VALUE].contains(&error.code) =>
+        {
+            let ty = find_stored_type(&context.catalog, &context.session, name)?;
+            Ok((RoutineType::Plain(ty.declared()), ty.typmod))
+        }
+        (found, _) => found,
+    }
+}
+
+/// The only value of the type `void`.
+pub(crate) fn void() -> Datum {
+    Datum::Text(String::new())
+}
+
+/// The fields of a row with these columns.
+pub(crate) fn fields_of(context: &Context, columns: &[Column]) -> Result<Arc<[Field]>, SqlError> {
+    let ty = |column: &Column| context.catalog.user_types().resolve(&Type::new(column.ty, column.typmod));
+    columns.iter().map(|column| Ok(Field { name: column.name.clone(), ty: ty(column)? })).collect()
+}
+
+/// The fields of a row type, if they are known.
+pub(crate) fn fields_of_type(context: &Context, ty: &Type) -> Option<Arc<[Field]>> {
+    context.catalog.user_types().fields(ty.base).or(ty.fields.as_ref()).filter(|_| ty.base.is_row()).cloned()
+}
+
+/// Whether a result row converts to `to` as the value of its only column, rather than as a row.
+pub(crate) fn is_one_value(context: &Context, fields: &[Field], to: &Type) -> bool {
+    let wraps_row =
+        || fields_of_type(context, to).is_some_and(|expected| matches!(&expected[..], [only] if only.ty.base.is_row()));
+    matches!(fields, [only] if !to.base.is_row() || (only.ty.base.is_row() && !wraps_row()))
+}
+
+/// Converts a result row to a value of type `to`.
+pub(crate) fn row_to_value(
+    context: &Context,
+    mut row: Vec<Datum>,
+    fields: &Arc<[Field]>,
+    to: &Type,
+) -> Result<Datum, SqlError> {
+    if is_one_value(context, fields, to) {
+        return convert(context, row.swap_remove(0), &fields[0].ty, to);
+    }
+    if !to.base.is_row() {
+        return Err(column_count_mismatch(fields.len(), 1));
+    }
+    convert(context, Datum::record(fields.clone(), row)?, &PgType::Record.into(), to)
+}
+
+/// Rejects a row of RETURN QUERY, or a returned row, if conversion to the declared types would change a value.
+/// PostgreSQL requires equal types, but earlier releases converted, and stored routines rely on that.
+pub(crate) fn check_structure(context: &Context, fields: &[Field], row: &[Datum], to: &Type) -> Result<(), SqlError> {
+    let declared = fields_of_type(context, to);
+    let expected = match &declared {
+        _ if !to.base.is_row() => vec![to],
+        Some(expected) if !is_one_value(context, fields, to) => expected.iter().map(|field| &field.ty).collect(),
+        _ => return Ok(()),
+    };
+    if expected.len() != fields.len() {
+        return Err(column_count_mismatch(fields.len(), expected.len()));
+    }
+
+    for (column, ((field, value), expected)) in (1_usize..).zip(fields.iter().zip(row).zip(expected)) {
+        if !keeps_value(context, value, &field.ty, expected) {
+            let given = field.ty.base;
+            let expected = expected.base;
+            return Err(SqlError::new(
+                code::DATATYPE_MISMATCH,
+                "structure of query does not match function result type",
+            )
+            .detail(format!("Returned type {given} does not match expected type {expected} in column {column}.")));
+        }
+    }
+    Ok(())
+}
+
+/// Whether a value survives conversion to another type.
+fn keeps_value(context: &Context, value: &Datum, from: &Type, to: &Type) -> bool {
+    if from.base == to.base || value.is_null() || (from.base.is_row() && to.base.is_row()) {
+        return true;
+    }
+
+    let Ok(converted) = convert(context, value.clone(), from, to) else { return false };
+
+    match (from.base, to.base) {
+        (_, PgType::Text | PgType::Varchar) | (PgType::Json, PgType::Jsonb) => true,
+        // These differ only beyond the precision of a float, as when `avg` is returned as double precision.
+        (PgType::Numeric, PgType::Float8) | (PgType::Float8, PgType::Numeric) if to.typmod < 0 => true,
+        // Text is parsed like a literal, and need not be in the canonical form.
+        (given, expected) if given.is_string() && !expected.is_string() => true,
+        _ => convert(context, converted, to, from)
+            .is_ok_and(|back| back == *value || (from.is_comparable() && sql_types::compare(&back, value).is_eq())),
+    }
+}
+
+/// Converts a value by an assignment cast if there is one, and otherwise through its text form.
+pub(crate) fn convert(context: &Context, value: Datum, from: &Type, to: &Type) -> Result<Datum, SqlError> {
+    let value = match (value, fields_of_type(context, to)) {
+        (Datum::Record(row), Some(expected)) if row.fields.len() != expected.len() => {
+            return Err(column_count_mismatch(row.fields.len(), expected.len()));
+        }
+        (Datum::Record(row), Some(expected)) if to.base != from.base || to.base == PgType::Record => {
+            let pairs = row.values.into_iter().zip(row.fields.iter().zip(expected.iter()));
+            let field = |(value, (actual, expected)): (Datum, (&Field, &Field))| {
+                if actual.ty == expected.ty { Ok(value) } else { convert(context, value, &actual.ty, &expected.ty) }
+            };
+            let row = Datum::record(expected.clone(), pairs.map(field).collect::<Result<_, _>>()?)?;
+            return if to.domain.is_some() { convert(context, row, &to.base.into(), to) } else { Ok(row) };
+        }
+        (value @ (Datum::Record(_) | Datum::Null), _) if to.base == PgType::Record => return Ok(value),
+        (_, _) if to.base == PgType::Record => {
+            return Err(SqlError::new(code::DATATYPE_MISMATCH, format!("a value of type {} is no row", from.base)));
+        }
+        (value, _) => value,
+    };
+
+    let is_same = from.base == to.base && (to.typmod < 0 || to.typmod == from.typmod);
+    if to.domain.is_none() && (is_same || value.is_null()) {
+        return Ok(value);
+    }
+
+    let value = match cast_context(from.base, to.base) {
+        _ if value.is_null() => Expr::constant(value, PgType::Unknown),
+        Some(least) if least <= CastContext::Assignment => Expr::constant(value, from.clone()),
+        _ => Expr::constant(Datum::Text(text_of(context, &value, from)?), PgType::Unknown),
+    };
+    evaluate(context, |binder| binder.assign_to(value, to, String::new))
+}
+
+/// Binds and evaluates an expression without column references.
+pub(crate) fn evaluate(
+    context: &Context,
+    bind: impl FnOnce(&mut Binder<'_>) -> Result<Expr, SqlError>,
+) -> Result<Datum, SqlError> {
+    let context = FunctionContext { catalog: &context.catalog, session: &context.session };
+    guarded(|| bind(&mut Binder::new(context, "", &[]))?.eval(&EvalContext::new(context)))
+}
+
+/// Formats a non-NULL value with the session's settings.
+pub(crate) fn text_of(context: &Context, value: &Datum, ty: &Type) -> Result<String, SqlError> {
+    guarded(|| Ok(to_text(value, ty.base, ty.typmod, &context.session.types)))
+}
+
+fn column_count_mismatch(given: usize, expected: usize) -> SqlError {
+    SqlError::new(code::DATATYPE_MISMATCH, "structure of row does not match the type that is expected")
+        .detail(format!("Number of returned columns ({given}) does not match expected column count ({expected})."))
+}

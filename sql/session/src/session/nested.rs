@@ -1,0 +1,245 @@
+//! The session as the [`Host`] of routines: plans and executes statements that are nested in another one.
+
+use std::sync::{Arc, Weak};
+
+use async_trait::async_trait;
+use sql_bind::Variables;
+use sql_catalog::pg_catalog::Context;
+use sql_catalog::{Catalog, RoutineDescriptor};
+use sql_error::stack::contained_async;
+use sql_error::{RetryScope, SqlError};
+use sql_execute::{RowStream, SuspendedQuery};
+use sql_parser::Statement;
+use sql_routine::{CallStack, Fetch, Host, HostState, Scope, StatementPlan, StatementResult};
+use sql_types::Datum;
+use txn::Transaction;
+
+use super::plan::{Plan, Planned};
+use super::row_limit::RowLimit;
+use super::savepoint::SessionMark;
+use super::settings::{RoutineSettings, SettingsMark, Severity};
+use super::{Notice, Outcome, Session};
+
+/// Attempts of a statement that has its own snapshot, before its transaction fails.
+const ATTEMPTS_MAX: u32 = 64;
+/// Estimated size of a notice without its texts.
+const NOTICE_BYTES: usize = 512;
+
+/// A plan, and the catalog for which it is valid.
+pub struct NestedPlan {
+    planned: Arc<Planned>,
+    catalog: Weak<Catalog>,
+}
+
+/// The session state at the start of a block with exception handlers.
+pub struct Subtransaction(SessionMark);
+
+/// The settings outside a [`Scope`].
+pub struct SavedSettings(Saved);
+
+enum Saved {
+    Routine(Arc<RoutineDescriptor>, (RoutineSettings, SettingsMark)),
+    ReferentialAction(RoutineSettings),
+}
+
+#[async_trait]
+impl Host for Session {
+    type Plan = NestedPlan;
+    type Mark = Subtransaction;
+    type SavedSettings = SavedSettings;
+
+    fn call_stack(&mut self) -> &mut CallStack<NestedPlan> {
+        &mut self.calls
+    }
+
+    fn state(&self) -> HostState<'_> {
+        HostState {
+            session: self.settings.base(),
+            settings_version: self.settings.version(),
+            memory: &self.memory,
+            transaction: self.open.handle.as_ref().map(|handle| &handle.transaction),
+            is_in_block: self.open.explicit,
+        }
+    }
+
+    fn context(&self) -> Context {
+        Context { catalog: self.catalog(), session: self.view() }
+    }
+
+    fn send_notice(&mut self, severity: &'static str, error: SqlError) -> Result<(), SqlError> {
+        let level = match severity {
+            "DEBUG" => Some(Severity::Debug),
+            "LOG" => Some(Severity::Log),
+            "NOTICE" => Some(Severity::Notice),
+            "WARNING" => Some(Severity::Warning),
+            _ => None,
+        };
+        if level.is_some_and(|level| !self.settings.tells(level)) {
+            return Ok(());
+        }
+
+        let parts = [&error.detail, &error.hint, &error.column, &error.constraint, &error.table, &error.schema];
+        let text_bytes = error.message.len() + parts.into_iter().flatten().map(String::len).sum::<usize>();
+        self.notices_hold.grow(NOTICE_BYTES + text_bytes)?;
+        self.notices.push(Notice { severity, error });
+        Ok(())
+    }
+
+    fn apply_set_config(&mut self) -> Result<(), SqlError> {
+        self.take_asked_settings()
+    }
+
+    fn enter(&mut self, scope: Scope<'_>) -> Result<SavedSettings, SqlError> {
+        Ok(SavedSettings(match scope {
+            Scope::Routine(routine) => {
+                let definer = routine.is_security_definer.then(|| self.user_of(routine.owner)).transpose()?;
+                Saved::Routine(routine.clone(), self.settings.enter_call(routine, definer)?)
+            }
+            Scope::ReferentialAction(owner) => Saved::ReferentialAction(self.settings.enter_referential_action(owner)),
+        }))
+    }
+
+    fn leave(&mut self, saved: SavedSettings) {
+        match saved.0 {
+            Saved::Routine(routine, entered) => self.settings.leave_routine(entered, &routine.settings),
+            Saved::ReferentialAction(entered) => self.settings.leave_referential_action(entered),
+        }
+    }
+
+    async fn plan_nested(
+        &mut self,
+        statement: &Statement,
+        variables: &Variables,
+        cached: Option<Arc<StatementPlan<NestedPlan>>>,
+    ) -> Result<Arc<StatementPlan<NestedPlan>>, SqlError> {
+        self.settings.check_restrictions(statement)?;
+        self.follow_access();
+        let catalog = Arc::downgrade(self.handle().await?.catalog());
+        if let Some(cached) = cached.filter(|cached| cached.executable.is_valid(self, &catalog)) {
+            return Ok(cached);
+        }
+
+        self.calls.set_variables(statement, variables);
+        let planned = Box::pin(self.plan(statement, &[])).await.map_err(SqlError::without_position)?;
+
+        let is_utility = matches!(planned.plan, Plan::Utility);
+        let write_command = planned.writes(statement);
+        let variable = |target: &Option<usize>| planned.used_variables.get((*target)?).copied();
+        Ok(Arc::new(StatementPlan {
+            variables: planned.used_variables.iter().map(|at| (*at, variables.types[*at].clone())).collect(),
+            call_targets: planned.call_targets.as_ref().map(|targets| targets.iter().map(variable).collect()),
+            columns: planned.columns.clone().filter(|_| !is_utility),
+            tables: planned.tables.clone(),
+            may_write: write_command.is_some() || (is_utility && planned.may_change_rows(statement)),
+            write_command,
+            executable: NestedPlan { planned, catalog },
+        }))
+    }
+
+    async fn execute_nested(
+        &mut self,
+        plan: &StatementPlan<NestedPlan>,
+        statement: &Statement,
+        params: Arc<[Datum]>,
+        is_volatile: bool,
+        fetch: Fetch,
+    ) -> Result<StatementResult, SqlError> {
+        let planned = &plan.executable.planned;
+        self.handle().await?;
+        self.use_planned(planned).await?;
+
+        let nested = NestedStatement { planned, statement, params, fetch };
+        let result = if is_volatile { nested.run_volatile(self).await? } else { nested.run(self).await? };
+
+        self.report = None;
+        self.take_asked_settings()?;
+        if plan.write_command.is_some() {
+            self.hold_writes().await?;
+        }
+        Ok(result)
+    }
+
+    async fn fetch_more(&mut self, query: SuspendedQuery, count: usize) -> Result<RowStream, SqlError> {
+        self.resume_query(query, count).await
+    }
+
+    async fn begin_subtransaction(&mut self) -> Result<(Arc<Transaction>, Subtransaction), SqlError> {
+        let transaction = self.handle().await?.transaction.clone();
+        Ok((transaction, Subtransaction(self.mark())))
+    }
+
+    async fn abort_subtransaction(&mut self, mark: &Subtransaction, cause: SqlError) -> Result<SqlError, SqlError> {
+        self.settings.base().asked_settings.take();
+        self.go_back(&mark.0).await;
+        self.take_in_locked_since(&mark.0).await?;
+        Ok(self.in_words(cause).await)
+    }
+}
+
+impl NestedPlan {
+    fn is_valid(&self, session: &Session, catalog: &Weak<Catalog>) -> bool {
+        self.catalog.ptr_eq(catalog)
+            && self.planned.settings_version == session.settings.version()
+            && self.planned.statistics_version == session.shared.manager.current().statistics.version()
+            // A utility statement plans its query as it runs, so its variables must be recorded again.
+            && !matches!(self.planned.plan, Plan::Utility)
+    }
+}
+
+struct NestedStatement<'a> {
+    planned: &'a Planned,
+    statement: &'a Statement,
+    params: Arc<[Datum]>,
+    fetch: Fetch,
+}
+
+impl NestedStatement<'_> {
+    /// Executes it for a volatile routine. At READ COMMITTED it has its own snapshot, and is retried after a conflict.
+    async fn run_volatile(&self, session: &mut Session) -> Result<StatementResult, SqlError> {
+        let planned = self.planned;
+        let transaction = session.open_handle().transaction.clone();
+        let is_expression =
+            matches!(planned.plan, Plan::Rows(_)) && planned.tables.is_empty() && !planned.calls_routines;
+        if is_expression || transaction.isolation() != txn::Isolation::ReadCommitted {
+            let _nested = transaction.nest();
+            return self.run(session).await;
+        }
+
+        let mark = session.mark();
+        let advisory_mark = session.advisory_locks.mark();
+        let notices = session.notices.len();
+        let mut attempts = 0;
+        loop {
+            let nested = transaction.nest_with_snapshot();
+            let error = match self.run(session).await {
+                Err(error) if error.retry == RetryScope::Statement && nested.can_rewind() => error,
+                result => return result,
+            };
+
+            attempts += 1;
+            if attempts == ATTEMPTS_MAX || !Box::pin(session.advisory_locks.undo(advisory_mark)).await {
+                return Err(error.retrying(RetryScope::Transaction));
+            }
+            nested.rewind()?;
+            session.notices.truncate(notices);
+            Box::pin(session.go_back(&mark)).await;
+        }
+    }
+
+    async fn run(&self, session: &mut Session) -> Result<StatementResult, SqlError> {
+        let limit = match self.fetch {
+            Fetch::First(rows) => RowLimit::Final(rows),
+            Fetch::Batch(rows) if self.planned.is_eager => RowLimit::Resumable(rows),
+            _ => RowLimit::None,
+        };
+
+        let run = Box::pin(session.run_limited(self.planned, self.statement, &self.params, limit));
+        match contained_async(self.planned.levels, run).await.map_err(SqlError::without_position)? {
+            Outcome::Rows { columns, rows, .. } => {
+                StatementResult::from_rows(columns, rows, self.fetch, &session.memory).await
+            }
+            Outcome::Command { tag } => Ok(StatementResult::from_tag(&tag)),
+            _ => Ok(StatementResult::default()),
+        }
+    }
+}
