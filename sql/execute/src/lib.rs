@@ -15,6 +15,7 @@ mod columns;
 pub mod copy;
 mod cursor_position;
 pub mod deferred;
+pub mod detached;
 pub mod dml;
 mod engine;
 pub mod executor;

@@ -7,6 +7,7 @@ mod conflict;
 mod constraints;
 mod copy;
 mod cursor;
+mod detached;
 mod execute;
 mod fragments;
 mod limits;

@@ -74,7 +74,8 @@ fn constraints_named(running: &Running, name: &ObjectName, are_deferred: bool) -
     for schema in
         path.iter().filter_map(|name| catalog.schema(view.database_id, unaliased_schema(name, &view.search_path)))
     {
-        let all = catalog.tables().filter(|table| table.schema_id == schema.id).flat_map(|table| table.constraints());
+        let all =
+            catalog.contents_of(schema.id).filter_map(|id| catalog.table(id)).flat_map(|table| table.constraints());
         let found: Vec<_> = all.filter(|(_, own, _)| *own == name).collect();
         if are_deferred && found.iter().any(|(.., when)| when.is_immediate()) {
             return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("constraint \"{name}\" is not deferrable")));
