@@ -12,7 +12,7 @@ const FEATURE_PINS: [&str; 3] = ["cargo_metadata", "goldenscript", "proptest"];
 /// What the list of duplicates is kept for; other systems bring crates of their own.
 const HOST: &str = "x86_64-unknown-linux-gnu";
 /// What the licence of a dependency may be made of.
-const LICENCES: [&str; 17] = [
+const LICENCES: [&str; 18] = [
     "Apache-2.0",
     "Apache-2.0 WITH LLVM-exception",
     "MIT",
@@ -28,6 +28,7 @@ const LICENCES: [&str; 17] = [
     "Unicode-3.0",
     "Unlicense",
     "MPL-2.0",
+    "MPL-2.0+",
     "bzip2-1.0.6",
     "CDLA-Permissive-2.0",
 ];

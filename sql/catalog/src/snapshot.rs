@@ -1,18 +1,23 @@
 //! The whole catalog as of one version, in memory.
+//!
+//! All maps are persistent B-trees. A clone takes constant time, a change copies one path, and comparing two related
+//! versions skips the subtrees that they share.
 
 mod constants;
 mod current_access;
+mod names;
 mod roles;
 mod routines;
 mod user_types;
 
 pub use roles::EnabledRoles;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use sql_context::names::{is_named, is_temporary_schema, truncated, unaliased_schema};
+use imbl::ordmap::DiffItem;
+use imbl::{OrdMap, OrdSet};
+use sql_context::names::{is_named, is_temporary_schema, unaliased_schema};
 use sql_error::{SqlError, code};
 use sql_types::UserTypes;
 
@@ -20,6 +25,7 @@ use super::{
     DatabaseDescriptor, Descriptor, ExplicitLock, ExtensionDescriptor, ForeignKeyDescriptor, RoleDescriptor,
     RoutineDescriptor, SchemaDescriptor, SequenceDescriptor, Table, TypeDescriptor,
 };
+use names::Names;
 
 /// Every role, every database and all that is in it, as of one catalog version. Never changes; a transaction that alters the
 /// catalog works on a copy of its own.
@@ -34,24 +40,30 @@ pub struct Catalog {
     /// The version that last revoked all cached sequence values.
     pub(crate) sequence_epoch: u64,
     /// In a transaction's own copy: the sequences that it has created or changed.
-    pub(crate) uncommitted_sequences: BTreeSet<u32>,
-    databases: BTreeMap<u32, Arc<DatabaseDescriptor>>,
-    schemas: BTreeMap<u32, Arc<SchemaDescriptor>>,
-    tables: BTreeMap<u32, Arc<Table>>,
-    sequences: BTreeMap<u32, Arc<SequenceDescriptor>>,
-    types: BTreeMap<u32, Arc<TypeDescriptor>>,
+    pub(crate) uncommitted_sequences: OrdSet<u32>,
+    databases: OrdMap<u32, Arc<DatabaseDescriptor>>,
+    schemas: OrdMap<u32, Arc<SchemaDescriptor>>,
+    /// The OIDs of `schemas`, by database and name.
+    schema_names: Names<u32>,
+    /// Pairs of a schema and an object in it.
+    contents: OrdSet<(u32, u32)>,
+    /// Pairs of a table and a sequence that it owns.
+    sequence_owners: OrdSet<(u32, u32)>,
+    tables: OrdMap<u32, Arc<Table>>,
+    sequences: OrdMap<u32, Arc<SequenceDescriptor>>,
+    types: OrdMap<u32, Arc<TypeDescriptor>>,
     /// The OIDs of `types`, by schema and name.
-    type_names: BTreeMap<u32, BTreeMap<String, u32>>,
+    type_names: Names<u32>,
     user_types: Arc<UserTypes>,
-    roles: BTreeMap<u32, Arc<RoleDescriptor>>,
-    routines: BTreeMap<u32, Arc<RoutineDescriptor>>,
+    roles: OrdMap<u32, Arc<RoleDescriptor>>,
+    routines: OrdMap<u32, Arc<RoutineDescriptor>>,
     /// The OIDs of `routines`, by name.
-    routine_names: BTreeMap<String, BTreeSet<u32>>,
-    extensions: BTreeMap<u32, Arc<ExtensionDescriptor>>,
+    routine_names: OrdMap<String, OrdSet<u32>>,
+    extensions: OrdMap<u32, Arc<ExtensionDescriptor>>,
     /// By schema and name.
-    relations: BTreeMap<u32, BTreeMap<String, RelationRef>>,
+    relations: Names<RelationRef>,
     /// For each foreign key: the table that it refers to, and the one that has it.
-    references: BTreeSet<(u32, u32)>,
+    references: OrdSet<(u32, u32)>,
 }
 
 /// What a name in a schema stands for.
@@ -81,7 +93,7 @@ impl Catalog {
 
     /// A copy of the object with that OID, to be changed.
     pub fn descriptor(&self, id: u32) -> Option<Descriptor> {
-        fn copy<T: Clone>(all: &BTreeMap<u32, Arc<T>>, id: u32, wrap: fn(T) -> Descriptor) -> Option<Descriptor> {
+        fn copy<T: Clone>(all: &OrdMap<u32, Arc<T>>, id: u32, wrap: fn(T) -> Descriptor) -> Option<Descriptor> {
             all.get(&id).map(|found| wrap(T::clone(found)))
         }
         (self.table(id).map(|table| Descriptor::Table(Box::new(table.descriptor().clone()))))
@@ -94,14 +106,32 @@ impl Catalog {
             .or_else(|| copy(&self.roles, id, Descriptor::Role))
     }
 
-    /// The OIDs of all that is in a schema.
+    /// The OIDs of the objects in a schema: tables, sequences, types, routines, then extensions.
     pub fn contents_of(&self, schema_id: u32) -> impl Iterator<Item = u32> {
-        let tables = self.tables().map(|table| (table.id, table.schema_id));
-        let all = (tables.chain(self.sequences().map(|sequence| (sequence.id, sequence.schema_id))))
-            .chain(self.types().map(|ty| (ty.id, ty.schema_id)))
-            .chain(self.routines().map(|routine| (routine.id, routine.schema_id)))
-            .chain(self.extensions().map(|extension| (extension.id, extension.schema_id)));
-        all.filter(move |(_, own)| *own == schema_id).map(|(id, _)| id)
+        let mut ids = Vec::from_iter(paired_with(&self.contents, schema_id));
+        ids.sort_by_cached_key(|id| {
+            [
+                self.extensions.contains_key(id),
+                self.routines.contains_key(id),
+                self.types.contains_key(id),
+                self.sequences.contains_key(id),
+            ]
+        });
+        ids.into_iter()
+    }
+
+    /// The OIDs of the objects that differ between two catalogs, or exist in only one. If one was derived from the other,
+    /// this takes time in proportion to the changes.
+    pub(crate) fn changed_objects(&self, other: &Catalog) -> BTreeSet<u32> {
+        (differing(&self.tables, &other.tables))
+            .chain(differing(&self.roles, &other.roles))
+            .chain(differing(&self.databases, &other.databases))
+            .chain(differing(&self.schemas, &other.schemas))
+            .chain(differing(&self.sequences, &other.sequences))
+            .chain(differing(&self.types, &other.types))
+            .chain(differing(&self.routines, &other.routines))
+            .chain(differing(&self.extensions, &other.extensions))
+            .collect()
     }
 
     /// The databases, by OID.
@@ -126,8 +156,7 @@ impl Catalog {
 
     /// The schema of that name in a database.
     pub fn schema(&self, database_id: u32, name: &str) -> Option<&Arc<SchemaDescriptor>> {
-        let is_it = |own: &str| is_named(own, name) || own == truncated(name);
-        self.schemas.values().find(|schema| schema.database_id == database_id && is_it(&schema.name))
+        self.schema_by_id(self.schema_names.find(database_id, name)?)
     }
 
     /// The schema with that OID.
@@ -142,10 +171,9 @@ impl Catalog {
 
     /// The tables of a database.
     pub fn tables_of(&self, database_id: u32) -> impl Iterator<Item = &Arc<Table>> {
-        let is_there = move |table: &&Arc<Table>| {
-            self.schema_by_id(table.schema_id).is_some_and(|schema| schema.database_id == database_id)
-        };
-        self.tables().filter(is_there)
+        let schemas = self.schema_names.within(database_id);
+        let ids: BTreeSet<u32> = schemas.flat_map(|(_, schema)| paired_with(&self.contents, schema)).collect();
+        ids.into_iter().filter_map(|id| self.table(id))
     }
 
     /// The table with that OID.
@@ -155,7 +183,7 @@ impl Catalog {
 
     /// The foreign keys that refer to a table, each with the table that has it.
     pub fn references_to(&self, id: u32) -> impl Iterator<Item = (&Arc<Table>, &ForeignKeyDescriptor)> {
-        let tables = self.references.range((id, 0)..=(id, u32::MAX)).filter_map(|(_, table)| self.table(*table));
+        let tables = paired_with(&self.references, id).filter_map(|table| self.table(table));
         tables.flat_map(move |table| {
             table.foreign_keys.iter().filter(move |key| key.referenced_table == id).map(move |key| (table, key))
         })
@@ -174,7 +202,8 @@ impl Catalog {
     /// The sequences that are dropped with a table, or with its column of this ID.
     pub fn owned_sequences(&self, table: u32, column: Option<u32>) -> impl Iterator<Item = &Arc<SequenceDescriptor>> {
         let is_owner = move |owner: (u32, u32)| owner == (table, column.unwrap_or(owner.1));
-        self.sequences().filter(move |sequence| sequence.owned_by.is_some_and(is_owner))
+        let owned = paired_with(&self.sequence_owners, table).filter_map(|id| self.sequence(id));
+        owned.filter(move |sequence| sequence.owned_by.is_some_and(is_owner))
     }
 
     /// The sequence with that OID.
@@ -184,19 +213,12 @@ impl Catalog {
 
     /// What a name in a schema stands for.
     pub fn relation(&self, schema_id: u32, name: &str) -> Option<RelationRef> {
-        // Of the names that begin so, the very one comes first; else perhaps one that an earlier build kept whole.
-        let find = |name: &str| {
-            let from = (Bound::Included(name), Bound::Unbounded);
-            let (kept, relation) = self.relations.get(&schema_id)?.range::<str, _>(from).next()?;
-            is_named(kept, name).then_some(*relation)
-        };
-        // A name from a string has not been truncated yet.
-        find(name).or_else(|| Some(truncated(name)).filter(|short| short.len() < name.len()).and_then(find))
+        self.relations.find(schema_id, name)
     }
 
     /// The names in a schema, in order, with what they stand for.
     pub fn relations_in(&self, schema_id: u32) -> impl Iterator<Item = (&str, RelationRef)> {
-        self.relations.get(&schema_id).into_iter().flatten().map(|(name, relation)| (name.as_str(), *relation))
+        self.relations.within(schema_id)
     }
 
     /// What a possibly qualified name stands for, looked for along the search path (schema names, in order).
@@ -267,16 +289,19 @@ impl Catalog {
     /// Adds or replaces an object.
     pub fn insert(&mut self, descriptor: Descriptor) {
         self.remove(descriptor.id());
+        self.contents.extend(descriptor.schema_id().map(|schema| (schema, descriptor.id())));
+
         match descriptor {
             Descriptor::Database(database) => {
                 self.databases.insert(database.id, Arc::new(database));
             }
             Descriptor::Schema(schema) => {
+                self.schema_names.insert(schema.database_id, &schema.name, schema.id);
                 self.schemas.insert(schema.id, Arc::new(schema));
             }
             Descriptor::Sequence(sequence) => {
-                let names = self.relations.entry(sequence.schema_id).or_default();
-                names.insert(sequence.name.clone(), RelationRef::Sequence(sequence.id));
+                self.relations.insert(sequence.schema_id, &sequence.name, RelationRef::Sequence(sequence.id));
+                self.sequence_owners.extend(sequence.owned_by.map(|(table, _)| (table, sequence.id)));
                 self.sequences.insert(sequence.id, Arc::new(sequence));
             }
             Descriptor::Type(ty) => self.insert_type(ty),
@@ -294,12 +319,9 @@ impl Catalog {
     /// Adds or replaces a table that is known already, as it is.
     pub fn insert_table(&mut self, table: Arc<Table>) {
         self.remove(table.id);
-        let names = self.relations.entry(table.schema_id).or_default();
-        names.insert(table.name.clone(), RelationRef::Table(table.id));
-        let named = table.indexes.iter().chain(table.primary_key());
-        for index in named {
-            names.insert(index.name.clone(), RelationRef::Index { table: table.id, index: index.id });
-        }
+
+        relation_names(&table).for_each(|(name, relation)| self.relations.insert(table.schema_id, name, relation));
+        self.contents.insert((table.schema_id, table.id));
         self.references.extend(table.foreign_keys.iter().map(|key| (key.referenced_table, table.id)));
         self.tables.insert(table.id, table);
     }
@@ -307,7 +329,7 @@ impl Catalog {
     /// Takes from the tables the indexes that they no longer have in a newer catalog. What comes of it is of no version.
     pub fn forget_dropped_indexes(&mut self, newer: &Catalog) {
         let mut changed = Vec::new();
-        for table in self.tables.values() {
+        for table in differing(&self.tables, &newer.tables).filter_map(|id| self.table(id)) {
             let Some(now) = newer.table(table.id) else { continue };
             let still = |id: u32| now.indexes.iter().any(|index| index.index_id == id);
             if table.indexes.iter().any(|index| !still(index.index_id)) {
@@ -327,30 +349,44 @@ impl Catalog {
     /// Removes an object; that there was none is no error.
     pub fn remove(&mut self, id: u32) {
         self.databases.remove(&id);
-        self.schemas.remove(&id);
         self.roles.remove(&id);
-        self.extensions.remove(&id);
         self.remove_routine(id);
         self.remove_type(id);
-        if let Some(table) = self.tables.remove(&id)
-            && let Some(names) = self.relations.get_mut(&table.schema_id)
-        {
-            names.retain(|_, relation| !relation.belongs_to(id));
+
+        if let Some(schema) = self.schemas.remove(&id) {
+            self.schema_names.remove(schema.database_id, &schema.name, id);
+        }
+        if let Some(extension) = self.extensions.remove(&id) {
+            self.contents.remove(&(extension.schema_id, id));
+        }
+        if let Some(table) = self.tables.remove(&id) {
+            relation_names(&table).for_each(|(name, relation)| self.relations.remove(table.schema_id, name, relation));
+            self.contents.remove(&(table.schema_id, id));
             table.foreign_keys.iter().for_each(|key| _ = self.references.remove(&(key.referenced_table, id)));
         }
-        if let Some(sequence) = self.sequences.remove(&id)
-            && let Some(names) = self.relations.get_mut(&sequence.schema_id)
-        {
-            names.retain(|_, relation| *relation != RelationRef::Sequence(id));
+        if let Some(sequence) = self.sequences.remove(&id) {
+            self.relations.remove(sequence.schema_id, &sequence.name, RelationRef::Sequence(id));
+            self.contents.remove(&(sequence.schema_id, id));
+            if let Some((table, _)) = sequence.owned_by {
+                self.sequence_owners.remove(&(table, id));
+            }
         }
     }
 }
 
-impl RelationRef {
-    fn belongs_to(self, table_id: u32) -> bool {
-        match self {
-            RelationRef::Table(id) | RelationRef::Index { table: id, .. } => id == table_id,
-            RelationRef::Sequence(_) | RelationRef::Composite(_) => false,
-        }
-    }
+/// The names that a table and its indexes take in their schema.
+fn relation_names(table: &Table) -> impl Iterator<Item = (&str, RelationRef)> {
+    let indexes = table.indexes.iter().chain(table.primary_key());
+    let indexes = indexes.map(|index| (index.name.as_str(), RelationRef::Index { table: table.id, index: index.id }));
+    std::iter::once((table.name.as_str(), RelationRef::Table(table.id))).chain(indexes)
+}
+
+/// The second elements of the pairs that start with `first`.
+fn paired_with(pairs: &OrdSet<(u32, u32)>, first: u32) -> impl Iterator<Item = u32> {
+    pairs.range((first, 0)..=(first, u32::MAX)).map(|(_, second)| *second)
+}
+
+/// The keys whose values differ, or that only one map has.
+fn differing<'a, T: PartialEq>(one: &'a OrdMap<u32, T>, other: &'a OrdMap<u32, T>) -> impl Iterator<Item = u32> {
+    one.diff(other).map(|(DiffItem::Add(id, _) | DiffItem::Update { old: (id, _), .. } | DiffItem::Remove(id, _))| *id)
 }

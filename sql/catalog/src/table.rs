@@ -28,6 +28,12 @@ impl std::ops::Deref for Table {
     }
 }
 
+impl PartialEq for Table {
+    fn eq(&self, other: &Table) -> bool {
+        std::ptr::eq(self, other) || self.descriptor == other.descriptor
+    }
+}
+
 impl Table {
     /// A table from its descriptor.
     pub fn new(descriptor: TableDescriptor) -> Self {

@@ -14,7 +14,6 @@
 //!
 //! Source: PostgreSQL 15 manual, 8.7 (enumerated types), 8.16 (composite types), 8.18 (domain types).
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use sql_error::{SqlError, code};
@@ -34,7 +33,7 @@ pub enum UserType {
 
 /// Types that users have made, by OID.
 #[derive(Clone, Debug, Default)]
-pub struct UserTypes(BTreeMap<u32, Arc<UserType>>);
+pub struct UserTypes(imbl::OrdMap<u32, Arc<UserType>>);
 
 impl UserTypes {
     /// Adds or replaces a type.

@@ -4,8 +4,6 @@
 //! by the newest catalog.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use super::{Catalog, EnabledRoles};
 use crate::{Acl, AclItem, Descriptor, ObjectKind, Privileges, RoutineDescriptor, TableDescriptor};
@@ -76,19 +74,6 @@ impl Catalog {
         catalog
     }
 
-    /// The OIDs of the objects that differ between the two catalogs, or exist in only one.
-    fn changed_objects(&self, other: &Catalog) -> BTreeSet<u32> {
-        (differing(&self.tables, &other.tables, |one, other| one.descriptor() == other.descriptor()))
-            .chain(differing(&self.roles, &other.roles, PartialEq::eq))
-            .chain(differing(&self.databases, &other.databases, PartialEq::eq))
-            .chain(differing(&self.schemas, &other.schemas, PartialEq::eq))
-            .chain(differing(&self.sequences, &other.sequences, PartialEq::eq))
-            .chain(differing(&self.types, &other.types, PartialEq::eq))
-            .chain(differing(&self.routines, &other.routines, PartialEq::eq))
-            .chain(differing(&self.extensions, &other.extensions, PartialEq::eq))
-            .collect()
-    }
-
     /// Whether replacing a routine can withdraw access. Others keep their old body, because the new one may use tables
     /// that an older catalog lacks.
     fn controls_access(&self, routine: &RoutineDescriptor) -> bool {
@@ -104,18 +89,6 @@ impl Catalog {
             None => self.remove(id),
         }
     }
-}
-
-fn differing<'a, T>(
-    one: &'a BTreeMap<u32, Arc<T>>,
-    other: &'a BTreeMap<u32, Arc<T>>,
-    is_equal: fn(&T, &T) -> bool,
-) -> impl Iterator<Item = u32> {
-    let changed = one
-        .iter()
-        .filter(move |(id, old)| other.get(*id).is_none_or(|new| !Arc::ptr_eq(old, new) && !is_equal(old, new)));
-    let added = other.keys().filter(move |id| !one.contains_key(*id));
-    changed.map(|(id, _)| id).chain(added).copied()
 }
 
 fn with_privileges_of(mut object: Descriptor, now: &Descriptor) -> Descriptor {

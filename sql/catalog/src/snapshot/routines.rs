@@ -77,7 +77,8 @@ impl Catalog {
 
     pub(super) fn remove_routine(&mut self, id: u32) {
         let Some(routine) = self.routines.remove(&id) else { return };
-        if self.routine_names.get_mut(&routine.name).is_some_and(|ids| ids.remove(&id) && ids.is_empty()) {
+        self.contents.remove(&(routine.schema_id, id));
+        if self.routine_names.get_mut(&routine.name).is_some_and(|ids| ids.remove(&id).is_some() && ids.is_empty()) {
             self.routine_names.remove(&routine.name);
         }
     }

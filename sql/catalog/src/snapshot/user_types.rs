@@ -22,7 +22,7 @@ impl Catalog {
 
     /// The type of that name in a schema.
     pub fn type_in(&self, schema_id: u32, name: &str) -> Option<&Arc<TypeDescriptor>> {
-        self.type_by_id(*self.type_names.get(&schema_id)?.get(name)?)
+        self.type_by_id(self.type_names.get(schema_id, name)?)
     }
 
     /// What they all consist of.
@@ -87,21 +87,18 @@ impl Catalog {
 
     pub(super) fn insert_type(&mut self, ty: TypeDescriptor) {
         if ty.pg_type().is_row() {
-            self.relations.entry(ty.schema_id).or_default().insert(ty.name.clone(), RelationRef::Composite(ty.id));
+            self.relations.insert(ty.schema_id, &ty.name, RelationRef::Composite(ty.id));
         }
-        self.type_names.entry(ty.schema_id).or_default().insert(ty.name.clone(), ty.id);
+        self.type_names.insert(ty.schema_id, &ty.name, ty.id);
         Arc::make_mut(&mut self.user_types).insert(ty.id, ty.user_type());
         self.types.insert(ty.id, Arc::new(ty));
     }
 
     pub(super) fn remove_type(&mut self, id: u32) {
         let Some(ty) = self.types.remove(&id) else { return };
-        if let Some(names) = self.relations.get_mut(&ty.schema_id).filter(|_| ty.pg_type().is_row()) {
-            names.remove(&ty.name);
-        }
-        if let Some(names) = self.type_names.get_mut(&ty.schema_id) {
-            names.remove(&ty.name);
-        }
+        self.relations.remove(ty.schema_id, &ty.name, RelationRef::Composite(id));
+        self.type_names.remove(ty.schema_id, &ty.name, id);
+        self.contents.remove(&(ty.schema_id, id));
         Arc::make_mut(&mut self.user_types).remove(id);
     }
 }
