@@ -5,6 +5,8 @@ use serde::{Deserialize, Serialize};
 use sql_context::names::is_named;
 use sql_types::{Collation, Domain, PgType, Type};
 
+use crate::definition::StoredDefinition;
+
 mod acl;
 mod constraint;
 mod index;
@@ -295,9 +297,9 @@ pub struct ColumnDescriptor {
     /// Whether NULL is allowed.
     #[serde(rename = "nullable")]
     pub nullable: bool,
-    /// The default's SQL text.
+    /// The default expression.
     #[serde(rename = "default", default)]
-    pub default: Option<String>,
+    pub default: Option<StoredDefinition>,
     /// The text form of the value that rows written before the column was added have; `None` for NULL.
     #[serde(rename = "missing", default)]
     pub missing: Option<String>,
@@ -307,9 +309,9 @@ pub struct ColumnDescriptor {
     /// The sequence that belongs to the column (serial, identity) and is dropped with it.
     #[serde(rename = "sequence_id", default)]
     pub sequence_id: Option<u32>,
-    /// The SQL text of the expression over the row's other columns that it always equals.
+    /// The expression over the row's other columns that it always equals.
     #[serde(rename = "generated", default, skip_serializing_if = "Option::is_none")]
-    pub generated: Option<String>,
+    pub generated: Option<StoredDefinition>,
     /// Not named by `*`, not shown: the hidden row ID, or a virtual column.
     #[serde(rename = "hidden", default)]
     pub hidden: bool,
@@ -398,7 +400,7 @@ impl TableDescriptor {
     }
 
     /// Adds a column that is not stored, for an expression of an index. Returns its ID.
-    pub fn add_virtual_column(&mut self, expression: String, ty: &Type) -> u32 {
+    pub fn add_virtual_column(&mut self, expression: StoredDefinition, ty: &Type) -> u32 {
         let id = self.columns.iter().map(|column| column.id + 1).fold(FIRST_VIRTUAL_COLUMN_ID, u32::max);
         let column = ColumnDescriptor::new(id, "", ty);
         self.columns.push(ColumnDescriptor {

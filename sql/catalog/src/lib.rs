@@ -41,6 +41,7 @@
 
 mod built_in_trigger;
 pub mod definition;
+pub mod dependency;
 mod descriptor;
 pub mod dropped;
 mod entry_columns;

@@ -5,6 +5,7 @@
 
 mod constants;
 mod current_access;
+mod dependencies;
 mod names;
 mod roles;
 mod routines;
@@ -25,6 +26,7 @@ use super::{
     DatabaseDescriptor, Descriptor, ExplicitLock, ExtensionDescriptor, ForeignKeyDescriptor, RoleDescriptor,
     RoutineDescriptor, SchemaDescriptor, SequenceDescriptor, Table, TypeDescriptor,
 };
+use crate::dependency::{Graph, table_edges};
 use names::Names;
 
 /// Every role, every database and all that is in it, as of one catalog version. Never changes; a transaction that alters the
@@ -62,6 +64,7 @@ pub struct Catalog {
     extensions: OrdMap<u32, Arc<ExtensionDescriptor>>,
     /// By schema and name.
     relations: Names<RelationRef>,
+    graph: Graph,
     /// For each foreign key: the table that it refers to, and the one that has it.
     references: OrdSet<(u32, u32)>,
 }
@@ -291,6 +294,9 @@ impl Catalog {
         self.remove(descriptor.id());
         self.contents.extend(descriptor.schema_id().map(|schema| (schema, descriptor.id())));
 
+        if !matches!(descriptor, Descriptor::Table(_)) {
+            self.graph.insert(descriptor.id(), descriptor.edges());
+        }
         match descriptor {
             Descriptor::Database(database) => {
                 self.databases.insert(database.id, Arc::new(database));
@@ -323,6 +329,7 @@ impl Catalog {
         relation_names(&table).for_each(|(name, relation)| self.relations.insert(table.schema_id, name, relation));
         self.contents.insert((table.schema_id, table.id));
         self.references.extend(table.foreign_keys.iter().map(|key| (key.referenced_table, table.id)));
+        self.graph.insert(table.id, table_edges(&table));
         self.tables.insert(table.id, table);
     }
 
@@ -348,6 +355,7 @@ impl Catalog {
 
     /// Removes an object; that there was none is no error.
     pub fn remove(&mut self, id: u32) {
+        self.graph.remove(id);
         self.databases.remove(&id);
         self.roles.remove(&id);
         self.remove_routine(id);

@@ -1,6 +1,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use sql_catalog::definition::StoredDefinition;
 use sql_catalog::pg_catalog::{Context, functions, layout, tables};
 use sql_catalog::{
     Catalog, CheckDescriptor, ColumnDescriptor, DatabaseDescriptor, Descriptor, Identity, IndexColumn, IndexDescriptor,
@@ -49,7 +50,7 @@ fn catalog() -> Catalog {
 
     let mut id = column(1, "id", PgType::Int4);
     (id.nullable, id.default, id.sequence_id) =
-        (false, Some("nextval('orders_id_seq'::regclass)".into()), Some(16_410));
+        (false, Some(StoredDefinition::Legacy("nextval('orders_id_seq'::regclass)".into())), Some(16_410));
     let mut price = column(2, "price", PgType::Numeric);
     price.typmod = sql_types::numeric::numeric_typmod(10, 2);
     let mut number = column(4, "number", PgType::Int8);
@@ -63,7 +64,7 @@ fn catalog() -> Catalog {
     orders.checks = vec![CheckDescriptor {
         id: 16_404,
         name: "orders_price_check".into(),
-        expression: "price > 0".into(),
+        expression: StoredDefinition::Legacy("price > 0".into()),
         not_valid: false,
     }];
     orders.options = vec![("fillfactor".into(), "100".into())];

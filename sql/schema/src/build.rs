@@ -135,7 +135,8 @@ impl TableBuilder<'_> {
             self.add_plain_column(&name, &ty.into())?.nullable = false;
             let sequence = self.add_sequence(&name, ty, &SequenceClauses::default()).await?;
             let sequence = self.context.name_in_schema(self.table.schema_id, &sequence).replace('\'', "''");
-            self.column_mut(&name)?.default = Some(format!("nextval('{sequence}'::regclass)"));
+            self.column_mut(&name)?.default =
+                Some(sql_catalog::definition::StoredDefinition::Legacy(format!("nextval('{sequence}'::regclass)")));
         } else {
             self.add_plain_column(
                 &name,

@@ -81,14 +81,13 @@ pub(crate) fn readers(catalog: &Catalog, table: &Table, column_id: Option<u32>, 
 
 /// What calls the routine of this OID, or uses a function or an operator class of the extension.
 fn of_function(context: &Context, id: u32, on: &str) -> Vec<Dependent> {
-    let (catalog, is_named) = (&context.catalog, |text: &String| context.functions_in(text).any(|(own, ..)| own == id));
+    let (catalog, is_named) = (&context.catalog, |text: &str| context.functions_in(text).any(|(own, ..)| own == id));
     let mut all = definitions(catalog, on, |_, definition| definition.routines.contains(&id));
     for table in catalog.tables_of(context.session.database_id) {
         let fired = table.triggers.iter().filter(|trigger| trigger.function == id);
         all.extend(fired.map(|trigger| Dependent::of_part(table, TablePart::Trigger(trigger.id), on)));
-        let calls = |text: &String| {
-            is_named(text) && (catalog.routine(id).is_none() || calls_routine(table, text, id, context))
-        };
+        let calls =
+            |text: &str| is_named(text) && (catalog.routine(id).is_none() || calls_routine(table, text, id, context));
         let mut add = |part, what: String| {
             all.push(Dependent {
                 object: table.id,
@@ -171,10 +170,10 @@ pub(crate) fn of_sequence(context: &Context, id: u32) -> Vec<Dependent> {
     // Both are kept as text, and only one that spells the name is worth binding.
     let word =
         sequence.name.to_lowercase().split(['"', '\'']).max_by_key(|word| word.len()).unwrap_or_default().to_owned();
-    let spells = |text: &String| text.to_lowercase().contains(&word);
+    let spells = |text: &str| text.to_lowercase().contains(&word);
     let draws = |column: &&ColumnDescriptor| {
         let mut draws = column.identity.and(column.sequence_id) == Some(id);
-        if column.default.as_ref().is_some_and(spells)
+        if column.default.as_deref().is_some_and(spells)
             && let Ok(default) = default_of(column, &context.catalog, &context.session)
         {
             default.walk(&mut |part| draws |= part.drawn_sequence() == Some(id));

@@ -23,8 +23,8 @@ use crate::visit::for_each_part;
 ///
 /// # Errors
 /// 54001 when it nests too deeply.
-pub(crate) fn kept(expr: &Expr) -> Result<String, SqlError> {
-    check_kept(expr).map(|()| print_expression(expr.clone()))
+pub(crate) fn kept(expr: &Expr) -> Result<sql_catalog::definition::StoredDefinition, SqlError> {
+    check_kept(expr).map(|()| sql_catalog::definition::StoredDefinition::Legacy(print_expression(expr.clone())))
 }
 
 /// What is kept is read in the default style. Refuses a definition with a literal that the session's style reads as another date
@@ -107,7 +107,7 @@ pub(crate) fn renamed(
                 respell(name);
             }
         });
-        *text = print_expression(expr);
+        *text = sql_catalog::definition::StoredDefinition::Legacy(print_expression(expr));
         if !bind(&names, text, context).is_ok_and(|means| means == meant) {
             return Err(SqlError::unsupported("a new name that an expression of the table cannot follow")
                 .hint("Drop the constraint or the index, and add it again afterwards."));

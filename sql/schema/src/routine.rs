@@ -288,7 +288,12 @@ fn parameters_of(context: &Context, written: &[ParameterSyntax]) -> Result<Vec<P
             _ => ParameterMode::In,
         };
         let name = written.name.as_ref().map(normalize).unwrap_or_default();
-        Ok(Parameter { name, mode, ty: routine_type(context, &written.ty)?.0, default: written.default.clone() })
+        Ok(Parameter {
+            name,
+            mode,
+            ty: routine_type(context, &written.ty)?.0,
+            default: written.default.clone().map(sql_catalog::definition::StoredDefinition::Legacy),
+        })
     };
     written.iter().map(parameter).collect()
 }

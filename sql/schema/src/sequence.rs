@@ -118,9 +118,9 @@ pub(crate) async fn follow_new_name(ddl: &mut Ddl<'_>, sequence: &SequenceDescri
     if context.catalog.relation(sequence.schema_id, &sequence.name).is_some() {
         return Err(exists_already(&sequence.name));
     }
-    let names_it = |text: &String| context.named_relations(text).iter().any(|(_, id)| *id == sequence.id);
+    let names_it = |text: &str| context.named_relations(text).iter().any(|(_, id)| *id == sequence.id);
     let refusal = |what| Err(SqlError::unsupported(format!("renaming a sequence that {what} depends on")));
-    if context.catalog.types().filter_map(|ty| ty.domain()?.default.as_ref()).any(names_it) {
+    if context.catalog.types().filter_map(|ty| ty.domain()?.default.as_deref()).any(names_it) {
         return refusal("a domain");
     }
     for dependent in dependents::of_sequence(&context, sequence.id) {
@@ -129,7 +129,9 @@ pub(crate) async fn follow_new_name(ddl: &mut Ddl<'_>, sequence: &SequenceDescri
             return refusal("a view");
         }
         for default in table.columns.iter_mut().filter_map(|column| column.default.as_mut()) {
-            *default = context.qualify_relations(default, Some((sequence.id, (sequence.schema_id, &sequence.name))));
+            *default = sql_catalog::definition::StoredDefinition::Legacy(
+                context.qualify_relations(default, Some((sequence.id, (sequence.schema_id, &sequence.name)))),
+            );
         }
         ddl.put_table(table).await?;
     }

@@ -4,6 +4,7 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::references::Reference;
 use super::tree::Definition;
 
 /// A resolved tree, stored as a JSON object, or SQL text, stored as a JSON string.
@@ -24,6 +25,21 @@ impl StoredDefinition {
     /// The text, unless this is resolved.
     pub fn legacy_text(&self) -> Option<&str> {
         if let StoredDefinition::Legacy(text) = self { Some(text) } else { None }
+    }
+
+    /// The IDs of the owning table's columns that it uses, ascending. Empty for legacy text.
+    pub fn own_columns(&self) -> Vec<u32> {
+        let references = self.resolved().into_iter().flat_map(|tree| tree.references());
+        references.filter_map(|found| if let Reference::OwnColumn(id) = found { Some(id) } else { None }).collect()
+    }
+}
+
+/// For the callers that handle only legacy text so far.
+impl std::ops::Deref for StoredDefinition {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        self.legacy_text().unwrap_or_default()
     }
 }
 

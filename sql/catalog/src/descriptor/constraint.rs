@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::definition::StoredDefinition;
+
 /// A CHECK constraint.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct CheckDescriptor {
@@ -11,9 +13,9 @@ pub struct CheckDescriptor {
     /// Name, unique in the table.
     #[serde(rename = "name")]
     pub name: String,
-    /// The condition's SQL text.
+    /// The condition.
     #[serde(rename = "expression")]
-    pub expression: String,
+    pub expression: StoredDefinition,
     /// Rows that were there before it may break it.
     #[serde(rename = "not_valid", default)]
     pub not_valid: bool,

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use sql_types::PgType;
 
 use super::acl::Acl;
+use crate::definition::StoredDefinition;
 
 /// A function or a procedure. Its body is kept as text, and its names are looked for when it runs.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -117,9 +118,9 @@ pub struct Parameter {
     /// Its type.
     #[serde(rename = "ty")]
     pub ty: RoutineType,
-    /// The default's SQL text.
+    /// The default expression.
     #[serde(rename = "default")]
-    pub default: Option<String>,
+    pub default: Option<StoredDefinition>,
 }
 
 /// Which way the value of a parameter goes.

@@ -7,6 +7,7 @@ use sql_types::{EnumValue, Field, PgType, Type, UserKind, UserType};
 
 use super::CheckDescriptor;
 use super::acl::Acl;
+use crate::definition::StoredDefinition;
 
 /// An enum, a composite type or a domain.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -78,9 +79,9 @@ pub struct DomainDefinition {
     /// Whether it refuses NULL itself.
     #[serde(rename = "not_null")]
     pub not_null: bool,
-    /// The default's SQL text.
+    /// The default expression.
     #[serde(rename = "default")]
-    pub default: Option<String>,
+    pub default: Option<StoredDefinition>,
     /// Its own constraints, in which the value is called `VALUE`.
     #[serde(rename = "checks")]
     pub checks: Vec<CheckDescriptor>,

@@ -1,6 +1,7 @@
 //! Every kind of descriptor with all options set, and privileges.
 
 use golden::{Golden, variants};
+use sql_catalog::definition::StoredDefinition;
 use sql_catalog::*;
 use sql_types::{Collation, Domain, Field, PgType, Type};
 
@@ -100,8 +101,12 @@ fn user_type(golden: &mut Golden) -> TypeDescriptor {
     let field = golden.json("Field", Field { name: "city".into(), ty: PgType::Text.into() });
     let label = golden.json("EnumLabel", EnumLabel { id: 4, label: "open".into(), key: vec![128], sort_order: None });
     golden.json("EnumLabel, numbered", EnumLabel { sort_order: Some(1.5), ..label.clone() });
-    let domain =
-        DomainDefinition { over: ty, not_null: true, default: Some("'x'".into()), checks: vec![tables::check()] };
+    let domain = DomainDefinition {
+        over: ty,
+        not_null: true,
+        default: Some(StoredDefinition::Legacy("'x'".into())),
+        checks: vec![tables::check()],
+    };
     let domain = golden.json("DomainDefinition", domain);
     golden.json_variants(variants!(TypeDefinition: Enum(vec![label.clone()]), Composite(vec![field]), Domain(domain)));
 
@@ -146,7 +151,12 @@ fn routine(golden: &mut Golden) -> RoutineDescriptor {
     golden.json_variants(variants!(RoutineType: Plain(PgType::Int4), Row(3)));
 
     let ty = RoutineType::Plain(PgType::Int4);
-    let parameter = Parameter { name: "n".into(), mode: ParameterMode::In, ty, default: Some("1".into()) };
+    let parameter = Parameter {
+        name: "n".into(),
+        mode: ParameterMode::In,
+        ty,
+        default: Some(StoredDefinition::Legacy("1".into())),
+    };
     let hints = PlannerHints { cost: Some(1.5), rows: Some(20.0), parallel: Some("safe".into()), is_leakproof: true };
     let routine = RoutineDescriptor {
         id: 1,

@@ -1,6 +1,7 @@
 //! A table descriptor and its parts. Every option is set, even where SQL would not allow the combination.
 
 use golden::{Golden, variants};
+use sql_catalog::definition::StoredDefinition;
 use sql_catalog::*;
 use sql_types::{Collation, Domain, PgType};
 
@@ -55,7 +56,12 @@ pub fn table(golden: &mut Golden, user_type: TypeDescriptor) -> TableDescriptor 
 }
 
 pub fn check() -> CheckDescriptor {
-    CheckDescriptor { id: 1, name: "positive".into(), expression: "price > 0".into(), not_valid: true }
+    CheckDescriptor {
+        id: 1,
+        name: "positive".into(),
+        expression: StoredDefinition::Legacy("price > 0".into()),
+        not_valid: true,
+    }
 }
 
 fn column(golden: &mut Golden) -> ColumnDescriptor {
@@ -70,11 +76,11 @@ fn column(golden: &mut Golden) -> ColumnDescriptor {
         collation: Collation::Default,
         applies_collations: false,
         nullable: false,
-        default: Some("3".into()),
+        default: Some(StoredDefinition::Legacy("3".into())),
         missing: Some("4".into()),
         identity: Some(Identity::Always),
         sequence_id: Some(5),
-        generated: Some("n * 2".into()),
+        generated: Some(StoredDefinition::Legacy("n * 2".into())),
         hidden: true,
         tuning: ColumnTuning::default(),
         acl: acl(),

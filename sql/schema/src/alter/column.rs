@@ -325,8 +325,8 @@ fn check_retypable(table: &Table, column: &ColumnDescriptor, context: &Context) 
 
 /// The generated and the virtual columns that are computed from the one of this ID.
 fn generated_from<'t>(table: &'t TableDescriptor, id: u32, context: &Context) -> Vec<&'t ColumnDescriptor> {
-    let needs = |text: &String| needs_column(table, text, id, context);
-    table.columns.iter().filter(|column| column.generated.as_ref().is_some_and(needs)).collect()
+    let needs = |text: &str| needs_column(table, text, id, context);
+    table.columns.iter().filter(|column| column.generated.as_deref().is_some_and(needs)).collect()
 }
 
 /// Whether every stored value of a column is, as it is, one of its new type.

@@ -163,12 +163,7 @@ fn add_check<'d>(
         ast::Expr::Identifier(word) if normalize(word) == "value" => *word = Ident::new("VALUE"),
         _ => {}
     });
-    domain.checks.push(CheckDescriptor {
-        id,
-        name,
-        expression: crate::print::print_expression(condition.clone()),
-        not_valid: false,
-    });
+    domain.checks.push(CheckDescriptor { id, name, expression: kept(&condition)?, not_valid: false });
     Ok(domain.checks.last_mut().expect("one was just added"))
 }
 

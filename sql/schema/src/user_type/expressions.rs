@@ -85,7 +85,7 @@ fn qualify_functions(text: &mut String, context: &Context) -> Result<(), SqlErro
 
 /// The expressions of a table, a domain or a routine.
 pub(crate) fn texts(object: &mut Descriptor) -> Vec<&mut String> {
-    match object {
+    let all: Vec<&mut sql_catalog::definition::StoredDefinition> = match object {
         Descriptor::Table(table) => {
             let columns = table.columns.iter_mut();
             let defaults = columns.filter_map(|column| column.default.as_mut().or(column.generated.as_mut()));
@@ -98,7 +98,12 @@ pub(crate) fn texts(object: &mut Descriptor) -> Vec<&mut String> {
             routine.parameters.iter_mut().filter_map(|parameter| parameter.default.as_mut()).collect()
         }
         _ => Vec::new(),
-    }
+    };
+    all.into_iter()
+        .filter_map(|stored| {
+            if let sql_catalog::definition::StoredDefinition::Legacy(text) = stored { Some(text) } else { None }
+        })
+        .collect()
 }
 
 /// Writes each type that users have made with its schema; `renamed` under the name that it is about to get. Returns their OIDs.

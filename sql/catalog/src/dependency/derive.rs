@@ -1,0 +1,229 @@
+//! Derives a descriptor's edges from that descriptor alone.
+
+use std::collections::BTreeSet;
+
+use sql_types::PgType;
+
+use super::address::DependencyKind::{self, Auto, Internal, Normal};
+use super::address::{Edge, ObjectAddress, Part};
+use crate::FIRST_USER_ID;
+use crate::definition::{Reference, StoredDefinition};
+use crate::descriptor::{
+    ColumnDescriptor, Descriptor, IndexDescriptor, RoutineDescriptor, RoutineType, TableDescriptor, TypeDescriptor,
+    ViewDefinition,
+};
+
+/// Stands for the `pg_trgm` extension in the edges of an index, which stores only the name of its operator class.
+pub(crate) const TRIGRAM_CLASSES: ObjectAddress = ObjectAddress::whole(u32::MAX);
+
+impl Descriptor {
+    /// The dependencies of this object and of its parts.
+    ///
+    /// A referenced ID need not be that of a descriptor: a `regclass` constant may be the OID of an index, or of nothing.
+    /// [`crate::Catalog::edges_to`] resolves such addresses.
+    pub fn edges(&self) -> Vec<Edge> {
+        let mut edges = Collector::new(self.id(), self.schema_id());
+        match self {
+            Descriptor::Table(table) => edges.table(table),
+            Descriptor::Type(ty) => edges.user_type(ty),
+            Descriptor::Routine(routine) => edges.routine(routine),
+            Descriptor::Sequence(sequence) => {
+                let owner = sequence.owned_by.map(|(table, column)| ObjectAddress::new(table, Part::Column(column)));
+                edges.add(Part::Whole, owner, Auto);
+            }
+            Descriptor::Database(_) | Descriptor::Schema(_) | Descriptor::Role(_) | Descriptor::Extension(_) => {}
+        }
+        edges.finish()
+    }
+}
+
+/// [`Descriptor::edges`] of a table.
+pub(crate) fn table_edges(table: &TableDescriptor) -> Vec<Edge> {
+    let mut edges = Collector::new(table.id, Some(table.schema_id));
+    edges.table(table);
+    edges.finish()
+}
+
+/// Collects the edges of the descriptor `id`.
+struct Collector {
+    id: u32,
+    edges: BTreeSet<Edge>,
+}
+
+impl Collector {
+    fn new(id: u32, schema_id: Option<u32>) -> Self {
+        let dependent = ObjectAddress::whole(id);
+        let edge = schema_id.map(|schema| Edge { dependent, referenced: ObjectAddress::whole(schema), kind: Normal });
+        Collector { id, edges: edge.into_iter().collect() }
+    }
+
+    fn finish(self) -> Vec<Edge> {
+        self.edges.into_iter().collect()
+    }
+
+    fn add(&mut self, part: Part, referenced: impl IntoIterator<Item = ObjectAddress>, kind: DependencyKind) {
+        let dependent = ObjectAddress::new(self.id, part);
+        self.edges.extend(referenced.into_iter().map(|referenced| Edge { dependent, referenced, kind }));
+    }
+
+    /// Adds an edge between two parts of the descriptor.
+    fn add_own(&mut self, part: Part, referenced: Part, kind: DependencyKind) {
+        self.add(part, [ObjectAddress::new(self.id, referenced)], kind);
+    }
+
+    /// Makes a part go with any of these columns, or with the table if there are none.
+    fn attach(&mut self, part: Part, column_ids: &[u32]) {
+        if column_ids.is_empty() {
+            self.add_own(part, Part::Whole, Auto);
+        }
+        self.add(part, columns(self.id, column_ids), Auto);
+    }
+
+    fn table(&mut self, table: &TableDescriptor) {
+        self.add_own(Part::RowType, Part::Whole, Internal);
+        self.add_own(Part::ArrayType, Part::RowType, Internal);
+        table.columns.iter().filter(|column| !column.hidden).for_each(|column| self.column(column));
+        table.primary_key().into_iter().chain(&table.indexes).for_each(|index| self.index(table, index));
+
+        for check in &table.checks {
+            self.attach(Part::Constraint(check.id), &check.expression.own_columns());
+            self.definition(Part::Constraint(check.id), &check.expression);
+        }
+
+        for key in &table.foreign_keys {
+            let index = ObjectAddress::new(key.referenced_table, Part::Index(key.referenced_index));
+            let referenced = columns(key.referenced_table, &key.referenced_columns).chain([index]);
+            self.attach(Part::Constraint(key.id), &key.columns);
+            self.add(Part::Constraint(key.id), referenced, Normal);
+        }
+
+        for trigger in &table.triggers {
+            let part = Part::Trigger(trigger.id);
+            self.add_own(part, Part::Whole, Auto);
+            self.add(part, columns(table.id, &trigger.columns).chain(user_object(trigger.function)), Normal);
+            trigger.condition.iter().for_each(|condition| self.query(part, condition));
+        }
+
+        for policy in &table.row_security.policies {
+            self.add_own(Part::Policy(policy.id), Part::Whole, Auto);
+            policy.expressions().for_each(|condition| self.query(Part::Policy(policy.id), condition));
+        }
+
+        for statistics in &table.statistics {
+            self.attach(Part::Statistics(statistics.id), &statistics.columns);
+            self.add(Part::Statistics(statistics.id), [ObjectAddress::whole(table.schema_id)], Normal);
+        }
+
+        if let Some(view) = &table.view {
+            self.add_own(Part::Rule, Part::Whole, Internal);
+            self.query(Part::Rule, view);
+        }
+    }
+
+    fn column(&mut self, column: &ColumnDescriptor) {
+        self.add(Part::Column(column.id), ObjectAddress::of_type(column.full_type().declared()), Normal);
+
+        for (expression, kind) in [(&column.default, Auto), (&column.generated, Internal)] {
+            if let Some(expression) = expression {
+                self.add_own(Part::Default(column.id), Part::Column(column.id), kind);
+                self.definition(Part::Default(column.id), expression);
+            }
+        }
+    }
+
+    fn index(&mut self, table: &TableDescriptor, index: &IndexDescriptor) {
+        let part = Part::Index(index.id);
+        let used = index.column_ids().chain(index.included.iter().copied()).filter_map(|id| table.column_by_id(id));
+        let (computed, plain): (Vec<_>, Vec<_>) = used.partition(|column| column.is_virtual());
+        let plain: Vec<u32> = plain.iter().map(|column| column.id).collect();
+
+        if index.constraint {
+            self.add_own(part, Part::Constraint(index.id), Internal);
+            self.attach(Part::Constraint(index.id), &plain);
+        } else {
+            self.attach(part, &plain);
+        }
+
+        for expression in computed.iter().filter_map(|column| column.generated.as_ref()) {
+            for referenced in referenced_objects(self.id, expression) {
+                self.add(part, [referenced], if referenced.descriptor == table.id { Auto } else { Normal });
+            }
+        }
+
+        if index.operator_classes.iter().any(|(_, name)| name.ends_with("_trgm_ops")) {
+            self.add(part, [TRIGRAM_CLASSES], Normal);
+        }
+    }
+
+    fn user_type(&mut self, ty: &TypeDescriptor) {
+        self.add_own(Part::ArrayType, Part::Whole, Internal);
+        for (id, attribute) in (1..).zip(ty.attributes()) {
+            self.add(Part::Column(id), ObjectAddress::of_type(attribute.ty.declared()), Normal);
+        }
+
+        let Some(domain) = ty.domain() else { return };
+        self.add(Part::Whole, ObjectAddress::of_type(domain.over.declared()), Normal);
+        domain.default.iter().for_each(|default| self.definition(Part::Whole, default));
+
+        for check in &domain.checks {
+            self.add_own(Part::Constraint(check.id), Part::Whole, Auto);
+            self.definition(Part::Constraint(check.id), &check.expression);
+        }
+    }
+
+    fn routine(&mut self, routine: &RoutineDescriptor) {
+        let types = routine.types().filter_map(|ty| match ty {
+            RoutineType::Plain(ty) => ObjectAddress::of_type(ty),
+            RoutineType::Row(table) => Some(ObjectAddress::new(table, Part::RowType)),
+        });
+        self.add(Part::Whole, types, Normal);
+
+        for default in routine.parameters.iter().filter_map(|parameter| parameter.default.as_ref()) {
+            self.definition(Part::Whole, default);
+        }
+    }
+
+    fn definition(&mut self, part: Part, definition: &StoredDefinition) {
+        self.add(part, referenced_objects(self.id, definition), Normal);
+    }
+
+    /// A view's query or a condition. In their legacy form these list the objects that they use.
+    fn query(&mut self, part: Part, view: &ViewDefinition) {
+        for read in &view.reads {
+            let whole = read.columns.is_empty().then_some(ObjectAddress::whole(read.table));
+            self.add(part, columns(read.table, &read.columns).chain(whole), Normal);
+        }
+        self.add(part, view.types.iter().chain(&view.routines).copied().map(ObjectAddress::whole), Normal);
+    }
+}
+
+fn columns(table: u32, ids: &[u32]) -> impl Iterator<Item = ObjectAddress> {
+    ids.iter().map(move |id| ObjectAddress::new(table, Part::Column(*id)))
+}
+
+/// `None` for a built-in object, which cannot be dropped.
+fn user_object(oid: u32) -> Option<ObjectAddress> {
+    (oid >= FIRST_USER_ID).then_some(ObjectAddress::whole(oid))
+}
+
+/// The objects that a definition in the descriptor `owner` refers to.
+fn referenced_objects(owner: u32, definition: &StoredDefinition) -> Vec<ObjectAddress> {
+    let references = definition.resolved().map(|tree| tree.references()).unwrap_or_default();
+    let uses_column =
+        |id| references.range(Reference::Column(id, 0)..=Reference::Column(id, u32::MAX)).next().is_some();
+
+    let address = |reference: &Reference| match *reference {
+        Reference::OwnColumn(column) => Some(ObjectAddress::new(owner, Part::Column(column))),
+        Reference::Column(id, column) | Reference::Attribute(id, column) => {
+            Some(ObjectAddress::new(id, Part::Column(column)))
+        }
+        // A dependency on a column implies one on its relation.
+        Reference::Relation(id) => (!uses_column(id)).then_some(ObjectAddress::whole(id)),
+        Reference::PrimaryKey(table) => Some(ObjectAddress::primary_key(table)),
+        Reference::Type(id) | Reference::Routine(id) | Reference::Extension(id) => Some(ObjectAddress::whole(id)),
+        Reference::Object(PgType::Oid | PgType::Regrole, _) => None,
+        Reference::Object(_, oid) => user_object(oid),
+        Reference::OwnRow | Reference::WholeRow(_) | Reference::Label(_) => None,
+    };
+    references.iter().filter_map(address).collect()
+}

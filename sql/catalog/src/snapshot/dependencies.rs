@@ -1,0 +1,75 @@
+//! Queries on the [dependency graph](crate::dependency). Their cost follows the number of dependents, not the size of
+//! the catalog.
+
+use std::collections::BTreeSet;
+
+use super::Catalog;
+use crate::dependency::{DependencyKind, Edge, ObjectAddress, Part, TRIGRAM_CLASSES};
+use crate::descriptor::PG_TRGM;
+
+impl Catalog {
+    /// The dependencies on a descriptor and on its parts.
+    pub fn edges_to(&self, id: u32) -> Vec<Edge> {
+        let mut edges: Vec<Edge> = self.graph.edges_to(id).map(|edge| self.completed(edge)).collect();
+
+        for (alias, part) in self.aliases(id) {
+            let local = self.graph.edges_to(alias).filter(|edge| self.share_database(edge.dependent.descriptor, id));
+            edges.extend(local.map(|edge| Edge { referenced: ObjectAddress::new(id, part), ..edge }));
+        }
+        edges
+    }
+
+    /// The dependencies on an object and on its columns.
+    pub fn dependents(&self, object: ObjectAddress) -> Vec<Edge> {
+        let mut edges = self.edges_to(object.descriptor);
+        edges.retain(|edge| object.contains(edge.referenced));
+        edges
+    }
+
+    /// The IDs of the other descriptors that depend directly on this one.
+    pub fn referrers(&self, id: u32) -> BTreeSet<u32> {
+        self.edges_to(id).iter().map(|edge| edge.dependent.descriptor).filter(|other| *other != id).collect()
+    }
+
+    /// The object that this one is an internal part of.
+    pub fn internal_owner(&self, object: ObjectAddress) -> Option<ObjectAddress> {
+        let own = self.graph.edges_from(object.descriptor).iter().filter(|edge| edge.dependent == object);
+        let internal = own.map(|edge| self.completed(*edge)).find(|edge| edge.kind == DependencyKind::Internal);
+        internal.map(|edge| edge.referenced)
+    }
+
+    /// Adds the facts that only the referenced table has.
+    fn completed(&self, mut edge: Edge) -> Edge {
+        let Some(table) = self.table(edge.referenced.descriptor) else { return edge };
+
+        if edge.referenced == ObjectAddress::primary_key(table.id) {
+            edge.referenced.part = Part::Constraint(table.primary.id);
+        }
+        if let Part::Column(id) = edge.referenced.part
+            && let Some(column) = table.column_by_id(id)
+            && column.identity.and(column.sequence_id) == Some(edge.dependent.descriptor)
+        {
+            edge.kind = DependencyKind::Internal;
+        }
+        edge
+    }
+
+    /// The other OIDs by which definitions may refer to a descriptor or to its parts.
+    fn aliases(&self, id: u32) -> Vec<(u32, Part)> {
+        if let Some(table) = self.table(id) {
+            table.all_indexes().map(|index| (index.id, Part::Index(index.id))).collect()
+        } else if let Some(ty) = self.type_by_id(id) {
+            let array = ty.pg_type().array().map(|array| (array.oid(), Part::ArrayType));
+            array.into_iter().chain([(ty.relation_id(), Part::Whole)]).collect()
+        } else if self.extensions.get(&id).is_some_and(|extension| extension.name == PG_TRGM) {
+            vec![(TRIGRAM_CLASSES.descriptor, Part::Whole)]
+        } else {
+            Vec::new()
+        }
+    }
+
+    fn share_database(&self, one: u32, other: u32) -> bool {
+        let database = |id| Some(self.schema_by_id(self.descriptor(id)?.schema_id()?)?.database_id);
+        database(one) == database(other)
+    }
+}
