@@ -59,6 +59,7 @@ pub mod mvcc;
 pub mod node;
 mod pace;
 pub mod placement;
+pub mod protection;
 pub mod recovery;
 pub mod replica;
 pub mod router;

@@ -66,6 +66,8 @@ clock::mutants! {
     MergeIgnoresGeneration = "merge-ignores-generation",
     /// A merge does not wait for every replica of the right range to be frozen.
     MergeWithoutCatchUp = "merge-without-catch-up",
+    /// A merge raises a garbage collection threshold above a protected timestamp.
+    MergeIgnoresProtection = "merge-ignores-protection",
     /// A merged range does not know what its right part has served.
     MergeForgetsReads = "merge-forgets-reads",
     /// A replica of a merged range is cleared before its left neighbour on the same node has taken its data over.

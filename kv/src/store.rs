@@ -64,6 +64,7 @@ use crate::api::{BatchRequest, BatchResponse, KvError, WorkClass, error_detail};
 use crate::consistency::CheckLimits;
 use crate::descriptor::{RangeDescriptor, ReplicaRole};
 use crate::engine::{Engine, EngineError, EngineWriter, WriteBatch};
+use crate::protection::Protections;
 use crate::replica::{GroupCommit, Replica, RequestCounts};
 use crate::router::{LocalRanges, Router, span_of};
 use crate::settings::ClusterSettings;
@@ -125,6 +126,8 @@ pub struct Store {
     lifecycle: tokio::sync::Mutex<Lifecycle>,
     /// Told when placement or the directory may have something to do.
     pub(crate) changed: Notify,
+    /// The durable protected timestamps, as the node last read them.
+    pub(crate) protections: RwLock<Protections>,
     this: Weak<Store>,
 }
 

@@ -59,7 +59,12 @@ impl Shared {
         let is_cold = answers.iter().all(|left| self.is_cold(left.requests, left.busy_ms));
         let left = answers.into_iter().max_by_key(|left| left.descriptor.as_ref().map(|left| left.generation))?;
         // The higher threshold will hold for both: one from a zone that kept less must not cut the other's past short.
-        let kept_from = self.wall_now().minus(self.zones.get()?.at(&own.start).gc_ttl);
+        let ttl = self.zones.get()?.at(&own.start).gc_ttl;
+        let merged = RangeDescriptor { start: entry.start.clone(), ..own.clone() };
+        let kept_from = match mutation::is(Mutant::MergeIgnoresProtection) {
+            true => self.wall_now().minus(ttl),
+            false => self.store.protections.read().threshold_limit(&merged, ttl),
+        };
         let keeps_past = left.gc_threshold.max(replica.gc_threshold()) <= kept_from;
         let descriptor = left.descriptor.filter(|left| left.end == own.start && is_cold && keeps_past)?;
         // An earlier release could split at a key that is too long for a merge's writes. The range would stay frozen.

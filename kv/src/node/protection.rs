@@ -8,6 +8,8 @@
 //! (`AS OF SYSTEM TIME`) is covered from the next heartbeat on. Protection ends with a node that is taken for dead, and at
 //! `kv.protected_timestamp.max_age`. No answer depends on it: a read below a threshold is refused in any case.
 //!
+//! Jobs outlive their nodes, so they use [durable records](crate::protection) instead.
+//!
 //! Sources: TiDB's minimum start timestamp; PostgreSQL's `xmin` horizon.
 
 use std::time::Duration;
@@ -16,12 +18,18 @@ use clock::Timestamp;
 
 use super::Shared;
 use crate::api::{KvError, Span};
+use crate::descriptor::RangeDescriptor;
 
 impl Shared {
     /// What is needed to read at this timestamp, or later, stays.
-    pub(super) fn protected_timestamp(&self) -> Timestamp {
+    fn protected_timestamp(&self) -> Timestamp {
         let oldest = self.wall_now().minus(Duration::from_millis(self.registry.cluster().get().protection_ms_max));
         self.registry.oldest_protected().max(oldest)
+    }
+
+    /// The highest threshold that running readers and durable records allow for a range with this TTL.
+    pub(super) fn threshold_limit(&self, range: &RangeDescriptor, ttl: Duration) -> Timestamp {
+        self.protected_timestamp().min(self.store.protections.read().threshold_limit(range, ttl))
     }
 
     /// Whether the thresholds of the ranges that overlap a span may rise to a timestamp.
@@ -31,10 +39,8 @@ impl Shared {
         if to > self.protected_timestamp() || !has_expired(&span.start) {
             return Ok(false);
         }
-        Ok(self
-            .descriptors(span)
-            .await?
-            .iter()
-            .all(|range| zones.boundary_in(range).is_none() && has_expired(&range.start)))
+        Ok(self.descriptors(span).await?.iter().all(|range| {
+            zones.boundary_in(range).is_none() && to <= self.threshold_limit(range, zones.at(&range.start).gc_ttl)
+        }))
     }
 }

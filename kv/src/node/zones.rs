@@ -8,13 +8,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use clock::Timestamp;
 use parking_lot::RwLock;
 
 use super::{RangeInfo, Shared};
-use crate::api::{KvError, RequestKind, ResponseKind, Scan, Span};
+use crate::api::{BatchRequest, KvError, RequestKind, ResponseKind, Scan, Sender, Span};
 use crate::descriptor::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 use crate::keys;
 use crate::locality::Locality;
+use crate::protection::ProtectionRecord;
 use crate::zone::{SpanConfigs, Zone, Zones};
 
 /// The rows that were read last, and what follows from them.
@@ -40,15 +42,23 @@ pub struct Conformance {
 }
 
 impl Shared {
-    /// Reads the zone configurations anew.
+    /// Reads the zone configurations and, in the same batch, the protected timestamps.
     async fn read_zones(&self) -> Result<Arc<Zones>, KvError> {
-        let Span { start, end } = keys::system_span(b'z');
-        let response = self.send_one(RequestKind::Scan(Scan { start, end, ..Scan::default() })).await?;
-        let Some(ResponseKind::Rows(rows)) = response.responses.into_iter().next().and_then(|response| response.kind)
-        else {
-            return Err(KvError::invalid("a scan was answered with something else"));
+        let scan = |Span { start, end }| RequestKind::Scan(Scan { start, end, ..Scan::default() }).into();
+        let requests = vec![scan(keys::system_span(b'p')), scan(keys::system_span(b'z'))];
+        let read_at = Timestamp::new(self.hlc.interval().earliest_ns, 0);
+        let mut responses =
+            self.router.send(BatchRequest { requests, ..BatchRequest::default() }).await?.responses.into_iter();
+        let mut next_values = || match responses.next().and_then(|response| response.kind) {
+            Some(ResponseKind::Rows(rows)) => Ok(Vec::from_iter(rows.rows.into_iter().map(|row| row.value))),
+            _ => Err(KvError::invalid("a scan was answered with something else")),
         };
-        let values: Vec<Bytes> = rows.rows.into_iter().map(|row| row.value).collect();
+
+        let records = next_values()?.into_iter().map(ProtectionRecord::from_value).collect::<Option<_>>();
+        let records = records.ok_or_else(|| KvError::invalid("a protected timestamp record is malformed"))?;
+        self.store.protections.write().update(read_at, records);
+
+        let values = next_values()?;
         if let Some((_, zones)) = self.zones.0.read().as_ref().filter(|(known, _)| *known == values) {
             return Ok(zones.clone());
         }

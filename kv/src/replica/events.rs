@@ -140,6 +140,11 @@ pub trait ReplicaEvents: Send + Sync + 'static {
         ClusterVersion::NEWEST
     }
 
+    /// The oldest timestamp that a durable record protects in a range; `MAX` if there is none.
+    fn protected_timestamp(&self, _range: &RangeDescriptor) -> clock::Timestamp {
+        clock::Timestamp::MAX
+    }
+
     /// Whether too little disk space is left to take writes; the sentence says where.
     fn disk_full(&self) -> Option<String> {
         None

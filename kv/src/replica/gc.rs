@@ -201,8 +201,15 @@ impl Replica {
         }
         self.lease_for(self.clock_now()?).await?;
         self.concurrency.close_writes_until(threshold).await;
-        let latches = self.concurrency.latch(Vec::new()).await;
+
+        // The range may have merged since the threshold was chosen. The latch excludes further merges.
+        let key = keys::range_local(self.range_id, keys::RangeLocal::GcThreshold);
+        let latches = self.concurrency.latch(vec![LatchSpan::key(key, LatchAccess::Write(Timestamp::MIN))]).await;
         let held = self.lease_to_write(self.clock_now()?).await?;
+        if threshold > self.events.protected_timestamp(&self.descriptor()) {
+            return Err(KvError::invalid("the garbage collection threshold would pass a protected timestamp"));
+        }
+
         let command = Command { trigger: Some(Trigger::GcThreshold(GcThreshold { threshold })), ..Command::default() };
         self.applied(self.propose(command, held, latches, Vec::new()).await?)
     }

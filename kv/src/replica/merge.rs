@@ -56,7 +56,7 @@ impl Replica {
         if is_recorded {
             return Ok(true);
         }
-        if request.commit && may_merge(&left, right) {
+        if request.commit && may_merge(&left, right) && self.merge_keeps_protection(&request.right) {
             return self.merge(record, request.right.clone()).await.map(|()| true);
         }
         if left.generation < freeze.left_generation {
@@ -69,12 +69,23 @@ impl Replica {
         Ok(false)
     }
 
+    /// The merged range takes the higher threshold, which must not pass a protected timestamp of either side.
+    fn merge_keeps_protection(&self, right: &FrozenRange) -> bool {
+        let threshold = self.gc_threshold().max(right.gc_threshold);
+        let allows = |range: &RangeDescriptor| threshold <= self.events.protected_timestamp(range);
+        (allows(&self.descriptor()) && allows(&right.descriptor)) || mutation::is(Mutant::MergeIgnoresProtection)
+    }
+
     async fn merge(&self, record: bytes::Bytes, right: FrozenRange) -> Result<(), KvError> {
         self.lease_for(self.clock_now()?).await?;
         // The threshold may rise: no write may be under way (`write_above_threshold`).
         let latches = self.concurrency.latch(whole()).await;
         let now = self.clock_now()?;
         let held = self.lease_to_write(now).await?;
+        if !self.merge_keeps_protection(&right) {
+            // The threshold rose during the wait for the latches. The right range asks again, and is then thawed.
+            return Err(KvError::invalid("the merge would pass a protected timestamp"));
+        }
         if !mutation::is(Mutant::MergeForgetsReads) {
             self.concurrency.assume_read_until(now);
         }

@@ -174,6 +174,10 @@ impl ReplicaEvents for Store {
         self.parts.gates.active()
     }
 
+    fn protected_timestamp(&self, range: &RangeDescriptor) -> clock::Timestamp {
+        self.protections.read().oldest_in(range)
+    }
+
     fn disk_full(&self) -> Option<String> {
         self.parts.disk.is_full()
     }

@@ -95,6 +95,7 @@ impl Store {
             work,
             lifecycle: tokio::sync::Mutex::new(Lifecycle::Open),
             changed: Notify::new(),
+            protections: RwLock::default(),
             this: this.clone(),
         });
         let engine = &store.parts.engine;

@@ -6,6 +6,7 @@ use kv::descriptor::RangeDescriptor;
 use kv::liveness::*;
 use kv::locality::*;
 use kv::message::Join;
+use kv::protection::ProtectionRecord;
 use kv::recovery::*;
 use kv::settings::SettingRow;
 use kv::store::StoreIdentity;
@@ -32,6 +33,7 @@ fn system_values() {
         SpanConfig { start: blob(), end: blob(), options: [(text(), "3".to_owned())].into() }
         SpanConfigs { spans: vec![SpanConfig::default()] }
         VersionRecord { active: U32, fence: U32, is_held: true }
+        ProtectionRecord { spans: vec![Span::default()], read_timestamp: TIMESTAMP, expiration: TIMESTAMP }
     }
 
     golden.enumeration(golden::variants!(Membership: Active, Decommissioning, Decommissioned));

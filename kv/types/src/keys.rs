@@ -5,7 +5,7 @@
 //!   \x01 k <key> <what> …            by key: descriptor, transaction and merge records, locks      plain engine keys
 //!   \x02 <end key>                   directory: end key of a range → its descriptor               versioned
 //!   \x03 <kind> …                    system: liveness, nodes, counters, settings, zones, jobs,    versioned
-//!                                    ranges by their IDs, the cluster version
+//!                                    ranges by their IDs, the cluster version, protected timestamps
 //!   \x04 <table> <index> …           rows and index entries                                       versioned
 //! ```
 //!
@@ -237,7 +237,12 @@ pub fn zones(owner: u64) -> Bytes {
     system(b'z', owner)
 }
 
-/// The span of all system keys of a kind (`b'l'`, `b'n'`, `b'j'`, `b'c'`, `b's'`, `b'z'`, `b'r'`).
+/// The [`ProtectionRecord`](crate::protection::ProtectionRecord) of a job.
+pub fn protection(owner: u64) -> Bytes {
+    system(b'p', owner)
+}
+
+/// The span of all system keys of a kind (`b'l'`, `b'n'`, `b'j'`, `b'c'`, `b's'`, `b'z'`, `b'r'`, `b'p'`).
 pub fn system_span(kind: u8) -> Span {
     Span { start: vec![SYSTEM, kind].into(), end: vec![SYSTEM, kind + 1].into() }
 }

@@ -10,6 +10,7 @@ pub mod encoding;
 pub mod keys;
 pub mod limits;
 pub mod locality;
+pub mod protection;
 pub mod settings;
 pub mod version;
 pub mod zone;

@@ -1,9 +1,10 @@
 //! Ranges come to be as their zones say, and what cannot be is told.
 
 use super::cluster::{Cluster, all_rows, pass, row, simulate};
-use crate::api::{BatchHeader, BatchRequest, Get, KvError, RequestKind};
+use crate::api::{BatchHeader, BatchRequest, ClearSpan, Get, KvError, Put, RequestKind, Span};
 use crate::descriptor::ReplicaRole;
 use crate::liveness::Membership;
+use crate::protection::ProtectionRecord;
 
 /// Nodes 1 to 3 in eu, 4 and 5 in us, 6 in asia, and a row at "m".
 async fn three_regions(seed: u64) -> Cluster {
@@ -179,6 +180,45 @@ fn what_another_node_still_reads_is_kept_until_it_is_through_or_too_old() {
             pass(10).await;
             assert!(is_collected(&cluster, "m", past).await);
         }
+    });
+}
+
+#[test]
+fn a_protection_record_survives_restarts_clearing_and_merges_until_it_expires() {
+    simulate(306, async {
+        let mut cluster = three_regions(306).await;
+        let admin = cluster.node(1).admin();
+        admin.split_at(row("m")).await.expect("split");
+        let past = cluster.now(1);
+        let record = ProtectionRecord {
+            spans: vec![Span { start: row("m"), end: row("n") }],
+            read_timestamp: past,
+            expiration: past.plus(std::time::Duration::from_secs(90)),
+        };
+        let put = Put { key: crate::keys::protection(1), value: record.to_value(), ..Put::default() };
+        cluster.send(1, RequestKind::Put(put)).await.expect("protected");
+        cluster.configure("k", "p", &[("gc.ttlseconds", "1")]).await;
+        cluster.kill(2).await;
+        cluster.start(2).await;
+
+        for key in ["l", "l", "m"] {
+            cluster.put(1, key, "2").await.expect("written");
+        }
+        let unused_since = cluster.now(1);
+        pass(20).await;
+        assert!(is_collected(&cluster, "l", past).await);
+
+        let span = Span { start: row("n"), end: row("o") };
+        assert!(!admin.has_expired(span.clone(), unused_since).await.expect("answered"));
+        cluster.send(1, RequestKind::ClearSpan(ClearSpan { span, unused_since })).await.expect_err("refused");
+
+        admin.set_setting("kv.range_merge.cold_after", Some("2s")).await.expect("set");
+        admin.unsplit(all_rows()).await.expect("unsplit");
+        pass(30).await;
+        assert!(!is_collected(&cluster, "m", past).await);
+
+        pass(60).await;
+        assert!(is_collected(&cluster, "m", past).await);
     });
 }
 
