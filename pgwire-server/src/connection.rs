@@ -79,8 +79,9 @@ pub struct Shared {
 
 impl Shared {
     /// Says goodbye to all clients, and returns once they have left, or have had time enough to hear it.
-    /// Open transactions may go on for `grace`.
+    /// Open transactions may go on for `grace`. Jobs move to other nodes first.
     pub async fn stop(&self, grace: Duration) {
+        self.sql.jobs().drain().await;
         self.shutdown.drain(grace).await;
         self.sql.cancel_all();
         self.shutdown.all_left().await;

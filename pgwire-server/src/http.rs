@@ -132,7 +132,7 @@ async fn metrics(State(state): State<HttpState>) -> Response {
         Err(answer) => return answer,
     };
     let ready = observation.problem().is_none();
-    let Observation { status, live_nodes, .. } = observation;
+    let Observation { status, live_nodes, jobs, .. } = observation;
     let count = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
     let as_gauge = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
     let readings = Readings {
@@ -149,6 +149,7 @@ async fn metrics(State(state): State<HttpState>) -> Response {
         relayed_links: status.relayed_links,
         clock_error: status.clock_error,
         gateway: state.transactions.get().map(txn::SharedCounts::read).unwrap_or_default(),
+        jobs,
         store: status.counts,
         log: status.log,
         clock_fenced: status.clock_fault.is_some().into(),

@@ -2,6 +2,7 @@
 
 mod admission;
 mod clients;
+mod jobs;
 mod links;
 mod transactions;
 
@@ -19,6 +20,7 @@ use prometheus_client::registry::Registry;
 
 use admission::AdmissionMetrics;
 pub use clients::ClientMetrics;
+use jobs::JobMetrics;
 use links::LinkMetrics;
 use transactions::TransactionMetrics;
 
@@ -43,6 +45,7 @@ pub struct Metrics {
     ready: Gauge,
     live_nodes: Gauge<i64, std::sync::atomic::AtomicI64>,
     links: LinkMetrics,
+    jobs: JobMetrics,
     checks: Family<CheckLabel, Gauge>,
     clock_fenced: Gauge,
     clock_error: Gauge<f64, AtomicU64>,
@@ -103,6 +106,8 @@ pub struct Readings {
     pub gateway: txn::Counts,
     /// What its replicas have done.
     pub store: kv::replica::RequestCounts,
+    /// Its background jobs.
+    pub jobs: sql::jobs::JobCounts,
     /// What its Raft log has written.
     pub log: raft_groups::wal::WalStats,
 }
@@ -129,6 +134,7 @@ impl Metrics {
             ready: Gauge::default(),
             live_nodes: Gauge::default(),
             links: LinkMetrics::default(),
+            jobs: JobMetrics::default(),
             checks: Family::default(),
             clock_fenced: Gauge::default(),
             clock_error: Gauge::default(),
@@ -179,6 +185,7 @@ impl Metrics {
         registry.register("ready", "1 while /health returns 200, otherwise 0", self.ready.clone());
         registry.register("live_nodes", "Nodes that this node considers live", self.live_nodes.clone());
         self.links.register(&mut registry);
+        self.jobs.register(&mut registry);
         registry.register(
             "replica_checks",
             "Replica consistency checks run by this node since startup: consistent, inconsistent or indeterminate",
@@ -240,6 +247,7 @@ impl Metrics {
         self.log_syncs.inner().store(readings.log.batches, Ordering::Relaxed);
         self.log_entries.inner().store(readings.log.entries, Ordering::Relaxed);
         self.clients.count_open_files();
+        self.jobs.set(readings.jobs);
         self.replicas.set(readings.replicas);
         self.leases.set(readings.leases);
         self.requests.set(readings.requests);

@@ -35,6 +35,7 @@ pub use sql_execute::copy::{CopyChunk, CopyFormat, CopyIn, CopyStream};
 pub use sql_execute::peers::{Peer, PeerHandler, PeerNetwork};
 pub use sql_execute::{Cell, ColumnCacheSize, ColumnFileRoom, RowStream, Rows};
 pub use sql_functions::{aggregate_names, signatures};
+pub use sql_jobs as jobs;
 pub use sql_parser::{Statement, parse};
 pub use sql_session::cluster::{
     CheckView, ClockView, ClusterView, ConformanceView, DecisionView, NodeView, RangeView, SettingView,
@@ -47,4 +48,5 @@ pub use sql_session::{
 pub use sql_types as types;
 
 /// The names of the mutants in the SQL crates.
-pub const MUTANTS: [&[&str]; 2] = [sql_catalog::mutation::NAMES, sql_execute::mutation::NAMES];
+pub const MUTANTS: [&[&str]; 3] =
+    [sql_jobs::mutation::NAMES, sql_catalog::mutation::NAMES, sql_execute::mutation::NAMES];

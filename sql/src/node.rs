@@ -35,6 +35,11 @@ impl SqlNode {
         self.shared.resources.memory.reserved_bytes()
     }
 
+    /// The node's job registry.
+    pub fn jobs(&self) -> &Arc<sql_jobs::Jobs> {
+        &self.shared.jobs
+    }
+
     /// How many sessions are open.
     pub fn session_count(&self) -> usize {
         self.shared.sessions.all().len()

@@ -30,15 +30,17 @@ const EDGES: &[(&str, &[&str])] = &[
     ("sql-types", &[]),
     ("sql-context", &["txn"]),
     ("sql-parser", &[]),
+    ("sql-jobs", &["kv-types", "txn"]),
     ("sql-storage", &["kv-types"]),
     ("sql-catalog", &["kv-types", "txn", "sql-storage"]),
     ("sql-functions", &["sql-storage", "sql-catalog"]),
     ("sql-bind", &["sql-parser", "sql-catalog", "sql-functions"]),
-    ("sql-pg-catalog", &["kv-types", "sql-parser", "sql-catalog", "sql-functions", "sql-bind"]),
+    ("sql-pg-catalog", &["sql-jobs", "kv-types", "sql-parser", "sql-catalog", "sql-functions", "sql-bind"]),
     ("sql-plan", &["sql-catalog", "sql-bind"]),
     (
         "sql-execute",
         &[
+            "sql-jobs",
             "kv-types",
             "txn",
             "sql-parser",
@@ -54,6 +56,7 @@ const EDGES: &[(&str, &[&str])] = &[
     (
         "sql-schema",
         &[
+            "sql-jobs",
             "kv-types",
             "txn",
             "sql-parser",
@@ -68,6 +71,7 @@ const EDGES: &[(&str, &[&str])] = &[
     (
         "sql-session",
         &[
+            "sql-jobs",
             "kv-types",
             "txn",
             "sql-parser",
@@ -81,7 +85,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "sql-schema",
         ],
     ),
-    ("sql", &["sql-parser", "sql-catalog", "sql-functions", "sql-execute", "sql-session"]),
+    ("sql", &["sql-jobs", "sql-parser", "sql-catalog", "sql-functions", "sql-execute", "sql-session"]),
     ("pgwire-server", &["raft-groups", "kv", "txn", "sql"]),
     ("jepsen-sim", &["raft-groups", "kv", "txn", "sql", "pgwire-server", "jepsen-workloads", "jepsen-harness"]),
     ("jepsen-fuzz", &["sql", "jepsen-harness"]),
@@ -101,7 +105,7 @@ const EDGES: &[(&str, &[&str])] = &[
 const EVERYWHERE: &str = "clock";
 const EVERY_ROOM: [&str; 3] = ["sql-error", "sql-types", "sql-context"];
 /// What the rooms of `sql` see of `kv`: the forms of keys, versions and zones. All access to data goes through `txn`.
-const FORMATS_OF_KV: [&str; 4] = ["encoding", "keys", "version", "zone"];
+const FORMATS_OF_KV: [&str; 5] = ["encoding", "keys", "protection", "version", "zone"];
 
 fn is_room(name: &str) -> bool {
     name.starts_with("sql-")

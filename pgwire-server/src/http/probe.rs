@@ -36,14 +36,15 @@ pub struct NodeProbe {
 pub(super) struct Observation {
     pub status: StatusInfo,
     pub live_nodes: usize,
+    pub jobs: sql::jobs::JobCounts,
     /// Why no statement can run.
     pub unavailable: Option<String>,
 }
 
 impl Observation {
-    fn of(admin: &dyn Admin, unavailable: Option<String>) -> Self {
+    fn of(admin: &dyn Admin, clients: &Shared, unavailable: Option<String>) -> Self {
         let live_nodes = admin.nodes().iter().filter(|node| node.live).count();
-        Observation { status: admin.status(), live_nodes, unavailable }
+        Observation { status: admin.status(), live_nodes, jobs: clients.sql.jobs().counts(), unavailable }
     }
 
     /// The `status` and `reason` of `/health`, unless the node is ready.
@@ -70,7 +71,7 @@ impl NodeProbe {
             clients: Arc::downgrade(clients),
             stalls: Arc::clone(node.stalls()),
             tasks: clients.tasks.clone(),
-            latest: Mutex::new(Observation::of(&*admin, None)),
+            latest: Mutex::new(Observation::of(&*admin, clients, None)),
         }
     }
 
@@ -83,7 +84,7 @@ impl NodeProbe {
 
         let mut task = self.tasks.spawn("health probe", async move {
             let unavailable = if stall.is_some() { stall } else { check_sql(&clients).await.err() };
-            Observation::of(&*admin, unavailable)
+            Observation::of(&*admin, &clients, unavailable)
         });
         if let Ok(finished) = timeout(limit, &mut task).await {
             return finished.ok().inspect(|observation| self.latest.lock().clone_from(observation));

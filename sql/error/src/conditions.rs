@@ -9,9 +9,18 @@ pub fn is_sqlstate(text: &str) -> bool {
 
 /// The SQLSTATEs that a condition stands for, which is one itself or a name. A few names stand for two.
 pub fn sqlstates_of(condition: &str) -> impl Iterator<Item = &str> {
-    let named = include_str!("conditions.txt").lines().filter_map(|line| line.split_once(' '));
-    named
+    conditions()
         .filter(move |(_, name)| *name == condition)
         .map(|(sqlstate, _)| sqlstate)
         .chain(is_sqlstate(condition).then_some(condition))
+}
+
+/// The static form of a SQLSTATE, if PostgreSQL defines it.
+pub fn known_sqlstate(sqlstate: &str) -> Option<&'static str> {
+    conditions().map(|(known, _)| known).find(|known| *known == sqlstate)
+}
+
+/// Pairs of a SQLSTATE and its name.
+fn conditions<'a>() -> impl Iterator<Item = (&'a str, &'a str)> {
+    include_str!("conditions.txt").lines().filter_map(|line| line.split_once(' '))
 }

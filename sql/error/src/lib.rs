@@ -7,5 +7,5 @@ mod conditions;
 mod error;
 pub mod stack;
 
-pub use conditions::{is_sqlstate, sqlstates_of};
+pub use conditions::{is_sqlstate, known_sqlstate, sqlstates_of};
 pub use error::{ErrorFields, RetryScope, SqlError, code, shortened};

@@ -20,6 +20,7 @@ mod dialect;
 mod dml;
 mod expression;
 mod from;
+mod jobs;
 mod maintenance;
 mod merge;
 mod names;

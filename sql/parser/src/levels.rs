@@ -35,6 +35,7 @@ pub(crate) fn of_statement(kind: &StatementKind) -> Result<usize, SqlError> {
             elements.iter().try_fold(0, |most, element| Ok(most.max(of_statement(element)?)))
         }
         StatementKind::Cursor(CursorStatement::Declare { query, .. }) => measured(query),
+        StatementKind::Jobs(statement) => measured(&statement.ids),
         StatementKind::SplitAt { rows, .. } => measured(rows),
         StatementKind::PartitionBy { by, .. } => measured(&by.values),
         _ => Ok(0),

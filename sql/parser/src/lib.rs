@@ -35,6 +35,7 @@ mod access_statement;
 mod annotations;
 mod cursor_statement;
 mod grammar;
+mod job_statement;
 mod levels;
 mod lexer;
 mod object_statement;
@@ -54,6 +55,7 @@ pub use annotations::{
 };
 pub use cursor_statement::{CursorOptions, CursorStatement, Direction, current_of};
 pub use grammar::select_from;
+pub use job_statement::{JobAction, JobStatement};
 pub use levels::check_kept;
 pub use lexer::TokenCount;
 pub use object_statement::{

@@ -75,6 +75,8 @@ pub enum StatementKind {
     Channel(ChannelStatement),
     /// What operators ask about the sessions of all nodes.
     Sessions(SessionsStatement),
+    /// A statement about jobs.
+    Jobs(crate::job_statement::JobStatement),
     /// `SHOW CLUSTER`.
     ShowCluster,
     /// `CHECK TABLE t`.

@@ -22,7 +22,7 @@ mod rows;
 
 pub use define::Printer;
 pub use functions::print;
-pub use rows::{pg_locks, pg_stat_activity, rows};
+pub use rows::{meridian_jobs, pg_locks, pg_stat_activity, pg_stat_progress_create_index, rows};
 
 #[cfg(test)]
 mod tests;

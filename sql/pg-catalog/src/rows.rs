@@ -10,6 +10,7 @@ mod constraint;
 mod depend;
 mod index;
 mod information;
+mod jobs;
 mod locks;
 mod operator_class;
 mod relation;
@@ -24,6 +25,7 @@ mod user_types;
 pub(crate) use attribute::default_id;
 use attribute::has_default;
 pub use cluster::pg_stat_activity;
+pub use jobs::{meridian_jobs, pg_stat_progress_create_index};
 pub use locks::pg_locks;
 
 use sql_catalog::pg_catalog::row_builder::{Rows, optional, text};

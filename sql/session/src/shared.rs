@@ -1,6 +1,7 @@
 //! What all sessions of a node share.
 
 mod garbage;
+mod job_cluster;
 mod statistics;
 
 use std::sync::Arc;
@@ -14,6 +15,7 @@ use sql_context::{RowIds, User};
 use sql_error::SqlError;
 use sql_execute::peers::Peers;
 use sql_execute::{ColumnCacheSize, NodeSequences, Resources};
+use sql_jobs::Jobs;
 
 use crate::cluster::ClusterView;
 use crate::connection_limits::{ConnectionLimits, ConnectionSlots};
@@ -86,6 +88,8 @@ impl Default for SqlSettings {
 pub struct Shared {
     /// What statements run with.
     pub resources: Arc<Resources>,
+    /// The job registry.
+    pub jobs: Arc<Jobs>,
     /// Those that are open.
     pub sessions: Arc<Sessions>,
     pub(crate) connection_slots: Arc<ConnectionSlots>,
@@ -136,6 +140,7 @@ impl Shared {
                 settings.query_memory_bytes,
                 &settings.column_cache,
             )?),
+            jobs: Jobs::new(database.clone(), Arc::new(job_cluster::Adapter(cluster.clone()))),
             contention_queues: Arc::default(),
             row_ids,
             database,

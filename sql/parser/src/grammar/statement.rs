@@ -84,6 +84,9 @@ impl Grammar<'_, '_> {
             ("set", "constraints") if !matches!(self.peek_nth(2), "=" | "to" | ".") => return self.set_constraints(),
             ("set", _) => return self.set(),
             ("reset", _) => self.reset(),
+            ("show" | "pause" | "resume" | "cancel", "job" | "jobs") if self.peek_nth(2) != "." => {
+                return self.job_statement().map(StatementKind::Jobs);
+            }
             ("show", _) => return self.show(),
             ("listen" | "unlisten" | "notify", _) => return self.channel_statement().map(StatementKind::Channel),
             ("cancel", _) => return self.cancel(),

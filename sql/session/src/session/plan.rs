@@ -119,6 +119,9 @@ impl Planned {
                 StatementKind::Cursor(CursorStatement::Declare { name, options, query }) => {
                     Some((Plan::Cursor(Box::new(CursorPlan::bind(name, *options, query, &mut binder)?)), None))
                 }
+                StatementKind::Jobs(jobs) if let Some(query) = &jobs.ids => {
+                    plan_query(query, &mut WithSteps::default(), &mut binder).map(|_| None)?
+                }
                 StatementKind::CheckTable { table } => {
                     let table = find_table(context.catalog, context.session, &name_parts(table)?)?;
                     binder.tables = related_tables(context.catalog, &table, false);

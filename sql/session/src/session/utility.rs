@@ -2,6 +2,7 @@
 
 mod cluster;
 pub(super) mod explain;
+mod jobs;
 mod maintenance;
 mod rights;
 mod sessions;
@@ -31,6 +32,7 @@ pub(super) fn columns(statement: &Statement) -> Option<Arc<[Column]>> {
         | StatementKind::ShowNodes => show::columns(&statement.kind),
         StatementKind::Sql(sql @ ast::Statement::Explain { .. }) => explain::options(sql).ok().map(explain::columns),
         StatementKind::Sessions(about_sessions) => sessions::columns(*about_sessions),
+        StatementKind::Jobs(about_jobs) => jobs::columns(about_jobs.action),
         kind => cluster::columns(kind),
     }
 }
@@ -61,6 +63,7 @@ impl Session {
             | StatementKind::CreateSchema { .. }
             | StatementKind::Object(_) => self.run_ddl(statement, params).await,
             StatementKind::Cursor(about_cursor) => self.use_cursor(about_cursor).await,
+            StatementKind::Jobs(about_jobs) => Box::pin(jobs::run(self, statement, about_jobs, params)).await,
             StatementKind::Channel(about_channel) => self.run_channel_statement(about_channel),
             StatementKind::Sessions(about_sessions) => Box::pin(self.run_sessions_statement(*about_sessions)).await,
             StatementKind::Sql(sql) => self.run_sql_utility(statement, sql, params).await,

@@ -1,0 +1,25 @@
+//! The interface between jobs and the cluster.
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use sql_error::SqlError;
+use txn::Span;
+
+/// The cluster state that jobs depend on.
+#[async_trait]
+pub trait JobCluster: Send + Sync {
+    /// Checks that the cluster version allows jobs.
+    ///
+    /// # Errors
+    /// 0A000 until the upgrade is finalized.
+    fn require_jobs(&self) -> Result<(), SqlError>;
+
+    /// Whether a node has sent a heartbeat recently. A wrong answer delays a job or repeats some of its work.
+    fn is_live(&self, node_id: u64) -> bool;
+
+    /// The start keys of the ranges that overlap a span.
+    ///
+    /// # Errors
+    /// When the range directory is unavailable.
+    async fn range_starts(&self, span: Span) -> Result<Vec<Bytes>, SqlError>;
+}

@@ -1,0 +1,172 @@
+//! Jobs in the keyspace.
+//!
+//! ```text
+//!   \x03 q \x7f a <id>    the record of an unfinished job, in JSON
+//!   \x03 q \x7f c         the counter of IDs
+//!   \x03 q \x7f f <id>    the record of a finished job
+//!   \x03 q \x7f p <id>    the payload of an unfinished job, in JSON
+//!   \x03 p <id>           its protected timestamp, which `kv` reads
+//! ```
+//!
+//! Finished jobs have their own span, so that polling for work does not read the history.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use sql_error::{RetryScope, SqlError, code};
+use txn::{Database, LockStrength, ScanRequest, Transaction, TxnOptions};
+
+use crate::record::{JobId, JobRecord};
+
+pub(crate) const ACTIVE: &[u8] = b"\x03q\x7fa";
+pub(crate) const ID_COUNTER: &[u8] = b"\x03q\x7fc";
+pub(crate) const FINISHED: &[u8] = b"\x03q\x7ff";
+pub(crate) const PAYLOAD: &[u8] = b"\x03q\x7fp";
+
+/// How often a transaction is retried after conflicts before the error is returned.
+const RETRIES_MAX: u32 = 8;
+
+/// The records of the unfinished jobs and, if asked for, the finished ones. Each group is ordered newest first.
+///
+/// # Errors
+/// As any read.
+pub async fn list(database: &Database, include_finished: bool) -> Result<Vec<JobRecord>, SqlError> {
+    transact(database, |transaction| async move {
+        transaction.set_non_blocking(true);
+        let mut records = scan(&transaction, ACTIVE).await?;
+        if include_finished {
+            records.extend(scan(&transaction, FINISHED).await?);
+        }
+        Ok(records)
+    })
+    .await
+}
+
+pub(crate) fn key(prefix: &[u8], id: JobId) -> Bytes {
+    [prefix, &id.0.to_be_bytes()].concat().into()
+}
+
+/// Runs and commits a transaction, retrying after conflicts. An ambiguous commit is not retried.
+pub(crate) async fn transact<T, F: Future<Output = Result<T, SqlError>>>(
+    database: &Database,
+    body: impl Fn(Arc<Transaction>) -> F,
+) -> Result<T, SqlError> {
+    let mut retries = 0;
+    loop {
+        let transaction = database.begin(TxnOptions { priority: retries, ..TxnOptions::default() })?;
+        let error = match body(transaction.clone()).await {
+            Ok(value) => match transaction.commit().await {
+                Ok(_) => return Ok(value),
+                Err(error) => SqlError::from(error),
+            },
+            Err(error) => error,
+        };
+
+        transaction.rollback().await;
+        if error.retry == RetryScope::None || retries == RETRIES_MAX {
+            return Err(error);
+        }
+        retries += 1;
+    }
+}
+
+/// Reads a record without waiting for its writers.
+pub(crate) async fn get(database: &Database, id: JobId) -> Result<JobRecord, SqlError> {
+    transact(database, |transaction| async move {
+        transaction.set_non_blocking(true);
+        read(&transaction, id, LockStrength::None).await
+    })
+    .await
+}
+
+/// Changes a record in a transaction of its own, and returns the new record.
+pub(crate) async fn update(
+    database: &Database,
+    id: JobId,
+    change: &(dyn Fn(&mut JobRecord) -> Result<(), SqlError> + Sync),
+) -> Result<JobRecord, SqlError> {
+    transact(database, |transaction| async move { update_in(&transaction, id, change).await }).await
+}
+
+/// Locks a record, and writes it if `change` modifies it.
+pub(crate) async fn update_in(
+    transaction: &Transaction,
+    id: JobId,
+    change: &(dyn Fn(&mut JobRecord) -> Result<(), SqlError> + Sync),
+) -> Result<JobRecord, SqlError> {
+    let before = read(transaction, id, LockStrength::Exclusive).await?;
+    let mut record = before.clone();
+    change(&mut record)?;
+
+    if record != before {
+        assert!(!before.status.is_finished(), "claim_fences: job {id} changes after it has finished");
+        write(transaction, &mut record).await?;
+    }
+    Ok(record)
+}
+
+pub(crate) async fn read(transaction: &Transaction, id: JobId, lock: LockStrength) -> Result<JobRecord, SqlError> {
+    let values = transaction.get_many(vec![key(ACTIVE, id), key(FINISHED, id)], lock).await?;
+    match values.into_iter().flatten().next() {
+        Some(value) => decode(&value),
+        None => {
+            Err(SqlError::new(code::UNDEFINED_OBJECT, format!("job {id} does not exist"))
+                .hint("SHOW JOBS lists the jobs."))
+        }
+    }
+}
+
+/// Writes a record. A job that finishes releases its payload and its protected timestamp in the same transaction.
+pub(crate) async fn write(transaction: &Transaction, record: &mut JobRecord) -> Result<(), SqlError> {
+    let id = record.id;
+    record.modified_ns = record.modified_ns.max(transaction.read_timestamp().wall_ns);
+    if !record.status.is_finished() {
+        return Ok(transaction.put(key(ACTIVE, id), encode(record)?).await?);
+    }
+
+    for released in [key(ACTIVE, id), key(PAYLOAD, id), kv_types::keys::protection(id.0)] {
+        transaction.delete(released).await?;
+    }
+    Ok(transaction.put(key(FINISHED, id), encode(record)?).await?)
+}
+
+/// The records under a prefix, newest first.
+pub(crate) async fn scan(transaction: &Transaction, prefix: &'static [u8]) -> Result<Vec<JobRecord>, SqlError> {
+    let whole = ScanRequest::over(Bytes::from_static(prefix), kv_types::keys::prefix_end(prefix));
+    let mut next = Some(ScanRequest { max_bytes: 1 << 20, ..whole });
+    let mut records = Vec::new();
+    while let Some(request) = next {
+        let page = transaction.scan(&request).await?;
+        for row in &page.rows {
+            records.push(decode(&row.value)?);
+        }
+        next = page.resume.map(|rest| request.resumed(rest));
+    }
+
+    records.reverse();
+    Ok(records)
+}
+
+/// Deletes the records of the jobs that finished before a time.
+pub(crate) async fn delete_finished(database: &Database, before_ns: u64) -> Result<(), SqlError> {
+    transact(database, |transaction| async move {
+        for record in scan(&transaction, FINISHED).await? {
+            if record.modified_ns < before_ns {
+                transaction.delete(key(FINISHED, record.id)).await?;
+            }
+        }
+        Ok(())
+    })
+    .await
+}
+
+pub(crate) fn encode(value: &impl Serialize) -> Result<Bytes, SqlError> {
+    let encoded = serde_json::to_vec(value).map(Bytes::from);
+    encoded.map_err(|error| SqlError::internal(format!("failed to encode a job: {error}")))
+}
+
+pub(crate) fn decode<T: DeserializeOwned>(value: &[u8]) -> Result<T, SqlError> {
+    serde_json::from_slice(value).map_err(|error| SqlError::internal(format!("failed to decode a job: {error}")))
+}
