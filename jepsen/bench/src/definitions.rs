@@ -17,7 +17,7 @@ const STATEMENTS: [(&str, &str); 5] = [
     ("DROP TABLE", "DROP TABLE brief"),
 ];
 const LIVES: usize = 31;
-const MANY_TABLES: usize = 5_000;
+pub(super) const MANY_TABLES: usize = 5_000;
 const TABLES_A_TRANSACTION: usize = 500;
 
 /// Prints the times of single statements, before and after it has made many tables.
@@ -26,12 +26,18 @@ pub(super) async fn measure(system: &str, port: u16) -> Result<()> {
     let client = connect_to_database(([127, 0, 0, 1], port).into(), "definitions").await?;
     println!("{system}: medians on an empty table: {}", medians(&client).await?);
     let begun = Instant::now();
+    create_many_tables(&client).await?;
+    println!("{system}: {MANY_TABLES} tables, {TABLES_A_TRANSACTION} a transaction, took {:.1?}", begun.elapsed());
+    println!("{system}: medians beside them: {}", medians(&client).await?);
+    Ok(())
+}
+
+/// Creates [`MANY_TABLES`] empty tables.
+pub(super) async fn create_many_tables(client: &Client) -> Result<()> {
     for first in (0..MANY_TABLES).step_by(TABLES_A_TRANSACTION) {
         let create = |number| format!("CREATE TABLE t{number} (id int PRIMARY KEY, name text);");
         client.batch_execute(&(first..first + TABLES_A_TRANSACTION).map(create).collect::<String>()).await?;
     }
-    println!("{system}: {MANY_TABLES} tables, {TABLES_A_TRANSACTION} a transaction, took {:.1?}", begun.elapsed());
-    println!("{system}: medians beside them: {}", medians(&client).await?);
     Ok(())
 }
 

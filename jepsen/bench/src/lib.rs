@@ -24,6 +24,7 @@ pub mod overload;
 mod plot;
 mod queries;
 mod report;
+mod schema_load;
 mod start;
 mod sysbench;
 mod tpcc;
@@ -83,6 +84,9 @@ pub struct BenchArguments {
     /// Files of SQL, such as the schemas of applications, whose loading is timed along with the definitions.
     #[arg(long, value_delimiter = ',')]
     schemas: Vec<PathBuf>,
+    /// How often `schema-load` runs on each system.
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..))]
+    runs: u16,
     /// Count the servers' system calls. It needs `perf` and the right to trace, and slows each call a little.
     #[arg(long)]
     system_calls: bool,
@@ -131,6 +135,8 @@ enum Piece {
     TpcHOverNodes,
     /// CREATE, ALTER, TRUNCATE and DROP, also beside 5,000 tables.
     Definitions,
+    /// A schema of 600 statements, in alternating runs with PostgreSQL, also beside 5,000 tables.
+    SchemaLoad,
 }
 
 impl BenchArguments {
@@ -171,7 +177,11 @@ pub async fn run(arguments: &BenchArguments) -> Result<()> {
     if arguments.includes(Piece::Demo) {
         start::demo(directory.path()).await?;
     }
-    if arguments.only == [Piece::Demo] {
+    if arguments.includes(Piece::SchemaLoad) {
+        schema_load::compare(arguments, directory.path()).await?;
+    }
+    if !arguments.only.is_empty() && arguments.only.iter().all(|piece| matches!(piece, Piece::Demo | Piece::SchemaLoad))
+    {
         return Ok(());
     }
     let mut report = Report::default();
