@@ -42,6 +42,14 @@ pub fn changes_key(version: u64) -> Bytes {
     key(b'u', &[(version % KEPT_CHANGES) as u8])
 }
 
+/// Number of catalog versions in the change log.
+pub(crate) const CHANGE_LOG_VERSIONS: u64 = 1_024;
+
+/// A version's slot in the change log. The value is that of [`changes_key`]. Releases before cluster version 5 ignore it.
+pub(crate) fn change_log_key(version: u64) -> Bytes {
+    key(b'w', &((version % CHANGE_LOG_VERSIONS) as u16).to_be_bytes())
+}
+
 /// The span of the explicit locks, the changes and the version, `[start, end)`.
 pub fn head_span() -> (Bytes, Bytes) {
     (explicit_locks_key(), id_counter_key())

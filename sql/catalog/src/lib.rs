@@ -8,6 +8,7 @@
 //!          v                   the catalog version: rises with every committed change
 //!          v s                 the version that last revoked all cached sequence values
 //!          w                   the counter of IDs
+//!          w <slot>            like u, for more versions and larger changes
 //!          x <node>            a node's lease: which version it uses, until when, and what older tables are in use
 //!          y <id>              a sequence's counter
 //!          y <id> o            by how much setval has moved it off its steps

@@ -398,3 +398,6 @@ fn paired_with(pairs: &OrdSet<(u32, u32)>, first: u32) -> impl Iterator<Item = u
 fn differing<'a, T: PartialEq>(one: &'a OrdMap<u32, T>, other: &'a OrdMap<u32, T>) -> impl Iterator<Item = u32> {
     one.diff(other).map(|(DiffItem::Add(id, _) | DiffItem::Update { old: (id, _), .. } | DiffItem::Remove(id, _))| *id)
 }
+
+#[cfg(test)]
+mod tests;

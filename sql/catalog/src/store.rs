@@ -1,5 +1,9 @@
 //! The catalog in the keyspace: read whole or by its changes, written object by object within a transaction.
 
+mod load;
+
+pub(super) use load::load;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -17,68 +21,6 @@ use crate::mutation::{self, Mutant};
 
 /// The databases of a new cluster, with the OIDs of their `public` schemas.
 const FIRST_DATABASES: [(u32, &str, u32); 2] = [(5, "postgres", 2200), (4, "defaultdb", 2201)];
-
-/// With more objects than this changed, the catalog is read whole.
-const CHANGED_MAX: usize = 32;
-
-/// Reads the catalog at the transaction's snapshot. What has not changed is taken from `known`, and is not even read if that is only a few
-/// versions behind. `None` when the cluster has no catalog yet.
-///
-/// What is read is no part of what must still hold when the transaction commits: for a transaction that changes the catalog, the
-/// guards of the parts that it has entered keep these from changing, and the other parts are none of its business.
-pub(super) async fn load(transaction: &Transaction, known: &Catalog) -> Result<Option<Catalog>, SqlError> {
-    let head = read_span(transaction, keys::head_span()).await?;
-    let Some(version) = head.get(&keys::version_key()) else { return Ok(None) };
-    let version = decode_counter(version)?;
-    let mut catalog = match changed_between(&head, known.version, version) {
-        Some(changed) => load_changed(transaction, known, changed).await?,
-        None => load_all(transaction, known).await?,
-    };
-    catalog.version = version;
-    catalog.sequence_epoch = head.get(&keys::sequence_epoch_key()).map_or(Ok(0), |epoch| decode_counter(epoch))?;
-    catalog.uncommitted_sequences.clone_from(&known.uncommitted_sequences);
-    catalog.explicit_locks = head.get(&keys::explicit_locks_key()).map_or(Ok(Vec::new()), |locks| decode(locks))?;
-    Ok(Some(catalog))
-}
-
-/// The objects that have changed since a version, if that can be told and they are few.
-fn changed_between(head: &BTreeMap<Bytes, Bytes>, known: u64, newest: u64) -> Option<BTreeSet<u32>> {
-    let mut changed = BTreeSet::new();
-    for version in known + 1..=newest {
-        let (written_by, ids): (u64, Vec<u32>) = decode(head.get(&keys::changes_key(version))?).ok()?;
-        changed.extend((written_by == version).then_some(ids)?);
-    }
-    Some(changed).filter(|changed| (1..=newest).contains(&known) && changed.len() <= CHANGED_MAX)
-}
-
-async fn load_changed(transaction: &Transaction, known: &Catalog, changed: BTreeSet<u32>) -> Result<Catalog, SqlError> {
-    let mut catalog = known.clone();
-    // All go first: one may have taken the name of another.
-    changed.iter().for_each(|id| catalog.remove(*id));
-    for key in changed.into_iter().map(keys::descriptor_key) {
-        for value in read_span(transaction, (key.clone(), kv_types::keys::next(&key))).await?.values() {
-            catalog.insert(decode(value)?);
-        }
-    }
-    Ok(catalog)
-}
-
-async fn load_all(transaction: &Transaction, known: &Catalog) -> Result<Catalog, SqlError> {
-    let mut catalog = Catalog::empty(0);
-    catalog.statistics = known.statistics.clone();
-    for value in read_span(transaction, keys::descriptor_span()).await?.into_values() {
-        let descriptor = decode(&value)?;
-        let same = match &descriptor {
-            Descriptor::Table(table) => known.table(table.id).filter(|known| known.descriptor() == &**table),
-            _ => None,
-        };
-        match same {
-            Some(table) => catalog.insert_table(table.clone()),
-            None => catalog.insert(descriptor),
-        }
-    }
-    Ok(catalog)
-}
 
 /// All that is in a span, as no part of what must still hold at the commit.
 pub(super) async fn read_span(
@@ -141,9 +83,7 @@ pub(super) async fn get(transaction: &Transaction, id: u32) -> Result<Option<Des
 pub(super) async fn bump_version(transaction: &Transaction, changed: &BTreeSet<u32>) -> Result<u64, SqlError> {
     let version = read_counter(transaction, keys::version_key(), LockStrength::Exclusive).await?.unwrap_or(0) + 1;
     write_counter(transaction, keys::version_key(), version).await?;
-    if changed.len() <= CHANGED_MAX {
-        transaction.put(keys::changes_key(version), encode(&(version, changed))?).await?;
-    }
+    load::log_changes(transaction, version, changed).await?;
     Ok(version)
 }
 

@@ -296,3 +296,30 @@ fn an_open_definition_in_one_database_keeps_nobody_in_another_waiting() {
         assert_eq!(error.code, "3F000");
     });
 }
+
+#[test]
+fn another_node_follows_large_changes_and_many_small_ones() {
+    in_runtime(async {
+        let nodes = support::nodes(2, 17, SqlSettings::default()).await;
+        let (mut a, mut b) = (session(&nodes[0]).await, session(&nodes[1]).await);
+
+        let create: String = (0..80).map(|n| format!("CREATE TABLE t{n} (id int PRIMARY KEY);")).collect();
+        run(&mut a, &create).await.expect("created");
+        run(&mut b, "SELECT FROM t79").await.expect("visible");
+
+        // Each renamed table takes the name of a dropped one.
+        let replace = |n| format!("DROP TABLE t{}; ALTER TABLE t{n} RENAME TO t{};", n + 20, n + 20);
+        run(&mut a, &(0..20).map(replace).collect::<String>()).await.expect("replaced");
+        for n in 0..40 {
+            run(&mut a, &format!("CREATE TABLE u{n} ()")).await.expect("created");
+        }
+        run(&mut b, "SELECT FROM u39").await.expect("visible");
+
+        let names = (20..80).map(|n| format!("t{n}")).chain((0..40).map(|n| format!("u{n}")));
+        for name in names {
+            let query = format!("SELECT '{name}'::regclass::oid");
+            assert_eq!(run(&mut a, &query).await.expect("found"), run(&mut b, &query).await.expect("found"));
+        }
+        assert_eq!(run(&mut b, "SELECT FROM t0").await.expect_err("renamed").code, "42P01");
+    });
+}

@@ -13,6 +13,7 @@ fn catalog_keys() {
     golden.bytes("version", keys::version_key());
     golden.bytes("explicit locks", keys::explicit_locks_key());
     golden.bytes("changes of version 255", keys::changes_key(255));
+    golden.bytes("change log of version 1279", keys::change_log_key(1_279));
     golden.bytes("ID counter", keys::id_counter_key());
     golden.bytes("descriptor", keys::descriptor_key(ID));
     golden.bytes("lease", keys::lease_key(3));
