@@ -112,8 +112,6 @@ struct State {
     non_blocking: bool,
     /// It reads for its root, which has the same identity; see [`leaf`].
     is_leaf: bool,
-    /// See [`Transaction::promote`].
-    was_read_committed: bool,
     phase: Phase,
     /// Why nothing but a rollback is left.
     failure: Option<Error>,
@@ -140,6 +138,8 @@ struct State {
     leased: Option<LeasedReads>,
     /// Earlier statements that may still read; see [`ReadOn`].
     reading_on: u32,
+    /// Some were still reading when the current statement began, so `statement_reads` may include their reads.
+    shares_reads: bool,
     /// Counts statements.
     statement: u64,
     /// The newest sequence number before the statement in hand.
@@ -218,7 +218,6 @@ impl Transaction {
             min_timestamp: options.min_timestamp,
             non_blocking: false,
             is_leaf: false,
-            was_read_committed: false,
             phase: Phase::Active,
             failure: None,
             must_rewind: None,
@@ -233,6 +232,7 @@ impl Transaction {
             heard: Timestamp::MIN,
             leased: None,
             reading_on: 0,
+            shares_reads: false,
             statement: 0,
             statement_sequence: 0,
             enclosing: Vec::new(),
@@ -400,6 +400,9 @@ impl Transaction {
             state.failure = Some(Error::Retry(conflict.clone()));
             return Err(Error::Retry(conflict));
         }
+        if conflict.is_some() || !state.shares_reads {
+            state.statement_reads.clear();
+        }
         if let Some(conflict) = conflict {
             *self.gateway.counts.lock().statement_retries.entry(conflict.reason.word()).or_default() += 1;
         }
@@ -409,7 +412,6 @@ impl Transaction {
             let before = state.statement_sequence;
             state.ignore_above(before);
         }
-        state.statement_reads.clear();
         Ok(())
     }
 
@@ -505,6 +507,7 @@ impl State {
     fn begin_statement(&mut self, read_span_bytes: usize) -> StatementMark {
         self.reads.take_from(&mut self.statement_reads, read_span_bytes);
         self.statement += 1;
+        self.shares_reads = self.reading_on > 0;
         self.enclosing.clear();
         self.frozen_writes = None;
         self.statement_sequence = self.meta.sequence;

@@ -160,7 +160,9 @@ impl LockWaiter<'_> {
         let has_timestamp = batch.header.txn.is_some() || !batch.header.read_timestamp.is_min();
         let push_to = if has_timestamp { push_target(&self.queued.request, holder) } else { Timestamp::MIN };
         // A lock that a client has asked for by name is not taken from it by whoever has the higher priority.
-        let may_outrank = !push_to.is_min() || holder.holding.replicated == LockStrength::None;
+        // Neither is a lock on a system key: schema changes wait for each other there.
+        let is_system = blocked.key.starts_with(&[kv_types::keys::SYSTEM]);
+        let may_outrank = !push_to.is_min() || (holder.holding.replicated == LockStrength::None && !is_system);
         let push = PushTxn {
             pushee: holder.txn.clone(),
             pusher: self.queued.request.txn.clone().filter(|_| may_outrank),

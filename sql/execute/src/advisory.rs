@@ -132,9 +132,6 @@ impl AdvisoryLocks {
         match what {
             Advisory::Lock { scope, is_shared, is_tried } => {
                 let is_granted = self.lock(caller, lock(is_shared), scope, is_tried).await?;
-                if is_granted {
-                    caller.transaction.see_previous_holder().await?;
-                }
                 Ok(if is_tried { Datum::Bool(is_granted) } else { Datum::Text(String::new()) })
             }
             Advisory::Unlock { is_shared } => {

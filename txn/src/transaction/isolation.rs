@@ -30,21 +30,12 @@ impl Transaction {
         self.state.lock().meta.set_isolation(isolation);
     }
 
-    /// Makes it serializable although its client did not ask for that.
-    pub fn promote(&self) {
+    /// Announces that the client's last statement has ended. Below SERIALIZABLE the snapshot can then move freely.
+    pub fn end_statements(&self) {
         let mut state = self.state.lock();
-        state.was_read_committed |= state.meta.isolation() == Isolation::ReadCommitted;
-        state.meta.set_isolation(Isolation::Serializable);
-    }
-
-    /// After taking a lock. A client that asked for READ COMMITTED expects to see what the previous holder did, even if
-    /// its transaction was [promoted](Transaction::promote) and no longer takes a snapshot for each statement.
-    ///
-    /// # Errors
-    /// As [`Transaction::refresh_to_now`].
-    pub async fn see_previous_holder(&self) -> Result<(), Error> {
-        let was_read_committed = self.state.lock().was_read_committed;
-        if was_read_committed { Box::pin(self.refresh_to_now()).await } else { Ok(()) }
+        if !state.is_serializable() {
+            state.forget_reads();
+        }
     }
 
     /// Changes the priority. REQUIRES: it holds no lock yet, since those who wait for one go by the priority that it was taken with.

@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use clock::Timestamp;
-use kv_types::api::{AcquireLock, KvError, LockStrength, Request, RequestKind, SequenceSpan};
+use kv_types::api::{AcquireLock, KvError, LockStrength, ReleaseLocks, Request, RequestKind, SequenceSpan};
 
 use super::refresh::Attempts;
 use super::{State, Transaction};
@@ -76,10 +76,6 @@ impl Transaction {
                 Ok(response) => {
                     self.state.lock().absorb(&response);
                     std::mem::forget(unanswered);
-                    // Only for rows. Whoever passes over locked rows does not depend on their holders.
-                    if !matches!(policy, WaitPolicy::Skip(_)) && keys[0].starts_with(&[kv_types::keys::TABLE]) {
-                        self.see_previous_holder().await?;
-                    }
                     return Ok(HeldLocks { sequence });
                 }
                 // Whoever gives up waiting has broken the circle; what it holds, it may keep.
@@ -109,6 +105,18 @@ impl Transaction {
             state.going_back(point(key))
         };
         self.send(self.gateway.header(None), vec![request]).await?;
+        Ok(())
+    }
+
+    /// Releases the unreplicated lock that reading a key took. REQUIRES: the transaction has not written the key.
+    ///
+    /// # Errors
+    /// Those of the range. The lock may then stay until the end.
+    pub async fn unlock_unreplicated(&self, key: Bytes) -> Result<(), Error> {
+        self.state.lock().granted.forget(&key);
+
+        let release = RequestKind::ReleaseLocks(ReleaseLocks { txn: self.id(), span: point(key) });
+        self.send(self.gateway.header(None), vec![release.into()]).await?;
         Ok(())
     }
 

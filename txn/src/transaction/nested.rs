@@ -202,7 +202,7 @@ impl State {
             return;
         }
 
-        // DDL has made the transaction serializable, so its snapshot cannot go back. The statement continues at the newer one, and
+        // A cursor is still reading at the newer snapshot, so it cannot go back. The statement continues at the newer one, and
         // the commit verifies that its earlier reads are valid there too.
         for span in snapshot.reads.to_sorted() {
             self.checks.insert(span, snapshot.read_timestamp, false, snapshot.cap_bytes);

@@ -99,6 +99,42 @@ impl Transaction {
         self.advance(Conflict::pushed(self.gateway.hlc.now()?), moves).await
     }
 
+    /// Like [`Transaction::refresh_to_now`], but if a read is outdated it keeps the snapshot and returns `false`.
+    ///
+    /// # Errors
+    /// As any read.
+    pub async fn try_refresh_to_now(&self) -> Result<bool, Error> {
+        if self.historical {
+            return Ok(false);
+        }
+
+        let _turn = self.moving.lock().await;
+        let target = Conflict::pushed(self.gateway.hlc.now()?);
+        loop {
+            let planned = {
+                let mut state = self.state.lock();
+                state.check_active()?;
+                let moves = state.moves;
+                state.plan_move(&target, moves)
+            };
+            let Some(planned) = planned else { return Ok(true) };
+
+            let spans = planned.earlier.iter().chain(&planned.statement);
+            match self.refresh(&planned.meta, planned.from, spans).await {
+                Ok(()) if self.state.lock().move_to(&planned) => return Ok(true),
+                Ok(()) => {}
+                Err(KvError::RefreshFailed(_)) => return Ok(false),
+                Err(other) => return Err(self.fail(other.into())),
+            }
+        }
+    }
+
+    /// Makes its writes commit at or above a timestamp. REQUIRES: the gateway's clock has reached it.
+    pub fn commit_not_before(&self, timestamp: Timestamp) {
+        let meta = &mut self.state.lock().meta;
+        meta.write_timestamp = meta.write_timestamp.max(timestamp);
+    }
+
     /// Moves the snapshot up to the write timestamp, before a commit.
     pub(super) async fn catch_up(&self) -> Result<(), Error> {
         let (behind, moves) = {

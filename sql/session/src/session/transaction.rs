@@ -379,7 +379,7 @@ impl Session {
     pub(crate) async fn begin_ddl_of(&mut self, part: CatalogPart) -> Result<(), SqlError> {
         let handle = self.handle().await?;
         // What it reads of the catalog, and of the tables that it alters, must hold when it commits.
-        handle.transaction.promote();
+        handle.transaction.set_isolation(txn::Isolation::Serializable);
         let catalog = &handle.catalog;
         let ddl = handle.ddl.get_or_insert_with(|| DdlState::new(CatalogWriter::new(catalog.clone())));
         ddl.writer.enter(&handle.transaction, part).await?;
