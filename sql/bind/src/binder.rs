@@ -49,7 +49,7 @@ pub use routine_type::routine_type;
 pub use scope::{Clause, ColumnInfo};
 pub use type_name::{find_stored_type, find_type, find_type_named};
 pub use variable::{VariableName, Variables};
-pub use with::Steps;
+pub(crate) use with::binding_order;
 pub use written::{Written, WrittenRow};
 
 use std::cell::{Cell, RefCell};

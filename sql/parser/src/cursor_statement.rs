@@ -1,19 +1,6 @@
-//! DECLARE, FETCH, MOVE and CLOSE, and the condition by which UPDATE and DELETE name a cursor.
+//! DECLARE, FETCH, MOVE and CLOSE.
 
-use sqlparser::ast::{Expr, Ident, Query};
-
-/// The prefix of the expression that stands for `CURRENT OF name`. No client can write it, and it binds as nothing else.
-pub(crate) const CURRENT_OF: &str = "CURRENT OF";
-
-/// The cursor that a condition names, if it is `CURRENT OF name`.
-pub fn current_of(condition: &Expr) -> Option<&Ident> {
-    match condition {
-        Expr::Prefixed { prefix, value } if let Expr::Identifier(name) = &**value => {
-            (prefix.value == CURRENT_OF).then_some(name)
-        }
-        _ => None,
-    }
-}
+use sqlparser::ast::{Ident, Query};
 
 /// A statement about a cursor.
 #[allow(missing_docs, reason = "each variant shows the syntax that its fields stand for")]

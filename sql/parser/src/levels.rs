@@ -11,7 +11,10 @@ use sql_error::SqlError;
 use sql_error::stack::{KEPT_LEVELS_MAX, LEVELS_MAX, too_deep};
 use sqlparser::ast::{BinaryOperator, DataType, Expr, Query, SetExpr, TableFactor, Visit, Visitor};
 
+use crate::copy_statement::{CopySource, CopyStatement};
 use crate::cursor_statement::CursorStatement;
+use crate::dml::{Dml, Preparable};
+use crate::session_statement::{Explain, Explained};
 use crate::statement::StatementKind;
 use crate::table_statement::{ExclusionConstraint, TableChange, TableElement, TableStatement};
 
@@ -27,6 +30,15 @@ pub fn check_kept(expr: &Expr) -> Result<(), SqlError> {
 pub(crate) fn of_statement(kind: &StatementKind) -> Result<usize, SqlError> {
     match kind {
         StatementKind::Sql(statement) => measured(statement),
+        StatementKind::Dml(dml) => of_dml(dml),
+        StatementKind::Prepare { statement, .. }
+        | StatementKind::Explain(Explain { statement: Explained::Statement(statement), .. })
+        | StatementKind::Copy(CopyStatement { source: CopySource::Query(statement), .. }) => of_preparable(statement),
+        StatementKind::Execute(execute)
+        | StatementKind::Explain(Explain { statement: Explained::Execute(execute), .. }) => {
+            measured(&execute.arguments)
+        }
+        StatementKind::Copy(copy) => measured(&copy.condition),
         StatementKind::Type(statement) => {
             statement.expressions().into_iter().try_fold(0, |most, expr| Ok(most.max(measured(expr)?)))
         }
@@ -40,6 +52,19 @@ pub(crate) fn of_statement(kind: &StatementKind) -> Result<usize, SqlError> {
         StatementKind::PartitionBy { by, .. } => measured(&by.values),
         _ => Ok(0),
     }
+}
+
+fn of_preparable(statement: &Preparable) -> Result<usize, SqlError> {
+    match statement {
+        Preparable::Query(query) => measured(query),
+        Preparable::Dml(dml) => of_dml(dml),
+    }
+}
+
+/// Each WITH item, and the scan and filter of the target table, add a level that the visitor does not see.
+fn of_dml(dml: &Dml) -> Result<usize, SqlError> {
+    let levels = measured(dml)? + dml.with.items.len() + 2;
+    if levels > LEVELS_MAX { Err(too_deep()) } else { Ok(levels) }
 }
 
 fn of_table_statement(statement: &TableStatement) -> Result<usize, SqlError> {
@@ -59,15 +84,19 @@ fn of_table_statement(statement: &TableStatement) -> Result<usize, SqlError> {
             .iter()
             .map(|change| match change {
                 TableChange::Sql(operation) => measured(operation),
+                TableChange::AddColumn { column_def, .. } => measured(column_def),
+                TableChange::AddConstraint { constraint, .. } => measured(constraint),
                 TableChange::ColumnType { using: Some(using), .. } => measured(using),
                 TableChange::AddExclusion(exclusion) => of_exclusion(exclusion),
                 _ => Ok(0),
             })
             .collect(),
-        TableStatement::CreateAs { query, .. } => return measured(query),
+        TableStatement::CreateAs { query, .. } => return of_preparable(query),
         TableStatement::CreateView { query, .. } | TableStatement::CreateMaterialized { query, .. } => {
             return measured(&query.tree);
         }
+        TableStatement::CreateIndex(index) => return measured(index),
+        TableStatement::CreateSequence(_) | TableStatement::Drop(_) => return Ok(0),
         TableStatement::Refresh { .. } | TableStatement::Reindex { .. } => return Ok(KEPT_LEVELS_MAX),
     };
     parts.into_iter().try_fold(0, |most, levels| Ok(most.max(levels?)))

@@ -15,8 +15,8 @@
 //!    routines: CASE, constraint timing, ASC/DESC and DISCARD. Our `Dialect` only routes their subexpressions back to our grammar.
 //!    sqlparser's other routines are not used, because they accept reserved words and the syntax of other databases, and it has no
 //!    hooks for names, types, FROM or the clauses of a query.
-//! 4. Syntax that sqlparser's tree cannot express becomes a [`StatementKind`] or one of the [`Annotations`]. Some is encoded in
-//!    existing nodes instead, such as [`BETWEEN_SYMMETRIC`] and [`ROWS_FROM`].
+//! 4. A statement that sqlparser's tree cannot express has nodes of its own: see [`StatementKind`], [`dml`] and [`ddl`]. Queries
+//!    and expressions use sqlparser's nodes, with [`Annotations`], [`BETWEEN_SYMMETRIC`] and [`ROWS_FROM`] for the rest.
 //! 5. `levels` measures the tree, so that whoever walks it has room on the stack: see [`sql_error::stack`].
 //!
 //! | the text has | the error |
@@ -33,7 +33,10 @@
 
 mod access_statement;
 mod annotations;
+mod copy_statement;
 mod cursor_statement;
+pub mod ddl;
+pub mod dml;
 mod grammar;
 mod job_statement;
 mod levels;
@@ -42,18 +45,18 @@ mod object_statement;
 mod parse;
 pub mod plpgsql;
 mod routine_statement;
+mod session_statement;
 mod statement;
 mod table_statement;
 #[cfg(test)]
 mod tests;
 mod type_statement;
+mod visit;
 
 pub use access_statement::{AccessStatement, GrantClauses, GrantObjects, NamedPrivilege, PolicyClauses, RoleOption};
-pub use annotations::{
-    Annotations, BETWEEN_SYMMETRIC, CopyClauses, Cycle, FrameExclusion, Inference, ROWS_FROM, Search, Traversal,
-    subscripted_target,
-};
-pub use cursor_statement::{CursorOptions, CursorStatement, Direction, current_of};
+pub use annotations::{Annotations, BETWEEN_SYMMETRIC, Cycle, FrameExclusion, ROWS_FROM, Search, Traversal};
+pub use copy_statement::{CopyHeader, CopyOption, CopySource, CopyStatement};
+pub use cursor_statement::{CursorOptions, CursorStatement, Direction};
 pub use grammar::select_from;
 pub use job_statement::{JobAction, JobStatement};
 pub use levels::check_kept;
@@ -69,6 +72,7 @@ pub use routine_statement::{
     NewRoutine, NewTrigger, ObjectClass, ParameterSyntax, RoutineChange, RoutineName, RoutineOption, RoutineStatement,
     SettingChange, TypeSyntax,
 };
+pub use session_statement::{Execute, Explain, Explained, Set, TransactionMode};
 pub use statement::{
     ChannelStatement, Maintained, Partitioning, SessionsStatement, Statement, StatementKind, ZoneChange, ZoneTarget,
 };

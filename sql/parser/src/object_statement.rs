@@ -103,7 +103,7 @@ pub enum SequenceChange {
 }
 
 /// What may be said of a sequence, in any order.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct SequenceClauses {
     /// `AS type`.
     pub data_type: Option<DataType>,

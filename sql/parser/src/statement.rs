@@ -7,7 +7,10 @@ use sql_error::stack::Deep;
 use sqlparser::ast::{self, Expr, Ident, ObjectName};
 
 use crate::annotations::Annotations;
+use crate::copy_statement::CopyStatement;
 use crate::cursor_statement::CursorStatement;
+use crate::dml::{Dml, Preparable};
+use crate::session_statement::{Execute, Explain, Set, TransactionMode};
 
 /// One parsed statement.
 #[derive(Clone, Debug)]
@@ -38,6 +41,22 @@ pub enum StatementKind {
     Empty,
     /// What sqlparser has a tree for.
     Sql(ast::Statement),
+    /// INSERT, UPDATE, DELETE, MERGE, or a query with one of them in its WITH clause.
+    Dml(Dml),
+    /// COPY.
+    Copy(CopyStatement),
+    /// `{BEGIN | START TRANSACTION} [mode, …]`, with its command tag.
+    Begin { tag: &'static str, modes: Vec<TransactionMode> },
+    /// `SET [SESSION | LOCAL] …`.
+    Set { set: Set, is_local: bool },
+    /// `PREPARE name [(type, …)] AS statement`.
+    Prepare { name: Ident, data_types: Vec<ast::DataType>, statement: Preparable },
+    /// EXECUTE.
+    Execute(Execute),
+    /// `DEALLOCATE name`; `None` for ALL.
+    Deallocate { name: Option<Ident> },
+    /// EXPLAIN.
+    Explain(Explain),
     /// `CREATE SCHEMA [IF NOT EXISTS] [name] [AUTHORIZATION owner] elements`, with a name or an owner at least.
     CreateSchema {
         if_not_exists: bool,
@@ -59,7 +78,7 @@ pub enum StatementKind {
     ShowZoneViolations,
     /// `SHOW CRITICAL LOCALITIES`.
     ShowCriticalLocalities,
-    /// CREATE, ALTER or REFRESH of a table or a view.
+    /// DDL for tables, views, indexes and sequences.
     Table(Box<crate::TableStatement>),
     /// `SET CONSTRAINTS {ALL | name, …} {DEFERRED | IMMEDIATE}`; no names for ALL.
     SetConstraints { names: Vec<ObjectName>, are_deferred: bool },
@@ -107,6 +126,21 @@ pub enum StatementKind {
     Analyze { tag: &'static str, tables: Vec<Maintained> },
     /// VACUUM, REINDEX SYSTEM, CLUSTER or CHECKPOINT, for which there is nothing to do: its tag, why, and what it names.
     Maintenance { tag: &'static str, why: &'static str, objects: Vec<Maintained> },
+}
+
+impl From<crate::TableStatement> for StatementKind {
+    fn from(statement: crate::TableStatement) -> Self {
+        StatementKind::Table(Box::new(statement))
+    }
+}
+
+impl From<Preparable> for StatementKind {
+    fn from(statement: Preparable) -> Self {
+        match statement {
+            Preparable::Query(query) => StatementKind::Sql(ast::Statement::Query(query)),
+            Preparable::Dml(dml) => StatementKind::Dml(dml),
+        }
+    }
 }
 
 /// A statement about a channel of notifications.
@@ -221,8 +255,8 @@ impl Statement {
     }
 
     /// A statement within another: what PREPARE prepares, what EXPLAIN explains.
-    pub fn inner(&self, statement: ast::Statement) -> Self {
-        let kind = Arc::new(Deep::new(self.levels(), StatementKind::Sql(statement)));
+    pub fn inner(&self, statement: Preparable) -> Self {
+        let kind = Arc::new(Deep::new(self.levels(), statement.into()));
         Statement { kind, as_of: None, ..self.clone() }
     }
 
@@ -250,13 +284,16 @@ impl Statement {
 
     /// Whether executing it once more in a new transaction does the same: everything but COPY, whose data is gone.
     pub fn can_be_repeated(&self) -> bool {
-        !matches!(self.ast(), Some(ast::Statement::Copy { .. }))
+        !matches!(**self.kind, StatementKind::Copy(_))
     }
 
     /// Whether it is SET TRANSACTION.
     pub fn sets_transaction(&self) -> bool {
-        matches!(&**self.kind, StatementKind::SetTransactionTime)
-            || matches!(self.ast(), Some(ast::Statement::Set(ast::Set::SetTransaction { .. })))
+        matches!(
+            &**self.kind,
+            StatementKind::SetTransactionTime
+                | StatementKind::Set { set: Set::Transaction(_) | Set::SessionCharacteristics(_), .. }
+        )
     }
 
     /// Whether it asks or changes only what the node knows by itself, such as the session's settings: it takes no snapshot, and is
@@ -272,22 +309,18 @@ impl Statement {
             | StatementKind::ExplainRange { .. }
             | StatementKind::ShowClusterSettings { .. }
             | StatementKind::SetTransactionTime
+            | StatementKind::Set { .. }
+            | StatementKind::Deallocate { .. }
+            | StatementKind::Sql(ast::Statement::Reset(_) | ast::Statement::Discard { .. })
             | StatementKind::Cursor(CursorStatement::Fetch { .. } | CursorStatement::Close { .. })
             | StatementKind::Analyze { .. }
             | StatementKind::Maintenance { .. } => true,
-            StatementKind::Sql(statement) => matches!(
-                statement,
-                ast::Statement::Set(_)
-                    | ast::Statement::Reset(_)
-                    | ast::Statement::Discard { .. }
-                    | ast::Statement::Deallocate { .. }
-            ),
             _ => false,
         }
     }
 
     /// Whether it is BEGIN or one of its kin.
     pub fn begins_transaction(&self) -> bool {
-        matches!(&**self.kind, StatementKind::Sql(ast::Statement::StartTransaction { .. }))
+        matches!(&**self.kind, StatementKind::Begin { .. })
     }
 }

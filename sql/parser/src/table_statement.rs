@@ -1,18 +1,20 @@
 //! The statements that make and change tables and views, of whose clauses sqlparser knows only some.
 
 use sqlparser::ast::{
-    AlterTableOperation, ColumnDef, ConstraintCharacteristics, DataType, Expr, Ident, IndexColumn, ObjectName,
-    ObjectType, OnCommit, Query, SqlOption, TableConstraint,
+    AlterTableOperation, ConstraintCharacteristics, DataType, Expr, Ident, IndexColumn, ObjectName, ObjectType,
+    OnCommit, Query, SqlOption,
 };
 
-/// CREATE, ALTER or REFRESH of a table or a view.
+use crate::ddl::{ColumnDef, CreateIndex, CreateSequence, DropObjects, TableConstraint};
+
+/// DDL for tables, views, indexes and sequences.
 #[derive(Clone, Debug)]
 #[allow(missing_docs, reason = "each variant shows the syntax that its fields stand for")]
 pub enum TableStatement {
     /// `CREATE TABLE new (elements)`.
     Create { new: NewRelation, elements: Vec<TableElement> },
     /// `CREATE TABLE new AS query [WITH [NO] DATA]`, `SELECT … INTO new …`.
-    CreateAs { new: NewRelation, query: Box<Query>, with_data: bool },
+    CreateAs { new: NewRelation, query: crate::dml::Preparable, with_data: bool },
     /// `CREATE [OR REPLACE] VIEW new AS query`.
     CreateView { new: NewRelation, query: KeptQuery, or_replace: bool },
     /// `CREATE MATERIALIZED VIEW new AS query [WITH [NO] DATA]`.
@@ -21,8 +23,14 @@ pub enum TableStatement {
     Refresh { name: ObjectName, concurrently: bool, with_data: bool },
     /// `ALTER kind [IF EXISTS] name changes`.
     Alter { kind: ObjectType, if_exists: bool, name: ObjectName, changes: Vec<TableChange> },
-    /// `REINDEX kind name`, of an index, a table, a schema or a database.
-    Reindex { kind: ObjectType, name: ObjectName },
+    /// `REINDEX kind [CONCURRENTLY] name`, of an index, a table, a schema or a database.
+    Reindex { kind: ObjectType, concurrently: bool, name: ObjectName },
+    /// CREATE INDEX.
+    CreateIndex(Box<CreateIndex>),
+    /// CREATE SEQUENCE.
+    CreateSequence(Box<CreateSequence>),
+    /// DROP of relations or schemas.
+    Drop(DropObjects),
 }
 
 /// What all statements say that make a table or a view.
@@ -90,6 +98,12 @@ pub enum TableChange {
     /// `ALTER COLUMN name TYPE type [COLLATE collation] [USING expression]`.
     #[allow(missing_docs, reason = "the syntax shows what the fields stand for")]
     ColumnType { column_name: Ident, data_type: DataType, collation: Option<ObjectName>, using: Option<Expr> },
+    /// `ADD [COLUMN] [IF NOT EXISTS] column_def`.
+    #[allow(missing_docs, reason = "the syntax shows what the fields stand for")]
+    AddColumn { if_not_exists: bool, column_def: ColumnDef },
+    /// `ADD constraint [NOT VALID]`.
+    #[allow(missing_docs, reason = "the syntax shows what the fields stand for")]
+    AddConstraint { constraint: TableConstraint, not_valid: bool },
     /// `ADD … EXCLUDE …`.
     AddExclusion(ExclusionConstraint),
     /// `ALTER COLUMN name` and what is about its identity.

@@ -4,7 +4,7 @@
 use std::fmt::Write;
 
 use sql_error::stack::LEVELS_MAX;
-use sqlparser::ast::{self, Expr, VisitMut, VisitorMut};
+use sqlparser::ast::{Expr, VisitMut, VisitorMut};
 
 use super::*;
 
@@ -114,8 +114,10 @@ fn each_statement_has_its_own_text_and_annotations() {
     let text =
         format!("; /* ; */ insert into t overriding system value values (';') -- ;\n;; insert into {long} values (1)");
     let statements = parse(&text).expect("it parses");
-    let overrides = |statement: &Statement| match statement.ast() {
-        Some(ast::Statement::Insert(insert)) => statement.annotations.overrides_system_value(&insert.insert_token),
+    let overrides = |statement: &Statement| match &**statement.kind {
+        StatementKind::Dml(dml::Dml { body: dml::Body::Write(write), .. }) => {
+            matches!(&write.command, dml::Command::Insert(insert) if insert.columns.overrides_system_value)
+        }
         other => panic!("{other:?}"),
     };
     assert_eq!(statements[0].sql(), "insert into t overriding system value values (';')");
@@ -131,9 +133,10 @@ fn two_keys_of_one_column_have_their_own_bucket_counts() {
     let crate::TableStatement::Create { elements, .. } = &**table else { panic!("{statement:?}") };
     let crate::TableElement::Column(column) = &elements[0] else { panic!("{statement:?}") };
     let counts = column.options.iter().map(|option| match &option.option {
-        ast::ColumnOption::PrimaryKey(key) => statement.annotations.bucket_count(&key.columns),
-        ast::ColumnOption::Unique(key) => statement.annotations.bucket_count(&key.columns),
-        other => panic!("{other}"),
+        ddl::ColumnOption::PrimaryKey(key) | ddl::ColumnOption::Unique(key) => {
+            key.sharding.as_ref()?.bucket_count.as_deref()
+        }
+        other => panic!("{other:?}"),
     });
     assert_eq!(counts.collect::<Vec<_>>(), [Some("4"), None]);
 }

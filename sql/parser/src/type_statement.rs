@@ -1,6 +1,8 @@
 //! The statements about types and domains, of which sqlparser knows only some forms.
 
-use sqlparser::ast::{ColumnDef, ColumnOption, ColumnOptionDef, DataType, Expr, Ident, ObjectName, Owner};
+use sqlparser::ast::{DataType, Expr, Ident, ObjectName, Owner};
+
+use crate::ddl::{ColumnDef, ColumnOption, ColumnOptionDef};
 
 /// CREATE, ALTER or DROP of a type or a domain.
 #[derive(Clone, Debug)]

@@ -17,5 +17,7 @@
 //! - `conditions_only_narrow`: what an access path leaves out could not have satisfied the conditions.
 
 mod planner;
+mod write;
 
 pub use planner::{QueryPlan, estimate};
+pub use write::{StepPlan, WritePlan};

@@ -42,7 +42,7 @@ impl QueryPlan {
     }
 
     /// The same, for the query that finds the rows which its statement locks and changes.
-    pub fn for_change(rel: Rel, outputs: Vec<Expr>, columns: Vec<ColumnInfo>) -> Arc<QueryPlan> {
+    pub(crate) fn for_change(rel: Rel, outputs: Vec<Expr>, columns: Vec<ColumnInfo>) -> Arc<QueryPlan> {
         Self::plan(rel, outputs, columns, true)
     }
 

@@ -103,7 +103,7 @@ fn check_nestable(statement: &Statement) -> Result<(), SqlError> {
     let controls = statement.begins_transaction() || statement.ends_transaction() || statement.sets_transaction();
     let feature = match &**statement.kind {
         StatementKind::Sql(ast::Statement::Savepoint { .. } | ast::Statement::ReleaseSavepoint { .. }) => "a savepoint",
-        StatementKind::Sql(ast::Statement::Copy { .. }) => "COPY",
+        StatementKind::Copy(_) => "COPY",
         StatementKind::Sql(ast::Statement::Discard { .. }) => "DISCARD",
         StatementKind::Cursor(_) => "a cursor",
         _ if controls => "controlling the transaction",

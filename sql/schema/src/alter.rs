@@ -9,10 +9,10 @@ mod tuning;
 
 use std::sync::Arc;
 
+use sql_bind::dml::find_column;
 use sql_bind::{find_relation, name_parts, normalize};
 use sql_catalog::{Descriptor, RelationRef, SequenceDescriptor, Table, TableDescriptor};
 use sql_error::{SqlError, code};
-use sql_execute::dml::clauses::find_column;
 use sql_parser::{SequenceChange, Statement, TableChange};
 use sqlparser::ast::{
     self, AlterColumnOperation, AlterTableOperation as Operation, DropBehavior, ObjectName, ObjectType,
@@ -90,6 +90,12 @@ async fn apply_changes(
     for changes in changes.chunk_by(|one, next| [pass_of(one), pass_of(next)] == [Pass::Type; 2]) {
         table = match &changes[0] {
             TableChange::ColumnType { .. } => alter_types(ddl, statement, original, &table, changes).await?,
+            TableChange::AddColumn { if_not_exists, column_def } => {
+                add_column(ddl, statement, table, column_def, *if_not_exists).await?
+            }
+            TableChange::AddConstraint { constraint, not_valid } => {
+                add_constraint(ddl, statement, &table, constraint, *not_valid).await?
+            }
             TableChange::AddExclusion(exclusion) => {
                 add_index(ddl, statement, &table, IndexDefinition::of_exclusion(exclusion)?).await?
             }
@@ -138,9 +144,6 @@ async fn alter_once(
 ) -> Result<Arc<Table>, SqlError> {
     let cascades = |behavior: &Option<DropBehavior>| *behavior == Some(DropBehavior::Cascade);
     match operation {
-        Operation::AddColumn { if_not_exists, column_def, .. } => {
-            add_column(ddl, statement, table, column_def, *if_not_exists).await
-        }
         Operation::DropColumn { column_names, if_exists, drop_behavior, .. } => {
             let name = normalize(&column_names[0]);
             if *if_exists && table.column(&name).is_none_or(|column| column.hidden) {
@@ -155,9 +158,6 @@ async fn alter_once(
         }
         Operation::AlterColumn { column_name, op } => {
             alter_column(ddl, statement, &table, &normalize(column_name), op).await
-        }
-        Operation::AddConstraint { constraint, not_valid } => {
-            add_constraint(ddl, statement, &table, constraint, *not_valid).await
         }
         Operation::ValidateConstraint { name } => validate_constraint(ddl, &table, &normalize(name)).await,
         Operation::RenameConstraint { old_name, new_name } => {

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use sql_bind::Binder;
+use sql_bind::dml::default_of;
 use sql_bind::tree::Expr;
 use sql_catalog::{ColumnDescriptor, IndexDescriptor, Table, TableDescriptor};
 use sql_error::SqlError;
 use sql_execute::codec::{Entry, index_entries};
-use sql_execute::dml::rules::{Rules, default_of};
+use sql_execute::dml::rules::Rules;
 use sql_execute::executor::Projection;
 use sql_execute::{Duplicate, IndexLoad, Running};
 use sql_types::Datum;

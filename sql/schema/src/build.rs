@@ -15,9 +15,10 @@ use sql_context::names::generated_name;
 use sql_error::{SqlError, code};
 use sql_execute::dml::exclusion::ExclusionCheck;
 use sql_execute::dml::rules::Rules;
+use sql_parser::ddl::{ColumnDef, ColumnOption, ColumnOptionDef, ForeignKeyConstraint, TableConstraint};
 use sql_parser::{SequenceClauses, Statement, TableElement, parse_expression};
 use sql_types::{PgType, Type};
-use sqlparser::ast::{self, ColumnOption, DataType, Expr, TableConstraint};
+use sqlparser::ast::{self, DataType, Expr};
 
 use crate::context::Ddl;
 use crate::index_definition::{Element, IndexDefinition, refuse_unenforced};
@@ -40,7 +41,7 @@ pub(crate) struct TableBuilder<'a> {
     /// Sequences of serial and identity columns.
     pub sequences: Vec<SequenceDescriptor>,
     /// To be added once the table is written, as they may refer to it.
-    pub foreign_keys: Vec<ast::ForeignKeyConstraint>,
+    pub foreign_keys: Vec<ForeignKeyConstraint>,
     context: Context,
     pub statement: &'a Statement,
     manager: Arc<CatalogManager>,
@@ -116,10 +117,10 @@ impl TableBuilder<'_> {
     }
 
     /// Adds a column with its constraints.
-    pub async fn add_column(&mut self, definition: &ast::ColumnDef) -> Result<(), SqlError> {
+    pub async fn add_column(&mut self, definition: &ColumnDef) -> Result<(), SqlError> {
         let name = name_of_column(&definition.name)?;
-        let gives_value = |one: &&ast::ColumnOptionDef| {
-            matches!(one.option, ColumnOption::Default(_) | ColumnOption::Generated { .. })
+        let gives_value = |one: &&ColumnOptionDef| {
+            matches!(one.option, ColumnOption::Default(_) | ColumnOption::Generated(_) | ColumnOption::Identity(..))
         };
         let serial = serial_type(&definition.data_type);
         if definition.options.iter().filter(gives_value).count() + usize::from(serial.is_some()) > 1 {
@@ -149,33 +150,33 @@ impl TableBuilder<'_> {
         Ok(())
     }
 
-    async fn add_option(&mut self, written: &ast::Ident, option: &ast::ColumnOptionDef) -> Result<(), SqlError> {
+    async fn add_option(&mut self, written: &ast::Ident, option: &ColumnOptionDef) -> Result<(), SqlError> {
         let column = &*normalize(written);
-        let (name, annotations) = (option.name.as_ref().map(normalize), &self.statement.annotations);
+        let name = option.name.as_ref().map(normalize);
         match &option.option {
             ColumnOption::Null => {}
             ColumnOption::NotNull => self.column_mut(column)?.nullable = false,
             ColumnOption::Default(expr) => self.set_default(column, expr)?,
             ColumnOption::PrimaryKey(primary) => {
-                self.set_primary(IndexDefinition::of_primary_key(primary, annotations)?.named(name)).await?;
+                self.set_primary(IndexDefinition::of_primary_key(primary)?.named(name)).await?;
             }
             ColumnOption::Unique(unique) => {
-                self.add_index(IndexDefinition::of_unique(unique, annotations)?.named(name)).await?;
+                self.add_index(IndexDefinition::of_unique(unique)?.named(name)).await?;
             }
             ColumnOption::Check(check) => {
                 refuse_unenforced(check.enforced)?;
                 self.add_check(name, &check.expr).await?;
             }
             ColumnOption::ForeignKey(key) => {
-                self.foreign_keys.push(ast::ForeignKeyConstraint { name: option.name.clone(), ..key.clone() });
+                self.foreign_keys.push(ForeignKeyConstraint { name: option.name.clone(), ..key.clone() });
             }
-            ColumnOption::Generated { generation_expr: Some(expr), .. } => {
+            ColumnOption::Generated(expr) => {
                 let expr = &unqualified(expr, &self.table, &self.context)?;
                 self.column_mut(column)?.generated = Some(kept(without_parentheses(expr))?)
             }
-            ColumnOption::Generated { generated_as, .. } => {
+            ColumnOption::Identity(generated_as, clauses) => {
                 let ty = self.column_mut(column)?.full_type().declared();
-                self.add_sequence(column, ty, &annotations.sequence_clauses(written)).await?;
+                self.add_sequence(column, ty, clauses).await?;
                 let place = self.column_mut(column)?;
                 (place.identity, place.nullable) = (Some(identity_of(*generated_as)), false);
             }
@@ -183,21 +184,15 @@ impl TableBuilder<'_> {
                 let column = self.column_mut(column)?;
                 column.collation = find_collation(collation, column.ty)?;
             }
-            other => return Err(SqlError::unsupported(other)),
         }
         Ok(())
     }
 
     /// Adds a table constraint.
     pub async fn add_constraint(&mut self, constraint: &TableConstraint) -> Result<(), SqlError> {
-        let annotations = &self.statement.annotations;
         match constraint {
-            TableConstraint::PrimaryKey(primary) => {
-                self.set_primary(IndexDefinition::of_primary_key(primary, annotations)?).await
-            }
-            TableConstraint::Unique(unique) => {
-                self.add_index(IndexDefinition::of_unique(unique, annotations)?).await.map(drop)
-            }
+            TableConstraint::PrimaryKey(primary) => self.set_primary(IndexDefinition::of_primary_key(primary)?).await,
+            TableConstraint::Unique(unique) => self.add_index(IndexDefinition::of_unique(unique)?).await.map(drop),
             TableConstraint::Check(check) => {
                 refuse_unenforced(check.enforced)?;
                 self.add_check(check.name.as_ref().map(normalize), &check.expr).await
@@ -206,7 +201,6 @@ impl TableBuilder<'_> {
                 self.foreign_keys.push(key.clone());
                 Ok(())
             }
-            other => Err(SqlError::unsupported(other)),
         }
     }
 

@@ -1,12 +1,12 @@
 //! COMMENT ON. A comment is stored in the descriptor of its object or of that object's table, and is dropped with it.
 
+use sql_bind::dml::find_column;
 use sql_bind::{find_relation, name_parts, normalize};
 use sql_catalog::{
     DatabaseDescriptor, Descriptor, ExtensionDescriptor, PLPGSQL, RelationRef, RoutineDescriptor, SchemaDescriptor,
     SequenceDescriptor, Table, TablePart,
 };
 use sql_error::{SqlError, code};
-use sql_execute::dml::clauses::find_column;
 use sql_parser::CommentTarget;
 use sqlparser::ast::{ObjectName, ObjectType};
 

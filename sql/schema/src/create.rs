@@ -34,14 +34,14 @@ pub(crate) async fn create_table_as(
     ddl: &mut Ddl<'_>,
     statement: &Statement,
     new: &NewRelation,
-    query: &ast::Query,
+    query: &sql_parser::dml::Preparable,
     params: Option<&Arc<[Datum]>>,
 ) -> Result<CommandTag, SqlError> {
     let Some(blank) = begin_relation(ddl, new, new.is_temporary, false).await? else {
         return done("CREATE TABLE AS");
     };
 
-    let query = statement.inner(ast::Statement::Query(Box::new(query.clone())));
+    let query = statement.inner(query.clone());
     let columns = ddl.host.plan_source(&query, params.map_or(&[], |params| &params[..])).await?;
     let mut builder = table_builder(ddl, &blank, statement);
     add_columns_of_query(&mut builder, &new.columns, columns.iter().map(|(name, ty)| (name.as_str(), ty)))?;
@@ -106,7 +106,7 @@ pub(crate) async fn put_new_table(ddl: &mut Ddl<'_>, mut builder: TableBuilder<'
     let mut table = ddl.put_table(builder.table).await?;
     ddl.begin_indexes(&table).await?;
     for key in &builder.foreign_keys {
-        table = put_foreign_key(ddl, builder.statement, &table, key, false).await?;
+        table = put_foreign_key(ddl, &table, key, false).await?;
     }
     Ok(table)
 }

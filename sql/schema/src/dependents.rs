@@ -1,13 +1,13 @@
 //! What cannot stay when a table, a view, a column, an index, a sequence or a routine goes: it is refused then, or dropped too by CASCADE.
 
 use sql_bind::Binder;
+use sql_bind::dml::default_of;
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{
     Catalog, ColumnDescriptor, Descriptor, ForeignKeyDescriptor, RoutineType, Table, TablePart, ViewDefinition,
 };
 use sql_error::stack::{KEPT_LEVELS_MAX, with_room};
 use sql_error::{SqlError, code};
-use sql_execute::dml::rules::default_of;
 
 use crate::alter::column::drop_column;
 use crate::context::Ddl;

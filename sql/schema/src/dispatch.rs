@@ -66,7 +66,7 @@ pub async fn execute(
             done("CREATE SCHEMA")
         }
         StatementKind::Object(object) => Box::pin(run_object_statement(ddl, statement, object)).await,
-        StatementKind::Sql(sql) => Box::pin(run_ddl(ddl, statement, sql)).await,
+        StatementKind::Sql(ast::Statement::Truncate(tables)) => Box::pin(truncate(ddl, tables)).await,
         _ => Err(SqlError::unsupported(statement.verbs())),
     }
 }
@@ -98,20 +98,6 @@ async fn fill_schema(
     Ok(())
 }
 
-/// Executes a statement that changes the catalog, or whatever else has no plan.
-async fn run_ddl(ddl: &mut Ddl<'_>, statement: &Statement, sql: &ast::Statement) -> Result<CommandTag, SqlError> {
-    match sql {
-        ast::Statement::CreateIndex(create) => {
-            check_kept_literals(ddl, statement)?;
-            create_index(ddl, statement, create).await
-        }
-        ast::Statement::CreateSequence { .. } => create_sequence(ddl, sql, &statement.annotations).await,
-        ast::Statement::Drop { .. } => drop_objects(ddl, sql).await,
-        ast::Statement::Truncate(tables) => truncate(ddl, tables).await,
-        _ => Err(SqlError::unsupported(statement.verbs())),
-    }
-}
-
 /// Executes DDL on a table or a view.
 async fn run_table_statement(
     ddl: &mut Ddl<'_>,
@@ -132,7 +118,10 @@ async fn run_table_statement(
         }
         TableStatement::Refresh { name, concurrently: true, .. } => refresh_concurrently(ddl, name).await,
         TableStatement::Refresh { name, with_data, .. } => refresh(ddl, name, *with_data).await,
-        TableStatement::Reindex { kind, name } => reindex::reindex(ddl, *kind, name).await,
+        TableStatement::CreateIndex(create) => create_index(ddl, statement, create).await,
+        TableStatement::CreateSequence(create) => create_sequence(ddl, create).await,
+        TableStatement::Drop(objects) => drop_objects(ddl, objects).await,
+        TableStatement::Reindex { kind, name, .. } => reindex::reindex(ddl, *kind, name).await,
         TableStatement::Alter { kind, if_exists, name, changes } => {
             alter_table(ddl, statement, (*kind, name), *if_exists, changes).await
         }

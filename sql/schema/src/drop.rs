@@ -6,7 +6,8 @@ use sql_bind::name_parts;
 use sql_catalog::peer_message::Signal;
 use sql_catalog::{CatalogPart, DatabaseDescriptor, Descriptor, RelationRef, RoleDescriptor};
 use sql_error::{SqlError, code};
-use sqlparser::ast::{self, ObjectName, ObjectType};
+use sql_parser::ddl::DropObjects;
+use sqlparser::ast::{ObjectName, ObjectType};
 
 use crate::context::{CommandTag, Ddl, done};
 use crate::dependents;
@@ -22,10 +23,8 @@ use crate::user_type::drop::{drop_types, drop_types_if};
 const SESSIONS_PATIENCE: Duration = Duration::from_secs(5);
 const SESSIONS_PAUSE: Duration = Duration::from_millis(20);
 
-pub(crate) async fn drop_objects(ddl: &mut Ddl<'_>, sql: &ast::Statement) -> Result<CommandTag, SqlError> {
-    let ast::Statement::Drop { object_type, if_exists, names, cascade, .. } = sql else {
-        return Err(SqlError::internal("not DROP"));
-    };
+pub(crate) async fn drop_objects(ddl: &mut Ddl<'_>, statement: &DropObjects) -> Result<CommandTag, SqlError> {
+    let DropObjects { object_type, if_exists, names, cascade, .. } = statement;
     ddl.host.begin().await?;
     let mut tables = Vec::new();
     for name in names {

@@ -9,7 +9,7 @@ use sql_catalog::{
     ColumnDescriptor, ForeignKeyDescriptor, IndexDescriptor, Privileges, ReferentialAction, Table, TableDescriptor,
 };
 use sql_error::{SqlError, code};
-use sql_parser::Statement;
+use sql_parser::ddl::ForeignKeyConstraint;
 use sql_types::{PgType, common_type};
 use sqlparser::ast::{self, Ident};
 
@@ -21,12 +21,11 @@ use crate::verify::verify_foreign_key;
 /// Gives a locked table a foreign key, and verifies its rows unless that is NOT VALID.
 pub(crate) async fn add_foreign_key(
     ddl: &mut Ddl<'_>,
-    statement: &Statement,
     table: &Table,
-    key: &ast::ForeignKeyConstraint,
+    key: &ForeignKeyConstraint,
     not_valid: bool,
 ) -> Result<Arc<Table>, SqlError> {
-    let table = put_foreign_key(ddl, statement, table, key, not_valid).await?;
+    let table = put_foreign_key(ddl, table, key, not_valid).await?;
     if let Some(added) = table.foreign_keys.last().filter(|_| !not_valid) {
         verify_foreign_key(ddl, &table, added).await?;
     }
@@ -36,9 +35,8 @@ pub(crate) async fn add_foreign_key(
 /// The same without a look at the rows.
 pub(crate) async fn put_foreign_key(
     ddl: &mut Ddl<'_>,
-    statement: &Statement,
     table: &Table,
-    key: &ast::ForeignKeyConstraint,
+    key: &ForeignKeyConstraint,
     not_valid: bool,
 ) -> Result<Arc<Table>, SqlError> {
     let parts = name_parts(&key.foreign_table)?;
@@ -53,7 +51,7 @@ pub(crate) async fn put_foreign_key(
     if columns.len() != referenced_columns.len() {
         return Err(invalid("number of referencing and referenced columns for foreign key disagree"));
     }
-    let set_on_delete = column_ids(table, statement.annotations.set_on_delete(key))?;
+    let set_on_delete = column_ids(table, &key.set_on_delete)?;
     if set_on_delete.iter().any(|id| !columns.contains(id)) {
         let message = "a column referenced in ON DELETE SET action must be part of foreign key";
         return Err(SqlError::new(code::INVALID_COLUMN_REFERENCE, message));
@@ -69,7 +67,7 @@ pub(crate) async fn put_foreign_key(
         on_delete: action(key.on_delete),
         set_on_delete,
         on_update: action(key.on_update),
-        is_match_full: key.match_kind == Some(ast::ConstraintReferenceMatchKind::Full),
+        is_match_full: key.is_match_full,
         deferrability: deferrability(key.characteristics)?,
         not_valid,
     };

@@ -6,6 +6,7 @@ use sql_bind::name_parts;
 use sql_catalog::{Privileges, RelationRef, Table, TableDescriptor};
 use sql_error::{SqlError, code};
 use sql_parser::Statement;
+use sql_parser::ddl::CreateIndex;
 use sqlparser::ast;
 
 use crate::backfill::fill_index;
@@ -17,7 +18,7 @@ use crate::names::{exists_already, resolve};
 pub(crate) async fn create_index(
     ddl: &mut Ddl<'_>,
     statement: &Statement,
-    create: &ast::CreateIndex,
+    create: &CreateIndex,
 ) -> Result<CommandTag, SqlError> {
     let table = ddl.table_to_change(&name_parts(&create.table_name)?).await?;
     let catalog = ddl.catalog();
@@ -25,10 +26,7 @@ pub(crate) async fn create_index(
         ddl.roles().require(schema.securable(), Privileges::CREATE)?;
     }
     check_class_schemas(&create.columns, &ddl.context())?;
-    let name = match &create.name {
-        Some(name) => name_parts(name)?.pop(),
-        None => None,
-    };
+    let name = create.name.as_ref().map(sql_bind::normalize);
     if let Some(name) = &name
         && catalog.relation(table.schema_id, name).is_some()
     {
@@ -38,7 +36,7 @@ pub(crate) async fn create_index(
         }
         return Err(exists_already(name));
     }
-    add_index(ddl, statement, &table, IndexDefinition::of_statement(name, create, &statement.annotations)?).await?;
+    add_index(ddl, statement, &table, IndexDefinition::of_statement(name, create)?).await?;
     done("CREATE INDEX")
 }
 

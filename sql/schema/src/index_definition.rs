@@ -6,8 +6,9 @@ use sql_bind::normalize;
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{Deferrability, Exclusion, IndexDescriptor, IndexMethod, Table};
 use sql_error::{SqlError, code};
-use sql_parser::{Annotations, ExclusionConstraint};
-use sqlparser::ast::{self, Expr, IndexOption, IndexType, SqlOption};
+use sql_parser::ExclusionConstraint;
+use sql_parser::ddl::{CreateIndex, HashSharding, KeyConstraint};
+use sqlparser::ast::{self, Expr};
 
 use crate::qualifiers::parse_unqualified;
 use crate::storage_parameters::{Parameters, Target, validated};
@@ -45,45 +46,40 @@ pub(crate) struct Element {
 
 impl IndexDefinition {
     /// That of CREATE INDEX, under its name without a schema.
-    pub fn of_statement(
-        name: Option<String>,
-        create: &ast::CreateIndex,
-        annotations: &Annotations,
-    ) -> Result<Self, SqlError> {
+    pub fn of_statement(name: Option<String>, create: &CreateIndex) -> Result<Self, SqlError> {
         if create.with.iter().any(|parameter| parameter.to_string().to_lowercase().contains("bucket_count")) {
             return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, "\"bucket_count\" must follow USING HASH")
                 .hint("Write CREATE INDEX ON t (c) USING HASH WITH (bucket_count = 8)."));
         }
         let method = method(create)?;
-        let options: Vec<SqlOption> = create.with.iter().map(storage_parameter).collect::<Result<_, _>>()?;
         Ok(IndexDefinition {
             name,
             elements: elements(&create.columns),
             included: create.include.iter().map(normalize).collect(),
             method,
-            options: validated(&options, Target::Index(method.name()))?,
+            options: validated(&create.with, Target::Index(method.name()))?,
             predicate: create.predicate.clone(),
             unique: create.unique,
-            nulls_not_distinct: create.nulls_distinct == Some(false),
-            bucket_count: bucket_count(&create.index_options, annotations.bucket_count(&create.columns))?,
+            nulls_not_distinct: create.nulls_not_distinct,
+            bucket_count: bucket_count(create.sharding.as_ref())?,
             ..IndexDefinition::default()
         })
     }
 
     /// That of PRIMARY KEY.
-    pub fn of_primary_key(primary: &ast::PrimaryKeyConstraint, annotations: &Annotations) -> Result<Self, SqlError> {
+    pub fn of_primary_key(primary: &KeyConstraint) -> Result<Self, SqlError> {
         if !deferrability(primary.characteristics)?.is_immediate() {
             return Err(SqlError::unsupported("a DEFERRABLE primary key"));
         }
-        Self::of_key(primary.name.as_ref(), &primary.columns, &primary.index_options, annotations)
+        Self::of_key(primary)
     }
 
     /// That of UNIQUE.
-    pub fn of_unique(unique: &ast::UniqueConstraint, annotations: &Annotations) -> Result<Self, SqlError> {
+    pub fn of_unique(unique: &KeyConstraint) -> Result<Self, SqlError> {
         Ok(IndexDefinition {
-            nulls_not_distinct: unique.nulls_distinct == ast::NullsDistinctOption::NotDistinct,
+            nulls_not_distinct: unique.nulls_not_distinct,
             deferrability: deferrability(unique.characteristics)?,
-            ..Self::of_key(unique.name.as_ref(), &unique.columns, &unique.index_options, annotations)?
+            ..Self::of_key(unique)?
         })
     }
 
@@ -147,23 +143,19 @@ impl IndexDefinition {
         IndexDefinition { name, ..self }
     }
 
-    fn of_key(
-        name: Option<&ast::Ident>,
-        columns: &[ast::IndexColumn],
-        options: &[IndexOption],
-        annotations: &Annotations,
-    ) -> Result<Self, SqlError> {
+    fn of_key(key: &KeyConstraint) -> Result<Self, SqlError> {
+        let KeyConstraint { name, columns, .. } = key;
         if columns.iter().any(|column| !matches!(column.column.expr, Expr::Identifier(_))) {
             return Err(SqlError::syntax("a key consists of the names of columns").hint("Use CREATE UNIQUE INDEX."));
         }
         Ok(IndexDefinition {
-            name: name.map(normalize),
+            name: name.as_ref().map(normalize),
             elements: elements(columns),
-            included: annotations.included(columns).iter().map(normalize).collect(),
+            included: key.include.iter().map(normalize).collect(),
             unique: true,
             constraint: true,
-            options: validated(annotations.key_options(columns), Target::Index("btree"))?,
-            bucket_count: bucket_count(options, annotations.bucket_count(columns))?,
+            options: validated(&key.with, Target::Index("btree"))?,
+            bucket_count: bucket_count(key.sharding.as_ref())?,
             ..IndexDefinition::default()
         })
     }
@@ -186,17 +178,6 @@ impl Element {
     }
 }
 
-/// The syntax tree of CREATE INDEX holds storage parameters as expressions.
-fn storage_parameter(parameter: &Expr) -> Result<SqlOption, SqlError> {
-    match parameter {
-        Expr::Identifier(key) => Ok(SqlOption::Ident(key.clone())),
-        Expr::BinaryOp { left, right, .. } if let Expr::Identifier(key) = &**left => {
-            Ok(SqlOption::KeyValue { key: key.clone(), value: (**right).clone() })
-        }
-        other => Err(SqlError::unsupported(other)),
-    }
-}
-
 /// Checks the schemas that the operator classes of an index are qualified with.
 pub(crate) fn check_class_schemas(columns: &[ast::IndexColumn], context: &Context) -> Result<(), SqlError> {
     for class in columns.iter().filter_map(|column| column.operator_class.as_ref()) {
@@ -214,8 +195,8 @@ pub(crate) fn check_class_schemas(columns: &[ast::IndexColumn], context: &Contex
 }
 
 /// What an index is USING, if it asks no more of that than PostgreSQL's can do.
-fn method(create: &ast::CreateIndex) -> Result<IndexMethod, SqlError> {
-    let method = match create.using.as_ref().map(|using| using.to_string().to_lowercase()).as_deref() {
+fn method(create: &CreateIndex) -> Result<IndexMethod, SqlError> {
+    let method = match create.using.as_ref().map(|using| using.value.to_lowercase()).as_deref() {
         None | Some("btree") => return Ok(IndexMethod::Btree),
         Some("hash") => IndexMethod::Hash,
         Some("gin") => IndexMethod::Gin,
@@ -228,30 +209,22 @@ fn method(create: &ast::CreateIndex) -> Result<IndexMethod, SqlError> {
         _ if !create.include.is_empty() => "included columns",
         _ if orders.any(|order| order.asc.is_some() || order.nulls_first.is_some()) => "ASC/DESC or NULLS options",
         IndexMethod::Hash if create.columns.len() > 1 => "multicolumn indexes",
-        IndexMethod::Gin | IndexMethod::Gist if !create.index_options.is_empty() => "hash sharding",
+        IndexMethod::Gin | IndexMethod::Gist if create.sharding.is_some() => "hash sharding",
         _ => return Ok(method),
     };
     let message = format!("access method \"{}\" does not support {lacking}", method.name());
     Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message))
 }
 
-/// Of what stands behind an index's columns, with the `bucket_count` that is written there.
-fn bucket_count(options: &[IndexOption], written: Option<&str>) -> Result<Option<u32>, SqlError> {
-    match (options, written) {
-        ([], _) => Ok(None),
-        ([IndexOption::Using(IndexType::Hash)], None) => Ok(Some(DEFAULT_BUCKET_COUNT)),
-        ([IndexOption::Using(IndexType::Hash)], Some(count)) => {
-            count.parse().ok().filter(|count| BUCKET_COUNTS.contains(count)).map(Some).ok_or_else(|| {
-                let (least, most) = BUCKET_COUNTS.into_inner();
-                SqlError::new(
-                    code::INVALID_PARAMETER_VALUE,
-                    format!("value {count} out of bounds for option \"bucket_count\""),
-                )
-                .detail(format!("Valid values are between \"{least}\" and \"{most}\"."))
-            })
-        }
-        ([.., last], _) => Err(SqlError::unsupported(format!("{last} behind the columns of an index"))),
-    }
+fn bucket_count(sharding: Option<&HashSharding>) -> Result<Option<u32>, SqlError> {
+    let Some(sharding) = sharding else { return Ok(None) };
+    let Some(count) = &sharding.bucket_count else { return Ok(Some(DEFAULT_BUCKET_COUNT)) };
+
+    count.parse().ok().filter(|count| BUCKET_COUNTS.contains(count)).map(Some).ok_or_else(|| {
+        let (least, most) = BUCKET_COUNTS.into_inner();
+        SqlError::new(code::INVALID_PARAMETER_VALUE, format!("value {count} out of bounds for option \"bucket_count\""))
+            .detail(format!("Valid values are between \"{least}\" and \"{most}\"."))
+    })
 }
 
 fn elements(columns: &[ast::IndexColumn]) -> Vec<Element> {

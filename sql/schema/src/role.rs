@@ -293,7 +293,7 @@ pub(crate) fn change_settings(
         }
         SettingChange::Reset(Some(name)) => (shown_name(&dotted_name(name)), None),
         SettingChange::Set(name, values) => {
-            (shown_name(&dotted_name(name)), setting_value(&dotted_name(name), values)?)
+            (shown_name(&dotted_name(name)), Some(setting_value(&dotted_name(name), values)?))
         }
         SettingChange::FromCurrent(name) => {
             (shown_name(&dotted_name(name)), Some(ddl.host.show_setting(&dotted_name(name))?.to_owned()))

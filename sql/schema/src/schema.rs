@@ -197,11 +197,11 @@ pub(crate) fn turn_of(element: &StatementKind, schema: &str) -> Result<u8, SqlEr
     let misplaced =
         || SqlError::syntax("CREATE SCHEMA takes only sequences, tables, views, indexes, triggers and GRANT");
     let (turn, name, is_temporary) = match element {
-        StatementKind::Sql(ast::Statement::CreateSequence { name, temporary, .. }) => (0, name, *temporary),
-        StatementKind::Sql(ast::Statement::CreateIndex(index)) => (3, &index.table_name, false),
         StatementKind::Table(about) => match &**about {
+            TableStatement::CreateSequence(sequence) => (0, &sequence.name, sequence.temporary),
             TableStatement::Create { new, .. } => (1, &new.name, new.is_temporary),
             TableStatement::CreateView { new, .. } => (2, &new.name, new.is_temporary),
+            TableStatement::CreateIndex(index) => (3, &index.table_name, false),
             _ => return Err(misplaced()),
         },
         StatementKind::Object(about) => match &**about {

@@ -7,6 +7,7 @@ use std::ops::ControlFlow;
 
 use sql_bind::name_parts;
 use sql_error::SqlError;
+use sql_parser::ddl::{ColumnDef, ColumnOption};
 use sql_parser::{
     ExclusionConstraint, ObjectStatement, RoutineStatement, StatementKind, TableChange, TableElement, TableStatement,
     parse_expression,
@@ -44,11 +45,6 @@ impl Names {
         match kind {
             StatementKind::Table(statement) => self.add_table_statement(statement),
             StatementKind::Type(statement) => statement.expressions().into_iter().for_each(|expr| self.add(expr)),
-            StatementKind::Sql(ast::Statement::CreateIndex(index)) => {
-                self.add(index);
-                let classes = index.columns.iter().filter_map(|column| column.operator_class.as_ref());
-                self.0.extend(classes.flat_map(name_parts));
-            }
             StatementKind::Object(statement) => {
                 let statement: &ObjectStatement = statement;
                 if let ObjectStatement::Routine(RoutineStatement::Create(routine)) = statement {
@@ -70,8 +66,14 @@ impl Names {
                 TableElement::Exclusion(exclusion) => self.add_exclusion(exclusion),
                 TableElement::Like(..) => {}
             }),
+            TableStatement::CreateIndex(index) => {
+                self.add(index);
+                let classes = index.columns.iter().filter_map(|column| column.operator_class.as_ref());
+                self.0.extend(classes.flat_map(name_parts));
+            }
             TableStatement::Alter { changes, .. } => changes.iter().for_each(|change| match change {
-                TableChange::Sql(ast::AlterTableOperation::AddColumn { column_def, .. }) => self.add_column(column_def),
+                TableChange::AddColumn { column_def, .. } => self.add_column(column_def),
+                TableChange::AddConstraint { constraint, .. } => self.add(constraint),
                 TableChange::Sql(operation) => self.add(operation),
                 TableChange::AddExclusion(exclusion) => self.add_exclusion(exclusion),
                 _ => {}
@@ -80,10 +82,10 @@ impl Names {
         }
     }
 
-    fn add_column(&mut self, column: &ast::ColumnDef) {
+    fn add_column(&mut self, column: &ColumnDef) {
         self.add(column);
         for option in &column.options {
-            if let ast::ColumnOption::Default(default) = &option.option {
+            if let ColumnOption::Default(default) = &option.option {
                 self.add_cast(default, &column.data_type);
             }
         }

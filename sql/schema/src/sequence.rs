@@ -8,7 +8,8 @@ use sql_catalog::pg_catalog::Context;
 use sql_catalog::{Acl, Descriptor, Identity, RelationRef, SequenceDescriptor, TableDescriptor};
 use sql_error::{SqlError, code};
 use sql_execute::CounterHandover;
-use sql_parser::{Annotations, SequenceChange, SequenceClauses};
+use sql_parser::ddl::CreateSequence;
+use sql_parser::{SequenceChange, SequenceClauses};
 use sql_types::{Names, PgType, from_sqlparser};
 use sqlparser::ast::{self, Expr, GeneratedAs, SequenceOptions};
 
@@ -21,14 +22,8 @@ use crate::temporary::place_object;
 
 pub(crate) async fn create_sequence(
     ddl: &mut Ddl<'_>,
-    sql: &ast::Statement,
-    annotations: &Annotations,
+    CreateSequence { temporary, if_not_exists, name, clauses }: &CreateSequence,
 ) -> Result<CommandTag, SqlError> {
-    let ast::Statement::CreateSequence { temporary, if_not_exists, name, data_type, owned_by, .. } = sql else {
-        return Err(SqlError::internal("not CREATE SEQUENCE"));
-    };
-    let own_name = name.0.last().and_then(|part| part.as_ident());
-    let clauses = own_name.map(|name| annotations.sequence_clauses(name)).unwrap_or_default();
     let (schema_id, name) = place_object(ddl, name, *temporary).await?;
     let (catalog, view) = (ddl.catalog(), ddl.view());
     if catalog.relation(schema_id, &name).is_some() {
@@ -38,13 +33,13 @@ pub(crate) async fn create_sequence(
         }
         return Err(exists_already(&name));
     }
-    let ty = match data_type {
+    let ty = match &clauses.data_type {
         Some(data_type) => from_sqlparser(data_type)?.0,
         None => PgType::Int8,
     };
     let id = ddl.node.manager.allocate_id().await?;
-    let mut sequence = with_clauses(plain(id, schema_id, &name, view.user().id, ty)?, &clauses)?;
-    if let Some(owner) = owned_by {
+    let mut sequence = with_clauses(plain(id, schema_id, &name, view.user().id, ty)?, clauses)?;
+    if let Some(owner) = &clauses.owned_by {
         sequence.owned_by = owner_of(&catalog, &view, owner, &sequence)?;
     }
     ddl.put_descriptor(Descriptor::Sequence(sequence)).await?;

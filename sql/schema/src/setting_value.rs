@@ -11,16 +11,13 @@ pub fn dotted_name(name: &ast::ObjectName) -> String {
     name.0.iter().filter_map(|part| part.as_ident()).map(normalize).collect::<Vec<_>>().join(".")
 }
 
-/// The value that SET assigns; `None` for DEFAULT.
-pub fn setting_value(name: &str, values: &[Expr]) -> Result<Option<String>, SqlError> {
+/// The value that SET assigns, as text.
+pub fn setting_value(name: &str, values: &[Expr]) -> Result<String, SqlError> {
     match values {
-        [Expr::Identifier(word)] if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("default") => {
-            Ok(None)
-        }
         [_, _, ..] if definition(name).is_none_or(|known| !known.is_list()) => {
             Err(SqlError::new(code::INVALID_PARAMETER_VALUE, format!("SET {name} takes only one argument")))
         }
-        values => Ok(Some(values.iter().map(|value| setting_text(value, name)).collect::<Vec<_>>().join(", "))),
+        values => Ok(values.iter().map(|value| setting_text(value, name)).collect::<Vec<_>>().join(", ")),
     }
 }
 

@@ -1,9 +1,9 @@
 //! CREATE, ALTER and DROP STATISTICS. The next ANALYZE of the table computes what is declared here.
 
+use sql_bind::dml::find_column;
 use sql_bind::{name_parts, normalize};
 use sql_catalog::{StatisticsDescriptor, StatisticsKind, Table, TableDescriptor, has_distribution};
 use sql_error::{SqlError, code};
-use sql_execute::dml::clauses::find_column;
 use sql_parser::StatisticsStatement;
 use sqlparser::ast::{Ident, ObjectName};
 

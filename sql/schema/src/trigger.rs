@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use kv_types::version::Feature;
+use sql_bind::dml::find_column;
 use sql_bind::{Binder, Clause, find_relation, name_parts, normalize};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{
     BuiltInTrigger, Command, Firing, Privileges, Table, TableDescriptor, TablePart, TriggerDescriptor, ViewDefinition,
 };
 use sql_error::{SqlError, code};
-use sql_execute::dml::clauses::find_column;
 use sql_parser::{NamedPart, NewTrigger, ObjectClass, RoutineName};
 use sqlparser::ast::{Ident, ObjectName};
 

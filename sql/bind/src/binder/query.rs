@@ -153,11 +153,7 @@ impl Binder<'_> {
                 };
                 binder.set_operation(kind, *set_quantifier, [left, right])
             }),
-            SetExpr::Merge(_) => fail(code::FEATURE_NOT_SUPPORTED, "MERGE not supported in WITH query"),
-            _ => fail(
-                code::FEATURE_NOT_SUPPORTED,
-                "WITH clause containing a data-modifying statement must be at the top level",
-            ),
+            _ => Err(SqlError::internal("unexpected query body")),
         })
     }
 

@@ -10,7 +10,7 @@ use sqlparser::ast::{self, SetExpr};
 
 use super::scope::rename;
 use super::{Binder, Output, Query, Result, fail, is_bare, name_parts, normalize, refuse_any};
-use crate::tree::{ColumnId, Cte, JoinKind, Node, Op, Rel, SetKind, Traits};
+use crate::tree::{ColumnId, Cte, JoinKind, Node, Op, Rel, SetKind};
 
 /// A query that FROM can name.
 pub(super) struct Named {
@@ -35,93 +35,63 @@ enum Rows {
     Forbidden(&'static str),
 }
 
-/// The WITH queries that are executed apart from their statement, each once and to its end: those that change rows, and those
-/// beside them that must give the same to all who read them.
-pub trait Steps {
-    /// Adds an INSERT, an UPDATE or a DELETE. Answers its place, and the columns that it returns if it has RETURNING.
-    fn add_change(
-        &mut self,
-        name: &str,
-        change: &ast::Statement,
-        binder: &mut Binder<'_>,
-    ) -> Result<(usize, Option<Vec<Field>>)>;
-
-    /// Adds a query. Answers its place.
-    fn add_query(&mut self, name: &str, query: Query, binder: &Binder<'_>) -> usize;
-
-    /// Nothing reads the rows of the change at this place.
-    fn leave_unread(&mut self, place: usize);
-}
-
 impl Binder<'_> {
     /// Binds something that may name the queries of a WITH.
     pub fn with<T>(&mut self, with: Option<&ast::With>, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
-        self.with_any(with, None, bind)
-    }
-
-    /// The same for the WITH that a statement begins with, which may change rows.
-    pub fn with_steps<T>(
-        &mut self,
-        with: Option<&ast::With>,
-        steps: &mut dyn Steps,
-        bind: impl FnOnce(&mut Self) -> Result<T>,
-    ) -> Result<T> {
-        self.has_steps = with.iter().flat_map(|with| &with.cte_tables).any(|cte| change_of(&cte.query).is_some());
-        self.with_any(with, self.has_steps.then_some(steps), bind)
-    }
-
-    fn with_any<T>(
-        &mut self,
-        with: Option<&ast::With>,
-        mut steps: Option<&mut dyn Steps>,
-        bind: impl FnOnce(&mut Self) -> Result<T>,
-    ) -> Result<T> {
         let Some(with) = with else { return bind(self) };
         let before = self.named.len();
-        let bound = self.name_queries(with, &mut steps).and_then(|()| bind(self));
-        for named in self.named.drain(before..) {
-            if let (Rows::Unread { place, .. }, Some(steps)) = (named.rows, &mut steps) {
-                steps.leave_unread(place);
-            }
-        }
+        let bound = self.name_queries(with).and_then(|()| bind(self));
+        self.named.truncate(before);
         bound
     }
 
-    fn name_queries(&mut self, with: &ast::With, steps: &mut Option<&mut dyn Steps>) -> Result<()> {
-        let before = self.named.len();
-        let mut todo: Vec<&ast::Cte> = with.cte_tables.iter().collect();
-        while !todo.is_empty() {
-            let cte = todo.remove(if with.recursive { first_ready(&todo)? } else { 0 });
-            let name = normalize(&cte.alias.name);
-            if self.named[before..].iter().any(|known| known.name == name) {
-                return fail(code::DUPLICATE_ALIAS, format!("WITH query name \"{name}\" specified more than once"));
-            }
-            if !with.recursive || change_of(&cte.query).is_some() {
-                self.refuse_traversal(cte)?;
-            }
-            if let (Some(change), Some(steps)) = (change_of(&cte.query), &mut *steps) {
-                let add = |binder: &mut Self| binder.nested(|binder| steps.add_change(&name, change, binder));
-                let (place, returned) = self.with(cte.query.with.as_ref(), add)?;
-                let rows = Rows::Unread { place, is_returning: returned.is_some() };
-                let columns = returned.into_iter().flatten().map(|Field { name, ty }| (name, ty)).collect();
-                self.named.push(Named { name, columns: renamed(columns, cte)?, rows });
-                continue;
-            }
-            let query = if with.recursive { self.recursive(cte, &name)? } else { self.resolved_query(&cte.query)? };
-            if let Some(steps) = steps
-                && (query.rel.traits().has(Traits::VOLATILE) || query.outputs.iter().any(|out| out.expr.is_volatile()))
-            {
-                let (columns, rows) = (columns_of(&query, cte)?, Rows::Step(steps.add_query(&name, query, self)));
-                self.named.push(Named { name, columns, rows });
-                continue;
-            }
-            let (columns, (rel, ids)) = (columns_of(&query, cte)?, self.materialize(query));
-            let (id, outer, traits) = (self.next_subplan(), rel.outer(), rel.traits());
-            let is_fenced = cte.materialized == Some(ast::CteAsMaterialized::Materialized);
-            let cte = Cte { id, name: name.clone(), rel, columns: ids, outer, traits, is_fenced };
-            self.named.push(Named { name, columns, rows: Rows::Bound(Arc::new(cte)) });
+    fn name_queries(&mut self, with: &ast::With) -> Result<()> {
+        for cte in binding_order(&with.cte_tables, with.recursive, |cte| &cte.alias)? {
+            let query = self.cte_query(cte, with.recursive)?;
+            self.name_query(cte, query, self.has_steps && self.locks_rows.is_some())?;
         }
         Ok(())
+    }
+
+    /// Binds the query of one WITH item.
+    pub(crate) fn cte_query(&mut self, cte: &ast::Cte, is_recursive: bool) -> Result<Query> {
+        if is_recursive {
+            return self.recursive(cte, &normalize(&cte.alias.name));
+        }
+        self.refuse_traversal(&cte.alias)?;
+        self.resolved_query(&cte.query)
+    }
+
+    /// Makes a bound WITH query visible to FROM clauses. The planner never inlines a fenced query.
+    pub(crate) fn name_query(&mut self, cte: &ast::Cte, query: Query, is_fenced: bool) -> Result<()> {
+        let name = normalize(&cte.alias.name);
+        let columns = columns_of(&query, cte)?;
+        let (rel, ids) = self.materialize(query);
+
+        let (id, outer, traits) = (self.next_subplan(), rel.outer(), rel.traits());
+        let is_fenced = is_fenced || cte.materialized == Some(ast::CteAsMaterialized::Materialized);
+        let cte = Cte { id, name: name.clone(), rel, columns: ids, outer, traits, is_fenced };
+        self.named.push(Named { name, columns, rows: Rows::Bound(Arc::new(cte)) });
+        Ok(())
+    }
+
+    /// Makes a separately executed WITH item visible to FROM clauses. `fields` is `None` if it lacks RETURNING.
+    pub(crate) fn name_step(
+        &mut self,
+        alias: &ast::TableAlias,
+        place: usize,
+        fields: Option<Vec<Field>>,
+    ) -> Result<()> {
+        let rows = Rows::Unread { place, is_returning: fields.is_some() };
+        let columns = fields.into_iter().flatten().map(|Field { name, ty }| (name, ty)).collect();
+        self.named.push(Named { name: normalize(&alias.name), columns: renamed(columns, alias)?, rows });
+        Ok(())
+    }
+
+    /// Ends the scope of a statement's top-level WITH. Returns the positions of the steps that nothing reads.
+    pub(crate) fn finish_steps(&mut self) -> Vec<usize> {
+        let unread = |named: Named| if let Rows::Unread { place, .. } = named.rows { Some(place) } else { None };
+        self.named.drain(..).filter_map(unread).collect()
     }
 
     /// Reads the WITH query of this name, if there is one.
@@ -166,16 +136,16 @@ impl Binder<'_> {
                 let terms = |binder: &mut Self| binder.recursive_union(cte, own, [left, right], *set_quantifier);
                 self.with(query.with.as_ref(), |binder| binder.nested(terms))
             }
-            _ => self.refuse_traversal(cte).and_then(|()| self.resolved_query(query)),
+            _ => self.refuse_traversal(&cte.alias).and_then(|()| self.resolved_query(query)),
         };
         self.named.truncate(own);
         bound
     }
 
     /// Refuses SEARCH and CYCLE behind a query that is not recursive.
-    fn refuse_traversal(&self, cte: &ast::Cte) -> Result<()> {
+    pub(crate) fn refuse_traversal(&self, alias: &ast::TableAlias) -> Result<()> {
         self.annotations
-            .traversal(&cte.alias.name)
+            .traversal(&alias.name)
             .map_or(Ok(()), |_| fail(code::SYNTAX_ERROR, "WITH query is not recursive"))
     }
 
@@ -199,7 +169,7 @@ impl Binder<'_> {
         if matches!(self.named[own].rows, Rows::WorkTable(..)) {
             // The name was another's.
             return self
-                .refuse_traversal(cte)
+                .refuse_traversal(&cte.alias)
                 .and_then(|()| self.set_operation(SetKind::Union, quantifier, [first, step]));
         }
         if let Some(traversal) = traversal.filter(|_| step.outputs.len() == names.len()) {
@@ -229,19 +199,11 @@ impl Binder<'_> {
 }
 
 fn columns_of(query: &Query, cte: &ast::Cte) -> Result<Vec<(String, Type)>> {
-    renamed(query.outputs.iter().map(|output| (output.name.clone(), output.expr.ty.clone())).collect(), cte)
+    renamed(query.outputs.iter().map(|output| (output.name.clone(), output.expr.ty.clone())).collect(), &cte.alias)
 }
 
-/// The INSERT, UPDATE or DELETE that stands in the place of a query.
-fn change_of(query: &ast::Query) -> Option<&ast::Statement> {
-    match &*query.body {
-        SetExpr::Insert(change) | SetExpr::Update(change) | SetExpr::Delete(change) => Some(change),
-        _ => None,
-    }
-}
-
-fn renamed(mut columns: Vec<(String, Type)>, cte: &ast::Cte) -> Result<Vec<(String, Type)>> {
-    rename(columns.iter_mut().map(|(name, _)| name), &cte.alias, "WITH query")?;
+fn renamed(mut columns: Vec<(String, Type)>, alias: &ast::TableAlias) -> Result<Vec<(String, Type)>> {
+    rename(columns.iter_mut().map(|(name, _)| name), alias, "WITH query")?;
     Ok(columns)
 }
 
@@ -254,12 +216,29 @@ fn mentions(tree: &impl ast::Visit, name: &str) -> bool {
     .is_break()
 }
 
-/// Under RECURSIVE a query may name a later one, which is then bound before it.
-fn first_ready(todo: &[&ast::Cte]) -> Result<usize> {
-    let waits = |at: usize| {
-        (0..todo.len()).any(|other| other != at && mentions(&todo[at].query, &normalize(&todo[other].alias.name)))
-    };
-    (0..todo.len()).find(|at| !waits(*at)).ok_or_else(|| SqlError::unsupported("mutual recursion between WITH items"))
+/// The order in which to bind WITH items. Under RECURSIVE an item may name a later one, which is then bound first.
+pub(crate) fn binding_order<T: ast::Visit>(
+    items: &[T],
+    is_recursive: bool,
+    alias: fn(&T) -> &ast::TableAlias,
+) -> Result<Vec<&T>> {
+    let mut todo: Vec<(String, &T)> = Vec::new();
+    for item in items {
+        let name = normalize(&alias(item).name);
+        if todo.iter().any(|(known, _)| *known == name) {
+            return fail(code::DUPLICATE_ALIAS, format!("WITH query name \"{name}\" specified more than once"));
+        }
+        todo.push((name, item));
+    }
+
+    let mut ordered = Vec::new();
+    while !todo.is_empty() {
+        let waits = |(own, item): &(String, &T)| todo.iter().any(|(other, _)| other != own && mentions(*item, other));
+        let ready = todo.iter().position(|item| !is_recursive || !waits(item));
+        let ready = ready.ok_or_else(|| SqlError::unsupported("mutual recursion between WITH items"))?;
+        ordered.push(todo.remove(ready).1);
+    }
+    Ok(ordered)
 }
 
 fn misplaced(name: &str, how: &str) -> SqlError {

@@ -258,6 +258,11 @@ pub enum SubqueryKind {
 pub struct Traits(u8);
 
 impl Traits {
+    /// Whether evaluation may change anything.
+    pub fn has_side_effects(self) -> bool {
+        self.has(Traits::VOLATILE) && self.has(Traits::EFFECTS)
+    }
+
     /// It may differ from call to call.
     pub const VOLATILE: Traits = Traits(1);
     /// It does something besides giving a value, so that it must not be begun again.

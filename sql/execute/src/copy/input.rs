@@ -5,15 +5,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use clock::TimeSlice;
+use sql_bind::Binder;
+use sql_bind::dml::RowExprs;
 use sql_bind::tree::Constraints;
-use sql_bind::{Binder, Clause};
 use sql_catalog::Table;
 use sql_context::interrupt::guarded;
 use sql_context::memory::{Hold, PIECE_BYTES};
 use sql_context::{Deadline, Row};
-use sql_error::stack::{KEPT_LEVELS_MAX, with_room};
 use sql_error::{SqlError, code, shortened};
-use sql_parser::parse_expression;
 use sql_types::{Datum, Encoding, decode_binary, parse_text};
 
 use super::binary::{BinaryCutter, Tuple};
@@ -187,25 +186,9 @@ impl CopyIn {
     }
 
     /// Takes only the rows for which a condition holds.
-    ///
-    /// # Errors
-    /// What binding it meets; 0A000 if it needs more than the row as it comes.
-    pub fn only_where(self, condition: Option<&str>) -> Result<Self, SqlError> {
-        let Some(text) = condition else { return Ok(self) };
-        let (expr, mut binder) =
-            (parse_expression(text)?, Binder::new(self.running.functions(), text, &[]).checking_names());
-        binder.add_table(&self.table)?;
-        let conditions =
-            with_room(KEPT_LEVELS_MAX, || binder.conditions(Some(&expr), Clause::Plain("COPY FROM WHERE conditions")))?;
-        let columns = &self.table.columns;
-        if binder.calls_routines
-            || !binder.params.is_empty()
-            || conditions[0].uses(|id| columns[id].generated.is_some())
-        {
-            return Err(SqlError::unsupported("a routine, a parameter or a generated column in COPY … WHERE"));
-        }
-        let condition = Projection::new((0..columns.len()).collect(), conditions, &binder.columns);
-        Ok(CopyIn { condition: Some(condition), ..self })
+    #[must_use]
+    pub fn only_where(self, condition: Option<RowExprs>) -> Self {
+        CopyIn { condition: condition.map(Projection::from), ..self }
     }
 
     /// Who executes the routines that it calls, if it calls any.

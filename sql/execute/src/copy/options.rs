@@ -4,9 +4,8 @@ use std::mem::discriminant;
 
 use sql_bind::normalize;
 use sql_error::{SqlError, code};
-use sql_parser::CopyClauses;
+use sql_parser::{CopyHeader, CopyOption};
 use sql_types::Encoding;
-use sqlparser::ast::CopyOption;
 
 /// How COPY data is laid out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,15 +54,15 @@ pub struct Forced {
 
 impl CopyOptions {
     /// Reads the options of a COPY that is TO the client, or from it.
-    pub fn read(options: &[CopyOption], clauses: &CopyClauses, is_output: bool) -> Result<CopyOptions, SqlError> {
+    pub fn read(options: &[CopyOption], is_output: bool) -> Result<CopyOptions, SqlError> {
         let (mut format, mut encoding) = (CopyFormat::Text, None);
-        let (mut delimiter, mut null, mut quote, mut escape, mut header) = (None, None, None, None, false);
+        let (mut delimiter, mut null, mut quote, mut escape, mut header) = (None, None, None, None, CopyHeader::Off);
         for (at, option) in options.iter().enumerate() {
             if options[..at].iter().any(|earlier| discriminant(earlier) == discriminant(option)) {
                 return Err(SqlError::syntax("conflicting or redundant options"));
             }
             match option {
-                CopyOption::Format(name) => match name.value.to_lowercase().as_str() {
+                CopyOption::Format(name) => match name.to_lowercase().as_str() {
                     "text" => format = CopyFormat::Text,
                     "csv" => format = CopyFormat::Csv,
                     "binary" => format = CopyFormat::Binary,
@@ -84,23 +83,24 @@ impl CopyOptions {
                 CopyOption::Encoding(name) => encoding = Some(Encoding::supported(name)?),
             }
         }
-        let for_text = [("DELIMITER", delimiter.is_some()), ("NULL", null.is_some()), ("HEADER", header)];
+        let for_text =
+            [("DELIMITER", delimiter.is_some()), ("NULL", null.is_some()), ("HEADER", header != CopyHeader::Off)];
         if let Some((name, _)) = for_text.iter().find(|(_, is_given)| *is_given && format == CopyFormat::Binary) {
             let code = if *name == "HEADER" { code::FEATURE_NOT_SUPPORTED } else { code::SYNTAX_ERROR };
             return Err(SqlError::new(code, format!("cannot specify {name} in BINARY mode")));
         }
         let csv = format == CopyFormat::Csv;
-        check_use(options, clauses, csv, is_output)?;
+        check_use(options, csv, is_output)?;
         let quote = one_byte(quote, '"', "quote")?;
         let options = CopyOptions {
             format,
             encoding,
             delimiter: one_byte(delimiter, if csv { ',' } else { '\t' }, "delimiter")?,
             null: null.unwrap_or_else(|| if csv { String::new() } else { "\\N".to_owned() }),
-            header,
+            header: header != CopyHeader::Off,
             quote,
             escape: one_byte(escape, char::from(quote), "escape")?,
-            matches_header: clauses.matches_header,
+            matches_header: header == CopyHeader::Match,
             forced: Vec::new(),
         };
         options.check_unambiguous()?;
@@ -137,11 +137,12 @@ impl CopyOptions {
     ///
     /// # Errors
     /// 42P10 where they name another.
-    pub fn for_columns(self, names: &[&str], options: &[CopyOption], clauses: &CopyClauses) -> Result<Self, SqlError> {
-        let mut forced = vec![Forced { quote: clauses.quotes_all, ..Forced::default() }; names.len()];
+    pub fn for_columns(self, names: &[&str], options: &[CopyOption]) -> Result<Self, SqlError> {
+        let quote = options.iter().any(|option| matches!(option, CopyOption::ForceQuote(None)));
+        let mut forced = vec![Forced { quote, ..Forced::default() }; names.len()];
         for option in options {
             let (word, columns, set): (_, _, fn(&mut Forced)) = match option {
-                CopyOption::ForceQuote(columns) => ("FORCE_QUOTE", columns, |field| field.quote = true),
+                CopyOption::ForceQuote(Some(columns)) => ("FORCE_QUOTE", columns, |field| field.quote = true),
                 CopyOption::ForceNotNull(columns) => ("FORCE_NOT_NULL", columns, |field| field.not_null = true),
                 CopyOption::ForceNull(columns) => ("FORCE_NULL", columns, |field| field.null = true),
                 _ => continue,
@@ -162,7 +163,7 @@ impl CopyOptions {
 }
 
 /// Refuses the options that are for another format or the other direction.
-fn check_use(options: &[CopyOption], clauses: &CopyClauses, csv: bool, is_output: bool) -> Result<(), SqlError> {
+fn check_use(options: &[CopyOption], csv: bool, is_output: bool) -> Result<(), SqlError> {
     for option in options {
         let (name, needs_output) = match option {
             CopyOption::Quote(_) | CopyOption::Escape(_) if !csv => {
@@ -183,7 +184,7 @@ fn check_use(options: &[CopyOption], clauses: &CopyClauses, csv: bool, is_output
             return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
         }
     }
-    if clauses.matches_header && is_output {
+    if is_output && options.iter().any(|option| matches!(option, CopyOption::Header(CopyHeader::Match))) {
         return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "cannot use \"match\" with HEADER in COPY TO"));
     }
     Ok(())

@@ -10,131 +10,38 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use sql_bind::tree::{Columns, EvalContext, Expr, JoinKind, Node, Traits};
-use sql_bind::{Binder, Clause};
-use sql_catalog::{Command, Table};
+use sql_bind::dml::{BoundChange, CurrentOf};
+use sql_bind::tree::{EvalContext, Node, Traits};
+use sql_catalog::Table;
 use sql_context::Row;
 use sql_error::SqlError;
 use sql_plan::QueryPlan;
 use sql_types::row_bytes;
-use sqlparser::ast;
 use txn::{Isolation, KeyValue, LockStrength};
 
-use super::batching::fetch_row_by_row;
-use super::clauses::{Assignments, Changed, Returning, Target, target_name, written};
-use super::current_of::CurrentOf;
 use super::pending::Pending;
-use super::policies::select_if;
+use super::returning::Changed;
 use super::row_change::{BATCH_ROWS, Found, RowChange};
 use crate::Running;
 use crate::codec::{decode_row, row_key_of};
+use crate::cursor_position::CursorPosition;
 use crate::executor::{Execution, PointRead, Projection, Reader, all_hold, execute};
 
 /// A row that is changed is there as it was, as it becomes, and as it is written.
 const COPIES: usize = 3;
 
-/// A planned UPDATE or DELETE.
+/// Executes an UPDATE or DELETE. [`sql_plan::WritePlan`] describes the fields.
 pub struct ChangePlan {
-    /// The table that is changed.
-    pub table: Arc<Table>,
-    /// Finds the rows. Unless they are read directly, it gives the key's columns, the new values, and what else RETURNING uses.
-    pub source: Arc<QueryPlan>,
-    /// Where they are read directly: makes the new values of an old row.
-    direct: Option<Projection>,
-    change: RowChange,
-    /// See [`super::batching`].
+    pub(super) table: Arc<Table>,
+    pub(super) source: Arc<QueryPlan>,
     pub(super) is_row_by_row: bool,
-    current_of: Option<CurrentOf>,
-    /// What is returned of each row.
-    pub returning: Option<Returning>,
-}
-
-/// What both statements say.
-struct Clauses<'a> {
-    target: &'a ast::TableWithJoins,
-    others: &'a [ast::TableWithJoins],
-    condition: Option<&'a ast::Expr>,
-    assignments: Option<&'a [ast::Assignment]>,
-    returning: Option<&'a [ast::SelectItem]>,
+    pub(super) direct: Option<Projection>,
+    pub(super) change: RowChange,
+    pub(super) current_of: Option<CurrentOf>,
+    pub(super) returning: Option<Projection>,
 }
 
 impl ChangePlan {
-    /// Binds and plans an UPDATE.
-    pub fn update(update: &ast::Update, binder: &mut Binder<'_>) -> Result<ChangePlan, SqlError> {
-        let others = match &update.from {
-            Some(ast::UpdateTableFromKind::AfterSet(from) | ast::UpdateTableFromKind::BeforeSet(from)) => &from[..],
-            None => &[],
-        };
-        let (condition, assignments, returning) =
-            (update.selection.as_ref(), Some(&*update.assignments), update.returning.as_deref());
-        Self::bind(&Clauses { target: &update.table, others, condition, assignments, returning }, binder)
-    }
-
-    /// Binds and plans a DELETE.
-    pub fn delete(delete: &ast::Delete, binder: &mut Binder<'_>) -> Result<ChangePlan, SqlError> {
-        let (ast::FromTable::WithFromKeyword(from) | ast::FromTable::WithoutKeyword(from)) = &delete.from;
-        let [target] = &from[..] else { return Err(SqlError::unsupported("DELETE from several tables")) };
-        let (others, condition) = (delete.using.as_deref().unwrap_or_default(), delete.selection.as_ref());
-        Self::bind(
-            &Clauses { target, others, condition, assignments: None, returning: delete.returning.as_deref() },
-            binder,
-        )
-    }
-
-    fn bind(clauses: &Clauses<'_>, binder: &mut Binder<'_>) -> Result<ChangePlan, SqlError> {
-        let command = if clauses.assignments.is_some() { Command::Update } else { Command::Delete };
-        let (name, alias) = target_name(&clauses.target.relation)?;
-        let target = Target::named(&written(name, command, true, binder)?, alias.as_deref(), binder)?;
-        let is_view = target.written.named().is_plain_view();
-        let others = (!clauses.others.is_empty()).then(|| binder.sources_beside_target(clauses.others)).transpose()?;
-        let cursor = clauses.condition.and_then(sql_parser::current_of);
-        if is_view && cursor.is_some() {
-            return Err(SqlError::unsupported("WHERE CURRENT OF on a view"));
-        }
-        let conditions = binder.conditions(clauses.condition.filter(|_| cursor.is_none()), Clause::Row("WHERE"))?;
-        let (assignments, values) =
-            Assignments::bind(clauses.assignments.unwrap_or_default(), &target.written, &target.row.columns, binder)?;
-        let returning = Returning::bind(clauses.returning, &target.row, binder)?;
-        let mut change = RowChange::bind_checked(&target.written, clauses.assignments.map(|_| assignments), binder)?;
-        let inputs: Columns = conditions.iter().chain(&values).flat_map(Expr::columns).collect();
-        let used = inputs.iter().chain(returning.iter().flat_map(|returning| &returning.used)).copied().collect();
-        let (seen_by, Target { written, rel, row }) = (select_if(target.require_reading(&used)?), target);
-        let (table, columns, commands) = (written.table().clone(), row.columns.clone(), [&[command], seen_by].concat());
-        let rel = binder.as_writer(&written, |binder| binder.behind_policies(rel, &table, &columns, &commands))?;
-        let mut rel = row.shown(rel, inputs);
-        if command == Command::Update {
-            change.rules.bind_row_checks(&written, command, seen_by, binder)?;
-        }
-        if let Some(others) = others {
-            rel = rel.join(JoinKind::Inner, others, Vec::new());
-        }
-        let (current_of, on_key) = cursor.map(|cursor| CurrentOf::bind(cursor, &table, &columns, binder)).unzip();
-        let rel = rel.filter(conditions).filter(on_key.unwrap_or_default());
-        let is_row_by_row =
-            change.rules.go_row_by_row() || returning.as_ref().is_some_and(Returning::is_order_sensitive);
-        let is_direct = clauses.others.is_empty()
-            && !is_view
-            && columns[0] == 0
-            && !binder.has_steps
-            && !binder.is_subject_to_policies(&table)?
-            && !is_row_by_row
-            && !rel.traits().has(Traits::WAITS | Traits::COSTLY | Traits::VOLATILE)
-            && !values.iter().any(|value| value.traits.has(Traits::SUBQUERY | Traits::SEES_WRITES));
-        let (outputs, direct) = match is_direct {
-            true => (Vec::new(), Some(Projection::new(columns, values, &binder.columns))),
-            false => {
-                let key = identifying(&table).iter().map(|position| binder.column(columns[*position]));
-                let others = returning.iter().flat_map(|returning| &returning.others).map(|id| binder.column(*id));
-                (key.chain(values).chain(others).collect(), None)
-            }
-        };
-        let mut source = QueryPlan::for_change(rel, outputs, binder.columns.clone());
-        if is_row_by_row {
-            fetch_row_by_row(&mut source);
-        }
-        Ok(ChangePlan { table, source, direct, change, is_row_by_row, current_of, returning })
-    }
-
     pub(super) fn has_triggers(&self) -> bool {
         self.change.rules.triggers.is_some()
     }
@@ -151,7 +58,7 @@ impl ChangePlan {
         let running = match &self.current_of {
             None => running,
             Some(cursor) => {
-                positioned = cursor.positioned(running, &self.table)?.map(Box::new);
+                positioned = at_cursor(cursor, running, &self.table)?.map(Box::new);
                 let Some(running) = &positioned else {
                     return self.change.rules.end(running, pending).await.map(|()| changed);
                 };
@@ -254,7 +161,7 @@ impl ChangePlan {
     ) -> Result<(), SqlError> {
         for rows in rows.chunks_mut(BATCH_ROWS) {
             if self.table.is_plain_view() {
-                let width = identifying(&self.table).len();
+                let width = BoundChange::identifying_positions(&self.table).len();
                 let found =
                     |row: &mut Row| Found { key: Bytes::new(), values: row.split_off(width), old: std::mem::take(row) };
                 self.change(running, rows.iter_mut().map(found).collect(), changed, pending).await?;
@@ -289,7 +196,9 @@ impl ChangePlan {
     }
 }
 
-/// The positions of the columns by which a query tells of a row that it has found: a table's key, or all that a view's triggers get.
-fn identifying(table: &Table) -> &[usize] {
-    if table.is_plain_view() { &table.visible_positions } else { &table.primary_positions }
+/// Adds the key of the cursor's row to the statement's parameters. Returns `None` if that row was deleted.
+fn at_cursor(current_of: &CurrentOf, running: &Running, table: &Table) -> Result<Option<Running>, SqlError> {
+    let key = CursorPosition::find(&running.cursors, &current_of.cursor)?.key_in(table)?;
+    let own = running.params.iter().take(current_of.own_params).cloned();
+    Ok(key.map(|key| Running { params: own.chain(key).collect(), ..running.clone() }))
 }

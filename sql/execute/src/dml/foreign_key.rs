@@ -330,21 +330,6 @@ fn refuse_restricted_deferral(running: &Running, key: &ForeignKeyDescriptor) -> 
     Ok(())
 }
 
-/// The OIDs of a table and of those that writing its rows may read or write; `removes_keys` unless rows are only added.
-pub fn related_tables(catalog: &Catalog, table: &Table, removes_keys: bool) -> BTreeSet<u32> {
-    let (mut related, mut written, mut todo) = (BTreeSet::from([table.id]), BTreeSet::from([table.id]), vec![table]);
-    while let Some(table) = todo.pop() {
-        related.extend(table.foreign_keys.iter().map(|key| key.referenced_table));
-        for (referring, key) in catalog.references_to(table.id).filter(|_| removes_keys) {
-            related.insert(referring.id);
-            if (key.on_delete.writes() || key.on_update.writes()) && written.insert(referring.id) {
-                todo.push(referring);
-            }
-        }
-    }
-    related
-}
-
 /// The OIDs of tables, and of those whose rows the actions of foreign keys may change along with theirs.
 pub fn changed_along(catalog: &Catalog, tables: &[u32]) -> BTreeSet<u32> {
     let (mut changed, mut todo) = (BTreeSet::new(), tables.to_vec());

@@ -9,19 +9,17 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use sql_bind::tree::{Expr, JoinKind, Op, Traits};
-use sql_bind::{Binder, Clause, Written};
-use sql_catalog::{Command, Privileges, Table};
+use sql_bind::dml::MergeAction;
+use sql_bind::tree::Traits;
+use sql_catalog::Table;
 use sql_context::Row;
 use sql_error::{SqlError, code};
 use sql_plan::QueryPlan;
-use sql_types::{Datum, PgType};
-use sqlparser::ast::{self, MergeAction, MergeClauseKind, MergeInsertKind};
+use sql_types::Datum;
 
-use super::batching::fetch_row_by_row;
-use super::clauses::{Assignments, Changed, Target, target_name, written_table};
-use super::insert::{NewRows, from_values};
+use super::insert::NewRows;
 use super::pending::Pending;
+use super::returning::Changed;
 use super::row_change::{BATCH_ROWS, RowChange};
 use super::rules::Rules;
 use super::writer::Writer;
@@ -29,88 +27,20 @@ use crate::Running;
 use crate::codec::row_key_of;
 use crate::executor::execute;
 
-/// A planned MERGE.
+/// Executes a MERGE. [`sql_plan::WritePlan`] describes the fields.
 pub struct MergePlan {
-    /// The table that is changed.
-    pub table: Arc<Table>,
-    /// Gives the place of a row's action, the key of its target, and the values of all actions, of which the others' are NULL.
-    pub source: Arc<QueryPlan>,
-    /// Each with where its values are.
-    actions: Vec<(Action, Range<usize>)>,
-    /// See [`super::batching`].
+    pub(super) table: Arc<Table>,
+    pub(super) source: Arc<QueryPlan>,
     pub(super) is_row_by_row: bool,
+    pub(super) actions: Vec<(Action, Range<usize>)>,
 }
 
-enum Action {
+pub(super) enum Action {
     Change(RowChange),
     Insert(NewRows),
 }
 
-/// One WHEN, bound.
-struct When {
-    is_matched: bool,
-    conditions: Vec<Expr>,
-    /// None for DO NOTHING.
-    action: Option<(Action, Vec<Expr>)>,
-}
-
 impl MergePlan {
-    /// Binds and plans a MERGE.
-    pub fn bind(merge: &ast::Merge, binder: &mut Binder<'_>) -> Result<MergePlan, SqlError> {
-        refuse_unreachable(&merge.clauses)?;
-        let (name, alias) = target_name(&merge.table)?;
-        let written = written_table(name, true, binder, |_| SqlError::unsupported("MERGE into a view"))?;
-        let (table, source) = (written.table().clone(), binder.source(&merge.source)?);
-        refuse_same_name(alias.as_deref().unwrap_or(&table.name), &merge.source)?;
-        if binder.is_subject_to_policies(&table)? {
-            return Err(SqlError::unsupported("MERGE into a table with row-level security"));
-        }
-        // What is done with a row that has no partner does not see the target.
-        let (matched, unmatched): (Vec<_>, Vec<_>) =
-            merge.clauses.iter().partition(|clause| clause.clause_kind == MergeClauseKind::Matched);
-        let bind = |clause| When::bind(clause, &written, &[], binder);
-        let mut clauses = unmatched.into_iter().map(bind).collect::<Result<Vec<_>, _>>()?;
-        let kind = if clauses.is_empty() { JoinKind::Inner } else { JoinKind::Left };
-        let (target, on) = (
-            Target::named(&written, alias.as_deref(), binder)?,
-            binder.conditions(Some(&merge.on), Clause::Row("JOIN/ON"))?,
-        );
-        let bind = |clause| When::bind(clause, &written, &target.row.columns, binder);
-        clauses.splice(..0, matched.into_iter().map(bind).collect::<Result<Vec<_>, _>>()?);
-        let values = clauses.iter().flat_map(|clause| &clause.action).flat_map(|(_, values)| values);
-        let exprs = clauses.iter().flat_map(|clause| &clause.conditions).chain(values).chain(&on);
-        target.require_reading(&exprs.flat_map(Expr::columns).collect())?;
-        binder.roles().require_on_columns(
-            &table,
-            &[],
-            Privileges::SELECT | Privileges::INSERT | Privileges::UPDATE | Privileges::DELETE,
-        )?;
-        let (joined, columns) = (source.join(kind, target.rel, on), target.row.columns);
-        let key: Vec<Expr> = table.primary_positions.iter().map(|position| binder.column(columns[*position])).collect();
-        let (rel, chosen) = binder.add_column(joined, choice(&clauses, &key[0]));
-        let (mut outputs, mut actions) = ([vec![chosen.clone()], key].concat(), Vec::new());
-        for (action, values) in clauses.into_iter().filter_map(|clause| clause.action) {
-            let (is_chosen, first) = (binder.operator("=", chosen.clone(), number(actions.len()))?, outputs.len());
-            outputs.extend(values.into_iter().map(|value| {
-                let (ty, null) = (value.ty.clone(), Expr::constant(Datum::Null, value.ty.clone()));
-                Expr::new(Op::Case, vec![is_chosen.clone(), value, null], ty)
-            }));
-            actions.push((action, first..outputs.len()));
-        }
-        let rel = rel.filter(vec![Expr::test(Op::Not, vec![Expr::test(Op::IsNull, vec![chosen])])]);
-        share_update_triggers(&mut actions, binder)?;
-
-        let mut source = QueryPlan::for_change(rel, outputs, binder.columns.clone());
-        let is_row_by_row = actions.iter().any(|(action, _)| match action {
-            Action::Insert(new_rows) => new_rows.go_row_by_row(&source),
-            Action::Change(change) => change.rules.go_row_by_row(),
-        });
-        if is_row_by_row {
-            fetch_row_by_row(&mut source);
-        }
-        Ok(MergePlan { table, source, actions, is_row_by_row })
-    }
-
     pub(super) fn has_triggers(&self) -> bool {
         self.actions.iter().any(|(action, _)| action.rules().triggers.is_some())
     }
@@ -199,6 +129,13 @@ impl MergePlan {
 }
 
 impl Action {
+    pub fn new(bound: MergeAction) -> Self {
+        match bound {
+            MergeAction::Insert(new_rows) => Action::Insert(NewRows::new(new_rows)),
+            MergeAction::Change(change) => Action::Change(RowChange::new(change)),
+        }
+    }
+
     fn rules(&self) -> &Rules {
         let (Action::Insert(NewRows { rules, .. }) | Action::Change(RowChange { rules, .. })) = self;
         rules
@@ -212,91 +149,4 @@ impl Action {
             Action::Change(_) => 2,
         }
     }
-}
-
-/// UPDATE OF goes by the columns that any clause of the statement sets.
-fn share_update_triggers(actions: &mut [(Action, Range<usize>)], binder: &Binder<'_>) -> Result<(), SqlError> {
-    let updates = Vec::from_iter(actions.iter_mut().filter_map(|(action, _)| match action {
-        Action::Change(RowChange { rules, assignments: Some(_) }) => Some(rules),
-        _ => None,
-    }));
-    let assigned = Vec::from_iter(updates.iter().flat_map(|rules| rules.assigned.iter().copied()));
-    updates.into_iter().try_for_each(|rules| rules.bind_triggers(Command::Update, &assigned, binder.context))
-}
-
-impl When {
-    /// `old` are the columns of the target, if the clause sees it.
-    fn bind(
-        clause: &ast::MergeClause,
-        written: &Written,
-        old: &[usize],
-        binder: &mut Binder<'_>,
-    ) -> Result<When, SqlError> {
-        let table = written.table();
-        let conditions = binder.conditions(clause.predicate.as_ref(), Clause::Row("MERGE WHEN conditions"))?;
-        let action = match &clause.action {
-            MergeAction::Update(update) if update.assignments.is_empty() => None,
-            MergeAction::Update(update) => {
-                let (assignments, values) = Assignments::bind(&update.assignments, written, old, binder)?;
-                Some((Action::Change(RowChange::bind_checked(written, Some(assignments), binder)?), values))
-            }
-            MergeAction::Delete { .. } => {
-                Some((Action::Change(RowChange::bind_checked(written, None, binder)?), Vec::new()))
-            }
-            MergeAction::Insert(insert) => {
-                let MergeInsertKind::Values(values) = &insert.kind else { return Err(SqlError::unsupported(insert)) };
-                let given = from_values(&insert.columns, written, values, Clause::Row("VALUES"), binder)?;
-                given.refuse_generated(table, binder.annotations.overrides_system_value(&insert.insert_token))?;
-                binder.roles().require_on_columns(table, &given.targets(), Privileges::INSERT)?;
-                Some((Action::Insert(NewRows::bind(table, &given.positions, binder.context)?), given.values))
-            }
-        };
-        Ok(When { is_matched: clause.clause_kind == MergeClauseKind::Matched, conditions, action })
-    }
-}
-
-/// The place, among those that do something, of the first clause that applies to a row; NULL if that one does nothing, or none applies.
-fn choice(clauses: &[When], target_key: &Expr) -> Expr {
-    let (nothing, mut args, mut actions) = (Expr::constant(Datum::Null, PgType::Int4), Vec::new(), 0..);
-    for When { is_matched, conditions, action } in clauses {
-        let is_alone = Expr::test(Op::IsNull, vec![target_key.clone()]);
-        let is_of_kind = Expr::test(Op::Is(!is_matched), vec![is_alone]);
-        args.push(Expr::connect(Op::And, [vec![is_of_kind], conditions.clone()].concat()));
-        args.push(action.as_ref().and_then(|_| actions.next()).map_or_else(|| nothing.clone(), number));
-    }
-    args.push(nothing);
-    Expr::new(Op::Case, args, PgType::Int4)
-}
-
-fn number(place: usize) -> Expr {
-    Expr::constant(Datum::Int4(place as i32), PgType::Int4)
-}
-
-fn refuse_unreachable(clauses: &[ast::MergeClause]) -> Result<(), SqlError> {
-    let is_last_of_kind =
-        |at: usize| clauses[at + 1..].iter().all(|later| later.clause_kind != clauses[at].clause_kind);
-    match (0..clauses.len()).all(|at| clauses[at].predicate.is_some() || is_last_of_kind(at)) {
-        true => Ok(()),
-        false => Err(SqlError::syntax("unreachable WHEN clause specified after unconditional WHEN clause")),
-    }
-}
-
-/// Unlike a FROM list, MERGE needs different names for its target and its source even if their schemas differ.
-fn refuse_same_name(target: &str, source: &ast::TableFactor) -> Result<(), SqlError> {
-    use ast::TableFactor::{Derived, Function, NestedJoin, Table};
-
-    let name = match source {
-        Table { alias: Some(alias), .. }
-        | Function { alias: Some(alias), .. }
-        | Derived { alias: Some(alias), .. }
-        | NestedJoin { alias: Some(alias), .. } => Some(&alias.name),
-        Table { name, .. } | Function { name, .. } => name.0.last().and_then(|part| part.as_ident()),
-        _ => None,
-    };
-
-    if name.is_some_and(|name| sql_bind::normalize(name) == target) {
-        return Err(SqlError::new(code::DUPLICATE_ALIAS, format!("name \"{target}\" specified more than once"))
-            .detail("The name is used both as MERGE target table and data source."));
-    }
-    Ok(())
 }

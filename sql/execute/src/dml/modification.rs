@@ -11,20 +11,20 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, Either, select, select_all};
-use sql_bind::{Binder, Query, Steps};
+use sql_bind::dml::BoundAction;
 use sql_catalog::Table;
 use sql_error::SqlError;
-use sql_plan::QueryPlan;
-use sql_types::Field;
-use sqlparser::ast;
+use sql_plan::{QueryPlan, StepPlan, WritePlan};
 
 use super::change::ChangePlan;
-use super::clauses::{Changed, Returning};
 use super::constraints::end_statement;
-use super::insert::InsertPlan;
-use super::merge::MergePlan;
+use super::insert::{InsertPlan, NewRows};
+use super::merge::{Action, MergePlan};
 use super::pending::Pending;
-use crate::executor::{Demand, execute, execute_for, explain, has_effects};
+use super::returning::Changed;
+use super::row_change::RowChange;
+use super::upsert::OnConflict;
+use crate::executor::{Demand, Projection, execute, execute_for, explain, has_effects};
 use crate::report::{PlanNode, modifying};
 use crate::step_rows::{StepProducer, StepRows};
 use crate::{KeptRows, RowStream, Running};
@@ -39,15 +39,25 @@ pub enum Modification {
 }
 
 impl Modification {
-    /// Binds and plans a statement; `None` if it is not of those that change rows.
-    pub fn bind(statement: &ast::Statement, binder: &mut Binder<'_>) -> Result<Option<Self>, SqlError> {
-        Ok(Some(match statement {
-            ast::Statement::Insert(insert) => Modification::Insert(InsertPlan::bind(insert, binder)?),
-            ast::Statement::Update(update) => Modification::Change(ChangePlan::update(update, binder)?),
-            ast::Statement::Delete(delete) => Modification::Change(ChangePlan::delete(delete, binder)?),
-            ast::Statement::Merge(merge) => Modification::Merge(MergePlan::bind(merge, binder)?),
-            _ => return Ok(None),
-        }))
+    /// Builds the operators that execute a plan.
+    pub fn new(WritePlan { table, source, direct, is_row_by_row, action, returning }: WritePlan) -> Self {
+        let returning = returning.map(|returning| Projection::from(returning.values));
+        match action {
+            BoundAction::Insert { new_rows, conflict } => {
+                let new_rows = NewRows::new(*new_rows);
+                let conflict = conflict.map(|conflict| OnConflict::new(table.clone(), conflict));
+                Modification::Insert(InsertPlan { table, source, is_row_by_row, new_rows, conflict, returning })
+            }
+            BoundAction::Change { change, current_of, .. } => {
+                let change = RowChange::new(*change);
+                let direct = direct.map(Projection::from);
+                Modification::Change(ChangePlan { table, source, is_row_by_row, direct, change, current_of, returning })
+            }
+            BoundAction::Merge(actions) => {
+                let actions = actions.into_iter().map(|(action, values)| (Action::new(action), values)).collect();
+                Modification::Merge(MergePlan { table, source, is_row_by_row, actions })
+            }
+        }
     }
 
     /// `INSERT`, `UPDATE`, `DELETE` or `MERGE`.
@@ -70,16 +80,6 @@ impl Modification {
             Modification::Insert(InsertPlan { table, source, .. })
             | Modification::Change(ChangePlan { table, source, .. })
             | Modification::Merge(MergePlan { table, source, .. }) => (table, source),
-        }
-    }
-
-    /// What is returned of each row.
-    pub fn returning(&self) -> Option<&Returning> {
-        match self {
-            Modification::Insert(InsertPlan { returning, .. }) | Modification::Change(ChangePlan { returning, .. }) => {
-                returning.as_ref()
-            }
-            Modification::Merge(_) => None,
         }
     }
 
@@ -154,31 +154,16 @@ impl Step {
     }
 }
 
-impl Steps for WithSteps {
-    fn add_change(
-        &mut self,
-        name: &str,
-        change: &ast::Statement,
-        binder: &mut Binder<'_>,
-    ) -> Result<(usize, Option<Vec<Field>>), SqlError> {
-        let change = Modification::bind(change, binder)?.ok_or_else(|| SqlError::internal("it changes no rows"))?;
-        let fields = change.returning().map(|returning| returning.fields.clone());
-        self.steps.push((name.to_owned(), Step::Change(Box::new(change))));
-        Ok((self.steps.len() - 1, fields))
-    }
-
-    fn add_query(&mut self, name: &str, Query { rel, outputs }: Query, binder: &Binder<'_>) -> usize {
-        let outputs = outputs.into_iter().map(|output| output.expr).collect();
-        self.steps.push((name.to_owned(), Step::Query(QueryPlan::new(rel, outputs, binder.columns.clone()))));
-        self.steps.len() - 1
-    }
-
-    fn leave_unread(&mut self, place: usize) {
-        self.unread.push(place);
-    }
-}
-
 impl WithSteps {
+    /// Builds the operators for named steps. `unread` indexes the writes whose rows nothing reads.
+    pub fn new(steps: impl Iterator<Item = (String, StepPlan)>, unread: Vec<usize>) -> Self {
+        let steps = steps.map(|(name, step)| match step {
+            StepPlan::Query(plan) => (name, Step::Query(plan)),
+            StepPlan::Write(plan) => (name, Step::Change(Box::new(Modification::new(*plan)))),
+        });
+        WithSteps { steps: steps.collect(), unread }
+    }
+
     /// Whether there is none.
     pub fn is_empty(&self) -> bool {
         self.steps.is_empty()

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use sql_bind::Binder;
+use sql_bind::dml::{Assignments, BoundChange, default_of};
 use sql_bind::tree::Expr;
 use sql_catalog::{Privileges, ReferentialAction, Table};
 use sql_context::Row;
@@ -15,12 +16,10 @@ use sql_context::activity::Activity;
 use sql_error::SqlError;
 use sql_types::{Datum, PgType};
 
-use super::clauses::Assignments;
 use super::error_detail::for_caller;
 use super::foreign_key::{ForeignKey, Keys, action_of, by_key};
 use super::pending::{Pending, Removal};
 use super::row_change::{BATCH_ROWS, RowChange};
-use super::rules::default_of;
 use crate::Running;
 use crate::deferred::Check;
 use crate::executor::Projection;
@@ -122,7 +121,8 @@ async fn change_referring_rows(
     // A row may take the unique key that an earlier one gave up, so they follow the order of the referenced rows.
     found.sort_by_key(|(_, (order, _))| *order);
     let new_values = new_values(running, foreign_key, action, &set)?;
-    let change = RowChange::bind(table, (!deletes).then(|| Assignments::of_columns(&set)), running.functions())?;
+    let assignments = (!deletes).then(|| Assignments::of_columns(&set));
+    let change = RowChange::new(BoundChange::bind(table, assignments, running.functions())?);
     change.rules.begin(running, pending).await?;
     for rows in found.chunks(if change.rules.go_row_by_row() { 1 } else { BATCH_ROWS }) {
         let mut values: Vec<Row> = rows.iter().map(|(_, (_, key))| key[width..].to_vec()).collect();

@@ -1,17 +1,12 @@
 //! What UPDATE, DELETE, MERGE and the actions of foreign keys do to the rows that they have found.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
-use sql_bind::{Binder, Written};
-use sql_catalog::{Command, Privileges, Table};
+use sql_bind::dml::{Assignments, BoundChange};
 use sql_context::Row;
 use sql_error::{SqlError, code};
-use sql_functions::FunctionContext;
 use txn::{GetOptions, LockStrength, OwnWrites};
 
 use super::batching::is_row_error;
-use super::clauses::Assignments;
 use super::pending::Pending;
 use super::rules::Rules;
 use super::writer::{Replacement, Writer};
@@ -36,28 +31,8 @@ pub(super) struct Found {
 }
 
 impl RowChange {
-    pub fn bind(
-        table: &Arc<Table>,
-        assignments: Option<Assignments>,
-        context: FunctionContext<'_>,
-    ) -> Result<Self, SqlError> {
-        let command = if assignments.is_some() { Command::Update } else { Command::Delete };
-        let assigned: Vec<usize> = assignments.iter().flat_map(Assignments::positions).collect();
-        Ok(RowChange { rules: Rules::for_command(table, command, &assigned, context)?, assignments })
-    }
-
-    /// The same for a statement whose user has to be allowed it.
-    pub fn bind_checked(
-        written: &Written,
-        assignments: Option<Assignments>,
-        binder: &Binder<'_>,
-    ) -> Result<Self, SqlError> {
-        let (table, roles) = (written.table(), written.writer());
-        match &assignments {
-            Some(set) => roles.require_on_columns(table, &set.positions().collect::<Vec<_>>(), Privileges::UPDATE)?,
-            None => roles.require(table.securable(), Privileges::DELETE)?,
-        }
-        Self::bind(table, assignments, binder.context)
+    pub fn new(BoundChange { assignments, rules }: BoundChange) -> Self {
+        RowChange { rules: Rules::new(rules), assignments }
     }
 
     /// The lock that it needs on a row: as in PostgreSQL, the strongest where a key may go that others can refer to.

@@ -4,8 +4,8 @@
 
 use std::sync::Arc;
 
-use sql_bind::{Binder, Clause};
-use sql_catalog::{BuiltInTrigger, Command, Firing, RoutineType, Table, TriggerDescriptor};
+use sql_bind::dml::BoundTriggers;
+use sql_catalog::{BuiltInTrigger, Command, RoutineType, Table};
 use sql_error::SqlError;
 use sql_functions::FunctionContext;
 use sql_types::Datum;
@@ -14,7 +14,7 @@ use super::built_in_trigger;
 use super::pending::Pending;
 use super::search::values_at;
 use crate::Running;
-use crate::executor::{Projection, has_effects};
+use crate::executor::Projection;
 use crate::routines::{Invocation, TriggerCall};
 
 /// PostgreSQL enforces foreign keys by AFTER triggers whose names start with this, and fires triggers in name order.
@@ -46,27 +46,7 @@ impl Triggers {
         assigned: &[usize],
         context: FunctionContext<'_>,
     ) -> Result<Self, SqlError> {
-        let fires = |(_, trigger): &(usize, &TriggerDescriptor)| {
-            let is_set = || assigned.iter().any(|at| trigger.columns.contains(&table.columns[*at].id));
-            let is_enabled = match trigger.firing {
-                Firing::Origin => !context.session.is_replica(),
-                Firing::Replica => context.session.is_replica(),
-                other => other == Firing::Always,
-            };
-            is_enabled
-                && trigger.events.contains(&event)
-                && (event != Command::Update || trigger.columns.is_empty() || is_set())
-        };
-        let bind = |(place, trigger): (usize, &TriggerDescriptor)| {
-            let Some(condition) = &trigger.condition else { return Ok((place, None)) };
-            let mut binder = Binder::new(context, "", &[]);
-            let (old, new) = (binder.row_of(table), binder.row_of(table));
-            let holds =
-                binder.kept_condition(table, condition, &[("old", &old), ("new", &new)], Clause::Plain("WHEN"))?;
-            Ok((place, Some(Projection::new([old, new].concat(), vec![holds], &binder.columns))))
-        };
-        let firing = table.triggers.iter().enumerate().filter(fires).map(bind).collect::<Result<_, SqlError>>()?;
-        Ok(Triggers { table: table.clone(), event, assigned: assigned.to_vec(), firing })
+        BoundTriggers::bind(table, event, assigned, context).map(Self::new)
     }
 
     /// Whether there is none.
@@ -74,11 +54,9 @@ impl Triggers {
         self.firing.is_empty()
     }
 
-    /// Whether user code runs between two rows, and so may see which of them have been written.
-    pub(super) fn run_between_rows(&self) -> bool {
-        let mut conditions = self.firing.iter().filter_map(|(_, condition)| condition.as_ref());
-        conditions.any(|condition| has_effects(condition.plan()))
-            || self.of_kind(true, true).any(|(place, _)| self.built_in(*place).is_none())
+    pub(super) fn new(BoundTriggers { table, event, assigned, firing }: BoundTriggers) -> Self {
+        let firing = firing.into_iter().map(|(place, condition)| (place, condition.map(Projection::from))).collect();
+        Triggers { table, event, assigned, firing }
     }
 
     fn built_in(&self, place: usize) -> Option<BuiltInTrigger> {

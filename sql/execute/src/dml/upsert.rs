@@ -3,17 +3,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use sql_bind::tree::{Columns, Expr, Node};
-use sql_bind::{Binder, Clause, name_parts, normalize};
-use sql_catalog::{Command, IndexDescriptor, Privileges, Table};
+use sql_bind::dml::BoundConflict;
+use sql_catalog::{IndexDescriptor, Table};
 use sql_context::Row;
 use sql_error::{SqlError, code};
-use sql_parser::Inference;
 use sql_types::Datum;
-use sqlparser::ast;
 use txn::{LockStrength, Transaction};
 
-use super::clauses::{Assignments, Target, find_column};
 use super::foreign_key::missing_references;
 use super::pending::Pending;
 use super::policies::RowCheck;
@@ -23,14 +19,12 @@ use super::rules::Rules;
 use super::writer::Writer;
 use crate::Running;
 use crate::codec::{decode_row, index_entry, row_key, row_key_of_entry};
-use crate::executor::{Projection, has_effects};
+use crate::executor::Projection;
 
 pub(super) struct OnConflict {
     table: Arc<Table>,
     /// The OIDs of the unique indexes that decide.
     arbiters: Vec<u32>,
-    /// It reads columns of the table.
-    pub reads: bool,
     /// None for DO NOTHING.
     update: Option<Update>,
 }
@@ -45,71 +39,14 @@ struct Update {
 }
 
 impl OnConflict {
-    pub fn bind(
-        conflict: &ast::OnConflict,
-        inference: Option<&Inference>,
-        target @ Target { written, row, .. }: &Target,
-        binder: &mut Binder<'_>,
-    ) -> Result<Self, SqlError> {
-        let (table, columns) = (written.table(), &row.columns);
-        let mut used = Columns::new();
-        let named = conflict.conflict_target.as_ref();
-        let has_legacy_index = table.columns.iter().any(|column| column.is_virtual() && !column.applies_collations);
-        let arbiters = match find_arbiters(named, inference, target, &mut used, binder) {
-            Err(_) if has_legacy_index => {
-                binder.as_legacy_index(|binder| find_arbiters(named, inference, target, &mut used, binder))?
-            }
-            found => found?,
-        };
-        if let Some(index) = arbiters.iter().find(|index| index.is_checked_afterwards()) {
-            let message =
-                "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters";
-            return Err(match index.deferrability.is_immediate() {
-                true => SqlError::unsupported("ON CONFLICT with an exclusion constraint"),
-                false => SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message),
-            });
-        }
-        let named = arbiters
-            .iter()
-            .filter(|_| conflict.conflict_target.is_some())
-            .flat_map(|index| table.index_positions(index));
-        used.extend(named.filter(|at| !table.columns[*at].hidden).map(|at| columns[at]));
-        let update = match &conflict.action {
-            ast::OnConflictAction::DoNothing => None,
-            ast::OnConflictAction::DoUpdate(_) if conflict.conflict_target.is_none() => {
-                return Err(SqlError::syntax(
-                    "ON CONFLICT DO UPDATE requires inference specification or constraint name",
-                ));
-            }
-            ast::OnConflictAction::DoUpdate(update) => {
-                let excluded = Target::named(written, Some("excluded"), binder)?;
-                let (assignments, values) = Assignments::bind(&update.assignments, written, columns, binder)?;
-                let conditions = binder.conditions(update.selection.as_ref(), Clause::Row("WHERE"))?;
-                used.extend(conditions.iter().chain(&values).flat_map(Expr::columns));
-                excluded.require_reading(&used)?;
-                let excluded = excluded.row;
-                let mut change = RowChange::bind_checked(written, Some(assignments), binder)?;
-                change.rules.bind_row_checks(written, Command::Update, &[Command::Select], binder)?;
-                let policies = RowCheck::of_policies(written, None, &[Command::Update, Command::Select], binder)?;
-                let computed = [row, &excluded].map(|row| row.computed_for(used.clone())).concat();
-                let [conditions, values] = [conditions, values].map(|exprs| {
-                    let both = [&columns[..], &excluded.columns].concat();
-                    Projection::behind(both, computed.clone(), exprs, &binder.columns)
-                });
-                Some(Update { conditions, values, change, policies })
-            }
-        };
-        let (arbiters, reads) = (arbiters.iter().map(|index| index.id).collect(), target.require_reading(&used)?);
-        Ok(OnConflict { table: table.clone(), arbiters, reads, update })
-    }
-
-    pub fn is_order_sensitive(&self) -> bool {
-        self.update.as_ref().is_some_and(|Update { conditions, values, change, policies }| {
-            has_effects(conditions.plan())
-                || has_effects(values.plan())
-                || change.rules.go_row_by_row()
-                || policies.as_ref().is_some_and(RowCheck::is_order_sensitive)
-        })
+    pub fn new(table: Arc<Table>, bound: BoundConflict) -> Self {
+        let update = bound.update.map(|update| Update {
+            conditions: update.conditions.into(),
+            values: update.values.into(),
+            change: RowChange::new(update.change),
+            policies: update.policies.map(RowCheck::new),
+        });
+        OnConflict { table, arbiters: bound.arbiters, update }
     }
 
     pub fn rules_of_update(&self) -> Option<&Rules> {
@@ -255,53 +192,4 @@ fn refuse_second_change(key: &Bytes, pending: &Pending) -> Result<(), SqlError> 
     }
     Err(SqlError::new(code::CARDINALITY_VIOLATION, "ON CONFLICT DO UPDATE command cannot affect row a second time")
         .hint("Ensure that no rows proposed for insertion within the same command have duplicate constrained values."))
-}
-
-/// The indexes that a clause names or describes; all that can be violated if it does neither. Adds the columns
-/// of the description to `used`.
-fn find_arbiters<'t>(
-    written: Option<&ast::ConflictTarget>,
-    inference: Option<&Inference>,
-    Target { written: relation, rel, row }: &'t Target,
-    used: &mut Columns,
-    binder: &mut Binder<'_>,
-) -> Result<Vec<&'t IndexDescriptor>, SqlError> {
-    let table = relation.table();
-    let candidates = table.primary_key().into_iter().chain(&table.indexes);
-    let mut candidates = candidates.filter(|index| index.unique || index.exclusion.is_some());
-    let names = match written {
-        None => return Ok(candidates.collect()),
-        Some(ast::ConflictTarget::Columns(names)) => names,
-        Some(ast::ConflictTarget::OnConstraint(name)) => {
-            let name = name_parts(name)?.pop().unwrap_or_default();
-            let message = format!("constraint \"{name}\" for table \"{}\" does not exist", table.name);
-            let found = candidates.find(|index| index.name == name);
-            return found.map(|index| vec![index]).ok_or_else(|| SqlError::new(code::UNDEFINED_OBJECT, message));
-        }
-    };
-    if relation.named().is_plain_view()
-        && inference.is_some_and(|inference| inference.predicate.is_some() || !inference.expressions.is_empty())
-    {
-        return Err(SqlError::unsupported("ON CONFLICT with an expression or a predicate on a view"));
-    }
-    let position = |name| relation.position(find_column(relation.named(), &normalize(name))?, Privileges::SELECT);
-    let named = names.iter().map(|name| Ok(binder.column(row.columns[position(name)?])));
-    let mut elements = named.collect::<Result<Vec<Expr>, SqlError>>()?;
-    for expr in inference.iter().flat_map(|inference| &inference.expressions) {
-        elements.push(binder.in_clause(Clause::Plain("index expression"), |binder| binder.bind_resolved(expr))?);
-    }
-    let predicate = inference.and_then(|inference| inference.predicate.as_ref());
-    let predicate = binder.conditions(predicate, Clause::Plain("index predicate"))?;
-    used.extend(elements.iter().chain(&predicate).flat_map(Expr::columns));
-    let Node::Scan(scan) = &rel.node else { return Err(SqlError::internal("a table is not read by a scan")) };
-    let fits = |index: &&IndexDescriptor| {
-        let is_among = |expr: &Expr| index.columns.iter().any(|part| scan.is_column(part.column_id, expr));
-        index.unique
-            && elements.iter().all(is_among)
-            && index.columns.iter().all(|part| elements.iter().any(|expr| scan.is_column(part.column_id, expr)))
-            && scan.is_covered(index, &predicate.iter().collect::<Vec<_>>())
-    };
-    let message = "there is no unique or exclusion constraint matching the ON CONFLICT specification";
-    let found = Some(candidates.filter(fits).collect::<Vec<_>>()).filter(|found| !found.is_empty());
-    found.ok_or_else(|| SqlError::new(code::INVALID_COLUMN_REFERENCE, message))
 }

@@ -23,7 +23,7 @@ impl Demand {
 
 /// Whether computing a query's rows may change anything.
 pub fn has_effects(plan: &QueryPlan) -> bool {
-    are_effects(plan.traits)
+    plan.traits.has_side_effects()
 }
 
 /// Whether a query may have more effects after it has given its first row.
@@ -37,7 +37,7 @@ pub fn has_effects_after_first_row(plan: &QueryPlan) -> bool {
     match &rel.node {
         Node::Unit => false,
         Node::Scan(scan) if scan.access.is_point(&scan.table) => false,
-        Node::Functions(..) | Node::Sort(..) | Node::Aggregate(_) => are_effects(per_row),
+        Node::Functions(..) | Node::Sort(..) | Node::Aggregate(_) => per_row.has_side_effects(),
         _ => has_effects(plan),
     }
 }
@@ -50,8 +50,4 @@ pub(super) fn feeds_result(operator: &Rel, plan: &QueryPlan) -> bool {
 
 fn passes_rows(rel: &Rel) -> bool {
     matches!(rel.node, Node::Filter(_) | Node::Map(_) | Node::Limit(..))
-}
-
-fn are_effects(traits: Traits) -> bool {
-    traits.has(Traits::VOLATILE) && traits.has(Traits::EFFECTS)
 }

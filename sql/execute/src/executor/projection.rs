@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use sql_bind::ColumnInfo;
+use sql_bind::dml::RowExprs;
 use sql_bind::tree::{ColumnId, EvalContext, Expr, Rel, Traits};
 use sql_context::{Row, interrupt};
 use sql_error::stack::contained_async;
@@ -23,22 +24,18 @@ pub struct Projection {
     plan: Arc<QueryPlan>,
 }
 
+impl From<RowExprs> for Projection {
+    fn from(RowExprs { inputs, computed, outputs, columns }: RowExprs) -> Self {
+        let (computed, mut all): (_, Vec<_>) = computed.into_iter().unzip();
+        all.extend(outputs);
+        Projection { inputs, computed, plan: QueryPlan::new(Rel::default(), all, columns) }
+    }
+}
+
 impl Projection {
     /// Computes `outputs` of rows whose values are the columns `inputs`, among a statement's `columns`.
     pub fn new(inputs: Vec<ColumnId>, outputs: Vec<Expr>, columns: &[ColumnInfo]) -> Self {
-        Projection::behind(inputs, Vec::new(), outputs, columns)
-    }
-
-    /// The same, where further columns are computed first, each of those before it.
-    pub fn behind(
-        inputs: Vec<ColumnId>,
-        computed: Vec<(ColumnId, Expr)>,
-        outputs: Vec<Expr>,
-        columns: &[ColumnInfo],
-    ) -> Self {
-        let (computed, mut all): (_, Vec<_>) = computed.into_iter().unzip();
-        all.extend(outputs);
-        Projection { inputs, computed, plan: QueryPlan::new(Rel::default(), all, columns.to_vec()) }
+        RowExprs { inputs, computed: Vec::new(), outputs, columns: columns.to_vec() }.into()
     }
 
     pub(crate) fn plan(&self) -> &QueryPlan {

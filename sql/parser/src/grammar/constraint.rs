@@ -2,14 +2,12 @@
 
 use sql_error::{SqlError, code};
 use sqlparser::ast::{
-    CheckConstraint, ConstraintCharacteristics, ConstraintReferenceMatchKind, DeferrableInitial, ForeignKeyConstraint,
-    Ident, IndexColumn, KeyOrIndexDisplay, NullsDistinctOption, ObjectName, PrimaryKeyConstraint, ReferentialAction,
-    Spanned, TableConstraint, UniqueConstraint,
+    CheckConstraint, ConstraintCharacteristics, DeferrableInitial, Ident, IndexColumn, ReferentialAction,
 };
 use sqlparser::parser::Parser;
 
 use super::{Grammar, Result};
-use crate::annotations::place_of_key;
+use crate::ddl::{ForeignKeyConstraint, KeyConstraint, TableConstraint};
 use crate::statement::StatementKind;
 use crate::table_statement::{ExclusionConstraint, TableElement};
 
@@ -29,8 +27,8 @@ impl Grammar<'_, '_> {
         };
         Ok(TableElement::Constraint(match self.peek() {
             "exclude" => return self.exclusion(name).map(TableElement::Exclusion),
-            "primary" => TableConstraint::PrimaryKey(self.primary_key(name, columns)?),
-            "unique" => TableConstraint::Unique(self.unique(name, columns)?),
+            "primary" => TableConstraint::PrimaryKey(self.key(name, columns)?),
+            "unique" => TableConstraint::Unique(self.key(name, columns)?),
             "foreign" => {
                 let columns = self.expect("foreign key").and_then(|()| self.tuple(Self::name))?;
                 TableConstraint::ForeignKey(self.references(name, columns)?)
@@ -41,38 +39,37 @@ impl Grammar<'_, '_> {
 
     /// `REFERENCES table [(column, …)] [MATCH …] [ON {DELETE | UPDATE} action] …`, behind these columns.
     pub(super) fn references(&mut self, name: Option<Ident>, columns: Vec<Ident>) -> Result<ForeignKeyConstraint> {
-        use ConstraintReferenceMatchKind::{Full, Simple};
         self.expect("references")?;
         let (foreign_table, referred_columns) = (self.qualified_name()?, self.optional_tuple(Self::name)?);
         self.refuse("match partial", "MATCH PARTIAL")?;
-        let match_kind = self.choose([("match full", Full), ("match simple", Simple)]);
-        let mut on_delete = self.behind("on delete", |grammar| grammar.action_on_delete(&foreign_table))?;
+        let is_match_full = self.choose([("match full", true), ("match simple", false)]) == Some(true);
+
+        let mut on_delete = self.behind("on delete", Self::action_on_delete)?;
         let on_update = self.behind("on update", Self::referential_action)?;
         self.refuse("(", "a list of columns behind an action other than ON DELETE SET NULL or SET DEFAULT")?;
         if on_delete.is_none() {
-            on_delete = self.behind("on delete", |grammar| grammar.action_on_delete(&foreign_table))?;
+            on_delete = self.behind("on delete", Self::action_on_delete)?;
         }
+        let (on_delete, set_on_delete) = on_delete.unzip();
+
         Ok(ForeignKeyConstraint {
             characteristics: self.characteristics()?,
             name,
-            index_name: None,
             columns,
             foreign_table,
             referred_columns,
             on_delete,
             on_update,
-            match_kind,
+            is_match_full,
+            set_on_delete: set_on_delete.unwrap_or_default(),
         })
     }
 
     /// An action, and for one that sets columns `[(column, …)]`.
-    fn action_on_delete(&mut self, referenced: &ObjectName) -> Result<ReferentialAction> {
+    fn action_on_delete(&mut self) -> Result<(ReferentialAction, Vec<Ident>)> {
         let action = self.referential_action()?;
-        if matches!(action, ReferentialAction::SetNull | ReferentialAction::SetDefault) {
-            let columns = self.optional_tuple(Self::name)?;
-            self.dialect.annotations.borrow_mut().set_on_delete.insert(referenced.span().start, columns);
-        }
-        Ok(action)
+        let sets_columns = matches!(action, ReferentialAction::SetNull | ReferentialAction::SetDefault);
+        Ok((action, if sets_columns { self.optional_tuple(Self::name)? } else { Vec::new() }))
     }
 
     fn referential_action(&mut self) -> Result<ReferentialAction> {
@@ -139,62 +136,25 @@ impl Grammar<'_, '_> {
         }
     }
 
-    pub(super) fn primary_key(
+    /// `{PRIMARY KEY | UNIQUE [NULLS [NOT] DISTINCT]} columns …`.
+    pub(super) fn key(
         &mut self,
         name: Option<Ident>,
         columns: impl FnOnce(&mut Self) -> Result<Vec<IndexColumn>>,
-    ) -> Result<PrimaryKeyConstraint> {
-        self.expect("primary key")?;
-        self.key(name, columns)
-    }
-
-    pub(super) fn unique(
-        &mut self,
-        name: Option<Ident>,
-        columns: impl FnOnce(&mut Self) -> Result<Vec<IndexColumn>>,
-    ) -> Result<UniqueConstraint> {
-        self.advance();
-        let nulls_distinct = match self.nulls_distinct()? {
-            None => NullsDistinctOption::None,
-            Some(true) => NullsDistinctOption::Distinct,
-            Some(false) => NullsDistinctOption::NotDistinct,
+    ) -> Result<KeyConstraint> {
+        let nulls_not_distinct = match self.take("unique") {
+            true => self.nulls_distinct()? == Some(false),
+            false => self.expect("primary key").map(|()| false)?,
         };
-        let PrimaryKeyConstraint { name, index_name, index_type, columns, index_options, characteristics } =
-            self.key(name, columns)?;
-        let index_type_display = KeyOrIndexDisplay::None;
-        Ok(UniqueConstraint {
+        Ok(KeyConstraint {
             name,
-            index_name,
-            index_type_display,
-            index_type,
-            columns,
-            index_options,
-            characteristics,
-            nulls_distinct,
+            nulls_not_distinct,
+            columns: columns(self)?,
+            sharding: self.sharding()?,
+            include: self.behind("include", |grammar| grammar.tuple(Self::name))?.unwrap_or_default(),
+            with: self.behind("with", Self::storage_parameters)?.unwrap_or_default(),
+            characteristics: self.characteristics()?,
         })
-    }
-
-    /// What both kinds of keys have: their columns, their sharding, and when they are checked.
-    fn key(
-        &mut self,
-        name: Option<Ident>,
-        columns: impl FnOnce(&mut Self) -> Result<Vec<IndexColumn>>,
-    ) -> Result<PrimaryKeyConstraint> {
-        let columns = columns(self)?;
-        let index_options = self.sharding(&columns)?;
-        if let Some(included) = self.behind("include", |grammar| grammar.tuple(Self::name))? {
-            self.dialect
-                .annotations
-                .borrow_mut()
-                .included
-                .extend(place_of_key(&columns).map(|place| (place, included)));
-        }
-        if let Some(options) = self.behind("with", Self::storage_parameters)? {
-            let entry = place_of_key(&columns).map(|place| (place, options));
-            self.dialect.annotations.borrow_mut().key_options.extend(entry);
-        }
-        let characteristics = self.characteristics()?;
-        Ok(PrimaryKeyConstraint { name, index_name: None, index_type: None, columns, index_options, characteristics })
     }
 
     /// `CHECK (condition)`.

@@ -6,21 +6,20 @@
 //! ```
 
 use sql_error::{SqlError, code};
-use sqlparser::ast::{CopyOption, CopySource, CopyTarget, Ident, Statement};
+use sqlparser::ast::{CopyTarget, Ident};
 
 use super::{Grammar, Result};
+use crate::copy_statement::{CopyHeader, CopyOption, CopySource, CopyStatement};
 use crate::levels::check_kept;
 
 impl Grammar<'_, '_> {
     /// The whole statement.
-    pub(super) fn copy(&mut self) -> Result<Statement> {
+    pub(super) fn copy(&mut self) -> Result<CopyStatement> {
         self.advance();
         let mut options = Vec::from_iter(self.take("binary").then(|| format("binary")));
         let source = match self.at("(") && options.is_empty() {
-            true => CopySource::Query(self.parenthesized(Self::query_or_change)?),
-            false => {
-                CopySource::Table { table_name: self.qualified_name()?, columns: self.optional_tuple(Self::name)? }
-            }
+            true => CopySource::Query(self.parenthesized(Self::preparable)?),
+            false => CopySource::Table { name: self.qualified_name()?, columns: self.optional_tuple(Self::name)? },
         };
         let to = matches!(source, CopySource::Query(_)) || !self.at("from");
         self.expect(if to { "to" } else { "from" })?;
@@ -40,12 +39,10 @@ impl Grammar<'_, '_> {
                 options.push(option);
             }
         }
-        if !to && self.take("where") {
-            let first = self.parser.index();
-            check_kept(&self.expression()?)?;
-            self.dialect.annotations.borrow_mut().copy.condition = Some(self.text_since(first).to_owned());
-        }
-        Ok(Statement::Copy { source, to, target, options, legacy_options: Vec::new(), values: Vec::new() })
+
+        let condition = if to { None } else { self.behind("where", Self::expression)? };
+        condition.iter().try_for_each(check_kept)?;
+        Ok(CopyStatement { source, is_output: to, target, options, condition })
     }
 
     fn copy_option(&mut self) -> Result<CopyOption> {
@@ -54,11 +51,11 @@ impl Grammar<'_, '_> {
         Ok(match &*name {
             "format" => format(&self.option_text()?),
             "freeze" => CopyOption::Freeze(switch(&name, &self.switch_value()?)?),
-            "header" => {
-                let value = self.switch_value()?;
-                self.dialect.annotations.borrow_mut().copy.matches_header = value == "match";
-                CopyOption::Header(value == "match" || switch(&name, &value)?)
-            }
+            "header" => CopyOption::Header(match &*self.switch_value()? {
+                "match" => CopyHeader::Match,
+                value if switch(&name, value)? => CopyHeader::On,
+                _ => CopyHeader::Off,
+            }),
             "force_quote" => CopyOption::ForceQuote(self.forced_columns(Self::tuple)?),
             "force_not_null" => CopyOption::ForceNotNull(self.tuple(Self::name)?),
             "force_null" => CopyOption::ForceNull(self.tuple(Self::name)?),
@@ -76,7 +73,7 @@ impl Grammar<'_, '_> {
                 text_option(name, self.string()?)?
             }
             _ if self.take("freeze") => CopyOption::Freeze(true),
-            _ if self.take("header") => CopyOption::Header(true),
+            _ if self.take("header") => CopyOption::Header(CopyHeader::On),
             _ if self.take("force quote") => CopyOption::ForceQuote(self.forced_columns(Self::list)?),
             _ if self.take("force not null") => CopyOption::ForceNotNull(self.list(Self::name)?),
             _ if self.take("force null") => CopyOption::ForceNull(self.list(Self::name)?),
@@ -87,10 +84,8 @@ impl Grammar<'_, '_> {
     fn forced_columns(
         &mut self,
         list: impl FnOnce(&mut Self, fn(&mut Self) -> Result<Ident>) -> Result<Vec<Ident>>,
-    ) -> Result<Vec<Ident>> {
-        let quotes_all = self.take("*");
-        self.dialect.annotations.borrow_mut().copy.quotes_all = quotes_all;
-        if quotes_all { Ok(Vec::new()) } else { list(self, Self::name) }
+    ) -> Result<Option<Vec<Ident>>> {
+        if self.take("*") { Ok(None) } else { list(self, Self::name).map(Some) }
     }
 
     /// The value of an option that is on unless it says otherwise.
@@ -112,7 +107,7 @@ fn switch(name: &str, value: &str) -> Result<bool> {
 }
 
 fn format(name: &str) -> CopyOption {
-    CopyOption::Format(Ident::new(name))
+    CopyOption::Format(name.to_owned())
 }
 
 fn text_option(name: &str, value: String) -> Result<CopyOption> {

@@ -5,6 +5,7 @@ use sqlparser::tokenizer::Token;
 
 use super::{Grammar, Result};
 use crate::cursor_statement::{CursorOptions, CursorStatement, Direction};
+use crate::dml::Preparable;
 use crate::lexer::{END, NUMBER};
 use crate::statement::StatementKind;
 
@@ -34,7 +35,10 @@ impl Grammar<'_, '_> {
         self.expect("cursor")?;
         let hold = self.choose([("with", true), ("without", false)]);
         self.expect(if hold.is_some() { "hold for" } else { "for" })?;
-        let query = self.query()?;
+        let Preparable::Query(query) = self.top_level_query()? else {
+            let message = "DECLARE CURSOR must not contain data-modifying statements in WITH";
+            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
+        };
         let contradictions = [
             (scrolls && never_scrolls, "SCROLL and NO SCROLL"),
             (is_asensitive && is_insensitive, "ASENSITIVE and INSENSITIVE"),

@@ -4,56 +4,50 @@
 use sql_context::names::Category;
 use sql_error::SqlError;
 use sqlparser::ast::{
-    BinaryOperator, CascadeOption, CreateIndex, DropBehavior, Expr, Ident, IndexColumn, IndexOption, IndexType,
-    ObjectType, SqlOption, Statement, Truncate, TruncateIdentityOption, TruncateTableTarget,
+    CascadeOption, DropBehavior, Expr, Ident, IndexColumn, ObjectType, SqlOption, Statement, Truncate,
+    TruncateIdentityOption, TruncateTableTarget,
 };
 
 use super::{Grammar, Result};
 use crate::ObjectStatement;
-use crate::annotations::place_of_key;
+use crate::ddl::{CreateIndex, DropObjects, HashSharding};
 use crate::statement::StatementKind;
+use crate::table_statement::TableStatement;
 
 impl Grammar<'_, '_> {
     /// `[UNIQUE] INDEX [CONCURRENTLY] [[IF NOT EXISTS] name] ON table [USING method] (column, …) …`.
-    pub(super) fn create_index(&mut self) -> Result<Statement> {
+    pub(super) fn create_index(&mut self) -> Result<StatementKind> {
         let unique = self.take("unique");
         self.expect("index")?;
         let (concurrently, if_not_exists) = (self.take("concurrently"), self.if_not_exists()?);
-        let name = if self.at("on") && !if_not_exists { None } else { Some(vec![self.name()?].into()) };
+        let name = if self.at("on") && !if_not_exists { None } else { Some(self.name()?) };
         self.expect("on")?;
-        let (table_name, using) = (self.table_name()?, self.behind("using", Self::index_method)?);
+        let (table_name, using) = (self.table_name()?, self.behind("using", Self::name)?);
+
         let columns = self.tuple(Self::index_column)?;
-        let mut index_options = self.sharding(&columns)?;
+        let sharding = self.sharding()?;
         let include = self.behind("include", |grammar| grammar.tuple(Self::name))?.unwrap_or_default();
-        let nulls_distinct = self.nulls_distinct()?;
-        let with =
-            self.behind("with", Self::storage_parameters)?.into_iter().flatten().map(parameter_as_expr).collect();
-        index_options.extend(self.sharding(&columns)?);
+        let nulls_not_distinct = self.nulls_distinct()? == Some(false);
+        let with = self.behind("with", Self::storage_parameters)?.unwrap_or_default();
+        let sharding = if sharding.is_some() { sharding } else { self.sharding()? };
         self.refuse("tablespace", "TABLESPACE for an index")?;
-        Ok(Statement::CreateIndex(CreateIndex {
-            predicate: self.behind("where", Self::expression)?,
+        let predicate = self.behind("where", Self::expression)?;
+
+        let index = CreateIndex {
+            unique,
+            concurrently,
+            if_not_exists,
             name,
             table_name,
             using,
             columns,
-            unique,
-            concurrently,
-            if_not_exists,
+            sharding,
             include,
-            nulls_distinct,
+            nulls_not_distinct,
             with,
-            index_options,
-            alter_options: Vec::new(),
-        }))
-    }
-
-    fn index_method(&mut self) -> Result<IndexType> {
-        let name = self.name()?;
-        Ok(match &*name.value.to_ascii_lowercase() {
-            "btree" => IndexType::BTree,
-            "hash" => IndexType::Hash,
-            other => IndexType::Custom(Ident::new(other.to_uppercase())),
-        })
+            predicate,
+        };
+        Ok(TableStatement::CreateIndex(Box::new(index)).into())
     }
 
     /// `{column | call | (expression)} [COLLATE name] [operator class] [ASC | DESC] [NULLS {FIRST | LAST}]`.
@@ -73,21 +67,20 @@ impl Grammar<'_, '_> {
         Ok(IndexColumn { column: self.with_nulls(expr, asc), operator_class })
     }
 
-    /// `[USING HASH [WITH (bucket_count = n)]]` behind these columns of a key or an index.
-    pub(super) fn sharding(&mut self, columns: &[IndexColumn]) -> Result<Vec<IndexOption>> {
+    /// `[USING HASH [WITH (bucket_count = n)]]` after the columns of a key or an index.
+    pub(super) fn sharding(&mut self) -> Result<Option<HashSharding>> {
         self.refuse("using index", "USING INDEX")?;
-        let Some(method) = self.behind("using", Self::index_method)? else { return Ok(Vec::new()) };
-        if method == IndexType::Hash && self.take("with ( bucket_count") {
-            self.expect("=")?;
-            let count = self.option_text()?;
-            self.expect(")")?;
-            self.dialect
-                .annotations
-                .borrow_mut()
-                .bucket_counts
-                .extend(place_of_key(columns).map(|place| (place, count)));
+        let Some(method) = self.behind("using", Self::name)? else { return Ok(None) };
+        if !method.value.eq_ignore_ascii_case("hash") {
+            return Err(SqlError::unsupported(format!("USING {method} after the columns of an index")));
         }
-        Ok(vec![IndexOption::Using(method)])
+
+        let bucket_count = self.behind("with ( bucket_count", |grammar| {
+            grammar.expect("=")?;
+            let count = grammar.option_text()?;
+            grammar.expect(")").map(|()| count)
+        })?;
+        Ok(Some(HashSharding { bucket_count }))
     }
 
     /// `[NULLS [NOT] DISTINCT]`.
@@ -208,7 +201,6 @@ impl Grammar<'_, '_> {
     pub(super) fn dropped_kind(&mut self) -> Option<ObjectType> {
         self.choose([
             ("table", ObjectType::Table),
-            ("index concurrently", ObjectType::Index),
             ("index", ObjectType::Index),
             ("sequence", ObjectType::Sequence),
             ("schema", ObjectType::Schema),
@@ -217,21 +209,12 @@ impl Grammar<'_, '_> {
         ])
     }
 
-    /// `[IF EXISTS] name, … [CASCADE | RESTRICT]`.
-    pub(super) fn drop_objects(&mut self, object_type: ObjectType) -> Result<Statement> {
+    /// `[CONCURRENTLY] [IF EXISTS] name, … [CASCADE | RESTRICT]`.
+    pub(super) fn drop_objects(&mut self, object_type: ObjectType) -> Result<StatementKind> {
+        let concurrently = object_type == ObjectType::Index && self.take("concurrently");
         let (if_exists, names) = (self.if_exists(), self.list(Self::qualified_name)?);
-        let behavior = self.drop_behavior();
-        let (cascade, restrict) = (behavior == Some(DropBehavior::Cascade), behavior == Some(DropBehavior::Restrict));
-        Ok(Statement::Drop {
-            object_type,
-            if_exists,
-            names,
-            cascade,
-            restrict,
-            purge: false,
-            temporary: false,
-            table: None,
-        })
+        let cascade = self.drop_behavior() == Some(DropBehavior::Cascade);
+        Ok(TableStatement::Drop(DropObjects { object_type, concurrently, if_exists, names, cascade }).into())
     }
 
     /// `[CASCADE | RESTRICT]`.
@@ -260,16 +243,5 @@ impl Grammar<'_, '_> {
             cascade,
             on_cluster: None,
         }))
-    }
-}
-
-/// sqlparser's tree has the parameters of an index as expressions.
-fn parameter_as_expr(parameter: SqlOption) -> Expr {
-    match parameter {
-        SqlOption::KeyValue { key, value } => {
-            Expr::BinaryOp { left: Box::new(Expr::Identifier(key)), op: BinaryOperator::Eq, right: Box::new(value) }
-        }
-        SqlOption::Ident(key) => Expr::Identifier(key),
-        other => Expr::Identifier(Ident::new(other.to_string())),
     }
 }

@@ -1,136 +1,108 @@
 //! INSERT, UPDATE and DELETE.
 
 use sql_error::SqlError;
-use sqlparser::ast::helpers::attached_token::AttachedToken;
-use sqlparser::ast::{
-    Assignment, AssignmentTarget, ConflictTarget, Delete, DoUpdate, Expr, FromTable, FunctionArg, FunctionArgExpr,
-    Insert, ObjectName, ObjectNamePart, ObjectNamePartFunction, OnConflict, OnConflictAction, OnInsert, Query,
-    SelectItem, SetExpr, Statement, TableAliasWithoutColumns, TableObject, TableWithJoins, Update, UpdateTableFromKind,
-    With,
+use sqlparser::ast::{AccessExpr, Expr, Ident, ObjectName, SelectItem};
+
+use super::{Grammar, Result};
+use crate::dml::{
+    Assignment, Body, Command, ConflictTarget, ConflictUpdate, Dml, Insert, InsertColumns, OnConflict, Preparable,
+    RowSelection, TargetColumn, Write,
 };
 
-use super::from::{alias, table};
-use super::query::query_of;
-use super::{Grammar, Result};
-use crate::annotations::Inference;
-use crate::cursor_statement::CURRENT_OF;
-use crate::levels::check_kept;
-
 impl Grammar<'_, '_> {
-    /// A query, INSERT, UPDATE, DELETE or MERGE: what PREPARE prepares.
-    pub(super) fn preparable(&mut self) -> Result<Statement> {
-        match self.peek() {
-            "insert" => self.insert(),
-            "update" => self.update(),
-            "delete" => self.delete(),
-            "merge" => self.merge(),
-            _ => self.query_or_change().map(Statement::Query),
-        }
+    /// A query, INSERT, UPDATE, DELETE or MERGE: the statements that PREPARE accepts.
+    pub(super) fn preparable(&mut self) -> Result<Preparable> {
+        self.top_level(true)
     }
 
-    /// The same as a query, which is how sqlparser's tree holds a change within or behind WITH.
-    pub(super) fn query_or_change(&mut self) -> Result<Box<Query>> {
+    /// A query whose WITH clause may modify rows.
+    pub(super) fn top_level_query(&mut self) -> Result<Preparable> {
+        self.top_level(false)
+    }
+
+    fn top_level(&mut self, allows_write: bool) -> Result<Preparable> {
         self.nested(|grammar| {
-            let with = grammar.with()?;
-            if matches!(grammar.peek(), "insert" | "update" | "delete" | "merge") {
-                grammar.change(with)
+            let with = grammar.with_items()?;
+            let body = if allows_write && grammar.at_write() {
+                Body::Write(grammar.write()?)
+            } else if with.has_writes() {
+                Body::Query(grammar.query_behind(None)?)
             } else {
-                grammar.query_behind(with)
-            }
+                return grammar.query_behind(Self::read_only_with(with)?).map(Preparable::Query);
+            };
+            Ok(Preparable::Dml(Dml { with, body }))
         })
     }
 
-    /// Apart from its caller, which recurs, as the trees of statements take much stack.
+    pub(super) fn at_write(&self) -> bool {
+        matches!(self.peek(), "insert" | "update" | "delete" | "merge")
+    }
+
+    /// Not inlined, to keep the stack frames of its recursive callers small.
     #[inline(never)]
-    fn change(&mut self, with: Option<With>) -> Result<Box<Query>> {
-        let body = match self.peek() {
-            "insert" => SetExpr::Insert,
-            "update" => SetExpr::Update,
-            "merge" => SetExpr::Merge,
-            _ => SetExpr::Delete,
+    pub(super) fn write(&mut self) -> Result<Box<Write>> {
+        let write = match self.peek() {
+            "insert" => self.insert(),
+            "update" => self.update(),
+            "merge" => self.merge(),
+            _ => self.delete(),
         };
-        Ok(query_of(with, Box::new(body(self.preparable()?))))
+        write.map(Box::new)
     }
 
-    fn insert(&mut self) -> Result<Statement> {
-        let insert_token = AttachedToken(self.parser.next_token());
-        self.expect("into")?;
-        let table = TableObject::TableName(self.qualified_name()?);
-        let table_alias =
-            self.behind("as", Self::name)?.map(|alias| TableAliasWithoutColumns { explicit: true, alias });
+    fn insert(&mut self) -> Result<Write> {
+        self.expect("insert into")?;
+        let table = self.qualified_name()?;
+        let alias = self.behind("as", Self::name)?;
+
         let has_columns = !matches!(self.peek_nth(1), "select" | "with" | "table" | "(") && !self.at("( values (");
-        let columns = if has_columns { self.optional_tuple(Self::assigned_column)? } else { Vec::new() };
-        let is_overriding = self.overriding(&insert_token)?;
-        let source = match columns.is_empty() && !is_overriding && self.take("default") {
-            true => self.expect("values").map(|()| None)?,
-            false => Some(self.query()?),
-        };
-        Ok(Statement::Insert(Insert {
-            on: self.behind("on", |grammar| grammar.on_conflict(&insert_token))?.map(OnInsert::OnConflict),
-            returning: self.returning()?,
-            insert_token,
-            table,
-            table_alias,
-            columns,
-            source,
-            into: true,
-            optimizer_hints: Vec::new(),
-            or: None,
-            ignore: false,
-            overwrite: false,
-            assignments: Vec::new(),
-            partitioned: None,
-            after_columns: Vec::new(),
-            has_table_keyword: false,
-            output: None,
-            replace_into: false,
-            priority: None,
-            insert_alias: None,
-            settings: None,
-            format_clause: None,
-            multi_table_insert_type: None,
-            multi_table_into_clauses: Vec::new(),
-            multi_table_when_clauses: Vec::new(),
-            multi_table_else_clause: None,
-        }))
+        let columns = self.insert_columns(has_columns)?;
+        let source = if self.default_values(&columns)? { None } else { Some(self.query()?) };
+        let on_conflict = self.behind("on", Self::on_conflict)?;
+
+        let command = Command::Insert(Insert { columns, source, on_conflict });
+        Ok(Write { table, alias, command, returning: self.returning()? })
     }
 
-    /// `[OVERRIDING SYSTEM VALUE]`, which belongs to this word INSERT; whether it was there.
-    pub(super) fn overriding(&mut self, insert: &AttachedToken) -> Result<bool> {
+    /// `[(column, …)] [OVERRIDING SYSTEM VALUE]`.
+    pub(super) fn insert_columns(&mut self, has_columns: bool) -> Result<InsertColumns> {
+        let targets = if has_columns { self.optional_tuple(Self::target_column)? } else { Vec::new() };
         self.refuse("overriding user value", "OVERRIDING USER VALUE")?;
-        let is_there = self.behind("overriding", |grammar| grammar.expect("system value"))?.is_some();
-        self.dialect.annotations.borrow_mut().overriding.extend(is_there.then_some(insert.0.span.start));
-        Ok(is_there)
+        let overriding = self.behind("overriding", |grammar| grammar.expect("system value"))?;
+        Ok(InsertColumns { targets, overrides_system_value: overriding.is_some() })
+    }
+
+    /// `[DEFAULT VALUES]`, which allows neither a column list nor OVERRIDING.
+    pub(super) fn default_values(&mut self, columns: &InsertColumns) -> Result<bool> {
+        let is_default = columns.targets.is_empty() && !columns.overrides_system_value && self.take("default");
+        if is_default {
+            self.expect("values")?;
+        }
+        Ok(is_default)
     }
 
     /// `CONFLICT [(element, …) [WHERE …] | ON CONSTRAINT name] DO {NOTHING | UPDATE SET … [WHERE …]}`.
-    fn on_conflict(&mut self, insert: &AttachedToken) -> Result<OnConflict> {
+    fn on_conflict(&mut self) -> Result<Box<OnConflict>> {
         self.expect("conflict")?;
-        let conflict_target = if self.take("on") {
+        let target = if self.take("on") {
             self.expect("constraint")?;
-            Some(ConflictTarget::OnConstraint(vec![self.name()?].into()))
+            Some(ConflictTarget::Constraint(self.name()?))
         } else if self.at("(") {
-            let (mut columns, mut inference) = (Vec::new(), Inference::default());
-            for element in self.tuple(Self::conflict_element)? {
-                match element {
-                    Expr::Identifier(name) => columns.push(name),
-                    other => inference.expressions.push(other),
-                }
-            }
-            inference.predicate = self.behind("where", Self::expression)?;
-            inference.expressions.iter().chain(&inference.predicate).try_for_each(check_kept)?;
-            self.dialect.annotations.borrow_mut().inferences.insert(insert.0.span.start, inference);
-            Some(ConflictTarget::Columns(columns))
+            let elements = self.tuple(Self::conflict_element)?;
+            Some(ConflictTarget::Index { elements, predicate: self.behind("where", Self::expression)?.map(Box::new) })
         } else {
             None
         };
+
         self.expect("do")?;
         if self.take("nothing") {
-            return Ok(OnConflict { conflict_target, action: OnConflictAction::DoNothing });
+            return Ok(Box::new(OnConflict { target, update: None }));
         }
+
         self.expect("update set")?;
-        let (assignments, selection) = (self.list(Self::assignment)?, self.behind("where", Self::expression)?);
-        Ok(OnConflict { conflict_target, action: OnConflictAction::DoUpdate(DoUpdate { assignments, selection }) })
+        let assignments = self.list(Self::assignment)?;
+        let condition = self.behind("where", Self::expression)?;
+        Ok(Box::new(OnConflict { target, update: Some(ConflictUpdate { assignments, condition }) }))
     }
 
     fn conflict_element(&mut self) -> Result<Expr> {
@@ -141,80 +113,58 @@ impl Grammar<'_, '_> {
         }
     }
 
-    fn update(&mut self) -> Result<Statement> {
+    fn update(&mut self) -> Result<Write> {
         self.advance();
-        let table = self.changed_table()?;
+        let (table, alias) = self.target_table()?;
         self.expect("set")?;
-        Ok(Statement::Update(Update {
-            assignments: self.list(Self::assignment)?,
-            from: self.behind("from", Self::sources)?.map(UpdateTableFromKind::AfterSet),
-            selection: self.changed_rows()?,
-            returning: self.returning()?,
-            table,
-            update_token: AttachedToken::empty(),
-            optimizer_hints: Vec::new(),
-            output: None,
-            or: None,
-            order_by: Vec::new(),
-            limit: None,
-        }))
+        let command = Command::Update(self.list(Self::assignment)?, self.row_selection("from")?);
+        Ok(Write { table, alias, command, returning: self.returning()? })
     }
 
-    fn delete(&mut self) -> Result<Statement> {
+    fn delete(&mut self) -> Result<Write> {
         self.expect("delete from")?;
-        Ok(Statement::Delete(Delete {
-            from: FromTable::WithFromKeyword(vec![self.changed_table()?]),
-            using: self.behind("using", Self::sources)?,
-            selection: self.changed_rows()?,
-            returning: self.returning()?,
-            delete_token: AttachedToken::empty(),
-            optimizer_hints: Vec::new(),
-            tables: Vec::new(),
-            output: None,
-            order_by: Vec::new(),
-            limit: None,
-        }))
+        let (table, alias) = self.target_table()?;
+        let command = Command::Delete(self.row_selection("using")?);
+        Ok(Write { table, alias, command, returning: self.returning()? })
     }
 
-    /// `table [[AS] name]`. SET is no name here, though it is not reserved.
-    pub(super) fn changed_table(&mut self) -> Result<TableWithJoins> {
+    /// `table [[AS] alias]`. SET cannot be the alias, although it is not reserved.
+    pub(super) fn target_table(&mut self) -> Result<(ObjectName, Option<Ident>)> {
         let name = self.table_name()?;
         self.as_of()?;
-        let other_name = if self.at("set") { None } else { self.alias_name()? };
+        let alias = if self.at("set") { None } else { self.alias_name()? };
         self.as_of()?;
-        Ok(TableWithJoins {
-            relation: table(name, other_name.map(|name| alias(true, name, Vec::new()))),
-            joins: Vec::new(),
-        })
+        Ok((name, alias))
     }
 
-    fn changed_rows(&mut self) -> Result<Option<Expr>> {
-        if self.take("where current of") {
-            let value = Box::new(Expr::Identifier(self.name()?));
-            return Ok(Some(Expr::Prefixed { prefix: CURRENT_OF.into(), value }));
-        }
-        self.behind("where", Self::expression)
+    fn row_selection(&mut self, keyword: &str) -> Result<RowSelection> {
+        let from = self.behind(keyword, Self::sources)?.unwrap_or_default();
+        let cursor = self.behind("where current of", Self::name)?;
+        let condition = if cursor.is_some() { None } else { self.behind("where", Self::expression)?.map(Box::new) };
+        Ok(RowSelection { from, condition, cursor })
     }
 
     /// `column = value`, or `(column, …) = row`.
     pub(super) fn assignment(&mut self) -> Result<Assignment> {
-        let target = match self.at("(") {
-            true => AssignmentTarget::Tuple(self.tuple(Self::assigned_column)?),
-            false => AssignmentTarget::ColumnName(self.assigned_column()?),
-        };
+        let is_row = self.at("(");
+        let targets = if is_row { self.tuple(Self::target_column)? } else { vec![self.target_column()?] };
         self.expect("=")?;
-        Ok(Assignment { target, value: self.expression()? })
+        Ok(Assignment { targets, is_row, value: self.expression()? })
     }
 
-    /// A column that gets a value, or a field or an element of one: see [`crate::subscripted_target`].
-    pub(super) fn assigned_column(&mut self) -> Result<ObjectName> {
-        let mut name = self.qualified_name()?;
-        if self.at("[") {
-            let subscripted = self.accesses(Expr::Identifier("element".into()), Vec::new())?;
-            let args = vec![FunctionArg::Unnamed(FunctionArgExpr::Expr(subscripted))];
-            name.0.push(ObjectNamePart::Function(ObjectNamePartFunction { name: "subscripts".into(), args }));
+    fn target_column(&mut self) -> Result<TargetColumn> {
+        let mut target = TargetColumn { name: self.name()?, fields: Vec::new(), subscripts: Vec::new() };
+        while self.take(".") {
+            target.fields.push(self.label()?);
         }
-        Ok(name)
+
+        while matches!(self.peek(), "[" | ".") {
+            target.subscripts.push(match self.take(".") {
+                true => AccessExpr::Dot(Expr::Identifier(self.label()?)),
+                false => AccessExpr::Subscript(self.subscript()?),
+            });
+        }
+        Ok(target)
     }
 
     fn returning(&mut self) -> Result<Option<Vec<SelectItem>>> {

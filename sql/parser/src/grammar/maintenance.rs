@@ -72,7 +72,7 @@ impl Grammar<'_, '_> {
     }
 
     fn reindex(&mut self) -> Result<StatementKind> {
-        self.maintenance_options("REINDEX", &["concurrently", "tablespace", "verbose"])?;
+        let options = self.maintenance_options("REINDEX", &["concurrently", "tablespace", "verbose"])?;
         let kind = self.one_of([
             ("index", Some(ObjectType::Index)),
             ("table", Some(ObjectType::Table)),
@@ -80,7 +80,7 @@ impl Grammar<'_, '_> {
             ("database", Some(ObjectType::Database)),
             ("system", None),
         ])?;
-        self.take("concurrently");
+        let concurrently = self.take("concurrently") || options.iter().flatten().any(|option| option == "concurrently");
 
         let Some(kind) = kind else {
             let objects = vec![Maintained::Database(self.name()?)];
@@ -90,7 +90,7 @@ impl Grammar<'_, '_> {
             ObjectType::Index | ObjectType::Table => self.qualified_name()?,
             _ => vec![self.name()?].into(),
         };
-        Ok(StatementKind::Table(Box::new(TableStatement::Reindex { kind, name })))
+        Ok(StatementKind::Table(Box::new(TableStatement::Reindex { kind, concurrently, name })))
     }
 
     /// `[table [USING index]]`, or `index ON table`.

@@ -6,7 +6,7 @@
 //! ```
 
 use sql_context::names::is_bare_label;
-use sql_error::SqlError;
+use sql_error::{SqlError, code};
 use sqlparser::ast::helpers::attached_token::AttachedToken;
 use sqlparser::ast::{
     AccessExpr, Cte, CteAsMaterialized, Distinct, Expr, Fetch, GroupByExpr, Ident, LimitClause, LockClause, LockType,
@@ -18,6 +18,7 @@ use sqlparser::ast::{
 use super::from::{alias, table};
 use super::{Grammar, Result};
 use crate::annotations::{Cycle, Search, Traversal};
+use crate::dml::{self, WithItem};
 use crate::lexer::END;
 
 impl Grammar<'_, '_> {
@@ -34,7 +35,7 @@ impl Grammar<'_, '_> {
     /// A whole query.
     pub(super) fn query(&mut self) -> Result<Box<Query>> {
         self.nested(|grammar| {
-            let with = grammar.with()?;
+            let with = Self::read_only_with(grammar.with_items()?)?;
             grammar.query_behind(with)
         })
     }
@@ -115,24 +116,56 @@ impl Grammar<'_, '_> {
     }
 
     /// `[WITH [RECURSIVE] name [(columns)] AS [[NOT] MATERIALIZED] (statement), …]`.
-    pub(super) fn with(&mut self) -> Result<Option<With>> {
-        self.behind("with", |grammar| {
-            let recursive = !matches!(grammar.peek_nth(1), "as" | "(") && grammar.take("recursive");
-            Ok(With { with_token: AttachedToken::empty(), recursive, cte_tables: grammar.list(Self::named_query)? })
-        })
+    pub(super) fn with_items(&mut self) -> Result<dml::With> {
+        if !self.take("with") {
+            return Ok(dml::With::default());
+        }
+        let is_recursive = !matches!(self.peek_nth(1), "as" | "(") && self.take("recursive");
+        Ok(dml::With { is_recursive, items: self.list(Self::with_item)? })
     }
 
-    fn named_query(&mut self) -> Result<Cte> {
+    /// The WITH clause of a subquery or of a read-only statement.
+    pub(super) fn read_only_with(with: dml::With) -> Result<Option<With>> {
+        let query = |item| match item {
+            WithItem::Query(cte) => Ok(*cte),
+            WithItem::Write { .. } => Err(SqlError::new(
+                code::FEATURE_NOT_SUPPORTED,
+                "WITH clause containing a data-modifying statement must be at the top level",
+            )),
+        };
+        let cte_tables = with.items.into_iter().map(query).collect::<Result<Vec<_>>>()?;
+        let recursive = with.is_recursive;
+        Ok((!cte_tables.is_empty()).then(|| With { with_token: AttachedToken::empty(), recursive, cte_tables }))
+    }
+
+    fn with_item(&mut self) -> Result<WithItem> {
         use CteAsMaterialized::{Materialized, NotMaterialized};
         let alias = alias(false, self.name()?, self.optional_tuple(Self::name)?);
         self.expect("as")?;
         let materialized = self.choose([("materialized", Materialized), ("not materialized", NotMaterialized)]);
-        let query = self.parenthesized(Self::query_or_change)?;
+        let location = alias.name.span.start;
+
+        self.expect("(")?;
+        let item = self.nested(|grammar| {
+            let with = Self::read_only_with(grammar.with_items()?)?;
+            if grammar.at_write() {
+                return Ok(WithItem::Write {
+                    alias: Box::new(alias),
+                    with: with.map(Box::new),
+                    write: grammar.write()?,
+                });
+            }
+            let query = grammar.query_behind(with)?;
+            let closing_paren_token = AttachedToken::empty();
+            Ok(WithItem::Query(Box::new(Cte { alias, query, from: None, materialized, closing_paren_token })))
+        })?;
+        self.expect(")")?;
+
         let (search, cycle) = (self.behind("search", Self::search)?, self.behind("cycle", Self::cycle)?);
         if search.is_some() || cycle.is_some() {
-            self.dialect.annotations.borrow_mut().traversals.insert(alias.name.span.start, Traversal { search, cycle });
+            self.dialect.annotations.borrow_mut().traversals.insert(location, Traversal { search, cycle });
         }
-        Ok(Cte { alias, query, from: None, materialized, closing_paren_token: AttachedToken::empty() })
+        Ok(item)
     }
 
     fn search(&mut self) -> Result<Search> {

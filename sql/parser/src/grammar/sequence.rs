@@ -1,27 +1,23 @@
 //! CREATE SEQUENCE and ALTER SEQUENCE, and the identities of columns. Each rule for CREATE or ALTER begins behind that word.
 
 use sql_error::SqlError;
-use sqlparser::ast::{Expr, GeneratedAs, SequenceOptions, Statement, Value};
+use sqlparser::ast::{Expr, GeneratedAs, SequenceOptions, Value};
 
 use super::{Grammar, Result};
+use crate::ddl::CreateSequence;
 use crate::lexer::NUMBER;
-use crate::{IdentityChange, ObjectStatement, SequenceChange, SequenceClauses, StatementKind};
+use crate::{IdentityChange, ObjectStatement, SequenceChange, SequenceClauses, StatementKind, TableStatement};
 
 /// The words that the clauses about a sequence's values begin with.
 const OPTIONS: [&str; 6] = ["cache", "cycle", "increment", "maxvalue", "minvalue", "start"];
 
 impl Grammar<'_, '_> {
     /// `SEQUENCE [IF NOT EXISTS] name [clause …]`.
-    pub(super) fn create_sequence(&mut self, temporary: bool) -> Result<Statement> {
+    pub(super) fn create_sequence(&mut self, temporary: bool) -> Result<StatementKind> {
         self.advance();
         let (if_not_exists, name) = (self.if_not_exists()?, self.qualified_name()?);
         let clauses = self.sequence_clauses(&["as", "owned", "restart"])?;
-        if let Some(own) = name.0.last().and_then(|part| part.as_ident()) {
-            self.dialect.annotations.borrow_mut().sequences.insert(own.span.start, clauses.clone());
-        }
-
-        let SequenceClauses { data_type, options: sequence_options, owned_by, .. } = clauses;
-        Ok(Statement::CreateSequence { temporary, if_not_exists, name, data_type, sequence_options, owned_by })
+        Ok(TableStatement::CreateSequence(Box::new(CreateSequence { temporary, if_not_exists, name, clauses })).into())
     }
 
     /// `SEQUENCE [IF EXISTS] name {clause … | RENAME TO name | SET SCHEMA name | OWNER TO role}`.

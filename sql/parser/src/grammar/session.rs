@@ -2,33 +2,28 @@
 
 use sql_error::{SqlError, code};
 use sqlparser::ast::{
-    ContextModifier, DescribeAlias, Expr, Ident, Lock, LockTableMode, LockTableTarget, ObjectName, Reset,
-    ResetStatement, Set, SetSessionAuthorizationParam, SetSessionAuthorizationParamKind, Statement,
-    TransactionAccessMode, TransactionIsolationLevel, TransactionMode, UtilityOption, Value,
+    Expr, Ident, Lock, LockTableMode, LockTableTarget, ObjectName, Reset, ResetStatement, Statement, UtilityOption,
+    Value,
 };
 
 use super::{Grammar, Result};
 use crate::SettingChange;
 use crate::lexer::STRING;
+use crate::session_statement::{Execute, Explain, Explained, Set, TransactionMode};
 use crate::statement::StatementKind;
 
 impl Grammar<'_, '_> {
     /// `{BEGIN [WORK | TRANSACTION] | START TRANSACTION} [mode, …]`.
-    pub(super) fn begin(&mut self) -> Result<Statement> {
+    pub(super) fn begin(&mut self) -> Result<StatementKind> {
         let begin = self.advance() == "begin";
         if begin {
             self.noise_word()
         } else {
             self.expect("transaction")?
         }
-        Ok(Statement::StartTransaction {
+        Ok(StatementKind::Begin {
+            tag: if begin { "BEGIN" } else { "START TRANSACTION" },
             modes: self.transaction_modes()?,
-            begin,
-            transaction: None,
-            modifier: None,
-            statements: Vec::new(),
-            exception: None,
-            has_end_keyword: false,
         })
     }
 
@@ -63,26 +58,12 @@ impl Grammar<'_, '_> {
     fn transaction_modes(&mut self) -> Result<Vec<TransactionMode>> {
         let (mut modes, mut goes_on) = (Vec::new(), !self.at_end());
         while goes_on {
-            if let Some(setting) = self.mode_as_setting()? {
-                self.dialect.annotations.borrow_mut().transaction_modes.push(setting);
-            } else if !self.as_of()? {
+            if !self.as_of()? {
                 modes.push(self.transaction_mode()?);
             }
             goes_on = self.take(",") || !self.at_end();
         }
         Ok(modes)
-    }
-
-    /// `[NOT] DEFERRABLE` or `PRIORITY {LOW | NORMAL | HIGH}`, if one of them follows.
-    fn mode_as_setting(&mut self) -> Result<Option<(&'static str, &'static str)>> {
-        if self.take("priority") {
-            let priority = self.choose(["low", "normal", "high"].map(|word| (word, word)));
-            return priority.map_or_else(|| self.unexpected(), |word| Ok(Some(("transaction_priority", word))));
-        }
-        if self.take("not") {
-            return self.expect("deferrable").map(|()| Some(("transaction_deferrable", "off")));
-        }
-        Ok(self.take("deferrable").then_some(("transaction_deferrable", "on")))
     }
 
     /// What `pg_export_snapshot` answers: a timestamp, as nanoseconds with the logical part in ten decimals.
@@ -99,20 +80,27 @@ impl Grammar<'_, '_> {
     }
 
     fn transaction_mode(&mut self) -> Result<TransactionMode> {
-        use TransactionAccessMode::{ReadOnly, ReadWrite};
-        use TransactionIsolationLevel::{ReadCommitted, ReadUncommitted, RepeatableRead, Serializable};
-        let mode = if self.take("read") {
-            self.choose([("only", ReadOnly), ("write", ReadWrite)]).map(TransactionMode::AccessMode)
+        let (setting, value) = if self.take("priority") {
+            ("transaction_priority", self.one_of(["low", "normal", "high"].map(|word| (word, word)))?)
+        } else if matches!(self.peek(), "not" | "deferrable") {
+            let value = if self.take("not") { "off" } else { "on" };
+            self.expect("deferrable")?;
+            ("transaction_deferrable", value)
+        } else if self.take("read") {
+            ("transaction_read_only", self.one_of([("only", "on"), ("write", "off")])?)
         } else {
-            self.expect("isolation level")?;
-            let level = match self.choose([("read", true), ("repeatable", false)]) {
-                Some(true) => self.choose([("committed", ReadCommitted), ("uncommitted", ReadUncommitted)]),
-                Some(false) => self.choose([("read", RepeatableRead)]),
-                None => self.choose([("serializable", Serializable)]),
-            };
-            level.map(TransactionMode::IsolationLevel)
+            ("transaction_isolation", self.isolation_level()?)
         };
-        mode.map_or_else(|| self.unexpected(), Ok)
+        Ok(TransactionMode { setting, value })
+    }
+
+    fn isolation_level(&mut self) -> Result<&'static str> {
+        self.expect("isolation level")?;
+        if self.take("read") {
+            return self.one_of([("committed", "read committed"), ("uncommitted", "read uncommitted")]);
+        }
+        let level = if self.at("repeatable") { "repeatable read" } else { "serializable" };
+        self.expect(level).map(|()| level)
     }
 
     /// `{COMMIT | END | ROLLBACK | ABORT} [WORK | TRANSACTION] [AND [NO] CHAIN]`, or `ROLLBACK … TO [SAVEPOINT] name`.
@@ -148,59 +136,49 @@ impl Grammar<'_, '_> {
     }
 
     /// `PREPARE name [(type, …)] AS statement`.
-    pub(super) fn prepare(&mut self) -> Result<Statement> {
+    pub(super) fn prepare(&mut self) -> Result<StatementKind> {
         self.advance();
         let (name, data_types) = (self.name()?, self.optional_tuple(Self::data_type)?);
         self.expect("as")?;
-        let statement = Box::new(self.preparable()?);
+        let statement = self.preparable()?;
         if self.as_of()? || self.dialect.as_of.borrow().is_some() {
             return Err(SqlError::unsupported("AS OF SYSTEM TIME in PREPARE"));
         }
-        Ok(Statement::Prepare { name, data_types, statement })
+        Ok(StatementKind::Prepare { name, data_types, statement })
     }
 
     /// `EXECUTE name [(value, …)]`.
-    pub(super) fn execute(&mut self) -> Result<Statement> {
+    pub(super) fn execute(&mut self) -> Result<Execute> {
         self.advance();
-        let (name, parameters) = (self.name()?, self.optional_tuple(Self::expression)?);
-        Ok(Statement::Execute {
-            name: Some(vec![name].into()),
-            has_parentheses: !parameters.is_empty(),
-            parameters,
-            immediate: false,
-            into: Vec::new(),
-            using: Vec::new(),
-            output: false,
-            default: false,
-        })
+        Ok(Execute { name: self.name()?, arguments: self.optional_tuple(Self::expression)? })
     }
 
     /// `DEALLOCATE [PREPARE] {name | ALL}`.
-    pub(super) fn deallocate(&mut self) -> Result<Statement> {
+    pub(super) fn deallocate(&mut self) -> Result<StatementKind> {
         self.advance();
-        let is_all = self.at("all") || self.at("prepare all");
-        let prepare = is_all && self.take("prepare");
-        Ok(Statement::Deallocate { name: if is_all { self.label()? } else { self.name_behind("prepare")? }, prepare })
+        let is_all = self.take("all") || self.take("prepare all");
+        Ok(StatementKind::Deallocate { name: if is_all { None } else { Some(self.name_behind("prepare")?) } })
     }
 
     /// `EXPLAIN {[ANALYZE] [VERBOSE] | (option [value], …)} statement`.
-    pub(super) fn explain(&mut self) -> Result<Statement> {
+    pub(super) fn explain(&mut self) -> Result<StatementKind> {
         self.advance();
         let has_options = self.at("(") && !matches!(self.peek_nth(1), "select" | "with" | "values" | "table" | "(");
-        let options = has_options.then(|| self.tuple(Self::utility_option)).transpose()?;
-        let analyze = !has_options && (self.take("analyze") || self.take("analyse"));
-        let verbose = !has_options && self.take("verbose");
+        let options = if has_options {
+            self.tuple(Self::utility_option)?
+        } else {
+            let keywords =
+                [self.choose([("analyze", "analyze"), ("analyse", "analyze")]), self.choose([("verbose", "verbose")])];
+            keywords.into_iter().flatten().map(|name| UtilityOption { name: Ident::new(name), arg: None }).collect()
+        };
+
         self.refuse_any("EXPLAIN ", &["create", "declare", "refresh"])?;
-        Ok(Statement::Explain {
-            statement: Box::new(if self.at("execute") { self.execute()? } else { self.preparable()? }),
-            describe_alias: DescribeAlias::Explain,
-            analyze,
-            verbose,
-            query_plan: false,
-            estimate: false,
-            format: None,
-            options,
-        })
+        let statement = if self.at("execute") {
+            Explained::Execute(self.execute()?)
+        } else {
+            Explained::Statement(self.preparable()?)
+        };
+        Ok(StatementKind::Explain(Explain { options, statement }))
     }
 
     /// `name [value]`, as EXPLAIN and VACUUM have them.
@@ -215,11 +193,10 @@ impl Grammar<'_, '_> {
     pub(super) fn set(&mut self) -> Result<StatementKind> {
         self.advance();
         let has_scope = !self.at_assignment() && !matches!(self.peek_nth(1), "authorization" | "characteristics");
-        let scopes = [("session", ContextModifier::Session), ("local", ContextModifier::Local)];
-        let scope = if has_scope { self.choose(scopes) } else { None };
-        let assignment = |variable, values| Set::SingleAssignment { scope, hivevar: false, variable, values };
+        let is_local = has_scope && self.choose([("session", false), ("local", true)]) == Some(true);
+
         let set = match (self.peek(), self.peek_nth(1)) {
-            _ if self.at_assignment() => self.setting_and_values(assignment)?,
+            _ if self.at_assignment() => self.setting_and_values()?,
             ("transaction", _) | ("session", "characteristics") => {
                 let session = self.at("session");
                 self.expect(if session { "session characteristics as transaction" } else { "transaction" })?;
@@ -229,38 +206,30 @@ impl Grammar<'_, '_> {
                     return Ok(StatementKind::SetTransactionTime);
                 }
                 let modes = if self.at_end() { self.unexpected() } else { self.transaction_modes() }?;
-                let has_modes = !modes.is_empty() || !self.dialect.annotations.borrow().transaction_modes.is_empty();
-                if !has_modes && self.dialect.as_of.borrow().is_some() {
+                if modes.is_empty() {
                     return Ok(StatementKind::SetTransactionTime);
                 }
-                Set::SetTransaction { modes, snapshot: None, session }
+                if session { Set::SessionCharacteristics(modes) } else { Set::Transaction(modes) }
             }
             _ if self.take("time zone") => {
-                let value = if self.at("interval") { self.typed_literal()? } else { self.value_or_default()? };
-                Set::SetTimeZone { local: scope == Some(ContextModifier::Local), value }
+                let value = if self.at("interval") { Some(self.typed_literal()?) } else { self.value_or_default()? };
+                Set::TimeZone(value.map(Box::new))
             }
-            ("schema", STRING) if self.take("schema") => assignment(setting("search_path"), vec![self.option_value()?]),
+            ("schema", STRING) if self.take("schema") => {
+                Set::Setting { name: setting("search_path"), values: Some(vec![self.option_value()?]) }
+            }
             _ if self.take("names") => {
-                let value =
-                    if self.at_end() { Expr::Identifier(Ident::new("default")) } else { self.value_or_default()? };
-                assignment(setting("client_encoding"), vec![value])
+                let value = if self.at_end() { None } else { self.value_or_default()? };
+                Set::Setting { name: setting("client_encoding"), values: value.map(|value| vec![value]) }
             }
-            _ if self.take("role") => {
-                let role_name = if self.take("none") { None } else { Some(self.role()?) };
-                Set::SetRole { context_modifier: scope, role_name }
-            }
+            _ if self.take("role") => Set::Role(if self.take("none") { None } else { Some(self.role()?) }),
             _ if self.take("session authorization") => {
-                use SetSessionAuthorizationParamKind as Kind;
-                let kind = if self.take("default") { Kind::Default } else { Kind::User(self.role()?) };
-                Set::SetSessionAuthorization(SetSessionAuthorizationParam {
-                    scope: scope.unwrap_or(ContextModifier::Session),
-                    kind,
-                })
+                Set::SessionAuthorization(if self.take("default") { None } else { Some(self.role()?) })
             }
             ("xml", "option") => return Err(SqlError::unsupported("SET XML OPTION")),
-            _ => self.setting_and_values(assignment)?,
+            _ => self.setting_and_values()?,
         };
-        Ok(StatementKind::Sql(Statement::Set(set)))
+        Ok(StatementKind::Set { set, is_local })
     }
 
     /// Whether the next word is the name of a setting, whatever else it may be.
@@ -269,15 +238,18 @@ impl Grammar<'_, '_> {
     }
 
     /// `name {= | TO} {value, … | DEFAULT}`.
-    fn setting_and_values(&mut self, make: impl FnOnce(ObjectName, Vec<Expr>) -> Set) -> Result<Set> {
+    fn setting_and_values(&mut self) -> Result<Set> {
         let name = self.qualified_name()?;
         self.refuse("from current", "SET … FROM CURRENT")?;
         self.expect(if self.at("to") { "to" } else { "=" })?;
-        Ok(make(name, if self.at("default") { vec![self.value_or_default()?] } else { self.list(Self::option_value)? }))
+        Ok(Set::Setting {
+            name,
+            values: if self.take("default") { None } else { Some(self.list(Self::option_value)?) },
+        })
     }
 
-    fn value_or_default(&mut self) -> Result<Expr> {
-        if self.at("default") { self.label().map(Expr::Identifier) } else { self.option_value() }
+    fn value_or_default(&mut self) -> Result<Option<Expr>> {
+        if self.take("default") { Ok(None) } else { self.option_value().map(Some) }
     }
 
     /// SET or RESET, where it is kept with an object.

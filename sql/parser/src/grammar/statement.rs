@@ -70,15 +70,15 @@ impl Grammar<'_, '_> {
             ("drop", _) => return self.drop(),
             ("refresh", _) => return self.refresh(),
             ("truncate", _) => self.truncate(),
-            ("copy", _) => self.copy(),
-            ("begin" | "start", _) => self.begin(),
+            ("copy", _) => return self.copy().map(StatementKind::Copy),
+            ("begin" | "start", _) => return self.begin(),
             ("commit" | "end" | "rollback" | "abort", _) => self.end_of_transaction(),
             ("savepoint" | "release", _) => self.savepoint(),
             ("declare" | "fetch" | "move" | "close", _) => return self.cursor_statement(),
-            ("prepare", _) => self.prepare(),
-            ("execute", _) => self.execute(),
-            ("deallocate", _) => self.deallocate(),
-            ("explain", _) => self.explain(),
+            ("prepare", _) => return self.prepare(),
+            ("execute", _) => return self.execute().map(StatementKind::Execute),
+            ("deallocate", _) => return self.deallocate(),
+            ("explain", _) => return self.explain(),
             ("discard", _) => self.expect("discard").and_then(|()| self.by_sqlparser(Parser::parse_discard)),
             ("set" | "reset", "cluster") if self.peek_nth(2) == "setting" => return self.set_cluster_setting(),
             ("set", "constraints") if !matches!(self.peek_nth(2), "=" | "to" | ".") => return self.set_constraints(),
@@ -104,30 +104,27 @@ impl Grammar<'_, '_> {
         let is_temporary = self.take("temporary") || self.take("temp");
         // What is unlogged may be lost in a crash, which is not promised to happen.
         let is_unlogged = !has_scope && !is_temporary && self.take("unlogged");
-        let tree = match self.peek() {
+        match self.peek() {
             _ if has_scope && !is_temporary => self.unexpected(),
-            "view" if !is_unlogged => return self.create_view(or_replace, is_temporary),
-            "function" | "procedure" if !is_temporary && !is_unlogged => {
-                return self.create_routine(or_replace).map(routine);
-            }
-            "trigger" if !is_temporary && !is_unlogged => return self.create_trigger(or_replace).map(routine),
-            _ if or_replace => return self.absent_object("CREATE "),
-            "table" => return self.create_table(is_temporary, is_unlogged),
+            "view" if !is_unlogged => self.create_view(or_replace, is_temporary),
+            "function" | "procedure" if !is_temporary && !is_unlogged => self.create_routine(or_replace).map(routine),
+            "trigger" if !is_temporary && !is_unlogged => self.create_trigger(or_replace).map(routine),
+            _ if or_replace => self.absent_object("CREATE "),
+            "table" => self.create_table(is_temporary, is_unlogged),
             "sequence" => self.create_sequence(is_temporary),
-            _ if is_temporary => return self.absent_object("CREATE TEMPORARY "),
-            _ if is_unlogged => return self.absent_object("CREATE UNLOGGED "),
-            "materialized" => return self.create_materialized_view(),
+            _ if is_temporary => self.absent_object("CREATE TEMPORARY "),
+            _ if is_unlogged => self.absent_object("CREATE UNLOGGED "),
+            "materialized" => self.create_materialized_view(),
             "index" | "unique" => self.create_index(),
-            "schema" => return self.create_schema(),
-            "database" => return self.create_database(),
-            "type" | "domain" => return self.create_type(),
-            "role" | "user" | "group" if !self.at("user mapping") => return self.create_role().map(access),
-            "statistics" => return self.create_statistics().map(statistics),
-            "policy" => return self.create_policy().map(access),
-            "extension" => return self.create_extension().map(routine),
-            _ => return self.absent_object("CREATE "),
-        };
-        tree.map(StatementKind::Sql)
+            "schema" => self.create_schema(),
+            "database" => self.create_database(),
+            "type" | "domain" => self.create_type(),
+            "role" | "user" | "group" if !self.at("user mapping") => self.create_role().map(access),
+            "statistics" => self.create_statistics().map(statistics),
+            "policy" => self.create_policy().map(access),
+            "extension" => self.create_extension().map(routine),
+            _ => self.absent_object("CREATE "),
+        }
     }
 
     fn alter(&mut self) -> Result<StatementKind> {
@@ -159,7 +156,7 @@ impl Grammar<'_, '_> {
     fn drop(&mut self) -> Result<StatementKind> {
         self.advance();
         match self.dropped_kind() {
-            Some(kind) => self.drop_objects(kind).map(StatementKind::Sql),
+            Some(kind) => self.drop_objects(kind),
             None => match self.peek() {
                 "database" => self.drop_database().map(object),
                 "type" | "domain" => self.drop_types(),

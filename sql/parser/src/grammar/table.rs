@@ -2,12 +2,12 @@
 
 use sql_error::SqlError;
 use sqlparser::ast::{
-    AlterColumnOperation, AlterTableOperation as Operation, ColumnDef, ColumnOption, ColumnOptionDef,
-    DeferrableInitial, GeneratedAs, GeneratedExpressionMode, Ident, IndexColumn, ObjectName, ObjectType, OnCommit,
-    Owner, RenameTableNameKind, ReplicaIdentity, SqlOption, TablespaceOption,
+    AlterColumnOperation, AlterTableOperation as Operation, DeferrableInitial, GeneratedAs, Ident, IndexColumn,
+    ObjectName, ObjectType, OnCommit, Owner, RenameTableNameKind, ReplicaIdentity, SqlOption, TablespaceOption,
 };
 
 use super::{Grammar, Result};
+use crate::ddl::{ColumnDef, ColumnOption, ColumnOptionDef};
 use crate::statement::StatementKind;
 use crate::table_statement::{NewRelation, TableChange, TableElement, TableStatement, TuningChange};
 
@@ -125,15 +125,13 @@ impl Grammar<'_, '_> {
     }
 
     pub(super) fn column_option(&mut self, column: &Ident) -> Result<Option<ColumnOption>> {
-        // A key has its one column as if that were named where the key is.
-        let span = self.parser.peek_token_ref().span;
-        let own_column = |_: &mut Self| Ok(vec![IndexColumn::from(Ident { span, ..column.clone() })]);
+        let own_column = |_: &mut Self| Ok(vec![IndexColumn::from(column.clone())]);
         Ok(Some(match self.peek() {
-            "primary" => ColumnOption::PrimaryKey(self.primary_key(None, own_column)?),
-            "unique" => ColumnOption::Unique(self.unique(None, own_column)?),
+            "primary" => ColumnOption::PrimaryKey(self.key(None, own_column)?),
+            "unique" => ColumnOption::Unique(self.key(None, own_column)?),
             "check" => ColumnOption::Check(self.check_constraint(None)?),
             "references" => ColumnOption::ForeignKey(self.references(None, vec![column.clone()])?),
-            "generated" => self.generated(column)?,
+            "generated" => self.generated()?,
             "not" => self.expect("not null").map(|()| ColumnOption::NotNull)?,
             _ if self.take("null") => ColumnOption::Null,
             _ if self.take("default") => ColumnOption::Default(self.restricted_expression()?),
@@ -143,7 +141,7 @@ impl Grammar<'_, '_> {
     }
 
     /// `GENERATED {ALWAYS | BY DEFAULT} AS IDENTITY [(clause …)]`, or `GENERATED ALWAYS AS (expression) STORED`.
-    fn generated(&mut self, column: &Ident) -> Result<ColumnOption> {
+    fn generated(&mut self) -> Result<ColumnOption> {
         self.advance();
         let generated_as = self.generated_when()?;
         if self.at("as (") {
@@ -151,26 +149,10 @@ impl Grammar<'_, '_> {
                 return Err(SqlError::syntax("for a generated column, GENERATED ALWAYS must be specified"));
             }
             self.advance();
-            let generation_expr = Some(self.parenthesized(Self::expression)?);
-            self.expect("stored")?;
-            return Ok(ColumnOption::Generated {
-                generated_as: GeneratedAs::ExpStored,
-                sequence_options: None,
-                generation_expr,
-                generation_expr_mode: Some(GeneratedExpressionMode::Stored),
-                generated_keyword: true,
-            });
+            let expr = self.parenthesized(Self::expression)?;
+            return self.expect("stored").map(|()| ColumnOption::Generated(expr));
         }
-
-        let clauses = self.identity()?;
-        self.dialect.annotations.borrow_mut().sequences.insert(column.span.start, clauses);
-        Ok(ColumnOption::Generated {
-            generated_as,
-            sequence_options: None,
-            generation_expr: None,
-            generation_expr_mode: None,
-            generated_keyword: true,
-        })
+        Ok(ColumnOption::Identity(generated_as, Box::new(self.identity()?)))
     }
 
     /// `TABLE [IF EXISTS] table {change, … | RENAME …}`, or what Meridian can do with a table's ranges.
@@ -273,17 +255,13 @@ impl Grammar<'_, '_> {
             return Ok(match self.table_constraint()? {
                 TableElement::Exclusion(exclusion) => TableChange::AddExclusion(exclusion),
                 TableElement::Constraint(constraint) => {
-                    TableChange::Sql(Operation::AddConstraint { constraint, not_valid: self.take("not valid") })
+                    TableChange::AddConstraint { constraint, not_valid: self.take("not valid") }
                 }
                 _ => unreachable!("it is a constraint"),
             });
         }
-        Ok(TableChange::Sql(Operation::AddColumn {
-            column_keyword: self.take("column"),
-            if_not_exists: self.if_not_exists()?,
-            column_def: self.column_definition()?,
-            column_position: None,
-        }))
+        self.take("column");
+        Ok(TableChange::AddColumn { if_not_exists: self.if_not_exists()?, column_def: self.column_definition()? })
     }
 
     fn renaming(&mut self) -> Result<Operation> {

@@ -1,9 +1,10 @@
 //! CREATE, ALTER and DROP of types and domains. Each rule begins at TYPE or DOMAIN.
 
 use sql_error::SqlError;
-use sqlparser::ast::{ColumnDef, ColumnOption, ColumnOptionDef, DropBehavior};
+use sqlparser::ast::DropBehavior;
 
 use super::{Grammar, Result};
+use crate::ddl::{ColumnDef, ColumnOption, ColumnOptionDef};
 use crate::statement::StatementKind;
 use crate::type_statement::{AttributeChange, TypeChange, TypeStatement};
 

@@ -1,9 +1,10 @@
 //! What is made of a query: views, materialized views, CREATE TABLE AS and SELECT INTO.
 
 use sql_error::SqlError;
-use sqlparser::ast::{Expr, Ident, ObjectType, Query, SelectInto, SetExpr, SqlOption, Statement};
+use sqlparser::ast::{Expr, Ident, ObjectType, Query, SelectInto, SetExpr, SqlOption};
 
 use super::{Grammar, Result};
+use crate::dml::{Body, Dml, Preparable};
 use crate::statement::StatementKind;
 use crate::table_statement::{KeptQuery, NewRelation, TableStatement};
 
@@ -43,7 +44,7 @@ impl Grammar<'_, '_> {
     pub(super) fn create_table_as(&mut self, new: NewRelation) -> Result<StatementKind> {
         self.expect("as")?;
         self.refuse("execute", "CREATE TABLE AS EXECUTE")?;
-        let (query, with_data) = (self.query()?, self.with_data()?);
+        let (query, with_data) = (self.top_level_query()?, self.with_data()?);
         Ok(StatementKind::Table(Box::new(TableStatement::CreateAs { new, query, with_data })))
     }
 
@@ -96,10 +97,12 @@ impl Grammar<'_, '_> {
 }
 
 /// A statement that stands by itself. If its first SELECT has an INTO, it makes a table.
-pub(super) fn select_into(statement: Statement) -> StatementKind {
-    let Statement::Query(mut query) = statement else { return StatementKind::Sql(statement) };
-    let Some(SelectInto { temporary: is_temporary, unlogged: is_unlogged, name, .. }) = take_into(&mut query) else {
-        return StatementKind::Sql(Statement::Query(query));
+pub(super) fn select_into(mut statement: Preparable) -> StatementKind {
+    let (Preparable::Query(query) | Preparable::Dml(Dml { body: Body::Query(query), .. })) = &mut statement else {
+        return statement.into();
+    };
+    let Some(SelectInto { temporary: is_temporary, unlogged: is_unlogged, name, .. }) = take_into(query) else {
+        return statement.into();
     };
     let new = NewRelation {
         name,
@@ -110,7 +113,7 @@ pub(super) fn select_into(statement: Statement) -> StatementKind {
         on_commit: None,
         options: Vec::new(),
     };
-    StatementKind::Table(Box::new(TableStatement::CreateAs { new, query, with_data: true }))
+    StatementKind::Table(Box::new(TableStatement::CreateAs { new, query: statement, with_data: true }))
 }
 
 fn take_into(query: &mut Query) -> Option<SelectInto> {

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use sql_bind::dml::default_of;
+use sql_bind::dml::find_column;
 use sql_bind::tree::{EvalContext, Expr, Traits};
 use sql_bind::{Binder, Clause, find_collation, find_type, normalize};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{ColumnDescriptor, Descriptor, Table, TableDescriptor};
 use sql_error::{SqlError, code};
-use sql_execute::dml::clauses::find_column;
-use sql_execute::dml::rules::default_of;
+use sql_parser::ddl::ColumnDef;
 use sql_parser::{Statement, TableChange, check_kept};
 use sql_types::numeric::precision_and_scale;
 use sql_types::{Datum, PgType, Type, TypeSettings, to_text};
@@ -34,7 +35,7 @@ pub(super) async fn add_column(
     ddl: &mut Ddl<'_>,
     statement: &Statement,
     table: Arc<Table>,
-    definition: &ast::ColumnDef,
+    definition: &ColumnDef,
     if_not_exists: bool,
 ) -> Result<Arc<Table>, SqlError> {
     let name = normalize(&definition.name);
@@ -67,7 +68,7 @@ pub(super) async fn add_column(
             new
         };
     for key in &builder.foreign_keys {
-        new = add_foreign_key(ddl, statement, &new, key, false).await?;
+        new = add_foreign_key(ddl, &new, key, false).await?;
     }
     Ok(new)
 }

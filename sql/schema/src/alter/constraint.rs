@@ -8,7 +8,8 @@ use sql_catalog::{IndexColumn, Table};
 use sql_context::names::is_named;
 use sql_error::{SqlError, code};
 use sql_parser::Statement;
-use sqlparser::ast::{ConstraintCharacteristics, TableConstraint};
+use sql_parser::ddl::TableConstraint;
+use sqlparser::ast::ConstraintCharacteristics;
 
 use crate::backfill::rewrite;
 use crate::build::{check_constraint_name, table_builder};
@@ -31,7 +32,7 @@ pub(super) async fn add_constraint(
 ) -> Result<Arc<Table>, SqlError> {
     let mut builder = table_builder(ddl, table, statement);
     match constraint {
-        TableConstraint::ForeignKey(key) => add_foreign_key(ddl, statement, table, key, not_valid).await,
+        TableConstraint::ForeignKey(key) => add_foreign_key(ddl, table, key, not_valid).await,
         TableConstraint::Check(_) => {
             builder.add_constraint(constraint).await?;
             builder.verify()?;
@@ -39,10 +40,8 @@ pub(super) async fn add_constraint(
             let new = ddl.put_table(builder.table).await?;
             if not_valid { Ok(new) } else { verify_rows(ddl, &new).await.map(|()| new) }
         }
-        _ if not_valid => Err(SqlError::unsupported(format!("{constraint} NOT VALID"))),
-        TableConstraint::Unique(unique) => {
-            add_index(ddl, statement, table, IndexDefinition::of_unique(unique, &statement.annotations)?).await
-        }
+        _ if not_valid => Err(SqlError::unsupported("NOT VALID for a PRIMARY KEY or UNIQUE constraint")),
+        TableConstraint::Unique(unique) => add_index(ddl, statement, table, IndexDefinition::of_unique(unique)?).await,
         _ => {
             builder.add_constraint(constraint).await?;
             rewrite(ddl, table, builder.table, BTreeMap::new()).await

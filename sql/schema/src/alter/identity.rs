@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use sql_bind::dml::find_column;
 use sql_catalog::{Descriptor, SequenceDescriptor, Table};
 use sql_error::{SqlError, code};
-use sql_execute::dml::clauses::find_column;
 use sql_parser::{IdentityChange, Statement};
 
 use crate::build::table_builder;

@@ -2,11 +2,9 @@
 
 use sql_bind::normalize;
 use sql_catalog::Table;
+use sql_parser::ddl::{ColumnDef, ColumnOption, ForeignKeyConstraint, TableConstraint};
 use sql_parser::{IdentityChange, TableChange};
-use sqlparser::ast::{
-    AlterColumnOperation, AlterTableOperation as Operation, CheckConstraint, ColumnDef, ColumnOption,
-    ForeignKeyConstraint, TableConstraint,
-};
+use sqlparser::ast::{AlterColumnOperation, AlterTableOperation as Operation, CheckConstraint};
 
 /// The passes, in order. Within one, subcommands run as written.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,7 +26,7 @@ pub(super) fn in_execution_order(table: &Table, changes: &[TableChange]) -> Vec<
     let mut ordered = Vec::new();
     let mut added = Vec::new();
     for mut change in changes.iter().cloned() {
-        if let TableChange::Sql(Operation::AddColumn { if_not_exists, column_def, .. }) = &mut change {
+        if let TableChange::AddColumn { if_not_exists, column_def } = &mut change {
             let name = normalize(&column_def.name);
             let may_be_skipped = *if_not_exists && (table.column(&name).is_some() || added.contains(&name));
             if changes.len() > 1 && !may_be_skipped {
@@ -49,6 +47,9 @@ pub(super) fn pass_of(change: &TableChange) -> Pass {
 
     let operation = match change {
         TableChange::Sql(operation) => operation,
+        TableChange::AddColumn { .. } => return Pass::Column,
+        TableChange::AddConstraint { constraint: PrimaryKey(_) | Unique(_), .. } => return Pass::Key,
+        TableChange::AddConstraint { .. } => return Pass::Constraint,
         TableChange::AddExclusion(_) | TableChange::AddUsingIndex { .. } => return Pass::Key,
         TableChange::Identity(_, IdentityChange::Drop(_)) => return Pass::Drop,
         TableChange::Identity(_, IdentityChange::Add(..)) => return Pass::Constraint,
@@ -58,10 +59,8 @@ pub(super) fn pass_of(change: &TableChange) -> Pass {
     match operation {
         Operation::DropColumn { .. } | Operation::DropConstraint { .. } => Pass::Drop,
         Operation::AlterColumn { op: DropDefault | DropNotNull, .. } => Pass::Drop,
-        Operation::AddColumn { .. } => Pass::Column,
         Operation::AlterColumn { op: SetNotNull, .. } => Pass::NotNull,
-        Operation::AddConstraint { constraint: PrimaryKey(_) | Unique(_), .. } => Pass::Key,
-        Operation::AddConstraint { .. } | Operation::AlterColumn { op: SetDefault { .. }, .. } => Pass::Constraint,
+        Operation::AlterColumn { op: SetDefault { .. }, .. } => Pass::Constraint,
         _ => Pass::Rest,
     }
 }
@@ -79,7 +78,7 @@ fn take_constraints(column: &mut ColumnDef) -> Vec<TableChange> {
                 continue;
             }
         };
-        taken.push(TableChange::Sql(Operation::AddConstraint { constraint, not_valid: false }));
+        taken.push(TableChange::AddConstraint { constraint, not_valid: false });
     }
     taken
 }

@@ -1,10 +1,10 @@
 //! The subcommands of ALTER TABLE and ALTER INDEX that change tuning hints.
 
+use sql_bind::dml::find_column;
 use sql_bind::normalize;
 use sql_catalog::{Catalog, ColumnDescriptor, IndexDescriptor, Table, TableDescriptor};
 use sql_context::activity::Activity;
 use sql_error::{SqlError, code};
-use sql_execute::dml::clauses::find_column;
 use sql_parser::{TableChange, TuningChange};
 use sqlparser::ast::{AlterTableOperation, Ident};
 

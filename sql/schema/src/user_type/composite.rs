@@ -5,8 +5,8 @@ use sql_catalog::pg_catalog::Context;
 use sql_catalog::{ColumnDescriptor, Table, TypeDefinition};
 use sql_error::{SqlError, code};
 use sql_parser::AttributeChange;
+use sql_parser::ddl::{ColumnDef, ColumnOption};
 use sql_types::Field;
-use sqlparser::ast::{ColumnDef, ColumnOption};
 
 use super::alter::Alteration;
 use super::is_pseudo_type;

@@ -5,9 +5,10 @@ use sql_bind::{Binder, find_collation, find_type, name_parts, normalize};
 use sql_catalog::{CheckDescriptor, ColumnDescriptor, DomainDefinition, Table, TypeDefinition};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
+use sql_parser::ddl::{ColumnOption, ColumnOptionDef};
 use sql_parser::{TypeChange, check_kept};
 use sql_types::Datum;
-use sqlparser::ast::{self, ColumnOption, ColumnOptionDef, DataType, Ident, ObjectName};
+use sqlparser::ast::{self, DataType, Ident, ObjectName};
 use txn::{ReadKind, ScanRequest};
 
 use super::alter::Alteration;
@@ -191,7 +192,7 @@ fn impossible(option: &ColumnOption) -> SqlError {
         ColumnOption::Unique(_) => "unique",
         ColumnOption::PrimaryKey(_) => "primary key",
         ColumnOption::ForeignKey(_) => "foreign key",
-        other => return SqlError::unsupported(format!("{other} in a domain")),
+        _ => return SqlError::unsupported("GENERATED in a domain"),
     };
     SqlError::syntax(format!("{kind} constraints not possible for domains"))
 }

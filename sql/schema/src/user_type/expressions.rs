@@ -2,11 +2,12 @@
 //!
 //! The name of a type, a sequence or a routine is kept with its schema, so that it means the same under every search path.
 
+use sql_bind::dml::default_of;
 use sql_bind::{Binder, Clause, find_stored_type, is_built_in, name_parts};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{Acl, Descriptor, DomainDefinition, TypeDefinition, TypeDescriptor};
 use sql_error::{SqlError, code};
-use sql_execute::dml::rules::{Rules, default_of};
+use sql_execute::dml::rules::Rules;
 use sql_functions::FunctionContext;
 use sql_parser::parse_expression;
 use sqlparser::ast::{self, DataType, Expr, Ident};

@@ -8,45 +8,43 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use sql_bind::dml::{copy_condition, find_column, written_table};
 use sql_bind::{Binder, find_table, name_parts, normalize};
 use sql_catalog::{Privileges, RelationRef, Table};
 use sql_context::{CancelToken, Column, Deadline};
-use sql_error::stack::contained_async;
+use sql_error::stack::{KEPT_LEVELS_MAX, contained_async, with_room};
 use sql_error::{SqlError, code};
 use sql_execute::copy::{CopyIn, CopyOptions, CopyStream};
 use sql_execute::dml::bulk_load::BulkLoad;
-use sql_execute::dml::clauses::{find_column, written_table};
 use sql_execute::routines::Routines;
 use sql_execute::{RowStream, Running};
-use sql_parser::{Statement, select_from};
-use sqlparser::ast::{self, CopySource, CopyTarget};
+use sql_parser::dml::Preparable;
+use sql_parser::{CopySource, CopyStatement, Statement, select_from};
+use sqlparser::ast::{self, CopyTarget};
 
 use super::{Outcome, Session};
 
 impl Session {
     /// Begins a COPY.
-    pub(super) async fn copy(&mut self, statement: &Statement, sql: &ast::Statement) -> Result<Outcome, SqlError> {
-        let ast::Statement::Copy { source, to, target, options: written, .. } = sql else {
-            return Err(SqlError::internal("not COPY"));
-        };
+    pub(super) async fn copy(&mut self, statement: &Statement, copy: &CopyStatement) -> Result<Outcome, SqlError> {
+        let CopyStatement { source, is_output: to, target, options: written, condition } = copy;
         if !matches!(target, CopyTarget::Stdin | CopyTarget::Stdout) {
             return Err(SqlError::unsupported("COPY from and to files of the server"));
         }
-        let clauses = &statement.annotations.copy;
-        let options = CopyOptions::read(written, clauses, *to)?;
-        if let CopySource::Table { table_name, .. } = source {
-            self.check_copied(table_name, *to)?;
+        let options = CopyOptions::read(written, *to)?;
+        if let CopySource::Table { name, .. } = source {
+            self.check_copied(name, *to)?;
         }
         if *to {
             let (columns, rows) = self.copied_rows(statement, source).await?;
             let names: Vec<&str> = columns.iter().map(|column| &*column.name).collect();
-            let options = options.for_columns(&names, written, clauses)?;
+            let options = options.for_columns(&names, written)?;
             return Ok(Outcome::CopyOut {
                 columns: columns.len(),
                 data: CopyStream::new(rows, columns, self.view(), options),
             });
         }
-        let CopySource::Table { table_name, columns } = source else {
+        let CopySource::Table { name, columns } = source else {
             return Err(SqlError::syntax("COPY FROM needs a table"));
         };
         let running = self.running(Arc::from([]));
@@ -54,21 +52,22 @@ impl Session {
             let mut binder = Binder::new(running.functions(), "", &[]);
             let refusal =
                 |view: &str| SqlError::new(code::WRONG_OBJECT_TYPE, format!("cannot copy to view \"{view}\""));
-            (written_table(table_name, false, &mut binder, refusal)?.table().clone(), Vec::from_iter(binder.tables))
+            (written_table(name, false, &mut binder, refusal)?.table().clone(), Vec::from_iter(binder.tables))
         };
         self.use_tables(&used, &[]).await?;
         let targets = targets(&table, columns)?;
         let names: Vec<&str> = targets.iter().map(|at| &*table.columns[*at].name).collect();
-        let options = options.for_columns(&names, written, clauses)?;
+        let options = options.for_columns(&names, written)?;
         check_may_copy(&running, &table, &targets)?;
         let calls_routines =
             used.iter().filter_map(|id| running.catalog.table(*id)).any(|table| table.calls_routines());
         let may_load = !calls_routines && self.may_load(&table);
         let load = if may_load { BulkLoad::begin(&table, &running).await? } else { None };
         let running = Running { routines: calls_routines.then(Arc::default), ..self.running(Arc::from([])) };
-        CopyIn::new(running, table, targets, options, load)?
-            .only_where(clauses.condition.as_deref())
-            .map(|copy| Outcome::CopyIn(Box::new(copy)))
+        let bind =
+            |condition| copy_condition(&table, condition, Binder::of_statement(running.functions(), statement, &[]));
+        let condition = with_room(KEPT_LEVELS_MAX, || condition.as_ref().map(bind)).transpose()?;
+        Ok(Outcome::CopyIn(Box::new(CopyIn::new(running, table, targets, options, load)?.only_where(condition))))
     }
 
     /// Gives COPY FROM more data, cut anywhere.
@@ -149,12 +148,12 @@ impl Session {
     ) -> Result<(Arc<[Column]>, RowStream), SqlError> {
         let query = match source {
             CopySource::Query(query) => query.clone(),
-            CopySource::Table { table_name, columns } if columns.is_empty() => {
-                select_from(table_name.clone(), &self.copied_columns(table_name)?)
+            CopySource::Table { name, columns } if columns.is_empty() => {
+                Preparable::Query(select_from(name.clone(), &self.copied_columns(name)?))
             }
-            CopySource::Table { table_name, columns } => select_from(table_name.clone(), columns),
+            CopySource::Table { name, columns } => Preparable::Query(select_from(name.clone(), columns)),
         };
-        Box::pin(self.query_rows(&statement.inner(ast::Statement::Query(query)))).await
+        Box::pin(self.query_rows(&statement.inner(query))).await
     }
 }
 

@@ -33,7 +33,6 @@ use sql_execute::dml::foreign_key::changed_along;
 use sql_execute::{CursorPosition, KeptRows, RowStream, Running, executor};
 use sql_parser::{CursorOptions, CursorStatement, Direction, Statement, StatementKind};
 use sql_types::Datum;
-use sqlparser::ast;
 use txn::CommitOutcome;
 
 use super::plan::{CursorPlan, Planned};
@@ -94,10 +93,8 @@ impl Session {
 
     /// What the rows of a statement would consist of if it were executed now: those of FETCH and EXECUTE depend on what they name.
     pub fn columns_of(&self, prepared: &Prepared) -> Option<Arc<[Column]>> {
-        match prepared.statement.ast() {
-            Some(ast::Statement::Execute { name: Some(name), .. }) => {
-                self.prepared(&sql_schema::dotted_name(name)).ok()?.columns.clone()
-            }
+        match &**prepared.statement.kind {
+            StatementKind::Execute(execute) => self.prepared(&normalize(&execute.name)).ok()?.columns.clone(),
             _ => self
                 .fetched_by(prepared)
                 .map(|cursor| cursor.columns.clone())
@@ -265,7 +262,7 @@ impl Session {
     pub(super) async fn shield_cursors(&mut self, planned: &Planned, statement: &Statement) -> Result<(), SqlError> {
         self.take_cursors_back_to(self.open.statements);
         // EXECUTE comes here again, with the plan of what it executes.
-        if !planned.may_change_rows(statement) || matches!(statement.ast(), Some(ast::Statement::Execute { .. })) {
+        if !planned.may_change_rows(statement) || matches!(**statement.kind, StatementKind::Execute(_)) {
             return Ok(());
         }
         let Some(handle) = &self.open.handle else { return Ok(()) };

@@ -10,7 +10,7 @@ use sql_context::Column;
 use sql_context::timeouts::Deadline;
 use sql_error::stack::contained_async;
 use sql_error::{RetryScope, SqlError, code};
-use sql_execute::dml::clauses::Changed;
+use sql_execute::dml::returning::Changed;
 use sql_execute::{RowStream, Running};
 use sql_parser::{CursorStatement, Statement, StatementKind, TableStatement};
 use sql_types::Datum;
@@ -90,8 +90,9 @@ impl Session {
     ) -> Result<Outcome, SqlError> {
         match &**prepared.statement.kind {
             StatementKind::Empty => return Ok(Outcome::Empty),
+            StatementKind::Begin { tag, modes } => return self.begin_block(tag, modes),
             StatementKind::Sql(statement) => {
-                if let Some(done) = self.control(statement, &prepared.statement.annotations, options).await {
+                if let Some(done) = self.control(statement, options).await {
                     return done;
                 }
             }
@@ -162,28 +163,23 @@ impl Session {
         }
     }
 
-    /// BEGIN, COMMIT, ROLLBACK.
+    fn begin_block(&mut self, tag: &str, modes: &[sql_parser::TransactionMode]) -> Result<Outcome, SqlError> {
+        if self.open.explicit {
+            self.warning(SqlError::new(code::ACTIVE_SQL_TRANSACTION, "there is already a transaction in progress"));
+        }
+        self.set_modes(modes)?;
+        self.open.explicit = true;
+        Ok(Outcome::Command { tag: tag.to_owned() })
+    }
+
+    /// COMMIT, ROLLBACK and savepoints.
     async fn control(
         &mut self,
         statement: &ast::Statement,
-        annotations: &sql_parser::Annotations,
         options: &ExecuteOptions,
     ) -> Option<Result<Outcome, SqlError>> {
         let tag = |tag: &str| Some(Ok(Outcome::Command { tag: tag.to_owned() }));
         match statement {
-            ast::Statement::StartTransaction { modes, begin, .. } => {
-                if self.open.explicit {
-                    self.warning(SqlError::new(
-                        code::ACTIVE_SQL_TRANSACTION,
-                        "there is already a transaction in progress",
-                    ));
-                }
-                if let Err(error) = self.set_modes(modes, annotations) {
-                    return Some(Err(error));
-                }
-                self.open.explicit = true;
-                tag(if *begin { "BEGIN" } else { "START TRANSACTION" })
-            }
             ast::Statement::Commit { chain: true, .. } if !self.open.explicit => Some(no_chain("COMMIT")),
             ast::Statement::Rollback { chain: true, savepoint: None } if !self.open.explicit => {
                 Some(no_chain("ROLLBACK"))

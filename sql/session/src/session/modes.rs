@@ -3,10 +3,9 @@
 //! The default is SERIALIZABLE. What the levels do is `txn`'s business; a transaction that changes a definition is serializable from
 //! there on, whatever it has asked for.
 
-use sql_context::settings::{IsolationLevel, Modes};
+use sql_context::settings::Modes;
 use sql_error::{SqlError, code};
-use sql_parser::Annotations;
-use sqlparser::ast::{self, TransactionIsolationLevel};
+use sql_parser::TransactionMode;
 
 use super::Session;
 
@@ -17,13 +16,9 @@ impl Session {
     }
 
     /// Takes in the modes of BEGIN or SET TRANSACTION. A later default is for transactions that begin later.
-    pub(super) fn set_modes(
-        &mut self,
-        modes: &[ast::TransactionMode],
-        annotations: &Annotations,
-    ) -> Result<(), SqlError> {
+    pub(super) fn set_modes(&mut self, modes: &[TransactionMode]) -> Result<(), SqlError> {
         self.open.modes = Some(self.modes());
-        as_settings(modes, annotations).try_for_each(|(name, value)| self.set_mode(name, Some(value)).map(drop))
+        modes.iter().try_for_each(|mode| self.set_mode(mode.setting, Some(mode.value)).map(drop))
     }
 
     /// Sets a mode of the open transaction by the name of its setting, to the default for `None`. Answers whether it is such a name.
@@ -61,36 +56,10 @@ impl Session {
     }
 
     /// SET SESSION CHARACTERISTICS: for the transactions to come.
-    pub(super) fn set_default_modes(
-        &mut self,
-        modes: &[ast::TransactionMode],
-        annotations: &Annotations,
-    ) -> Result<(), SqlError> {
-        for (name, value) in as_settings(modes, annotations) {
-            self.settings.set(&format!("default_{name}"), Some(value), false, &mut self.parameter_changes)?;
+    pub(super) fn set_default_modes(&mut self, modes: &[TransactionMode]) -> Result<(), SqlError> {
+        for &TransactionMode { setting, value } in modes {
+            self.settings.set(&format!("default_{setting}"), Some(value), false, &mut self.parameter_changes)?;
         }
         Ok(())
-    }
-}
-
-/// The modes of a statement, as the names and values of their settings.
-fn as_settings(
-    modes: &[ast::TransactionMode],
-    annotations: &Annotations,
-) -> impl Iterator<Item = (&'static str, &'static str)> {
-    let of_tree = modes.iter().map(|mode| match mode {
-        ast::TransactionMode::AccessMode(ast::TransactionAccessMode::ReadOnly) => ("transaction_read_only", "on"),
-        ast::TransactionMode::AccessMode(ast::TransactionAccessMode::ReadWrite) => ("transaction_read_only", "off"),
-        ast::TransactionMode::IsolationLevel(level) => ("transaction_isolation", level_of(*level).name),
-    });
-    of_tree.chain(annotations.transaction_modes.iter().copied())
-}
-
-fn level_of(level: TransactionIsolationLevel) -> IsolationLevel {
-    match level {
-        TransactionIsolationLevel::Serializable => IsolationLevel::ALL[0],
-        TransactionIsolationLevel::RepeatableRead | TransactionIsolationLevel::Snapshot => IsolationLevel::ALL[1],
-        TransactionIsolationLevel::ReadCommitted => IsolationLevel::ALL[2],
-        TransactionIsolationLevel::ReadUncommitted => IsolationLevel::ALL[3],
     }
 }

@@ -5,6 +5,7 @@ mod demand;
 
 use std::sync::Arc;
 
+use sql_bind::dml::{BoundBody, BoundStatement, related_tables};
 use sql_bind::{Binder, ProcedureCall, Query, Variables, find_relation, find_table, name_parts};
 use sql_catalog::{LockMode, TableUse};
 use sql_context::Column;
@@ -12,13 +13,16 @@ use sql_context::interrupt::guarded;
 use sql_context::memory::Hold;
 use sql_error::SqlError;
 use sql_error::stack::{contained, with_room};
-use sql_execute::dml::foreign_key::{changed_along, related_tables};
+use sql_execute::dml::foreign_key::changed_along;
 use sql_execute::dml::modification::{Modification, WithSteps};
 use sql_functions::FunctionContext;
-use sql_parser::{CursorStatement, Statement, StatementKind, TableStatement};
-use sql_plan::QueryPlan;
+use sql_parser::dml::{Dml, Preparable};
+use sql_parser::{
+    CopySource, CopyStatement, CursorStatement, Explain, Explained, Statement, StatementKind, TableStatement,
+};
+use sql_plan::{QueryPlan, StepPlan, WritePlan};
 use sql_types::PgType;
-use sqlparser::ast::{self, SetExpr};
+use sqlparser::ast;
 
 pub(crate) use cursor::CursorPlan;
 
@@ -101,34 +105,7 @@ impl Planned {
         let plan_statement = || {
             let mut binder = Binder::of_statement(context, statement, given).with_variables(variables);
             let (mut with, mut call_targets) = (WithSteps::default(), None);
-            let planned = match &**statement.kind {
-                StatementKind::Empty => Some((Plan::Empty, None)),
-                StatementKind::Sql(ast::Statement::Call(call)) => {
-                    let call = binder.procedure_call(call)?;
-                    call_targets = Some(call.targets.clone());
-                    Some(plan_call(call, &mut binder))
-                }
-                StatementKind::Sql(tree) => plan(tree, &mut with, &mut binder)?,
-                // Its parameters are those of its query.
-                StatementKind::Table(table) if let TableStatement::CreateAs { query, .. } = &**table => {
-                    // It does not run if the table exists, so errors in its constants wait until it does.
-                    binder
-                        .where_reached(false, |binder| plan_query(query, &mut WithSteps::default(), binder))
-                        .map(|_| None)?
-                }
-                StatementKind::Cursor(CursorStatement::Declare { name, options, query }) => {
-                    Some((Plan::Cursor(Box::new(CursorPlan::bind(name, *options, query, &mut binder)?)), None))
-                }
-                StatementKind::Jobs(jobs) if let Some(query) = &jobs.ids => {
-                    plan_query(query, &mut WithSteps::default(), &mut binder).map(|_| None)?
-                }
-                StatementKind::CheckTable { table } => {
-                    let table = find_table(context.catalog, context.session, &name_parts(table)?)?;
-                    binder.tables = related_tables(context.catalog, &table, false);
-                    None
-                }
-                _ => None,
-            };
+            let planned = plan(&statement.kind, &mut with, &mut call_targets, &mut binder)?;
             let (plan, columns) = planned.unwrap_or_else(|| (Plan::Utility, super::utility::columns(statement)));
             if let Some(as_of) = &statement.as_of {
                 // For the types of its parameters.
@@ -178,7 +155,7 @@ impl Planned {
 /// Whether a plan inserts into a table of which its statement reads nothing.
 fn inserts_unread(plan: &Plan, binder: &Binder<'_>) -> bool {
     let Plan::Modify(modification) = plan else { return false };
-    matches!(&**modification, Modification::Insert(insert) if !binder.scanned.contains(&insert.table.id))
+    matches!(&**modification, Modification::Insert(_)) && !binder.scanned.contains(&modification.parts().0.id)
 }
 
 /// See [`Planned::row_modes`].
@@ -191,12 +168,11 @@ fn row_modes(changed: &[u32], binder: &Binder<'_>) -> Vec<TableUse> {
 
 /// See [`Planned::changed`].
 fn changed_tables(plan: &Plan, with: &WithSteps, statement: &Statement, context: FunctionContext<'_>) -> Vec<u32> {
-    let own = match (plan, statement.ast()) {
+    let own = match (plan, &**statement.kind) {
         (Plan::Modify(modification), _) => Some(modification.parts().0.id),
-        (_, Some(ast::Statement::Copy { to: false, source: ast::CopySource::Table { table_name, .. }, .. })) => {
+        (_, StatementKind::Copy(CopyStatement { is_output: false, source: CopySource::Table { name, .. }, .. })) => {
             // If there is none, COPY says so when it is executed.
-            let table =
-                name_parts(table_name).and_then(|parts| find_relation(context.catalog, context.session, &parts));
+            let table = name_parts(name).and_then(|parts| find_relation(context.catalog, context.session, &parts));
             table.ok().map(|table| table.id)
         }
         _ => None,
@@ -207,35 +183,54 @@ fn changed_tables(plan: &Plan, with: &WithSteps, statement: &Statement, context:
 /// A plan, and the columns that it gives.
 type Described = (Plan, Option<Arc<[Column]>>);
 
-/// Those of a statement that reads or changes rows; `None` for any other.
+/// Binds and plans a statement. Returns `None` for a utility statement, after inferring the types of its parameters.
 fn plan(
-    statement: &ast::Statement,
+    statement: &StatementKind,
     with: &mut WithSteps,
+    call_targets: &mut Option<Vec<Option<usize>>>,
     binder: &mut Binder<'_>,
 ) -> Result<Option<Described>, SqlError> {
+    Ok(match statement {
+        StatementKind::Empty => Some((Plan::Empty, None)),
+        StatementKind::Sql(ast::Statement::Query(query)) => Some(plan_query(binder.query(query)?, binder)?),
+        StatementKind::Dml(dml) => Some(plan_dml(dml, with, binder)?),
+        StatementKind::Sql(ast::Statement::Call(call)) => {
+            let call = binder.procedure_call(call)?;
+            *call_targets = Some(call.targets.clone());
+            Some(plan_call(call, binder))
+        }
+        StatementKind::Cursor(CursorStatement::Declare { name, options, query }) => {
+            Some((Plan::Cursor(Box::new(CursorPlan::bind(name, *options, query, binder)?)), None))
+        }
+        StatementKind::Explain(Explain { statement: Explained::Statement(inner), .. }) => {
+            bind_only(inner, binder).map(|()| None)?
+        }
+        StatementKind::Table(table) if let TableStatement::CreateAs { query, .. } = &**table => {
+            // It does not run if the table exists, so errors in its constants wait until it does.
+            binder.where_reached(false, |binder| bind_only(query, binder)).map(|()| None)?
+        }
+        StatementKind::Jobs(jobs) if let Some(query) = &jobs.ids => binder.query(query).map(|_| None)?,
+        StatementKind::CheckTable { table } => {
+            let FunctionContext { catalog, session } = binder.context;
+            let table = find_table(catalog, session, &name_parts(table)?)?;
+            binder.tables = related_tables(catalog, &table, false);
+            None
+        }
+        _ => None,
+    })
+}
+
+fn bind_only(statement: &Preparable, binder: &mut Binder<'_>) -> Result<(), SqlError> {
     match statement {
-        ast::Statement::Query(query) => plan_query(query, with, binder),
-        // Its parameters are those of what it explains.
-        ast::Statement::Explain { statement, .. } => plan(statement, &mut WithSteps::default(), binder).map(|_| None),
-        other => plan_modification(other, binder),
+        Preparable::Query(query) => binder.query(query).map(drop),
+        Preparable::Dml(dml) => BoundStatement::bind(dml, binder).map(drop),
     }
 }
 
-fn plan_query(
-    query: &ast::Query,
-    with: &mut WithSteps,
-    binder: &mut Binder<'_>,
-) -> Result<Option<Described>, SqlError> {
-    if let SetExpr::Insert(inner) | SetExpr::Update(inner) | SetExpr::Delete(inner) | SetExpr::Merge(inner) =
-        &*query.body
-    {
-        return binder.with_steps(query.with.as_ref(), with, |binder| plan_modification(inner, binder));
-    }
-    let Query { rel, outputs } =
-        binder.with_steps(query.with.as_ref(), with, |binder| binder.query_behind_with(query))?;
+fn plan_query(Query { rel, outputs }: Query, binder: &mut Binder<'_>) -> Result<Described, SqlError> {
     let outputs = binder.resolve_outputs(outputs)?;
     let (columns, outputs) = (binder.describe(&outputs), outputs.into_iter().map(|output| output.expr).collect());
-    Ok(Some((Plan::Rows(QueryPlan::new(rel, outputs, std::mem::take(&mut binder.columns))), Some(columns))))
+    Ok((Plan::Rows(QueryPlan::new(rel, outputs, std::mem::take(&mut binder.columns))), Some(columns)))
 }
 
 fn plan_call(ProcedureCall { query, value, .. }: ProcedureCall, binder: &mut Binder<'_>) -> Described {
@@ -245,11 +240,17 @@ fn plan_call(ProcedureCall { query, value, .. }: ProcedureCall, binder: &mut Bin
     (Plan::Rows(QueryPlan::new(query.rel, outputs, std::mem::take(&mut binder.columns))), columns)
 }
 
-fn plan_modification(statement: &ast::Statement, binder: &mut Binder<'_>) -> Result<Option<Described>, SqlError> {
-    Ok(Modification::bind(statement, binder)?.map(|modification| {
-        let columns = modification.returning().map(|returning| returning.columns.clone());
-        (Plan::Modify(Box::new(modification)), columns)
-    }))
+fn plan_dml(dml: &Dml, with: &mut WithSteps, binder: &mut Binder<'_>) -> Result<Described, SqlError> {
+    let BoundStatement { steps, unread, body } = BoundStatement::bind(dml, binder)?;
+    *with = WithSteps::new(steps.into_iter().map(|(name, step)| (name, StepPlan::new(step))), unread);
+
+    match body {
+        BoundBody::Query(query) => plan_query(*query, binder),
+        BoundBody::Write(write) => {
+            let columns = write.returning.as_ref().map(|returning| returning.columns.clone());
+            Ok((Plan::Modify(Box::new(Modification::new(WritePlan::new(*write)))), columns))
+        }
+    }
 }
 
 impl Planned {
@@ -282,6 +283,7 @@ impl Planned {
                     &**statement.kind,
                     StatementKind::SetClusterSetting { .. }
                         | StatementKind::ConfigureZone { .. }
+                        | StatementKind::Copy(CopyStatement { is_output: false, .. })
                         | StatementKind::Table(_)
                         | StatementKind::Type(_)
                         | StatementKind::CreateSchema { .. }
@@ -294,18 +296,12 @@ impl Planned {
             Plan::Utility => !matches!(
                 statement.ast(),
                 None | Some(
-                    ast::Statement::Set(_)
-                        | ast::Statement::Reset(_)
-                        | ast::Statement::Prepare { .. }
-                        | ast::Statement::Execute { .. }
-                        | ast::Statement::Deallocate { .. }
+                    ast::Statement::Reset(_)
                         | ast::Statement::Discard { .. }
-                        | ast::Statement::Explain { .. }
                         | ast::Statement::Lock(ast::Lock {
                             lock_mode: Some(AccessShare | RowShare | RowExclusive),
                             ..
                         })
-                        | ast::Statement::Copy { to: true, .. }
                 )
             ),
         };

@@ -5,11 +5,13 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use sql_context::{Column, SessionView};
 use sql_error::SqlError;
-use sql_parser::{CursorStatement, Statement, StatementKind};
+use sql_parser::dml::Preparable;
+use sql_parser::{CopySource, CursorStatement, Statement, StatementKind};
 use sql_types::{Datum, PgType, decode_binary, encode_binary};
 use sqlparser::ast;
 
 use super::plan::{Plan, Planned};
+use super::utility::explain;
 
 /// A prepared statement. It can be executed any number of times, in any transaction of its session; when the catalog has
 /// moved since, it is planned anew on the way.
@@ -97,23 +99,22 @@ impl Planned {
             _ if self.calls_routines => true,
             Plan::Empty | Plan::Rows(_) | Plan::Cursor(_) => !self.with.is_empty(),
             Plan::Modify(_) => true,
-            Plan::Utility if matches!(**statement.kind, StatementKind::Table(_)) => true,
-            Plan::Utility => statement.ast().is_some_and(|statement| {
-                !matches!(
+            Plan::Utility => match &**statement.kind {
+                StatementKind::Table(_) | StatementKind::Execute(_) => true,
+                StatementKind::Copy(copy) => {
+                    !copy.is_output || matches!(copy.source, CopySource::Query(Preparable::Dml(_)))
+                }
+                StatementKind::Explain(explain) => explain::options(explain).is_ok_and(|options| options.analyze),
+                StatementKind::Sql(statement) => !matches!(
                     statement,
-                    ast::Statement::StartTransaction { .. }
-                        | ast::Statement::Commit { .. }
+                    ast::Statement::Commit { .. }
                         | ast::Statement::Rollback { .. }
                         | ast::Statement::Savepoint { .. }
                         | ast::Statement::ReleaseSavepoint { .. }
-                        | ast::Statement::Set(_)
                         | ast::Statement::Reset(_)
-                        | ast::Statement::Prepare { .. }
-                        | ast::Statement::Deallocate { .. }
-                        | ast::Statement::Explain { analyze: false, .. }
-                        | ast::Statement::Copy { to: true, .. }
-                )
-            }),
+                ),
+                _ => false,
+            },
         }
     }
 }

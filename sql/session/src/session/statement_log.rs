@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use sql_context::SessionBase;
-use sql_parser::{AccessStatement, ObjectStatement, Statement, StatementKind};
+use sql_parser::dml::Preparable;
+use sql_parser::{AccessStatement, Explain, Explained, ObjectStatement, Statement, StatementKind};
 use sqlparser::ast;
 use tokio::time::Instant;
 
 use super::plan::Plan;
 use super::{Prepared, Session};
-use sql_schema::dotted_name;
 
 /// A running statement, whose duration is logged when this is dropped.
 pub(super) struct TimedStatement {
@@ -72,30 +72,17 @@ fn is_ddl(prepared: &Prepared) -> bool {
     let planned = prepared.planned.load();
     matches!(planned.plan, Plan::Utility)
         && planned.writes(&prepared.statement).is_some()
-        && prepared.statement.ast().is_none_or(|tree| {
-            matches!(
-                tree,
-                ast::Statement::CreateIndex(_) | ast::Statement::CreateSequence { .. } | ast::Statement::Drop { .. }
-            )
-        })
+        && !matches!(**prepared.statement.kind, StatementKind::Copy(_) | StatementKind::Sql(_))
 }
 
 fn modifies(session: &Session, prepared: &Prepared) -> bool {
-    let tree = match prepared.statement.ast() {
-        Some(ast::Statement::Explain { statement, .. }) => Some(&**statement),
-        tree => tree,
-    };
-    match tree {
-        Some(
-            ast::Statement::Insert(_)
-            | ast::Statement::Update(_)
-            | ast::Statement::Delete(_)
-            | ast::Statement::Merge(_)
-            | ast::Statement::Truncate(_),
-        ) => true,
-        Some(ast::Statement::Execute { name: Some(name), .. }) => {
-            session.prepared(&dotted_name(name)).is_ok_and(|inner| !inner.planned.load().changed.is_empty())
-        }
+    match &**prepared.statement.kind {
+        StatementKind::Sql(ast::Statement::Truncate(_))
+        | StatementKind::Explain(Explain { statement: Explained::Statement(Preparable::Dml(_)), .. }) => true,
+        StatementKind::Execute(execute)
+        | StatementKind::Explain(Explain { statement: Explained::Execute(execute), .. }) => session
+            .prepared(&sql_bind::normalize(&execute.name))
+            .is_ok_and(|inner| !inner.planned.load().changed.is_empty()),
         _ => !prepared.planned.load().changed.is_empty(),
     }
 }

@@ -15,7 +15,7 @@ use sql_bind::{Binder, find_type, normalize};
 use sql_context::Column;
 use sql_error::{SqlError, code};
 use sql_execute::executor::Projection;
-use sql_parser::{Annotations, Statement, StatementKind};
+use sql_parser::{Execute, Set, Statement, StatementKind};
 use sql_schema::{dotted_name, setting_text, setting_value};
 use sql_types::Datum;
 use sqlparser::ast::{self, Expr};
@@ -30,7 +30,7 @@ pub(super) fn columns(statement: &Statement) -> Option<Arc<[Column]>> {
         | StatementKind::ShowObjects { .. }
         | StatementKind::ShowRanges { .. }
         | StatementKind::ShowNodes => show::columns(&statement.kind),
-        StatementKind::Sql(sql @ ast::Statement::Explain { .. }) => explain::options(sql).ok().map(explain::columns),
+        StatementKind::Explain(explain) => explain::options(explain).ok().map(explain::columns),
         StatementKind::Sessions(about_sessions) => sessions::columns(*about_sessions),
         StatementKind::Jobs(about_jobs) => jobs::columns(about_jobs.action),
         kind => cluster::columns(kind),
@@ -66,6 +66,18 @@ impl Session {
             StatementKind::Jobs(about_jobs) => Box::pin(jobs::run(self, statement, about_jobs, params)).await,
             StatementKind::Channel(about_channel) => self.run_channel_statement(about_channel),
             StatementKind::Sessions(about_sessions) => Box::pin(self.run_sessions_statement(*about_sessions)).await,
+            StatementKind::Set { set, is_local } => self.set(set, *is_local),
+            StatementKind::Prepare { name, data_types, statement: inner } => {
+                self.run_prepare(name, data_types, statement.inner(inner.clone())).await
+            }
+            StatementKind::Execute(Execute { name, arguments }) => {
+                let prepared = self.prepared(&normalize(name))?;
+                let params = Box::pin(self.execute_arguments(statement, &prepared, arguments)).await?;
+                Box::pin(self.run_nested(&prepared, params)).await
+            }
+            StatementKind::Deallocate { name } => self.deallocate(name.as_ref()),
+            StatementKind::Explain(explain) => Box::pin(self.explain(statement, explain, params)).await,
+            StatementKind::Copy(copy) => Box::pin(self.copy(statement, copy)).await,
             StatementKind::Sql(sql) => self.run_sql_utility(statement, sql, params).await,
             kind @ (StatementKind::ShowSetting { .. }
             | StatementKind::ShowObjects { .. }
@@ -110,11 +122,6 @@ impl Session {
         params: &Arc<[Datum]>,
     ) -> Result<Outcome, SqlError> {
         match sql {
-            ast::Statement::Set(set) => {
-                let done = self.set(set, &statement.annotations)?;
-                self.hold_settings()?;
-                Ok(done)
-            }
             ast::Statement::Reset(reset) => {
                 match &reset.reset {
                     ast::Reset::ALL => self.settings.reset_all(&mut self.parameter_changes)?,
@@ -123,37 +130,7 @@ impl Session {
                 done("RESET")
             }
             ast::Statement::Discard { object_type } => self.run_discard(object_type).await,
-            ast::Statement::Prepare { name, data_types, statement: inner } => {
-                let sql_execute::Running { catalog, view, .. } = self.running(Arc::from([]));
-                let given = data_types
-                    .iter()
-                    .map(|data_type| find_type(&catalog, &view, data_type).map(|ty| Some(ty.declared())))
-                    .collect::<Result<Vec<_>, _>>()?;
-                let inner = statement.inner((**inner).clone());
-                let planned = self.plan(&inner, &given).await?;
-                self.store_prepared(&normalize(name), Arc::new(Prepared::new(inner, planned)))?;
-                done("PREPARE")
-            }
-            ast::Statement::Execute { name: Some(name), parameters, .. } => {
-                let prepared = self.prepared(&dotted_name(name))?;
-                let params = Box::pin(self.execute_arguments(statement, &prepared, parameters)).await?;
-                Box::pin(self.run_nested(&prepared, params)).await
-            }
-            ast::Statement::Deallocate { name, .. } => {
-                if name.quote_style.is_none() && name.value.eq_ignore_ascii_case("all") {
-                    self.close_all_prepared();
-                    return done("DEALLOCATE ALL");
-                }
-                let name = normalize(name);
-                self.prepared(&name)?;
-                self.close_prepared(&name);
-                done("DEALLOCATE")
-            }
-            ast::Statement::Explain { statement: inner, .. } => {
-                Box::pin(self.explain(statement.inner((**inner).clone()), explain::options(sql)?, params)).await
-            }
             ast::Statement::Lock(lock) => Box::pin(self.lock_tables(lock)).await,
-            ast::Statement::Copy { .. } => self.copy(statement, sql).await,
             _ => self.run_ddl(statement, params).await,
         }
     }
@@ -162,44 +139,60 @@ impl Session {
         done(Box::pin(sql_schema::execute(&mut self.ddl(), statement, &statement.kind, params)).await?)
     }
 
-    fn set(&mut self, set: &ast::Set, annotations: &Annotations) -> Result<Outcome, SqlError> {
+    async fn run_prepare(
+        &mut self,
+        name: &ast::Ident,
+        types: &[ast::DataType],
+        inner: Statement,
+    ) -> Result<Outcome, SqlError> {
+        let sql_execute::Running { catalog, view, .. } = self.running(Arc::from([]));
+        let given = types
+            .iter()
+            .map(|ty| find_type(&catalog, &view, ty).map(|ty| Some(ty.declared())))
+            .collect::<Result<Vec<_>, _>>()?;
+
+        let planned = self.plan(&inner, &given).await?;
+        self.store_prepared(&normalize(name), Arc::new(Prepared::new(inner, planned)))?;
+        done("PREPARE")
+    }
+
+    fn deallocate(&mut self, name: Option<&ast::Ident>) -> Result<Outcome, SqlError> {
+        let Some(name) = name.map(normalize) else {
+            self.close_all_prepared();
+            return done("DEALLOCATE ALL");
+        };
+
+        self.prepared(&name)?;
+        self.close_prepared(&name);
+        done("DEALLOCATE")
+    }
+
+    fn set(&mut self, set: &Set, is_local: bool) -> Result<Outcome, SqlError> {
         match set {
-            ast::Set::SingleAssignment { scope, variable, values, .. } => {
-                let local = matches!(scope, Some(ast::ContextModifier::Local));
-                let name = dotted_name(variable);
-                let value = setting_value(&name, values)?;
+            Set::Setting { name, values } => {
+                let name = dotted_name(name);
+                let value = values.as_ref().map(|values| setting_value(&name, values)).transpose()?;
                 if !self.set_mode(&name, value.as_deref())? {
-                    self.set_setting(&name, value.as_deref(), local)?;
+                    self.set_setting(&name, value.as_deref(), is_local)?;
                 }
             }
-            ast::Set::SetTimeZone { local, value } => {
-                let value = setting_text(value, "timezone");
-                let value = if value.eq_ignore_ascii_case("local") || value.eq_ignore_ascii_case("default") {
-                    None
-                } else {
-                    Some(value)
-                };
-                self.settings.set("TimeZone", value.as_deref(), *local, &mut self.parameter_changes)?;
+            Set::TimeZone(value) => {
+                let value = value.as_ref().map(|value| setting_text(value, "timezone"));
+                let value = value.filter(|value| !matches!(&*value.to_ascii_lowercase(), "local" | "default"));
+                self.settings.set("TimeZone", value.as_deref(), is_local, &mut self.parameter_changes)?;
             }
-            ast::Set::SetTransaction { modes, session: true, .. } => self.set_default_modes(modes, annotations)?,
-            ast::Set::SetTransaction { modes, .. } => self.set_modes(modes, annotations)?,
-            ast::Set::SetRole { role_name, context_modifier } => {
-                let role = role_name.as_ref().map_or_else(|| "none".to_owned(), normalize);
-                self.set_setting("role", Some(&role), *context_modifier == Some(ast::ContextModifier::Local))?;
+            Set::Transaction(modes) => self.set_modes(modes)?,
+            Set::SessionCharacteristics(modes) => self.set_default_modes(modes)?,
+            Set::Role(role) => {
+                let role = role.as_ref().map_or_else(|| "none".to_owned(), normalize);
+                self.set_setting("role", Some(&role), is_local)?;
             }
-            ast::Set::SetSessionAuthorization(wanted) => {
-                let user = match &wanted.kind {
-                    ast::SetSessionAuthorizationParamKind::Default => None,
-                    ast::SetSessionAuthorizationParamKind::User(role) => Some(normalize(role)),
-                };
-                self.set_setting(
-                    "session_authorization",
-                    user.as_deref(),
-                    wanted.scope == ast::ContextModifier::Local,
-                )?;
+            Set::SessionAuthorization(user) => {
+                self.set_setting("session_authorization", user.as_ref().map(normalize).as_deref(), is_local)?;
             }
-            other => return Err(SqlError::unsupported(other)),
         }
+
+        self.hold_settings()?;
         done("SET")
     }
 

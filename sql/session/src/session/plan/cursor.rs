@@ -7,7 +7,6 @@ use sql_bind::{Binder, Query, normalize};
 use sql_context::Column;
 use sql_error::{SqlError, code};
 use sql_execute::CursorTargets;
-use sql_execute::dml::modification::WithSteps;
 use sql_parser::CursorOptions;
 use sql_plan::QueryPlan;
 use sqlparser::ast;
@@ -29,12 +28,7 @@ impl CursorPlan {
         query: &ast::Query,
         binder: &mut Binder<'_>,
     ) -> Result<Self, SqlError> {
-        let Query { rel, outputs } = binder
-            .with_steps(query.with.as_ref(), &mut WithSteps::default(), |binder| binder.query_behind_with(query))?;
-        if binder.has_steps {
-            let message = "DECLARE CURSOR must not contain data-modifying statements in WITH";
-            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
-        }
+        let Query { rel, outputs } = binder.query(query)?;
         if !query.locks.is_empty() {
             check_may_lock(options)?;
         }

@@ -65,8 +65,8 @@ impl Settings {
     /// The same, if a statement changes the session's prepared statements, channels or cursors.
     pub fn check_restrictions(&self, statement: &Statement) -> Result<(), SqlError> {
         self.refuse_if_restricted(match &**statement.kind {
-            StatementKind::Sql(ast::Statement::Prepare { .. }) => "execute PREPARE",
-            StatementKind::Sql(ast::Statement::Deallocate { .. }) => "execute DEALLOCATE",
+            StatementKind::Prepare { .. } => "execute PREPARE",
+            StatementKind::Deallocate { .. } => "execute DEALLOCATE",
             StatementKind::Sql(ast::Statement::Discard { .. }) => "execute DISCARD",
             StatementKind::Channel(ChannelStatement::Listen(_)) => "execute LISTEN",
             StatementKind::Channel(ChannelStatement::Unlisten(_)) => "execute UNLISTEN",

@@ -9,27 +9,22 @@ use sql_context::settings::{Settings, boolean, definitions};
 use sql_error::{SqlError, code};
 use sql_execute::report::{Format, Property, Report, ReportOptions, modifying};
 use sql_execute::{RowStream, executor};
-use sql_parser::Statement;
+use sql_parser::{Explain, Explained, Statement};
 use sql_types::{Datum, PgType};
-use sqlparser::ast;
 use txn::{CommitOutcome, Cost};
 
 use crate::session::plan::Plan;
 use crate::session::{Outcome, RowsTag, Session};
-use sql_schema::dotted_name;
 
 /// The first of the summary's last lines: how many requests to ranges were waited for one after the other.
 const ROUNDS: &str = "Rounds";
 
 /// The options of an EXPLAIN. BUFFERS and WAL are taken and add nothing, as where PostgreSQL has nothing to tell of them.
-pub(super) fn options(explain: &ast::Statement) -> Result<ReportOptions, SqlError> {
-    let ast::Statement::Explain { analyze, verbose, options, .. } = explain else {
-        return Err(SqlError::internal("not EXPLAIN"));
-    };
+pub(in crate::session) fn options(explain: &Explain) -> Result<ReportOptions, SqlError> {
     let (mut analyze, mut verbose, mut costs, mut timing, mut summary, mut format) =
-        (*analyze, *verbose, true, None, None, Format::Text);
+        (false, false, true, None, None, Format::Text);
     let (mut settings, mut wal) = (false, false);
-    for option in options.iter().flatten() {
+    for option in &explain.options {
         let name = sql_bind::normalize(&option.name);
         let value = option.arg.as_ref().map(|value| value.to_string().trim_matches('\'').to_lowercase());
         let is_on = || {
@@ -85,16 +80,22 @@ pub(super) fn columns(options: ReportOptions) -> Arc<[Column]> {
 impl Session {
     pub(super) async fn explain(
         &mut self,
-        mut statement: Statement,
-        options: ReportOptions,
+        statement: &Statement,
+        explain: &Explain,
         params: &Arc<[Datum]>,
     ) -> Result<Outcome, SqlError> {
-        let (mut params, mut given) = (params.clone(), params.iter().map(Datum::natural_type).collect::<Vec<_>>());
-        if let Some(ast::Statement::Execute { name: Some(name), parameters, .. }) = statement.ast() {
-            let prepared = self.prepared(&dotted_name(name))?;
-            params = Box::pin(self.execute_arguments(&statement, &prepared, parameters)).await?.into();
-            (statement, given) = (prepared.statement.clone(), prepared.given.clone());
-        }
+        let options = options(explain)?;
+        let (statement, given, params) = match &explain.statement {
+            Explained::Statement(inner) => {
+                (statement.inner(inner.clone()), Vec::from_iter(params.iter().map(Datum::natural_type)), params.clone())
+            }
+            Explained::Execute(execute) => {
+                let prepared = self.prepared(&sql_bind::normalize(&execute.name))?;
+                let params = Box::pin(self.execute_arguments(statement, &prepared, &execute.arguments)).await?;
+                (prepared.statement.clone(), prepared.given.clone(), params.into())
+            }
+        };
+
         self.handle().await?;
         let begun = self.shared.database.now()?;
         let planned = self.plan(&statement, &given).await?;

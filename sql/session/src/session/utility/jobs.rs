@@ -36,7 +36,7 @@ pub(super) async fn run(
     let context = Context { catalog: session.catalog(), session: session.view() };
     let Some(query) = &about_jobs.ids else { return Ok(show(&context, &recent(&jobs).await?)) };
 
-    let ids = select_ids(session, &statement.inner(ast::Statement::Query(query.clone())), params).await?;
+    let ids = select_ids(session, &statement.inner(sql_parser::dml::Preparable::Query(query.clone())), params).await?;
     let mut records = Vec::with_capacity(ids.len());
     for id in &ids {
         let record = jobs.get(*id).await?;

@@ -1,10 +1,10 @@
 //! ANALYZE. VACUUM and its like do nothing, but what they name must exist.
 
+use sql_bind::dml::find_column;
 use sql_bind::{find_table, name_parts, normalize};
 use sql_catalog::{Catalog, DATABASE_OWNER_OID, pg_catalog};
 use sql_context::SessionView;
 use sql_error::{SqlError, code};
-use sql_execute::dml::clauses::find_column;
 use sql_parser::Maintained;
 
 use crate::session::Session;

@@ -1,0 +1,37 @@
+//! Binds INSERT, UPDATE, DELETE and MERGE.
+//!
+//! ```text
+//!   sql_parser::dml::Dml ─▶ BoundStatement ┬ steps   WITH items that are executed separately
+//!                                          └ body ─▶ BoundWrite ┬ source     a query that finds or produces the rows
+//!                                                               ├ action     assignments, defaults, the table's rules
+//!                                                               └ returning
+//! ```
+//!
+//! The result is plain data without syntax: privileges are checked, and views and policies are applied. Access paths and
+//! batching are left to the planner.
+
+mod assignment;
+mod bound;
+mod change;
+mod conflict;
+mod defaults;
+mod insert;
+mod merge;
+mod row_exprs;
+mod rules;
+mod statement;
+mod target;
+mod triggers;
+
+pub use assignment::{Assignments, find_column};
+pub use bound::{
+    BoundAction, BoundChange, BoundConflict, BoundConflictUpdate, BoundNewRows, BoundQuery, BoundReturning, BoundWrite,
+    CurrentOf, MergeAction,
+};
+pub use defaults::default_of;
+pub use insert::copy_condition;
+pub use row_exprs::RowExprs;
+pub use rules::{BoundRowCheck, BoundRules};
+pub use statement::{BoundBody, BoundStatement, BoundStep};
+pub use target::{related_tables, written_table};
+pub use triggers::BoundTriggers;

@@ -1,0 +1,111 @@
+//! UPDATE and DELETE.
+
+use std::sync::Arc;
+
+use sql_catalog::{Command, Privileges, Table};
+use sql_error::SqlError;
+use sql_functions::FunctionContext;
+use sql_parser::dml::{Assignment, RowSelection, Write};
+
+use super::assignment::Assignments;
+use super::bound::{BoundAction, BoundChange, BoundQuery, BoundWrite, CurrentOf};
+use super::rules::BoundRules;
+use super::target::{Target, select_if, written};
+use crate::binder::{Binder, Clause, Written, normalize};
+use crate::tree::{ColumnId, Columns, Comparison, Expr, JoinKind, Op};
+
+impl BoundChange {
+    /// Binds an update, or a deletion if there are no assignments. Checks no privileges.
+    pub fn bind(
+        table: &Arc<Table>,
+        assignments: Option<Assignments>,
+        context: FunctionContext<'_>,
+    ) -> Result<Self, SqlError> {
+        let command = if assignments.is_some() { Command::Update } else { Command::Delete };
+        let assigned: Vec<usize> = assignments.iter().flat_map(Assignments::positions).collect();
+        Ok(BoundChange { rules: BoundRules::for_command(table, command, &assigned, context)?, assignments })
+    }
+
+    /// The columns by which a source identifies a row: a table's primary key, or all columns of a view.
+    pub fn identifying_positions(table: &Table) -> &[usize] {
+        if table.is_plain_view() { &table.visible_positions } else { &table.primary_positions }
+    }
+
+    /// Like [`Self::bind`], after checking the writer's privileges.
+    pub(super) fn bind_checked(
+        written: &Written,
+        assignments: Option<Assignments>,
+        binder: &Binder<'_>,
+    ) -> Result<Self, SqlError> {
+        let (table, roles) = (written.table(), written.writer());
+        match &assignments {
+            Some(set) => roles.require_on_columns(table, &set.positions().collect::<Vec<_>>(), Privileges::UPDATE)?,
+            None => roles.require(table.securable(), Privileges::DELETE)?,
+        }
+        Self::bind(table, assignments, binder.context)
+    }
+}
+
+/// Binds an UPDATE, or a DELETE if there is no SET clause.
+pub(super) fn bind(
+    write: &Write,
+    set: Option<&[Assignment]>,
+    rows: &RowSelection,
+    binder: &mut Binder<'_>,
+) -> Result<BoundWrite, SqlError> {
+    let command = if set.is_some() { Command::Update } else { Command::Delete };
+    let target = Target::add(&written(&write.table, command, true, binder)?, write.alias.as_ref(), binder)?;
+    let is_view = target.written.named().is_plain_view();
+    let others = (!rows.from.is_empty()).then(|| binder.sources_beside_target(&rows.from)).transpose()?;
+    if is_view && rows.cursor.is_some() {
+        return Err(SqlError::unsupported("WHERE CURRENT OF on a view"));
+    }
+
+    let conditions = binder.conditions(rows.condition.as_deref(), Clause::Row("WHERE"))?;
+    let (assignments, values) =
+        Assignments::bind(set.unwrap_or_default(), &target.written, &target.row.columns, binder)?;
+    let returning = target.returning(write.returning.as_deref(), binder)?;
+    let mut change = Box::new(BoundChange::bind_checked(&target.written, set.map(|_| assignments), binder)?);
+
+    let inputs: Columns = conditions.iter().chain(&values).flat_map(Expr::columns).collect();
+    let used = inputs.iter().chain(returning.iter().flat_map(|returning| &returning.used)).copied().collect();
+    let seen_by = select_if(target.require_reading(&used)?);
+
+    let Target { written, rel, row } = target;
+    let table = written.table().clone();
+    let commands = [&[command], seen_by].concat();
+    let rel = binder.as_writer(&written, |binder| binder.behind_policies(rel, &table, &row.columns, &commands))?;
+    if command == Command::Update {
+        change.rules.bind_row_checks(&written, command, seen_by, binder)?;
+    }
+
+    let mut rel = row.shown(rel, inputs);
+    if let Some(others) = others {
+        rel = rel.join(JoinKind::Inner, others, Vec::new());
+    }
+    rel = rel.filter(conditions);
+    let current_of =
+        rows.cursor.as_ref().map(|name| CurrentOf { cursor: normalize(name), own_params: binder.params.len() });
+    if let Some(current_of) = &current_of {
+        rel = rel.filter(key_equals_params(&table, &row.columns, current_of.own_params, binder));
+    }
+
+    let key = BoundChange::identifying_positions(&table).iter().map(|position| binder.column(row.columns[*position]));
+    let returned = returning.iter().flat_map(|returning| &returning.others).map(|id| binder.column(*id));
+    let outputs = key.chain(values).chain(returned).collect();
+    let source = BoundQuery { rel, outputs, columns: binder.columns.clone() };
+
+    let is_only_table =
+        rows.from.is_empty() && !is_view && !binder.has_steps && !binder.is_subject_to_policies(&table)?;
+    let action = BoundAction::Change { change, current_of, only_table: is_only_table.then_some(row.columns) };
+    Ok(BoundWrite { table, source, action, returning })
+}
+
+fn key_equals_params(table: &Table, columns: &[ColumnId], first_param: usize, binder: &Binder<'_>) -> Vec<Expr> {
+    let equal = |(position, param): (&usize, usize)| {
+        let column = binder.column(columns[*position]);
+        let value = Expr::new(Op::Param(param), Vec::new(), column.ty.clone());
+        Expr::test(Op::Compare(Comparison::Equal), vec![column, value])
+    };
+    table.primary_positions.iter().zip(first_param..).map(equal).collect()
+}

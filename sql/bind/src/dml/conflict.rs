@@ -1,0 +1,124 @@
+//! ON CONFLICT: arbiter inference and DO UPDATE.
+
+use sql_catalog::{Command, IndexDescriptor, Privileges};
+use sql_error::{SqlError, code};
+use sql_parser::dml::{ConflictTarget, ConflictUpdate, OnConflict};
+use sqlparser::ast;
+
+use super::assignment::{Assignments, find_column};
+use super::bound::{BoundChange, BoundConflict, BoundConflictUpdate};
+use super::row_exprs::RowExprs;
+use super::rules::BoundRowCheck;
+use super::target::Target;
+use crate::binder::{Binder, Clause, normalize};
+use crate::tree::{Columns, Expr, Node};
+
+pub(super) fn bind(clause: &OnConflict, target: &Target, binder: &mut Binder<'_>) -> Result<BoundConflict, SqlError> {
+    let table = target.written.table();
+    if table.is_plain_view() {
+        return Err(SqlError::unsupported("ON CONFLICT with an INSTEAD OF trigger"));
+    }
+
+    let mut used = Columns::new();
+    let named = clause.target.as_ref();
+    let has_legacy_index = table.columns.iter().any(|column| column.is_virtual() && !column.applies_collations);
+    let arbiters = match find_arbiters(named, target, &mut used, binder) {
+        Err(_) if has_legacy_index => {
+            binder.as_legacy_index(|binder| find_arbiters(named, target, &mut used, binder))?
+        }
+        found => found?,
+    };
+    if let Some(index) = arbiters.iter().find(|index| index.is_checked_afterwards()) {
+        let message = "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters";
+        return Err(match index.deferrability.is_immediate() {
+            true => SqlError::unsupported("ON CONFLICT with an exclusion constraint"),
+            false => SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message),
+        });
+    }
+    if named.is_some() {
+        let positions = arbiters.iter().flat_map(|index| table.index_positions(index));
+        used.extend(positions.filter(|at| !table.columns[*at].hidden).map(|at| target.row.columns[at]));
+    }
+
+    if clause.update.is_some() && named.is_none() {
+        return Err(SqlError::syntax("ON CONFLICT DO UPDATE requires inference specification or constraint name"));
+    }
+    let update = clause.update.as_ref().map(|update| bind_update(update, target, &mut used, binder)).transpose()?;
+
+    let arbiters = arbiters.iter().map(|index| index.id).collect();
+    Ok(BoundConflict { arbiters, update, reads_table: target.require_reading(&used)? })
+}
+
+fn bind_update(
+    update: &ConflictUpdate,
+    Target { written, row, .. }: &Target,
+    used: &mut Columns,
+    binder: &mut Binder<'_>,
+) -> Result<Box<BoundConflictUpdate>, SqlError> {
+    let excluded = Target::add(written, Some(&ast::Ident::new("excluded")), binder)?;
+    let (assignments, values) = Assignments::bind(&update.assignments, written, &row.columns, binder)?;
+    let conditions = binder.conditions(update.condition.as_ref(), Clause::Row("WHERE"))?;
+    used.extend(conditions.iter().chain(&values).flat_map(Expr::columns));
+    excluded.require_reading(used)?;
+
+    let mut change = BoundChange::bind_checked(written, Some(assignments), binder)?;
+    change.rules.bind_row_checks(written, Command::Update, &[Command::Select], binder)?;
+    let policies = BoundRowCheck::of_policies(written, None, &[Command::Update, Command::Select], binder)?;
+
+    let computed = [row, &excluded.row].map(|row| row.computed_for(used.clone())).concat();
+    let [conditions, values] = [conditions, values].map(|exprs| {
+        let both = [&row.columns[..], &excluded.row.columns].concat();
+        RowExprs { computed: computed.clone(), ..RowExprs::new(both, exprs, binder) }
+    });
+    Ok(Box::new(BoundConflictUpdate { conditions, values, change, policies }))
+}
+
+/// The indexes that the clause names or describes, or else all that can be violated. Adds the columns it reads to `used`.
+fn find_arbiters<'t>(
+    named: Option<&ConflictTarget>,
+    Target { written, rel, row }: &'t Target,
+    used: &mut Columns,
+    binder: &mut Binder<'_>,
+) -> Result<Vec<&'t IndexDescriptor>, SqlError> {
+    let table = written.table();
+    let candidates = table.primary_key().into_iter().chain(&table.indexes);
+    let mut candidates = candidates.filter(|index| index.unique || index.exclusion.is_some());
+    let (elements, predicate) = match named {
+        None => return Ok(candidates.collect()),
+        Some(ConflictTarget::Index { elements, predicate }) => (elements, predicate.as_deref()),
+        Some(ConflictTarget::Constraint(name)) => {
+            let name = normalize(name);
+            let message = format!("constraint \"{name}\" for table \"{}\" does not exist", table.name);
+            let found = candidates.find(|index| index.name == name);
+            return found.map(|index| vec![index]).ok_or_else(|| SqlError::new(code::UNDEFINED_OBJECT, message));
+        }
+    };
+
+    let has_expressions = elements.iter().any(|element| !matches!(element, ast::Expr::Identifier(_)));
+    if written.named().is_plain_view() && (has_expressions || predicate.is_some()) {
+        return Err(SqlError::unsupported("ON CONFLICT with an expression or a predicate on a view"));
+    }
+
+    let bind_element = |element: &ast::Expr| match element {
+        ast::Expr::Identifier(name) => {
+            let position = written.position(find_column(written.named(), &normalize(name))?, Privileges::SELECT)?;
+            Ok(binder.column(row.columns[position]))
+        }
+        expr => binder.in_clause(Clause::Plain("index expression"), |binder| binder.bind_resolved(expr)),
+    };
+    let elements = elements.iter().map(bind_element).collect::<Result<Vec<Expr>, SqlError>>()?;
+    let predicate = binder.conditions(predicate, Clause::Plain("index predicate"))?;
+    used.extend(elements.iter().chain(&predicate).flat_map(Expr::columns));
+
+    let Node::Scan(scan) = &rel.node else { return Err(SqlError::internal("a table is not read by a scan")) };
+    let fits = |index: &&IndexDescriptor| {
+        let is_among = |expr: &Expr| index.columns.iter().any(|part| scan.is_column(part.column_id, expr));
+        index.unique
+            && elements.iter().all(is_among)
+            && index.columns.iter().all(|part| elements.iter().any(|expr| scan.is_column(part.column_id, expr)))
+            && scan.is_covered(index, &predicate.iter().collect::<Vec<_>>())
+    };
+    let message = "there is no unique or exclusion constraint matching the ON CONFLICT specification";
+    let found = Some(candidates.filter(fits).collect::<Vec<_>>()).filter(|found| !found.is_empty());
+    found.ok_or_else(|| SqlError::new(code::INVALID_COLUMN_REFERENCE, message))
+}

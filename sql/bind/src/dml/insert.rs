@@ -1,0 +1,226 @@
+//! INSERT, and the new rows of MERGE and COPY.
+
+use std::cmp::Ordering;
+use std::sync::Arc;
+
+use sql_catalog::{Command, Privileges, Table};
+use sql_error::{SqlError, code};
+use sql_functions::FunctionContext;
+use sql_parser::dml::{Insert, InsertColumns, TargetColumn, Write};
+use sql_types::Datum;
+use sqlparser::ast::{self, SetExpr};
+
+use super::assignment::{Part, ResolvedTarget, is_default, resolve_target};
+use super::bound::{BoundAction, BoundNewRows, BoundQuery, BoundWrite};
+use super::conflict;
+use super::defaults::{default_of, refuse_generated};
+use super::row_exprs::RowExprs;
+use super::rules::BoundRules;
+use super::target::{Target, select_if, written};
+use crate::binder::{Binder, Clause, Query, Written, is_bare};
+use crate::tree::{Expr, Rel};
+
+impl BoundNewRows {
+    /// For input rows with values for the columns at `given`.
+    pub fn bind(table: &Arc<Table>, given: &[usize], context: FunctionContext<'_>) -> Result<Self, SqlError> {
+        let rules = BoundRules::for_command(table, Command::Insert, given, context)?;
+        if given.iter().copied().eq(0..table.columns.len()) {
+            return Ok(BoundNewRows { defaults: None, rules });
+        }
+
+        let mut binder = Binder::new(context, "", &[]);
+        binder.add_table(table)?;
+        let value = |(position, column)| {
+            if given.contains(&position) {
+                Ok(binder.column(position))
+            } else {
+                default_of(column, context.catalog, context.session)
+            }
+        };
+        let values = table.columns.iter().enumerate().map(value).collect::<Result<_, _>>()?;
+        Ok(BoundNewRows { defaults: Some(RowExprs::new(given.to_vec(), values, &binder)), rules })
+    }
+}
+
+/// Binds the WHERE clause of COPY FROM over a complete row of the table, with a binder that has no columns yet.
+///
+/// # Errors
+/// 0A000 if the condition needs more than the input row.
+pub fn copy_condition(table: &Arc<Table>, condition: &ast::Expr, mut binder: Binder<'_>) -> Result<RowExprs, SqlError> {
+    binder.add_table(table)?;
+    let conditions = binder.conditions(Some(condition), Clause::Plain("COPY FROM WHERE conditions"))?;
+
+    let uses_generated = conditions[0].uses(|id| table.columns[id].generated.is_some());
+    if binder.calls_routines || !binder.params.is_empty() || uses_generated {
+        return Err(SqlError::unsupported("a routine, a parameter or a generated column in COPY … WHERE"));
+    }
+    Ok(RowExprs::new((0..table.columns.len()).collect(), conditions, &binder))
+}
+
+pub(super) fn bind(write: &Write, insert: &Insert, binder: &mut Binder<'_>) -> Result<BoundWrite, SqlError> {
+    let written = written(&write.table, Command::Insert, insert.on_conflict.is_some(), binder)?;
+    let table = written.table().clone();
+    let input = match &insert.source {
+        Some(query) => Input::of_query(&insert.columns.targets, &written, query, binder)?,
+        None => Input::default(),
+    };
+    input.check_allowed(&insert.columns, &written)?;
+
+    let (mut returning, mut conflict, mut reads_table) = (None, None, false);
+    if write.returning.is_some() || insert.on_conflict.is_some() {
+        let target = Target::add(&written, write.alias.as_ref(), binder)?;
+        returning = target.returning(write.returning.as_deref(), binder)?;
+        if let Some(returning) = &returning {
+            reads_table = target.require_reading(&returning.used)?;
+        }
+        if let Some(clause) = &insert.on_conflict {
+            reads_table |= conflict.insert(conflict::bind(clause, &target, binder)?).reads_table;
+        }
+    }
+
+    let mut new_rows = Box::new(BoundNewRows::bind(&table, &input.positions, binder.context)?);
+    new_rows.rules.bind_row_checks(&written, Command::Insert, select_if(reads_table), binder)?;
+    new_rows.rules.assigned = input.targets();
+
+    let source = BoundQuery { rel: input.rel, outputs: input.values, columns: binder.columns.clone() };
+    Ok(BoundWrite { table, source, action: BoundAction::Insert { new_rows, conflict }, returning })
+}
+
+/// The rows that a statement supplies: `values` for the columns at `positions`.
+#[derive(Default)]
+pub(super) struct Input {
+    rel: Rel,
+    pub values: Vec<Expr>,
+    pub positions: Vec<usize>,
+    /// The positions of the other target columns, which are DEFAULT in all rows.
+    defaulted: Vec<usize>,
+}
+
+impl Input {
+    fn of_query(
+        names: &[TargetColumn],
+        written: &Written,
+        query: &ast::Query,
+        binder: &mut Binder<'_>,
+    ) -> Result<Self, SqlError> {
+        if let SetExpr::Values(values) = &*query.body
+            && query.with.is_none()
+            && is_bare(query)
+        {
+            let clause = if values.rows.len() == 1 { Clause::Sets("VALUES") } else { Clause::Row("VALUES") };
+            let values = binder.without_stars(values)?;
+            let rows = Vec::from_iter(values.rows.iter().map(|row| &row[..]));
+            return binder.nested(|binder| Self::of_values(names, written, &rows, clause, binder));
+        }
+
+        let Query { rel, outputs } = binder.query(query)?;
+        let mut input = Input { rel, ..Input::default() };
+        for (target, output) in resolve_targets(names, written, outputs.len())?.into_iter().zip(outputs) {
+            input.push(target, output.expr, written.table(), binder)?;
+        }
+        Ok(input)
+    }
+
+    /// Unlike in a query, each value is cast to its column's type separately, and may be DEFAULT.
+    pub fn of_values(
+        names: &[TargetColumn],
+        written: &Written,
+        rows: &[&[ast::Expr]],
+        clause: Clause,
+        binder: &mut Binder<'_>,
+    ) -> Result<Self, SqlError> {
+        let table = written.table();
+        let width = rows.first().map_or(0, |row| row.len());
+        if rows.iter().any(|row| row.len() != width) {
+            return Err(SqlError::syntax("VALUES lists must all be the same length"));
+        }
+
+        let is_given = |(index, (_, part)): &(usize, ResolvedTarget<'_>)| {
+            !part.is_whole() || !rows.iter().all(|row| is_default(&row[*index]))
+        };
+        let (targets, defaulted): (Vec<_>, Vec<_>) =
+            resolve_targets(names, written, width)?.into_iter().enumerate().partition(is_given);
+        let defaulted = defaulted.into_iter().map(|(_, (position, _))| position).collect();
+
+        let mut input = Input { defaulted, ..Input::default() };
+        let mut bound = Vec::with_capacity(rows.len());
+        for row in rows {
+            input.positions.clear();
+            binder.in_clause(clause, |binder| {
+                targets.iter().try_for_each(|&(index, target @ (position, part))| {
+                    let value = match is_default(&row[index]) && part.is_whole() {
+                        true => default_of(&table.columns[position], binder.context.catalog, binder.context.session)?,
+                        false => part.bind(&row[index], binder)?,
+                    };
+                    input.push(target, value, table, binder)
+                })
+            })?;
+            bound.push(std::mem::take(&mut input.values));
+        }
+
+        (input.rel, input.values) =
+            if bound.len() == 1 { (binder.take_set_functions(), bound.remove(0)) } else { binder.rows(bound) };
+        Ok(input)
+    }
+
+    /// Rejects values for generated columns, and checks the INSERT privilege on all target columns.
+    pub fn check_allowed(&self, columns: &InsertColumns, written: &Written) -> Result<(), SqlError> {
+        let table = written.table();
+        for position in &self.positions {
+            refuse_generated(&table.columns[*position], columns.overrides_system_value)?;
+        }
+        written.writer().require_on_columns(table, &self.targets(), Privileges::INSERT)
+    }
+
+    fn targets(&self) -> Vec<usize> {
+        [&self.positions[..], &self.defaulted].concat()
+    }
+
+    /// Adds the value of a target. Values for parts of one column are combined, starting from NULL.
+    fn push(
+        &mut self,
+        (position, part): ResolvedTarget<'_>,
+        value: Expr,
+        table: &Table,
+        binder: &mut Binder<'_>,
+    ) -> Result<(), SqlError> {
+        let column = &table.columns[position];
+        let value = if part.is_whole() {
+            binder.assign(value, column)?
+        } else {
+            let earlier = self.positions.iter().position(|earlier| *earlier == position);
+            let before = earlier.map(|at| (self.positions.remove(at), self.values.remove(at)).1);
+            let before = before.unwrap_or(Expr::constant(Datum::Null, column.full_type()));
+            part.assign(before, value, column, binder)?
+        };
+        self.values.push(value);
+        self.positions.push(position);
+        Ok(())
+    }
+}
+
+/// The targets for rows of `width` values. A column may be named repeatedly only if each target is a part of it.
+fn resolve_targets<'s>(
+    names: &'s [TargetColumn],
+    written: &Written,
+    width: usize,
+) -> Result<Vec<ResolvedTarget<'s>>, SqlError> {
+    let (table, mut targets) = (written.table(), Vec::<ResolvedTarget<'s>>::new());
+    let unnamed = written.named().visible_positions.iter().take(if names.is_empty() { width } else { 0 });
+    let unnamed = unnamed.map(|position| Ok((written.position(*position, Privileges::INSERT)?, Part::Whole)));
+    for target in names.iter().map(|name| resolve_target(written, name, Privileges::INSERT)).chain(unnamed) {
+        let (position, part) = target?;
+        let earlier = targets.iter().find(|(earlier, _)| *earlier == position);
+        if earlier.is_some_and(|(_, earlier)| earlier.is_whole() || part.is_whole()) {
+            let message = format!("column \"{}\" specified more than once", table.columns[position].name);
+            return Err(SqlError::new(code::DUPLICATE_COLUMN, message));
+        }
+        targets.push((position, part));
+    }
+
+    match width.cmp(&targets.len()) {
+        Ordering::Greater => Err(SqlError::syntax("INSERT has more expressions than target columns")),
+        Ordering::Less => Err(SqlError::syntax("INSERT has more target columns than expressions")),
+        Ordering::Equal => Ok(targets),
+    }
+}

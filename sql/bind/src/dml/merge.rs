@@ -1,0 +1,158 @@
+//! MERGE, as a join of source and target that also chooses each row's WHEN clause and computes its values.
+
+use std::ops::Range;
+
+use sql_catalog::{Command, Privileges};
+use sql_error::{SqlError, code};
+use sql_parser::dml::{self, Merge, MergeClause, Write};
+use sql_types::{Datum, PgType};
+use sqlparser::ast;
+
+use super::assignment::Assignments;
+use super::bound::{BoundAction, BoundChange, BoundNewRows, BoundQuery, BoundWrite, MergeAction};
+use super::insert::Input;
+use super::target::{Target, written_table};
+use crate::binder::{Binder, Clause, Written, normalize};
+use crate::tree::{ColumnId, Expr, JoinKind, Op};
+
+pub(super) fn bind(write: &Write, merge: &Merge, binder: &mut Binder<'_>) -> Result<BoundWrite, SqlError> {
+    refuse_unreachable(&merge.clauses)?;
+    let written = written_table(&write.table, true, binder, |_| SqlError::unsupported("MERGE into a view"))?;
+    let table = written.table().clone();
+    let source = binder.source(&merge.source)?;
+    refuse_same_name(&write.alias.as_ref().map_or_else(|| table.name.clone(), normalize), &merge.source)?;
+    if binder.is_subject_to_policies(&table)? {
+        return Err(SqlError::unsupported("MERGE into a table with row-level security"));
+    }
+
+    // NOT MATCHED clauses cannot see the target, so they are bound before it enters the scope.
+    let (matched, unmatched): (Vec<_>, Vec<_>) = merge.clauses.iter().partition(|clause| clause.is_matched);
+    let bind = |clause| When::bind(clause, &written, &[], binder);
+    let mut clauses = unmatched.into_iter().map(bind).collect::<Result<Vec<_>, _>>()?;
+    let kind = if clauses.is_empty() { JoinKind::Inner } else { JoinKind::Left };
+
+    let target = Target::add(&written, write.alias.as_ref(), binder)?;
+    let on = binder.conditions(Some(&merge.on), Clause::Row("JOIN/ON"))?;
+    let bind = |clause| When::bind(clause, &written, &target.row.columns, binder);
+    clauses.splice(..0, matched.into_iter().map(bind).collect::<Result<Vec<_>, _>>()?);
+
+    let values = clauses.iter().flat_map(|clause| &clause.action).flat_map(|(_, values)| values);
+    let exprs = clauses.iter().flat_map(|clause| &clause.conditions).chain(values).chain(&on);
+    target.require_reading(&exprs.flat_map(Expr::columns).collect())?;
+    binder.roles().require_on_columns(
+        &table,
+        &[],
+        Privileges::SELECT | Privileges::INSERT | Privileges::UPDATE | Privileges::DELETE,
+    )?;
+
+    let (joined, columns) = (source.join(kind, target.rel, on), target.row.columns);
+    let key: Vec<Expr> = table.primary_positions.iter().map(|position| binder.column(columns[*position])).collect();
+    let (rel, chosen) = binder.add_column(joined, choice(&clauses, &key[0]));
+
+    let (mut outputs, mut actions) = ([vec![chosen.clone()], key].concat(), Vec::new());
+    for (action, values) in clauses.into_iter().filter_map(|clause| clause.action) {
+        let (is_chosen, first) = (binder.operator("=", chosen.clone(), number(actions.len()))?, outputs.len());
+        outputs.extend(values.into_iter().map(|value| {
+            let (ty, null) = (value.ty.clone(), Expr::constant(Datum::Null, value.ty.clone()));
+            Expr::new(Op::Case, vec![is_chosen.clone(), value, null], ty)
+        }));
+        actions.push((action, first..outputs.len()));
+    }
+    let rel = rel.filter(vec![Expr::test(Op::Not, vec![Expr::test(Op::IsNull, vec![chosen])])]);
+    share_update_triggers(&mut actions, binder)?;
+
+    let source = BoundQuery { rel, outputs, columns: binder.columns.clone() };
+    Ok(BoundWrite { table, source, action: BoundAction::Merge(actions), returning: None })
+}
+
+/// A bound WHEN clause.
+struct When {
+    is_matched: bool,
+    conditions: Vec<Expr>,
+    /// The action and its values. `None` for DO NOTHING.
+    action: Option<(MergeAction, Vec<Expr>)>,
+}
+
+impl When {
+    /// `old` are the columns of the target, if the clause sees it.
+    fn bind(
+        clause: &MergeClause,
+        written: &Written,
+        old: &[ColumnId],
+        binder: &mut Binder<'_>,
+    ) -> Result<When, SqlError> {
+        let conditions = binder.conditions(clause.condition.as_ref(), Clause::Row("MERGE WHEN conditions"))?;
+        let action = match &clause.action {
+            dml::MergeAction::DoNothing => None,
+            dml::MergeAction::Update(set) => {
+                let (assignments, values) = Assignments::bind(set, written, old, binder)?;
+                Some((MergeAction::Change(BoundChange::bind_checked(written, Some(assignments), binder)?), values))
+            }
+            dml::MergeAction::Delete => {
+                Some((MergeAction::Change(BoundChange::bind_checked(written, None, binder)?), Vec::new()))
+            }
+            dml::MergeAction::Insert(columns, values) => {
+                let input = Input::of_values(&columns.targets, written, &[&values[..]], Clause::Row("VALUES"), binder)?;
+                input.check_allowed(columns, written)?;
+                let new_rows = BoundNewRows::bind(written.table(), &input.positions, binder.context)?;
+                Some((MergeAction::Insert(new_rows), input.values))
+            }
+        };
+        Ok(When { is_matched: clause.is_matched, conditions, action })
+    }
+}
+
+/// UPDATE OF goes by the columns that any clause of the statement sets.
+fn share_update_triggers(actions: &mut [(MergeAction, Range<usize>)], binder: &Binder<'_>) -> Result<(), SqlError> {
+    let updates = Vec::from_iter(actions.iter_mut().filter_map(|(action, _)| match action {
+        MergeAction::Change(BoundChange { rules, assignments: Some(_) }) => Some(rules),
+        _ => None,
+    }));
+    let assigned = Vec::from_iter(updates.iter().flat_map(|rules| rules.assigned.iter().copied()));
+    updates.into_iter().try_for_each(|rules| rules.bind_triggers(Command::Update, &assigned, binder.context))
+}
+
+/// The index of the action of the first clause that applies to a row. NULL for DO NOTHING, or if none applies.
+fn choice(clauses: &[When], target_key: &Expr) -> Expr {
+    let (nothing, mut args, mut actions) = (Expr::constant(Datum::Null, PgType::Int4), Vec::new(), 0..);
+    for When { is_matched, conditions, action } in clauses {
+        let is_unmatched = Expr::test(Op::IsNull, vec![target_key.clone()]);
+        let is_of_kind = Expr::test(Op::Is(!is_matched), vec![is_unmatched]);
+        args.push(Expr::connect(Op::And, [vec![is_of_kind], conditions.clone()].concat()));
+        args.push(action.as_ref().and_then(|_| actions.next()).map_or_else(|| nothing.clone(), number));
+    }
+    args.push(nothing);
+    Expr::new(Op::Case, args, PgType::Int4)
+}
+
+fn number(place: usize) -> Expr {
+    Expr::constant(Datum::Int4(place as i32), PgType::Int4)
+}
+
+fn refuse_unreachable(clauses: &[MergeClause]) -> Result<(), SqlError> {
+    let is_last_of_kind = |at: usize| clauses[at + 1..].iter().all(|later| later.is_matched != clauses[at].is_matched);
+    match (0..clauses.len()).all(|at| clauses[at].condition.is_some() || is_last_of_kind(at)) {
+        true => Ok(()),
+        false => Err(SqlError::syntax("unreachable WHEN clause specified after unconditional WHEN clause")),
+    }
+}
+
+/// Unlike a FROM list, MERGE needs different names for its target and its source even if their schemas differ.
+fn refuse_same_name(target: &str, source: &ast::TableFactor) -> Result<(), SqlError> {
+    use ast::TableFactor::{Derived, Function, NestedJoin, Table};
+
+    let name = match source {
+        Table { alias: Some(alias), .. }
+        | Function { alias: Some(alias), .. }
+        | Derived { alias: Some(alias), .. }
+        | NestedJoin { alias: Some(alias), .. } => Some(&alias.name),
+        Table { name, .. } | Function { name, .. } => name.0.last().and_then(|part| part.as_ident()),
+        _ => None,
+    };
+
+    if name.is_some_and(|name| normalize(name) == target) {
+        return Err(SqlError::new(code::DUPLICATE_ALIAS, format!("name \"{target}\" specified more than once"))
+            .detail("The name is used both as MERGE target table and data source."));
+    }
+    Ok(())
+}

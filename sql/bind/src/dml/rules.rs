@@ -1,0 +1,197 @@
+//! The expressions that a table applies to written rows: generated columns, index expressions, checks, policies, triggers.
+
+use std::sync::Arc;
+
+use sql_catalog::{CheckDescriptor, Command, Table};
+use sql_error::{SqlError, code};
+use sql_functions::FunctionContext;
+use sql_parser::parse_expression;
+
+use super::row_exprs::RowExprs;
+use super::triggers::BoundTriggers;
+use crate::binder::{Binder, Clause, Written};
+use crate::tree::{Effect, Expr, Node, Op, Traits};
+
+/// A table's rules for one statement. In its plain expressions, a column's ID is its position in the table.
+pub struct BoundRules {
+    /// The table.
+    pub table: Arc<Table>,
+    /// Stored generated columns, with their positions.
+    pub generated: Vec<(usize, Expr)>,
+    /// Predicates of partial indexes, with the positions of their virtual columns.
+    pub predicates: Vec<(usize, Expr)>,
+    /// Index expressions, with the positions of their virtual columns.
+    pub index_expressions: Vec<(usize, Expr)>,
+    /// CHECK constraints that can be evaluated synchronously, in name order.
+    pub checks: Vec<(String, Expr)>,
+    /// CHECK constraints that call routines, in name order.
+    pub waiting_checks: Vec<(String, RowExprs)>,
+    /// `None` if the statement fires no trigger.
+    pub triggers: Option<BoundTriggers>,
+    /// Row-level security for new rows.
+    pub policies: Option<BoundRowCheck>,
+    /// WITH CHECK OPTION of the views that the rows are written through.
+    pub check_options: Vec<BoundRowCheck>,
+    /// The positions of the statement's target columns.
+    pub assigned: Vec<usize>,
+}
+
+/// A condition that a policy or a view imposes on a row.
+pub struct BoundRowCheck {
+    /// Must be true.
+    pub condition: RowExprs,
+    /// The error if it is not.
+    pub refusal: SqlError,
+}
+
+impl BoundRules {
+    /// Binds a table's generated columns, index expressions and the selected CHECK constraints.
+    pub fn bind(
+        table: &Arc<Table>,
+        context: FunctionContext<'_>,
+        is_wanted: impl Fn(&CheckDescriptor) -> bool,
+    ) -> Result<Self, SqlError> {
+        let mut rules = BoundRules {
+            table: table.clone(),
+            generated: Vec::new(),
+            predicates: Vec::new(),
+            index_expressions: Vec::new(),
+            checks: Vec::new(),
+            waiting_checks: Vec::new(),
+            triggers: None,
+            policies: None,
+            check_options: Vec::new(),
+            assigned: Vec::new(),
+        };
+        if table.checks.is_empty() && table.columns.iter().all(|column| column.generated.is_none()) {
+            return Ok(rules);
+        }
+
+        let session = &*context.session.in_default_style();
+        let mut binder = Binder::new(FunctionContext { session, ..context }, "", &[]).for_stored_text();
+        let Node::Scan(scan) = binder.add_table(table)?.node else { unreachable!("a table is scanned") };
+        for (position, column) in table.columns.iter().enumerate() {
+            let is_predicate = || table.indexes.iter().any(|index| index.predicate == Some(column.id));
+            match (scan.virtual_column(column.id), &column.generated) {
+                (Some(value), _) if is_predicate() => rules.predicates.push((position, value.clone())),
+                (Some(value), _) => rules.index_expressions.push((position, value.clone())),
+                (_, Some(text)) => {
+                    rules.generated.push((position, binder.bind_assigned(&parse_expression(text)?, column)?))
+                }
+                _ => {}
+            }
+        }
+
+        let mut checks = Vec::from_iter(table.checks.iter().filter(|check| is_wanted(check)));
+        checks.sort_by(|one, other| one.name.cmp(&other.name));
+        for check in checks {
+            rules.add_check(check, &mut binder)?;
+        }
+        Ok(rules)
+    }
+
+    /// Whether each row must be written before the next is processed, because a routine may read it.
+    pub fn is_order_sensitive(&self) -> bool {
+        self.table.names_routines
+            || self.triggers.as_ref().is_some_and(BoundTriggers::run_between_rows)
+            || self.policies.iter().chain(&self.check_options).any(|check| check.condition.has_side_effects())
+    }
+
+    /// Binds all rules, with the triggers for a command that sets the columns at `assigned`.
+    pub(super) fn for_command(
+        table: &Arc<Table>,
+        command: Command,
+        assigned: &[usize],
+        context: FunctionContext<'_>,
+    ) -> Result<Self, SqlError> {
+        let mut rules = BoundRules { assigned: assigned.to_vec(), ..Self::bind(table, context, |_| true)? };
+        rules.bind_triggers(command, assigned, context)?;
+        Ok(rules)
+    }
+
+    /// Chooses the triggers for a command that sets these columns.
+    pub(super) fn bind_triggers(
+        &mut self,
+        command: Command,
+        assigned: &[usize],
+        context: FunctionContext<'_>,
+    ) -> Result<(), SqlError> {
+        // UPDATE OF counts a generated column whose inputs are set. A BEFORE trigger may set any of them.
+        let mut row_triggers = self.table.triggers.iter().filter(|trigger| trigger.is_for_each_row);
+        let may_set_all = row_triggers.any(|trigger| trigger.is_before && trigger.events.contains(&Command::Update));
+        let recomputed =
+            self.generated.iter().filter(|(_, value)| may_set_all || value.uses(|id| assigned.contains(&id)));
+        let updated = Vec::from_iter(recomputed.map(|(position, _)| position).chain(assigned).copied());
+
+        self.triggers = Some(BoundTriggers::bind(&self.table, command, &updated, context)?)
+            .filter(|triggers| !triggers.firing.is_empty());
+        Ok(())
+    }
+
+    /// Adds the policies and check options for rows that `command` writes. They must also be visible to `seen_by`.
+    pub(super) fn bind_row_checks(
+        &mut self,
+        written: &Written,
+        command: Command,
+        seen_by: &[Command],
+        binder: &mut Binder<'_>,
+    ) -> Result<(), SqlError> {
+        self.policies = BoundRowCheck::of_policies(written, Some(command), seen_by, binder)?;
+        self.check_options = BoundRowCheck::of_views(written, binder)?;
+        Ok(())
+    }
+
+    fn add_check(&mut self, check: &CheckDescriptor, binder: &mut Binder<'_>) -> Result<(), SqlError> {
+        let expr = parse_expression(&check.expression)?;
+        let condition =
+            binder.in_clause(Clause::Plain("check constraint"), |binder| binder.condition(&expr, "CHECK"))?;
+
+        let calls_session = std::mem::take(&mut binder.calls_routines) | std::mem::take(&mut binder.changes_settings);
+        let mut reads_sizes = false;
+        condition.walk(&mut |part| reads_sizes |= matches!(part.op, Op::Effect(Effect::Size(_))));
+
+        if (calls_session || reads_sizes) && binder.params.is_empty() {
+            let columns = (0..self.table.columns.len()).collect();
+            self.waiting_checks.push((check.name.clone(), RowExprs::new(columns, vec![condition], binder)));
+        } else if condition.traits.has(Traits::WAITS) || !binder.params.is_empty() {
+            return Err(SqlError::unsupported("a parameter, a sequence or a sleep in a check constraint"));
+        } else {
+            self.checks.push((check.name.clone(), condition));
+        }
+        Ok(())
+    }
+}
+
+impl BoundRowCheck {
+    /// See [`Binder::row_check`].
+    pub(super) fn of_policies(
+        written: &Written,
+        written_by: Option<Command>,
+        seen_by: &[Command],
+        binder: &mut Binder<'_>,
+    ) -> Result<Option<Self>, SqlError> {
+        let (table, which) = (written.table(), if written_by.is_some() { "" } else { " (USING expression)" });
+        let check = binder.as_writer(written, |binder| binder.row_check(table, written_by, seen_by))?;
+        Ok(check.map(|(columns, condition)| BoundRowCheck {
+            condition: RowExprs::new(columns, vec![condition], binder),
+            refusal: SqlError::denied(format!(
+                "new row violates row-level security policy{which} for table \"{}\"",
+                table.name
+            )),
+        }))
+    }
+
+    /// One for each view that must show a new row.
+    fn of_views(written: &Written, binder: &mut Binder<'_>) -> Result<Vec<Self>, SqlError> {
+        let Some(row) = binder.checked_row(written)? else { return Ok(Vec::new()) };
+        let checks = row.check_options().into_iter().map(|(view, condition)| {
+            let (computed, message) =
+                (row.computed_for(condition.columns()), format!("new row violates check option for view \"{view}\""));
+            BoundRowCheck {
+                condition: RowExprs { computed, ..RowExprs::new(row.columns.clone(), vec![condition], binder) },
+                refusal: SqlError::new(code::WITH_CHECK_OPTION_VIOLATION, message),
+            }
+        });
+        Ok(checks.collect())
+    }
+}

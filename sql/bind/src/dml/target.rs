@@ -1,0 +1,110 @@
+//! The relation that a statement writes, and its RETURNING clause.
+
+use std::collections::BTreeSet;
+
+use sql_catalog::{Catalog, Command, Table};
+use sql_error::SqlError;
+use sql_types::Field;
+use sqlparser::ast;
+
+use super::bound::BoundReturning;
+use super::row_exprs::RowExprs;
+use crate::binder::{Binder, Clause, Written, WrittenRow, find_relation, name_parts, normalize};
+use crate::tree::{ColumnId, Columns, Expr, Rel};
+
+/// The target relation, in the binder's scope.
+pub(super) struct Target {
+    pub written: Written,
+    /// All rows of the table.
+    pub rel: Rel,
+    pub row: WrittenRow,
+}
+
+impl Target {
+    pub fn add(written: &Written, alias: Option<&ast::Ident>, binder: &mut Binder<'_>) -> Result<Target, SqlError> {
+        let (rel, row) = binder.add_written(written, alias.map(normalize).as_deref())?;
+        Ok(Target { written: written.clone(), rel, row })
+    }
+
+    /// Checks the SELECT privilege on the relation's columns among `used`. Returns whether there are any.
+    pub fn require_reading(&self, used: &Columns) -> Result<bool, SqlError> {
+        let columns = self.row.named_columns();
+        let read: Vec<usize> = (0..columns.len()).filter(|at| used.contains(&columns[*at])).collect();
+        if !read.is_empty() {
+            self.written.require_reading(&read)?;
+        }
+        Ok(!read.is_empty())
+    }
+
+    pub fn returning(
+        &self,
+        items: Option<&[ast::SelectItem]>,
+        binder: &mut Binder<'_>,
+    ) -> Result<Option<BoundReturning>, SqlError> {
+        let Some(items) = items else { return Ok(None) };
+        let outputs = binder.in_clause(Clause::Row("RETURNING"), |binder| binder.outputs(items))?;
+        let outputs = binder.resolve_outputs(outputs)?;
+        let fields =
+            outputs.iter().map(|output| Field { name: output.name.clone(), ty: output.expr.ty.clone() }).collect();
+        let columns = binder.describe(&outputs);
+
+        let exprs = Vec::from_iter(outputs.into_iter().map(|output| output.expr));
+        let used: Columns = exprs.iter().flat_map(Expr::columns).collect();
+        let own = &self.row.columns[..];
+        let computed = self.row.computed_for(used.clone());
+        let is_other = |id: &ColumnId| !own.contains(id) && computed.iter().all(|(of_view, _)| of_view != id);
+        let others = Vec::from_iter(used.iter().copied().filter(is_other));
+
+        let values = RowExprs { computed, ..RowExprs::new([own, &others].concat(), exprs, binder) };
+        Ok(Some(BoundReturning { columns, values, fields, others, used }))
+    }
+}
+
+/// Resolves a statement's target, and records the [related tables](related_tables) as used.
+pub(super) fn written(
+    name: &ast::ObjectName,
+    command: Command,
+    removes_keys: bool,
+    binder: &mut Binder<'_>,
+) -> Result<Written, SqlError> {
+    let named = find_relation(binder.context.catalog, binder.context.session, &name_parts(name)?)?;
+    let written = binder.written(&named, command)?;
+    binder.tables.append(&mut related_tables(binder.context.catalog, written.table(), removes_keys));
+    Ok(written)
+}
+
+/// Resolves the target of a statement that does not accept views.
+///
+/// # Errors
+/// `refusal` of the name of a view; as [`find_relation`]; 42809 for a materialized view.
+pub fn written_table(
+    name: &ast::ObjectName,
+    removes_keys: bool,
+    binder: &mut Binder<'_>,
+    refusal: impl FnOnce(&str) -> SqlError,
+) -> Result<Written, SqlError> {
+    match find_relation(binder.context.catalog, binder.context.session, &name_parts(name)?)? {
+        view if view.is_plain_view() => Err(refusal(&view.name)),
+        _ => written(name, Command::Insert, removes_keys, binder),
+    }
+}
+
+/// The OIDs of a table and of those that writing its rows may read or write; `removes_keys` unless rows are only added.
+pub fn related_tables(catalog: &Catalog, table: &Table, removes_keys: bool) -> BTreeSet<u32> {
+    let (mut related, mut written, mut todo) = (BTreeSet::from([table.id]), BTreeSet::from([table.id]), vec![table]);
+    while let Some(table) = todo.pop() {
+        related.extend(table.foreign_keys.iter().map(|key| key.referenced_table));
+        for (referring, key) in catalog.references_to(table.id).filter(|_| removes_keys) {
+            related.insert(referring.id);
+            if (key.on_delete.writes() || key.on_update.writes()) && written.insert(referring.id) {
+                todo.push(referring);
+            }
+        }
+    }
+    related
+}
+
+/// The further commands whose policies apply to a statement that reads columns of its target.
+pub(super) fn select_if(reads: bool) -> &'static [Command] {
+    if reads { &[Command::Select] } else { &[] }
+}

@@ -1,0 +1,52 @@
+//! Syntax of transaction modes, SET and EXPLAIN.
+
+#![allow(missing_docs, reason = "each node shows the syntax that its fields stand for")]
+
+use sqlparser::ast::{Expr, Ident, ObjectName, UtilityOption};
+
+use crate::dml::Preparable;
+
+/// A transaction mode, as the setting that it assigns: `READ ONLY` is `transaction_read_only = on`.
+#[derive(Clone, Copy, Debug)]
+pub struct TransactionMode {
+    pub setting: &'static str,
+    pub value: &'static str,
+}
+
+/// The assignment of `SET [SESSION | LOCAL] …`. An absent value stands for DEFAULT or NONE.
+#[derive(Clone, Debug)]
+pub enum Set {
+    /// `name {= | TO} value, …`, and the aliases SCHEMA and NAMES.
+    Setting { name: ObjectName, values: Option<Vec<Expr>> },
+    /// `TIME ZONE value`.
+    TimeZone(Option<Box<Expr>>),
+    /// `ROLE name`.
+    Role(Option<Ident>),
+    /// `SESSION AUTHORIZATION name`.
+    SessionAuthorization(Option<Ident>),
+    /// `TRANSACTION mode, …`.
+    Transaction(Vec<TransactionMode>),
+    /// `SESSION CHARACTERISTICS AS TRANSACTION mode, …`.
+    SessionCharacteristics(Vec<TransactionMode>),
+}
+
+/// `EXECUTE name [(argument, …)]`.
+#[derive(Clone, Debug)]
+pub struct Execute {
+    pub name: Ident,
+    pub arguments: Vec<Expr>,
+}
+
+/// `EXPLAIN {[ANALYZE] [VERBOSE] | (option [value], …)} statement`. The two keywords are parsed as options.
+#[derive(Clone, Debug)]
+pub struct Explain {
+    pub options: Vec<UtilityOption>,
+    pub statement: Explained,
+}
+
+/// The statement that EXPLAIN describes.
+#[derive(Clone, Debug)]
+pub enum Explained {
+    Statement(Preparable),
+    Execute(Execute),
+}
