@@ -18,6 +18,7 @@ mod role;
 mod routine;
 mod sequence;
 mod statistics;
+mod stored_definitions;
 mod trigger;
 mod tuning;
 mod user_type;

@@ -10,6 +10,8 @@ use sql_error::SqlError;
 use sql_types::Datum;
 
 use crate::Printer;
+use crate::define::{constraint, index, routine, table_name};
+use crate::deparse::Style;
 
 /// Calls a function that prints a definition. The result is NULL for a NULL argument or an unknown OID.
 ///
@@ -22,49 +24,78 @@ pub fn print(function: PrintFunction, context: &Context, arguments: &[Datum]) ->
 
     let printer = Printer(context);
     let id = oid_argument(arguments, 0).unwrap_or(0);
-    let pretty = arguments.last() == Some(&Datum::Bool(true));
+    let style = Style::pretty_if(arguments.last() == Some(&Datum::Bool(true)));
+    let second = oid_argument(arguments, 1).unwrap_or(0);
     let routine = context.catalog.routine(id);
 
     Ok(optional(match function {
         PrintFunction::Object => return object::describe(context, arguments),
-        PrintFunction::Expression => arguments[0].as_str().map(|expression| context.shown_expression(expression)),
-        PrintFunction::Index => index(printer, id, oid_argument(arguments, 1).unwrap_or(0), pretty),
-        PrintFunction::Constraint => printer.constraint_definition(id, pretty),
-        PrintFunction::Function => routine.map(|routine| printer.routine_definition(routine)),
+        PrintFunction::Expression => arguments[0].as_str().map(|plain| expression(context, plain, second, style)),
+        PrintFunction::Index => index(context, id, second, style),
+        PrintFunction::Constraint => constraint::definition(context, id, style),
+        PrintFunction::Function => routine.map(|routine| routine::routine_definition(context, routine)),
         PrintFunction::FunctionResult => match routine {
-            Some(routine) => printer.routine_result(routine),
+            Some(routine) => routine::routine_result(context, routine),
             None => function_signature(id).map(|signature| signature.result.to_owned()),
         },
         PrintFunction::FunctionArguments | PrintFunction::FunctionIdentityArguments => match routine {
-            Some(routine) => Some(printer.routine_arguments(routine, function == PrintFunction::FunctionArguments)),
+            Some(routine) => {
+                Some(routine::routine_arguments(context, routine, function == PrintFunction::FunctionArguments))
+            }
             None => function_signature(id).map(|signature| signature.arguments.to_owned()),
         },
         PrintFunction::ArgumentDefault => routine.and_then(|routine| {
             let position = oid_argument(arguments, 1)?.checked_sub(1)?;
-            printer.parameter_default(routine.parameters.get(position as usize)?)
+            routine::parameter_default(context, routine.parameters.get(position as usize)?)
         }),
         PrintFunction::Trigger => context.tables().find_map(|table| {
             let trigger = table.triggers.iter().find(|trigger| trigger.id == id)?;
-            Some(printer.trigger_definition(table, trigger, pretty))
+            Some(routine::trigger_definition(context, table, trigger, style))
         }),
         PrintFunction::View => {
             let view = existing_relation(context, arguments)?.and_then(|id| context.catalog.table(id));
-            view.and_then(|view| context.view_definition(view))
+            let style = arguments.get(1).and_then(Datum::as_i64).map_or(style, Style::Pretty);
+            view.and_then(|view| printer.view(view, style))
         }
         // The only rules are those of views, which have their view's OID.
         PrintFunction::Rule => context.catalog.table(id).and_then(|view| {
-            let name = printer.name_in_definition(view, pretty);
-            let query = context.view_definition(view)?;
+            let name = table_name(context, view, style);
+            let query = printer.view(view, style)?;
             Some(format!("CREATE RULE \"_RETURN\" AS\n    ON SELECT TO {name} DO INSTEAD {query}"))
         }),
     }))
 }
 
 /// The definition of an index, or of one of its columns, counted from 1.
-fn index(printer: Printer<'_>, id: u32, column: u32, pretty: bool) -> Option<String> {
-    let Relation::Index(table, index) = printer.relation(id)? else { return None };
-    let Some(position) = column.checked_sub(1) else { return Some(printer.index_definition(&table, &index, pretty)) };
+fn index(context: &Context, id: u32, column: u32, style: Style) -> Option<String> {
+    let Relation::Index(table, index) = context.relation(id)? else { return None };
+    let Some(position) = column.checked_sub(1) else { return Some(index::definition(context, &table, &index, style)) };
 
-    let columns = index_columns(&table, &index);
-    Some(columns.get(position as usize).map(|column| printer.index_column(column)).unwrap_or_default())
+    let column = index_columns(&table, &index).get(position as usize).copied();
+    Some(column.map(|column| Printer(context).index_key(&table, column, style).0).unwrap_or_default())
+}
+
+/// `pg_get_expr`. Columns such as `adbin` hold the plain text, so no tree is ever read from a client. For the pretty style,
+/// that text identifies one of the definitions of the relation, or of a domain.
+fn expression(context: &Context, plain: &str, relation: u32, style: Style) -> String {
+    if style == Style::Plain {
+        return plain.to_owned();
+    }
+
+    let table = context.catalog.table(relation);
+    let owner = table.map(|table| table.descriptor());
+    let definitions: Vec<_> = match owner {
+        Some(table) => table.stored_definitions().collect(),
+        None => context.types().flat_map(|ty| ty.stored_definitions()).collect(),
+    };
+    let printer = Printer(context);
+    if let Some(found) = definitions.into_iter().find(|definition| printer.expression(definition, owner) == plain) {
+        return printer.styled(found, owner, style);
+    }
+
+    let keys = table.and_then(|table| {
+        let print = |index, style| index::expressions(context, table, index, style);
+        print(table.indexes.iter().find(|index| print(*index, Style::Plain).as_deref() == Some(plain))?, style)
+    });
+    keys.unwrap_or_else(|| plain.to_owned())
 }

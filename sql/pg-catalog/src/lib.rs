@@ -17,11 +17,14 @@
 //! information functions); the queries that psql 15 sends (`psql -E`).
 
 mod define;
+mod deparse;
 mod functions;
+mod printer;
 mod rows;
 
-pub use define::Printer;
+pub use define::table::create_statement;
 pub use functions::print;
+pub use printer::Printer;
 pub use rows::{meridian_jobs, pg_locks, pg_stat_activity, pg_stat_progress_create_index, rows};
 
 #[cfg(test)]

@@ -33,8 +33,6 @@ use sql_catalog::pg_catalog::{Context, SystemTable, builtin, layout, pg_settings
 use sql_context::Row;
 use sql_types::{Datum, PgType};
 
-use crate::define::shown_default;
-
 /// The rows of a system table. Tables that report on other nodes have their own functions, such as [`pg_stat_activity`].
 pub fn rows(table: &SystemTable, context: &Context) -> Vec<Row> {
     match maker(table) {

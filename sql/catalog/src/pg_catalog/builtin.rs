@@ -103,7 +103,7 @@ pub(super) fn built_in_type_id(name: &str) -> Option<u32> {
 }
 
 /// The name of a type or a pseudo-type, as `pg_type` has it.
-pub(super) fn built_in_type_name(oid: u32) -> Option<&'static str> {
+pub fn built_in_type_name(oid: u32) -> Option<&'static str> {
     row_of("pg_type", oid)?[1].as_str()
 }
 

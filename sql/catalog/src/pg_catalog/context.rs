@@ -43,6 +43,14 @@ pub enum Relation {
 }
 
 impl Context {
+    /// A context whose session reads and prints `regclass` and user-defined types by this catalog and its own search path.
+    pub fn with_names(catalog: Arc<Catalog>, mut session: SessionView) -> Context {
+        session.types.user_types = catalog.user_types().clone();
+        let names = Context { catalog: catalog.clone(), session: Arc::new(session.clone()) };
+        session.types.names = Some(Arc::new(names));
+        Context { catalog, session: Arc::new(session) }
+    }
+
     /// Whose privileges the current user has.
     pub fn roles(&self) -> EnabledRoles {
         self.catalog.enabled_in(&self.session)

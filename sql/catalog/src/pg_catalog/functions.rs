@@ -69,10 +69,13 @@ impl Definition {
     /// The type that an untyped literal or parameter has at a position, where it is not a name.
     pub fn literal_type(&self, position: usize) -> Option<PgType> {
         match (self.name, position) {
-            ("current_schemas", 0) | ("pg_get_constraintdef" | "pg_get_triggerdef" | "pg_get_ruledef", 1) => {
+            ("current_schemas", 0)
+            | ("pg_get_constraintdef" | "pg_get_triggerdef" | "pg_get_ruledef" | "pg_get_viewdef", 1) => {
                 Some(PgType::Bool)
             }
-            ("pg_relation_is_updatable", 1) | ("pg_get_indexdef" | "pg_column_is_updatable", 2) => Some(PgType::Bool),
+            ("pg_relation_is_updatable", 1) | ("pg_get_expr" | "pg_get_indexdef" | "pg_column_is_updatable", 2) => {
+                Some(PgType::Bool)
+            }
             ("pg_encoding_to_char", 0) | ("format_type" | "pg_get_indexdef" | "pg_column_is_updatable", 1) => {
                 Some(PgType::Int4)
             }

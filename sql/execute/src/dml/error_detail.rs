@@ -7,6 +7,7 @@ use sql_catalog::{Catalog, ColumnDescriptor, EnabledRoles, Privileges, RelationR
 use sql_context::interrupt::guarded;
 use sql_error::SqlError;
 use sql_functions::FunctionContext;
+use sql_pg_catalog::Printer;
 use sql_types::{Datum, to_text};
 
 /// PostgreSQL's limit for each value of a failing row.
@@ -33,9 +34,12 @@ pub(super) fn key(
         return None;
     }
 
+    let owned = context.to_owned();
     let columns = positions.iter().map(|position| &table.columns[*position]);
-    let (names, values): (Vec<_>, Vec<_>) =
-        columns.zip(values).map(|(column, value)| (column.label(), text(column, value, context))).unzip();
+    let (names, values): (Vec<_>, Vec<_>) = columns
+        .zip(values)
+        .map(|(column, value)| (Printer(&owned).column_label(table, column), text(column, value, context)))
+        .unzip();
     Some(format!("({})=({})", names.join(", "), values.join(", ")))
 }
 
@@ -53,7 +57,7 @@ pub(super) fn with_failing_row(
         |at: &&usize| assigned.contains(*at) || roles.may_on_column(table, &table.columns[**at], Privileges::SELECT);
     let shown = table.visible_positions.iter().filter(is_shown).map(|at| (&table.columns[*at], &row[*at]));
     let (names, values): (Vec<_>, Vec<_>) =
-        shown.map(|(column, value)| (column.label(), clipped(text(column, value, context)))).unzip();
+        shown.map(|(column, value)| (column.name.as_str(), clipped(text(column, value, context)))).unzip();
 
     if roles.sees_all_of(table) {
         error.detail(format!("Failing row contains ({}).", values.join(", ")))

@@ -7,7 +7,8 @@ use sql_context::Row;
 use sql_types::{Datum, PgType, Type, to_text};
 
 use super::roles::acl;
-use super::{Rows, TRUE, char, int2, int4, oid, option_list, optional, shown_default, text, texts};
+use super::{Rows, TRUE, char, int2, int4, oid, option_list, optional, text, texts};
+use crate::Printer;
 
 /// A sequence's columns, as `SELECT * FROM sequence` shows them.
 const SEQUENCE_COLUMNS: [(&str, PgType); 3] =
@@ -212,7 +213,7 @@ pub(super) fn pg_attrdef(table: &SystemTable, context: &Context) -> Vec<Row> {
                 oid(default_id(user.id, column.id)),
                 oid(user.id),
                 int2(column.id as usize),
-                text(shown_default(context, column.ty, default)),
+                text(Printer(context).expression(default, Some(user))),
             ]);
         }
     }

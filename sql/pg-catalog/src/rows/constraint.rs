@@ -1,6 +1,6 @@
 //! Constraints.
 
-use sql_catalog::pg_catalog::context::{attribute_number, index_columns, shown_columns, shown_indexes};
+use sql_catalog::pg_catalog::context::{attribute_number, index_columns, shown_indexes};
 use sql_catalog::pg_catalog::input_type;
 use sql_catalog::pg_catalog::{Context, SystemTable};
 use sql_catalog::{Deferrability, ForeignKeyDescriptor, IndexDescriptor, Table};
@@ -9,6 +9,7 @@ use sql_types::{Datum, PgType};
 
 use super::builtin::operators;
 use super::{Rows, TRUE, char, int2, oid, optional, text};
+use crate::Printer;
 
 /// The columns of `pg_constraint` that there is something to say in.
 const TOLD: [&str; 23] = [
@@ -58,10 +59,7 @@ pub(super) fn pg_constraint(table: &SystemTable, context: &Context) -> Vec<Row> 
                     );
                     (if id == user.primary.id { 'p' } else { kind }, key, false)
                 }
-                (_, Some(check), _) => {
-                    let columns = shown_columns(user).filter(|column| mentions(&check.expression, &column.name));
-                    ('c', numbers(columns.map(attribute_number).collect()), check.not_valid)
-                }
+                (_, Some(check), _) => ('c', of_ids(&check.expression.own_columns()), check.not_valid),
                 (.., Some(key)) => ('f', of_ids(&key.columns), key.not_valid),
                 _ => continue,
             };
@@ -88,7 +86,7 @@ pub(super) fn pg_constraint(table: &SystemTable, context: &Context) -> Vec<Row> 
                 foreign
                     .filter(|key| !key.set_on_delete.is_empty())
                     .map_or(Datum::Null, |key| of_ids(&key.set_on_delete)),
-                optional(check.map(|check| &*check.expression)),
+                optional(check.map(|check| Printer(context).expression(&check.expression, Some(user)))),
                 across,
                 referenced,
                 own,
@@ -120,37 +118,4 @@ fn operator(symbol: &str, left: PgType, right: PgType) -> Datum {
     let find = |sides: [u32; 2]| operators().iter().find(|known| known.symbol == symbol && known.sides == sides);
     let found = find([left, right].map(input_type)).or_else(|| find([input_type(left); 2]));
     found.map_or(Datum::Null, |operator| oid(operator.id))
-}
-
-/// Whether a stored expression names a column. Strings and the names of functions and types do not count.
-pub(super) fn mentions(expression: &str, column: &str) -> bool {
-    let mut rest = expression;
-    while !rest.is_empty() {
-        let before = &expression[..expression.len() - rest.len()];
-        let (token, after) = rest.split_at(token_length(rest));
-        let name = match token.strip_prefix('"').and_then(|inner| inner.strip_suffix('"')) {
-            Some(quoted) => quoted.replace("\"\"", "\""),
-            None => token.to_ascii_lowercase(),
-        };
-        let is_type = before.ends_with("::") || before.ends_with(" AS ") || after.starts_with(" '");
-        if name == column && !is_type && !before.ends_with("EXTRACT(") && !after.starts_with(['(', '.']) {
-            return true;
-        }
-        rest = after;
-    }
-    false
-}
-
-/// The bytes of the word, quoted name, string or other character that a text starts with.
-fn token_length(text: &str) -> usize {
-    let is_in_word = |next: char| next.is_ascii_alphanumeric() || matches!(next, '_' | '$') || !next.is_ascii();
-    let end = match text.chars().next() {
-        Some(quote @ ('"' | '\'')) => {
-            // Every second quote closes the token, unless it is doubled.
-            let mut ends = text.match_indices(quote).skip(1).step_by(2).map(|(at, _)| at + 1);
-            ends.find(|end| !text[*end..].starts_with(quote))
-        }
-        _ => text.find(|next| !is_in_word(next)),
-    };
-    end.unwrap_or(text.len()).max(1)
 }

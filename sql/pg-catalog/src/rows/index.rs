@@ -9,6 +9,8 @@ use sql_types::{Datum, PgType};
 
 use super::{Rows, TRUE, int2, oid, optional, text};
 use crate::Printer;
+use crate::define::index::{definition, expressions, predicate};
+use crate::deparse::Style;
 
 /// The bits of `pg_index.indoption`.
 const DESCENDING: usize = 1;
@@ -41,8 +43,6 @@ pub(super) fn pg_index(table: &SystemTable, context: &Context) -> Vec<Row> {
     for user in context.tables() {
         for index in shown_indexes(user) {
             let columns = index_columns(user, index);
-            let expressions: Vec<&str> =
-                columns.iter().filter(|column| column.is_virtual()).map(|column| column.label()).collect();
             let keys = &columns[..index.columns.len().min(columns.len())];
             let options = index.columns.iter().map(|part| {
                 int2(if part.descending { DESCENDING } else { 0 } | if part.nulls_first { NULLS_FIRST } else { 0 })
@@ -68,8 +68,8 @@ pub(super) fn pg_index(table: &SystemTable, context: &Context) -> Vec<Row> {
                 Datum::vector(PgType::Int2, options.collect()),
                 Datum::Bool(index.nulls_not_distinct),
                 Datum::Bool(index.exclusion.is_some()),
-                optional((!expressions.is_empty()).then(|| expressions.join(", "))),
-                optional(Printer(context).predicate(user, index)),
+                optional(expressions(context, user, index, Style::Plain)),
+                optional(predicate(user, index).map(|condition| Printer(context).expression(condition, Some(user)))),
             ]);
         }
     }
@@ -84,7 +84,7 @@ pub(super) fn pg_indexes(table: &SystemTable, context: &Context) -> Vec<Row> {
                 optional(context.schema_name_of(user.schema_id)),
                 text(user.name.as_str()),
                 text(index.name.as_str()),
-                text(Printer(context).index_definition(user, index, false)),
+                text(definition(context, user, index, Style::Plain)),
             ]);
         }
     }

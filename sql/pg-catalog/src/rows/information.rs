@@ -18,6 +18,8 @@ use sql_context::Row;
 use sql_types::{Datum, format_type};
 
 use super::{Maker, Rows, optional, text};
+use crate::Printer;
+use crate::deparse::Style;
 
 /// What makes the rows of an `information_schema` table.
 pub(super) fn maker(table: &SystemTable) -> Option<Maker> {
@@ -134,7 +136,9 @@ fn views(table: &SystemTable, context: &Context) -> Vec<Row> {
             catalog(context),
             schema,
             text(name),
-            optional(view.filter(|view| roles.has(view.owner)).and_then(|view| context.view_definition(view))),
+            optional(
+                view.filter(|view| roles.has(view.owner)).and_then(|view| Printer(context).view(view, Style::Plain)),
+            ),
             text(view.and_then(|view| view.check_option()).unwrap_or("none").to_uppercase()),
             yes_or_no(takes(Command::Update)),
             yes_or_no(takes(Command::Insert)),

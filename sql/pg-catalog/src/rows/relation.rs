@@ -10,6 +10,8 @@ use sql_types::Datum;
 
 use super::roles::acl;
 use super::{FALSE, Rows, TRUE, char, int2, int4, oid, option_list, optional, text};
+use crate::Printer;
+use crate::deparse::Style;
 
 /// The access method of tables.
 const HEAP: u32 = 2;
@@ -255,7 +257,7 @@ pub(super) fn pg_views(table: &SystemTable, context: &Context) -> Vec<Row> {
             schema,
             text(&*view.name),
             text(context.catalog.role_name(view.owner)),
-            optional(context.view_definition(view)),
+            optional(Printer(context).view(view, Style::Plain)),
         ]);
     }
     rows.finish()
@@ -272,7 +274,7 @@ pub(super) fn pg_matviews(table: &SystemTable, context: &Context) -> Vec<Row> {
             text(context.catalog.role_name(user.owner)),
             Datum::Bool(!user.indexes.is_empty()),
             Datum::Bool(view.is_populated),
-            optional(context.view_definition(user)),
+            optional(Printer(context).view(user, Style::Plain)),
         ]);
     }
     rows.finish()

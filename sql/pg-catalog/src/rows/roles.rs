@@ -6,6 +6,8 @@ use sql_context::Row;
 use sql_types::{Datum, PgType};
 
 use super::{Rows, char, oid, optional, text, texts};
+use crate::Printer;
+use crate::deparse::Style;
 
 /// What the views show for a password, whether there is one or not.
 const HIDDEN_PASSWORD: &str = "********";
@@ -175,8 +177,8 @@ pub(super) fn pg_default_acl(table: &SystemTable, context: &Context) -> Vec<Row>
     rows.finish()
 }
 
-fn condition(context: &Context, condition: Option<&ViewDefinition>) -> Datum {
-    optional(condition.map(|condition| context.shown_condition(condition)))
+fn condition(context: &Context, user: &sql_catalog::Table, condition: Option<&ViewDefinition>) -> Datum {
+    optional(condition.map(|condition| Printer(context).query(condition, user, Style::Plain)))
 }
 
 pub(super) fn pg_policy(table: &SystemTable, context: &Context) -> Vec<Row> {
@@ -193,8 +195,8 @@ pub(super) fn pg_policy(table: &SystemTable, context: &Context) -> Vec<Row> {
                 char(policy.command.map_or('*', |command| ['r', 'a', 'd', 'w', 'D'][command as usize])),
                 Datum::Bool(policy.is_permissive),
                 Datum::array(PgType::Oid, policy.roles.iter().copied().map(oid).collect()),
-                condition(context, policy.using.as_ref()),
-                condition(context, policy.check.as_ref()),
+                condition(context, user, policy.using.as_ref()),
+                condition(context, user, policy.check.as_ref()),
             ]);
         }
     }
@@ -216,8 +218,8 @@ pub(super) fn pg_policies(table: &SystemTable, context: &Context) -> Vec<Row> {
                 text(if policy.is_permissive { "PERMISSIVE" } else { "RESTRICTIVE" }),
                 Datum::array(PgType::Name, roles.into_iter().map(text).collect()),
                 text(policy.command.map_or("ALL", Command::word)),
-                condition(context, policy.using.as_ref()),
-                condition(context, policy.check.as_ref()),
+                condition(context, user, policy.using.as_ref()),
+                condition(context, user, policy.check.as_ref()),
             ]);
         }
     }

@@ -9,6 +9,8 @@ use sql_types::{Datum, PgType};
 use super::roles::acl;
 use super::{FALSE, Rows, TRUE, builtin, char, int2, oid, optional, text, texts};
 use crate::Printer;
+use crate::define::routine::parameter_default;
+use crate::deparse::Style;
 
 const PROC_COLUMNS: [&str; 26] = [
     "oid",
@@ -52,8 +54,7 @@ fn proc_row(context: &Context, routine: &RoutineDescriptor) -> [Datum; PROC_COLU
     };
     let has_modes = all.iter().any(|parameter| parameter.mode != ParameterMode::In);
     let variadic = all.iter().find(|parameter| parameter.mode == ParameterMode::Variadic);
-    let defaults: Vec<String> =
-        all.iter().filter_map(|parameter| Printer(context).parameter_default(parameter)).collect();
+    let defaults: Vec<String> = all.iter().filter_map(|parameter| parameter_default(context, parameter)).collect();
     [
         oid(routine.id),
         text(&*routine.name),
@@ -119,7 +120,9 @@ pub(super) fn pg_trigger(table: &SystemTable, context: &Context) -> Vec<Row> {
                 int2(trigger.arguments.len()),
                 Datum::vector(PgType::Int2, trigger.columns.iter().map(|id| int2(*id as usize)).collect()),
                 Datum::Bytea(trigger.arguments.iter().flat_map(|argument| argument.bytes().chain([0])).collect()),
-                optional(trigger.condition.as_ref().map(|condition| context.shown_condition(condition))),
+                optional(
+                    trigger.condition.as_ref().map(|condition| Printer(context).query(condition, user, Style::Plain)),
+                ),
                 Datum::Null,
                 Datum::Null,
             ]);

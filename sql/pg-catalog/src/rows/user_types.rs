@@ -8,7 +8,8 @@ use sql_types::{Datum, PgType, Type};
 
 use super::attribute::{declared_typmod, physical};
 use super::roles::acl;
-use super::{Rows, TRUE, builtin, char, int4, oid, optional, shown_default, text};
+use super::{Rows, TRUE, builtin, char, int4, oid, optional, text};
+use crate::Printer;
 
 /// The OIDs of PostgreSQL's functions for text input, text output, binary input and binary output.
 const ARRAY_FUNCTIONS: [u32; 4] = [750, 751, 2400, 2401];
@@ -91,7 +92,7 @@ fn type_row(
         TypeDefinition::Domain(_) => 'd',
     };
     let over: Option<&Type> = domain.map(|domain| &domain.over);
-    let default = optional(domain.and_then(|domain| Some(shown_default(context, base, domain.default.as_ref()?))));
+    let default = optional(domain.and_then(|domain| Some(Printer(context).expression(domain.default.as_ref()?, None))));
     let (by_value, align, storage) = physical(base);
     [
         oid(declared.oid()),
@@ -148,8 +149,11 @@ pub(super) fn domain_constraints(table: &SystemTable, context: &Context) -> Vec<
         .with_fixed(table, ["confupdtype", "confdeltype", "confmatchtype"].map(|name| (name, char(' '))));
     for ty in context.types() {
         for check in ty.domain().into_iter().flat_map(|domain| &domain.checks) {
-            let (name, is_valid, condition) =
-                (text(&*check.name), Datum::Bool(!check.not_valid), text(&*check.expression));
+            let (name, is_valid, condition) = (
+                text(&*check.name),
+                Datum::Bool(!check.not_valid),
+                text(Printer(context).expression(&check.expression, None)),
+            );
             rows.push([oid(check.id), name, oid(ty.schema_id), char('c'), is_valid, oid(ty.id), TRUE, condition]);
         }
     }

@@ -107,8 +107,9 @@ impl Printer<'_, '_> {
     }
 
     pub(super) fn path(&self, table: &Table, path: &Path) -> String {
-        let names: Vec<&str> =
-            table.index_positions(path.index_in(table)).into_iter().map(|at| table.columns[at].label()).collect();
+        let context = self.run.running.functions().to_owned();
+        let label = |at: usize| sql_pg_catalog::Printer(&context).column_label(table, &table.columns[at]);
+        let names = Vec::from_iter(table.index_positions(path.index_in(table)).into_iter().map(label));
         let (fixed, rest) = names.split_at(path.equal.len());
         let equal = path.equal.iter().zip(fixed).map(|(equal, name)| match equal {
             Equal::Value(value) => format!("({name} = {})", self.expr(value)),

@@ -9,7 +9,8 @@ use super::visibility::sees_column;
 use super::{
     Context, Datum, Row, Rows, SystemTable, catalog, layout, schema, shown_columns, standard_tables, text, yes_or_no,
 };
-use crate::rows::{has_default, optional, shown_default};
+use crate::Printer;
+use crate::rows::{has_default, optional};
 
 const NAMES: [&str; 36] = [
     "table_catalog",
@@ -54,13 +55,15 @@ const NAMES: [&str; 36] = [
 struct Place<'a> {
     schema: Datum,
     table: &'a str,
+    /// `None` for a system table.
+    owner: Option<&'a sql_catalog::TableDescriptor>,
     updatable: bool,
 }
 
 pub(super) fn columns(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows = Rows::new(table, NAMES);
     for system in layout::tables() {
-        let place = Place { schema: text(system.schema), table: system.name, updatable: false };
+        let place = Place { schema: text(system.schema), table: system.name, owner: None, updatable: false };
         for (at, column) in system.columns.iter().enumerate() {
             let plain = ColumnDescriptor::new(at as u32 + 1, column.name, &column.ty.into());
             rows.push(column_row(context, &place, &plain));
@@ -68,7 +71,8 @@ pub(super) fn columns(table: &SystemTable, context: &Context) -> Vec<Row> {
     }
     let roles = context.roles();
     for user in standard_tables(context) {
-        let mut place = Place { schema: schema(context, user.schema_id), table: &user.name, updatable: false };
+        let mut place =
+            Place { schema: schema(context, user.schema_id), table: &user.name, owner: Some(user), updatable: false };
         let path = WritePath::of(&context.catalog, user, Command::Update, false).ok();
         for (position, column) in
             shown_columns(user).enumerate().filter(|(_, column)| sees_column(&roles, user, column))
@@ -92,8 +96,8 @@ fn column_row(context: &Context, place: &Place<'_>, column: &ColumnDescriptor) -
     let [udt_catalog, udt_schema, udt_name] = type_identifier(context, shown.declared());
     let [collation_catalog, collation_schema, collation_name] = collation_identifier(context, &declared);
     let sizes = Sizes::of(shown.declared(), shown.typmod);
-    let default = column.default.as_deref().filter(|_| has_default(column));
-    let default = default.map(|default| shown_default(context, column.ty, default));
+    let default = column.default.as_ref().filter(|_| has_default(column));
+    let default = default.map(|default| Printer(context).expression(default, None));
     let sequence = column.identity.and(column.sequence_id).and_then(|id| context.catalog.sequence(id));
     let bound = |value: fn(&sql_catalog::SequenceDescriptor) -> i64| {
         optional(sequence.map(|sequence| value(sequence).to_string()))
@@ -137,7 +141,7 @@ fn column_row(context: &Context, place: &Place<'_>, column: &ColumnDescriptor) -
         bound(|sequence| sequence.min),
         yes_or_no(sequence.is_some_and(|sequence| sequence.cycle)),
         text(if column.generated.is_some() { "ALWAYS" } else { "NEVER" }),
-        optional(column.generated.as_ref().map(|expression| context.shown_expression(expression))),
+        optional(column.generated.as_ref().map(|expression| Printer(context).expression(expression, place.owner))),
         yes_or_no(place.updatable),
     ]
 }

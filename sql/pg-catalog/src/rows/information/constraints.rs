@@ -6,7 +6,8 @@ use sql_context::names::quote_identifier;
 
 use super::visibility::{modifiable_tables, sees_column};
 use super::{Context, Datum, Row, Rows, SystemTable, catalog, schema, shown_columns, text, yes_or_no};
-use crate::rows::constraint::mentions;
+
+use crate::Printer;
 use crate::rows::{int4, optional};
 
 /// The indexes that stand for PRIMARY KEY and UNIQUE.
@@ -206,7 +207,7 @@ pub(super) fn constraint_column_usage(table: &SystemTable, context: &Context) ->
                 .for_each(|column| push(referenced, &column.name, &key.name));
         }
         for check in &user.checks {
-            let columns = shown_columns(user).filter(|column| mentions(&check.expression, &column.name));
+            let columns = check.expression.own_columns().into_iter().filter_map(|id| user.column_by_id(id));
             columns.for_each(|column| push(user, &column.name, &check.name));
         }
     }
@@ -247,7 +248,7 @@ pub(super) fn check_constraints(table: &SystemTable, context: &Context) -> Vec<R
             rows.push([catalog(context), place.clone(), text(name), text(clause)]);
         };
         for check in &user.checks {
-            push(&check.name, format!("(({}))", context.shown_expression(&check.expression)));
+            push(&check.name, format!("({})", Printer(context).expression(&check.expression, Some(user))));
         }
         for column in shown_columns(user).filter(|column| !column.nullable) {
             let clause = format!("{} IS NOT NULL", quote_identifier(&column.name));
@@ -256,7 +257,7 @@ pub(super) fn check_constraints(table: &SystemTable, context: &Context) -> Vec<R
     }
     for ty in context.types().filter(|ty| roles.has(ty.owner)) {
         for check in ty.domain().into_iter().flat_map(|domain| &domain.checks) {
-            let clause = format!("(({}))", context.shown_expression(&check.expression));
+            let clause = format!("({})", Printer(context).expression(&check.expression, None));
             rows.push([catalog(context), schema(context, ty.schema_id), text(&*check.name), text(clause)]);
         }
     }

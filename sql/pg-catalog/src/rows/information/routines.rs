@@ -10,6 +10,8 @@ use super::columns::{data_type, type_identifier};
 use super::visibility::modifiable_tables;
 use super::{Context, Datum, Row, Rows, SystemTable, catalog, optional, schema, text, yes_or_no};
 use crate::Printer;
+use crate::define::routine::{parameter_default, trigger_action};
+use crate::deparse::Style;
 use crate::rows::int4;
 
 /// What tells a routine from others of its name.
@@ -117,7 +119,7 @@ pub(super) fn parameters(table: &SystemTable, context: &Context) -> Vec<Row> {
                 in_catalog,
                 in_schema,
                 ty,
-                optional(Printer(context).parameter_default(parameter)),
+                optional(parameter_default(context, parameter)),
             ]);
         }
     }
@@ -162,9 +164,9 @@ pub(super) fn triggers(table: &SystemTable, context: &Context) -> Vec<Row> {
                             .condition
                             .as_ref()
                             .filter(|_| roles.has(user.owner))
-                            .map(|condition| context.shown_condition(condition)),
+                            .map(|condition| Printer(context).query(condition, user, Style::Plain)),
                     ),
-                    text(Printer(context).trigger_action(trigger)),
+                    text(trigger_action(context, trigger)),
                     text(trigger.level()),
                     text(trigger.timing()),
                 ]);

@@ -2,7 +2,6 @@
 
 use sql_catalog::{Table, ViewDefinition};
 
-use super::super::constraint::mentions;
 use super::columns::type_identifier;
 use super::routines::specific_name;
 use super::visibility::modifiable_tables;
@@ -60,8 +59,7 @@ pub(super) fn column_column_usage(_: &SystemTable, context: &Context) -> Vec<Row
         for (dependent, expression) in
             shown_columns(table).filter_map(|column| Some((column, column.generated.as_ref()?)))
         {
-            for used in shown_columns(table).filter(|used| used.generated.is_none() && mentions(expression, &used.name))
-            {
+            for used in expression.own_columns().into_iter().filter_map(|id| table.column_by_id(id)) {
                 rows.push([&identifier(context, table)[..], &[text(&*used.name), text(&*dependent.name)]].concat());
             }
         }

@@ -5,7 +5,8 @@ use sql_types::Type;
 use super::columns::{Sizes, collation_identifier, data_type, interval_fields, type_identifier};
 use super::visibility::usable_types;
 use super::{Context, Datum, Row, Rows, SystemTable, catalog, schema, shown_columns, text, yes_or_no};
-use crate::rows::{int4, optional, shown_default};
+use crate::Printer;
+use crate::rows::{int4, optional};
 
 /// The columns that describe a type, in the order of [`described`].
 const DESCRIPTION: [&str; 11] = [
@@ -41,7 +42,7 @@ pub(super) fn domains(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows = Rows::<19>::new(table, joined(&[&names, &DESCRIPTION, &["domain_default", "dtd_identifier"]]));
     for (ty, domain) in usable_types(context).filter_map(|ty| Some((ty, ty.domain()?))) {
         let over = &domain.over;
-        let default = domain.default.as_ref().map(|default| shown_default(context, over.base, default));
+        let default = domain.default.as_ref().map(|default| Printer(context).expression(default, None));
         let [own, of_base] = [ty.pg_type(), over.declared()].map(|ty| type_identifier(context, ty));
         rows.push(joined(&[&own, &of_base, &described(context, over), &[optional(default), text("1")]]));
     }

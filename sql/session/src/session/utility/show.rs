@@ -11,6 +11,7 @@ use sql_context::{Column, Row};
 use sql_error::SqlError;
 use sql_execute::RowStream;
 use sql_parser::StatementKind;
+use sql_pg_catalog::{Printer, create_statement};
 use sql_types::{Datum, PgType};
 use sqlparser::ast;
 
@@ -229,8 +230,11 @@ fn about_table(table: &Table, what: &str, context: &sql_catalog::pg_catalog::Con
             .into_iter()
             .chain(&table.indexes)
             .map(|index| {
-                let columns: Vec<&str> =
-                    table.index_positions(index).iter().map(|at| table.columns[*at].label()).collect();
+                let columns: Vec<String> = table
+                    .index_positions(index)
+                    .iter()
+                    .map(|at| Printer(context).column_label(table, &table.columns[*at]))
+                    .collect();
                 let unique = if index.unique { "t" } else { "f" };
                 vec![text(&table.name), text(&index.name), text(unique), text(&columns.join(", "))]
             })
@@ -240,7 +244,10 @@ fn about_table(table: &Table, what: &str, context: &sql_catalog::pg_catalog::Con
             .iter()
             .map(|at| {
                 let column = &table.columns[*at];
-                let default = column.default.as_ref().map_or(Datum::Null, |value| text(value));
+                let default = column
+                    .default
+                    .as_ref()
+                    .map_or(Datum::Null, |value| text(&Printer(context).expression(value, None)));
                 let nullable = if column.nullable { "t" } else { "f" };
                 vec![
                     text(&column.name),
@@ -250,7 +257,7 @@ fn about_table(table: &Table, what: &str, context: &sql_catalog::pg_catalog::Con
                 ]
             })
             .collect(),
-        _ => vec![vec![text(&table.name), text(&sql_pg_catalog::Printer(context).create_statement(table))]],
+        _ => vec![vec![text(&table.name), text(&create_statement(context, table))]],
     }
 }
 

@@ -1,0 +1,80 @@
+//! Table and domain constraints, as they follow `CONSTRAINT name`.
+
+use sql_catalog::pg_catalog::Context;
+use sql_catalog::pg_catalog::context::{Relation, shown_indexes};
+use sql_catalog::{CheckDescriptor, ForeignKeyDescriptor, IndexDescriptor, ReferentialAction, Table, TableDescriptor};
+
+use super::index::{include_clause, keys, nulls_clause, predicate};
+use super::{column_names, with_clause};
+use crate::Printer;
+use crate::deparse::Style;
+
+/// The constraint with this OID. A key constraint has the OID of its index.
+pub(crate) fn definition(context: &Context, id: u32, style: Style) -> Option<String> {
+    let mut domain_checks = context.types().filter_map(|ty| ty.domain()).flat_map(|domain| &domain.checks);
+    match domain_checks.find(|check| check.id == id) {
+        Some(found) => Some(check(context, found, None, style)),
+        None => context.tables().find_map(|table| of_table(context, table, id, style)),
+    }
+}
+
+pub(super) fn of_table(context: &Context, table: &Table, id: u32, style: Style) -> Option<String> {
+    if let Some(found) = table.checks.iter().find(|check| check.id == id) {
+        return Some(check(context, found, Some(table), style));
+    }
+    if let Some(index) = shown_indexes(table).find(|index| index.id == id) {
+        return Some(key(context, table, index, style));
+    }
+    foreign_key(context, table, table.foreign_keys.iter().find(|key| key.id == id)?)
+}
+
+fn check(context: &Context, check: &CheckDescriptor, table: Option<&TableDescriptor>, style: Style) -> String {
+    let condition = Printer(context).styled(&check.expression, table, style);
+    format!("CHECK ({condition}){}", validity_clause(check.not_valid))
+}
+
+fn key(context: &Context, table: &Table, index: &IndexDescriptor, style: Style) -> String {
+    let keys = keys(context, table, index, style);
+    let deferral = index.deferrability.clause();
+
+    let Some(exclusion) = &index.exclusion else {
+        let kind = if index.id == table.primary.id { "PRIMARY KEY" } else { "UNIQUE" };
+        let clauses = format!("{}{}{deferral}", index.sharding_clause(), include_clause(table, index));
+        return format!("{kind}{} ({}){clauses}", nulls_clause(index), keys.join(", "));
+    };
+
+    let elements = keys.iter().zip(&exclusion.operators).map(|(key, operator)| format!("{key} WITH {operator}"));
+    let condition = predicate(table, index).map(|condition| Printer(context).styled(condition, Some(table), style));
+    format!(
+        "EXCLUDE USING {} ({}){}{}{deferral}",
+        exclusion.method,
+        Vec::from_iter(elements).join(", "),
+        with_clause(&index.options),
+        condition.map(|condition| format!(" WHERE ({condition})")).unwrap_or_default(),
+    )
+}
+
+fn foreign_key(context: &Context, table: &Table, key: &ForeignKeyDescriptor) -> Option<String> {
+    let referenced = context.catalog.table(key.referenced_table)?;
+    let action = |event: &str, action: ReferentialAction| match action {
+        ReferentialAction::NoAction => String::new(),
+        action => format!(" ON {event} {}", action.spelling().0),
+    };
+    let set = (!key.set_on_delete.is_empty()).then(|| format!(" ({})", column_names(table, &key.set_on_delete)));
+
+    Some(format!(
+        "FOREIGN KEY ({}) REFERENCES {}({}){}{}{}{}{}",
+        column_names(table, &key.columns),
+        context.display_name(&Relation::Table(referenced.clone())),
+        column_names(referenced, &key.referenced_columns),
+        if key.is_match_full { " MATCH FULL" } else { "" },
+        action("UPDATE", key.on_update),
+        action("DELETE", key.on_delete) + &set.unwrap_or_default(),
+        key.deferrability.clause(),
+        validity_clause(key.not_valid),
+    ))
+}
+
+fn validity_clause(not_valid: bool) -> &'static str {
+    if not_valid { " NOT VALID" } else { "" }
+}

@@ -1,0 +1,71 @@
+//! CREATE INDEX, and the clauses that key constraints share with it.
+
+use std::sync::Arc;
+
+use sql_catalog::definition::StoredDefinition;
+use sql_catalog::pg_catalog::Context;
+use sql_catalog::pg_catalog::context::index_columns;
+use sql_catalog::{IndexColumn, IndexDescriptor, Table};
+use sql_context::names::quote_identifier;
+
+use super::{column_names, table_name, with_clause};
+use crate::Printer;
+use crate::deparse::{Style, sort_order};
+
+/// The whole statement.
+pub(crate) fn definition(context: &Context, table: &Arc<Table>, index: &IndexDescriptor, style: Style) -> String {
+    let name = table_name(context, table, style);
+    format!("{} {name} USING {} {}", head(index), index.declared_method(), body(context, table, index, style))
+}
+
+/// The condition of a partial index.
+pub(crate) fn predicate<'a>(table: &'a Table, index: &IndexDescriptor) -> Option<&'a StoredDefinition> {
+    table.column_by_id(index.predicate?)?.generated.as_ref()
+}
+
+/// The list of the keys that are expressions, if there are any.
+pub(crate) fn expressions(context: &Context, table: &Table, index: &IndexDescriptor, style: Style) -> Option<String> {
+    let computed = index_columns(table, index).into_iter().filter(|column| column.is_virtual());
+    let definitions = computed.filter_map(|column| column.generated.as_ref());
+    let printed = Vec::from_iter(definitions.map(|key| Printer(context).styled(key, Some(table), style)));
+    (!printed.is_empty()).then(|| printed.join(", "))
+}
+
+pub(super) fn head(index: &IndexDescriptor) -> String {
+    format!("CREATE {}INDEX {} ON", if index.unique { "UNIQUE " } else { "" }, quote_identifier(&index.name))
+}
+
+/// Everything after the access method.
+pub(super) fn body(context: &Context, table: &Table, index: &IndexDescriptor, style: Style) -> String {
+    let condition = predicate(table, index).map(|condition| Printer(context).styled(condition, Some(table), style));
+    format!(
+        "({}){}{}{}{}{}",
+        keys(context, table, index, style).join(", "),
+        include_clause(table, index),
+        index.sharding_clause(),
+        nulls_clause(index),
+        with_clause(&index.options),
+        condition.map(|condition| format!(" WHERE {condition}")).unwrap_or_default(),
+    )
+}
+
+/// Each key with its collation, operator class and order, unless those are the defaults.
+pub(super) fn keys(context: &Context, table: &Table, index: &IndexDescriptor, style: Style) -> Vec<String> {
+    let key = |part: &IndexColumn| {
+        let (key, collate) = Printer(context).index_key(table, table.column_by_id(part.column_id)?, style);
+        let class = index.operator_class(part.column_id).map(|name| format!(" {}", context.class_display_name(name)));
+        Some(key + &collate + &class.unwrap_or_default() + sort_order(part.descending, part.nulls_first))
+    };
+    index.columns.iter().filter_map(key).collect()
+}
+
+pub(super) fn include_clause(table: &Table, index: &IndexDescriptor) -> String {
+    match &index.included[..] {
+        [] => String::new(),
+        included => format!(" INCLUDE ({})", column_names(table, included)),
+    }
+}
+
+pub(super) fn nulls_clause(index: &IndexDescriptor) -> &'static str {
+    if index.nulls_not_distinct { " NULLS NOT DISTINCT" } else { "" }
+}

@@ -1,0 +1,84 @@
+//! The deparser: prints a resolved definition as SQL.
+//!
+//! ```text
+//!   stored tree ─▶ normalize ─▶ print ─▶ layout::finish ─▶ text
+//!                  │            ├ names       unambiguous table and column aliases
+//!                  │            └ precedence  the parentheses that pretty output keeps
+//!                  └ overloads  the casts that PostgreSQL's operators and functions need
+//! ```
+//!
+//! Invariant: under the search path and settings that it was printed for, the text resolves to a definition with the same
+//! meaning.
+//!
+//! Source: the output of PostgreSQL 15's `pg_get_expr` and `pg_get_viewdef`.
+
+mod call;
+mod constant;
+mod expression;
+mod from;
+mod layout;
+mod merged_columns;
+mod names;
+mod normalize;
+mod overloads;
+mod precedence;
+mod query;
+mod scope;
+
+use sql_catalog::TableDescriptor;
+use sql_catalog::definition::{NodeKind, Root, Tree};
+use sql_catalog::pg_catalog::Context;
+use sql_context::names::quote_identifier;
+
+pub(crate) use expression::sort_order;
+use names::Namespace;
+use query::ColumnNames;
+use scope::Scope;
+pub(crate) use scope::Style;
+
+/// Prints an expression of the table `owner`, or the query of the view `owner`.
+pub(crate) fn definition(context: &Context, tree: &Tree, owner: Option<&TableDescriptor>, style: Style) -> String {
+    print(context, tree, owner, style, |scope| match tree.root {
+        Root::Expression(root) => expression::uncast(scope, root),
+        Root::Query(root) => {
+            let columns = owner.iter().flat_map(|view| &view.columns).filter(|column| !column.hidden);
+            let names: Vec<&str> = columns.map(|column| column.name.as_str()).collect();
+            query::query(scope, root, ColumnNames { of_view: &names, are_visible: true })
+        }
+    })
+}
+
+/// Prints an expression as a key of CREATE INDEX. Returns the key and its COLLATE clause, which may be empty.
+pub(crate) fn index_key(context: &Context, tree: &Tree, table: &TableDescriptor, style: Style) -> (String, String) {
+    let Root::Expression(mut root) = tree.root else { return Default::default() };
+
+    let mut collate = String::new();
+    if let NodeKind::Collate(collation) = tree[root].kind {
+        collate = format!(" COLLATE {}", quote_identifier(collation.name()));
+        root = tree[root].args[0];
+    }
+
+    let key = print(context, tree, Some(table), style, |scope| {
+        let is_bare = matches!(scope.tree[root].kind, NodeKind::Call(_) | NodeKind::Column(_));
+        layout::parenthesize(!is_bare, expression::uncast(scope, root))
+    });
+    (key, collate)
+}
+
+fn print(
+    context: &Context,
+    tree: &Tree,
+    owner: Option<&TableDescriptor>,
+    style: Style,
+    text: impl FnOnce(Scope<'_>) -> String,
+) -> String {
+    let mut tree = tree.clone();
+    merged_columns::replace_with_inputs(&mut tree, &context.catalog);
+    if style != Style::Source {
+        normalize::normalize(&mut tree);
+    }
+
+    let names = Namespace::outermost(&tree, owner);
+    let scope = Scope { context, tree: &tree, names: &names, style, indent: 0, print_query: query::subquery };
+    layout::finish(&text(scope), style != Style::Source)
+}

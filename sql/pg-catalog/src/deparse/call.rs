@@ -1,0 +1,123 @@
+//! Prints a function's name and argument list, in the SQL standard's notation where it was written so.
+
+use sql_catalog::definition::{Call, CallSyntax, Callee, Constant, Node, NodeKind};
+use sql_context::names::quote_identifier;
+use sql_types::PgType;
+
+use super::constant::quoted;
+use super::layout::{comma_separated, parenthesize, when};
+use super::names::MISSING;
+use super::overloads::{Parameter, choose};
+use super::precedence::needs_parentheses;
+use super::scope::Scope;
+
+/// Constructs that are written like calls, but whose names are keywords.
+const KEYWORD_CALLS: [&str; 9] = [
+    "coalesce",
+    "current_time",
+    "current_timestamp",
+    "greatest",
+    "grouping",
+    "least",
+    "localtime",
+    "localtimestamp",
+    "nullif",
+];
+
+/// A call up to its closing parenthesis. `args` and the aggregate's `order_by` clause are already printed.
+pub(super) fn invocation(scope: Scope<'_>, node: &Node, call: &Call, args: &[String], order_by: &str) -> String {
+    if let Some(text) = standard_notation(scope, node, call, args) {
+        return text;
+    }
+
+    let name = function_name(scope, node, call);
+    let argument = |(position, value): (usize, &String)| {
+        let variadic = when(call.is_variadic && position + 1 == args.len(), "VARIADIC ");
+        match call.argument_names.get(position) {
+            Some(Some(name)) => format!("{variadic}{} => {value}", quote_identifier(name)),
+            _ => format!("{variadic}{value}"),
+        }
+    };
+
+    match call.syntax {
+        CallSyntax::Keyword if args.is_empty() => name,
+        CallSyntax::Star => format!("{name}(*)"),
+        _ => {
+            let args = comma_separated(args.iter().enumerate().map(argument));
+            format!("{name}({}{args}{order_by})", when(call.is_distinct, "DISTINCT "))
+        }
+    }
+}
+
+pub(super) fn is_keyword(call: &Call) -> bool {
+    call.syntax == CallSyntax::Keyword
+        || matches!(&call.callee, Callee::BuiltIn(name) if KEYWORD_CALLS.contains(&name.as_str()))
+}
+
+/// The quoted schema of an extension, unless it is on the search path.
+pub(super) fn extension_qualifier(scope: Scope<'_>, id: u32) -> Option<String> {
+    let context = scope.context;
+    let schema_id = context.catalog.extensions().find(|extension| extension.id == id)?.schema_id;
+    let is_hidden = !context.function_schemas().contains(&schema_id);
+    context.schema_name_of(schema_id).filter(|_| is_hidden).map(quote_identifier)
+}
+
+fn function_name(scope: Scope<'_>, node: &Node, call: &Call) -> String {
+    let context = scope.context;
+    match &call.callee {
+        Callee::BuiltIn(name) if is_keyword(call) => name.to_uppercase(),
+        Callee::BuiltIn(name) => Vec::from_iter(name.split('.').map(quote_identifier)).join("."),
+        Callee::Extension(id, name) => match extension_qualifier(scope, *id) {
+            Some(schema) => format!("{schema}.{}", quote_identifier(name)),
+            None => quote_identifier(name),
+        },
+        Callee::Routine(id) => match context.catalog.routine(*id) {
+            Some(routine) if matches_built_in(scope, &routine.name, node) => {
+                context.name_in_schema(routine.schema_id, &routine.name)
+            }
+            Some(routine) => context.routine_display_name(routine),
+            None => MISSING.to_owned(),
+        },
+    }
+}
+
+/// Whether a built-in function takes exactly these arguments, and so hides a user's function.
+fn matches_built_in(scope: Scope<'_>, name: &str, node: &Node) -> bool {
+    let given = Vec::from_iter(node.args.iter().map(|arg| scope.tree[*arg].ty.base));
+    sql_functions::is_aggregate(name)
+        || choose(name, &given).is_some_and(|overload| {
+            given.iter().zip(overload.parameters()).all(|(ty, parameter)| parameter == Parameter::Exact(*ty))
+        })
+}
+
+fn standard_notation(scope: Scope<'_>, node: &Node, call: &Call, args: &[String]) -> Option<String> {
+    let (Callee::BuiltIn(name), CallSyntax::Standard) = (&call.callee, call.syntax) else { return None };
+    let argument = |position: usize| &scope.tree[node.args[position]];
+    let operand = |position: usize| {
+        parenthesize(scope.is_pretty() && needs_parentheses(scope.tree, node, position), args[position].clone())
+    };
+    let trim = |side: &str| match args {
+        [text] => Some(format!("TRIM({side} FROM {text})")),
+        [text, characters] => Some(format!("TRIM({side} {characters} FROM {text})")),
+        _ => None,
+    };
+
+    Some(match (name.as_str(), args) {
+        ("timezone", [_, _]) => format!("({} AT TIME ZONE {})", operand(1), operand(0)),
+        ("extract", [_, value]) => {
+            let NodeKind::Constant(Constant::Text(field)) = &argument(0).kind else { return None };
+            let field = if quote_identifier(field) == *field { field.clone() } else { quoted(field) };
+            format!("EXTRACT({field} FROM {value})")
+        }
+        ("position", [text, part]) => format!("POSITION(({part}) IN ({text}))"),
+        ("substring", [_, _, ..]) if argument(1).ty.base == PgType::Text => return None,
+        ("substring", [text, start]) => format!("SUBSTRING({text} FROM {start})"),
+        ("substring", [text, start, count]) => format!("SUBSTRING({text} FROM {start} FOR {count})"),
+        ("overlay", [text, new, start]) => format!("OVERLAY({text} PLACING {new} FROM {start})"),
+        ("overlay", [text, new, start, count]) => format!("OVERLAY({text} PLACING {new} FROM {start} FOR {count})"),
+        ("btrim", _) => trim("BOTH")?,
+        ("ltrim", _) => trim("LEADING")?,
+        ("rtrim", _) => trim("TRAILING")?,
+        _ => return None,
+    })
+}

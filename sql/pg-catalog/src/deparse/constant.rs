@@ -1,0 +1,39 @@
+//! Prints constants, in the reader's time zone and styles.
+
+use sql_catalog::definition::Constant;
+use sql_types::{PgType, to_text};
+
+use super::scope::Scope;
+
+/// A constant, with a cast unless its spelling implies its type.
+pub(super) fn typed(scope: Scope<'_>, constant: &Constant, ty: PgType) -> String {
+    let text = literal(scope, constant, ty);
+    let needs_cast = match ty {
+        PgType::Unknown => *constant == Constant::Null && !scope.is_source(),
+        _ => *constant == Constant::Null || text.starts_with('\''),
+    };
+    if needs_cast { format!("{text}::{}", scope.context.type_declaration(ty, -1)) } else { text }
+}
+
+/// A constant without its type.
+pub(super) fn literal(scope: Scope<'_>, constant: &Constant, ty: PgType) -> String {
+    let text = match (constant, scope.context.catalog.constant_value(constant, ty)) {
+        (Constant::Null, _) => return "NULL".to_owned(),
+        (_, Ok(value)) => to_text(&value, ty, -1, &scope.context.session.types),
+        (Constant::Text(text), Err(_)) => text.clone(),
+        (_, Err(_)) => return super::names::MISSING.to_owned(),
+    };
+
+    // A sign would be read back as an operator.
+    let is_unsigned = text.starts_with(|first: char| first.is_ascii_digit());
+    match ty {
+        PgType::Bool => (text == "t").to_string(),
+        PgType::Int4 if is_unsigned => text,
+        PgType::Numeric if is_unsigned && text.contains('.') => text,
+        _ => quoted(&text),
+    }
+}
+
+pub(super) fn quoted(text: &str) -> String {
+    format!("'{}'", text.replace('\'', "''"))
+}

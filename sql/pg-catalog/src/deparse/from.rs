@@ -1,0 +1,118 @@
+//! Prints the items of FROM.
+
+use sql_catalog::definition::{Callee, Join, JoinKind, NodeId, NodeKind, RangeId, RangeKind, Sample};
+use sql_catalog::pg_catalog::context::Relation;
+use sql_catalog::pg_catalog::table;
+use sql_context::names::quote_identifier;
+use sql_error::stack::level;
+
+use super::expression::{expression, list, uncast};
+use super::layout::{QUERY_INDENT, comma_separated, parenthesize, when};
+use super::names::{MISSING, default_name};
+use super::normalize::has_columns;
+use super::scope::Scope;
+
+/// One item. `scope` has the indentation of its SELECT.
+pub(super) fn item(scope: Scope<'_>, id: RangeId) -> String {
+    let inner = scope.indented(QUERY_INDENT);
+    let source = match &scope.tree[id].kind {
+        RangeKind::Join(clause) => return scope.group(level(|| join(scope, id, clause))),
+        RangeKind::AliasedJoin { join, .. } => parenthesize(scope.is_pretty(), item(scope, *join)),
+        RangeKind::Relation { id, .. } => relation(scope, scope.context.relation(*id)),
+        RangeKind::System { schema, name } => relation(scope, table(schema, name).map(Relation::System)),
+        RangeKind::Cte(name) => quote_identifier(name),
+        RangeKind::Subquery { query, is_lateral } => {
+            format!("{}({})", when(*is_lateral, "LATERAL "), (scope.print_query)(inner, *query, true))
+        }
+        RangeKind::Functions { calls, with_ordinality, is_lateral, .. } => {
+            let is_lateral = *is_lateral || calls.iter().any(|call| has_columns(scope.tree, *call));
+            let ordinality = when(*with_ordinality, " WITH ORDINALITY");
+            format!("{}{}{ordinality}", when(is_lateral, "LATERAL "), functions(inner, calls))
+        }
+        RangeKind::Owner => MISSING.to_owned(),
+    };
+
+    match scope.tree[id].kind {
+        RangeKind::Relation { sample: Some(clause), .. } => source + &alias(scope, id) + &sample(inner, clause),
+        _ => source + &alias(scope, id),
+    }
+}
+
+/// A relation's name, qualified if the search path does not find it or a WITH query could hide it.
+fn relation(scope: Scope<'_>, relation: Option<Relation>) -> String {
+    let Some(relation) = relation else { return MISSING.to_owned() };
+    let is_hidden = scope.tree.queries.iter().flat_map(|query| &query.with).any(|cte| cte.name == relation.name());
+    if is_hidden { scope.context.qualified_name(&relation) } else { scope.context.display_name(&relation) }
+}
+
+fn alias(scope: Scope<'_>, id: RangeId) -> String {
+    let range = &scope.tree[id];
+    let entry = scope.names.entry(id);
+    let name = quote_identifier(&entry.name);
+
+    let (has_column_list, types) = match &range.kind {
+        RangeKind::Functions { column_types, .. } => (true, &column_types[..]),
+        RangeKind::Subquery { .. } | RangeKind::Cte(_) if !range.column_aliases.is_empty() => (true, &[][..]),
+        _ => (entry.needs_column_aliases(), &[][..]),
+    };
+    if has_column_list && !entry.columns.is_empty() {
+        let columns = entry.columns.iter().enumerate().map(|(position, column)| match types.get(position) {
+            Some(ty) => format!("{} {}", quote_identifier(&column.name), scope.type_name(ty)),
+            None => quote_identifier(&column.name),
+        });
+        return format!(" {name}({})", comma_separated(columns));
+    }
+
+    let is_implied = range.alias.is_none()
+        && !matches!(range.kind, RangeKind::Subquery { .. })
+        && default_name(scope.tree, &scope.context.catalog, range) == Some(&entry.name);
+    if is_implied { String::new() } else { format!(" {name}") }
+}
+
+fn join(scope: Scope<'_>, id: RangeId, join: &Join) -> String {
+    let entry = scope.names.entry(id);
+    let (words, mut condition) = match join.kind {
+        JoinKind::Inner if join.on.is_none() && join.using.is_empty() => ("CROSS JOIN", String::new()),
+        JoinKind::Inner => ("JOIN", String::new()),
+        JoinKind::Left => ("LEFT JOIN", " ON TRUE".to_owned()),
+        JoinKind::Right => ("RIGHT JOIN", " ON TRUE".to_owned()),
+        JoinKind::Full => ("FULL JOIN", " ON TRUE".to_owned()),
+    };
+
+    if !join.using.is_empty() {
+        let columns = comma_separated(entry.columns.iter().map(|column| quote_identifier(&column.name)));
+        condition = format!(" USING ({columns})");
+    } else if let Some(on) = join.on {
+        condition = format!(" ON {}", scope.group(uncast(scope.indented(QUERY_INDENT), on)));
+    }
+
+    let is_nested = matches!(scope.tree[join.right].kind, RangeKind::Join(_));
+    let right = parenthesize(scope.is_pretty() && is_nested, item(scope, join.right));
+    format!("{}{}{words} {right}{condition}", item(scope, join.left), scope.line(5))
+}
+
+fn functions(scope: Scope<'_>, calls: &[NodeId]) -> String {
+    // FROM takes only what looks like a call.
+    let function = |id: &NodeId| match &scope.tree[*id].kind {
+        NodeKind::Call(_) => expression(scope, *id),
+        _ => format!("CAST({} AS {})", uncast(scope, *id), scope.type_name(&scope.tree[*id].ty)),
+    };
+    let unnested_array = |id: &NodeId| match &scope.tree[*id].kind {
+        NodeKind::Call(call) if matches!(&call.callee, Callee::BuiltIn(name) if name == "unnest") => {
+            scope.tree[*id].args.first().copied()
+        }
+        _ => None,
+    };
+
+    match (calls, calls.iter().map(unnested_array).collect::<Option<Vec<_>>>()) {
+        ([only], _) => function(only),
+        (_, Some(arrays)) => format!("UNNEST({})", list(scope, &arrays)),
+        (_, None) => format!("ROWS FROM({})", comma_separated(calls.iter().map(function))),
+    }
+}
+
+fn sample(scope: Scope<'_>, sample: Sample) -> String {
+    let method = if sample.is_bernoulli { "bernoulli" } else { "system" };
+    let seed = sample.seed.map(|seed| format!(" REPEATABLE ({})", uncast(scope, seed)));
+    format!(" TABLESAMPLE {method} ({}){}", uncast(scope, sample.percentage), seed.unwrap_or_default())
+}

@@ -1,0 +1,59 @@
+//! Columns merged by USING have no table to qualify them. Most equal one of their inputs, which is printed instead.
+
+use sql_catalog::definition::{ColumnRef, JoinKind, NodeKind, RangeKind, Tree};
+use sql_catalog::{Catalog, pg_catalog};
+use sql_types::Type;
+
+use super::normalize::output_type;
+
+/// Replaces each reference to a merged column with an input column that has the same value and type.
+pub(super) fn replace_with_inputs(tree: &mut Tree, catalog: &Catalog) {
+    for index in 0..tree.nodes.len() {
+        if let NodeKind::Column(column) = tree.nodes[index].kind
+            && matches!(tree[column.range].kind, RangeKind::Join(_))
+            && let Some(input) = equal_input(tree, catalog, column, &tree.nodes[index].ty)
+        {
+            tree.nodes[index].kind = NodeKind::Column(input);
+        }
+    }
+}
+
+fn equal_input(tree: &Tree, catalog: &Catalog, column: ColumnRef, ty: &Type) -> Option<ColumnRef> {
+    let RangeKind::Join(join) = &tree[column.range].kind else {
+        return (column_type(tree, catalog, column)? == *ty).then_some(column);
+    };
+
+    let inputs = join.using.get(column.column as usize - 1)?;
+    let candidates = match join.kind {
+        JoinKind::Inner => &inputs[..],
+        JoinKind::Left => &inputs[..1],
+        JoinKind::Right => &inputs[1..],
+        JoinKind::Full => &[],
+    };
+    candidates.iter().find_map(|input| equal_input(tree, catalog, *input, ty))
+}
+
+fn column_type(tree: &Tree, catalog: &Catalog, column: ColumnRef) -> Option<Type> {
+    let range = &tree[column.range];
+    let index = column.column as usize - 1;
+
+    match &range.kind {
+        RangeKind::Relation { id, .. } => Some(catalog.table(*id)?.column_by_id(column.column)?.full_type()),
+        RangeKind::System { schema, name } => {
+            let mut columns = pg_catalog::table(schema, name)?.columns.iter();
+            Some(columns.find(|known| known.name == range.columns[index])?.ty.into())
+        }
+        RangeKind::Subquery { query, .. } => output_type(tree, *query, index),
+        RangeKind::Cte(name) => {
+            let mut named = tree.queries.iter().flat_map(|query| &query.with).filter(|cte| cte.name == *name);
+            let only = named.next().filter(|_| named.next().is_none())?;
+            output_type(tree, only.query, index)
+        }
+        RangeKind::Functions { calls, outputs, .. } => {
+            let output = outputs.get(index).filter(|output| output.field.is_none())?;
+            Some(tree[calls[output.call]].ty.clone())
+        }
+        RangeKind::AliasedJoin { inputs, .. } => column_type(tree, catalog, *inputs.get(index)?),
+        RangeKind::Owner | RangeKind::Join(_) => None,
+    }
+}
