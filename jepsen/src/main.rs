@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use clap::{Args, Parser, Subcommand};
 use jepsen_harness::cluster::{Cluster, ClusterConfig};
-use jepsen_harness::{control, matrix, parse_duration, pgbench, run, upgrade};
+use jepsen_harness::{control, matrix, online_ddl, parse_duration, pgbench, run, upgrade};
 use jepsen_sim::allocator::AllocatorArguments;
 use jepsen_sim::command::SimArguments;
 use jepsen_sim::mutants::MutantArguments;
@@ -52,6 +52,8 @@ enum Command {
     Check(CheckArguments),
     /// Run pgbench's TPC-B on a fresh cluster, with a fault in the middle if wanted, and audit its tables.
     Pgbench(pgbench::PgbenchArguments),
+    /// Run each online schema change under pgbench, then again with its node killed halfway.
+    OnlineDdl(online_ddl::OnlineDdlArguments),
     /// Upgrade a cluster of the previous release under pgbench, roll it back, upgrade it again and finalize.
     Upgrade(upgrade::UpgradeArguments),
     /// Let the product decide where replicas and leases go in a large cluster of numbers, from several starts, and plot what comes of it.
@@ -147,6 +149,7 @@ async fn obey(command: Command) -> Result<()> {
         Command::Allocator(arguments) => jepsen_sim::allocator::run(&arguments),
         Command::Bench(arguments) => jepsen_bench::run(&arguments).await,
         Command::Overload(arguments) => jepsen_bench::overload::run(&arguments).await,
+        Command::OnlineDdl(arguments) => online_ddl::run(&arguments).await,
         Command::Upgrade(arguments) => upgrade::run(&arguments).await,
         Command::Pgbench(arguments) => pgbench::run(&arguments).await,
     }

@@ -17,6 +17,7 @@ mod filter;
 pub mod matrix;
 pub mod nemesis;
 pub mod offered_load;
+pub mod online_ddl;
 pub mod pgbench;
 pub mod postgres;
 pub mod run;

@@ -426,6 +426,13 @@ impl SimCluster {
         self.shared.slots.lock()[index].node.clone()
     }
 
+    /// The job registries of the nodes that take sessions, with the nodes' numbers.
+    pub(crate) fn job_registries(&self) -> Vec<(usize, Arc<sql::jobs::Jobs>)> {
+        (0..self.len())
+            .filter_map(|index| Some((index, self.shared.database.sql_node(index)?.jobs().clone())))
+            .collect()
+    }
+
     /// What every node's store holds now, with its node's number; crashed ones too.
     pub fn engines(&self) -> Vec<(usize, Standing, Arc<MemoryEngine>)> {
         let slots = self.shared.slots.lock();

@@ -111,7 +111,7 @@ pub trait Invariant: Send {
 }
 
 /// All of them, new.
-pub fn all(clock_error: Duration, record_retention: Duration) -> Vec<Box<dyn Invariant>> {
+pub fn all(clock_error: Duration, record_retention: Duration, has_backfills: bool) -> Vec<Box<dyn Invariant>> {
     vec![
         Box::new(hlc_monotonic::HlcMonotonic::default()),
         Box::new(timestamp_bound::TimestampBound::new(clock_error)),
@@ -129,7 +129,7 @@ pub fn all(clock_error: Duration, record_retention: Duration) -> Vec<Box<dyn Inv
         Box::new(replica_checks::ReplicaChecks),
         Box::new(implicit_commit_stable::ImplicitCommitStable::default()),
         Box::new(push_stands::PushStands::new(record_retention)),
-        Box::new(read_protected::ReadProtected::default()),
+        Box::new(read_protected::ReadProtected::new(has_backfills)),
         Box::new(closed_ts_final::ClosedTsFinal::default()),
         Box::new(clock_fencing::ClockFencing::default()),
     ]

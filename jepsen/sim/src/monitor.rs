@@ -184,7 +184,7 @@ impl Monitor {
             let mut state = self.0.state.lock();
             state.time = Some(time.clone());
             let retention = Duration::from_millis(settings.kv.record_retention_ms);
-            state.invariants = invariants::all(settings.clock_error, retention);
+            state.invariants = invariants::all(settings.clock_error, retention, settings.has_backfills);
         }
         let monitor = self.clone();
         network.observe(Arc::new(move |passage| monitor.passage(passage)));

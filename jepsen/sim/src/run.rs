@@ -10,6 +10,8 @@ mod drawn;
 mod extreme_keys;
 mod founding;
 mod grey;
+mod job_leftovers;
+mod job_takeover;
 mod liveness;
 mod progress;
 mod stale_store;
@@ -220,7 +222,10 @@ async fn safety_and_liveness(
     liveness::liveness(cluster, database).await;
     cluster.expect_finalization().await;
     if verdict.counts.ok > 0 {
-        if !options.plain {
+        if options.workload == workload::online_ddl::NAME && options.grey.is_none() {
+            job_leftovers::check(cluster).await;
+            job_takeover::run(cluster, options.seed).await;
+        } else if !options.plain {
             stale_store::run(cluster, options.seed, plan).await;
         }
         extreme_keys::send(cluster, options.seed).await;

@@ -108,6 +108,10 @@ impl SimDatabase {
         self.nodes.lock()[index] = None;
     }
 
+    pub fn sql_node(&self, node: usize) -> Option<SqlNode> {
+        self.life(node).map(|life| life.sql)
+    }
+
     fn life(&self, node: usize) -> Option<Life> {
         self.nodes.lock()[node].clone()
     }

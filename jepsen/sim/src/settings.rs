@@ -33,6 +33,8 @@ pub struct SimSettings {
     pub far: Option<Duration>,
     /// Whether the cluster starts at the previous version and is upgraded during the run.
     pub upgrades: bool,
+    /// Whether the workload builds indexes online.
+    pub has_backfills: bool,
 }
 
 impl Default for SimSettings {
@@ -52,6 +54,7 @@ impl Default for SimSettings {
             prelude: None,
             far: None,
             upgrades: false,
+            has_backfills: false,
         }
     }
 }

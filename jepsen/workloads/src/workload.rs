@@ -10,6 +10,7 @@
 //! | [`locks`] | count and add rows under row, advisory and table locks, at READ COMMITTED | no holder of an exclusive lock overlaps another |
 //! | [`long_fork`] | write keys, and read groups of them | all readers agree on an order of the writes |
 //! | [`monotonic`] | add the highest number plus one | numbers rise with real time |
+//! | [`online_ddl`] | write rows beside online schema changes, which are paused and canceled | rows and schema match the acknowledged statements |
 //! | [`register`] | read, write, compare-and-set single rows | linearizability of each row |
 //! | [`scan`] | insert rows and read all of them while ranges split | every row is in every scan, once and in order |
 //! | [`sequence`] | call `nextval` and `setval`, and alter the sequence | no value twice, and none from before a `setval` |
@@ -36,6 +37,7 @@ pub mod foreign_keys;
 pub mod locks;
 pub mod long_fork;
 pub mod monotonic;
+pub mod online_ddl;
 pub mod register;
 pub mod scan;
 pub mod sequence;
@@ -101,6 +103,7 @@ const REGISTRY: &[(&str, fn() -> Box<dyn Workload>)] = &[
     ("locks", || Box::new(locks::Locks)),
     ("long-fork", || Box::new(long_fork::LongFork::default())),
     ("monotonic", || Box::new(monotonic::Monotonic::default())),
+    (online_ddl::NAME, || Box::new(online_ddl::OnlineDdl)),
     ("register", || Box::new(register::Registers::default())),
     ("register-txn", || Box::new(Transactions::new(Model::Register))),
     ("scan", || Box::new(scan::Scan::default())),

@@ -12,9 +12,18 @@ use super::{Invariant, Sample};
 use crate::audit::{Audited, Read};
 
 /// See the module.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct ReadProtected {
     reads: Vec<Read>,
+    has_backfills: bool,
+}
+
+impl ReadProtected {
+    /// With online backfills, only system keys are checked. Jobs and uniqueness checks read unpublished indexes, which
+    /// are filled below those reads and cleared without a threshold, and a key does not show whether it was published.
+    pub fn new(has_backfills: bool) -> Self {
+        ReadProtected { reads: Vec::new(), has_backfills }
+    }
 }
 
 impl Invariant for ReadProtected {
@@ -23,7 +32,9 @@ impl Invariant for ReadProtected {
     }
 
     fn audited(&mut self, audited: &Audited, _true_ns: u64) -> Result<(), String> {
-        if let Audited::Read(read) = audited {
+        if let Audited::Read(read) = audited
+            && (!self.has_backfills || kv::keys::is_system(&read.start))
+        {
             self.reads.push(read.clone());
         }
         Ok(())

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use clock::Random;
+use jepsen_workloads::workload::online_ddl;
 
 use super::RunOptions;
 use crate::plan::harsh::{has_merges, has_returning, has_starved};
@@ -18,6 +19,12 @@ pub fn plan_of(options: &RunOptions, nodes: usize) -> Vec<Planned> {
         return Vec::new();
     }
     let mut plan = plan::draw(options.seed, nodes, options.duration, options.plain);
+    if options.workload == online_ddl::NAME {
+        // A change takes dozens of consecutive commits, so under all faults few would get past their first step.
+        let random = Random::from_seed(options.seed).fork("faults beside jobs");
+        let share = random.range(2, 10) as f64 / plan.len().max(10) as f64;
+        plan.retain(|_| random.chance(share));
+    }
     retain(options, &mut plan);
     plan
 }
@@ -69,13 +76,35 @@ pub fn settings_of(options: &RunOptions) -> SimSettings {
         kv,
         groups,
         rate: Some(options.rate),
+        has_backfills: options.workload == online_ddl::NAME,
         ..SimSettings::default()
     };
     match options.grey {
         None => make_rarer(options, &mut settings),
         Some(_) => use_default_timing(options, &mut settings),
     }
+    if settings.has_backfills && options.grey.is_none() {
+        stress_jobs(options, &mut settings);
+    }
     settings
+}
+
+/// Old versions go after a second and ranges merge quickly, so that jobs depend on their protected timestamps.
+fn stress_jobs(options: &RunOptions, settings: &mut SimSettings) {
+    let random = Random::from_seed(options.seed).fork("jobs");
+    settings.kv.gc_ttl_ms = 1_000;
+    settings.kv.gc_interval_ms = 250;
+    settings.kv.gc_garbage_bytes_min = 0;
+    settings.kv.merge_after_ms = random.range(200, 1_500);
+
+    settings.sql.dropped_poll_ms = 1_000;
+    if random.chance(0.6) {
+        settings.sql.catalog_lease_ms = random.range(600, 1_500);
+    }
+
+    // Every step of a change waits for the open transactions, and each backfill should meet several writes.
+    settings.thinking = settings.thinking.min(Duration::from_millis(100));
+    settings.rate = settings.rate.map(|rate| 2 * rate);
 }
 
 /// The recovery bound is promised for default lease durations, range sizes and retention, also for idle ranges.
@@ -168,7 +197,7 @@ fn close_timestamps(options: &RunOptions, settings: &mut SimSettings) {
     let random = Random::from_seed(options.seed).fork("closed timestamps");
     let one_of = |choices: &[u64]| choices[usize::try_from(random.range(0, choices.len() as u64)).unwrap_or(0)];
     // Indexes that are being built are not for anybody to read.
-    if options.workload != "ddl" && random.chance(0.4) {
+    if !matches!(options.workload.as_str(), "ddl" | online_ddl::NAME) && random.chance(0.4) {
         let lag_ms = one_of(&[20, 20, 200, 3_000]);
         settings.follower_reads = true;
         settings.kv.closed_timestamp_lag_ms = lag_ms;
