@@ -21,7 +21,7 @@ const KNOWN_CYCLES: &[&str] = &[
     "pgwire-server::wire::{framed, frontend}",
     "raft-groups::group::{peer, snapshot}",
     "raft-groups::wal::{group_log, queue}",
-    "sql-bind::binder::{call, coerce, expression, generated, lock, order, query, scope, window}",
+    "sql-bind::binder::{call, coerce, expression, lock, order, query, scope, window}",
     "sql-bind::tree::{access, constraints, eval, expr, rel}",
     "sql-execute::executor::{aggregate, buffer, column_scan, cursor, distributed, explain, flow, function, join, \
      kernels, lock, lookup, pipeline, query, scan, set_operation, sort, source, vectorized, window}",

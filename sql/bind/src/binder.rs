@@ -2,6 +2,7 @@
 
 mod aggregate;
 mod array;
+mod builder;
 mod call;
 mod coerce;
 mod collation;
@@ -9,6 +10,7 @@ mod column_name;
 mod composite;
 mod conditional;
 mod domain;
+mod expansion;
 mod expression;
 mod from;
 mod generated;
@@ -22,19 +24,24 @@ mod names;
 mod operator;
 mod order;
 mod params;
+mod pinned;
 mod qualifier;
 mod query;
+mod recording;
 mod references;
+mod resolve;
 mod rights;
 mod routine;
 mod routine_type;
 mod scope;
 mod select;
+mod stored;
 mod subquery;
 mod traversal;
 mod type_name;
 mod variable;
 mod view;
+mod volatility;
 mod window;
 mod with;
 mod written;
@@ -44,6 +51,7 @@ pub use collation::find_collation;
 pub use names::{find_relation, find_table, name_parts, normalize};
 pub use query::{Output, Query, is_bare};
 pub use references::{Examined, Qualifier, Reference};
+pub use resolve::Site;
 pub use routine::ProcedureCall;
 pub use routine_type::routine_type;
 pub use scope::{Clause, ColumnInfo};
@@ -101,6 +109,10 @@ pub struct Binder<'a> {
     /// How many levels the views that were read may add to the statement's own.
     pub view_levels: usize,
     views: view::Views<'a>,
+    /// The decisions made so far, while a definition is being resolved.
+    recording: Option<Box<RefCell<recording::Recording>>>,
+    /// The resolved definition whose expansion is being bound.
+    pinned: Option<pinned::Pinned>,
     /// What a view's query names, while that is examined.
     references: Option<RefCell<references::References>>,
     /// See [`Binder::for_stored_text`].
@@ -147,6 +159,8 @@ impl<'a> Binder<'a> {
             variables: variable::Known::None,
             view_levels: 0,
             views: Default::default(),
+            recording: None,
+            pinned: None,
             references: None,
             is_stored_text: false,
             applies_collations: true,

@@ -20,7 +20,7 @@ pub mod dml;
 pub mod tree;
 
 pub use binder::{
-    Binder, Clause, ColumnInfo, Examined, Output, ProcedureCall, Qualifier, Query, Reference, VariableName, Variables,
-    find_collation, find_relation, find_stored_type, find_table, find_type, find_type_named, is_bare, is_built_in,
-    name_parts, normalize, routine_type,
+    Binder, Clause, ColumnInfo, Examined, Output, ProcedureCall, Qualifier, Query, Reference, Site, VariableName,
+    Variables, find_collation, find_relation, find_stored_type, find_table, find_type, find_type_named, is_bare,
+    is_built_in, name_parts, normalize, routine_type,
 };

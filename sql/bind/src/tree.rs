@@ -22,7 +22,9 @@ mod rel;
 pub use access::{Access, Bound, Equal, Path, SearchOperator};
 pub use constraints::Constraints;
 pub use eval::{EvalContext, Step};
-pub use expr::{Advisory, AdvisoryScope, Comparison, Effect, Expr, Op, RoutineCall, Subquery, SubqueryKind, Traits};
+pub use expr::{
+    Advisory, AdvisoryScope, Comparison, Effect, Expr, Op, RoutineCall, Subquery, SubqueryKind, Tag, Traits,
+};
 pub use rel::{
     Aggregate, AggregateCall, Cte, Frame, FrameBound, FrameUnits, JoinKind, LockWait, LockedTable, Node, Probe, Rel,
     RowLock, Scan, SetKind, SetOperation, SortKey, Window, WindowCall, WindowFunction,

@@ -42,6 +42,14 @@ mod view;
 
 pub use query::select_from;
 
+/// Constructors for the syntax nodes that the grammar produces.
+pub mod syntax {
+    pub use super::call::{call_of, function, positional};
+    pub use super::expression::{cast, prefix_operator};
+    pub use super::from::{alias, table, table_sample};
+    pub use super::query::{query_of, select_of};
+}
+
 use std::fmt::Display;
 use std::ops::Range;
 use std::sync::Arc;

@@ -57,7 +57,7 @@ pub use access_statement::{AccessStatement, GrantClauses, GrantObjects, NamedPri
 pub use annotations::{Annotations, BETWEEN_SYMMETRIC, Cycle, FrameExclusion, ROWS_FROM, Search, Traversal};
 pub use copy_statement::{CopyHeader, CopyOption, CopySource, CopyStatement};
 pub use cursor_statement::{CursorOptions, CursorStatement, Direction};
-pub use grammar::select_from;
+pub use grammar::{select_from, syntax};
 pub use job_statement::{JobAction, JobStatement};
 pub use levels::check_kept;
 pub use lexer::TokenCount;

@@ -76,7 +76,9 @@ impl Renaming {
             is_concerned |= mentions(&definition.query) || !places.is_empty();
             for (place, written) in places {
                 let (old_end, new_end) = (place.end, place.start + written.len());
-                definition.query.replace_range(place, &written);
+                if let sql_catalog::definition::StoredDefinition::Legacy(text) = &mut definition.query {
+                    text.replace_range(place, &written);
+                }
                 let behind = definition.abbreviations.iter_mut().filter(|(at, _)| *at >= old_end);
                 behind.for_each(|(at, _)| *at = *at - old_end + new_end);
             }

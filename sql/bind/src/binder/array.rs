@@ -20,7 +20,7 @@ impl Binder<'_> {
     /// `ARRAY[…]`; where a cast follows it, with the type that this wants of the elements.
     pub(super) fn array(&mut self, items: &[Ast], element: Option<PgType>) -> Result<Expr> {
         let bind = |item: &Ast| match item {
-            Ast::Array(inner) => level(|| self.array(&inner.elem, element)),
+            Ast::Array(inner) => level(|| self.array(&inner.elem, element)).map(|array| self.record(item, array)),
             other => self.bind(other),
         };
         let items = items.iter().map(bind).collect::<Result<Vec<_>>>()?;

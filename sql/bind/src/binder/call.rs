@@ -131,9 +131,14 @@ impl Binder<'_> {
 
     /// A call that is neither an aggregate nor a window function.
     pub(super) fn named_call(&mut self, name: &ast::ObjectName, args: &[FunctionArg]) -> Result<Expr> {
-        if let Some(call) = self.made_function(name, args)? {
-            return Ok(call);
-        }
+        let call = match self.made_function(name, args)? {
+            Some(call) => call,
+            None => self.built_in_function(name, args)?,
+        };
+        Ok(self.record_call(name, args, call))
+    }
+
+    fn built_in_function(&mut self, name: &ast::ObjectName, args: &[FunctionArg]) -> Result<Expr> {
         let name = &*function_name(name)?;
         match name {
             "row" => return self.row_constructor(args),
@@ -183,6 +188,7 @@ impl Binder<'_> {
                     && (!sql_functions::exists(name) || (ty.is_special() && only.ty.base.is_string()))
                     && cast_context(only.ty.base, ty).is_some() =>
             {
+                self.record_cast_call();
                 self.coerce(args.remove(0), ty)
             }
             _ if let Some(function) = SizeFunction::named(name) => self.size_call(function, args),
@@ -267,7 +273,9 @@ impl Binder<'_> {
         let found = EFFECTS.into_iter().find(|(known, wanted, ..)| *known == name && fits(&given, wanted));
         let (_, wanted, result, effect) = found.ok_or_else(|| no_function(name, &given))?;
         if let ([PgType::Regclass, ..], Some(Datum::Text(sequence))) = (wanted, args.first().and_then(Expr::as_const)) {
-            args[0] = Expr::constant(Datum::Oid(self.sequence_in_literal(sequence)?), PgType::Regclass);
+            let sequence = Expr::constant(Datum::Oid(self.sequence_in_literal(sequence)?), PgType::Regclass);
+            self.record_replacement(&args[0], &sequence);
+            args[0] = sequence;
         }
         if let Some(Datum::Oid(id)) = args.first().and_then(Expr::as_const) {
             self.sequences.insert(*id);

@@ -8,7 +8,7 @@ use sql_functions::Volatility;
 use sql_types::{CastContext, Datum, PgType, Type, cast_context, common_type};
 use sqlparser::ast;
 
-use super::generated::depends_on_time_zone;
+use super::volatility::{depends_on_catalog, depends_on_time_zone};
 use super::{Binder, Result, fail};
 use crate::tree::{EvalContext, Expr, Op, Traits};
 
@@ -22,6 +22,8 @@ impl Binder<'_> {
             _ if self.is_within_view() && depends_on_time_zone(&expr) => false,
             // An earlier `set_config` of the statement may change the time zone.
             _ if self.changes_settings && depends_on_time_zone(&expr) => false,
+            // Folding would hide that a new definition is not immutable.
+            _ if self.is_resolving_expression() && (depends_on_time_zone(&expr) || depends_on_catalog(&expr)) => false,
             Op::Call(function) => function.volatility() == Volatility::Immutable && !function.returns_set(),
             // The text may be 'now'. The time zone and the catalog do not change under a plan.
             Op::Cast(_) => expr.ty.base.category() != 'D' || !expr.args[0].ty.base.is_string(),
@@ -84,6 +86,7 @@ impl Binder<'_> {
 
     /// As [`Binder::cast`], without regard to domains.
     pub(super) fn convert(&mut self, expr: Expr, to: &Type, how: CastContext) -> Result<Expr> {
+        let tag = expr.tag;
         let mut expr = self.fit_row(expr, to, how)?;
         if expr.ty.base == PgType::Unknown {
             let written = expr.ty.clone();
@@ -106,6 +109,8 @@ impl Binder<'_> {
             }
             expr.ty = expr.ty.collated_like([&written]);
         }
+        self.record_coercion(tag, &mut expr, to.base);
+
         if expr.ty.base == to.base && (to.typmod < 0 || to.typmod == expr.ty.typmod) {
             return Ok(expr);
         }

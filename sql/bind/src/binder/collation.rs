@@ -36,7 +36,7 @@ impl Binder<'_> {
 
     /// Whether the text may have been stored by an earlier release, which checked less.
     pub(super) fn is_from_catalog(&self) -> bool {
-        self.is_stored_text || self.text.is_empty() || self.is_within_view()
+        self.is_stored_text || self.text.is_empty() || self.is_within_view() || self.pinned.is_some()
     }
 
     /// Whether the text is a routine's body. An earlier release may have stored it, but its names need privileges.

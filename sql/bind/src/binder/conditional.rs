@@ -33,7 +33,7 @@ impl Binder<'_> {
             if value.is_leaf() {
                 return value;
             }
-            let operand = Expr::new(Op::Operand(args.len()), Vec::new(), value.ty.clone());
+            let operand = Expr { tag: value.tag, ..Expr::new(Op::Operand(args.len()), Vec::new(), value.ty.clone()) };
             args.push(value);
             operand
         };

@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use sql_catalog::ColumnDescriptor;
+use sql_catalog::definition::StoredDefinition;
 use sql_error::SqlError;
 use sql_functions::FunctionContext;
-use sql_parser::parse_expression;
 use sql_types::{PgType, Type};
 
 use super::literal::null;
@@ -47,15 +47,15 @@ impl Binder<'_> {
     }
 
     /// The condition of a CHECK constraint of a domain over this type. The value is its only column.
-    pub fn domain_check(&mut self, text: &str, over: &Type) -> Result<Expr> {
+    pub fn domain_check(&mut self, check: &StoredDefinition, over: &Type) -> Result<Expr> {
         let session = &*self.context.session.in_default_style();
-        let (expr, mut binder) =
-            (parse_expression(text)?, Binder::new(FunctionContext { session, ..self.context }, "", &[]));
+        let mut binder = Binder::new(FunctionContext { session, ..self.context }, "", &[]);
         let id = binder.new_column(over.clone());
         let columns = vec![Output { name: "value".to_owned(), expr: binder.column(id) }];
         binder.add_item(Item { columns, ..Item::default() }, None)?;
         binder.constraints = std::mem::take(&mut self.constraints);
-        let condition = binder.in_clause(Clause::Plain("check constraint"), |binder| binder.condition(&expr, "CHECK"));
+        let condition =
+            binder.in_clause(Clause::Plain("check constraint"), |binder| binder.stored_condition(check, "CHECK"));
         self.constraints = binder.constraints;
         let condition = condition?;
         if binder.calls_routines {
@@ -75,7 +75,7 @@ impl Binder<'_> {
     pub fn default_of_type(&mut self, column: &ColumnDescriptor) -> Result<Expr> {
         let domain = self.context.catalog.domains_of(column.full_type().declared()).next();
         match domain.and_then(|(_, domain)| domain.default.as_ref()) {
-            Some(text) => self.bind_assigned(&parse_expression(text)?, column),
+            Some(default) => self.stored_assigned(default, column),
             None => self.assign(null(), column),
         }
     }

@@ -12,15 +12,15 @@ use crate::tree::{Expr, Op, SubqueryKind};
 impl Binder<'_> {
     /// Binds an expression. Its type may be left `unknown`.
     pub fn bind(&mut self, expr: &Ast) -> Result<Expr> {
-        level(|| match expr {
+        let mut bound = level(|| match expr {
             Ast::Nested(inner) => self.bind(inner),
             Ast::Identifier(ident) => self.word(ident),
             Ast::CompoundIdentifier(parts) => self.identifier(parts),
             Ast::CompoundFieldAccess { root, access_chain } => self.indirection(root, access_chain),
             Ast::QualifiedWildcard(name, _) => self.row_named(name),
-            Ast::Value(value) => self.literal(&value.value),
+            Ast::Value(value) => self.recorded_literal(value),
             Ast::Interval(interval) => interval_literal(interval, self.context.session.types.style.intervals),
-            Ast::TypedString(typed) => self.explicit_cast(&Ast::Value(typed.value.clone()), &typed.data_type),
+            Ast::TypedString(typed) => self.typed_literal(typed),
             Ast::Cast {
                 kind: ast::CastKind::Cast | ast::CastKind::DoubleColon,
                 expr,
@@ -39,7 +39,12 @@ impl Binder<'_> {
             Ast::Tuple(fields) => self.bind_all(fields).map(row),
             Ast::Subquery(query) => self.subquery(SubqueryKind::Scalar, query),
             other => self.predicate(other),
-        })
+        });
+
+        if let Ok(bound) = &mut bound {
+            self.record_expression(expr, bound);
+        }
+        bound
     }
 
     pub(super) fn bind_all<'e>(&mut self, exprs: impl IntoIterator<Item = &'e Ast>) -> Result<Vec<Expr>> {
@@ -115,15 +120,31 @@ impl Binder<'_> {
         let row = self.item(&parts).map(|item| self.whole_row(item));
         self.refer_to_qualifier(name.0.iter().filter_map(|part| part.as_ident()));
         let row = self.or_variable(&parts, row)?;
-        self.use_columns(&row).map(|()| row)
+        self.use_columns(&row).map(|()| self.record(name, row))
     }
 
-    fn explicit_cast(&mut self, expr: &Ast, to: &ast::DataType) -> Result<Expr> {
-        let to = self.named_type(to)?;
+    fn typed_literal(&mut self, literal: &ast::TypedString) -> Result<Expr> {
+        let to = self.named_type(&literal.data_type)?;
+        let value = self.recorded_literal(&literal.value)?;
+        self.cast_explicitly(value, to)
+    }
+
+    fn explicit_cast(&mut self, expr: &Ast, name: &ast::DataType) -> Result<Expr> {
+        let to = self.named_type(name)?;
+        if self.is_pinned_coercion(name) {
+            return self.bind(expr).and_then(|value| self.coerce(value, to.base));
+        }
+
         let value = match (unnested(expr), to.base.element()) {
-            (Ast::Array(array), Some(element)) => self.array(&array.elem, Some(element))?,
+            (syntax @ Ast::Array(array), Some(element)) => {
+                self.array(&array.elem, Some(element)).map(|array| self.record(syntax, array))?
+            }
             _ => self.bind(expr)?,
         };
+        self.cast_explicitly(value, to)
+    }
+
+    fn cast_explicitly(&mut self, value: Expr, to: Type) -> Result<Expr> {
         let value = self.cast(value, &to, CastContext::Explicit)?;
         if value.ty.domain == to.domain { Ok(value) } else { self.relabel(value, to) }
     }
@@ -137,13 +158,16 @@ impl Binder<'_> {
                     parts.push(part.clone());
                     chain = rest;
                 }
-                self.identifier(&parts)?
+                self.identifier(&parts).map(|column| self.record(root, column))?
             }
             other => self.bind(other)?,
         };
         let is_subscript = |access: &AccessExpr| matches!(access, AccessExpr::Subscript(_));
         for accesses in chain.chunk_by(|one, next| is_subscript(one) && is_subscript(next)) {
-            value = match &accesses[0] {
+            let part = match &accesses[0] {
+                AccessExpr::Dot(Ast::Identifier(pin)) if self.pinned.is_some() => {
+                    self.pinned_field(value, &pin.value)?
+                }
                 AccessExpr::Dot(Ast::Identifier(name)) => {
                     field_named(self.with_fields(&value.ty), value, &normalize(name))?
                 }
@@ -152,6 +176,7 @@ impl Binder<'_> {
                 }
                 AccessExpr::Subscript(_) => self.subscripted(value, accesses)?,
             };
+            value = self.record(&accesses[0], part);
         }
         Ok(value)
     }

@@ -70,7 +70,7 @@ impl Binder<'_> {
     }
 
     /// Reads a table or a view.
-    fn read(&mut self, table: &Arc<Table>, lock: Option<LockMode>) -> Result<(Rel, Item)> {
+    pub(super) fn read(&mut self, table: &Arc<Table>, lock: Option<LockMode>) -> Result<(Rel, Item)> {
         let (rel, mut item) = match &table.view {
             Some(view) if !view.is_materialized => self.expand_view(table, view, lock)?,
             _ => {
@@ -93,15 +93,8 @@ impl Binder<'_> {
 
     /// Joins something to the items from `start` on.
     fn join(&mut self, mut left: Rel, start: usize, join: &ast::Join) -> Result<Rel> {
-        use JoinOperator::{CrossJoin, FullOuter, Inner, Join, Left, LeftOuter, Right, RightOuter};
         sql_context::interrupt::check()?;
-        let (keeps, constraint) = match &join.join_operator {
-            Join(on) | Inner(on) | CrossJoin(on) => ([false, false], on),
-            Left(on) | LeftOuter(on) => ([true, false], on),
-            Right(on) | RightOuter(on) => ([false, true], on),
-            FullOuter(on) => ([true, true], on),
-            _ => return Err(SqlError::unsupported(join)),
-        };
+        let (keeps, constraint) = join_parts(join)?;
         let middle = self.scope().items.len();
         let mut right = level(|| self.factor(&join.relation))?;
         let end = self.scope().items.len();
@@ -110,11 +103,7 @@ impl Binder<'_> {
             JoinConstraint::On(on) => {
                 self.without_items(start, |binder| binder.conditions(Some(on), Clause::Row("JOIN/ON")))?
             }
-            JoinConstraint::Using(names) => {
-                let names = names.iter().map(|name| Ok(name_parts(name)?.join("."))).collect::<Result<_>>()?;
-                self.merge(start, middle, Some(names), keeps)?
-            }
-            JoinConstraint::Natural => self.merge(start, middle, None, keeps)?,
+            JoinConstraint::Using(_) | JoinConstraint::Natural => self.merge(start, middle, constraint, keeps)?,
         };
         if keeps[0] {
             right = self.mark_present(right, middle..end);
@@ -144,54 +133,63 @@ impl Binder<'_> {
         rel.map(vec![(id, Expr::boolean(true))])
     }
 
-    /// USING, or NATURAL without names: each pair of columns becomes one. Returns the conditions.
+    /// USING or NATURAL: each pair of columns becomes one. Returns the join conditions.
     fn merge(
         &mut self,
         start: usize,
         middle: usize,
-        names: Option<Vec<String>>,
+        constraint: &JoinConstraint,
         keeps: [bool; 2],
     ) -> Result<Vec<Expr>> {
         let items = &mut self.scope().items;
         let [left, right] =
             [&items[start..middle], &items[middle..]].map(|side| visible(side).cloned().collect::<Vec<_>>());
         items[start..].iter_mut().for_each(|item| item.is_merged = true);
-        let common =
-            left.iter().map(|column| column.name.clone()).filter(|name| right.iter().any(|other| other.name == *name));
-        let (names, mut on, mut columns) =
-            (names.unwrap_or_else(|| common.collect()), Vec::new(), Vec::<Output>::new());
-        for name in &names {
-            if columns.iter().any(|column| column.name == *name) {
-                return fail(
-                    code::DUPLICATE_COLUMN,
-                    format!("column name \"{name}\" appears more than once in USING clause"),
-                );
+
+        let names: Vec<String> = match constraint {
+            JoinConstraint::Using(names) => {
+                names.iter().map(|name| Ok(name_parts(name)?.join("."))).collect::<Result<_>>()?
             }
-            let find = |columns: &[Output], side: &str| match only_column(columns.iter(), name)? {
-                Some(column) => Ok(column.expr.clone()),
-                None => fail(
-                    code::UNDEFINED_COLUMN,
-                    format!("column \"{name}\" specified in USING clause does not exist in {side} table"),
-                ),
-            };
-            let (one, other) = (find(&left, "left")?, find(&right, "right")?);
-            [&one, &other].into_iter().try_for_each(|column| self.use_columns(column))?;
-            let (mut both, ty) = self.unify(vec![one.clone(), other.clone()], "JOIN/USING")?;
-            on.push(self.compare(Comparison::Equal, one, other)?);
+            _ => left
+                .iter()
+                .map(|column| column.name.clone())
+                .filter(|name| right.iter().any(|other| other.name == *name))
+                .collect(),
+        };
+        let mut item = Item::default();
+        let pairs = if self.pinned.is_some() {
+            let (range, pairs) = self.pinned_using(&names[0])?;
+            item.range = Some(range);
+            item.column_ids = (1..).take(pairs.len()).collect();
+            pairs
+        } else {
+            using_pairs(names, &left, &right)?
+        };
+
+        let mut on = Vec::new();
+        let mut inputs = Vec::new();
+        for (name, pair) in pairs {
+            pair.iter().try_for_each(|column| self.use_columns(column))?;
+            let (mut both, ty) = self.unify(pair.to_vec(), "JOIN/USING")?;
+            on.push(self.compare(Comparison::Equal, pair[0].clone(), pair[1].clone())?);
+
             let expr = if keeps == [true, true] {
                 Expr::new(Op::Coalesce, both, ty)
             } else {
                 both.remove(usize::from(keeps[1]))
             };
-            columns.push(Output { name: name.clone(), expr });
+            item.columns.push(Output { name, expr });
+            inputs.extend(pair);
         }
-        columns.extend(left.into_iter().chain(right).filter(|column| !names.contains(&column.name)));
-        self.add_item(Item { columns, ..Item::default() }, None).map(|()| on)
+
+        self.record_merged(constraint, &mut item, &inputs);
+        item.columns.extend(left.into_iter().chain(right).filter(|column| !inputs.contains(&column.expr)));
+        self.add_item(item, None).map(|()| on)
     }
 
     fn factor(&mut self, factor: &TableFactor) -> Result<Rel> {
         let start = self.scope().items.len();
-        let ((rel, item), alias) = match factor {
+        let ((rel, mut item), alias) = match factor {
             TableFactor::Table { name, alias, sample, .. } => {
                 let location = name.0[0].as_ident().map(|first| first.span.start);
                 let found = self.relation(&name_parts(name)?, alias.as_ref());
@@ -205,10 +203,13 @@ impl Binder<'_> {
                 if let Ok(function) = function_name(name)
                     && needs_definitions(&function, alias.as_ref())
                 {
-                    return self.defined_records(&function, args, *with_ordinality, alias.as_ref());
+                    let (rel, mut item) = self.defined_records(name, args, *with_ordinality, alias.as_ref())?;
+                    self.record_item(Some(factor), &mut item);
+                    self.pin_item(&mut item, alias.as_ref());
+                    return self.add_item(item, None).map(|()| rel);
                 }
                 let mut calls = Vec::new();
-                if matches!(name.0[0].as_ident(), Some(word) if word.quote_style.is_none() && word.value == ROWS_FROM) {
+                if is_rows_from(name) {
                     for call in args {
                         calls.extend(self.listed_calls(positional(call)?)?);
                     }
@@ -232,38 +233,31 @@ impl Binder<'_> {
             }
             other => return Err(SqlError::unsupported(format!("{other} in FROM"))),
         };
+
+        self.record_item(Some(factor), &mut item);
+        self.pin_item(&mut item, alias.as_ref());
         self.add_item(item, alias.as_ref()).map(|()| rel)
     }
 
     /// How the SELECT at hand locks what has this name in its FROM, or this alias.
-    fn lock_mode(&mut self, name: Option<&str>, alias: Option<&ast::TableAlias>) -> Option<LockMode> {
+    pub(super) fn lock_mode(&mut self, name: Option<&str>, alias: Option<&ast::TableAlias>) -> Option<LockMode> {
         let alias = alias.map(|alias| normalize(&alias.name));
         let scope = self.scope();
         scope.locks.mode_of_next(alias.as_deref().or(name), &scope.items)
     }
 
-    /// A call in FROM, with the name of its function. `unnest` of several arrays is a call for each.
+    /// A call in FROM, with the name of its function.
     fn table_calls(&mut self, written: &ast::ObjectName, args: &[ast::FunctionArg]) -> Result<Vec<(String, Expr)>> {
-        let name = function_name(written)?;
-        let lists = if name == "unnest" && !args.is_empty() { args.chunks(1).collect() } else { vec![args] };
+        let lists = argument_lists(written, args)?;
         let label = name_parts(written)?.pop().unwrap_or_default();
         lists.into_iter().map(|args| Ok((label.clone(), self.named_call(written, args)?))).collect()
     }
 
     /// The same within ROWS FROM, where it may also be a function with a syntax of its own.
     fn listed_calls(&mut self, call: &ast::Expr) -> Result<Vec<(String, Expr)>> {
-        match call {
-            ast::Expr::Function(ast::Function {
-                name,
-                args: ast::FunctionArguments::List(list),
-                filter: None,
-                over: None,
-                within_group,
-                ..
-            }) if within_group.is_empty() && list.clauses.is_empty() && list.duplicate_treatment.is_none() => {
-                self.table_calls(name, &list.args)
-            }
-            other => Ok(vec![(name_of(other), self.bind_resolved(other)?)]),
+        match plain_arguments(call) {
+            Some((name, args)) => self.table_calls(name, args),
+            None => Ok(vec![(name_of(call), self.bind_resolved(call)?)]),
         }
     }
 
@@ -294,6 +288,10 @@ impl Binder<'_> {
 
     /// What a name stands for: a WITH query, a system table, a table or a view.
     fn relation(&mut self, parts: &[String], alias: Option<&ast::TableAlias>) -> Result<(Rel, Item)> {
+        if let Some(found) = self.pinned_relation(alias)? {
+            return Ok(found);
+        }
+
         let name = parts.last().cloned();
         if let [only] = parts
             && let Some((rel, columns)) = self.read_named(only)?
@@ -361,7 +359,7 @@ impl Binder<'_> {
         (Rel::default().map(ids.into_iter().zip(values).collect()), Item { name, schema, columns, ..Item::default() })
     }
 
-    fn system_scan(&mut self, table: &'static SystemTable) -> Result<(Rel, Item)> {
+    pub(super) fn system_scan(&mut self, table: &'static SystemTable) -> Result<(Rel, Item)> {
         if !table.is_public() && !self.roles().is_superuser {
             let kind = if table.kind == 'v' { "view" } else { "table" };
             return Err(SqlError::denied(format!("permission denied for {kind} {}", table.name)));
@@ -430,4 +428,62 @@ impl Binder<'_> {
         let item = Item { name, columns, is_scalar, ..Item::default() };
         Ok((Rel::leaf(Node::Functions(calls, number)).map(fields), item))
     }
+}
+
+/// Whether a join preserves the unmatched rows of its left and of its right input, and its condition.
+pub(super) fn join_parts(join: &ast::Join) -> Result<([bool; 2], &JoinConstraint)> {
+    use JoinOperator::{CrossJoin, FullOuter, Inner, Join, Left, LeftOuter, Right, RightOuter};
+
+    match &join.join_operator {
+        Join(on) | Inner(on) | CrossJoin(on) => Ok(([false, false], on)),
+        Left(on) | LeftOuter(on) => Ok(([true, false], on)),
+        Right(on) | RightOuter(on) => Ok(([false, true], on)),
+        FullOuter(on) => Ok(([true, true], on)),
+        _ => Err(SqlError::unsupported(join)),
+    }
+}
+
+/// The left and right column for each name of a USING list.
+fn using_pairs(names: Vec<String>, left: &[Output], right: &[Output]) -> Result<Vec<(String, [Expr; 2])>> {
+    let mut pairs = Vec::new();
+    for name in names {
+        if pairs.iter().any(|(known, _)| *known == name) {
+            return fail(
+                code::DUPLICATE_COLUMN,
+                format!("column name \"{name}\" appears more than once in USING clause"),
+            );
+        }
+
+        let find = |columns: &[Output], side: &str| match only_column(columns.iter(), &name)? {
+            Some(column) => Ok(column.expr.clone()),
+            None => fail(
+                code::UNDEFINED_COLUMN,
+                format!("column \"{name}\" specified in USING clause does not exist in {side} table"),
+            ),
+        };
+        let pair = [find(left, "left")?, find(right, "right")?];
+        pairs.push((name, pair));
+    }
+    Ok(pairs)
+}
+
+pub(super) fn is_rows_from(name: &ast::ObjectName) -> bool {
+    matches!(name.0[0].as_ident(), Some(word) if word.quote_style.is_none() && word.value == ROWS_FROM)
+}
+
+/// The arguments of each call that a function in FROM stands for: `unnest` of several arrays is one call for each.
+pub(super) fn argument_lists<'s>(
+    name: &ast::ObjectName,
+    args: &'s [ast::FunctionArg],
+) -> Result<Vec<&'s [ast::FunctionArg]>> {
+    Ok(if function_name(name)? == "unnest" && !args.is_empty() { args.chunks(1).collect() } else { vec![args] })
+}
+
+/// The name and arguments of a call that has no further clauses.
+pub(super) fn plain_arguments(call: &ast::Expr) -> Option<(&ast::ObjectName, &[ast::FunctionArg])> {
+    let ast::Expr::Function(function @ ast::Function { filter: None, over: None, .. }) = call else { return None };
+    let ast::FunctionArguments::List(list) = &function.args else { return None };
+
+    let is_plain = function.within_group.is_empty() && list.clauses.is_empty() && list.duplicate_treatment.is_none();
+    is_plain.then_some((&function.name, &list.args[..]))
 }

@@ -142,7 +142,12 @@ impl Binder<'_> {
             .find_map(|item| Some((item, item.columns.iter().find(|column| column.expr.as_column() == Some(id))?)));
         let is_grouped = |key: &ColumnId| grouping.sets.iter().all(|set| set.contains(key));
         let name = match found {
-            Some((item, _)) if !item.key.is_empty() && item.key.iter().all(is_grouped) => None,
+            Some((item, _)) if !item.key.is_empty() && item.key.iter().all(is_grouped) => {
+                if let Some(mut recording) = self.recorder() {
+                    recording.grouped_tables.extend(item.relation.filter(|id| *id >= sql_catalog::FIRST_USER_ID));
+                }
+                None
+            }
             Some((item, column)) => Some(format!("{}.{}", item.name.as_deref().unwrap_or("unnamed"), column.name)),
             // It is part of a whole row, whose other columns are looked at too.
             None if items.iter().any(|item| item.is_present == Some(id)) => None,

@@ -10,6 +10,7 @@ use sql_error::code;
 use sql_types::{CastContext, Datum, Field, PgType, Type};
 use sqlparser::ast;
 
+use super::call::function_name;
 use super::coerce::can_cast;
 use super::scope::Item;
 use super::{Binder, Result, fail, normalize};
@@ -27,15 +28,16 @@ pub(super) fn needs_definitions(function: &str, alias: Option<&ast::TableAlias>)
 }
 
 impl Binder<'_> {
-    /// Binds a call of such a function, and makes its columns known.
+    /// Binds a call of such a function.
     pub(super) fn defined_records(
         &mut self,
-        name: &str,
-        args: &[ast::FunctionArg],
+        function: &ast::ObjectName,
+        written: &[ast::FunctionArg],
         is_numbered: bool,
         alias: Option<&ast::TableAlias>,
-    ) -> Result<Rel> {
-        let mut args = self.arguments(name, args)?;
+    ) -> Result<(Rel, Item)> {
+        let name = &*function_name(function)?;
+        let mut args = self.arguments(name, written)?;
         let base = (name.contains("_populate_") && !args.is_empty()).then(|| args.remove(0));
         let document = if name.starts_with("jsonb") { PgType::Jsonb } else { PgType::Json };
         if !matches!(&args[..], [only] if can_cast(only, document, CastContext::Implicit)) {
@@ -48,8 +50,9 @@ impl Binder<'_> {
         }
         args.insert(0, base_row(base, fields)?);
         let call = self.call(&name.replace("_to_", "_populate_"), args)?;
+        let call = self.record_call(function, written, call);
         let (rel, item) = self.functions(vec![(name.to_owned(), call)], false, None)?;
-        self.add_item(Item { name: alias.map(|alias| normalize(&alias.name)), ..item }, None).map(|()| rel)
+        Ok((rel, Item { name: alias.map(|alias| normalize(&alias.name)), ..item }))
     }
 
     fn defined_fields(&self, columns: &[ast::TableAliasColumnDef]) -> Result<Arc<[Field]>> {

@@ -23,6 +23,7 @@ impl Binder<'_> {
             Value::HexStringLiteral(digits) => bit_string('x', digits)?,
             Value::Boolean(value) => Expr::boolean(*value),
             Value::Null => null(),
+            Value::Placeholder(pin) if self.pinned.is_some() => self.pinned_value(pin)?,
             Value::Placeholder(name) if self.has_variables() => self.or_variable(
                 std::slice::from_ref(name),
                 fail(code::UNDEFINED_PARAMETER, format!("there is no parameter {name}")),

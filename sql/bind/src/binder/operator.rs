@@ -241,7 +241,7 @@ impl Binder<'_> {
         escape: Option<&ast::ValueWithSpan>,
     ) -> Result<Expr> {
         let (value, mut args) = (self.bind(value)?, vec![self.bind(pattern)?]);
-        args.extend(escape.map(|escape| self.literal(&escape.value)).transpose()?);
+        args.extend(escape.map(|escape| self.recorded_literal(escape)).transpose()?);
         let pattern = match (symbol, escape) {
             ("~", _) => self.call("similar_to_escape", args)?,
             (_, Some(_)) => self.call("like_escape", args)?,
@@ -272,7 +272,7 @@ pub(super) fn is_constructor(expr: &Ast) -> bool {
     matches!(unnested(expr), Ast::Tuple(_) | Ast::Function(_))
 }
 
-fn symbol_of(op: &ast::BinaryOperator) -> String {
+pub(super) fn symbol_of(op: &ast::BinaryOperator) -> String {
     match op {
         ast::BinaryOperator::PGCustomBinaryOperator(parts) => parts.last().cloned().unwrap_or_default(),
         other => other.to_string(),

@@ -86,6 +86,10 @@ impl Binder<'_> {
 
     /// A key: the output at that place, or else an expression over the input.
     pub(super) fn key_expr(&mut self, expr: &Ast, place: Option<usize>, outputs: &mut [Output]) -> Result<Expr> {
+        if let Some(mut recording) = self.recorder() {
+            recording.keys.insert(expr, place);
+        }
+
         let Some(place) = place else { return self.bind_resolved(expr) };
         outputs[place].expr = self.resolve_unknown(outputs[place].expr.clone())?;
         Ok(outputs[place].expr.clone())

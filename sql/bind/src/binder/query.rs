@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use sql_catalog::definition::NodeKind;
 use sql_context::Column;
 use sql_error::stack::level;
 use sql_error::{SqlError, code};
@@ -128,6 +129,9 @@ impl Binder<'_> {
         let query = Query { rel, outputs: self.resolve_outputs(outputs)? };
         let (names, (rel, ids)) = (query.names(), self.materialize(query));
         let mut outputs = self.named_columns(names, &ids);
+        for Output { name, expr } in &mut outputs {
+            self.record_reference(expr, || Some(NodeKind::OutputColumn(name.clone())));
+        }
         self.add_item(Item { columns: outputs.clone(), ..Item::default() }, None)?;
         self.scope().clause = Clause::Row("ORDER BY");
         let mut ordering = self.ordering(around.order_by.as_ref(), None, &mut outputs)?;
@@ -173,8 +177,8 @@ impl Binder<'_> {
         Ok(expanded)
     }
 
-    fn values(&mut self, values: &ast::Values) -> Result<Query> {
-        let values = self.without_stars(values)?;
+    fn values(&mut self, syntax: &ast::Values) -> Result<Query> {
+        let values = self.without_stars(syntax)?;
         self.scope().clause = Clause::Row("VALUES");
         let width = values.rows.first().map_or(0, |row| row.len());
         if values.rows.iter().any(|row| row.len() != width) {
@@ -188,6 +192,8 @@ impl Binder<'_> {
             rows.iter_mut().zip(column).for_each(|(row, value)| row.push(value));
             ids.push(self.new_column(ty));
         }
+        self.record_value_list(syntax, values);
+
         let outputs = self.named_columns((1..=width).map(|number| format!("column{number}")).collect(), &ids);
         Ok(Query { rel: Rel::leaf(Node::Values(ids, rows)), outputs })
     }

@@ -7,13 +7,14 @@
 
 use std::sync::Arc;
 
+use sql_catalog::definition::StoredDefinition;
 use sql_catalog::{Extension, Language, Parameter, ParameterMode, Privileges, RoutineDescriptor, RoutineType};
 use sql_context::names::unaliased_schema;
 use sql_error::stack::with_room;
 use sql_error::{SqlError, code};
 use sql_functions::{FunctionContext, choose_routine, no_function};
+use sql_parser::parse;
 use sql_parser::plpgsql::NameConflict;
-use sql_parser::{parse, parse_expression};
 use sql_types::{CastContext, Datum, Field, PgType, Type};
 use sqlparser::ast::{self, FunctionArg, FunctionArgExpr};
 
@@ -84,6 +85,10 @@ impl Binder<'_> {
 
     /// The call of a function by its name, if a user or an extension has made one of that name.
     pub(super) fn made_function(&mut self, name: &ast::ObjectName, args: &[FunctionArg]) -> Result<Option<Expr>> {
+        if self.pinned.is_some() {
+            return self.pinned_routine(name)?.map(|routine| self.call_of_routine(&routine, args)).transpose();
+        }
+
         let parts = name_parts(name)?;
         if self.rights.checks_names {
             self.context.catalog.require_qualifier_usage(self.context.session, &parts)?;
@@ -122,6 +127,15 @@ impl Binder<'_> {
             }
             (None, _) => Err(no_function(&parts.join("."), &given(&args))),
         }
+    }
+
+    /// A call whose routine is known already.
+    fn call_of_routine(&mut self, routine: &Arc<RoutineDescriptor>, args: &[FunctionArg]) -> Result<Expr> {
+        let args = self.named_arguments(args)?;
+        let chosen = choose(&routine.name, vec![routine.clone()], &args, false, self.context)?;
+
+        let (candidate, types) = chosen.ok_or_else(|| no_function(&routine.name, &given(&args)))?;
+        self.routine_call(candidate, args, &types)
     }
 
     /// The schemas in which a function of a possibly qualified name is looked for. The temporary one is only where it is named.
@@ -257,10 +271,10 @@ impl Binder<'_> {
     }
 
     /// The default of a parameter of this type.
-    pub fn parameter_default(&mut self, text: &str, ty: &Type) -> Result<Expr> {
-        let (session, expr) = (&*self.context.session.in_default_style(), parse_expression(text)?);
+    pub fn parameter_default(&mut self, default: &StoredDefinition, ty: &Type) -> Result<Expr> {
+        let session = &*self.context.session.in_default_style();
         let mut binder = Binder::new(FunctionContext { session, ..self.context }, "", &[]);
-        let value = binder.in_clause(Clause::Plain("DEFAULT expressions"), |binder| binder.bind(&expr))?;
+        let value = binder.in_clause(Clause::Plain("DEFAULT expressions"), |binder| binder.stored(default))?;
         if !binder.routines.is_empty() || !binder.params.is_empty() {
             return Err(SqlError::unsupported("a parameter or a routine in the default of a parameter"));
         }
@@ -289,6 +303,7 @@ impl Binder<'_> {
         // The names in a view are looked for along another path than those in a body.
         if !is_plain
             || depth > INLINED_DEPTH_MAX
+            || self.recording.is_some()
             || self.is_defining_view()
             || self.is_within_view()
             || !args.iter().all(is_small)

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use sql_catalog::definition::{NodeKind, RangeId};
 use sql_catalog::{Table, pg_catalog};
 use sql_context::names::is_named;
 use sql_error::code;
@@ -68,6 +69,10 @@ pub(super) struct Item {
     pub is_present: Option<ColumnId>,
     /// The OID of the table or the view that it is.
     pub relation: Option<u32>,
+    /// Its range entry, within a definition that is being resolved or used.
+    pub range: Option<RangeId>,
+    /// The numbers by which that definition refers to `columns`.
+    pub column_ids: Vec<u32>,
 }
 
 /// Where an expression stands, with the words that errors have for it.
@@ -219,7 +224,7 @@ impl Binder<'_> {
     }
 
     /// `tableoid`, `ctid` or `xmin`, which every table has beside its own columns.
-    fn system_column(&self, item: &Item, name: &str) -> Option<Output> {
+    pub(super) fn system_column(&self, item: &Item, name: &str) -> Option<Output> {
         let computed = |function: &str, args: Vec<Expr>| {
             let function =
                 sql_functions::resolve(function, &Vec::from_iter(args.iter().map(|arg| arg.ty.clone()))).ok()?;
@@ -238,14 +243,20 @@ impl Binder<'_> {
         // What a table computes and demands of its rows is of their own columns.
         let is_allowed =
             name == "tableoid" || self.scopes.iter().any(|scope| !matches!(scope.clause, Clause::Plain(_)));
-        (!is_view && is_allowed).then(|| Output { name: name.to_owned(), expr: self.if_present(item, value) })
+
+        let mut expr = self.if_present(item, value);
+        self.record_reference(&mut expr, || Some(NodeKind::SystemColumn(item.range?, name.to_owned())));
+        (!is_view && is_allowed).then(|| Output { name: name.to_owned(), expr })
     }
 
     pub(super) fn whole_row(&self, item: &Item) -> Expr {
         if item.is_scalar {
             return item.columns[0].expr.clone();
         }
-        self.if_present(item, Output::row(item.columns.clone()))
+
+        let mut row = self.if_present(item, Output::row(item.columns.clone()));
+        self.record_reference(&mut row, || item.range.map(NodeKind::WholeRow));
+        row
     }
 
     /// A value of an item's row, or NULL where an outer join has made that up.

@@ -81,7 +81,8 @@ impl Binder<'_> {
                 }
                 SelectItem::Wildcard(star) => {
                     self.note_star(star, None)?;
-                    outputs.extend(visible(&self.scope().items).cloned());
+                    let columns = visible(&self.scope().items).cloned().collect();
+                    outputs.extend(self.record_star(item, columns));
                 }
                 SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(name), star) => {
                     self.note_star(star, Some(name))?;
@@ -105,7 +106,7 @@ impl Binder<'_> {
     pub(super) fn columns_of(&mut self, name: &ast::ObjectName) -> Result<Vec<Output>> {
         self.refer_to_qualifier(name.0.iter().filter_map(|part| part.as_ident()));
         match self.item(&name_parts(name)?) {
-            Ok(item) => Ok(item.columns.clone()),
+            Ok(item) => Ok(self.record_star(name, item.columns.clone())),
             Err(_) => self.row_named(name).and_then(|variable| fields_of(self, &variable)),
         }
     }

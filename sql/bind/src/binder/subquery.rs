@@ -118,6 +118,7 @@ impl Binder<'_> {
         let (rel, columns) = self.materialize(query);
         let mut hasher = DefaultHasher::new();
         source.hash(&mut hasher);
+        self.pinned.as_ref().map(|pinned| pinned.identity()).hash(&mut hasher);
         let (id, fingerprint, outer, traits) = (self.next_subplan(), hasher.finish(), rel.outer(), rel.traits());
         Expr::new(Op::Subquery(Arc::new(Subquery { id, fingerprint, kind, rel, columns, outer, traits })), args, ty)
     }

@@ -5,17 +5,19 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use sql_catalog::definition::{Root, StoredDefinition};
 use sql_catalog::{Abbreviation, Dependency, RelationRef, Table, Updatability, ViewDefinition};
 use sql_context::names::quote_identifier;
 use sql_context::{SessionBase, SessionView};
 use sql_error::stack::{KEPT_LEVELS_MAX, too_deep, with_room};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
-use sql_parser::{KeptQuery, Statement, parse_view};
+use sql_parser::{Annotations, KeptQuery, Statement, parse_view};
 use sql_types::Type;
 use sqlparser::ast;
 use sqlparser::tokenizer::Location;
 
+use super::expansion::Expander;
 use super::lock::{LockMode, Lockable};
 use super::query::only_expression;
 use super::rights::Rights;
@@ -35,6 +37,8 @@ pub(super) struct Views<'a> {
     /// The OIDs of that one and of those around it, and the levels of their queries together.
     open: Vec<u32>,
     levels: usize,
+    /// A view or a condition is being resolved.
+    is_resolving: bool,
     /// What the query names, while a view is made of it.
     uses: Option<RefCell<Uses>>,
 }
@@ -84,7 +88,7 @@ impl Binder<'_> {
         self.begin_definition(Vec::new());
         let rows: Vec<Vec<ColumnId>> = names.iter().map(|_| self.row_of(table)).collect();
         let rows: Vec<(&str, &[ColumnId])> = names.iter().copied().zip(rows.iter().map(Vec::as_slice)).collect();
-        with_room(statement.levels(), || self.condition_over(table, statement, &rows, clause).map(drop))
+        with_room(statement.levels(), || self.condition_over(table, condition_of(statement)?, &rows, clause).map(drop))
             .map_err(SqlError::without_position)?;
         self.end_definition(text, SELECT.len(), statement.levels())
     }
@@ -110,7 +114,7 @@ impl Binder<'_> {
         };
         let session = self.context.session;
         Ok(ViewDefinition {
-            query: text.to_owned(),
+            query: StoredDefinition::Legacy(text.to_owned()),
             search_path: session.search_path.clone(),
             time_zone: session.settings.show("TimeZone")?.to_owned(),
             reads: tables.values().map(dependency).collect(),
@@ -136,11 +140,7 @@ impl Binder<'_> {
         definition: &ViewDefinition,
         lock: Option<LockMode>,
     ) -> Result<(Query, Lockable)> {
-        let statement = parse_view(&definition.query)?;
-        let Some(ast::Statement::Query(query)) = statement.ast() else {
-            return Err(SqlError::internal("a view keeps something else than a query"));
-        };
-        self.within_kept(id, definition, &statement, self.rights_within(id), |inner| inner.query_in_from(query, lock))
+        self.within_view(id, definition, |inner, query| inner.query_in_from(query, lock))
     }
 
     /// Binds the condition of a policy or a trigger of a table, over rows of these names and columns.
@@ -151,55 +151,138 @@ impl Binder<'_> {
         rows: &[(&str, &[ColumnId])],
         clause: Clause,
     ) -> Result<Expr> {
-        let statement = parse_view(&format!("{SELECT}{}", definition.query))?;
-        let rights = Rights { checks_names: false, ..self.rights.clone() };
-        self.within_kept(table.id, definition, &statement, rights, |inner| {
-            inner.condition_over(table, &statement, rows, clause)
+        self.within_condition(table, definition, |inner, condition| {
+            inner.condition_over(table, condition, rows, clause)
         })
     }
 
-    fn condition_over(
+    pub(super) fn condition_over(
         &mut self,
         table: &Arc<Table>,
-        statement: &Statement,
+        condition: &ast::Expr,
         rows: &[(&str, &[ColumnId])],
         clause: Clause,
     ) -> Result<Expr> {
+        self.add_own_rows(table, rows)?;
+        self.in_clause(clause, |binder| binder.condition(condition, clause.name()))
+    }
+
+    /// Adds the rows of a definition's own table to the current scope.
+    pub(super) fn add_own_rows(&mut self, table: &Arc<Table>, rows: &[(&str, &[ColumnId])]) -> Result<()> {
         for (name, columns) in rows {
             // A policy sees the table itself; a trigger's OLD and NEW are aliases.
             let alias = Some(*name).filter(|name| *name != table.name);
             let mut item = self.name_item(self.item_of(table, columns), table, alias);
+
             self.note_read(table, &mut item);
+            self.record_item(None, &mut item);
             self.add_item(item, None)?;
         }
-        let condition = only_expression(statement).ok_or_else(|| SqlError::internal("a condition is no expression"))?;
-        self.in_clause(clause, |binder| binder.condition(condition, clause.name()))
+        Ok(())
     }
 
-    /// Binds what the relation of this OID keeps, as it was meant then, and as part of the statement at hand.
-    pub(super) fn within_kept<T>(
+    /// Prepares to resolve the view with this OID, or a condition. Returns the nesting depth of the legacy text that
+    /// this binder was made for, if any.
+    pub(super) fn begin_resolving(&mut self, view_id: Option<u32>) -> usize {
+        self.views.open.extend(view_id);
+        self.views.is_resolving = true;
+        self.rights.is_checked = false;
+
+        self.view_levels = 0;
+        std::mem::take(&mut self.views.levels)
+    }
+
+    /// Calls `bind` with the syntax of a view's query and a binder for it.
+    pub(super) fn within_view<T>(
         &mut self,
         id: u32,
-        definition: &ViewDefinition,
-        statement: &Statement,
+        view: &ViewDefinition,
+        bind: impl FnOnce(&mut Binder<'_>, &ast::Query) -> Result<T>,
+    ) -> Result<T> {
+        let rights = self.rights_within(id);
+        let not_a_query = || SqlError::internal("the definition of a view is not a query");
+
+        match &view.query {
+            StoredDefinition::Resolved(definition) => with_room(definition.levels, || {
+                let Root::Query(root) = definition.root else { return Err(not_a_query()) };
+                let mut expander = Expander::new(definition);
+                let query = expander.query(root);
+                self.within_stored(id, view, definition.levels, &expander.annotations, rights, |inner| {
+                    bind(inner, &query)
+                })
+            }),
+            StoredDefinition::Legacy(text) => {
+                let statement = parse_view(text)?;
+                let Some(ast::Statement::Query(query)) = statement.ast() else { return Err(not_a_query()) };
+                self.within_stored(id, view, statement.levels(), &statement.annotations, rights, |inner| {
+                    bind(inner, query)
+                })
+            }
+        }
+    }
+
+    /// The same for the condition of a policy or a trigger.
+    pub(super) fn within_condition<T>(
+        &mut self,
+        table: &Table,
+        stored: &ViewDefinition,
+        bind: impl FnOnce(&mut Binder<'_>, &ast::Expr) -> Result<T>,
+    ) -> Result<T> {
+        let rights = Rights { checks_names: false, ..self.rights.clone() };
+
+        match &stored.query {
+            StoredDefinition::Resolved(definition) => with_room(definition.levels, || {
+                let Root::Expression(root) = definition.root else { return Err(not_an_expression()) };
+                let mut expander = Expander::new(definition);
+                let condition = expander.expression(root);
+                self.within_stored(table.id, stored, definition.levels, &expander.annotations, rights, |inner| {
+                    bind(inner, &condition)
+                })
+            }),
+            StoredDefinition::Legacy(text) => {
+                let statement = parse_view(&format!("{SELECT}{text}"))?;
+                let condition = condition_of(&statement)?;
+                self.within_stored(table.id, stored, statement.levels(), &statement.annotations, rights, |inner| {
+                    bind(inner, condition)
+                })
+            }
+        }
+    }
+
+    /// Binds a definition of the relation with this OID as part of the current statement, whose names it does not see.
+    fn within_stored<T>(
+        &mut self,
+        id: u32,
+        stored: &ViewDefinition,
+        own_levels: usize,
+        annotations: &Annotations,
         rights: Rights,
         bind: impl FnOnce(&mut Binder<'_>) -> Result<T>,
     ) -> Result<T> {
-        let levels = check_levels(self.views.levels + statement.levels())?;
-        let session = Arc::new(definition.as_written(self.context.session)?);
+        let levels = check_levels(self.views.levels + own_levels)?;
         let open = [&self.views.open[..], &[id]].concat();
+        let session = match stored.query {
+            StoredDefinition::Resolved(_) => self.context.session.clone(),
+            StoredDefinition::Legacy(_) => Arc::new(stored.as_written(self.context.session)?),
+        };
+
         let mut inner = Binder {
+            annotations,
             columns: std::mem::take(&mut self.columns),
             scopes: self.scopes.iter().map(|_| Scope::default()).collect(),
             subplans: self.subplans,
             unreached: self.unreached,
             view_levels: levels,
-            views: Views { definition: Some(definition), open, levels, uses: None },
+            views: Views { definition: Some(stored), open, levels, ..Views::default() },
             is_stored_text: true,
             rights,
-            ..Binder::of_statement(FunctionContext { session: &session, ..self.context }, statement, &[])
+            ..Binder::new(FunctionContext { session: &session, ..self.context }, "", &[])
         };
-        let bound = with_room(statement.levels(), || bind(&mut inner));
+        let bound = with_room(own_levels, || match stored.query.resolved() {
+            Some(definition) => inner.with_pins(definition, bind),
+            None => bind(&mut inner),
+        });
+
         (self.columns, self.subplans) = (inner.columns, inner.subplans);
         self.tables.append(&mut inner.tables);
         self.sequences.append(&mut inner.sequences);
@@ -224,6 +307,7 @@ impl Binder<'_> {
 
     /// A name has led to the routine, or to a function of the extension, of this OID.
     pub(super) fn note_routine(&self, name: &ast::ObjectName, id: u32) {
+        self.record_callee(id);
         self.views.uses.iter().for_each(|uses| _ = uses.borrow_mut().routines.insert(id));
         self.note_unqualified(name, Some(Abbreviation::Routine(id)));
     }
@@ -296,14 +380,16 @@ impl Binder<'_> {
         if let Some(uses) = &self.views.uses {
             uses.borrow_mut().tables.insert(table.id, table.clone());
         }
-        if let Some(read) = self.views.definition.and_then(|view| view.dependency_on(table.id)) {
+        if let Some(read) =
+            self.views.definition.filter(|_| self.pinned.is_none()).and_then(|view| view.dependency_on(table.id))
+        {
             item.columns
                 .truncate(table.visible_positions.partition_point(|at| table.columns[*at].id < read.next_column_id));
         }
     }
 
     pub(super) fn is_defining_view(&self) -> bool {
-        self.views.uses.is_some()
+        self.views.is_resolving || self.views.uses.is_some()
     }
 
     /// A name has led to something, perhaps by the search path.
@@ -315,7 +401,7 @@ impl Binder<'_> {
 
     /// A `*` stands for the columns of one item of FROM, or of all. It stays as it is where one of them has no name of its own.
     pub(super) fn note_star(&self, star: &ast::WildcardAdditionalOptions, of: Option<&ast::ObjectName>) -> Result<()> {
-        let Some(scope) = self.scopes.last().filter(|_| self.is_defining_view()) else { return Ok(()) };
+        let Some(scope) = self.scopes.last().filter(|_| self.views.uses.is_some()) else { return Ok(()) };
         let items = match of {
             Some(name) => vec![self.item(&name_parts(name)?)?],
             None => scope.items.iter().filter(|item| !item.is_merged).collect(),
@@ -354,12 +440,19 @@ impl Binder<'_> {
 
     /// The type of this name. Within a view, one that it does not depend on is passed over.
     pub(super) fn named_type(&self, name: &ast::DataType) -> Result<Type> {
+        if let Some(ty) = self.pinned_type(name) {
+            return Ok(ty);
+        }
+
         let FunctionContext { catalog, session } = self.context;
         let is_passed = |ty: &Type| {
             self.views.definition.zip(ty.declared().user_oid()).is_some_and(|(view, oid)| !view.types.contains(&oid))
         };
         let find = |session: &SessionView| match self.views.definition {
             Some(_) => resolve_type(catalog, session, name, NameOrigin::StoredQuery),
+            None if self.rights.checks_names && self.text.is_empty() => {
+                resolve_type(catalog, session, name, NameOrigin::Client)
+            }
             None if self.is_from_catalog() => find_stored_type(catalog, session, name),
             None if self.is_in_routine() => resolve_type(catalog, session, name, NameOrigin::Client),
             None => find_type(catalog, session, name),
@@ -373,6 +466,9 @@ impl Binder<'_> {
                 };
                 ty = find(&SessionView { base: Arc::new(base), types: session.types.clone() })?;
             }
+        }
+        if let Some(mut recording) = self.recorder() {
+            recording.types.insert(name, ty.clone());
         }
         self.note_type(&ty);
         let mut element = name;
@@ -393,7 +489,16 @@ impl Binder<'_> {
     }
 }
 
-fn check_levels(levels: usize) -> Result<usize> {
+/// The condition in a statement that is [`SELECT`] followed by its text.
+pub(super) fn condition_of(statement: &Statement) -> Result<&ast::Expr> {
+    only_expression(statement).ok_or_else(not_an_expression)
+}
+
+fn not_an_expression() -> SqlError {
+    SqlError::internal("a stored condition is not an expression")
+}
+
+pub(super) fn check_levels(levels: usize) -> Result<usize> {
     let hint = || format!("A view may nest {KEPT_LEVELS_MAX} levels deep, with those that it reads.");
     if levels <= KEPT_LEVELS_MAX { Ok(levels) } else { Err(too_deep().hint(hint())) }
 }

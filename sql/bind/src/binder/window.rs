@@ -110,7 +110,7 @@ impl Binder<'_> {
             }
             ast::WindowType::NamedWindow(name) => self.window_named(name)?,
         };
-        self.in_clause(Clause::Grouped("window function calls"), |binder| {
+        let call = self.in_clause(Clause::Grouped("window function calls"), |binder| {
             let mut key = |expr| {
                 let key = binder.bind_resolved(expr)?;
                 check_comparable(&key.ty, "ordering")?;
@@ -130,7 +130,12 @@ impl Binder<'_> {
                 ty,
                 is_volatile,
             ))
-        })
+        });
+
+        if let Some(mut recording) = self.recorder() {
+            recording.windows.insert(over, (spec, exclusion));
+        }
+        call
     }
 
     fn window_function(&mut self, syntax: &CallSyntax<'_>, frame: Frame) -> Result<(WindowCall, Type)> {

@@ -11,9 +11,9 @@
 
 use std::sync::Arc;
 
+use sql_catalog::definition::{NodeKind, RangeKind, Tree};
 use sql_catalog::{BaseRelation, Command, EnabledRoles, Privileges, Table, Updatability, WritePath};
 use sql_error::SqlError;
-use sql_parser::parse_view;
 use sqlparser::ast::{self, GroupByExpr, SetExpr, TableFactor};
 
 use super::rights::Rights;
@@ -80,7 +80,11 @@ impl Written {
         for (level, (relation, rights)) in relations.iter().zip(&self.rights).enumerate() {
             rights.counted().require_on_columns(relation, &read, Privileges::SELECT)?;
             if let Some((view, base)) = relation.view.as_ref().zip(relations.get(level + 1)) {
-                read = base.positions_of_ids(view.dependency_on(base.id).map_or(&[], |used| &used.columns));
+                read = if view.query.resolved().is_some_and(|tree| reads_all_columns(tree, base.id)) {
+                    base.visible_positions.to_vec()
+                } else {
+                    base.positions_of_ids(view.dependency_on(base.id).map_or(&[], |used| &used.columns))
+                };
             }
         }
         Ok(())
@@ -205,18 +209,16 @@ impl Binder<'_> {
         let ([view, base, ..], Some(definition)) = (relations, &relations[0].view) else {
             return Ok((Vec::new(), row));
         };
-        let statement = parse_view(&definition.query)?;
-        let Some(ast::Statement::Query(query)) = statement.ast() else { return Err(not_updatable()) };
-        let (select, _, alias) = simple_select(query).map_err(|_| not_updatable())?;
-        let (mut views, conditions, outputs) =
-            self.within_kept(view.id, definition, &statement, self.rights_within(view.id), |inner| {
-                let (views, mut item) = inner.through(&relations[1..], row)?;
-                inner.note_read(base, &mut item);
-                inner.add_item(inner.name_item(item, base, None), alias)?;
-                let outputs = inner.in_clause(Clause::Row("SELECT"), |inner| inner.outputs(&select.projection))?;
-                let conditions = inner.conditions(select.selection.as_ref(), Clause::Row("WHERE"))?;
-                Ok((views, conditions, inner.resolve_outputs(outputs)?))
-            })?;
+        let (mut views, conditions, outputs) = self.within_view(view.id, definition, |inner, query| {
+            let (select, _, alias) = simple_select(query).map_err(|_| not_updatable())?;
+            let (views, mut item) = inner.through(&relations[1..], row)?;
+            inner.note_read(base, &mut item);
+            inner.pin_item(&mut item, alias);
+            inner.add_item(inner.name_item(item, base, None), alias)?;
+            let outputs = inner.in_clause(Clause::Row("SELECT"), |inner| inner.outputs(&select.projection))?;
+            let conditions = inner.conditions(select.selection.as_ref(), Clause::Row("WHERE"))?;
+            Ok((views, conditions, inner.resolve_outputs(outputs)?))
+        })?;
         let (columns, item) = self.columns_of_view(view, outputs)?;
         views.push(ViewRow { view: view.clone(), conditions, columns });
         Ok((views, item))
@@ -289,6 +291,17 @@ fn simple_select(mut query: &ast::Query) -> Result<SimpleSelect<'_>, &'static st
         }
         _ => Err(OF_SEVERAL),
     }
+}
+
+/// Whether a view uses a relation's whole row, or a system column that is computed from the row.
+fn reads_all_columns(view: &Tree, relation: u32) -> bool {
+    view.nodes.iter().any(|node| match &node.kind {
+        NodeKind::SystemColumn(_, name) if name == "tableoid" => false,
+        NodeKind::WholeRow(range) | NodeKind::SystemColumn(range, _) => {
+            matches!(view[*range].kind, RangeKind::Relation { id, .. } if id == relation)
+        }
+        _ => false,
+    })
 }
 
 fn not_updatable() -> SqlError {

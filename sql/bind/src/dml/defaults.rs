@@ -6,7 +6,6 @@ use sql_catalog::{Catalog, ColumnDescriptor, Identity};
 use sql_context::SessionView;
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
-use sql_parser::parse_expression;
 use sql_types::{Datum, PgType};
 
 use crate::binder::Binder;
@@ -19,16 +18,16 @@ pub fn default_of(
     session: &Arc<SessionView>,
 ) -> Result<Expr, SqlError> {
     let session = &*session.in_default_style();
-    let binder = |text| Binder::new(FunctionContext { catalog, session }, text, &[]).for_stored_text();
+    let binder = || Binder::new(FunctionContext { catalog, session }, "", &[]).for_stored_text();
     match (column.identity.and(column.sequence_id), &column.default) {
         _ if column.generated.is_some() => Ok(Expr::constant(Datum::Null, column.full_type())),
-        _ if column.is_row_id() => binder("").call("unique_rowid", Vec::new()),
+        _ if column.is_row_id() => binder().call("unique_rowid", Vec::new()),
         (Some(sequence), _) => {
             let sequence = Expr::constant(Datum::Oid(sequence), PgType::Regclass);
-            binder("").assign(Expr::new(Op::Effect(Effect::NextIdentity), vec![sequence], PgType::Int8), column)
+            binder().assign(Expr::new(Op::Effect(Effect::NextIdentity), vec![sequence], PgType::Int8), column)
         }
-        (None, Some(text)) => binder(text).for_stored_text().bind_assigned(&parse_expression(text)?, column),
-        (None, None) => binder("").default_of_type(column),
+        (None, Some(default)) => binder().stored_assigned(default, column),
+        (None, None) => binder().default_of_type(column),
     }
 }
 

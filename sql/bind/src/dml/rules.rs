@@ -5,7 +5,6 @@ use std::sync::Arc;
 use sql_catalog::{CheckDescriptor, Command, Table};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
-use sql_parser::parse_expression;
 
 use super::row_exprs::RowExprs;
 use super::triggers::BoundTriggers;
@@ -75,9 +74,7 @@ impl BoundRules {
             match (scan.virtual_column(column.id), &column.generated) {
                 (Some(value), _) if is_predicate() => rules.predicates.push((position, value.clone())),
                 (Some(value), _) => rules.index_expressions.push((position, value.clone())),
-                (_, Some(text)) => {
-                    rules.generated.push((position, binder.bind_assigned(&parse_expression(text)?, column)?))
-                }
+                (_, Some(stored)) => rules.generated.push((position, binder.stored_assigned(stored, column)?)),
                 _ => {}
             }
         }
@@ -142,9 +139,9 @@ impl BoundRules {
     }
 
     fn add_check(&mut self, check: &CheckDescriptor, binder: &mut Binder<'_>) -> Result<(), SqlError> {
-        let expr = parse_expression(&check.expression)?;
-        let condition =
-            binder.in_clause(Clause::Plain("check constraint"), |binder| binder.condition(&expr, "CHECK"))?;
+        let condition = binder.in_clause(Clause::Plain("check constraint"), |binder| {
+            binder.stored_condition(&check.expression, "CHECK")
+        })?;
 
         let calls_session = std::mem::take(&mut binder.calls_routines) | std::mem::take(&mut binder.changes_settings);
         let mut reads_sizes = false;

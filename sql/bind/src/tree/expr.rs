@@ -21,6 +21,28 @@ pub struct Expr {
     pub ty: Type,
     /// Of itself and all that it is made of.
     pub traits: Traits,
+    /// Its origin, while a definition is being resolved.
+    pub tag: Tag,
+}
+
+/// Links an expression to the binder's record of the syntax that it came from. Comparisons ignore it.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Tag(u32);
+
+impl Tag {
+    pub(crate) fn new(index: usize) -> Tag {
+        Tag(index as u32 + 1)
+    }
+
+    pub(crate) fn index(self) -> Option<usize> {
+        (self.0 as usize).checked_sub(1)
+    }
+}
+
+impl PartialEq for Tag {
+    fn eq(&self, _: &Tag) -> bool {
+        true
+    }
 }
 
 /// What an expression does with its arguments.
@@ -346,7 +368,7 @@ impl Expr {
         // The text of a row within a row has each quote twice.
         let own = op.traits() | Traits::COSTLY.when(ty.base == PgType::Record);
         let traits = args.iter().fold(own, |traits, arg| traits | arg.traits);
-        Expr { op, args, ty, traits }
+        Expr { op, args, ty, traits, tag: Tag::default() }
     }
 
     /// A value of this type.

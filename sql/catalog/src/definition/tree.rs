@@ -72,9 +72,14 @@ impl Tree {
 
     /// Whether it calls the built-in function with this name.
     pub fn calls_built_in(&self, name: &str) -> bool {
-        self.nodes.iter().any(|node| match &node.kind {
-            NodeKind::Call(call) => matches!(&call.callee, Callee::BuiltIn(called) if called == name),
-            _ => false,
+        self.built_in_calls().any(|called| called == name)
+    }
+
+    /// The name of the function in each call of a built-in.
+    pub fn built_in_calls(&self) -> impl Iterator<Item = &str> {
+        self.nodes.iter().filter_map(|node| match &node.kind {
+            NodeKind::Call(call) if let Callee::BuiltIn(name) = &call.callee => Some(name.as_str()),
+            _ => None,
         })
     }
 }

@@ -11,12 +11,14 @@ use sql_context::{SessionBase, SessionView};
 use sql_error::SqlError;
 use sql_types::{TimeZone, TypeSettings};
 
+use crate::definition::StoredDefinition;
+
 /// What makes a relation a view.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ViewDefinition {
-    /// The query's SQL text.
+    /// The query, or the condition.
     #[serde(rename = "query")]
-    pub query: String,
+    pub query: StoredDefinition,
     /// The search path that it was written under.
     #[serde(rename = "search_path")]
     pub search_path: Vec<String>,

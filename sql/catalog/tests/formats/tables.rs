@@ -149,7 +149,7 @@ fn view(golden: &mut Golden) -> ViewDefinition {
     golden.json_variants(variants!(Abbreviation: Relation(1), Type(2), Routine(3), Star("a, b".into())));
 
     let view = ViewDefinition {
-        query: "SELECT n FROM item".into(),
+        query: definition::StoredDefinition::Legacy("SELECT n FROM item".into()),
         search_path: vec!["shop".into()],
         time_zone: "UTC".into(),
         reads: vec![golden.json("Dependency", Dependency { table: 1, columns: vec![2], next_column_id: 3 })],

@@ -237,7 +237,7 @@ impl Grammar<'_, '_> {
 }
 
 /// A call with nothing behind its arguments.
-pub(super) fn function(name: ObjectName, args: FunctionArguments) -> Function {
+pub fn function(name: ObjectName, args: FunctionArguments) -> Function {
     Function {
         name,
         uses_odbc_syntax: false,
@@ -251,13 +251,13 @@ pub(super) fn function(name: ObjectName, args: FunctionArguments) -> Function {
 }
 
 /// `name(args…)`.
-pub(super) fn call_of(name: Ident, args: Vec<Expr>) -> Expr {
+pub fn call_of(name: Ident, args: Vec<Expr>) -> Expr {
     let args = argument_list(args.into_iter().map(positional).collect());
     Expr::Function(function(vec![name].into(), FunctionArguments::List(args)))
 }
 
 /// An argument without a name.
-pub(super) fn positional(value: Expr) -> FunctionArg {
+pub fn positional(value: Expr) -> FunctionArg {
     FunctionArg::Unnamed(match value {
         Expr::QualifiedWildcard(name, _) => FunctionArgExpr::QualifiedWildcard(name),
         other => FunctionArgExpr::Expr(other),

@@ -120,23 +120,9 @@ impl Grammar<'_, '_> {
         };
         let is_prefixed = is_operator(self.peek());
         let expr = Box::new(self.above(precedence, place)?);
-        let op = match &*symbol {
-            "+" => UnaryOperator::Plus,
-            "-" => UnaryOperator::Minus,
-            "~" => UnaryOperator::BitwiseNot,
-            "@" => UnaryOperator::PGAbs,
-            "#" => UnaryOperator::Hash,
-            "@-@" => UnaryOperator::AtDashAt,
-            "@@" => UnaryOperator::DoubleAt,
-            "?-" => UnaryOperator::QuestionDash,
-            "?|" => UnaryOperator::QuestionPipe,
-            "!!" => UnaryOperator::PGPrefixFactorial,
-            "|/" => UnaryOperator::PGSquareRoot,
-            "||/" => UnaryOperator::PGCubeRoot,
-            _ => {
-                let error = SqlError::new(code::UNDEFINED_FUNCTION, format!("operator does not exist: {symbol}"));
-                return Err(self.at_token(error, first));
-            }
+        let Some(op) = prefix_operator(&symbol) else {
+            let error = SqlError::new(code::UNDEFINED_FUNCTION, format!("operator does not exist: {symbol}"));
+            return Err(self.at_token(error, first));
         };
         // A tree is printed without a space behind these operators: `- -1` would become a comment.
         Ok(Expr::UnaryOp { op, expr: if is_prefixed { Box::new(Expr::Nested(expr)) } else { expr } })
@@ -341,7 +327,7 @@ impl Grammar<'_, '_> {
 }
 
 /// A cast, in either spelling.
-pub(super) fn cast(kind: CastKind, expr: Box<Expr>, data_type: DataType) -> Expr {
+pub fn cast(kind: CastKind, expr: Box<Expr>, data_type: DataType) -> Expr {
     Expr::Cast { kind, expr, data_type, array: false, format: None }
 }
 
@@ -362,4 +348,23 @@ fn binary_operator(symbol: &str) -> BinaryOperator {
         "||" => BinaryOperator::StringConcat,
         other => BinaryOperator::Custom(other.to_owned()),
     }
+}
+
+/// The prefix operator with this symbol.
+pub fn prefix_operator(symbol: &str) -> Option<UnaryOperator> {
+    Some(match symbol {
+        "+" => UnaryOperator::Plus,
+        "-" => UnaryOperator::Minus,
+        "~" => UnaryOperator::BitwiseNot,
+        "@" => UnaryOperator::PGAbs,
+        "#" => UnaryOperator::Hash,
+        "@-@" => UnaryOperator::AtDashAt,
+        "@@" => UnaryOperator::DoubleAt,
+        "?-" => UnaryOperator::QuestionDash,
+        "?|" => UnaryOperator::QuestionPipe,
+        "!!" => UnaryOperator::PGPrefixFactorial,
+        "|/" => UnaryOperator::PGSquareRoot,
+        "||/" => UnaryOperator::PGCubeRoot,
+        _ => return None,
+    })
 }

@@ -175,26 +175,31 @@ impl Grammar<'_, '_> {
     /// `{SYSTEM | BERNOULLI} (percent) [REPEATABLE (seed)]`.
     fn sample(&mut self) -> Result<TableSampleKind> {
         let name = self.choose([("system", TableSampleMethod::System), ("bernoulli", TableSampleMethod::Bernoulli)]);
-        if name.is_none() {
+        let Some(method) = name else {
             let message = format!("tablesample method {} does not exist", self.unreserved_word()?.value);
             return Err(SqlError::new(code::UNDEFINED_OBJECT, message));
-        }
+        };
         let value = self.parenthesized(Self::expression)?;
-        // sqlparser's `seed` takes only a literal, and PostgreSQL has no offset here.
-        let offset = self.behind("repeatable", |grammar| grammar.parenthesized(Self::expression))?;
-        Ok(TableSampleKind::AfterTableAlias(Box::new(TableSample {
-            modifier: TableSampleModifier::TableSample,
-            name,
-            quantity: Some(TableSampleQuantity { parenthesized: true, value, unit: None }),
-            seed: None,
-            bucket: None,
-            offset,
-        })))
+        let seed = self.behind("repeatable", |grammar| grammar.parenthesized(Self::expression))?;
+        Ok(table_sample(method, value, seed))
     }
 }
 
+/// `TABLESAMPLE method (percentage) [REPEATABLE (seed)]`.
+pub fn table_sample(method: TableSampleMethod, percentage: Expr, seed: Option<Expr>) -> TableSampleKind {
+    TableSampleKind::AfterTableAlias(Box::new(TableSample {
+        modifier: TableSampleModifier::TableSample,
+        name: Some(method),
+        quantity: Some(TableSampleQuantity { parenthesized: true, value: percentage, unit: None }),
+        seed: None,
+        bucket: None,
+        // sqlparser's `seed` takes only a literal, and PostgreSQL has no offset here.
+        offset: seed,
+    }))
+}
+
 /// A table under its name or another.
-pub(super) fn table(name: ObjectName, alias: Option<TableAlias>) -> TableFactor {
+pub fn table(name: ObjectName, alias: Option<TableAlias>) -> TableFactor {
     TableFactor::Table {
         name,
         alias,
@@ -210,7 +215,7 @@ pub(super) fn table(name: ObjectName, alias: Option<TableAlias>) -> TableFactor 
 }
 
 /// A name with those of its columns; `explicit` where it is printed behind AS.
-pub(super) fn alias(explicit: bool, name: Ident, columns: Vec<Ident>) -> TableAlias {
+pub fn alias(explicit: bool, name: Ident, columns: Vec<Ident>) -> TableAlias {
     let columns = columns.into_iter().map(|name| TableAliasColumnDef { name, data_type: None }).collect();
     TableAlias { explicit, name, columns, at: None }
 }

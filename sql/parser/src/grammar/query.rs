@@ -401,7 +401,7 @@ pub fn select_from(name: ObjectName, columns: &[Ident]) -> Box<Query> {
 }
 
 /// A query with nothing behind its body.
-pub(super) fn query_of(with: Option<With>, body: Box<SetExpr>) -> Box<Query> {
+pub fn query_of(with: Option<With>, body: Box<SetExpr>) -> Box<Query> {
     Box::new(Query {
         with,
         body,
@@ -416,7 +416,8 @@ pub(super) fn query_of(with: Option<With>, body: Box<SetExpr>) -> Box<Query> {
     })
 }
 
-fn select_of(projection: Vec<SelectItem>, from: Vec<TableWithJoins>) -> Box<Select> {
+/// A SELECT without further clauses.
+pub fn select_of(projection: Vec<SelectItem>, from: Vec<TableWithJoins>) -> Box<Select> {
     Box::new(Select {
         select_token: AttachedToken::empty(),
         optimizer_hints: Vec::new(),

@@ -182,7 +182,7 @@ fn with_new_names(view: &Examined, [old, new]: [&Table; 2], naming: Naming, cont
     };
     edits.sort_by_key(|(bytes, _)| std::cmp::Reverse(bytes.start));
 
-    let mut text = view.definition.query.clone();
+    let mut text = view.definition.query.to_string();
     for (bytes, replacement) in edits {
         text.replace_range(bytes, &replacement);
     }

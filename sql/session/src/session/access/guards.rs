@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use sql_bind::name_parts;
+use sql_catalog::definition::{RangeKind, StoredDefinition};
 use sql_catalog::{Catalog, Command, EnabledRoles, RoutineVolatility, Table, ViewDefinition};
 use sql_error::stack::{KEPT_LEVELS_MAX, with_room};
 use sql_parser::parse_view;
@@ -83,7 +84,7 @@ fn plain_view(table: &Table) -> Option<&ViewDefinition> {
 fn depends_on_caller(catalog: &Catalog, view: &ViewDefinition) -> bool {
     let mut relations = view.reads.iter().filter_map(|read| catalog.table(read.table));
 
-    names_identity(&view.query)
+    calls_identity(&view.query)
         || view
             .routines
             .iter()
@@ -94,15 +95,32 @@ fn depends_on_caller(catalog: &Catalog, view: &ViewDefinition) -> bool {
         })
 }
 
+fn calls_identity(query: &StoredDefinition) -> bool {
+    match query {
+        StoredDefinition::Resolved(tree) => tree.built_in_calls().any(is_identity_function),
+        StoredDefinition::Legacy(text) => names_identity(text),
+    }
+}
+
 fn names_identity(text: &str) -> bool {
     text.to_lowercase()
         .split(|character: char| !character.is_alphanumeric() && character != '_')
-        .any(|word| IDENTITY_FUNCTIONS.contains(&word) || word.ends_with("_privilege"))
+        .any(is_identity_function)
 }
 
-/// How many FROM items of a view have the name of this relation.
+fn is_identity_function(name: &str) -> bool {
+    IDENTITY_FUNCTIONS.contains(&name) || name.ends_with("_privilege")
+}
+
+/// How many FROM items of a view refer to this relation. In legacy text, all that have its name count.
 fn mentions(view: &ViewDefinition, relation: &Table) -> usize {
-    let statement = parse_view(&view.query);
+    let statement = match &view.query {
+        StoredDefinition::Resolved(tree) => {
+            let is_it = |kind: &RangeKind| matches!(kind, RangeKind::Relation { id, .. } if *id == relation.id);
+            return tree.ranges.iter().filter(|range| is_it(&range.kind)).count();
+        }
+        StoredDefinition::Legacy(text) => parse_view(text),
+    };
     let Some(tree) = statement.as_ref().ok().and_then(|statement| statement.ast()) else { return 0 };
 
     let mut count = 0;
