@@ -16,6 +16,7 @@ mod ownership;
 mod pending;
 mod role;
 mod routine;
+mod row_type;
 mod sequence;
 mod statistics;
 mod stored_definitions;
@@ -42,7 +43,7 @@ pub use sequence::{Counter, SequenceDescriptor};
 pub use statistics::{StatisticsDescriptor, StatisticsKind};
 pub use trigger::{Command, Firing, PolicyDescriptor, RowSecurity, TriggerDescriptor};
 pub use tuning::ColumnTuning;
-pub use user_type::{DomainDefinition, EnumLabel, TypeDefinition, TypeDescriptor};
+pub use user_type::{DomainDefinition, DroppedAttribute, EnumLabel, TypeDefinition, TypeDescriptor};
 pub use view::{Abbreviation, BaseRelation, Dependency, Updatability, ViewDefinition};
 
 /// One object of the catalog.

@@ -69,10 +69,10 @@ mod zones;
 pub use built_in_trigger::BuiltInTrigger;
 pub use descriptor::{
     Abbreviation, BaseRelation, CheckDescriptor, ColumnDescriptor, ColumnTuning, Counter, DatabaseDescriptor,
-    Deferrability, Dependency, Descriptor, DomainDefinition, EnumLabel, Exclusion, ForeignKeyDescriptor, Identity,
-    IndexColumn, IndexDescriptor, IndexMethod, Locale, OnCommit, PartitionDescriptor, ReferentialAction,
-    SchemaDescriptor, SequenceDescriptor, StatisticsDescriptor, StatisticsKind, TableDescriptor, TableLock, TablePart,
-    TypeDefinition, TypeDescriptor, Updatability, ViewDefinition,
+    Deferrability, Dependency, Descriptor, DomainDefinition, DroppedAttribute, EnumLabel, Exclusion,
+    ForeignKeyDescriptor, Identity, IndexColumn, IndexDescriptor, IndexMethod, Locale, OnCommit, PartitionDescriptor,
+    ReferentialAction, SchemaDescriptor, SequenceDescriptor, StatisticsDescriptor, StatisticsKind, TableDescriptor,
+    TableLock, TablePart, TypeDefinition, TypeDescriptor, Updatability, ViewDefinition,
 };
 pub use descriptor::{
     Acl, AclItem, Command, DATABASE_OWNER_OID, DefaultPrivileges, Firing, Membership, ObjectKind, PUBLIC,

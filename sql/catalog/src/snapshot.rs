@@ -56,6 +56,8 @@ pub struct Catalog {
     types: OrdMap<u32, Arc<TypeDescriptor>>,
     /// The OIDs of `types`, by schema and name.
     type_names: Names<u32>,
+    /// Derived from `tables`, by type OID.
+    row_types: OrdMap<u32, Arc<TypeDescriptor>>,
     user_types: Arc<UserTypes>,
     roles: OrdMap<u32, Arc<RoleDescriptor>>,
     routines: OrdMap<u32, Arc<RoutineDescriptor>>,
@@ -330,6 +332,7 @@ impl Catalog {
         self.contents.insert((table.schema_id, table.id));
         self.references.extend(table.foreign_keys.iter().map(|key| (key.referenced_table, table.id)));
         self.graph.insert(table.id, table_edges(&table));
+        self.insert_row_type(table.row_type());
         self.tables.insert(table.id, table);
     }
 
@@ -368,6 +371,7 @@ impl Catalog {
             self.contents.remove(&(extension.schema_id, id));
         }
         if let Some(table) = self.tables.remove(&id) {
+            self.remove_row_type(id);
             relation_names(&table).for_each(|(name, relation)| self.relations.remove(table.schema_id, name, relation));
             self.contents.remove(&(table.schema_id, id));
             table.foreign_keys.iter().for_each(|key| _ = self.references.remove(&(key.referenced_table, id)));

@@ -241,6 +241,7 @@ pub(super) async fn allocate_ids(database: &txn::Database, wanted: u32) -> Resul
     u32::try_from(count - 1)
         .ok()
         .and_then(|count| FIRST_USER_ID.checked_add(count))
+        .filter(|last| *last < sql_types::PgType::FIRST_ROW_TYPE_OID)
         .map(|last| last - (wanted - 1))
         .ok_or_else(|| SqlError::new(sql_error::code::PROGRAM_LIMIT_EXCEEDED, "all object IDs are used up"))
 }

@@ -58,8 +58,8 @@ pub enum TypeChange {
 pub enum AttributeChange {
     /// `ADD ATTRIBUTE name type`.
     Add(ColumnDef),
-    /// `DROP ATTRIBUTE [IF EXISTS] name`.
-    Drop { if_exists: bool, name: Ident },
+    /// `DROP ATTRIBUTE [IF EXISTS] name [CASCADE]`.
+    Drop { if_exists: bool, name: Ident, cascade: bool },
 }
 
 impl TypeStatement {

@@ -117,7 +117,9 @@ pub(crate) fn convert(context: &Context, value: Datum, from: &Type, to: &Type) -
         (Datum::Record(row), Some(expected)) if row.fields.len() != expected.len() => {
             return Err(column_count_mismatch(row.fields.len(), expected.len()));
         }
-        (Datum::Record(row), Some(expected)) if to.base != from.base || to.base == PgType::Record => {
+        (Datum::Record(row), Some(expected))
+            if to.base != from.base || to.base == PgType::Record || row.fields != expected =>
+        {
             let pairs = row.values.into_iter().zip(row.fields.iter().zip(expected.iter()));
             let field = |(value, (actual, expected)): (Datum, (&Field, &Field))| {
                 if actual.ty == expected.ty { Ok(value) } else { convert(context, value, &actual.ty, &expected.ty) }

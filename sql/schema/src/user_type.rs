@@ -80,6 +80,7 @@ async fn create_type(ddl: &mut Ddl<'_>, name: &ObjectName, definition: TypeDefin
         owner: view.user().id,
         acl: Acl::default(),
         definition,
+        dropped_attributes: Vec::new(),
         named_types: Vec::new(),
         comment: None,
     };

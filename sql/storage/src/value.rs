@@ -97,7 +97,7 @@ impl RowCodec {
         for (column, place) in &self.columns {
             let header = u64::from(column.id - previous) << 3;
             previous = column.id;
-            user::put_stored(&mut out, header, &row[*place], column.ty, column.typmod);
+            user::put_stored(&mut out, header, &row[*place], column.ty, column.typmod, &self.user_types);
         }
         out
     }

@@ -105,6 +105,8 @@ pub fn cast_context(from: PgType, to: PgType) -> Option<CastContext> {
         (a, b) if a.multirange() == Some(b) => Some(Explicit),
         (PgType::User(UserKind::Composite, _), PgType::Record) => Some(Implicit),
         (PgType::Record, PgType::User(UserKind::Composite, _)) => Some(Assignment),
+        // PostgreSQL lacks this cast, but whole rows had the type `record` in earlier releases.
+        (a, b) if a.relation().is_some() && b.is_row() => Some(Assignment),
         (_, PgType::Void | PgType::Record) => None,
         (_, b) if b.is_string() => Some(Assignment),
         (a, _) if a.is_string() => Some(Explicit),
@@ -367,7 +369,17 @@ pub fn common_type(types: impl Iterator<Item = PgType> + Clone) -> Result<PgType
     };
     let common = known.clone().reduce(wider).unwrap_or(PgType::Text);
     let is_kin = |ty: PgType| ty.category() == common.category() || (ty.is_string() && common.is_string());
-    known.find(|ty| !is_kin(*ty) || !casts(*ty, common)).map_or(Ok(common), |other| Err((common, other)))
+    let Some(other) = known.clone().find(|ty| !is_kin(*ty) || !casts(*ty, common)) else { return Ok(common) };
+
+    // Rows of different relations match as records, which they were in earlier releases.
+    let is_record = |ty: PgType| ty == PgType::Record || ty.relation().is_some();
+    if known.clone().all(is_record) {
+        Ok(PgType::Record)
+    } else if known.all(|ty| ty.element().is_some_and(is_record)) {
+        Ok(PgType::RecordArray)
+    } else {
+        Err((common, other))
+    }
 }
 
 #[cfg(test)]

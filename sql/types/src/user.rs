@@ -25,8 +25,8 @@ use super::{Datum, Domain, EnumValue, Field, PgType, Type, UserKind};
 pub enum UserType {
     /// The values in their order.
     Enum(Vec<Arc<EnumValue>>),
-    /// The fields.
-    Composite(Arc<[Field]>),
+    /// The fields, and the ascending positions that dropped fields still occupy in stored values.
+    Composite(Arc<[Field]>, Vec<usize>),
     /// The type that it was declared over.
     Domain(Type),
 }
@@ -51,7 +51,7 @@ impl UserTypes {
         let own = |oid: u32| {
             let kind = match **self.0.get(&oid)? {
                 UserType::Enum(_) => UserKind::Enum,
-                UserType::Composite(_) => UserKind::Composite,
+                UserType::Composite(..) => UserKind::Composite,
                 UserType::Domain(_) => UserKind::Domain,
             };
             Some(PgType::User(kind, oid))
@@ -72,7 +72,12 @@ impl UserTypes {
 
     /// The fields of a composite type.
     pub fn fields(&self, ty: PgType) -> Option<&Arc<[Field]>> {
-        if let Some(UserType::Composite(fields)) = self.find(ty) { Some(fields) } else { None }
+        if let Some(UserType::Composite(fields, _)) = self.find(ty) { Some(fields) } else { None }
+    }
+
+    /// The ascending positions that the dropped fields of a composite type still occupy in stored values.
+    pub fn dropped_slots(&self, ty: PgType) -> &[usize] {
+        if let Some(UserType::Composite(_, slots)) = self.find(ty) { slots } else { &[] }
     }
 
     /// A declared type as its values have it: a domain becomes its base type with [`Type::domain`] set.

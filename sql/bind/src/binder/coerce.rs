@@ -121,6 +121,10 @@ impl Binder<'_> {
             // An index from cluster version 4 did not see the padding.
             expr = self.coerce(expr, PgType::Text)?;
         }
+        if to.base == PgType::Record && expr.ty.base.relation().is_some() {
+            let record = Type { base: PgType::Record, ..self.with_fields(&expr.ty) };
+            return self.relabel(expr, record);
+        }
         // Only a modifier makes the context matter, and GROUP BY must know a cast however it came about.
         self.make(Op::Cast(if to.typmod < 0 { CastContext::Explicit } else { how }), vec![expr], to.clone())
     }

@@ -3,7 +3,7 @@
 use sql_catalog::ColumnDescriptor;
 use sql_error::stack::{KEPT_LEVELS_MAX, too_deep};
 use sql_error::{SqlError, code};
-use sql_types::{CastContext, Field, Type};
+use sql_types::{CastContext, Field, PgType, Type};
 
 use super::coerce::can_cast;
 use super::expression::row;
@@ -17,10 +17,32 @@ impl Binder<'_> {
         Type { fields: fields.or_else(|| ty.fields.clone()), ..ty.clone() }
     }
 
+    /// Gives a whole-row reference its relation's row type. It stays a record if aliases rename its columns, or if the
+    /// relation is still being defined.
+    pub(super) fn with_row_type(&self, mut row: Expr, relation: Option<u32>) -> Expr {
+        let Some(relation) = relation else { return row };
+        let declared = self.with_fields(&PgType::row_of(relation).into());
+
+        let is_alike = |(one, other): (&Field, &Field)| one.name == other.name && one.ty.base == other.ty.base;
+        if let (Some(own), Some(fields)) = (&row.ty.fields, &declared.fields)
+            && own.len() == fields.len()
+            && own.iter().zip(fields.iter()).all(is_alike)
+        {
+            row.ty = declared;
+        }
+        row
+    }
+
     /// A row that is written field by field, with each of them cast to the type that it has in a composite type. That gives
     /// literals and parameters among them their types.
     pub(super) fn fit_row(&mut self, value: Expr, to: &Type, how: CastContext) -> Result<Expr> {
-        let Some(fields) = self.context.catalog.user_types().fields(to.base).filter(|_| value.op == Op::Row) else {
+        let Some(fields) = self
+            .context
+            .catalog
+            .user_types()
+            .fields(to.base)
+            .filter(|_| value.op == Op::Row && value.ty.base != to.base)
+        else {
             return Ok(value);
         };
         let refused = |why: String| {

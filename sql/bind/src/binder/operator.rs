@@ -180,7 +180,8 @@ impl Binder<'_> {
         if list.len() > 1
             && !list.iter().any(|entry| self.uses_own_columns(entry))
             && let Ok(ty) = common_type(std::iter::once(&value).chain(&list).map(|entry| entry.ty.base))
-            && let Some(array) = ty.array().filter(|_| ty != PgType::Record && !ty.is_geometric())
+            && let Some(array) =
+                ty.array().filter(|_| ty != PgType::Record && ty.relation().is_none() && !ty.is_geometric())
         {
             let elements = list.into_iter().map(|entry| self.coerce(entry, ty)).collect::<Result<_>>()?;
             return self.in_array(value, self.make(Op::Array, elements, array)?);

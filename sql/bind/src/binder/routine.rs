@@ -22,7 +22,7 @@ use super::call::{is_built_in, spread_array};
 use super::expression::fields_of;
 use super::query::only_expression;
 use super::variable::{Known, VariableName, Variables};
-use super::{Binder, Clause, Output, Query, Result, fail, name_parts, normalize};
+use super::{Binder, Clause, Query, Result, fail, name_parts, normalize};
 use crate::tree::{Expr, Op, Rel, RoutineCall, Traits};
 
 /// Within how many others a function is put in the place of its call, and how many operations each argument may have then.
@@ -250,7 +250,8 @@ impl Binder<'_> {
 
     /// An argument for a parameter that is a row of a table: such a row, one that is written field by field, or NULL.
     fn row_of_table(&mut self, value: Expr, fields: &[Field], ty: &Type) -> Result<Expr> {
-        if value.as_const() == Some(&Datum::Null) || value.ty.fields.as_deref() == Some(fields) {
+        let has_same_fields = self.with_fields(&value.ty).fields.as_deref() == Some(fields);
+        if has_same_fields || value.ty.base == PgType::Unknown || value.as_const() == Some(&Datum::Null) {
             return self.cast(value, ty, CastContext::Explicit);
         }
         let is_written =
@@ -261,13 +262,7 @@ impl Binder<'_> {
                 "the argument of a function is no row of the table that it takes rows of",
             );
         }
-        let output = |(value, field): (Expr, &Field)| {
-            Ok(Output {
-                name: field.name.clone(),
-                expr: self.assign_to(value, &field.ty, || format!("column \"{}\"", field.name))?,
-            })
-        };
-        value.args.into_iter().zip(fields).map(output).collect::<Result<_>>().map(Output::row)
+        self.cast(value, ty, CastContext::Assignment)
     }
 
     /// The default of a parameter of this type.
@@ -297,6 +292,7 @@ impl Binder<'_> {
         let is_plain = routine.language == Language::Sql
             && !(routine.is_procedure || routine.returns_set || routine.is_security_definer)
             && routine.settings.is_empty()
+            && call.result.base.relation().is_none()
             && !matches!(call.result.base, PgType::Record | PgType::Void);
         let may =
             || self.context.catalog.enabled_in(self.context.session).may(routine.securable(), Privileges::EXECUTE);
@@ -404,12 +400,17 @@ fn choose(
 ) -> Result<Option<(Candidate, Vec<PgType>)>> {
     let mut candidates: Vec<Candidate> =
         routines.into_iter().filter_map(|routine| places(&routine, args).map(|places| (routine, places))).collect();
-    let taken = |parameter: &Parameter| {
+    let taken = |parameter: &Parameter, given: PgType| {
         let ty = context.catalog.type_of(parameter.ty)?.base;
+        if ty.relation().is_some() && given.is_row() && given != ty {
+            // Other rows may fit too: `row_of_table` checks their fields.
+            return Ok(PgType::Record);
+        }
         Ok(if gathers(parameter, spreads(args)) { ty.element().unwrap_or(PgType::AnyElement) } else { ty })
     };
-    let types =
-        candidates.iter().map(|(routine, places)| places.iter().map(|at| taken(&routine.parameters[*at])).collect());
+    let types = candidates.iter().map(|(routine, places)| {
+        places.iter().zip(args).map(|(at, (_, value))| taken(&routine.parameters[*at], value.ty.base)).collect()
+    });
     let chosen = choose_routine(name, &given(args), &types.collect::<Result<Vec<_>>>()?, with_built_in)?;
     Ok(chosen.map(|(place, types)| (candidates.swap_remove(place), types)))
 }

@@ -33,5 +33,5 @@ pub fn routine_type(
             table.columns[position].full_type()
         }
     };
-    Ok((RoutineType::Plain(ty.declared()), ty.typmod))
+    Ok((RoutineType::of(ty.declared()), ty.typmod))
 }

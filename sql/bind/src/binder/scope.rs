@@ -254,7 +254,7 @@ impl Binder<'_> {
             return item.columns[0].expr.clone();
         }
 
-        let mut row = self.if_present(item, Output::row(item.columns.clone()));
+        let mut row = self.if_present(item, self.with_row_type(Output::row(item.columns.clone()), item.relation));
         self.record_reference(&mut row, || item.range.map(NodeKind::WholeRow));
         row
     }

@@ -1,6 +1,6 @@
 //! The names of types: built-in ones first, then those of the catalog along the search path.
 
-use sql_catalog::{Catalog, RelationRef};
+use sql_catalog::Catalog;
 use sql_context::SessionView;
 use sql_error::{SqlError, code};
 use sql_types::{PgType, Type, from_sqlparser};
@@ -78,9 +78,11 @@ pub(super) fn resolve_type(
         return built_in;
     }
     let Some(found) = user_type(catalog, view, &parts, origin)? else {
-        return built_in.map_err(|error| {
-            if error.code == code::UNDEFINED_OBJECT { missing(catalog, view, &parts, is_array) } else { error }
-        });
+        return built_in.map_err(
+            |error| {
+                if error.code == code::UNDEFINED_OBJECT { missing(&parts, is_array) } else { error }
+            },
+        );
     };
     if has_modifiers {
         return fail(code::SYNTAX_ERROR, format!("type modifier is not allowed for type \"{}\"", parts.join(".")));
@@ -101,13 +103,20 @@ fn user_type(catalog: &Catalog, view: &SessionView, parts: &[String], origin: Na
         catalog.require_qualifier_usage(view, parts)?;
     }
     let path = if origin == NameOrigin::StoredQuery { &view.search_path } else { &catalog.usable_path(view) };
-    catalog.resolve_type(view.database_id, path, &parts.iter().map(String::as_str).collect::<Vec<_>>())
+    let parts = Vec::from_iter(parts.iter().map(String::as_str));
+    let found = catalog.resolve_type(view.database_id, path, &parts)?;
+
+    // Stored text predates row types, so a table must not hide a type that comes later on the path.
+    let is_of_relation = |ty: PgType| PgType::relation_of_oid(ty.oid()).is_some();
+    if origin != NameOrigin::Client && found.is_some_and(is_of_relation) {
+        let mut all =
+            path.chunks(1).filter_map(|schema| catalog.resolve_type(view.database_id, schema, &parts).ok()?);
+        return Ok(all.find(|ty| !is_of_relation(*ty)).or(found));
+    }
+    Ok(found)
 }
 
-fn missing(catalog: &Catalog, view: &SessionView, parts: &[String], is_array: bool) -> SqlError {
-    let (name, names) = (parts.join("."), parts.iter().map(String::as_str).collect::<Vec<_>>());
-    if let Ok(Some(RelationRef::Table(_))) = catalog.resolve(view.database_id, &view.search_path, &names) {
-        return SqlError::unsupported(format!("the row type of the table \"{name}\""));
-    }
+fn missing(parts: &[String], is_array: bool) -> SqlError {
+    let name = parts.join(".");
     SqlError::new(code::UNDEFINED_OBJECT, format!("type \"{name}{}\" does not exist", if is_array { "[]" } else { "" }))
 }

@@ -73,7 +73,14 @@ impl ObjectAddress {
 
     /// A user-defined type or its array type; `None` for a built-in type.
     pub fn of_type(ty: PgType) -> Option<Self> {
-        Some(Self::new(ty.user_oid()?, if ty.is_array() { Part::ArrayType } else { Part::Whole }))
+        Some(Self::new(ty.user_oid()?, if ty.is_array() { Part::ArrayType } else { Part::Whole }).canonical())
+    }
+
+    /// Turns the OID of a row type, or of its array type, into that part of its relation.
+    pub(crate) fn canonical(self) -> Self {
+        let Some(relation) = PgType::relation_of_oid(self.descriptor) else { return self };
+        let is_array = self.part == Part::ArrayType || self.descriptor != PgType::row_of(relation).oid();
+        Self::new(relation, if is_array { Part::ArrayType } else { Part::RowType })
     }
 
     /// Stands for a table's primary key where the constraint's OID is not known.

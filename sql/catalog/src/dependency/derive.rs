@@ -63,7 +63,8 @@ impl Collector {
 
     fn add(&mut self, part: Part, referenced: impl IntoIterator<Item = ObjectAddress>, kind: DependencyKind) {
         let dependent = ObjectAddress::new(self.id, part);
-        self.edges.extend(referenced.into_iter().map(|referenced| Edge { dependent, referenced, kind }));
+        let referenced = referenced.into_iter().map(ObjectAddress::canonical);
+        self.edges.extend(referenced.map(|referenced| Edge { dependent, referenced, kind }));
     }
 
     /// Adds an edge between two parts of the descriptor.
@@ -157,7 +158,7 @@ impl Collector {
 
     fn user_type(&mut self, ty: &TypeDescriptor) {
         self.add_own(Part::ArrayType, Part::Whole, Internal);
-        for (id, attribute) in (1..).zip(ty.attributes()) {
+        for (id, attribute) in ty.numbered_attributes() {
             self.add(Part::Column(id), ObjectAddress::of_type(attribute.ty.declared()), Normal);
         }
 

@@ -174,9 +174,17 @@ impl ParameterMode {
 }
 
 impl RoutineType {
-    /// The type that values have: a row of a table has no type of its own.
+    /// The stored form of a declared type.
+    pub fn of(declared: PgType) -> Self {
+        declared.relation().map_or(RoutineType::Plain(declared), RoutineType::Row)
+    }
+
+    /// The declared type.
     pub fn pg_type(self) -> PgType {
-        if let RoutineType::Plain(ty) = self { ty } else { PgType::Record }
+        match self {
+            RoutineType::Plain(ty) => ty,
+            RoutineType::Row(relation) => PgType::row_of(relation),
+        }
     }
 
     /// Whether it is only known for each call.

@@ -30,6 +30,9 @@ pub struct TypeDescriptor {
     /// What it consists of.
     #[serde(rename = "definition")]
     pub definition: TypeDefinition,
+    /// The attribute IDs of a composite type that are no longer in use, in ascending order.
+    #[serde(rename = "dropped_attributes", default, skip_serializing_if = "Vec::is_empty")]
+    pub dropped_attributes: Vec<DroppedAttribute>,
     /// The OIDs of the types that its expressions name.
     #[serde(rename = "named_types", default)]
     pub named_types: Vec<u32>,
@@ -50,6 +53,17 @@ pub enum TypeDefinition {
     /// Another type with constraints.
     #[serde(rename = "domain")]
     Domain(DomainDefinition),
+}
+
+/// A former attribute of a composite type.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct DroppedAttribute {
+    /// Its ID, which is never reused.
+    #[serde(rename = "id")]
+    pub id: u32,
+    /// Whether stored values still have a slot for it. Never set in cluster version 4, whose nodes ignore this entry.
+    #[serde(rename = "has_slot")]
+    pub has_slot: bool,
 }
 
 /// A value of an enum.
@@ -93,7 +107,7 @@ impl TypeDescriptor {
 
     /// The OID under which a composite type is a relation.
     pub fn relation_id(&self) -> u32 {
-        self.id + 2
+        self.pg_type().relation().unwrap_or(self.id + 2)
     }
 
     /// How declarations refer to it.
@@ -116,6 +130,31 @@ impl TypeDescriptor {
         if let TypeDefinition::Composite(attributes) = &self.definition { attributes } else { &[] }
     }
 
+    /// The attributes with their IDs, which are their `attnum`.
+    pub fn numbered_attributes(&self) -> impl Iterator<Item = (u32, &Field)> {
+        let is_live = |id: &u32| self.dropped_attributes.binary_search_by_key(id, |dropped| dropped.id).is_err();
+        (1..).filter(is_live).zip(self.attributes())
+    }
+
+    /// Removes the attribute at this position. The others keep their IDs.
+    pub fn remove_attribute(&mut self, position: usize, has_slot: bool) {
+        let id = self.numbered_attributes().nth(position).map(|(id, _)| id);
+        if let (Some(id), TypeDefinition::Composite(attributes)) = (id, &mut self.definition) {
+            attributes.remove(position);
+            self.dropped_attributes.push(DroppedAttribute { id, has_slot });
+            self.dropped_attributes.sort_by_key(|dropped| dropped.id);
+        }
+    }
+
+    fn dropped_slots(&self) -> Vec<usize> {
+        let mut slots = Vec::new();
+        for (earlier, dropped) in self.dropped_attributes.iter().enumerate().filter(|(_, dropped)| dropped.has_slot) {
+            let without_slot = earlier - slots.len();
+            slots.push(dropped.id as usize - 1 - without_slot);
+        }
+        slots
+    }
+
     /// The OIDs of the users' types that its values are made of, directly.
     pub fn parts(&self) -> impl Iterator<Item = u32> {
         let types = self.attributes().iter().map(|field| &field.ty).chain(self.domain().map(|domain| &domain.over));
@@ -134,7 +173,7 @@ impl TypeDescriptor {
         };
         match &self.definition {
             TypeDefinition::Enum(labels) => UserType::Enum(labels.iter().map(value).collect()),
-            TypeDefinition::Composite(attributes) => UserType::Composite(attributes[..].into()),
+            TypeDefinition::Composite(attributes) => UserType::Composite(attributes[..].into(), self.dropped_slots()),
             TypeDefinition::Domain(domain) => UserType::Domain(domain.over.clone()),
         }
     }

@@ -10,15 +10,15 @@ use crate::{EnumLabel, TypeDefinition};
 impl Catalog {
     /// The object that declares the fields of a type. Anonymous records have none.
     pub fn field_owner(&self, ty: PgType) -> Option<FieldOwner> {
-        ty.user_oid().filter(|_| ty.is_row()).map(FieldOwner::Type)
+        ty.relation().map(FieldOwner::Relation).or(ty.user_oid().filter(|_| ty.is_row()).map(FieldOwner::Type))
     }
 
     /// The ID and name of each field, in the order of a row's values.
     pub fn declared_fields(&self, owner: FieldOwner) -> Vec<(u32, &str)> {
         match owner {
             FieldOwner::Type(id) => {
-                let attributes = self.type_by_id(id).into_iter().flat_map(|ty| ty.attributes());
-                (1..).zip(attributes.map(|attribute| attribute.name.as_str())).collect()
+                let attributes = self.type_by_id(id).into_iter().flat_map(|ty| ty.numbered_attributes());
+                attributes.map(|(id, attribute)| (id, attribute.name.as_str())).collect()
             }
             FieldOwner::Relation(id) => {
                 let columns = self.table(id).into_iter().flat_map(|table| &table.columns);

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sql_types::{Field, Type};
+use sql_types::{PgType, Type};
 
 use super::Catalog;
 use crate::{Extension, ExtensionDescriptor, RoutineDescriptor, RoutineType};
@@ -60,11 +60,9 @@ impl Catalog {
     /// 42704 for a domain that is not there.
     pub fn type_of(&self, ty: RoutineType) -> Result<Type, sql_error::SqlError> {
         match ty {
-            RoutineType::Row(id) if let Some(table) = self.table(id) => {
-                let columns = table.visible_positions.iter().map(|position| &table.columns[*position]);
-                Ok(Type::record(
-                    columns.map(|column| Field { name: column.name.clone(), ty: column.full_type() }).collect(),
-                ))
+            RoutineType::Row(id) => {
+                let row = PgType::row_of(id);
+                Ok(Type { fields: self.user_types().fields(row).cloned(), ..row.into() })
             }
             _ => self.user_types().resolve(&ty.pg_type().into()),
         }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use sql_context::names::unaliased_schema;
 use sql_error::{SqlError, code};
 use sql_types::{PgType, UserKind, UserTypes};
 
@@ -10,19 +11,28 @@ use super::{Catalog, RelationRef};
 use crate::{DomainDefinition, TypeDescriptor};
 
 impl Catalog {
-    /// The types of all databases, by OID.
+    /// The types of all databases, by OID, without the row types of relations.
     pub fn types(&self) -> impl Iterator<Item = &Arc<TypeDescriptor>> {
         self.types.values()
     }
 
-    /// The type with that OID.
+    /// The type with that OID, which may be the row type of a relation.
     pub fn type_by_id(&self, id: u32) -> Option<&Arc<TypeDescriptor>> {
-        self.types.get(&id)
+        self.types.get(&id).or_else(|| self.row_types.get(&id))
     }
 
     /// The type of that name in a schema.
     pub fn type_in(&self, schema_id: u32, name: &str) -> Option<&Arc<TypeDescriptor>> {
-        self.type_by_id(self.type_names.get(schema_id, name)?)
+        match (self.type_names.get(schema_id, name), self.relation(schema_id, name)) {
+            (Some(id), _) => self.type_by_id(id),
+            (None, Some(RelationRef::Table(id))) => self.row_type(id),
+            _ => None,
+        }
+    }
+
+    /// The row type of a table or a view.
+    pub fn row_type(&self, relation: u32) -> Option<&Arc<TypeDescriptor>> {
+        self.row_types.get(&PgType::row_of(relation).oid())
     }
 
     /// What they all consist of.
@@ -42,7 +52,7 @@ impl Catalog {
     ) -> Result<Option<PgType>, SqlError> {
         self.resolve(database_id, search_path, parts)?;
         let (schemas, name) = match parts {
-            [.., schema, name] => (vec![*schema], name),
+            [.., schema, name] => (vec![unaliased_schema(schema, search_path)], name),
             [name] => (search_path.iter().map(String::as_str).collect(), name),
             [] => return Err(SqlError::new(code::SYNTAX_ERROR, "a type has no name")),
         };
@@ -92,6 +102,17 @@ impl Catalog {
         self.type_names.insert(ty.schema_id, &ty.name, ty.id);
         Arc::make_mut(&mut self.user_types).insert(ty.id, ty.user_type());
         self.types.insert(ty.id, Arc::new(ty));
+    }
+
+    pub(super) fn insert_row_type(&mut self, ty: TypeDescriptor) {
+        Arc::make_mut(&mut self.user_types).insert(ty.id, ty.user_type());
+        self.row_types.insert(ty.id, Arc::new(ty));
+    }
+
+    pub(super) fn remove_row_type(&mut self, relation: u32) {
+        let id = PgType::row_of(relation).oid();
+        Arc::make_mut(&mut self.user_types).remove(id);
+        self.row_types.remove(&id);
     }
 
     pub(super) fn remove_type(&mut self, id: u32) {

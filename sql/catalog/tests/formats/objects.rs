@@ -117,9 +117,17 @@ fn user_type(golden: &mut Golden) -> TypeDescriptor {
         owner: 10,
         acl: acl(),
         definition: TypeDefinition::Enum(vec![label]),
+        dropped_attributes: Vec::new(),
         named_types: vec![5],
         comment: comment(),
     };
+    let dropped = golden.json("DroppedAttribute", sql_catalog::DroppedAttribute { id: 1, has_slot: true });
+    let composite = TypeDescriptor {
+        definition: TypeDefinition::Composite(Vec::new()),
+        dropped_attributes: vec![dropped],
+        ..descriptor.clone()
+    };
+    golden.json("TypeDescriptor, with a dropped attribute", composite);
     golden.json("TypeDescriptor", descriptor)
 }
 

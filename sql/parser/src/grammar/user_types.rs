@@ -73,7 +73,7 @@ impl Grammar<'_, '_> {
         })
     }
 
-    /// CASCADE behind it is about typed tables, of which there are none.
+    /// Except after DROP, CASCADE is about typed tables, of which there are none.
     fn attribute_change(&mut self) -> Result<AttributeChange> {
         self.refuse("alter attribute", "ALTER TYPE … ALTER ATTRIBUTE")?;
         let change = if self.take("add") {
@@ -81,7 +81,9 @@ impl Grammar<'_, '_> {
             AttributeChange::Add(self.attribute()?)
         } else {
             self.expect("drop attribute")?;
-            AttributeChange::Drop { if_exists: self.if_exists(), name: self.name()? }
+            let (if_exists, name) = (self.if_exists(), self.name()?);
+            let cascade = self.drop_behavior() == Some(DropBehavior::Cascade);
+            return Ok(AttributeChange::Drop { if_exists, name, cascade });
         };
         self.drop_behavior();
         Ok(change)

@@ -161,7 +161,7 @@ fn attributes(context: &Context) -> Vec<Attribute<'_>> {
         }
     }
     for ty in context.composites() {
-        let fields = (1..).zip(ty.attributes());
+        let fields = ty.numbered_attributes().map(|(id, field)| (id as _, field));
         all.extend(
             fields.map(|(number, field)| Attribute::plain(ty.relation_id(), number, &field.name, field.ty.clone())),
         );

@@ -61,7 +61,8 @@ const CLASS_COLUMNS: [&str; 22] = [
 
 pub(super) fn pg_class(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows = Rows::new(table, CLASS_COLUMNS);
-    let row_types: BTreeMap<u32, u32> = context.composites().map(|ty| (ty.relation_id(), ty.id)).collect();
+    let row_types: BTreeMap<u32, u32> =
+        context.composites().chain(context.row_types()).map(|ty| (ty.relation_id(), ty.id)).collect();
     let (sizes, unlogged) = (analyzed_sizes(context), unlogged_relations(context));
     for class in classes(context) {
         let (tuples, pages) =

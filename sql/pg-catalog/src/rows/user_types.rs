@@ -62,7 +62,7 @@ pub(super) fn pg_type(table: &SystemTable, context: &Context) -> Vec<Row> {
             std::array::from_fn(|at| row.map_or(oid(0), |row| row[first_function + at].clone()))
         }
     };
-    for ty in context.types() {
+    for ty in context.types().chain(context.row_types()) {
         let own = ty.pg_type();
         for declared in std::iter::once(own).chain(own.array()) {
             let base = ty.domain().filter(|_| declared == own).map_or(declared, |domain| domain.over.base);

@@ -44,7 +44,7 @@ impl Alteration {
                 })?;
                 self.attributes()?.push(new);
             }
-            AttributeChange::Drop { if_exists, name } => match self.drop_attribute(&normalize(name)) {
+            AttributeChange::Drop { if_exists, name, .. } => match self.drop_attribute(&normalize(name)) {
                 Err(error) if *if_exists && error.code == code::UNDEFINED_COLUMN => {
                     return Ok(Some(format!("{}, skipping", error.message)));
                 }
@@ -60,7 +60,7 @@ impl Alteration {
             return Err(SqlError::new(code::UNDEFINED_COLUMN, message));
         };
         self.refuse_stored("dropping an attribute of a type whose values are in a table", |_, _| true)?;
-        self.attributes()?.remove(place);
+        self.ty.remove_attribute(place, false);
         Ok(())
     }
 

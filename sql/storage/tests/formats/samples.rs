@@ -46,7 +46,10 @@ pub fn user_types() -> Arc<UserTypes> {
 
     let mut types = UserTypes::default();
     types.insert(ENUM.oid(), UserType::Enum(vec![Arc::new(open)]));
-    types.insert(COMPOSITE.oid(), UserType::Composite([field("n", PgType::Int4), field("state", ENUM)].into()));
+    types.insert(
+        COMPOSITE.oid(),
+        UserType::Composite([field("n", PgType::Int4), field("state", ENUM)].into(), Vec::new()),
+    );
     Arc::new(types)
 }
 

@@ -11,7 +11,7 @@ use crate::{Datum, Encoding, Field, PgType, RecordValue, TypeSettings, UserType,
 pub(super) fn decode(bytes: &[u8], ty: PgType, settings: &TypeSettings) -> Result<Datum, SqlError> {
     match settings.user_types.get(ty)? {
         UserType::Enum(_) => parse_text(&settings.style.encoding.decode(bytes)?, ty, -1, settings),
-        UserType::Composite(fields) => decode_record(bytes, fields, settings),
+        UserType::Composite(fields, _) => decode_record(bytes, fields, settings),
         UserType::Domain(over) => decode_binary(bytes, over.declared(), over.typmod, settings),
     }
 }

@@ -8,6 +8,24 @@ use super::{PgType, UserKind};
 const KINDS: [UserKind; 3] = [UserKind::Enum, UserKind::Composite, UserKind::Domain];
 
 impl PgType {
+    /// OIDs from here on belong to the row types of relations, and are not allocated. Stored types depend on this value.
+    pub const FIRST_ROW_TYPE_OID: u32 = 1 << 30;
+
+    /// The row type of a table or a view. Its OID, and the next one for its array type, follow from the relation's.
+    pub const fn row_of(relation: u32) -> PgType {
+        PgType::User(UserKind::Composite, Self::FIRST_ROW_TYPE_OID + 2 * relation)
+    }
+
+    /// The relation whose row type, or whose row type's array type, has this OID.
+    pub fn relation_of_oid(oid: u32) -> Option<u32> {
+        Some(oid.checked_sub(Self::FIRST_ROW_TYPE_OID)? / 2).filter(|relation| *relation < Self::FIRST_ROW_TYPE_OID)
+    }
+
+    /// The table or view whose row type this is.
+    pub fn relation(self) -> Option<u32> {
+        if let PgType::User(UserKind::Composite, oid) = self { Self::relation_of_oid(oid) } else { None }
+    }
+
     /// The OID of the type that a user has made, if this is one or an array of one.
     pub const fn user_oid(self) -> Option<u32> {
         if let PgType::User(_, oid) | PgType::UserArray(_, oid) = self { Some(oid) } else { None }

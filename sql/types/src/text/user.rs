@@ -13,7 +13,7 @@ pub(super) fn parse(text: &str, ty: PgType, settings: &TypeSettings) -> Result<D
     if base.base != ty {
         return parse_text(text, base.base, base.typmod, settings);
     }
-    if let UserType::Composite(fields) = settings.user_types.get(ty)? {
+    if let UserType::Composite(fields, _) = settings.user_types.get(ty)? {
         return parse_record(text, fields, settings);
     }
     let found = settings.user_types.values(ty).iter().find(|value| value.label == text);

@@ -25,6 +25,11 @@ impl Context {
         self.catalog.types().filter(|ty| self.is_own_schema(ty.schema_id))
     }
 
+    /// The row types of the tables and views in the session's database.
+    pub fn row_types(&self) -> impl Iterator<Item = &Arc<TypeDescriptor>> {
+        self.tables().filter_map(|table| self.catalog.row_type(table.id))
+    }
+
     /// The composite types of the session's database.
     pub fn composites(&self) -> impl Iterator<Item = &Arc<TypeDescriptor>> {
         self.types().filter(|ty| ty.pg_type().is_row())

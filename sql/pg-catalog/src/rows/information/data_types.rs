@@ -67,7 +67,7 @@ fn for_each_use(context: &Context, visit: Visit<'_>) {
         if let Some(domain) = ty.domain() {
             visit(ty.schema_id, text(&*ty.name), "DOMAIN", 1, domain.over.declared());
         }
-        for (number, field) in (1..).zip(ty.attributes()) {
+        for (number, field) in ty.numbered_attributes().map(|(id, field)| (id as _, field)) {
             visit(ty.schema_id, text(&*ty.name), "USER-DEFINED TYPE", number, field.ty.declared());
         }
     }

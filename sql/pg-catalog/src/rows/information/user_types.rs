@@ -99,7 +99,7 @@ pub(super) fn attributes(table: &SystemTable, context: &Context) -> Vec<Row> {
     let own = ["attribute_name", "ordinal_position", "dtd_identifier", "is_nullable", "is_derived_reference_attribute"];
     let mut rows = Rows::<22>::new(table, joined(&[&of_type, &of_field, &own, &DESCRIPTION]));
     for ty in usable_types(context).filter(|ty| ty.pg_type().is_row()) {
-        for (number, field) in (1..).zip(ty.attributes()) {
+        for (number, field) in ty.numbered_attributes().map(|(id, field)| (id as _, field)) {
             let [of_type, of_field] = [ty.pg_type(), field.ty.declared()].map(|ty| type_identifier(context, ty));
             let own = [text(&*field.name), int4(number), text(number.to_string()), yes_or_no(true), yes_or_no(false)];
             rows.push(joined(&[&of_type, &of_field, &own, &described(context, &field.ty)]));

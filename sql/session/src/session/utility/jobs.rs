@@ -11,7 +11,6 @@ use sql_execute::RowStream;
 use sql_jobs::{JobCommand, JobId, JobRecord, Jobs};
 use sql_parser::{JobAction, JobStatement, Statement};
 use sql_types::{Datum, PgType};
-use sqlparser::ast;
 
 use crate::session::{Outcome, RowsTag, Session};
 
