@@ -6,6 +6,7 @@
 mod constants;
 mod current_access;
 mod dependencies;
+mod legacy;
 mod names;
 mod roles;
 mod routines;
@@ -67,6 +68,8 @@ pub struct Catalog {
     /// By schema and name.
     relations: Names<RelationRef>,
     graph: Graph,
+    /// The descriptors that store a definition as SQL text.
+    legacy: OrdSet<u32>,
     /// For each foreign key: the table that it refers to, and the one that has it.
     references: OrdSet<(u32, u32)>,
 }
@@ -127,7 +130,7 @@ impl Catalog {
 
     /// The OIDs of the objects that differ between two catalogs, or exist in only one. If one was derived from the other,
     /// this takes time in proportion to the changes.
-    pub(crate) fn changed_objects(&self, other: &Catalog) -> BTreeSet<u32> {
+    pub fn changed_objects(&self, other: &Catalog) -> BTreeSet<u32> {
         (differing(&self.tables, &other.tables))
             .chain(differing(&self.roles, &other.roles))
             .chain(differing(&self.databases, &other.databases))
@@ -298,6 +301,7 @@ impl Catalog {
 
         if !matches!(descriptor, Descriptor::Table(_)) {
             self.graph.insert(descriptor.id(), descriptor.edges());
+            self.index_legacy_text(descriptor.id(), descriptor.stored_definitions());
         }
         match descriptor {
             Descriptor::Database(database) => {
@@ -333,6 +337,7 @@ impl Catalog {
         self.references.extend(table.foreign_keys.iter().map(|key| (key.referenced_table, table.id)));
         self.graph.insert(table.id, table_edges(&table));
         self.insert_row_type(table.row_type());
+        self.index_legacy_text(table.id, table.stored_definitions());
         self.tables.insert(table.id, table);
     }
 
@@ -359,6 +364,7 @@ impl Catalog {
     /// Removes an object; that there was none is no error.
     pub fn remove(&mut self, id: u32) {
         self.graph.remove(id);
+        self.legacy.remove(&id);
         self.databases.remove(&id);
         self.roles.remove(&id);
         self.remove_routine(id);

@@ -9,9 +9,9 @@ use sql_catalog::pg_catalog::{Context, PrintFunction, existing_relation, oid_arg
 use sql_error::SqlError;
 use sql_types::Datum;
 
-use crate::Printer;
 use crate::define::{constraint, index, routine, table_name};
 use crate::deparse::Style;
+use crate::{Printer, legacy};
 
 /// Calls a function that prints a definition. The result is NULL for a NULL argument or an unknown OID.
 ///
@@ -22,6 +22,7 @@ pub fn print(function: PrintFunction, context: &Context, arguments: &[Datum]) ->
         return Ok(Datum::Null);
     }
 
+    let context = &legacy::with_resolved(context, legacy_owners(function, context, arguments)?);
     let printer = Printer(context);
     let id = oid_argument(arguments, 0).unwrap_or(0);
     let style = Style::pretty_if(arguments.last() == Some(&Datum::Bool(true)));
@@ -64,6 +65,30 @@ pub fn print(function: PrintFunction, context: &Context, arguments: &[Datum]) ->
             Some(format!("CREATE RULE \"_RETURN\" AS\n    ON SELECT TO {name} DO INSTEAD {query}"))
         }),
     }))
+}
+
+/// The descriptors whose legacy text a call may print.
+fn legacy_owners(function: PrintFunction, context: &Context, arguments: &[Datum]) -> Result<Vec<u32>, SqlError> {
+    let catalog = &context.catalog;
+    let id = match function {
+        PrintFunction::View => existing_relation(context, arguments)?,
+        PrintFunction::Expression => oid_argument(arguments, 1),
+        _ => oid_argument(arguments, 0),
+    };
+    let Some(id) = id else { return Ok(Vec::new()) };
+
+    let has_part = |owner: u32| match catalog.table(owner) {
+        Some(table) => {
+            table.checks.iter().any(|check| check.id == id)
+                || table.indexes.iter().any(|index| index.id == id)
+                || table.triggers.iter().any(|trigger| trigger.id == id)
+        }
+        None => {
+            let domain = catalog.type_by_id(owner).and_then(|ty| ty.domain());
+            domain.is_some_and(|domain| id == 0 || domain.checks.iter().any(|check| check.id == id))
+        }
+    };
+    Ok(catalog.legacy_descriptors().filter(|owner| *owner == id || has_part(*owner)).collect())
 }
 
 /// The definition of an index, or of one of its columns, counted from 1.

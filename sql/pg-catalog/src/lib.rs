@@ -19,6 +19,7 @@
 mod define;
 mod deparse;
 mod functions;
+pub mod legacy;
 mod printer;
 mod rows;
 

@@ -27,6 +27,12 @@ impl Printer<'_> {
         Printer(&self.neutral_context()).styled(definition, owner, Style::Source)
     }
 
+    /// [`Printer::source`] of the expression in a virtual column, as a key of CREATE INDEX.
+    pub fn index_key_source(self, table: &TableDescriptor, column: &ColumnDescriptor) -> String {
+        let (key, collate) = Printer(&self.neutral_context()).index_key(table, column, Style::Source);
+        key + &collate
+    }
+
     /// A column's name, or the index expression that a virtual column holds, for messages.
     pub fn column_label(self, table: &TableDescriptor, column: &ColumnDescriptor) -> String {
         if column.is_virtual() { self.index_key(table, column, Style::Pretty(0)).0 } else { column.name.clone() }
@@ -35,13 +41,13 @@ impl Printer<'_> {
     pub(crate) fn styled(self, definition: &StoredDefinition, owner: Option<&TableDescriptor>, style: Style) -> String {
         match definition {
             StoredDefinition::Resolved(tree) => deparse::definition(self.0, tree, owner, style),
-            StoredDefinition::Legacy(text) => self.0.shown_expression(text),
+            StoredDefinition::Legacy(text) => text.clone(),
         }
     }
 
     /// The query of a view, or the condition of a policy or trigger.
-    pub(crate) fn query(self, query: &ViewDefinition, _owner: &TableDescriptor, _style: Style) -> String {
-        self.0.shown_text(query)
+    pub(crate) fn query(self, query: &ViewDefinition, owner: &TableDescriptor, style: Style) -> String {
+        self.styled(&query.query, Some(owner), style)
     }
 
     /// A view's query as a statement; `None` for a table.

@@ -33,9 +33,33 @@ use sql_catalog::pg_catalog::{Context, SystemTable, builtin, layout, pg_settings
 use sql_context::Row;
 use sql_types::{Datum, PgType};
 
+/// The tables that need legacy text resolved. `pg_type`, which drivers read on connecting, resolves only its domains.
+const SHOWS_DEFINITIONS: [&str; 19] = [
+    "check_constraints",
+    "column_column_usage",
+    "columns",
+    "constraint_column_usage",
+    "domains",
+    "parameters",
+    "pg_attrdef",
+    "pg_constraint",
+    "pg_depend",
+    "pg_index",
+    "pg_indexes",
+    "pg_matviews",
+    "pg_policies",
+    "pg_policy",
+    "pg_proc",
+    "pg_trigger",
+    "pg_views",
+    "triggers",
+    "views",
+];
+
 /// The rows of a system table. Tables that report on other nodes have their own functions, such as [`pg_stat_activity`].
 pub fn rows(table: &SystemTable, context: &Context) -> Vec<Row> {
     match maker(table) {
+        Some(make) if SHOWS_DEFINITIONS.contains(&table.name) => make(table, &crate::legacy::resolved_context(context)),
         Some(make) => make(table, context),
         None => builtin::rows(table),
     }

@@ -1,13 +1,59 @@
 //! Lists the expressions and queries that a descriptor stores.
 
-use super::{TableDescriptor, TypeDescriptor};
+use super::{Descriptor, TableDescriptor, TypeDefinition, TypeDescriptor, ViewDefinition};
 use crate::definition::StoredDefinition;
+
+impl Descriptor {
+    /// All of its expressions and queries.
+    pub fn stored_definitions(&self) -> Vec<&StoredDefinition> {
+        match self {
+            Descriptor::Table(table) => table.stored_definitions().collect(),
+            Descriptor::Type(ty) => ty.stored_definitions().collect(),
+            Descriptor::Routine(routine) => {
+                routine.parameters.iter().flat_map(|parameter| &parameter.default).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// Whether it contains a resolved tree, which cluster version 4 cannot decode.
+    pub fn has_trees(&self) -> bool {
+        let copies = if let Descriptor::Table(table) = self { &table.types[..] } else { &[] };
+        let mut all = self.stored_definitions().into_iter().chain(copies.iter().flat_map(|ty| ty.stored_definitions()));
+        all.any(|definition| definition.resolved().is_some())
+    }
+
+    /// All but [`TableDescriptor::queries_mut`], including those in a table's copies of its domains.
+    pub fn expressions_mut(&mut self) -> Vec<&mut StoredDefinition> {
+        match self {
+            Descriptor::Table(table) => {
+                let columns =
+                    table.columns.iter_mut().flat_map(|column| column.default.iter_mut().chain(&mut column.generated));
+                let checks = table.checks.iter_mut().map(|check| &mut check.expression);
+                columns.chain(checks).chain(table.types.iter_mut().flat_map(domain_expressions)).collect()
+            }
+            Descriptor::Type(ty) => domain_expressions(ty),
+            Descriptor::Routine(routine) => {
+                routine.parameters.iter_mut().flat_map(|parameter| &mut parameter.default).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+}
 
 impl TableDescriptor {
     /// Its defaults, generation and index expressions, checks, query, and trigger and policy conditions.
     pub fn stored_definitions(&self) -> impl Iterator<Item = &StoredDefinition> {
         let of_columns = self.columns.iter().flat_map(|column| column.default.iter().chain(&column.generated));
-        of_columns.chain(self.checks.iter().map(|check| &check.expression))
+        let queries = self.definitions().map(|(_, query)| &query.query);
+        of_columns.chain(self.checks.iter().map(|check| &check.expression)).chain(queries)
+    }
+
+    /// Its query, and its trigger and policy conditions.
+    pub fn queries_mut(&mut self) -> impl Iterator<Item = &mut ViewDefinition> {
+        let triggers = self.triggers.iter_mut().map(|trigger| &mut trigger.condition);
+        let policies = self.row_security.policies.iter_mut().flat_map(|policy| [&mut policy.using, &mut policy.check]);
+        self.view.iter_mut().chain(triggers.chain(policies).flatten())
     }
 }
 
@@ -17,4 +63,9 @@ impl TypeDescriptor {
         let domain = self.domain().into_iter();
         domain.flat_map(|domain| domain.default.iter().chain(domain.checks.iter().map(|check| &check.expression)))
     }
+}
+
+fn domain_expressions(ty: &mut TypeDescriptor) -> Vec<&mut StoredDefinition> {
+    let TypeDefinition::Domain(domain) = &mut ty.definition else { return Vec::new() };
+    domain.default.iter_mut().chain(domain.checks.iter_mut().map(|check| &mut check.expression)).collect()
 }

@@ -52,6 +52,7 @@ const TYPE_COLUMNS: [&str; 28] = [
 ];
 
 pub(super) fn pg_type(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let context = &crate::legacy::with_resolved(context, context.types().map(|ty| ty.id));
     let (mut all, mut rows) = (builtin::rows(table), Rows::new(table, TYPE_COLUMNS));
     let first_function = table.columns.iter().position(|column| column.name == "typinput").unwrap_or_default();
     let functions = |base: PgType| match base {

@@ -224,6 +224,9 @@ fn owner_of(catalog: &Catalog, relation: RelationRef) -> Option<u32> {
 }
 
 fn about_table(table: &Table, what: &str, context: &sql_catalog::pg_catalog::Context) -> Vec<Row> {
+    let context = &sql_pg_catalog::legacy::with_resolved(context, [table.id]);
+    let table = context.catalog.table(table.id).map_or(table, |resolved| resolved);
+
     match what {
         "indexes" => table
             .primary_key()
