@@ -3,6 +3,7 @@
 //! | workload | what clients do | what must hold |
 //! |---|---|---|
 //! | [`bank`] | move money between accounts; as `bank-joins`, read them by joins over several nodes | the total, at every read |
+//! | [`catalog`] | run DDL on a few shared names | no duplicate name, dangling reference or lost change |
 //! | [`comments`] | insert blindly into tables in different ranges | no causal reverse: who sees one sees all before it |
 //! | [`counter`] | add to counters; as `weak-counter` at all isolation levels, and under locks on other rows | no addition is lost or made twice |
 //! | [`ddl`] | insert and update rows while columns and indexes come and go | no row misses a default or an index entry |
@@ -29,6 +30,7 @@
 //! containers, or as somebody else's PostgreSQL.
 
 pub mod bank;
+pub mod catalog;
 mod clients;
 pub mod comments;
 pub mod counter;
@@ -95,6 +97,7 @@ pub trait Workload: Send + Sync {
 const REGISTRY: &[(&str, fn() -> Box<dyn Workload>)] = &[
     ("append", || Box::new(Transactions::new(Model::Append))),
     ("bank", || Box::new(bank::Bank::default())),
+    ("catalog", || Box::new(catalog::ConcurrentDdl)),
     ("bank-joins", || Box::new(bank::Bank { joins: true, ..Default::default() })),
     ("comments", || Box::new(comments::Comments::default())),
     ("counter", || Box::new(counter::Counters::default())),

@@ -50,6 +50,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
 
         let options = self.options(is_last, cancel);
         let prepared = watched(&mut self.framed, cancel, pin!(self.session.prepare(&statement, &[], &options))).await?;
+        prepared.allow_other_columns();
         if let Some(index) = prepared.params.len().checked_sub(1) {
             return Err(SqlError::new("42P02", format!("there is no parameter ${}", index + 1)).into());
         }

@@ -60,6 +60,7 @@ impl PeerNetwork for View {
             is_granted: lock.granted,
             age_micros: i64::try_from(lock.since.as_micros()).unwrap_or(i64::MAX),
             backend_pid: None,
+            is_job: false,
         };
         NodeLocks {
             is_cut: locks.len() >= LISTED_LOCKS_MAX,

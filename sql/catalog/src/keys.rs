@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 
-/// What of the catalog is changed by one transaction at a time.
+/// A part of the catalog that one transaction at a time changes before cluster version 5.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CatalogPart {
     /// Which databases and roles there are, and the zones that belong to no database.
@@ -62,6 +62,35 @@ pub fn guard_key(part: CatalogPart) -> Bytes {
         CatalogPart::Database(id) => id,
     };
     key(b'g', &id.to_be_bytes())
+}
+
+/// The lock on an object. It never has a value.
+pub fn object_lock_key(id: u32) -> Bytes {
+    key(b'o', &id.to_be_bytes())
+}
+
+/// A set of names that must differ.
+#[derive(Clone, Copy, Debug)]
+#[repr(u8)]
+pub enum Namespace {
+    Database = b'd',
+    Extension = b'e',
+    Routine = b'f',
+    /// Includes types, since relations have row types.
+    Relation = b'r',
+    Schema = b's',
+    Role = b'u',
+    Statistics = b'x',
+}
+
+/// The lock on a name in a schema, a database or (0) the cluster. It never has a value.
+pub fn name_lock_key(namespace: Namespace, parent: u32, name: &str) -> Bytes {
+    key(b'n', &[&[namespace as u8][..], &parent.to_be_bytes(), name.as_bytes()].concat())
+}
+
+/// The OID of the object that a key locks, if it is an object lock.
+pub fn locked_object(locked: &[u8]) -> Option<u32> {
+    locked.strip_prefix(&key(b'o', &[])[..])?.try_into().ok().map(u32::from_be_bytes)
 }
 
 /// The counter of IDs, counted from [`super::FIRST_USER_ID`].
@@ -202,6 +231,7 @@ pub enum Kind {
     /// With the ID of the database; 0 for which databases there are.
     Guard(u32),
     Descriptor(u32),
+    Name(String),
     Sequence(u32),
     Notifications,
 }
@@ -215,7 +245,8 @@ pub fn kind_of(key: &[u8]) -> Option<Kind> {
         b't' => Some(Kind::ExplicitLocks),
         b'u' | b'v' => Some(Kind::Version),
         b'g' => id().map(Kind::Guard),
-        b'd' => id().map(Kind::Descriptor),
+        b'd' | b'o' => id().map(Kind::Descriptor),
+        b'n' => Some(Kind::Name(String::from_utf8_lossy(suffix.get(5..)?).into_owned())),
         b'y' => id().map(Kind::Sequence),
         b'~' => Some(Kind::Notifications),
         _ => None,

@@ -25,12 +25,10 @@ pub(super) struct Lease {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct OlderPin(pub u32, pub u64, #[serde(default)] pub LockMode);
 
-impl Lease {
-    /// Whether the node has seen `version`, and no transaction of it from before is in the way of this use.
-    pub fn has_reached(&self, version: u64, (wanted, mode): TableUse) -> bool {
-        let is_in_the_way = |OlderPin(table, pinned, held): &OlderPin| {
-            *pinned < version && *table == wanted && held.conflicts_with(mode)
-        };
-        self.version >= version && !self.pins.iter().any(is_in_the_way)
+impl OlderPin {
+    /// Whether it began before `version`, and conflicts with one of these uses.
+    pub fn blocks(&self, version: u64, wanted: &[TableUse]) -> bool {
+        let OlderPin(table, since, held) = self;
+        *since < version && wanted.iter().any(|(id, mode)| id == table && held.conflicts_with(*mode))
     }
 }

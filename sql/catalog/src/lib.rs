@@ -2,8 +2,10 @@
 //!
 //! ```text
 //!   \x03q  d <id>              a descriptor: role, database, schema, table, sequence, type, routine or extension
-//!          g <id>              what transactions that change this database take turns by; 0: which databases and roles there are
-//!          t                   what LOCK TABLE holds
+//!          g <id>              before cluster version 5, serializes the DDL of a database; 0: of databases and roles
+//!          n <scope> <name>    the lock on a name
+//!          o <id>              the lock on an object
+//!          t                   the strong table locks
 //!          u <slot>            which objects one of the last versions has changed
 //!          v                   the catalog version: rises with every committed change
 //!          v s                 the version that last revoked all cached sequence values
@@ -18,43 +20,45 @@
 //!          ~ …                 the queue of notifications, which sessions keep
 //! ```
 //!
-//! A node plans by its own copy of the catalog ([`Catalog`]), which it may use as long as its lease is good. Whoever changes an existing table
-//! first locks it: a small transaction writes the lock into the descriptor, and then waits until each
-//! other node has seen it, or its lease has run out, and no transaction anywhere still uses the older table. Only then is the
-//! table changed, in the client's own transaction; its commit carries the new descriptor and takes the lock away.
+//! A node plans by its own copy of the catalog ([`Catalog`]), which it may use while its lease lasts. Each statement adopts
+//! the node's newest copy ([`Pin`]) and locks its tables ([`Locker`]). DDL also locks the objects that it changes or
+//! references, and stores its changes when it commits ([`CatalogWriter`]). Jobs do so without a session ([`JobLocks`]).
 //!
 //! Invariants:
-//! - `two_versions`: no transaction uses a table's version while another uses one that is not its neighbour; between neighbours
-//!   stands the lock, under which nobody but its holder uses the table at all.
+//! - `two_versions`: a table changes only under a lock that excludes the uses which the change would break, or in steps
+//!   that each wait for the users of the version before the last.
 //! - `lease_bounds_use`: a transaction commits at a timestamp that its node's lease has covered without a gap, or else shows that its
 //!   tables are unchanged ([`txn::LeasedReads`]). A change waits for the lease of a silent node to run out, and no longer.
 //! - `alter_sees_all`: a change reads the table at a snapshot taken after all who used it have ended.
 //! - A type changes together with all tables that depend on it, under their locks: no node meets a stored value that it does not know.
-//! - What has no lock (a role, a routine, the privileges on a schema) is changed by a commit that is acknowledged only once every node has
-//!   heard of it, or has lost its lease. A transaction that is open by then keeps what it began with.
-//! - A transaction never uses a table that is newer than its snapshot.
-//! - `parts_change_alone`: a transaction that changes a database depends on nothing of the catalog but that database, so that what
-//!   happens in another one neither waits for it nor aborts it.
+//! - A change of an existing object is acknowledged only once every node has it, or has lost its lease.
+//! - `snapshot_covers_index`: no statement reads an index at a snapshot older than the index.
+//! - `catalog_is_consistent`: concurrent DDL leaves no duplicate name, dangling reference or lost update.
+//! - `parts_change_alone`: DDL neither waits for nor aborts DDL on unrelated objects.
 //!
 //! Knows nothing of rows and statements.
 //!
 //! Sources: Rae et al., "Online, Asynchronous Schema Change in F1", VLDB 2013, for leases and the two-versions rule.
 
 mod built_in_trigger;
+mod deadlock;
 pub mod definition;
 pub mod dependency;
 mod descriptor;
 pub mod dropped;
 mod entry_columns;
 mod index_keys;
+mod job_locks;
 mod keys;
 mod lease;
 mod lock_mode;
+mod locker;
 pub mod locks;
 mod manager;
 pub mod mutation;
 pub mod peer_message;
 pub mod pg_catalog;
+mod pin;
 mod readable;
 pub mod sequence_cache;
 pub mod sequence_counter;
@@ -63,7 +67,9 @@ pub mod staged;
 mod statistics;
 mod store;
 mod table;
+mod table_locks;
 mod write_path;
+mod writer;
 mod zones;
 
 pub use built_in_trigger::BuiltInTrigger;
@@ -96,11 +102,16 @@ pub use statistics::{
 pub use table::{Table, index_span};
 pub use write_path::WritePath;
 
+pub use deadlock::describe_transaction;
 pub use descriptor::FIRST_INDEX_ID;
-pub use keys::{sequence_key, sequence_offset_key};
-pub use manager::{CatalogManager, CatalogSettings, LockRequest, Pin};
+pub use job_locks::{JobLocks, JobStep};
+pub use keys::{locked_object, sequence_key, sequence_offset_key};
+pub use locker::Locker;
+pub use manager::{CatalogManager, CatalogPeers, CatalogSettings};
+pub use pin::{FrozenCatalog, Pin, table_changed};
 pub use readable::KeyFormatter;
-pub use store::CatalogWriter;
+pub use table_locks::TableLocks;
+pub use writer::{CatalogWriter, Committed};
 pub use zones::NamedZone;
 
 /// `pg_catalog`'s OID.

@@ -65,7 +65,7 @@ impl LockMode {
 /// A table, by its ID, in a mode.
 pub type TableUse = (u32, LockMode);
 
-/// What LOCK TABLE holds or waits for, in a mode that is not weak.
+/// A strong lock that DDL or LOCK TABLE holds or waits for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExplicitLock {
     /// The table's ID.

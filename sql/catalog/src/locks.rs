@@ -4,7 +4,7 @@
 mod tests;
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
 use txn::{LockStrength, TxnId};
@@ -35,6 +35,9 @@ pub struct LockReport {
     /// The session of the transaction, once that is looked for, and if it is found.
     #[serde(rename = "backend_pid")]
     pub backend_pid: Option<u32>,
+    /// It belongs to a job, which is never the victim of a deadlock.
+    #[serde(rename = "is_job", default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_job: bool,
 }
 
 /// The locks at the leaseholders of one node, and those that its sessions have on tables.
@@ -76,6 +79,11 @@ impl LockReport {
         TxnId::from_bytes(self.transaction).to_string()
     }
 
+    /// Whether it is a request for a table that may be queued ahead of another, whatever their ages.
+    fn may_precede(&self, other: &LockReport) -> bool {
+        self.table.is_some_and(|(_, mode)| !mode.is_weak()) && !self.is_granted && !self.is_job && self.blocks(other)
+    }
+
     /// Whether it is in the way of a later one on the same key.
     fn blocks(&self, later: &LockReport) -> bool {
         if let (Some((_, own)), Some((_, wanted))) = (self.table, later.table) {
@@ -105,8 +113,11 @@ pub fn waiting_pids(of_key: &[LockReport], place: usize) -> impl Iterator<Item =
 pub fn in_turns(mut tables: Vec<LockReport>) -> Vec<LockReport> {
     tables.sort_by_key(|lock| (lock.table.map(|(id, _)| id), !lock.is_granted, Reverse(lock.age_micros)));
     let shown = by_key(&tables).flat_map(|of_key| {
-        let is_shown =
-            |(place, lock): &(usize, &LockReport)| lock.is_granted || blockers(of_key, *place).next().is_some();
+        let is_shown = |(place, lock): &(usize, &LockReport)| {
+            lock.is_granted
+                || blockers(of_key, *place).next().is_some()
+                || of_key.iter().any(|other| other.may_precede(lock))
+        };
         of_key.iter().enumerate().filter(is_shown).map(|(_, lock)| lock.clone())
     });
     shown.collect()
@@ -145,11 +156,13 @@ pub fn blocking_pids(locks: &[LockReport], backend_pid: u32) -> Vec<u32> {
 
 /// A cycle of waits whose victim a session is, from its own wait on: of those in it that wait for a table, it has the highest process ID
 /// (`deterministic_victim`). For a table only holders count, since those who wait for one keep no certain order.
-pub fn deadlock_of(locks: &[LockReport], victim: u32) -> Option<Vec<Wait<'_>>> {
+pub(crate) fn deadlock_of(locks: &[LockReport], victim: u32) -> Option<Vec<Wait<'_>>> {
     let (mut reached, mut open) = (BTreeMap::new(), VecDeque::from([victim]));
     while !reached.contains_key(&victim) {
         let pid = open.pop_front()?;
-        let counts = |wait: &Wait<'_>| wait.waiter.table.is_none() || (wait.blocker.is_granted && pid <= victim);
+        let counts = |wait: &Wait<'_>| {
+            wait.waiter.table.is_none() || (wait.blocker.is_granted && (pid <= victim || wait.waiter.is_job))
+        };
         for wait in waits_of(locks, pid).filter(counts) {
             if let Some(next) = wait.blocker.backend_pid.filter(|next| !reached.contains_key(next)) {
                 reached.insert(next, (pid, wait));
@@ -161,4 +174,33 @@ pub fn deadlock_of(locks: &[LockReport], victim: u32) -> Option<Vec<Wait<'_>>> {
     let mut cycle = Vec::from_iter(back.map(|(_, wait)| *wait));
     cycle.reverse();
     Some(cycle)
+}
+
+/// Whether a holder that `requester` waits for is itself waiting, however indirectly, behind that request. Letting the
+/// queue pass ends such a deadlock without a victim.
+pub(crate) fn blocks_own_blocker(locks: &[LockReport], requester: u32) -> bool {
+    let holders = waits_of(locks, requester).filter(|wait| wait.blocker.is_granted);
+    let mut open = Vec::from_iter(holders.filter_map(|wait| wait.blocker.backend_pid));
+    let mut reached = BTreeSet::from([requester]);
+
+    while let Some(pid) = open.pop() {
+        if !reached.insert(pid) {
+            continue;
+        }
+        open.extend(waits_of(locks, pid).filter_map(|wait| wait.blocker.backend_pid));
+
+        for of_key in by_key(locks) {
+            let own = || of_key.iter().filter(|lock| lock.backend_pid == Some(pid));
+            let is_ahead = |other: &&LockReport| {
+                own().any(|own| other.may_precede(own)) && !own().any(|own| own.is_granted && own.blocks(other))
+            };
+            for ahead in of_key.iter().filter(is_ahead).filter_map(|lock| lock.backend_pid) {
+                if ahead == requester {
+                    return true;
+                }
+                open.push(ahead);
+            }
+        }
+    }
+    false
 }

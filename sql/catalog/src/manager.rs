@@ -1,16 +1,16 @@
 //! Keeps a node's catalog current, and its lease good.
 
-mod explicit_locks;
 mod last_owner;
+mod lock_list;
 mod lock_reports;
-mod locks;
+mod pins;
+mod publish;
 mod sequences;
 mod statistics;
 
-use std::collections::BTreeMap;
-use std::ops::{Range, RangeInclusive};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::ops::Range;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -20,10 +20,13 @@ use sql_error::{RetryScope, SqlError, code};
 use tokio::sync::{Notify, watch};
 use txn::{Expiration, LeasedReads, LockStrength, Timestamp, Transaction, TxnId, TxnOptions};
 
-use super::lease::{Lease, OlderPin};
+use super::lease::Lease;
 use super::sequence_cache::SequenceCache;
-use super::{Catalog, LockMode, TableUse, keys, store};
-pub use lock_reports::LockRequest;
+use super::{Catalog, TableUse, keys, store};
+pub(crate) use lock_reports::{LockRequest, Requester};
+pub(crate) use pins::PinRecord;
+use pins::Pins;
+pub use publish::CatalogPeers;
 
 /// How many OIDs a node takes ahead, so that a definition seldom waits for a round of consensus to get one.
 const SPARE_IDS: u32 = 64;
@@ -35,7 +38,7 @@ pub struct CatalogSettings {
     pub catalog_lease_ms: u64,
     /// How often a node looks for a newer catalog.
     pub catalog_poll_ms: u64,
-    /// How long a statement waits for a table that is being altered, and ALTER for the statements that use it.
+    /// How long a statement waits for the range that holds the catalog.
     pub ddl_wait_ms: u64,
 }
 
@@ -43,18 +46,24 @@ pub struct CatalogSettings {
 pub struct CatalogManager {
     /// The sequence values that the node has reserved under its lease.
     pub sequence_cache: SequenceCache,
-    database: txn::Database,
+    pub(crate) database: txn::Database,
     node: u64,
     incarnation: u64,
     settings: CatalogSettings,
     current: ArcSwap<Catalog>,
-    /// Tells the version of `current`.
-    changed: watch::Sender<u64>,
+    /// Signals each change of `current`.
+    changed: watch::Sender<()>,
     /// What running transactions use.
-    pins: Mutex<Pins>,
+    pub(crate) pins: Mutex<Pins>,
+    /// Notified when a use of an older version ends.
+    use_ended: Notify,
+    /// The number of the next table lock.
+    next_lock: AtomicU64,
+    /// Held while a newer catalog is read, so that it is read once.
+    loading: tokio::sync::Mutex<()>,
     /// Locked before `pins`.
     requests: Mutex<lock_reports::Requests>,
-    /// The lease as last written; also makes reloads and renewals take turns.
+    /// The lease as last written; also makes renewals take turns.
     written: tokio::sync::Mutex<Lease>,
     /// What the last attempt to read the catalog or to renew the lease met, unless it went well.
     obstacle: Mutex<Option<String>>,
@@ -64,116 +73,7 @@ pub struct CatalogManager {
     is_awaited: AtomicBool,
     /// The OIDs that this node has taken ahead.
     spare_ids: Mutex<Range<u32>>,
-    /// Wakes the other nodes.
-    announcer: OnceLock<Announcer>,
-}
-
-/// Tells the other nodes that there is a newer catalog, and whether their leases are awaited; without waiting for them. Nothing relies on
-/// that they hear it.
-pub type Announcer = Box<dyn Fn(bool) + Send + Sync>;
-
-#[derive(Default)]
-struct Pins {
-    next: u64,
-    open: BTreeMap<u64, Use>,
-    /// When the catalog in force was last seen to be the newest.
-    read_at: Timestamp,
-    /// When it was first seen to be. Versions only rise, so it was the newest at all times in between.
-    first_read_at: Timestamp,
-    /// The end of the lease in force. One that was renewed too late is another lease: those who began under the former keep that.
-    expiration: Expiration,
-}
-
-/// What a running transaction uses.
-struct Use {
-    version: u64,
-    /// From when on it reads, once it has begun.
-    snapshot: Option<Timestamp>,
-    tables: Vec<TableUse>,
-    by: Arc<Activity>,
-}
-
-/// Says which tables a running transaction uses, as of which version; until dropped.
-pub struct Pin {
-    manager: Arc<CatalogManager>,
-    id: u64,
-    /// The tables noted already, so that the shared list is not locked again for them.
-    noted: Vec<TableUse>,
-    read_at: Timestamp,
-    first_read_at: Timestamp,
-    expiration: Expiration,
-}
-
-impl Pin {
-    /// The times at which its catalog is known to have been the newest.
-    pub fn known_current(&self) -> RangeInclusive<Timestamp> {
-        self.first_read_at..=self.read_at
-    }
-
-    /// Whether the lease that it was taken under reaches a snapshot.
-    pub fn covers(&self, snapshot: Timestamp) -> bool {
-        snapshot <= self.expiration.get()
-    }
-
-    /// Whether the transaction has used a table.
-    pub fn has_used(&self, table: u32) -> bool {
-        self.noted.contains(&(table, LockMode::AccessShare))
-    }
-
-    /// All that is noted, in that order.
-    pub fn noted(&self) -> &[TableUse] {
-        &self.noted
-    }
-
-    /// Whether it has used none.
-    pub fn is_unused(&self) -> bool {
-        self.noted.is_empty()
-    }
-
-    /// The descriptors of the tables in use, but for those that the transaction has read itself; the explicit locks; and how long they hold.
-    pub fn leased_reads(&self, is_read: impl Fn(u32) -> bool) -> LeasedReads {
-        let unread = self.noted.iter().filter(|(id, mode)| *mode == LockMode::AccessShare && !is_read(*id));
-        let mut keys = Vec::with_capacity(self.noted.len() + 1);
-        keys.extend(unread.map(|(id, _)| keys::descriptor_key(*id)));
-        keys.extend((!keys.is_empty()).then(keys::explicit_locks_key));
-        LeasedReads { keys, read_at: self.read_at, expiration: self.expiration.clone() }
-    }
-
-    /// Notes that the transaction reads at this timestamp, or later.
-    pub fn reads_from(&self, snapshot: Timestamp) {
-        if let Some(used) = self.manager.pins.lock().open.get_mut(&self.id) {
-            used.snapshot = Some(snapshot);
-        }
-    }
-
-    /// Notes that the transaction uses a table in a weak mode, unless it does already.
-    pub fn note(&mut self, table: TableUse) {
-        if self.noted.contains(&table) {
-            return;
-        }
-        self.noted.push(table);
-        if let Some(used) = self.manager.pins.lock().open.get_mut(&self.id) {
-            used.tables.push(table);
-        }
-    }
-
-    /// Takes back all notes but the first so many: the transaction has not come to use those tables.
-    pub fn truncate(&mut self, count: usize) {
-        self.noted.truncate(count);
-        if let Some(used) = self.manager.pins.lock().open.get_mut(&self.id) {
-            used.tables.truncate(count);
-        }
-    }
-}
-
-impl Drop for Pin {
-    fn drop(&mut self) {
-        let used = self.manager.pins.lock().open.remove(&self.id);
-        if used.is_some_and(|used| !used.tables.is_empty() && used.version < self.manager.version()) {
-            // Its node's lease may say that it uses these tables, and somebody may wait for that to change.
-            self.manager.wake(false);
-        }
-    }
+    peers: OnceLock<Weak<dyn CatalogPeers>>,
 }
 
 impl CatalogManager {
@@ -192,7 +92,7 @@ impl CatalogManager {
             incarnation,
             settings,
             current: ArcSwap::from_pointee(Catalog::default()),
-            changed: watch::Sender::new(0),
+            changed: watch::Sender::new(()),
             pins: Mutex::default(),
             requests: Mutex::default(),
             written: tokio::sync::Mutex::default(),
@@ -200,10 +100,13 @@ impl CatalogManager {
             wake: Arc::default(),
             is_awaited: AtomicBool::new(false),
             spare_ids: Mutex::default(),
-            announcer: OnceLock::new(),
+            peers: OnceLock::new(),
+            use_ended: Notify::new(),
+            next_lock: AtomicU64::new(1),
+            loading: tokio::sync::Mutex::default(),
         });
         manager.bootstrap().await?;
-        manager.refresh().await?;
+        manager.look(false).await?;
         let (weak, wake) = (Arc::downgrade(&manager), manager.wake.clone());
         let pause = Duration::from_millis(manager.settings.catalog_poll_ms);
         tasks.spawn("catalog lease", async move {
@@ -218,16 +121,6 @@ impl CatalogManager {
             }
         });
         Ok(manager)
-    }
-
-    /// Says how the other nodes are told of changes. Only the first call counts.
-    pub fn set_announcer(&self, announcer: Announcer) {
-        let _ = self.announcer.set(announcer);
-    }
-
-    /// Tells the other nodes that the catalog has changed, and whether somebody waits for their leases to say that they know.
-    pub fn announce(&self, is_awaited: bool) {
-        self.announcer.get().iter().for_each(|announce| announce(is_awaited));
     }
 
     /// Looks for a newer catalog at once, in the background; and says so in the lease if that is awaited.
@@ -251,16 +144,14 @@ impl CatalogManager {
         (self.node, self.incarnation)
     }
 
-    /// The catalog in force, noted as used by a transaction that begins now.
-    pub fn pin(self: &Arc<Self>, by: &Arc<Activity>) -> (Arc<Catalog>, Pin) {
-        let mut pins = self.pins.lock();
-        // Loaded under the lock: whoever installs a newer catalog and then looks at the pins sees this one.
-        let catalog = self.current.load_full();
-        let id = pins.next;
-        pins.next += 1;
-        pins.open.insert(id, Use { version: catalog.version, snapshot: None, tables: Vec::new(), by: by.clone() });
-        let (read_at, first_read_at, expiration) = (pins.read_at, pins.first_read_at, pins.expiration.clone());
-        (catalog, Pin { manager: self.clone(), id, noted: Vec::new(), read_at, first_read_at, expiration })
+    /// Wakes the schema changes that may be waiting for these uses.
+    pub(crate) fn uses_ended(&self, pins: &Pins, ended: &[(TableUse, u64)]) {
+        if ended.first().is_some_and(|(_, oldest)| *oldest < self.version()) {
+            self.use_ended.notify_waiters();
+            if pins.are_in_lease {
+                self.wake(false);
+            }
+        }
     }
 
     /// The lowest timestamp at which a running transaction may read.
@@ -306,7 +197,7 @@ impl CatalogManager {
             return Ok(());
         }
         let bound = Duration::from_millis(self.settings.ddl_wait_ms);
-        match tokio::time::timeout(bound, Box::pin(self.refresh())).await {
+        match tokio::time::timeout(bound, Box::pin(self.look(false))).await {
             Ok(renewed) => renewed,
             Err(_) => {
                 let obstacle = self.obstacle.lock().clone();
@@ -341,9 +232,25 @@ impl CatalogManager {
         Some(std::mem::replace(&mut spare.start, next))
     }
 
-    /// Looks for a newer catalog now, and renews the lease if it is time.
+    /// Looks for a newer catalog now.
     pub async fn refresh(&self) -> Result<(), SqlError> {
-        self.look(false).await
+        self.reload().await.map(drop)
+    }
+
+    /// Runs a small transaction until it goes through.
+    pub async fn retrying<T, W>(&self, mut work: impl FnMut(Arc<Transaction>) -> W) -> Result<T, SqlError>
+    where
+        W: Future<Output = Result<T, SqlError>>,
+    {
+        loop {
+            let transaction = self.database.begin(TxnOptions::default())?;
+            let attempt = match work(Arc::clone(&transaction)).await {
+                Ok(value) => transaction.commit().await.map(|_| value).map_err(SqlError::from),
+                Err(error) => Err(error),
+            };
+            let Err(error) = attempt else { return attempt };
+            prepare_retry(&transaction, error).await?;
+        }
     }
 
     async fn look(&self, is_awaited: bool) -> Result<(), SqlError> {
@@ -356,12 +263,13 @@ impl CatalogManager {
         let mut written = self.written.lock().await;
         let version = self.reload().await?;
         let (now, lease_ns) = (self.database.now()?, self.settings.catalog_lease_ms * 1_000_000);
-        let wanted = Lease {
-            incarnation: self.incarnation,
-            version,
-            expiration_ns: now.wall_ns + lease_ns,
-            pins: self.older_pins(version),
+        let pins = {
+            let mut pins = self.pins.lock();
+            let older = pins.older_than(version, None);
+            pins.are_in_lease = !older.is_empty();
+            older
         };
+        let wanted = Lease { incarnation: self.incarnation, version, expiration_ns: now.wall_ns + lease_ns, pins };
         let fresh = written.expiration_ns > now.wall_ns + lease_ns / 2;
         // A lease that lags only makes others wait, as one does that tells of a use which has ended.
         let may_lag = !is_awaited && written.pins.iter().all(|pin| wanted.pins.contains(pin));
@@ -390,44 +298,43 @@ impl CatalogManager {
     async fn reload(&self) -> Result<u64, SqlError> {
         let mut transaction = self.database.begin(TxnOptions::default())?;
         let newest = store::read_counter(&transaction, keys::version_key(), LockStrength::None).await?.unwrap_or(0);
-        let mut catalog = self.current();
-        if newest != catalog.version {
-            // A large transaction leaves intents among the descriptors long before it commits, and may itself be waiting for this node
-            // to hear of a lock. It is moved out of the way. Not so by the look at the version, which comes too often for that.
+        let loading = if newest > self.version() { Some(self.loading.lock().await) } else { None };
+
+        let known = self.current();
+        if newest > known.version {
+            // A large transaction of the previous release leaves intents among the descriptors long before it commits, and
+            // may itself be waiting for this node. The priority pushes it. Reads of the version are too frequent for that.
             transaction = self.database.begin(TxnOptions { priority: u32::MAX, ..TxnOptions::default() })?;
-            let loaded = store::load(&transaction, &catalog).await?;
-            catalog = Arc::new(loaded.ok_or_else(|| SqlError::internal("the catalog has disappeared"))?);
+            let loaded = store::load(&transaction, &known).await?;
+            let loaded = loaded.ok_or_else(|| SqlError::internal("the catalog has disappeared"))?;
+            self.install(Arc::new(loaded), transaction.read_timestamp());
+        } else if newest == known.version {
+            self.install(known, transaction.read_timestamp());
         }
-        let version = catalog.version;
-        {
-            let mut pins = self.pins.lock();
-            pins.read_at = transaction.read_timestamp();
-            if self.current.swap(catalog).version != version {
-                pins.first_read_at = pins.read_at;
-            }
-        }
-        self.changed.send_if_modified(|told| std::mem::replace(told, version) != version);
+        drop(loading);
+
         transaction.commit().await?;
-        Ok(version)
+        Ok(self.version())
+    }
+
+    /// Makes a catalog current that was the newest at `read_at`, unless the node has a newer one.
+    fn install(&self, catalog: Arc<Catalog>, read_at: Timestamp) {
+        let version = catalog.version;
+        let mut pins = self.pins.lock();
+        if version == self.version() {
+            pins.read_at = pins.read_at.max(read_at);
+        } else if version > self.version() {
+            pins.read_at = read_at;
+            pins.first_read_at = read_at;
+            let _previous = self.current.swap(catalog);
+            drop(pins);
+            self.changed.send_replace(());
+        }
     }
 
     /// How long others wait beyond the end of a lease.
     fn lease_margin_ns(&self) -> u64 {
         self.settings.catalog_lease_ms * 1_000_000 / 2
-    }
-
-    /// Tables that running transactions use as of versions older than `version`.
-    fn older_pins(&self, version: u64) -> Vec<OlderPin> {
-        let mut oldest: BTreeMap<TableUse, u64> = BTreeMap::new();
-        for used in self.pins.lock().open.values() {
-            if used.version < version {
-                for table in &used.tables {
-                    let pinned = used.version;
-                    oldest.entry(*table).and_modify(|at| *at = (*at).min(pinned)).or_insert(pinned);
-                }
-            }
-        }
-        oldest.into_iter().map(|((table, mode), pinned)| OlderPin(table, pinned, mode)).collect()
     }
 
     async fn bootstrap(&self) -> Result<(), SqlError> {
@@ -447,6 +354,16 @@ impl CatalogManager {
             }
         }
     }
+}
+
+/// Rolls back a failed transaction. Returns the error unless another attempt may succeed.
+async fn prepare_retry(transaction: &Transaction, error: SqlError) -> Result<(), SqlError> {
+    transaction.rollback().await;
+    if error.retry == RetryScope::None {
+        return Err(error);
+    }
+    tokio::time::sleep(Duration::from_millis(2)).await;
+    Ok(())
 }
 
 impl std::fmt::Debug for CatalogManager {

@@ -5,6 +5,12 @@ clock::mutants! {
     AlterWaitsForNobody = "alter-waits-for-nobody",
     /// ALTER within a transaction reads the table as of its lock, without what those whom it waited for have committed since.
     AlterAtOldSnapshot = "alter-at-old-snapshot",
+    /// DDL does not check whether concurrent commits conflict with its changes.
+    DdlIgnoresConflicts = "ddl-ignores-conflicts",
+    /// A transaction reads a new index at a snapshot from before it was built.
+    IndexNewerThanSnapshot = "index-newer-than-snapshot",
+    /// A statement that has waited for a schema change runs by its old plan.
+    WaiterKeepsPlan = "waiter-keeps-plan",
     /// `setval` revokes the cached sequence values of its own node only.
     SetvalStaysLocal = "setval-stays-local",
 }

@@ -11,9 +11,10 @@ use sql_context::activity::Activity;
 use txn::TxnId;
 
 use crate::locks::NodeLocks;
+use crate::{Descriptor, ExplicitLock, TableUse};
 
 /// What a node is asked.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Question {
     /// Which sessions have you?
     #[serde(rename = "Sessions")]
@@ -60,6 +61,51 @@ pub enum Question {
     /// Which time zone rules do you use?
     #[serde(rename = "TimeZoneRules")]
     TimeZoneRules,
+    /// Have you reached this catalog version? Since cluster version 5.
+    #[serde(rename = "SyncCatalog")]
+    SyncCatalog(SyncRequest),
+}
+
+/// Asks a node to reach a catalog version, and whether its older transactions block some locks.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct SyncRequest {
+    /// The version.
+    #[serde(rename = "version")]
+    pub version: u64,
+    /// How it differs from the previous one, which saves reading it.
+    #[serde(rename = "update")]
+    pub update: Option<CatalogUpdate>,
+    /// The locks.
+    #[serde(rename = "wanted")]
+    pub wanted: Vec<TableUse>,
+    /// How long to wait for blocking transactions before answering.
+    #[serde(rename = "wait_ms")]
+    pub wait_ms: u64,
+}
+
+/// The changes of one catalog version.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct CatalogUpdate {
+    /// The wall time in nanoseconds and the logical part of its commit timestamp.
+    #[serde(rename = "committed_at")]
+    pub committed_at: (u64, u32),
+    /// The changed objects by OID; `None` if dropped.
+    #[serde(rename = "objects")]
+    pub objects: Vec<(u32, Option<Descriptor>)>,
+    /// All stored table locks.
+    #[serde(rename = "locks")]
+    pub locks: Vec<ExplicitLock>,
+}
+
+/// A node has reached the version of a [`SyncRequest`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Synced {
+    /// The node's incarnation, as in its lease.
+    #[serde(rename = "incarnation")]
+    pub incarnation: u64,
+    /// Whether one of its transactions still blocks a wanted lock.
+    #[serde(rename = "is_blocked")]
+    pub is_blocked: bool,
 }
 
 /// What a session is told by another.
@@ -97,6 +143,9 @@ pub enum Answer {
     /// The unused positions `[start, end)`, if it has a block.
     #[serde(rename = "SequenceBlock")]
     SequenceBlock(Option<(i64, i64)>),
+    /// `None` if it has not reached the version.
+    #[serde(rename = "Synced")]
+    Synced(Option<Synced>),
     /// Its time zone rules.
     #[serde(rename = "TimeZoneRules")]
     TimeZoneRules {

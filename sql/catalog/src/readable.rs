@@ -125,6 +125,7 @@ fn catalog_in_words(catalog: &Catalog, kind: keys::Kind) -> Option<String> {
         keys::Kind::Advisory(keys::AdvisoryKey { database, class, object, parts }) => {
             format!("advisory lock [{database},{class},{object},{parts}]")
         }
+        keys::Kind::Name(name) => format!("the name \"{name}\""),
         keys::Kind::Notifications => "the queue of notifications".to_owned(),
         keys::Kind::ExplicitLocks => "the locks on tables".to_owned(),
         keys::Kind::Version => "the version of the catalog".to_owned(),

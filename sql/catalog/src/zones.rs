@@ -6,12 +6,14 @@
 //! ```
 //!
 //! A database's spans are worked out anew in each transaction that changes it, so that they follow whatever is created, dropped or
-//! rewritten, and commit with it. The guard of the catalog's part keeps other writers away from the row.
+//! rewritten, and commit with it. The lock on the catalog version keeps other writers away from the row.
+
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use kv_types::zone::{SpanConfig, SpanConfigs, ZoneOptions};
 use sql_error::SqlError;
-use txn::{ReadKind, ScanRequest, Transaction};
+use txn::{LockStrength, ReadKind, ScanRequest, Transaction};
 
 use super::{Catalog, IndexDescriptor, Table};
 
@@ -30,7 +32,12 @@ impl NamedZone {
         Ok(read(transaction, self as u64).await?.pop().map(|span| span.options).unwrap_or_default())
     }
 
-    /// Replaces what it sets. REQUIRES: the transaction has entered [`super::CatalogPart::Databases`].
+    /// Keeps other transactions from changing it.
+    pub async fn lock(self, transaction: &Transaction) -> Result<(), SqlError> {
+        Ok(transaction.get(kv_types::keys::zones(self as u64), LockStrength::Exclusive).await.map(drop)?)
+    }
+
+    /// Replaces what it sets. REQUIRES: [`NamedZone::lock`].
     pub async fn write(self, transaction: &Transaction, options: ZoneOptions) -> Result<(), SqlError> {
         let end = match self {
             NamedZone::Default => kv_types::keys::MAX,
@@ -45,14 +52,40 @@ impl NamedZone {
     }
 }
 
-/// Makes the spans of a database say what its descriptors do.
-pub(super) async fn publish(transaction: &Transaction, catalog: &Catalog, database_id: u32) -> Result<(), SqlError> {
+/// Rewrites the spans of the databases in which a changed object has or had a zone.
+pub(super) async fn publish(
+    transaction: &Transaction,
+    old: &Catalog,
+    new: &Catalog,
+    changed: &BTreeSet<u32>,
+) -> Result<(), SqlError> {
+    let mut databases = BTreeSet::new();
+    for &id in changed {
+        databases.extend(zoned_database(old, id).into_iter().chain(zoned_database(new, id)));
+    }
+    for database in databases {
+        publish_database(transaction, new, database).await?;
+    }
+    Ok(())
+}
+
+/// The database whose spans depend on an object.
+fn zoned_database(catalog: &Catalog, id: u32) -> Option<u32> {
+    let table = catalog.table(id);
+    let database_id =
+        table.and_then(|table| catalog.schema_by_id(table.schema_id)).map_or(id, |schema| schema.database_id);
+    let is_inherited = !catalog.database_by_id(database_id)?.zone.is_empty();
+    (is_inherited || table.is_some_and(|table| has_own_zone(table))).then_some(database_id)
+}
+
+fn has_own_zone(table: &Table) -> bool {
+    !table.zone.is_empty() || table.all_indexes().any(|index| !index.zone.is_empty() || !index.partitions.is_empty())
+}
+
+async fn publish_database(transaction: &Transaction, catalog: &Catalog, database_id: u32) -> Result<(), SqlError> {
     let inherited = catalog.database_by_id(database_id).map(|database| database.zone.clone()).unwrap_or_default();
     let mut spans = Vec::new();
-    let has_zone = |table: &Table| {
-        let of_index = |index: &IndexDescriptor| !index.zone.is_empty() || !index.partitions.is_empty();
-        !inherited.is_empty() || !table.zone.is_empty() || table.all_indexes().any(of_index)
-    };
+    let has_zone = |table: &Table| !inherited.is_empty() || has_own_zone(table);
     for table in catalog.tables_of(database_id).filter(|table| !table.is_plain_view() && has_zone(table)) {
         spans.push(span(table.span(), inherited.clone().into_iter().chain(table.zone.clone()).collect()));
         spans.extend(table.all_indexes().flat_map(|index| of_index(table, index, ZoneOptions::new())));

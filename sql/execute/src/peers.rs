@@ -4,8 +4,8 @@
 //!   pg_stat_activity, SHOW SESSIONS ─▶ all nodes at once ──────────────▶ what they answer in time, and a WARNING for each other one
 //!   pg_cancel_backend(pid), …       ─▶ the node that the process ID names
 //!   an error about a conflict       ─▶ all that live, until one runs the transaction
-//!   a commit that has notified, or has changed the catalog
-//!                                   ─▶ all that live, whose answers do not matter
+//!   a commit that has notified      ─▶ all that live, whose answers do not matter
+//!   a new catalog version           ─▶ all that have a catalog lease
 //!   a fragment or a flow of a query ─▶ the leaseholder of its keys
 //! ```
 //!
@@ -14,6 +14,7 @@
 //!
 //! Knows nothing of how a question travels.
 
+mod catalog;
 mod locks;
 mod sequences;
 mod service;
@@ -99,6 +100,7 @@ pub struct Peers {
     pub(crate) network: Arc<dyn PeerNetwork>,
     sessions: Arc<Sessions>,
     manager: Arc<CatalogManager>,
+    tasks: clock::Tasks,
     nudge: Notify,
     services: Mutex<service::Services>,
 }
@@ -112,28 +114,28 @@ impl Peers {
         manager: Arc<CatalogManager>,
         tasks: clock::Tasks,
     ) -> Arc<Self> {
-        let peers =
-            Arc::new(Peers { node_id, network, sessions, manager, nudge: Notify::new(), services: Mutex::default() });
+        let peers = Arc::new(Peers {
+            node_id,
+            network,
+            sessions,
+            manager,
+            tasks,
+            nudge: Notify::new(),
+            services: Mutex::default(),
+        });
         let answering = Arc::downgrade(&peers);
         peers.network.set_peer_handler(Box::new(move |question| {
             let peers = answering.upgrade();
             Box::pin(async move { peers.ok_or("it has stopped")?.handle(question).await })
         }));
-        let announcing = Arc::downgrade(&peers);
-        peers.manager.set_announcer(Box::new(move |is_awaited| {
-            if let Some(peers) = announcing.upgrade().filter(|peers| peers.others().next().is_some()) {
-                tasks.spawn("announce a catalog", async move {
-                    peers.tell(peers.others(), &Question::Refresh { is_awaited }).await
-                });
-            }
-        }));
+        peers.manager.set_peers(Arc::<Peers>::downgrade(&peers));
         peers
     }
 
     async fn handle(&self, message: Bytes) -> Result<Bytes, String> {
         match Service::of(&message) {
             Some((service, request)) => self.answer_call(service, request).await,
-            None => Ok(encode(&self.answer(&decode(&message)?))),
+            None => Ok(encode(&self.answer(&decode(&message)?).await)),
         }
     }
 
@@ -181,7 +183,7 @@ impl Peers {
     pub async fn may_have_open_block(&self, database_id: u32) -> Result<bool, SqlError> {
         let ask = async |peer: Peer| match self.ask(peer, &Question::HasOpenBlock(database_id)).await {
             Ok(answer) => Ok(answer == Answer::Told(true)),
-            Err(_) => self.manager.has_lease(peer.node_id).await,
+            Err(_) => self.manager.leased_nodes().await.map(|nodes| nodes.contains(&peer.node_id)),
         };
         Ok(try_join_all(self.all().into_iter().map(ask)).await?.contains(&true))
     }
@@ -189,7 +191,7 @@ impl Peers {
     /// The session that runs a transaction; `None` unless a node says so within a moment.
     pub async fn who_runs(&self, transaction: TxnId) -> Option<SessionReport> {
         let question = Question::WhoRuns(transaction.to_bytes());
-        if let Some(own) = into_sessions(self.answer(&question)).pop() {
+        if let Some(own) = into_sessions(self.answer(&question).await).pop() {
             return Some(own);
         }
         let ask = |peer: Peer| self.ask_within(peer.node_id, &question, SHORT_TIMEOUT);
@@ -289,14 +291,14 @@ impl Peers {
 
     async fn ask_within(&self, node_id: u64, question: &Question, timeout: Duration) -> Result<Answer, SqlError> {
         if node_id == self.node_id {
-            return Ok(self.answer(question));
+            return Ok(self.answer(question).await);
         }
         let answer = self.network.ask_peer(node_id, encode(question), timeout).await;
         let silence = |why| SqlError::new(code::SYSTEM_ERROR, format!("node {node_id} does not answer: {why}"));
         answer.and_then(|answer| decode(&answer)).map_err(silence)
     }
 
-    fn answer(&self, question: &Question) -> Answer {
+    async fn answer(&self, question: &Question) -> Answer {
         let report = |session: &Arc<Activity>| SessionReport::of(self.node_id, session);
         match *question {
             Question::Sessions => Answer::Sessions(self.sessions.all().iter().map(report).collect()),
@@ -321,6 +323,7 @@ impl Peers {
                 self.manager.wake(is_awaited);
                 Answer::Told(true)
             }
+            Question::SyncCatalog(ref request) => Answer::Synced(Box::pin(self.manager.sync(request, None)).await),
             Question::TimeZoneRules => time_zones::own_rules(),
             Question::SequenceBlock { counter, revoke } => {
                 Answer::SequenceBlock(self.manager.sequence_cache.unused(counter, revoke))

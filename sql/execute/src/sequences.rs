@@ -99,7 +99,6 @@ impl NodeSequences {
 
         // An ALTER may have committed without being acknowledged yet, so that a node still uses the previous counter.
         if sequence.counter().id != sequence.id {
-            self.manager.announce(true);
             self.manager.wait_until_known().await?;
         }
         Ok(())

@@ -1,9 +1,10 @@
 //! The context that one DDL statement runs in.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use sql_catalog::pg_catalog::Context;
-use sql_catalog::{Catalog, CatalogManager, EnabledRoles, Table};
+use sql_catalog::{Catalog, CatalogManager, EnabledRoles, LockMode, Table};
 use sql_context::activity::Activity;
 use sql_context::{SessionView, User};
 use sql_error::{SqlError, code};
@@ -38,12 +39,16 @@ pub struct Ddl<'a> {
     pub(crate) host: Box<dyn Host + 'a>,
     pub(crate) node: Node,
     pub(crate) activity: Arc<Activity>,
+    /// The mode in which the statement locks the tables that it changes.
+    pub(crate) lock_mode: LockMode,
+    /// The strongest mode in which it has locked each.
+    pub(crate) locked: BTreeMap<u32, LockMode>,
 }
 
 impl<'a> Ddl<'a> {
     /// A context in the transaction of `host`. Waits and warnings are reported to `activity`.
     pub fn new(host: impl Host + 'a, node: Node, activity: Arc<Activity>) -> Self {
-        Ddl { host: Box::new(host), node, activity }
+        Ddl { host: Box::new(host), node, activity, lock_mode: LockMode::AccessExclusive, locked: BTreeMap::new() }
     }
 
     /// The catalog, including the transaction's own changes.

@@ -50,6 +50,7 @@ pub async fn execute(
     kind: &StatementKind,
     params: &Arc<[Datum]>,
 ) -> Result<CommandTag, SqlError> {
+    ddl.lock_mode = crate::lock_level::of_statement(kind);
     match kind {
         StatementKind::Table(table) => {
             check_kept_literals(ddl, statement)?;

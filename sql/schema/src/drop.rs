@@ -181,7 +181,9 @@ pub(crate) async fn drop_database(
     wait_until_unused(ddl, &database, force).await?;
     ddl.begin_ddl_of(CatalogPart::Database(database.id)).await?;
     // Nothing outside depends on what is in it.
-    for id in Vec::from_iter(objects_in(&ddl.catalog(), database.id)) {
+    let objects = Vec::from_iter(objects_in(&ddl.catalog(), database.id));
+    ddl.lock_tables(&objects, ddl.lock_mode).await?;
+    for id in objects {
         if ddl.table_by_id(id).is_some() {
             let table = ddl.locked_table(id).await?;
             table.all_indexes().filter(|_| !table.is_plain_view()).for_each(|index| ddl.mark_stale(id, index.index_id));

@@ -40,9 +40,9 @@ pub(crate) async fn put_foreign_key(
     not_valid: bool,
 ) -> Result<Arc<Table>, SqlError> {
     let parts = name_parts(&key.foreign_table)?;
-    let id = ddl.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await?.id;
-    let referenced =
-        ddl.locked_table_if(id, |roles, table| roles.require_on_columns(table, &[], Privileges::REFERENCES)).await?;
+    let referenced = ddl.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await?;
+    ddl.roles().require_on_columns(&referenced, &[], Privileges::REFERENCES)?;
+    ddl.lock_tables(&[referenced.id], ddl.lock_mode.min(sql_catalog::LockMode::ShareRowExclusive)).await?;
     check_kinds(ddl, table, &referenced)?;
     let columns = column_ids(table, &key.columns)?;
     let (index, referenced_columns) = referenced_key(&referenced, &key.referred_columns)?;

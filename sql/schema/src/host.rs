@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures::future::BoxFuture;
-use sql_catalog::{Catalog, CatalogPart, LockMode, RoutineDescriptor, Table, TableUse};
+use sql_catalog::{Catalog, Locker, RoutineDescriptor, Table, TableUse};
 use sql_context::{SessionBase, SessionView, User};
 use sql_error::SqlError;
 use sql_execute::Running;
@@ -43,17 +43,14 @@ pub trait Host: Send + Sync {
     /// The catalog, including the transaction's own changes.
     fn catalog(&self) -> Arc<Catalog>;
 
-    /// The transaction's schema changes; `None` before [`Host::begin_ddl_of`].
+    /// The transaction's schema changes; `None` before the first one.
     fn state(&mut self) -> Option<&mut DdlState>;
 
-    /// Prepares the transaction to change a part of the catalog.
-    async fn begin_ddl_of(&mut self, part: CatalogPart) -> Result<(), SqlError>;
+    /// The transaction's locks, and the place for its schema changes. REQUIRES: it has begun.
+    fn locker(&mut self) -> (Locker<'_>, &mut Option<DdlState>);
 
-    /// Locks a table so that the transaction can change its descriptor.
-    async fn lock_for_ddl(&mut self, table: &Table) -> Result<(), SqlError>;
-
-    /// Takes a lock as LOCK TABLE does.
-    async fn lock_table(&mut self, table: &Table, mode: LockMode) -> Result<(), SqlError>;
+    /// Refuses to change a table that an enclosing statement is using.
+    fn check_not_in_use(&self, table: &Table) -> Result<(), SqlError>;
 
     /// Registers the tables that the statement reads, and those whose rows it locks or changes.
     async fn use_tables(&mut self, tables: &[u32], row_modes: &[TableUse]) -> Result<(), SqlError>;

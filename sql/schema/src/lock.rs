@@ -1,12 +1,16 @@
 //! Finds and locks the objects that a statement changes.
+//!
+//! A statement has one catalog throughout. If an object has changed by the time it is locked, the statement is retried
+//! with the newer catalog and keeps its locks.
 
 use std::sync::Arc;
 
-use sql_catalog::{Catalog, CatalogPart, Descriptor, EnabledRoles, Table};
+use sql_catalog::{Catalog, CatalogPart, Descriptor, EnabledRoles, LockMode, Table};
 use sql_context::SessionView;
 use sql_error::{SqlError, code};
 
 use crate::context::Ddl;
+use crate::state::DdlState;
 
 impl Ddl<'_> {
     /// Prepares the transaction to change the current database.
@@ -16,64 +20,92 @@ impl Ddl<'_> {
 
     /// Prepares the transaction to change a part of the catalog.
     pub(crate) async fn begin_ddl_of(&mut self, part: CatalogPart) -> Result<(), SqlError> {
-        self.host.begin_ddl_of(part).await
+        self.host.begin().await?;
+        let (locker, state) = self.host.locker();
+        let state = state.get_or_insert_with(|| DdlState::new(locker.pin.writer()));
+        Box::pin(state.writer.enter(locker.transaction, part)).await
     }
 
-    /// What a name stands for, for a statement that is about to change it.
-    pub async fn find_to_change<T>(
+    /// Resolves a name for a statement that is about to change the object.
+    pub(crate) async fn find_to_change<T>(
         &mut self,
         find: impl Fn(&Catalog, &SessionView) -> Result<T, SqlError>,
     ) -> Result<T, SqlError> {
         self.host.begin().await?;
-        let (catalog, view) = (self.catalog(), self.view());
-        if let Ok(found) = find(&catalog, &view) {
-            return Ok(found);
-        }
-        // Another node may have created it since this one last looked. Whoever changes the catalog sees it as it is.
-        self.begin_ddl().await?;
-        let (catalog, view) = (self.catalog(), self.view());
-        find(&catalog, &view)
+        find(&self.catalog(), &self.view())
     }
 
-    /// The table or the materialized view of that name, locked against everybody else, for its owner to change it.
+    /// Locks a table or materialized view for its owner.
     pub(crate) async fn table_to_change(&mut self, parts: &[String]) -> Result<Arc<Table>, SqlError> {
         let table = self.find_to_change(|catalog, view| sql_bind::find_table(catalog, view, parts)).await?;
         self.table_to_change_by_id(table.id).await
     }
 
-    /// The same by its ID, be it a plain view.
+    /// Locks a table or any view for its owner.
     pub(crate) async fn table_to_change_by_id(&mut self, id: u32) -> Result<Arc<Table>, SqlError> {
         self.locked_table_if(id, |roles, table| roles.require_ownership(table.securable())).await
     }
 
-    /// The same for whoever passes a test. That is made before the table is locked, which keeps others waiting, and again afterwards.
+    /// Locks a table after a privilege check, so that an unprivileged role cannot block others.
     pub(crate) async fn locked_table_if(
         &mut self,
         id: u32,
-        test: impl Fn(&EnabledRoles, &Table) -> Result<(), SqlError>,
+        check: impl Fn(&EnabledRoles, &Table) -> Result<(), SqlError>,
     ) -> Result<Arc<Table>, SqlError> {
-        self.table_by_id(id).iter().try_for_each(|table| test(&self.roles(), table))?;
-        let table = self.locked_table(id).await?;
-        test(&self.roles(), &table).map(|()| table)
+        self.table_by_id(id).iter().try_for_each(|table| check(&self.roles(), table))?;
+        self.locked_table(id).await
     }
 
-    /// The same for anybody: it changes along with something else.
+    /// Locks a table that changes along with another object, whoever owns it.
     pub(crate) async fn locked_table(&mut self, id: u32) -> Result<Arc<Table>, SqlError> {
-        let gone = |name: &str| SqlError::new(code::UNDEFINED_TABLE, format!("relation \"{name}\" does not exist"));
-        let table = self.table_by_id(id).ok_or_else(|| gone(&id.to_string()))?;
-        self.host.lock_for_ddl(&table).await?;
-        self.table_by_id(id).ok_or_else(|| gone(&table.name))
+        self.lock_tables(&[id], self.lock_mode).await?;
+        self.table_by_id(id)
+            .ok_or_else(|| SqlError::new(code::UNDEFINED_TABLE, format!("relation with OID {id} does not exist")))
     }
 
-    /// A copy of any object that nobody else can change from now on; none if it is gone.
+    /// Locks the tables among these objects in order to change them, in one round.
+    pub(crate) async fn lock_tables(&mut self, ids: &[u32], mode: LockMode) -> Result<(), SqlError> {
+        let catalog = self.catalog();
+        let own_schema = catalog.schema(self.activity.database_id, &self.host.settings().temporary_schema);
+
+        let mut wanted = Vec::new();
+        for table in ids.iter().filter_map(|id| catalog.table(*id)) {
+            self.host.check_not_in_use(table)?;
+            if own_schema.is_none_or(|own| own.id != table.schema_id) && self.locked.get(&table.id) < Some(&mode) {
+                wanted.push(table.id);
+            }
+        }
+
+        // Nobody else sees the tables that the transaction has created.
+        let (mut locker, state) = self.host.locker();
+        wanted.retain(|id| locker.pin.committed().table(*id).is_some());
+        if !wanted.is_empty() {
+            let state = state.get_or_insert_with(|| DdlState::new(locker.pin.writer()));
+            Box::pin(locker.lock_for_change(&mut state.writer, &wanted, mode)).await?;
+            self.locked.extend(wanted.iter().map(|id| (*id, mode)));
+        }
+        self.begin_ddl().await
+    }
+
+    /// Takes the table locks that writing or deleting an object needs, unless the statement has them.
+    pub(crate) async fn lock_for_write(&mut self, id: u32, new: Option<&Descriptor>) -> Result<(), SqlError> {
+        if self.host.locker().0.pin.committed().table(id).is_some() && !self.locked.contains_key(&id) {
+            self.lock_tables(&[id], self.lock_mode).await?;
+        }
+
+        let Some(new) = new else { return Ok(()) };
+        let mut referenced = self.state()?.writer.referenced_tables(new);
+        referenced.retain(|id| !self.locked.contains_key(id));
+        self.host.locker().0.use_tables(&referenced, &[]).await
+    }
+
+    /// A copy of any object, to be changed; `None` if it is gone.
     pub(crate) async fn descriptor_to_change(&mut self, id: u32) -> Result<Option<Descriptor>, SqlError> {
-        if self.table_by_id(id).is_some() {
-            self.locked_table(id).await?;
-        } else if self.catalog().database_by_id(id).is_some() {
+        if self.catalog().database_by_id(id).is_some() {
             self.begin_ddl_of(CatalogPart::Databases).await?;
             self.begin_ddl_of(CatalogPart::Database(id)).await?;
         } else {
-            self.begin_ddl().await?;
+            self.lock_tables(&[id], self.lock_mode).await?;
         }
         Ok(self.catalog().descriptor(id))
     }

@@ -96,7 +96,7 @@ async fn owners_and_objects(
     let databases = catalog.databases().map(|database| database.id);
     let all = objects_in(&catalog, ddl.activity.database_id).chain(databases).filter_map(|id| catalog.descriptor(id));
     let concerned = all
-        .filter_map(|mut object| roles_in(&mut object).iter().any(|role| ids.contains(role)).then_some(object))
+        .filter_map(|mut object| object.named_roles().iter().any(|role| ids.contains(role)).then_some(object))
         .collect();
     Ok((ids, concerned))
 }
@@ -173,35 +173,13 @@ pub(crate) fn objects_in(catalog: &Catalog, database_id: u32) -> impl Iterator<I
         .flat_map(|schema| catalog.contents_of(schema.id).chain([schema.id]))
 }
 
-/// The roles that an object references.
-pub(crate) fn roles_in(object: &mut Descriptor) -> Vec<u32> {
-    let mut roles = Vec::from_iter(object.securable().map(|object| object.owner));
-    roles.extend(
-        object
-            .acls_mut()
-            .into_iter()
-            .flat_map(|acl| acl.0.iter().flatten())
-            .flat_map(|item| [item.grantee, item.grantor]),
-    );
-    match object {
-        Descriptor::Table(table) => roles.extend(table.row_security.policies.iter().flat_map(|policy| &policy.roles)),
-        Descriptor::Database(database) => {
-            roles.extend(
-                database
-                    .default_privileges
-                    .iter()
-                    .flat_map(|entry| entry.items.iter().map(|item| item.grantee).chain([entry.role])),
-            );
-        }
-        _ => {}
-    }
-    roles.retain(|role| *role != PUBLIC);
-    roles
-}
-
 /// Refuses an object that references a dropped role.
 pub(crate) fn check_roles_exist(object: &mut Descriptor, catalog: &Catalog) -> Result<(), SqlError> {
-    roles_in(object).into_iter().find(|role| catalog.role(*role).is_none()).map_or(Ok(()), |role| Err(dropped(role)))
+    object
+        .named_roles()
+        .into_iter()
+        .find(|role| catalog.role(*role).is_none())
+        .map_or(Ok(()), |role| Err(dropped(role)))
 }
 
 fn dropped(role: u32) -> SqlError {

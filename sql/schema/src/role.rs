@@ -11,7 +11,7 @@ use sql_types::{Datum, PgType, parse_text};
 use sqlparser::ast::{Ident, Owner};
 
 use crate::context::{CommandTag, Ddl, done};
-use crate::ownership::{objects_in, role_of, roles_in};
+use crate::ownership::{objects_in, role_of};
 use crate::password::Verifier;
 use crate::schema::{database_named, database_to_change};
 use crate::setting_value::{dotted_name, parse_connection_limit, setting_value};
@@ -184,7 +184,7 @@ async fn check_role_can_go(ddl: &mut Ddl<'_>, role: &RoleDescriptor) -> Result<(
         ddl.begin_ddl_of(CatalogPart::Database(database.id)).await?;
         let catalog = ddl.catalog();
         let all = objects_in(&catalog, database.id).chain([database.id]).filter_map(|id| catalog.descriptor(id));
-        for object in all.filter_map(|mut object| roles_in(&mut object).contains(&role.id).then_some(object)) {
+        for object in all.filter_map(|mut object| object.named_roles().contains(&role.id).then_some(object)) {
             let place = if database.id == session.database_id {
                 String::new()
             } else {

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use sql_catalog::CatalogWriter;
+use sql_catalog::{CatalogManager, CatalogWriter, Committed, TableLocks, dropped};
+use sql_error::SqlError;
+use sql_execute::NodeSequences;
+use txn::{Timestamp, Transaction};
 
 /// What a transaction has changed in the catalog.
 #[derive(Clone)]
@@ -15,8 +18,8 @@ pub struct DdlState {
     pub fresh: BTreeSet<(u32, u32)>,
     /// Indexes (table, index) that nobody uses after the commit.
     pub stale: BTreeSet<(u32, u32)>,
-    /// It has changed something that has no lock, so that the other nodes may not know of a change: the commit waits until they do.
-    pub is_awaited: bool,
+    /// Reads below this timestamp may miss the rows of `fresh` indexes.
+    pub filled_at: Timestamp,
     /// The sequences that it has altered without RESTART, in order.
     pub handovers: Vec<sql_execute::CounterHandover>,
 }
@@ -29,7 +32,7 @@ impl DdlState {
             created: BTreeSet::new(),
             fresh: BTreeSet::new(),
             stale: BTreeSet::new(),
-            is_awaited: false,
+            filled_at: Timestamp::MIN,
             handovers: Vec::new(),
         }
     }
@@ -40,5 +43,34 @@ impl DdlState {
         let is_used = |table: u32, index: u32| catalog.table(table).is_some_and(|table| table.has_index_at(index));
         self.fresh.retain(|(table, index)| !is_used(*table, *index));
         self.fresh
+    }
+
+    /// Commits the transaction with these changes. If any is stored, the commit also releases `locks`.
+    ///
+    /// # Errors
+    /// As [`CatalogWriter::commit`]. The caller rolls back.
+    pub async fn commit(
+        &mut self,
+        manager: &CatalogManager,
+        sequences: &NodeSequences,
+        transaction: &Transaction,
+        locks: &mut TableLocks,
+    ) -> Result<Committed, SqlError> {
+        transaction.end_statements();
+        if !self.writer.is_empty() {
+            // All DDL waits while this commit holds the version key, so it must not wait for rows or loads then.
+            transaction.finish_bulk().await?;
+            transaction.spill().await?;
+        }
+
+        for &(table, index) in self.stale.difference(&self.fresh) {
+            let is_used = self.writer.catalog.table(table).is_some_and(|table| table.has_index_at(index));
+            assert!(!is_used, "catalog_is_consistent: index {index} of table {table} is dropped but still in use");
+            dropped::record(transaction, &manager.current(), table, index).await?;
+        }
+        for handover in &self.handovers {
+            Box::pin(handover.finish(sequences, transaction)).await?;
+        }
+        self.writer.commit(transaction, locks).await
     }
 }

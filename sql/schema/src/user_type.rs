@@ -138,10 +138,7 @@ async fn type_named(ddl: &mut Ddl<'_>, name: &ObjectName, locks_tables: bool) ->
         && catalog.type_by_id(ty.oid()).is_some_and(|ty| ddl.roles().has(ty.owner))
     {
         for table in catalog.tables().filter(|table| table.uses_type(ty.oid())) {
-            match ddl.host.lock_for_ddl(table).await {
-                Err(error) if error.code == code::UNDEFINED_TABLE => {}
-                locked => locked?,
-            }
+            ddl.locked_table(table.id).await?;
         }
     }
     ddl.begin_ddl().await?;

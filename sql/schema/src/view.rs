@@ -105,7 +105,7 @@ pub(crate) async fn refresh_concurrently(ddl: &mut Ddl<'_>, name: &ObjectName) -
     let parts = name_parts(name)?;
     let table = ddl.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await?;
     ddl.roles().require_ownership(table.securable())?;
-    ddl.host.lock_table(&table, LockMode::Exclusive).await?;
+    crate::lock_table::lock(ddl, &table, LockMode::Exclusive, false).await?;
     // As it is after the wait.
     let table = ddl.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await?;
     ddl.roles().require_ownership(table.securable())?;

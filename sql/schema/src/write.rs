@@ -10,7 +10,7 @@ use crate::context::Ddl;
 use crate::{collation, grant, ownership, user_type};
 
 impl Ddl<'_> {
-    /// Writes an object. A table's version rises, and its lock goes.
+    /// Writes an object. A table's version rises.
     pub(crate) async fn put_descriptor(&mut self, mut descriptor: Descriptor) -> Result<(), SqlError> {
         let warning = collation::remove_gated(&mut descriptor, &self.context().catalog, &*self.node.cluster);
         if let Some(warning) = warning {
@@ -26,24 +26,18 @@ impl Ddl<'_> {
         ownership::check_roles_exist(&mut descriptor, &context.catalog)?;
         drop(context);
 
+        self.lock_for_write(descriptor.id(), Some(&descriptor)).await?;
         let transaction = self.host.transaction();
         let state = self.state()?;
-        state.is_awaited |= match descriptor {
-            Descriptor::Table(_) => false,
-            Descriptor::Role(_) | Descriptor::Routine(_) | Descriptor::Extension(_) => true,
-            // Whoever does not find a new one looks for a newer catalog.
-            _ => !is_new,
-        };
         if let Descriptor::Table(table) = &mut descriptor {
             table.version += 1;
-            table.lock = None;
             table.prune_comments();
         }
-        state.writer.put(&transaction, descriptor).await
+        Box::pin(state.writer.put(&transaction, descriptor)).await
     }
 
     /// Writes a table, and returns it as the transaction now sees it.
-    pub async fn put_table(&mut self, mut descriptor: TableDescriptor) -> Result<Arc<Table>, SqlError> {
+    pub(crate) async fn put_table(&mut self, mut descriptor: TableDescriptor) -> Result<Arc<Table>, SqlError> {
         // The previous release accepts and ignores these hints, so they must not fail a statement during an upgrade. A table
         // that has some already got them through a node whose gate opened earlier.
         if let Err(gated) = self.node.cluster.require(Feature::STORED_TUNING_HINTS)
@@ -61,11 +55,8 @@ impl Ddl<'_> {
 
     pub(crate) async fn delete_descriptor(&mut self, id: u32) -> Result<(), SqlError> {
         let transaction = self.host.transaction();
-        let state = self.state()?;
-        let catalog = &state.writer.catalog;
-        state.is_awaited |=
-            catalog.role(id).is_some() || catalog.routine(id).is_some() || catalog.extensions().any(|one| one.id == id);
-        state.writer.delete(&transaction, id).await
+        self.lock_for_write(id, None).await?;
+        Box::pin(self.state()?.writer.delete(&transaction, id)).await
     }
 
     /// Writes a locked table with a new, empty place for each index. The old ones are cleared after the commit.
@@ -77,7 +68,7 @@ impl Ddl<'_> {
     }
 
     /// Gives every index of the table a new, empty key span.
-    pub async fn give_new_places(&self, table: &mut TableDescriptor) -> Result<(), SqlError> {
+    pub(crate) async fn give_new_places(&self, table: &mut TableDescriptor) -> Result<(), SqlError> {
         for index in std::iter::once(&mut table.primary).chain(&mut table.indexes) {
             index.index_id = self.node.manager.allocate_id().await?;
         }
@@ -124,7 +115,7 @@ impl Ddl<'_> {
     }
 
     /// Marks an index as one that nobody uses after the commit.
-    pub fn mark_stale(&mut self, table_id: u32, index_id: u32) {
+    pub(crate) fn mark_stale(&mut self, table_id: u32, index_id: u32) {
         if let Some(state) = self.host.state() {
             state.stale.insert((table_id, index_id));
         }

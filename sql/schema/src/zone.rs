@@ -34,12 +34,16 @@ pub async fn configure_zone(
     change: &ZoneChange,
 ) -> Result<CommandTag, SqlError> {
     match zone_owner(ddl, target)? {
-        Owner::Range(_) => ddl.begin_ddl_of(CatalogPart::Databases).await?,
+        Owner::Range(named) => {
+            ddl.begin_ddl_of(CatalogPart::Databases).await?;
+            named.lock(&ddl.host.transaction()).await?;
+        }
         Owner::Database(database) => {
             ddl.roles().require_ownership(database.securable())?;
             ddl.begin_ddl_of(CatalogPart::Database(database.id)).await?;
         }
         Owner::Table(table) | Owner::Index(table, _) | Owner::Partition(table, ..) => {
+            ddl.lock_mode = sql_catalog::LockMode::ShareUpdateExclusive;
             drop(ddl.table_to_change_by_id(table.id).await?)
         }
     }

@@ -11,7 +11,6 @@ mod detached;
 mod execute;
 mod fragments;
 mod limits;
-mod lock_table;
 mod log_in;
 mod modes;
 mod nested;
@@ -26,9 +25,7 @@ mod schema_host;
 mod settings;
 mod signals;
 mod statement_log;
-mod table_locks;
 mod table_use;
-mod table_wait;
 mod temporary;
 mod transaction;
 mod turns;
@@ -274,8 +271,7 @@ impl Session {
                 self.handle().await?;
             }
         }
-        self.follow_access();
-        let planned = match self.plan(statement, param_types).await {
+        let planned = match self.plan_to_describe(statement, param_types).await {
             Ok(planned) => planned,
             Err(error) => return Err(self.in_words(error).await),
         };
@@ -380,15 +376,13 @@ impl Session {
     }
 
     /// Looks for a newer catalog, for whoever does not find a type or a label in [`Session::view`]: another node may have made it a
-    /// moment ago. A transaction that has run a statement keeps the catalog that it has.
+    /// moment ago.
     ///
     /// # Errors
     /// What reading the catalog meets; 57014.
     pub async fn catch_up(&mut self, options: &ExecuteOptions) -> Result<(), SqlError> {
-        if self.open.handle.is_some() {
-            return Ok(());
-        }
-        self.deadline(options).hold(&options.cancel, Box::pin(self.shared.manager.refresh())).await
+        self.deadline(options).hold(&options.cancel, Box::pin(self.shared.manager.refresh())).await?;
+        self.adopt_catalog()
     }
 
     /// Keeps a prepared statement by name; the wire's and SQL's PREPARE share one namespace.

@@ -5,10 +5,9 @@ mod job_cluster;
 mod statistics;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use sql_catalog::{CatalogManager, CatalogSettings, TableLock};
+use sql_catalog::{CatalogManager, CatalogSettings};
 use sql_context::activity::{Activity, Sessions};
 use sql_context::names::TEMPORARY_SCHEMA_PREFIX;
 use sql_context::{RowIds, User};
@@ -51,7 +50,7 @@ pub struct SqlSettings {
     /// How often it is looked whether the time of a dropped table or index is over, for temporary tables whose session is gone, and for
     /// statistics that are new or due.
     pub dropped_poll_ms: u64,
-    /// How long a statement waits for a table that is being altered, and ALTER for the statements that use it.
+    /// How long a statement waits for the range that holds the catalog.
     pub ddl_wait_ms: u64,
     /// Bytes that statements and sessions may hold together, beyond what each may anyway.
     pub query_memory_bytes: usize,
@@ -106,7 +105,6 @@ pub struct Shared {
     pub(crate) sweep_interval: Duration,
     /// Where the secrets for cancelling come from.
     secrets: clock::Random,
-    next_lock: AtomicU64,
 }
 
 impl Shared {
@@ -152,7 +150,6 @@ impl Shared {
             sweep_interval: Duration::from_millis(settings.dropped_poll_ms),
             sessions,
             connection_slots: ConnectionSlots::new(settings.connections),
-            next_lock: AtomicU64::new(1),
         });
         garbage::start(&shared);
         statistics::start(&shared);
@@ -213,11 +210,5 @@ impl Shared {
             (own, life) if own == node => incarnation != life || !self.sessions.is_open(session),
             _ => self.cluster.nodes().iter().any(|other| other.node_id == node && other.membership == "decommissioned"),
         }
-    }
-
-    /// What a lock on a table is going to be known by: no other lock has the same.
-    pub(crate) fn new_lock(&self) -> TableLock {
-        let (node, incarnation) = self.manager.holder();
-        TableLock { node, incarnation, number: self.next_lock.fetch_add(1, Ordering::Relaxed) }
     }
 }

@@ -213,17 +213,15 @@ fn a_definition_waits_for_as_long_as_the_session_says() {
         run(&mut b, "SET lock_timeout = '50ms'").await.expect("set");
         let error = run(&mut b, "ALTER TABLE t ADD COLUMN m int").await.expect_err("somebody uses the table");
         assert_eq!((error.code, &error.message[..]), ("55P03", "canceling statement due to lock timeout"));
-        // Longer than without a limit.
-        run(&mut b, "SET lock_timeout = '1min'").await.expect("set");
+        run(&mut b, "RESET lock_timeout").await.expect("set");
         let (altered, ()) = tokio::join!(run(&mut b, "ALTER TABLE t ADD COLUMN m int"), async {
             tokio::time::sleep(Duration::from_millis(1_500)).await;
             run(&mut a, "COMMIT").await.expect("committed");
         });
-        altered.expect("it waits for longer than it would by itself");
-        // Behind a definition, and behind the guard of the database.
+        altered.expect("it waits without a limit");
         run(&mut a, "BEGIN; ALTER TABLE t ADD COLUMN o int").await.expect("altered");
         run(&mut b, "SET lock_timeout = '50ms'").await.expect("set");
-        for text in ["SELECT * FROM t", "DROP TABLE t", "CREATE TABLE other (id int)"] {
+        for text in ["SELECT * FROM t", "DROP TABLE t", "CREATE VIEW other AS SELECT * FROM t"] {
             let error = run(&mut b, text).await.expect_err("somebody alters the table");
             assert_eq!(
                 (error.code, &error.message[..]),
@@ -232,7 +230,7 @@ fn a_definition_waits_for_as_long_as_the_session_says() {
             );
         }
         run(&mut c, "SET statement_timeout = '50ms'").await.expect("set");
-        for text in ["SELECT * FROM t", "DROP TABLE t", "CREATE TABLE other (id int)"] {
+        for text in ["SELECT * FROM t", "DROP TABLE t", "CREATE VIEW other AS SELECT * FROM t"] {
             let error = run(&mut c, text).await.expect_err("somebody alters the table");
             assert_eq!(error.code, "57014", "{text}");
         }

@@ -14,6 +14,7 @@ mod interrupts;
 mod large;
 mod locks;
 mod memory;
+mod object_locks;
 mod routine_snapshots;
 mod scans;
 mod scripts;

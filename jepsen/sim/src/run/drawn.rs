@@ -197,7 +197,7 @@ fn close_timestamps(options: &RunOptions, settings: &mut SimSettings) {
     let random = Random::from_seed(options.seed).fork("closed timestamps");
     let one_of = |choices: &[u64]| choices[usize::try_from(random.range(0, choices.len() as u64)).unwrap_or(0)];
     // Indexes that are being built are not for anybody to read.
-    if !matches!(options.workload.as_str(), "ddl" | online_ddl::NAME) && random.chance(0.4) {
+    if !matches!(options.workload.as_str(), "ddl" | "catalog" | online_ddl::NAME) && random.chance(0.4) {
         let lag_ms = one_of(&[20, 20, 200, 3_000]);
         settings.follower_reads = true;
         settings.kv.closed_timestamp_lag_ms = lag_ms;

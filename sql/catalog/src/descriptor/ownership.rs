@@ -82,6 +82,27 @@ impl Descriptor {
         }
     }
 
+    /// The roles that own it, or that its privileges and policies name.
+    pub fn named_roles(&mut self) -> Vec<u32> {
+        let mut roles = Vec::from_iter(self.securable().map(|object| object.owner));
+        let items = self.acls_mut().into_iter().flat_map(|acl| acl.0.iter().flatten());
+        roles.extend(items.flat_map(|item| [item.grantee, item.grantor]));
+
+        match self {
+            Descriptor::Table(table) => {
+                roles.extend(table.row_security.policies.iter().flat_map(|policy| &policy.roles))
+            }
+            Descriptor::Database(database) => {
+                for entry in &database.default_privileges {
+                    roles.extend(entry.items.iter().map(|item| item.grantee).chain([entry.role]));
+                }
+            }
+            _ => {}
+        }
+        roles.retain(|role| *role != super::PUBLIC);
+        roles
+    }
+
     /// Gives it to a role, with all that its former owner had on it and has granted.
     pub fn set_owner(&mut self, new: u32) {
         let owner = match self {

@@ -7,6 +7,7 @@ const WANTS: bool = false;
 /// Of sessions on tables, the oldest first.
 fn on_tables(locks: &[(u8, bool, u8, LockMode)]) -> Vec<LockReport> {
     let report = |(&(pid, is_granted, table, mode), age_micros): (&(u8, bool, u8, LockMode), i64)| LockReport {
+        is_job: false,
         key: vec![table],
         table: Some((table.into(), mode)),
         transaction: [pid; 16],
@@ -46,4 +47,18 @@ fn a_holder_passes_the_one_who_waits_for_him() {
     ]);
     assert_eq!([1, 2, 3, 4].map(|pid| blocking_pids(&locks, pid)), [vec![2], vec![], vec![1, 2], vec![3]]);
     assert!(cycles(&locks).is_empty());
+}
+
+#[test]
+fn a_job_is_never_the_victim() {
+    let mut locks = on_tables(&[
+        (1, HOLDS, 1, Share),
+        (2, HOLDS, 2, Share),
+        (1, WANTS, 2, RowExclusive),
+        (2, WANTS, 1, RowExclusive),
+    ]);
+    assert!(deadlock_of(&locks, 1).is_none());
+
+    locks.iter_mut().for_each(|lock| lock.is_job = lock.backend_pid == Some(2));
+    assert!(deadlock_of(&locks, 1).is_some());
 }

@@ -22,12 +22,18 @@ struct Request {
     wanted: TableUse,
     since_micros: i64,
     is_granted: bool,
-    /// Its transaction had not used the table. A use that it notes while it waits is in nobody's way for long.
-    is_first: bool,
+    is_job: bool,
+}
+
+/// The session or job that asks for a lock.
+#[derive(Clone, Copy)]
+pub(crate) struct Requester<'a> {
+    pub activity: &'a Arc<Activity>,
+    pub is_job: bool,
 }
 
 /// Has a session reported as waiting for a table, and then as holding it; until dropped.
-pub struct LockRequest {
+pub(crate) struct LockRequest {
     manager: Arc<CatalogManager>,
     id: u64,
 }
@@ -46,12 +52,12 @@ impl Drop for LockRequest {
 }
 
 impl CatalogManager {
-    /// A session begins to wait for a table, which its transaction `has_used` before, or not.
-    pub fn report_wait(self: &Arc<Self>, by: &Arc<Activity>, wanted: TableUse, has_used: bool) -> LockRequest {
-        let (by, since_micros) = (by.clone(), self.now_micros());
+    /// Reports the start of a wait for a table.
+    pub(crate) fn report_wait(self: &Arc<Self>, requester: Requester<'_>, wanted: TableUse) -> LockRequest {
+        let (by, since_micros) = (requester.activity.clone(), self.now_micros());
         let Requests { next, open } = &mut *self.requests.lock();
         *next += 1;
-        open.insert(*next, Request { by, wanted, since_micros, is_granted: false, is_first: !has_used });
+        open.insert(*next, Request { by, wanted, since_micros, is_granted: false, is_job: requester.is_job });
         LockRequest { manager: self.clone(), id: *next }
     }
 
@@ -68,16 +74,17 @@ impl CatalogManager {
                 is_granted,
                 age_micros: since_micros.or(state.transaction_micros).map_or(0, |since| (now - since).max(0)),
                 backend_pid: Some(by.backend_pid),
+                is_job: false,
             }
         };
         let (mut locks, mut covered, requests) = (Vec::new(), BTreeSet::new(), self.requests.lock());
-        for Request { by, wanted, since_micros, is_granted, is_first } in requests.open.values() {
-            locks.push(report(by, *wanted, *is_granted, Some(*since_micros)));
-            covered.extend((*is_granted || *is_first).then_some((by.id, wanted.0)));
+        for Request { by, wanted, since_micros, is_granted, is_job } in requests.open.values() {
+            locks.push(LockReport { is_job: *is_job, ..report(by, *wanted, *is_granted, Some(*since_micros)) });
+            covered.extend(is_granted.then_some((by.id, wanted.0)));
         }
         for used in self.pins.lock().open.values() {
             // A table's stronger modes are noted after its weakest.
-            for &(table, mode) in used.tables.iter().rev() {
+            for &((table, mode), _) in used.tables.iter().rev() {
                 if covered.insert((used.by.id, table)) || mode != LockMode::AccessShare {
                     locks.push(report(&used.by, (table, mode), true, None));
                 }

@@ -49,7 +49,6 @@ impl CatalogManager {
         })
         .await?;
 
-        self.announce(true);
         self.refresh().await?;
         self.wait_until_known().await
     }

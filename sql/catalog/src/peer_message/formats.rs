@@ -12,11 +12,17 @@ const TXN: [u8; 16] = [7; 16];
 fn peer_messages() {
     let mut golden = golden::open!("peer_messages");
 
+    let update = CatalogUpdate { committed_at: (5, 1), objects: vec![(16_385, None)], locks: Vec::new() };
+    let update = Some(golden.json("CatalogUpdate", update));
+    let wanted = vec![(16_386, LockMode::Share)];
+    let sync = golden.json("SyncRequest", SyncRequest { version: 9, update, wanted, wait_ms: 250 });
+    let synced = golden.json("Synced", Synced { incarnation: 2, is_blocked: true });
+
     golden.json_variants(variants!(Signal: Probe, Cancel, CancelWith(-7), Terminate));
     golden.json_variants(variants! { Question:
         Sessions, HasOpenBlock(5), WhoRuns(TXN), Signal(77, Signal::Cancel), Nudge, Refresh { is_awaited: true },
         Locks { only_contended: true }, Processes([TXN].into()),
-        SequenceBlock { counter: 16_386, revoke: true }, TimeZoneRules,
+        SequenceBlock { counter: 16_386, revoke: true }, TimeZoneRules, SyncCatalog(sync),
     });
 
     let session = SessionReport {
@@ -43,13 +49,15 @@ fn peer_messages() {
         is_granted: true,
         age_micros: 300,
         backend_pid: Some(77),
+        is_job: false,
     };
+    golden.json("LockReport, of a job", LockReport { is_job: true, ..lock(Some((16_385, LockMode::Share))) });
     let tables = vec![golden.json("LockReport", lock(Some((16_385, LockMode::Share))))];
     let locks = golden.json("NodeLocks", NodeLocks { locks: vec![lock(None)], is_cut: true, tables });
 
     golden.json_variants(variants! { Answer:
         Sessions(vec![session]), Told(true), Locks(locks), Processes(vec![(TXN, 77)]),
-        SequenceBlock(Some((3, 32))),
+        SequenceBlock(Some((3, 32))), Synced(Some(synced)),
         TimeZoneRules { version: "2026f".into(), source: "built-in".into() },
     });
 }

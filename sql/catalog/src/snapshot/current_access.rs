@@ -1,44 +1,14 @@
 //! Applies the current roles and privileges to an older catalog.
 //!
-//! A transaction keeps the definitions that it began with, or those of its `AS OF SYSTEM TIME`. Access is always decided
-//! by the newest catalog.
-
-use std::borrow::Cow;
+//! `AS OF SYSTEM TIME` uses the definitions of its time. Access is always decided by the newest catalog.
 
 use super::{Catalog, EnabledRoles};
-use crate::{Acl, AclItem, Descriptor, ObjectKind, Privileges, RoutineDescriptor, TableDescriptor};
+use crate::{Acl, AclItem, Descriptor, ObjectKind, Privileges, TableDescriptor};
 
 /// Grants nothing. The default list of a routine or a type would grant to PUBLIC.
 const NO_PRIVILEGES: Acl = Acl(Some(Vec::new()));
 
 impl Catalog {
-    /// This catalog with the roles, owners and privileges of `current`; `None` if they are the same. Objects for which
-    /// `is_own` holds are being changed by the transaction, and stay as they are.
-    pub fn with_current_access(&self, current: &Catalog, is_own: impl Fn(u32) -> bool) -> Option<Catalog> {
-        let mut catalog = Cow::Borrowed(self);
-
-        for id in self.changed_objects(current).into_iter().filter(|id| !is_own(*id)) {
-            let old = self.descriptor(id);
-            let new = match (old.clone(), current.descriptor(id)) {
-                (Some(Descriptor::Role(_)), now) | (_, now @ Some(Descriptor::Role(_))) => now,
-                (Some(Descriptor::Routine(old)), Some(now)) if self.controls_access(&old) => Some(now),
-                (Some(Descriptor::Routine(old)), None) if old.is_security_definer => {
-                    Some(Descriptor::Routine(RoutineDescriptor { acl: NO_PRIVILEGES, ..old }))
-                }
-                (Some(old), Some(now)) => Some(with_privileges_of(old, &now)),
-                (old, _) => old,
-            };
-            if new != old {
-                catalog.to_mut().replace(id, new);
-            }
-        }
-
-        match catalog {
-            Cow::Owned(changed) => Some(changed),
-            Cow::Borrowed(_) => None,
-        }
-    }
-
     /// This historical catalog as `reader` may use it now: with the current roles, privileges, policies and view
     /// options, and with the current definitions of the routines that it does not own.
     pub fn for_historical_reader(&self, current: &Catalog, reader: &EnabledRoles) -> Catalog {
@@ -72,15 +42,6 @@ impl Catalog {
             catalog.replace(id, new);
         }
         catalog
-    }
-
-    /// Whether replacing a routine can withdraw access. Others keep their old body, because the new one may use tables
-    /// that an older catalog lacks.
-    fn controls_access(&self, routine: &RoutineDescriptor) -> bool {
-        // The calls within a body are not recorded, so a policy or view that calls one routine may reach any.
-        let mut definitions = self.tables().flat_map(|table| table.definitions());
-        !routine.is_trigger()
-            && (routine.is_security_definer || definitions.any(|(_, definition)| !definition.routines.is_empty()))
     }
 
     fn replace(&mut self, id: u32, descriptor: Option<Descriptor>) {

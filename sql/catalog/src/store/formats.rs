@@ -1,8 +1,9 @@
 //! Golden bytes of the catalog's keys, leases and table locks. Descriptors are pinned in `tests/formats`.
 
 use super::*;
+use crate::keys::Namespace;
 use crate::lease::{Lease, OlderPin};
-use crate::{AdvisoryKey, LockMode, NamedZone};
+use crate::{AdvisoryKey, CatalogPart, ExplicitLock, LockMode, NamedZone, TableLock};
 
 const ID: u32 = 0x0102_0304;
 
@@ -33,6 +34,13 @@ fn catalog_keys() {
     }
     for (label, key) in [("dropped index", keys::dropped_key(ID, 2)), ("staged index", keys::staged_key(ID, 2))] {
         assert_eq!(keys::decode_index(&golden.bytes(label, key)), Some((ID, 2)));
+    }
+
+    golden.bytes("object lock", keys::object_lock_key(ID));
+    for (label, namespace) in
+        golden::variants!(Namespace: Database, Extension, Routine, Relation, Schema, Role, Statistics)
+    {
+        golden.bytes(label, keys::name_lock_key(namespace, ID, "t"));
     }
 
     let advisory = AdvisoryKey { database: 5, class: 6, object: 7, parts: 2 };

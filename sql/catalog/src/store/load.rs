@@ -37,7 +37,6 @@ pub(crate) async fn load(transaction: &Transaction, known: &Catalog) -> Result<O
 
     catalog.version = version;
     catalog.sequence_epoch = head.get(&keys::sequence_epoch_key()).map_or(Ok(0), |epoch| decode_counter(epoch))?;
-    catalog.uncommitted_sequences.clone_from(&known.uncommitted_sequences);
     catalog.explicit_locks = head.get(&keys::explicit_locks_key()).map_or(Ok(Vec::new()), |locks| decode(locks))?;
     Ok(Some(catalog))
 }

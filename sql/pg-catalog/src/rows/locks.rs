@@ -50,7 +50,7 @@ pub fn pg_locks(table: &SystemTable, context: &Context, locks: &[LockReport], no
             database.map_or(Datum::Null, oid),
             relation.map_or(Datum::Null, oid),
             advisory.map_or(Datum::Null, |key| oid(key.class)),
-            advisory.map_or(Datum::Null, |key| oid(key.object)),
+            advisory.map(|key| key.object).or(sql_catalog::locked_object(&lock.key)).map_or(Datum::Null, oid),
             advisory.map_or(Datum::Null, |key| Datum::Int2(key.parts.into())),
             text(lock.transaction_id()),
             lock.backend_pid.map_or(Datum::Null, |pid| Datum::Int4(pid as i32)),

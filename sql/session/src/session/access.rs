@@ -1,33 +1,18 @@
-//! Keeps an open transaction subject to the current roles and privileges.
+//! Keeps an open transaction's catalog current: definitions, roles and privileges.
 //!
-//! Each statement compares the node's catalog version with the one that its transaction last saw. A change of privileges
-//! is acknowledged only when every node has it or has lost its lease, so this needs no message.
+//! Each statement compares the node's catalog version with the one that its transaction last saw. A change is sent to
+//! all nodes before it is acknowledged, so this needs no message.
 
 mod guards;
 mod historical;
 
 use std::sync::Arc;
 
-use sql_catalog::Catalog;
 use sql_context::SessionBase;
+use sql_error::SqlError;
 
 use super::Session;
 pub(super) use historical::HistoricalAccess;
-
-/// The catalog whose privileges a transaction uses.
-pub(crate) struct Access {
-    /// Its version.
-    version: u64,
-    /// Present under `AS OF SYSTEM TIME`.
-    pub(super) historical: Option<Box<HistoricalAccess>>,
-}
-
-impl Access {
-    /// For a transaction that has pinned this catalog.
-    pub(super) fn new(pinned: &Catalog) -> Self {
-        Access { version: pinned.version, historical: None }
-    }
-}
 
 /// The role that receives the results, even while a SECURITY DEFINER routine runs.
 fn reader_id(session: &SessionBase) -> u32 {
@@ -35,30 +20,29 @@ fn reader_id(session: &SessionBase) -> u32 {
 }
 
 impl Session {
-    /// Applies the newest roles and privileges to the open transaction, if there is one. Called before a statement is
-    /// planned, never between planning and execution.
-    pub(super) fn follow_access(&mut self) {
-        let Some(handle) = &mut self.open.handle else { return };
-        let manager = &self.shared.manager;
-        if let Some(ddl) = &mut handle.ddl {
-            ddl.writer.follow_access(&manager.current());
-        }
-
-        let changed = if let Some(historical) = &mut handle.access.historical {
-            historical.follow(manager.current(), self.settings.base(), !self.calls.is_within())
-        } else if handle.access.version != manager.version() {
-            let current = manager.current();
-            handle.access.version = current.version;
-            handle.catalog.with_current_access(&current, |_| false)
-        } else {
-            None
+    /// Derives the open transaction's catalog from the node's newest one and its own changes. A historical transaction
+    /// adopts only roles and privileges. Called before a statement is planned, never between planning and execution.
+    ///
+    /// # Errors
+    /// As [`sql_catalog::CatalogWriter::rebase`].
+    pub(super) fn adopt_catalog(&mut self) -> Result<(), SqlError> {
+        let Some(handle) = &mut self.open.handle else { return Ok(()) };
+        let adopted = match &mut handle.access {
+            Some(historical) => {
+                let current = self.shared.manager.current();
+                historical.follow(current, self.settings.base(), !self.calls.is_within()).map(|mut catalog| {
+                    // No cached plan fits it.
+                    catalog.version = 0;
+                    Arc::new(catalog)
+                })
+            }
+            None => handle.pin.adopt(&handle.transaction),
         };
 
-        if let Some(mut catalog) = changed {
-            // No cached plan fits it.
-            catalog.version = 0;
-            handle.catalog = Arc::new(catalog);
-            handle.view = Arc::new(self.settings.view(handle.view.types.transaction_micros, &handle.catalog));
+        if let Some(catalog) = adopted {
+            handle.view = Arc::new(self.settings.view(handle.view.types.transaction_micros, &catalog));
+            handle.catalog = catalog;
         }
+        handle.ddl.as_mut().map_or(Ok(()), |ddl| ddl.writer.rebase(handle.pin.committed()))
     }
 }

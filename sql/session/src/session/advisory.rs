@@ -1,7 +1,5 @@
 //! What a session does for its advisory locks around statements and transactions. For the locks, see [`sql_execute::AdvisoryLocks`].
 
-use std::sync::Arc;
-
 use sql_error::SqlError;
 use sql_execute::AdvisoryMark;
 
@@ -24,22 +22,10 @@ impl Session {
         if !self.open.explicit || self.advisory_locks.mark() == before {
             return Ok(());
         }
-        self.move_to_present().await
-    }
 
-    /// Gives a transaction that has used no table yet a new snapshot, and the newest catalog.
-    pub(super) async fn move_to_present(&mut self) -> Result<(), SqlError> {
-        let is_fresh = self.open.handle.as_ref().is_some_and(|handle| handle.ddl.is_none() && handle.pin.is_unused());
-        if !is_fresh || self.open.as_of.is_some() {
-            return Ok(());
-        }
         self.shared.manager.refresh().await?;
-        let Some(handle) = self.open.handle.as_mut() else { return Ok(()) };
-        let (catalog, pin) = self.shared.manager.pin(&self.activity);
-        if handle.transaction.renew_unused_snapshot() {
-            pin.reads_from(handle.transaction.read_timestamp());
-            handle.view = Arc::new(self.settings.view(handle.view.types.transaction_micros, &catalog));
-            (handle.catalog, handle.pin) = (catalog, pin);
+        if let Some(handle) = self.open.handle.as_ref().filter(|handle| handle.pin.noted().is_empty()) {
+            handle.transaction.renew_unused_snapshot();
         }
         Ok(())
     }

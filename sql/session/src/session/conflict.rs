@@ -2,13 +2,10 @@
 
 use futures::future::join_all;
 use sql_catalog::KeyFormatter;
-use sql_error::{SqlError, code, shortened};
+use sql_error::{SqlError, code};
 use txn::{Conflict, TxnId};
 
 use super::Session;
-
-/// Characters of a statement that an error shows.
-const MAX_SHOWN: usize = 200;
 
 impl Session {
     /// The error with what stood in the way put in words, if nobody has done that yet. Every error of a session goes through here, those
@@ -84,18 +81,7 @@ impl Session {
     }
 
     /// Another transaction, by what it runs.
-    pub(super) async fn transaction_words(&self, other: TxnId) -> String {
-        let Some(session) = self.shared.resources.peers.who_runs(other).await else {
-            return "a transaction that has ended or whose node does not answer".to_owned();
-        };
-        let statement = shortened(session.statement.trim(), MAX_SHOWN);
-        let words = match self.roles().sees_sessions_of(session.user_id) {
-            true => format!("process {} with the statement \"{statement}\"", session.backend_pid),
-            false => format!("process {}", session.backend_pid),
-        };
-        match session.node_id {
-            own if own == self.shared.database.gateway() => words,
-            node => format!("{words} on node {node}"),
-        }
+    async fn transaction_words(&self, other: TxnId) -> String {
+        sql_catalog::describe_transaction(&self.shared.manager, self.settings.base(), other).await
     }
 }

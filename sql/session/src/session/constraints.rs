@@ -30,9 +30,17 @@ impl Session {
         }
         self.deferred.set_mode(&constraints, are_deferred);
         if !are_deferred {
+            self.cover_deferred_checks().await?;
             check_deferred(&running, false).await?;
         }
         done("SET CONSTRAINTS")
+    }
+
+    /// Deferred checks use the last statement's catalog, which may have newer indexes than their own statements had.
+    async fn cover_deferred_checks(&mut self) -> Result<(), SqlError> {
+        let Some(handle) = self.open.handle.as_mut().filter(|_| !self.deferred.is_empty()) else { return Ok(()) };
+        let used = Vec::from_iter(handle.pin.noted().iter().map(|(table, _)| *table));
+        handle.pin.cover_tables(&handle.transaction, &used, false).await
     }
 
     /// What is left to do before the open transaction commits, as one more statement of it.
@@ -43,6 +51,9 @@ impl Session {
             // A commit beyond the lease verifies the locks.
             running.transaction.refresh_to_now().await.map_err(|error| of_whole_transaction(error.into()))?;
         }
+
+        running.transaction.statement();
+        self.cover_deferred_checks().await.map_err(of_whole_transaction)?;
 
         let mut attempt = 0;
         loop {

@@ -1,9 +1,5 @@
 //! COPY: which table or query it is about, and where its rows go.
 
-mod staging;
-
-pub(super) use staging::may_stage;
-
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -80,7 +76,10 @@ impl Session {
         if !copy.has_grown_large() {
             return Ok(());
         }
-        let go_on = Box::pin(async { copy.go_on(self.stage(&table).await?).await });
+        let go_on = Box::pin(async {
+            let staged = sql_schema::stage(&mut self.ddl(), &table).await?;
+            copy.go_on(staged).await
+        });
         deadline.hold(cancel, contained_async(0, go_on)).await
     }
 
@@ -92,7 +91,9 @@ impl Session {
         let (table, is_staged, mut deadline) = (copy.table().clone(), copy.is_staged(), copy.deadline());
         let tag = self.serve_copy((copy.routines(), table.id), &mut deadline, cancel, copy.finish()).await?;
         if is_staged {
-            deadline.hold(cancel, contained_async(0, Box::pin(self.end_staging(&table)))).await?;
+            self.adopt_catalog()?;
+            let mut ddl = self.ddl();
+            deadline.hold(cancel, contained_async(0, Box::pin(sql_schema::end_staging(&mut ddl, &table)))).await?;
         }
         Ok(tag)
     }

@@ -18,7 +18,7 @@ use sqlparser::ast;
 
 use super::plan::{Plan, Planned};
 use super::row_limit::RowLimit;
-use super::transaction::Open;
+use super::transaction::{Handle, Open};
 use super::utility::explain;
 use super::{ExecuteOptions, Outcome, Prepared, RowsTag, Session};
 
@@ -63,7 +63,7 @@ impl Session {
             Ok(mut outcome) => {
                 if let Outcome::CopyIn(copy) = &mut outcome
                     && is_alone
-                    && super::copy::may_stage(copy.table())
+                    && sql_schema::may_stage(copy.table())
                 {
                     copy.hold_back();
                 }
@@ -249,7 +249,7 @@ impl Session {
             }
             // Only the first statement of a transaction stands for all of it.
             let first = self.open.statements == 0;
-            let settings = prepared.planned.load().calls_session.then(|| Box::new(self.settings.mark()));
+            let settings = prepared.planned.load().may_change_settings().then(|| Box::new(self.settings.mark()));
             let result = self.once(prepared, &params, options, &mut deadline).await;
             let error = match result.and_then(|outcome| self.keep_snapshot().map(|()| outcome)) {
                 Ok(outcome) => {
@@ -315,7 +315,7 @@ impl Session {
         deadline: &mut Deadline,
     ) -> Result<Outcome, SqlError> {
         if prepared.statement.is_about_session() {
-            self.follow_access();
+            self.adopt_catalog()?;
             // Whoever asks why nothing is answered is answered.
             let planned = prepared.planned.load_full();
             let run = contained_async(planned.levels, Box::pin(self.run(&planned, &prepared.statement, params)));
@@ -345,7 +345,7 @@ impl Session {
         let transaction = handle.transaction.clone();
         transaction.set_lock_timeout(lock_timeout);
         transaction.set_non_blocking(may_push && is_query);
-        let writer = handle.ddl.as_ref().map(|ddl| (ddl.writer.clone(), ddl.handovers.clone()));
+        let ddl = handle.ddl.clone().map(Box::new);
         let (mark, requests) = (transaction.statement(), handle.outbox.count());
         let limit = RowLimit::of_portal(options, self.open.explicit);
         let mut result = {
@@ -371,12 +371,8 @@ impl Session {
                     // The statement has begun its transaction anew on the way.
                     return Err(error.retrying(RetryScope::Transaction));
                 };
-                match (writer, &mut handle.ddl) {
-                    (Some(writer), Some(ddl)) => (ddl.writer, ddl.handovers) = writer,
-                    (None, ddl) => *ddl = None,
-                    _ => {}
-                }
                 handle.outbox.go_back(requests);
+                self.open.restore_ddl(ddl.map(|ddl| *ddl));
                 transaction.rewind(mark)?;
                 Err(error)
             }
@@ -386,20 +382,32 @@ impl Session {
 
     /// Begins the transaction that a statement runs in, with the plan it runs by.
     async fn begin(&mut self, prepared: &Arc<Prepared>) -> Result<Arc<Planned>, SqlError> {
-        if self.open.handle.is_none() && prepared.planned.load().resolves_names_late(&prepared.statement) {
+        if prepared.planned.load().resolves_names_late(&prepared.statement) {
             // Another node may have created a moment ago what it names, and IF EXISTS would not even fail.
             self.shared.manager.ensure_lease().await?;
             Box::pin(self.shared.manager.refresh()).await?;
         }
-        if self.open.handle.is_some() {
-            // Without a lease, the node may have missed a change of privileges.
-            self.shared.manager.ensure_lease().await?;
-            self.follow_access();
+        loop {
+            if self.open.handle.is_some() {
+                // Without a lease, the node may have missed a change.
+                self.shared.manager.ensure_lease().await?;
+                self.adopt_catalog()?;
+            }
+            self.handle().await?;
+            let planned = self.current_plan(prepared).await?;
+
+            let Handle { transaction, pin, .. } = self.open_handle();
+            let version = pin.committed().version;
+            if pin.is_ahead_of(transaction) && transaction.isolation() == txn::Isolation::ReadCommitted {
+                // Takes the statement's snapshot early, which saves a refresh.
+                transaction.statement();
+            }
+            match self.use_planned(&planned).await {
+                // A table has changed while the statement waited for it. That does not count as an attempt.
+                Err(error) if error.retry == RetryScope::Statement && self.shared.manager.version() > version => {}
+                used => return used.map(|()| planned),
+            }
         }
-        self.handle().await?;
-        let planned = self.current_plan(prepared).await?;
-        self.use_planned(&planned).await?;
-        Ok(planned)
     }
 
     /// Runs a plan: of the statement in hand, or of one within it, as EXECUTE and EXPLAIN ANALYZE have.

@@ -113,7 +113,7 @@ impl Host for Session {
         cached: Option<Arc<StatementPlan<NestedPlan>>>,
     ) -> Result<Arc<StatementPlan<NestedPlan>>, SqlError> {
         self.settings.check_restrictions(statement)?;
-        self.follow_access();
+        self.adopt_catalog()?;
         let catalog = Arc::downgrade(self.handle().await?.catalog());
         if let Some(cached) = cached.filter(|cached| cached.executable.is_valid(self, &catalog)) {
             return Ok(cached);
@@ -146,7 +146,16 @@ impl Host for Session {
     ) -> Result<StatementResult, SqlError> {
         let planned = &plan.executable.planned;
         self.handle().await?;
-        self.use_planned(planned).await?;
+        if planned.tables.is_empty() && planned.resolves_names_late(statement) {
+            self.shared.manager.refresh().await?;
+            self.adopt_catalog()?;
+        }
+
+        let transaction = &self.open_handle().transaction;
+        let has_own_snapshot = is_volatile && transaction.isolation() == txn::Isolation::ReadCommitted;
+        if !(has_own_snapshot || planned.tables.is_empty()) {
+            self.use_planned(planned).await?;
+        }
 
         let nested = NestedStatement { planned, statement, params, fetch };
         let result = if is_volatile { nested.run_volatile(self).await? } else { nested.run(self).await? };
@@ -171,7 +180,6 @@ impl Host for Session {
     async fn abort_subtransaction(&mut self, mark: &Subtransaction, cause: SqlError) -> Result<SqlError, SqlError> {
         self.settings.base().asked_settings.take();
         self.go_back(&mark.0).await;
-        self.take_in_locked_since(&mark.0).await?;
         Ok(self.in_words(cause).await)
     }
 }
@@ -205,13 +213,16 @@ impl NestedStatement<'_> {
             return self.run(session).await;
         }
 
+        // The snapshot is taken after any wait for a table.
+        session.locker().0.use_tables(&planned.tables, &planned.row_modes).await?;
+
         let mark = session.mark();
         let advisory_mark = session.advisory_locks.mark();
         let notices = session.notices.len();
         let mut attempts = 0;
         loop {
             let nested = transaction.nest_with_snapshot();
-            let error = match self.run(session).await {
+            let error = match self.run_at_snapshot(session).await {
                 Err(error) if error.retry == RetryScope::Statement && nested.can_rewind() => error,
                 result => return result,
             };
@@ -224,6 +235,18 @@ impl NestedStatement<'_> {
             session.notices.truncate(notices);
             Box::pin(session.go_back(&mark)).await;
         }
+    }
+
+    async fn run_at_snapshot(&self, session: &mut Session) -> Result<StatementResult, SqlError> {
+        session.use_tables(&self.planned.tables, &self.planned.row_modes).await?;
+        let result = self.run(session).await?;
+
+        let handle = session.open_handle();
+        if let Some(ddl) = handle.ddl.as_mut().filter(|_| matches!(self.planned.plan, Plan::Utility)) {
+            handle.transaction.finish_bulk().await?;
+            ddl.filled_at = ddl.filled_at.max(handle.transaction.read_timestamp());
+        }
+        Ok(result)
     }
 
     async fn run(&self, session: &mut Session) -> Result<StatementResult, SqlError> {

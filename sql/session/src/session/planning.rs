@@ -9,6 +9,7 @@
 
 use std::sync::Arc;
 
+use sql_catalog::{ExplicitLock, LockMode};
 use sql_context::interrupt;
 use sql_error::stack::contained;
 use sql_error::{RetryScope, SqlError, code};
@@ -52,41 +53,75 @@ impl Session {
                     hold,
                 )
             };
-            // A node that has not yet heard of an acknowledged change of a table still has that table as locked.
+            // Another node may have created an object a moment ago. The previous release also acknowledges a changed
+            // table while other nodes still have it as locked.
             let may_be_stale = match &result {
                 Ok(planned) => {
                     planned.tables.iter().filter_map(|id| catalog.table(*id)).any(|table| table.lock.is_some())
                 }
-                Err(error) => is_missing(error) || catalog.tables().any(|table| table.lock.is_some()),
+                Err(error) => is_missing(error) || !self.shared.manager.has_object_locks(),
             };
-            // The past has what it had: a newer catalog is not the one to plan by.
-            let is_fixed = self.open.handle.as_ref().is_some_and(|handle| handle.ddl.is_some())
-                || self.open.as_of.as_ref().is_some_and(|as_of| !as_of.is_bounded());
-            if !may_be_stale || refreshed || is_fixed {
-                let mut planned = result?;
-                if self.open.handle.as_ref().is_some_and(|handle| handle.ddl.is_some()) {
-                    // What it was bound to may be rolled back, and must not pass for the version that it was made from.
-                    planned.catalog_version = 0;
+            if may_be_stale && !std::mem::replace(&mut refreshed, true) {
+                Box::pin(self.refresh_catalog()).await?;
+                if !Arc::ptr_eq(&catalog, &self.catalog()) {
+                    continue;
                 }
-                return Ok(Arc::new(planned));
             }
-            // Another node may have created or altered it a moment ago.
-            refreshed = true;
-            self.shared.manager.refresh().await?;
-            if self.shared.manager.version() == catalog.version {
-                return result.map(Arc::new);
+
+            let mut planned = result?;
+            if self.open.handle.as_ref().is_some_and(|handle| handle.ddl.is_some()) {
+                // Its catalog may be rolled back, and must not pass for the version that it was derived from.
+                planned.catalog_version = 0;
             }
-            if self.open.handle.is_some() {
-                if self.open.statements > 0 {
-                    return result.map(Arc::new);
+            return Ok(Arc::new(planned));
+        }
+    }
+
+    /// Reads the newest catalog and adopts it, unless the transaction reads at a fixed time.
+    async fn refresh_catalog(&mut self) -> Result<(), SqlError> {
+        if self.open.as_of.as_ref().is_some_and(|as_of| !as_of.is_bounded()) {
+            return Ok(());
+        }
+        self.shared.manager.refresh().await?;
+
+        // Bounded staleness chooses its snapshot by its catalog, so it starts over.
+        let may_restart = self.open.as_of.is_some() && self.open.statements == 0 && !self.calls.is_within();
+        let version = self.shared.manager.version();
+        if let Some(handle) = self.open.handle.take_if(|handle| may_restart && handle.pin.committed().version < version)
+        {
+            self.discard(Some(handle)).await;
+            self.handle().await?;
+        }
+        self.adopt_catalog()
+    }
+
+    /// Plans a statement whose result columns the client will be told. Waits for DDL that may change them.
+    pub(super) async fn plan_to_describe(
+        &mut self,
+        statement: &Statement,
+        given: &[Option<PgType>],
+    ) -> Result<Arc<Planned>, SqlError> {
+        loop {
+            if !statement.ends_transaction() {
+                self.adopt_catalog()?;
+            }
+            let planned = self.plan(statement, given).await?;
+
+            let version = self.catalog().version;
+            let blocks =
+                |lock: &ExplicitLock| lock.mode == LockMode::AccessExclusive && planned.tables.contains(&lock.table);
+            if planned.columns.is_none()
+                || self.open.as_of.is_some()
+                || !self.shared.manager.current().explicit_locks.iter().any(blocks)
+            {
+                return Ok(planned);
+            }
+
+            if Box::pin(self.handle()).await?.catalog().version == version {
+                match Box::pin(self.locker().0.use_tables(&planned.tables, &planned.row_modes)).await {
+                    Err(error) if error.retry == RetryScope::Statement => {}
+                    used => return used.map(|()| planned),
                 }
-                if self.calls.is_within() {
-                    // The outermost statement begins anew, with the newer catalog.
-                    return result.map(Arc::new).map_err(|error| error.retrying(RetryScope::Transaction));
-                }
-                let handle = self.open.handle.take();
-                self.discard(handle).await;
-                Box::pin(self.handle()).await?;
             }
         }
     }

@@ -1,6 +1,7 @@
 //! A statement bound to the catalog: its parameters, its result, its plan.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::ArcSwap;
 use sql_context::{Column, SessionView};
@@ -27,6 +28,8 @@ pub struct Prepared {
     pub(crate) given: Vec<Option<PgType>>,
     /// The newest plan.
     pub(crate) planned: ArcSwap<Planned>,
+    /// Whether the client may rely on `columns`.
+    is_described: AtomicBool,
 }
 
 impl Prepared {
@@ -37,7 +40,13 @@ impl Prepared {
             statement,
             given: planned.params.iter().copied().map(Some).collect(),
             planned: ArcSwap::new(planned),
+            is_described: AtomicBool::new(true),
         }
+    }
+
+    /// Lets a new plan have other columns. For the simple protocol, which describes the rows of the result.
+    pub fn allow_other_columns(&self) {
+        self.is_described.store(false, Ordering::Relaxed);
     }
 
     /// The parameters by the types as they are now, if any is of a type that a user has made. They were read before the statement
@@ -68,7 +77,7 @@ impl Prepared {
             Some(columns?.iter().map(|column| (column.name.as_str(), column.ty, column.typmod)).collect())
         }
         let is_same = shape(self.columns.as_deref()) == shape(planned.columns.as_deref());
-        if is_same { Ok(()) } else { Err(SqlError::changed_result()) }
+        if is_same || !self.is_described.load(Ordering::Relaxed) { Ok(()) } else { Err(SqlError::changed_result()) }
     }
 
     /// The cursor that it names, if it is FETCH or MOVE.

@@ -46,8 +46,6 @@ pub(super) struct SessionMark {
     ddl: Option<DdlState>,
     /// How many requests were in the outbox.
     requests: usize,
-    /// How many tables were locked.
-    locked: usize,
 }
 
 impl Session {
@@ -109,10 +107,6 @@ impl Session {
             tracing::debug!(%error, "locks stay until the end of their transaction");
         }
         self.go_back(&mark).await;
-        // Else there is nothing to wait for, and its time may be over.
-        if self.open.locked.len() > mark.locked {
-            deadline.hold(&options.cancel, Box::pin(self.take_in_locked_since(&mark))).await?;
-        }
         self.open.failed = false;
         super::done("ROLLBACK")
     }
@@ -128,30 +122,18 @@ impl Session {
             advisory_locks: self.advisory_locks.mark(),
             ddl,
             requests,
-            locked: self.open.locked.len(),
         }
     }
 
-    /// Undoes all since a mark but the writes, which are undone already. [`Session::take_in_locked_since`] has to follow.
+    /// Undoes all since a mark but the writes, which are undone already.
     pub(super) async fn go_back(&mut self, mark: &SessionMark) {
         self.advisory_locks.roll_back_to(mark.advisory_locks).await;
         let handle = self.open_handle();
         handle.outbox.go_back(mark.requests);
-        if let Some(undone) = std::mem::replace(&mut handle.ddl, mark.ddl.clone()) {
-            let is_undone = |index: &(u32, u32)| mark.ddl.as_ref().is_none_or(|kept| !kept.fresh.contains(index));
-            self.open.abandoned.extend(undone.fresh.into_iter().filter(is_undone));
-        }
+        self.open.restore_ddl(mark.ddl.clone());
         self.settings.go_back(&mark.settings, &mut self.parameter_changes);
         self.force_read_only(mark.read_only);
         self.deferred.restore(mark.constraint_modes.clone());
-    }
-
-    /// Tables locked since a mark stay so: what is known of them must say it.
-    pub(super) async fn take_in_locked_since(&mut self, mark: &SessionMark) -> Result<(), SqlError> {
-        for table in self.open.locked.tables().skip(mark.locked).collect::<Vec<_>>() {
-            self.take_in_locked(table).await?;
-        }
-        Ok(())
     }
 
     /// Whether rows may go straight into a table's ranges, where nothing takes them back and every reader finds them: no block of a

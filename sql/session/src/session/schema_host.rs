@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use sql_catalog::{Catalog, CatalogPart, LockMode, RoutineDescriptor, Table, TableUse};
+use sql_catalog::{Catalog, FrozenCatalog, Locker, RoutineDescriptor, Table, TableUse};
 use sql_context::{SessionBase, SessionView};
 use sql_error::SqlError;
 use sql_execute::Running;
@@ -26,6 +26,7 @@ pub(super) struct SchemaHost<'a> {
     scopes: Vec<EnteredScope>,
     /// The query of CREATE TABLE AS.
     source: Option<Arc<Planned>>,
+    _frozen: Option<FrozenCatalog>,
 }
 
 /// The state needed to leave a [`Scope`].
@@ -36,7 +37,8 @@ enum EnteredScope {
 
 impl<'a> SchemaHost<'a> {
     pub fn new(session: &'a mut Session) -> Self {
-        SchemaHost { session, scopes: Vec::new(), source: None }
+        let frozen = session.open.handle.as_mut().map(|handle| handle.pin.freeze());
+        SchemaHost { session, scopes: Vec::new(), source: None, _frozen: frozen }
     }
 }
 
@@ -58,16 +60,15 @@ impl Host for SchemaHost<'_> {
         self.session.open.handle.as_mut()?.ddl.as_mut()
     }
 
-    async fn begin_ddl_of(&mut self, part: CatalogPart) -> Result<(), SqlError> {
-        self.session.begin_ddl_of(part).await
+    fn locker(&mut self) -> (Locker<'_>, &mut Option<DdlState>) {
+        let (locker, state) = self.session.locker();
+        // A routine may have changed the setting since the statement began.
+        locker.transaction.set_lock_timeout(locker.lock_timeout);
+        (locker, state)
     }
 
-    async fn lock_for_ddl(&mut self, table: &Table) -> Result<(), SqlError> {
-        self.session.lock_for_ddl(table).await
-    }
-
-    async fn lock_table(&mut self, table: &Table, mode: LockMode) -> Result<(), SqlError> {
-        self.session.lock_strongly(table, mode, false).await
+    fn check_not_in_use(&self, table: &Table) -> Result<(), SqlError> {
+        self.session.calls.refuse_if_in_use(table)
     }
 
     async fn use_tables(&mut self, tables: &[u32], row_modes: &[TableUse]) -> Result<(), SqlError> {

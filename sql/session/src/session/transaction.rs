@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::TryFutureExt;
-use sql_catalog::{Catalog, CatalogPart, CatalogWriter, Descriptor, Pin, dropped};
+use sql_catalog::{Catalog, LockMode, Pin, TableLocks};
 use sql_context::SessionView;
 use sql_context::memory::Hold;
 use sql_context::settings::Modes;
@@ -23,14 +23,13 @@ use sql_execute::Running;
 use sql_execute::outbox::Outbox;
 use sql_schema::DdlState;
 use sql_types::Datum;
-use txn::{CommitOutcome, Timestamp, Transaction, TxnOptions};
+use txn::{CommitOutcome, LeasedReads, Timestamp, Transaction, TxnOptions};
 
 use super::Session;
-use super::access::{Access, HistoricalAccess};
+use super::access::HistoricalAccess;
 use super::as_of::AsOf;
 use super::cursor::Cursors;
 use super::savepoint::Savepoint;
-use super::table_locks::TableLocks;
 use crate::contention_queue::Ticket;
 
 /// Where a session's transaction stands.
@@ -65,6 +64,15 @@ pub(crate) struct Open {
 }
 
 impl Open {
+    /// Undoes the schema changes since an earlier state.
+    pub fn restore_ddl(&mut self, earlier: Option<DdlState>) {
+        let Some(handle) = &mut self.handle else { return };
+        if let Some(undone) = std::mem::replace(&mut handle.ddl, earlier) {
+            let is_undone = |index: &(u32, u32)| handle.ddl.as_ref().is_none_or(|kept| !kept.fresh.contains(index));
+            self.abandoned.extend(undone.fresh.into_iter().filter(is_undone));
+        }
+    }
+
     /// Whether it is a block, or a statement was completed in it.
     pub fn has_several_statements(&self) -> bool {
         self.explicit || self.statements > 0
@@ -76,7 +84,8 @@ pub(crate) struct Handle {
     pub transaction: Arc<Transaction>,
     pub catalog: Arc<Catalog>,
     pub pin: Pin,
-    pub access: Access,
+    /// Present under `AS OF SYSTEM TIME`.
+    pub(super) access: Option<Box<HistoricalAccess>>,
     pub view: Arc<SessionView>,
     /// What its writes held after the last statement.
     pub buffered: Hold,
@@ -93,6 +102,16 @@ const CLEAR_PAUSE_MIN: Duration = Duration::from_secs(1);
 const CLEAR_PAUSE_MAX: Duration = Duration::from_secs(60);
 
 impl Handle {
+    /// The cached descriptors that it relies on. A schema change verifies its own tables and locks when it commits.
+    fn leased_reads(&self, locked: &TableLocks) -> LeasedReads {
+        self.pin.leased_reads(|table| {
+            self.ddl.as_ref().is_some_and(|ddl| {
+                ddl.created.contains(&table)
+                    || (ddl.writer.has_changed(table) && locked.granted_at(table, LockMode::Share).is_some())
+            })
+        })
+    }
+
     /// The catalog as the transaction sees it, its own changes included.
     pub fn catalog(&self) -> &Arc<Catalog> {
         self.ddl.as_ref().map_or(&self.catalog, |ddl| &ddl.writer.catalog)
@@ -104,7 +123,8 @@ impl Session {
     pub(crate) async fn handle(&mut self) -> Result<&mut Handle, SqlError> {
         if self.open.handle.is_none() {
             self.shared.manager.ensure_lease().await?;
-            let (mut catalog, pin) = self.shared.manager.pin(&self.activity);
+            let pin = Pin::new(&self.shared.manager, &self.activity);
+            let mut catalog = pin.committed().clone();
             let modes = self.modes();
             self.open.modes = Some(modes);
             let (as_of, known_current) = (self.open.as_of.as_ref(), pin.known_current());
@@ -129,13 +149,12 @@ impl Session {
             if transaction.is_historical() && !is_bounded && !known_current.contains(&transaction.read_timestamp()) {
                 catalog = Box::pin(self.shared.manager.catalog_of(&transaction, catalog)).await?;
             }
-            let mut access = Access::new(&catalog);
-            access.historical = transaction.is_historical().then(|| Box::new(HistoricalAccess::new(catalog.clone())));
+            let access = transaction.is_historical().then(|| Box::new(HistoricalAccess::new(catalog.clone())));
             let view = Arc::new(self.settings.view(micros, &catalog));
             let (buffered, outbox) = (self.memory.nothing(), Arc::default());
             self.open.handle = Some(Handle { transaction, catalog, pin, access, view, buffered, ddl: None, outbox });
             if self.open.as_of.is_some() {
-                self.follow_access();
+                self.adopt_catalog()?;
             }
         }
         let handle = self.open.handle.as_mut().expect("it was put there above");
@@ -152,7 +171,7 @@ impl Session {
         let Some(handle) = &mut self.open.handle else { return Ok(()) };
         if !handle.pin.covers(handle.transaction.read_timestamp()) {
             // Nobody waited for this node, so the statement may have read a table that was truncated or altered meanwhile.
-            let reads = handle.pin.leased_reads(|table| self.open.locked.contains(table));
+            let reads = handle.leased_reads(&self.open.locked);
             Box::pin(handle.transaction.verify_leased(reads)).await?;
         }
 
@@ -219,7 +238,7 @@ impl Session {
     /// The rest of [`Session::commit_open`], once all that was put off until then is done.
     pub(super) async fn commit_checked(&mut self) -> Result<Option<CommitOutcome>, SqlError> {
         let Open { handle: Some(handle), locked, abandoned, .. } = self.end_open() else { return Ok(None) };
-        handle.transaction.rely_on(handle.pin.leased_reads(|table| locked.contains(table)));
+        handle.transaction.rely_on(handle.leased_reads(&locked));
         self.advisory_locks.fence(&handle.transaction);
         if handle.ddl.is_some() || !locked.is_empty() {
             Box::pin(self.commit_and_publish(handle, locked, abandoned)).await?;
@@ -248,80 +267,33 @@ impl Session {
         mut locked: TableLocks,
         abandoned: BTreeSet<(u32, u32)>,
     ) -> Result<(), SqlError> {
-        let (result, ddl) = self.commit_ddl(&handle.transaction, handle.ddl.take(), &locked).await;
-        drop(handle);
-        self.clear(abandoned);
-        match &result {
-            Ok(()) => {
-                if ddl.is_some() {
-                    locked.forget();
-                }
-                locked.release().await;
-                Box::pin(self.publish_catalog(ddl.as_ref().is_some_and(|ddl| ddl.is_awaited))).await;
-                self.clear(ddl.map(DdlState::unused).unwrap_or_default());
-            }
-            Err(error) => {
-                // What became of an ambiguous commit is not known: what it made must stay then.
-                let known = error.code != code::STATEMENT_COMPLETION_UNKNOWN;
-                let fresh = ddl.filter(|_| known).map(|ddl| ddl.fresh).unwrap_or_default();
-                locked.release().await;
-                self.clear(fresh);
-            }
-        }
-        result
-    }
-
-    /// Has all nodes read the catalog that was just committed.
-    async fn publish_catalog(&mut self, is_awaited: bool) {
-        let manager = &self.shared.manager;
-        manager.announce(is_awaited);
-        let published = match manager.refresh().await {
-            Ok(()) if is_awaited => manager.wait_until_known().await,
-            read => read,
-        };
-        if let Err(error) = published {
-            tracing::warn!(%error, "the catalog could not be read after changing it");
-            if is_awaited {
-                let message = "the change is committed, but it is not known whether all nodes have heard of it";
-                self.warning(SqlError::new(code::WARNING, message).detail(error.message.clone()));
-            }
-        }
-    }
-
-    async fn commit_ddl(
-        &self,
-        transaction: &Transaction,
-        ddl: Option<DdlState>,
-        locked: &TableLocks,
-    ) -> (Result<(), SqlError>, Option<DdlState>) {
-        let Some(mut ddl) = ddl else {
-            return (contained_commit(pin!(transaction.commit()).err_into()).await.map(drop), None);
-        };
-        let sealed = async {
-            for id in locked.tables() {
-                let still = ddl.writer.catalog.table(id).filter(|table| table.lock.is_some()).cloned();
-                if let Some(table) = still {
-                    let mut descriptor = table.descriptor().clone();
-                    descriptor.lock = None;
-                    descriptor.version += 1;
-                    ddl.writer.put(transaction, Descriptor::Table(Box::new(descriptor))).await?;
-                }
-            }
-            for (table, index) in ddl.stale.difference(&ddl.fresh) {
-                dropped::record(transaction, &self.shared.manager.current(), *table, *index).await?;
-            }
-            for handover in &ddl.handovers {
-                Box::pin(handover.finish(&self.shared.sequences, transaction)).await?;
-            }
-            ddl.writer.seal(transaction).await?;
-            transaction.commit().await?;
-            Ok::<(), SqlError>(())
-        };
-        let result = contained_commit(pin!(sealed)).await;
+        let mut ddl = handle.ddl.take().unwrap_or_else(|| DdlState::new(handle.pin.writer()));
+        let commit = ddl.commit(&self.shared.manager, &self.shared.sequences, &handle.transaction, &mut locked);
+        let result = contained_commit(Box::pin(commit)).await;
         if result.is_err() {
-            transaction.rollback().await;
+            handle.transaction.rollback().await;
         }
-        (result, Some(ddl))
+
+        drop(handle);
+        locked.release().await;
+        self.clear(abandoned);
+
+        let committed = match result {
+            Ok(committed) => committed,
+            // The commit may have happened, so its indexes must stay.
+            Err(error) if error.code == code::STATEMENT_COMPLETION_UNKNOWN => return Err(error),
+            Err(error) => {
+                self.clear(ddl.fresh);
+                return Err(super::constraints::of_whole_transaction(error));
+            }
+        };
+        self.clear(ddl.unused());
+
+        if let Err(error) = committed.publish().await {
+            let message = "the change is committed, but it is not known whether all nodes have heard of it";
+            self.warning(SqlError::new(code::WARNING, message).detail(error.message.clone()));
+        }
+        Ok(())
     }
 
     /// Rolls back what is open. Nothing is open afterwards.
@@ -366,26 +338,6 @@ impl Session {
                 }
             }
         });
-    }
-
-    /// Makes the transaction one that changes the session's database.
-    pub(crate) async fn begin_ddl(&mut self) -> Result<(), SqlError> {
-        let handle = self.handle().await?;
-        let part = CatalogPart::Database(handle.view.database_id);
-        self.begin_ddl_of(part).await
-    }
-
-    /// Makes the transaction one that changes this part of the catalog.
-    pub(crate) async fn begin_ddl_of(&mut self, part: CatalogPart) -> Result<(), SqlError> {
-        let handle = self.handle().await?;
-        // What it reads of the catalog, and of the tables that it alters, must hold when it commits.
-        handle.transaction.set_isolation(txn::Isolation::Serializable);
-        let catalog = &handle.catalog;
-        let ddl = handle.ddl.get_or_insert_with(|| DdlState::new(CatalogWriter::new(catalog.clone())));
-        ddl.writer.enter(&handle.transaction, part).await?;
-        // Entering may have waited, or reloaded the catalog at the transaction's snapshot.
-        self.follow_access();
-        Ok(())
     }
 
     /// The open transaction proper. REQUIRES: it has begun.

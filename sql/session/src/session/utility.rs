@@ -130,7 +130,10 @@ impl Session {
                 done("RESET")
             }
             ast::Statement::Discard { object_type } => self.run_discard(object_type).await,
-            ast::Statement::Lock(lock) => Box::pin(self.lock_tables(lock)).await,
+            ast::Statement::Lock(lock) => {
+                self.require_block("LOCK TABLE")?;
+                done(Box::pin(sql_schema::lock_tables(&mut self.ddl(), lock)).await?)
+            }
             _ => self.run_ddl(statement, params).await,
         }
     }

@@ -1,0 +1,123 @@
+//! Catalog changes and table locks for background jobs, which have no session.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use sql_context::activity::Activity;
+use sql_error::{RetryScope, SqlError, code};
+use txn::{Transaction, TxnOptions};
+
+use crate::manager::{LockRequest, Requester};
+use crate::peer_message::SyncRequest;
+use crate::table_locks::Request;
+use crate::{Catalog, CatalogManager, CatalogWriter, Descriptor, LockMode, TableLocks};
+
+/// How long a step waits for an object lock while the job keeps clients out of its tables.
+const LOCKED_PATIENCE: Duration = Duration::from_millis(200);
+
+/// The locks of a running job. Dropping it releases them.
+pub struct JobLocks {
+    manager: Arc<CatalogManager>,
+    activity: Arc<Activity>,
+    locks: TableLocks,
+    _reports: Vec<LockRequest>,
+}
+
+/// A small transaction that changes descriptors. After a retryable error, drop it and begin another.
+pub struct JobStep {
+    /// The transaction, for the job's other writes.
+    pub transaction: Arc<Transaction>,
+    writer: CatalogWriter,
+}
+
+impl JobLocks {
+    /// Reports the job as the holder of the tables that carry its pending change.
+    pub fn new(manager: &Arc<CatalogManager>, activity: &Arc<Activity>, tables: &[u32]) -> Self {
+        let requester = Requester { activity, is_job: true };
+        let report = |table: &u32| manager.report_wait(requester, (*table, LockMode::ShareUpdateExclusive));
+        let reports = Vec::from_iter(tables.iter().map(report));
+        reports.iter().for_each(LockRequest::grant);
+
+        JobLocks {
+            manager: manager.clone(),
+            activity: activity.clone(),
+            locks: TableLocks::default(),
+            _reports: reports,
+        }
+    }
+
+    /// Begins a step on the newest catalog.
+    pub async fn begin(&self) -> Result<JobStep, SqlError> {
+        self.manager.refresh().await?;
+        let writer = CatalogWriter::new(&self.manager, self.manager.current());
+
+        let lock_timeout = (!self.locks.is_empty()).then_some(LOCKED_PATIENCE);
+        let transaction = self.manager.database.begin(TxnOptions { lock_timeout, ..TxnOptions::default() })?;
+        self.activity.state.lock().transaction = Some(transaction.id());
+        Ok(JobStep { transaction, writer })
+    }
+
+    /// Commits a step, and releases the locks of [`JobLocks::try_lock`]. Returns once every node has the change.
+    pub async fn commit(&mut self, mut step: JobStep) -> Result<(), SqlError> {
+        let committed = step.writer.commit(&step.transaction, &mut self.locks).await?;
+        self.unlock().await;
+        committed.publish().await
+    }
+
+    /// Waits for all transactions that began to use a table, in a mode that conflicts with `mode`, by an older catalog
+    /// than the newest. Blocks nobody.
+    pub async fn wait_for_older_users(&self, table: u32, mode: LockMode) -> Result<(), SqlError> {
+        let _report = self.manager.report_wait(Requester { activity: &self.activity, is_job: true }, (table, mode));
+        self.manager.refresh().await?;
+
+        let wanted = vec![(table, mode)];
+        let request = SyncRequest { version: self.manager.version(), wanted, ..SyncRequest::default() };
+        self.manager.wait_for_nodes(request, None, None).await
+    }
+
+    /// Locks tables in a strong mode. Gives up, and returns `false`, once their users have blocked it for `patience`.
+    pub async fn try_lock(&mut self, tables: &[u32], mode: LockMode, patience: Duration) -> Result<bool, SqlError> {
+        // Long transactions and silent nodes are waited out first, while no client is queued behind the lock.
+        for &table in tables {
+            self.wait_for_older_users(table, mode).await?;
+        }
+
+        let requester = Requester { activity: &self.activity, is_job: true };
+        let lock_timeout = Some(patience);
+        let request = Request { manager: &self.manager, requester, pin: None, tables, mode, lock_timeout };
+        match self.locks.acquire(&request).await {
+            Err(error) if error.code == code::LOCK_NOT_AVAILABLE => Ok(false),
+            acquired => acquired.map(|()| true),
+        }
+    }
+
+    /// Releases the locks of [`JobLocks::try_lock`].
+    pub async fn unlock(&mut self) {
+        std::mem::take(&mut self.locks).release().await;
+    }
+}
+
+impl JobStep {
+    /// The catalog, with the step's changes.
+    pub fn catalog(&self) -> &Arc<Catalog> {
+        &self.writer.catalog
+    }
+
+    /// Writes an object.
+    pub async fn put(&mut self, descriptor: Descriptor) -> Result<(), SqlError> {
+        self.writer.put(&self.transaction, descriptor).await.map_err(retry_waits)
+    }
+
+    /// Removes an object.
+    pub async fn delete(&mut self, id: u32) -> Result<(), SqlError> {
+        self.writer.delete(&self.transaction, id).await.map_err(retry_waits)
+    }
+}
+
+/// A job does not fail because of another transaction's locks.
+fn retry_waits(error: SqlError) -> SqlError {
+    match error.code {
+        code::LOCK_NOT_AVAILABLE | code::DEADLOCK_DETECTED => error.retrying(RetryScope::Transaction),
+        _ => error,
+    }
+}

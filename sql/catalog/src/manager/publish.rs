@@ -1,0 +1,277 @@
+//! Commits catalog versions, and waits until the other nodes use them.
+//!
+//! ```text
+//!   lock the version key ─▶ write, commit ─▶ send the update to each node that has a lease
+//!                                              ├─ it answers, once its older transactions have ended
+//!                                              └─ it does not: read the same from its lease, or wait until that expires
+//! ```
+//!
+//! An answer stays true, because a node's version only rises. It costs no consensus round, unlike a lease renewal.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use futures::future::{BoxFuture, join_all};
+use sql_error::{SqlError, code};
+use tokio::time::{Instant, sleep, timeout};
+use txn::{COMMIT_WINDOW, LockStrength, Timestamp, Transaction, TxnId, TxnOptions};
+
+use super::CatalogManager;
+use crate::lease::Lease;
+use crate::locks::LockReport;
+use crate::mutation::{self, Mutant};
+use crate::peer_message::{CatalogUpdate, SessionReport, SyncRequest, Synced};
+use crate::{Catalog, keys, store};
+
+/// Nodes read a larger update from the store.
+const SENT_OBJECTS_MAX: usize = 32;
+
+/// How long a node has to answer, beyond the time that it is asked to wait.
+const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// How long a node is asked to wait for its transactions in one request.
+const LONG_POLL: Duration = Duration::from_millis(250);
+
+/// Bounds of the pause between two reads of the lease of a node that does not answer.
+const PAUSE_MIN: Duration = Duration::from_millis(1);
+const PAUSE_MAX: Duration = Duration::from_millis(20);
+
+/// The other nodes, as the catalog needs them.
+pub trait CatalogPeers: Send + Sync {
+    /// Whether `Feature::OBJECT_LOCKS` is open, so that no node runs the previous release.
+    fn has_object_locks(&self) -> bool;
+
+    /// The other nodes that were heard from lately.
+    fn live_nodes(&self) -> Vec<u64>;
+
+    /// Tells them in the background to reload the catalog, and to renew their leases if those are awaited.
+    fn announce(self: Arc<Self>, is_awaited: bool);
+
+    /// Calls [`CatalogManager::sync`] on another node.
+    fn sync_node(&self, node: u64, request: SyncRequest, timeout: Duration) -> BoxFuture<'_, Option<Synced>>;
+
+    /// The table locks of all nodes, and the key locks that have waiters.
+    fn contended_locks(&self) -> BoxFuture<'_, Vec<LockReport>>;
+
+    /// The session that runs a transaction.
+    fn session_of(&self, transaction: TxnId) -> BoxFuture<'_, Option<SessionReport>>;
+}
+
+impl CatalogManager {
+    /// Connects it to the other nodes. Only the first call counts.
+    pub fn set_peers(&self, peers: Weak<dyn CatalogPeers>) {
+        let _ = self.peers.set(peers);
+    }
+
+    pub(crate) fn peers(&self) -> Option<Arc<dyn CatalogPeers>> {
+        self.peers.get()?.upgrade()
+    }
+
+    /// See [`CatalogPeers::has_object_locks`].
+    pub fn has_object_locks(&self) -> bool {
+        self.peers().is_some_and(|peers| peers.has_object_locks())
+    }
+
+    /// Returns the newest catalog, which stays so until the transaction ends.
+    pub(crate) async fn lock_version(&self, transaction: &Transaction) -> Result<Arc<Catalog>, SqlError> {
+        let version = store::read_counter(transaction, keys::version_key(), LockStrength::Exclusive).await?;
+        let known = self.current();
+        if version == Some(known.version) {
+            return Ok(known);
+        }
+
+        let loaded = store::load(transaction, &known).await?;
+        loaded.map(Arc::new).ok_or_else(|| SqlError::internal("the catalog has disappeared"))
+    }
+
+    /// Commits an update of `newest`, the result of [`CatalogManager::lock_version`]. Returns the news for other nodes.
+    pub(crate) async fn commit_version(
+        &self,
+        transaction: &Transaction,
+        newest: &Catalog,
+        mut update: CatalogUpdate,
+    ) -> Result<SyncRequest, SqlError> {
+        store::write_update(transaction, newest, &update).await?;
+        let committed_at = transaction.commit().await?.commit_timestamp;
+        update.committed_at = (committed_at.wall_ns, committed_at.logical);
+        self.apply(newest, &update);
+
+        let update = Some(update).filter(|update| update.objects.len() <= SENT_OBJECTS_MAX);
+        Ok(SyncRequest { version: newest.version + 1, update, ..SyncRequest::default() })
+    }
+
+    fn apply(&self, previous: &Catalog, update: &CatalogUpdate) {
+        // A transaction that begins with this catalog must get a snapshot above it.
+        let committed_at = Timestamp::new(update.committed_at.0, update.committed_at.1);
+        if !self.database.now().is_ok_and(|now| committed_at <= now) {
+            return;
+        }
+
+        let mut catalog = previous.clone();
+        catalog.version += 1;
+        catalog.explicit_locks.clone_from(&update.locks);
+        store::replace_objects(&mut catalog, update.objects.clone());
+        self.install(Arc::new(catalog), committed_at);
+    }
+
+    /// Answers a request of any node. The pin `except` does not block.
+    pub async fn sync(&self, request: &SyncRequest, except: Option<u64>) -> Option<Synced> {
+        let known = self.current();
+        if let Some(update) = request.update.as_ref().filter(|_| known.version + 1 == request.version) {
+            self.apply(&known, update);
+        }
+        if self.version() < request.version && self.reload().await.ok()? < request.version {
+            return None;
+        }
+
+        let is_blocked = || {
+            let older = self.pins.lock().older_than(request.version, except);
+            older.iter().any(|used| used.blocks(request.version, &request.wanted))
+        };
+        let unblocked = async {
+            loop {
+                let ended = pin!(self.use_ended.notified());
+                if !is_blocked() {
+                    return;
+                }
+                ended.await;
+            }
+        };
+        let is_blocked = match request.wait_ms {
+            0 => is_blocked(),
+            wait_ms => timeout(Duration::from_millis(wait_ms), unblocked).await.is_err(),
+        };
+        Some(Synced { incarnation: self.incarnation, is_blocked })
+    }
+
+    /// Sends news to the live nodes. A node that misses it finds it at its next poll.
+    pub(crate) async fn broadcast(&self, news: SyncRequest) {
+        self.sync(&news, None).await;
+        match self.peers() {
+            Some(peers) if peers.has_object_locks() => {
+                let nodes = peers.live_nodes().into_iter();
+                join_all(nodes.map(|node| peers.sync_node(node, news.clone(), ANSWER_TIMEOUT))).await;
+            }
+            Some(peers) => peers.announce(false),
+            None => {}
+        }
+    }
+
+    /// Returns once every node has this node's catalog or has lost its lease.
+    ///
+    /// # Errors
+    /// 58000 if the catalog is unavailable.
+    pub async fn wait_until_known(&self) -> Result<(), SqlError> {
+        self.deliver(SyncRequest { version: self.version(), ..SyncRequest::default() }).await
+    }
+
+    /// Returns once every node has the news or has lost its lease.
+    pub(crate) async fn deliver(&self, news: SyncRequest) -> Result<(), SqlError> {
+        let bound = Duration::from_millis(2 * self.settings.catalog_lease_ms + self.settings.ddl_wait_ms);
+        let silence = |_| SqlError::new(code::SYSTEM_ERROR, "the range that holds the catalog does not answer");
+        timeout(bound, self.wait_for_nodes(news, None, None)).await.map_err(silence)?
+    }
+
+    /// Also waits for the older transactions that block the wanted locks, except that of `own_pin`.
+    ///
+    /// `lock_timeout` starts when such a transaction is found. It does not limit the time to reach the nodes, because no
+    /// value would suit both.
+    pub(crate) async fn wait_for_nodes(
+        &self,
+        mut request: SyncRequest,
+        own_pin: Option<u64>,
+        lock_timeout: Option<Duration>,
+    ) -> Result<(), SqlError> {
+        if mutation::is(Mutant::AlterWaitsForNobody) && !request.wanted.is_empty() {
+            return self.refresh().await;
+        }
+        if let Some(peers) = self.peers().filter(|peers| !peers.has_object_locks()) {
+            peers.announce(true);
+        }
+
+        let begun = Instant::now();
+        let mut blocked_since = None;
+        let mut done = BTreeSet::new();
+        loop {
+            let (leases, now) = self.leases().await?;
+            let awaited = Vec::from_iter(leases.iter().filter(|(node, lease)| {
+                !done.contains(&(**node, lease.incarnation)) && (**node == self.node || !self.has_run_out(lease, now))
+            }));
+            let asked = Vec::from_iter(awaited.iter().map(|(node, lease)| self.ask(**node, lease, &request, own_pin)));
+            let answers = join_all(asked).await;
+            let finished = awaited.iter().zip(&answers).filter(|(_, is_blocked)| **is_blocked == Some(false));
+            done.extend(finished.map(|((node, lease), _)| (**node, lease.incarnation)));
+
+            // A commit from before a node's restart may still be on its way.
+            let has_restarted = |lease: &Lease| now <= Timestamp::new(lease.incarnation, 0).plus(COMMIT_WINDOW);
+            let is_settled = request.wanted.is_empty() || !leases.values().any(has_restarted);
+            if is_settled && answers.iter().all(|is_blocked| *is_blocked == Some(false)) {
+                return Ok(());
+            }
+
+            if answers.contains(&Some(true)) {
+                let is_first = blocked_since.is_none();
+                let waited = blocked_since.get_or_insert_with(Instant::now).elapsed();
+                let left = lock_timeout.unwrap_or(Duration::MAX).saturating_sub(waited);
+                if left.is_zero() {
+                    return Err(SqlError::lock_timeout());
+                }
+                request.wait_ms = left.min(LONG_POLL).as_millis() as u64;
+                if is_first {
+                    continue;
+                }
+            }
+            request.update = None;
+            sleep((begun.elapsed() / 4).clamp(PAUSE_MIN, PAUSE_MAX)).await;
+        }
+    }
+
+    /// Whether a node's transactions block the request; `None` unless it is known to have reached the version.
+    async fn ask(&self, node: u64, lease: &Lease, request: &SyncRequest, own_pin: Option<u64>) -> Option<bool> {
+        if node == self.node {
+            return Some(self.sync(request, own_pin).await?.is_blocked);
+        }
+
+        let by_lease = (lease.version >= request.version)
+            .then(|| lease.pins.iter().any(|used| used.blocks(request.version, &request.wanted)));
+        let Some(peers) = self.peers().filter(|peers| by_lease != Some(false) && peers.has_object_locks()) else {
+            return by_lease;
+        };
+
+        let patience = ANSWER_TIMEOUT + Duration::from_millis(request.wait_ms);
+        let answer = peers.sync_node(node, request.clone(), patience).await;
+        answer.filter(|answer| answer.incarnation == lease.incarnation).map(|answer| answer.is_blocked).or(by_lease)
+    }
+
+    /// The nodes whose leases have not certainly run out.
+    ///
+    /// # Errors
+    /// As any read.
+    pub async fn leased_nodes(&self) -> Result<Vec<u64>, SqlError> {
+        Ok(self.leaseholders().await?.into_iter().map(|(node, _)| node).collect())
+    }
+
+    /// The same, each with its incarnation.
+    pub(super) async fn leaseholders(&self) -> Result<Vec<(u64, u64)>, SqlError> {
+        let (leases, now) = self.leases().await?;
+        let valid = leases.iter().filter(|(_, lease)| !self.has_run_out(lease, now));
+        Ok(valid.map(|(node, lease)| (*node, lease.incarnation)).collect())
+    }
+
+    /// The leases by node, and when they were read.
+    async fn leases(&self) -> Result<(BTreeMap<u64, Lease>, Timestamp), SqlError> {
+        let transaction = self.database.begin(TxnOptions::default())?;
+        let mut leases = BTreeMap::new();
+        for (key, value) in store::read_span(&transaction, keys::lease_span()).await? {
+            let node = key.last_chunk().ok_or_else(|| SqlError::internal("the key of a catalog lease is corrupt"))?;
+            leases.insert(u64::from_be_bytes(*node), store::decode(&value)?);
+        }
+        Ok((leases, transaction.read_timestamp()))
+    }
+
+    fn has_run_out(&self, lease: &Lease, now: Timestamp) -> bool {
+        now.wall_ns > lease.expiration_ns + self.lease_margin_ns()
+    }
+}

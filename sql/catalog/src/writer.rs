@@ -1,0 +1,291 @@
+//! A transaction's changes to the catalog.
+//!
+//! ```text
+//!   put, delete      lock objects and names ─▶ have they changed since the statement began? ─▶ yes: retry the statement
+//!   next statement   apply the commits of others to the transaction's copy
+//!   commit           lock the version key ─▶ the same once more ─▶ write the descriptors, release the table locks
+//! ```
+//!
+//! Invariant (`catalog_is_consistent`): concurrent DDL leaves no duplicate name, dangling reference or lost update. Object
+//! locks are unreplicated and only make transactions wait. The invariant rests on the check at the commit, so it holds
+//! when they are lost.
+
+mod claims;
+mod merge;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use sql_context::SessionBase;
+use sql_error::{RetryScope, SqlError, code};
+use txn::{GetOptions, LockStrength, ReadKind, Transaction};
+
+use crate::peer_message::{CatalogUpdate, SyncRequest};
+use crate::{Catalog, CatalogManager, CatalogPart, Descriptor, TableLocks, keys, store, zones};
+use claims::{Claims, Resource};
+
+/// Changes the catalog within a transaction. Nothing is stored before the commit, so a clone serves as a savepoint.
+#[derive(Clone, Debug)]
+pub struct CatalogWriter {
+    /// The catalog as the transaction sees it, including its own changes.
+    pub catalog: Arc<Catalog>,
+    manager: Arc<CatalogManager>,
+    /// The committed catalog that the changes apply to.
+    base: Arc<Catalog>,
+    /// The descriptors to store; `None` to delete.
+    changes: imbl::OrdMap<u32, Option<Arc<Descriptor>>>,
+    /// Tables that get a new version even if they are unchanged.
+    touched: BTreeSet<u32>,
+    claims: Claims,
+    /// The guards that it holds against DDL of the previous release.
+    guards: BTreeSet<CatalogPart>,
+}
+
+/// A commit that other nodes may not know of yet.
+#[must_use = "other nodes learn of the commit late unless it is published"]
+pub struct Committed {
+    manager: Arc<CatalogManager>,
+    news: Option<SyncRequest>,
+    /// A node that misses the news would go on with outdated definitions or privileges.
+    is_awaited: bool,
+}
+
+impl CatalogWriter {
+    /// A writer without changes, on a committed catalog.
+    pub fn new(manager: &Arc<CatalogManager>, base: Arc<Catalog>) -> Self {
+        CatalogWriter {
+            catalog: base.clone(),
+            manager: manager.clone(),
+            base,
+            changes: imbl::OrdMap::new(),
+            touched: BTreeSet::new(),
+            claims: Claims::default(),
+            guards: BTreeSet::new(),
+        }
+    }
+
+    /// Whether the commit will store nothing.
+    pub fn is_empty(&self) -> bool {
+        self.changes.is_empty() && self.touched.is_empty()
+    }
+
+    /// Whether the commit will store or delete an object.
+    pub fn has_changed(&self, id: u32) -> bool {
+        self.changes.contains_key(&id) || self.touched.contains(&id)
+    }
+
+    /// Whether the transaction has locked an object to change it.
+    pub(crate) fn has_locked(&self, id: u32) -> bool {
+        self.claims.strength(&Resource::Object(id)) > LockStrength::KeyShare
+    }
+
+    /// Before cluster version 5, takes the guard by which the previous release serializes DDL on a part of the catalog.
+    ///
+    /// # Errors
+    /// As [`CatalogWriter::put`].
+    pub async fn enter(&mut self, transaction: &Transaction, part: CatalogPart) -> Result<(), SqlError> {
+        if self.guards.contains(&part) || self.manager.has_object_locks() {
+            return Ok(());
+        }
+
+        let changed_in = store::read_counter(transaction, keys::guard_key(part), LockStrength::Exclusive).await?;
+        if changed_in > Some(self.base.version) {
+            self.manager.refresh().await?;
+            return Err(concurrent_change("the catalog").retrying(RetryScope::Statement));
+        }
+        self.guards.insert(part);
+        Ok(())
+    }
+
+    /// Writes an object.
+    ///
+    /// # Errors
+    /// Those of waiting for a lock. 40001 with [`RetryScope::Statement`] if a concurrent commit conflicts with the change.
+    pub async fn put(&mut self, transaction: &Transaction, descriptor: Descriptor) -> Result<(), SqlError> {
+        self.change(transaction, descriptor.id(), Some(descriptor)).await
+    }
+
+    /// Removes an object.
+    ///
+    /// # Errors
+    /// As [`CatalogWriter::put`].
+    pub async fn delete(&mut self, transaction: &Transaction, id: u32) -> Result<(), SqlError> {
+        self.change(transaction, id, None).await
+    }
+
+    async fn change(&mut self, transaction: &Transaction, id: u32, new: Option<Descriptor>) -> Result<(), SqlError> {
+        let mut catalog = Catalog::clone(&self.catalog);
+        store::replace_objects(&mut catalog, vec![(id, new.clone())]);
+        if matches!(new, Some(Descriptor::Sequence(_))) {
+            catalog.uncommitted_sequences.insert(id);
+        }
+
+        self.acquire(transaction, Claims::of_change(&self.base, &catalog, id)).await?;
+        self.catalog = Arc::new(catalog);
+        self.changes.insert(id, new.map(Arc::new));
+        Ok(())
+    }
+
+    /// The committed tables to which writing this object would add references.
+    pub fn referenced_tables(&self, new: &Descriptor) -> Vec<u32> {
+        let referenced = claims::added_references(&self.catalog, new.clone());
+        referenced.into_iter().filter(|id| self.base.table(*id).is_some()).collect()
+    }
+
+    /// Locks objects before the statement decides how to change them.
+    ///
+    /// # Errors
+    /// As [`CatalogWriter::put`].
+    pub(crate) async fn lock_objects(&mut self, transaction: &Transaction, ids: &[u32]) -> Result<(), SqlError> {
+        let mut wanted = Claims::default();
+        ids.iter().for_each(|id| wanted.add(Resource::Object(*id), LockStrength::NoKeyUpdate));
+        self.acquire(transaction, wanted).await
+    }
+
+    /// Locks tables and gives them new versions, which outdates their plans. A new foreign key does not change the
+    /// descriptor of the table that it references, for example.
+    pub(crate) async fn touch(&mut self, transaction: &Transaction, tables: &[u32]) -> Result<(), SqlError> {
+        self.lock_objects(transaction, tables).await?;
+        self.touched.extend(tables.iter().copied());
+        Ok(())
+    }
+
+    /// Has the statement retried if one of the session's roles has changed since it began.
+    pub(crate) fn check_roles(&self, session: &SessionBase) -> Result<(), SqlError> {
+        let current = self.manager.current();
+        let roles = self.base.memberships_of(session.user().id, session.database_id);
+        match roles.iter().all(|id| self.base.role(*id) == current.role(*id)) {
+            true => Ok(()),
+            false => Err(concurrent_change("the current role").retrying(RetryScope::Statement)),
+        }
+    }
+
+    async fn acquire(&mut self, transaction: &Transaction, wanted: Claims) -> Result<(), SqlError> {
+        let wanted = wanted.without(&self.claims);
+        if wanted.is_empty() {
+            return Ok(());
+        }
+
+        for (lock, keys) in wanted.keys_by_strength() {
+            let options = GetOptions { lock, kind: ReadKind::Unverified, ..GetOptions::default() };
+            transaction.get_within(&keys, options, usize::MAX).await?;
+        }
+
+        self.manager.refresh().await?;
+        if let Some(what) = wanted.conflict(&self.base, &self.manager.current()) {
+            return Err(concurrent_change(&what).retrying(RetryScope::Statement));
+        }
+        self.claims.extend(wanted);
+        Ok(())
+    }
+
+    /// Applies the commits of other transactions up to `newest`.
+    ///
+    /// # Errors
+    /// 40001 if one conflicts with this transaction, which must have lost a lock.
+    pub fn rebase(&mut self, newest: &Arc<Catalog>) -> Result<(), SqlError> {
+        if newest.version <= self.base.version {
+            return Ok(());
+        }
+        if let Some(what) = self.claims.conflict(&self.base, newest) {
+            return Err(concurrent_change(&what));
+        }
+
+        let mut objects = Vec::new();
+        for id in self.base.changed_objects(newest) {
+            let Some(own) = self.changes.get_mut(&id) else {
+                objects.push((id, newest.descriptor(id)));
+                continue;
+            };
+            if let (Some(Descriptor::Table(table)), Some(old), Some(new)) =
+                (own.as_deref(), self.base.table(id), newest.table(id))
+                && merge::only_adds_indexes(old, table)
+            {
+                let merged = Descriptor::Table(Box::new(merge::add_indexes(old, table, new)));
+                *own = Some(Arc::new(merged.clone()));
+                objects.push((id, Some(merged)));
+            }
+        }
+
+        let catalog = Arc::make_mut(&mut self.catalog);
+        store::replace_objects(catalog, objects);
+        catalog.version = newest.version;
+        self.base = newest.clone();
+        Ok(())
+    }
+
+    /// Commits the transaction. If it changes the catalog, the commit also releases `locks`.
+    ///
+    /// # Errors
+    /// As [`Transaction::commit`] and [`CatalogWriter::rebase`].
+    pub async fn commit(&mut self, transaction: &Transaction, locks: &mut TableLocks) -> Result<Committed, SqlError> {
+        let manager = self.manager.clone();
+        if self.is_empty() {
+            transaction.commit().await?;
+            return Ok(Committed { manager, news: None, is_awaited: false });
+        }
+
+        // The version key is read all the time, so a commit at an older snapshot would only be pushed.
+        transaction.refresh_to_now().await?;
+        transaction.set_lock_timeout(None);
+        let newest = manager.lock_version(transaction).await?;
+        locks.check_held(&newest)?;
+        self.rebase(&newest)?;
+
+        let ids = BTreeSet::from_iter(self.changes.keys().chain(&self.touched).copied());
+        claims::assert_consistent(&newest, &self.catalog, &ids);
+        zones::publish(transaction, &newest, &self.catalog, &ids).await?;
+        for part in &self.guards {
+            store::write_counter(transaction, keys::guard_key(*part), newest.version + 1).await?;
+        }
+
+        let update = CatalogUpdate {
+            objects: ids.iter().map(|id| (*id, self.to_store(*id))).collect(),
+            locks: newest.explicit_locks.iter().filter(|lock| !locks.owns(lock)).cloned().collect(),
+            ..CatalogUpdate::default()
+        };
+        // A node that does not find a new relation, type or schema looks for a newer catalog by itself.
+        let is_awaited = update.objects.iter().any(|(id, new)| {
+            matches!(new, Some(Descriptor::Role(_) | Descriptor::Routine(_) | Descriptor::Extension(_)))
+                || newest.descriptor(*id).is_some()
+        });
+
+        let news = manager.commit_version(transaction, &newest, update).await?;
+        locks.forget();
+        Ok(Committed { manager, news: Some(news), is_awaited })
+    }
+
+    fn to_store(&self, id: u32) -> Option<Descriptor> {
+        let mut descriptor = match self.changes.get(&id) {
+            Some(own) => own.as_deref()?.clone(),
+            None => self.base.descriptor(id)?,
+        };
+        if let (Descriptor::Table(table), Some(old)) = (&mut descriptor, self.base.table(id)) {
+            table.version = table.version.max(old.version + 1);
+            // DDL of the previous release may be queued behind this transaction.
+            table.lock.clone_from(&old.lock);
+        }
+        Some(descriptor)
+    }
+}
+
+impl Committed {
+    /// Sends the commit to the other nodes.
+    ///
+    /// # Errors
+    /// If it is unknown whether all nodes have a change that they must not miss.
+    pub async fn publish(self) -> Result<(), SqlError> {
+        match self.news {
+            Some(news) if self.is_awaited => self.manager.deliver(news).await?,
+            Some(news) => self.manager.broadcast(news).await,
+            None => {}
+        }
+        Ok(())
+    }
+}
+
+fn concurrent_change(what: &str) -> SqlError {
+    let message = format!("could not serialize access due to a concurrent change of {what}");
+    let error = SqlError::new(code::SERIALIZATION_FAILURE, message);
+    error.hint("Roll back, and try the transaction again.").retrying(RetryScope::Transaction)
+}

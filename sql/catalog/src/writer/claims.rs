@@ -1,0 +1,220 @@
+//! Derives the object locks of a change from its descriptors, and finds the commits that conflict with them.
+//!
+//! | strength | on | others must not |
+//! |---|---|---|
+//! | `KeyShare` | a referenced object | drop it, or change what a reference relies on |
+//! | `Share` | a table that gets an index; a role that gets a member | change it, except by adding indexes |
+//! | `NoKeyUpdate` | a changed object | change it |
+//! | `Exclusive` | an object that is dropped, or changed so that references break | change or reference it |
+//! | `Exclusive` | a new name | take it |
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use txn::LockStrength;
+
+use super::merge::{is_same_definition, only_adds_indexes};
+use crate::dependency::{ObjectAddress, Part};
+use crate::mutation::{self, Mutant};
+use crate::{Catalog, Descriptor, RelationRef, RoutineType, TableDescriptor, keys};
+
+/// A thing to lock.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Resource {
+    Object(u32),
+    /// A name, by the key of its lock.
+    Name(Bytes),
+}
+
+/// A set of object locks.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Claims(imbl::OrdMap<Resource, LockStrength>);
+
+impl Claims {
+    /// The locks for changing an object from its state in `base` to that in `changed`.
+    pub fn of_change(base: &Catalog, changed: &Catalog, id: u32) -> Claims {
+        let mut claims = Claims::default();
+        if let Some(strength) = strength_of_change(base, changed, id) {
+            claims.add(Resource::Object(id), strength);
+        }
+        for name in added_names(base, changed, id) {
+            claims.add(Resource::Name(name), LockStrength::Exclusive);
+        }
+
+        for referenced in changed.descriptor(id).into_iter().flat_map(|new| added_references(base, new)) {
+            // Nobody else sees the objects that the transaction has created.
+            if base.table(referenced).is_some() || base.descriptor(referenced).is_some() {
+                claims.add(Resource::Object(referenced), LockStrength::KeyShare);
+            }
+            // Two new memberships could close a cycle.
+            if changed.role(id).is_some() && changed.role(referenced).is_some() {
+                for role in changed.memberships_of(referenced, 0) {
+                    claims.add(Resource::Object(role), LockStrength::Share);
+                }
+            }
+        }
+        claims
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub fn strength(&self, resource: &Resource) -> LockStrength {
+        self.0.get(resource).copied().unwrap_or(LockStrength::None)
+    }
+
+    pub fn add(&mut self, resource: Resource, strength: LockStrength) {
+        let strength = strength.max(self.strength(&resource));
+        self.0.insert(resource, strength);
+    }
+
+    pub fn extend(&mut self, more: Claims) {
+        more.0.into_iter().for_each(|(resource, strength)| self.add(resource, strength));
+    }
+
+    /// The claims that `held` does not include.
+    pub fn without(self, held: &Claims) -> Claims {
+        Claims(self.0.into_iter().filter(|(resource, strength)| held.strength(resource) < *strength).collect())
+    }
+
+    /// The keys to lock.
+    pub fn keys_by_strength(&self) -> BTreeMap<LockStrength, Vec<Bytes>> {
+        let mut keys = BTreeMap::<_, Vec<_>>::new();
+        for (resource, strength) in &self.0 {
+            keys.entry(*strength).or_default().push(match resource {
+                Resource::Object(id) => keys::object_lock_key(*id),
+                Resource::Name(key) => key.clone(),
+            });
+        }
+        keys
+    }
+
+    /// Describes an object whose change between two committed catalogs conflicts with these claims.
+    pub fn conflict(&self, old: &Catalog, new: &Catalog) -> Option<String> {
+        if old.version == new.version || self.is_empty() || mutation::is(Mutant::DdlIgnoresConflicts) {
+            return None;
+        }
+
+        let conflicts = |id: &u32| {
+            let theirs = Claims::of_change(old, new, *id);
+            theirs.0.iter().any(|(resource, strength)| self.strength(resource).conflicts_with(*strength))
+        };
+        let id = old.changed_objects(new).into_iter().filter(|id| !is_unchanged(old, new, *id)).find(conflicts)?;
+
+        let object = new.descriptor(id).or_else(|| old.descriptor(id));
+        let securable = object.as_ref().and_then(Descriptor::securable);
+        Some(securable.map_or_else(|| "a role".to_owned(), |object| format!("{} \"{}\"", object.word, object.name)))
+    }
+}
+
+/// Panics if committing the objects `ids` of `changed` over `newest` would duplicate a relation name or orphan an object.
+pub(super) fn assert_consistent(newest: &Catalog, changed: &Catalog, ids: &BTreeSet<u32>) {
+    for table in ids.iter().filter(|id| newest.table(**id).is_none()).filter_map(|id| changed.table(*id)) {
+        let is_taken = matches!(newest.relation(table.schema_id, &table.name),
+            Some(RelationRef::Table(other)) if !ids.contains(&other));
+        assert!(!is_taken, "catalog_is_consistent: the name of table {} is taken", table.id);
+
+        let has_schema = changed.schema_by_id(table.schema_id).is_some();
+        assert!(has_schema, "catalog_is_consistent: the schema of table {} is gone", table.id);
+    }
+}
+
+fn is_unchanged(old: &Catalog, new: &Catalog, id: u32) -> bool {
+    match old.table(id).zip(new.table(id)) {
+        Some((old, new)) => is_same_definition(old, new),
+        None => old.descriptor(id) == new.descriptor(id),
+    }
+}
+
+/// `None` for a new object.
+fn strength_of_change(base: &Catalog, changed: &Catalog, id: u32) -> Option<LockStrength> {
+    Some(match (base.descriptor(id)?, changed.descriptor(id)) {
+        (Descriptor::Table(old), Some(Descriptor::Table(new))) if only_adds_indexes(&old, &new) => LockStrength::Share,
+        (old, Some(new)) if keeps_references(&old, &new) => LockStrength::NoKeyUpdate,
+        _ => LockStrength::Exclusive,
+    })
+}
+
+/// Whether a definition that was bound to `old` is valid for `new`. Names count because nodes store definitions as text
+/// until they learn of cluster version 5.
+fn keeps_references(old: &Descriptor, new: &Descriptor) -> bool {
+    let has_same_name = old.securable().map(|object| object.name) == new.securable().map(|object| object.name);
+    has_same_name
+        && old.schema_id() == new.schema_id()
+        && match (old, new) {
+            (Descriptor::Table(old), Descriptor::Table(new)) => keeps_columns_and_keys(old, new),
+            (Descriptor::Routine(old), Descriptor::Routine(new)) => old.volatility == new.volatility,
+            // Tables keep copies of their types.
+            (Descriptor::Type(old), Descriptor::Type(new)) => old == new,
+            _ => true,
+        }
+}
+
+fn keeps_columns_and_keys(old: &TableDescriptor, new: &TableDescriptor) -> bool {
+    let keeps_columns = old.columns.iter().filter(|column| !column.hidden).all(|old| {
+        new.column_by_id(old.id).is_some_and(|new| {
+            (&old.name, old.ty, old.typmod, old.collation) == (&new.name, new.ty, new.typmod, new.collation)
+        })
+    });
+    let mut keys = old.all_indexes().filter(|index| index.unique);
+    keeps_columns && keys.all(|old| new.all_indexes().any(|new| new.id == old.id))
+}
+
+/// The other objects that `new` references, or references further parts of, compared with its state in `base`.
+pub(super) fn added_references(base: &Catalog, new: Descriptor) -> BTreeSet<u32> {
+    let id = new.id();
+    let old = base.descriptor(id).map(references).unwrap_or_default();
+    references(new).difference(&old).map(|address| address.descriptor).filter(|other| *other != id).collect()
+}
+
+fn references(mut object: Descriptor) -> BTreeSet<ObjectAddress> {
+    // These are not in the dependency graph.
+    let mut others = object.named_roles();
+    match &object {
+        Descriptor::Table(table) => others.extend(table.types.iter().map(|ty| ty.id)),
+        Descriptor::Schema(schema) => others.push(schema.database_id),
+        Descriptor::Role(role) => others.extend(role.memberships.iter().map(|membership| membership.role)),
+        _ => {}
+    }
+
+    let others = others.into_iter().map(|descriptor| ObjectAddress { descriptor, part: Part::Whole });
+    object.edges().into_iter().map(|edge| edge.referenced).chain(others).collect()
+}
+
+fn added_names(base: &Catalog, changed: &Catalog, id: u32) -> BTreeSet<Bytes> {
+    &names(changed, id) - &names(base, id)
+}
+
+/// The lock keys of an object's names.
+fn names(catalog: &Catalog, id: u32) -> BTreeSet<Bytes> {
+    use keys::{Namespace, name_lock_key as key};
+
+    let Some(object) = catalog.descriptor(id) else { return BTreeSet::new() };
+    let schema = object.schema_id().unwrap_or(0);
+    let name = match &object {
+        Descriptor::Table(table) => {
+            let indexes = table.indexes.iter().chain(table.primary_key()).map(|index| &index.name);
+            let relations = indexes.chain([&table.name]).map(|name| key(Namespace::Relation, schema, name));
+            let statistics = table.statistics.iter().map(|object| key(Namespace::Statistics, schema, &object.name));
+            return relations.chain(statistics).collect();
+        }
+        Descriptor::Sequence(sequence) => key(Namespace::Relation, schema, &sequence.name),
+        Descriptor::Type(ty) => key(Namespace::Relation, schema, &ty.name),
+        Descriptor::Routine(routine) => {
+            let types = Vec::from_iter(routine.signature().into_iter().map(|ty| match ty {
+                RoutineType::Plain(ty) => ty.oid().to_string(),
+                RoutineType::Row(table) => table.to_string(),
+            }));
+            key(Namespace::Routine, schema, &format!("{}({})", routine.name, types.join(",")))
+        }
+        Descriptor::Extension(extension) => {
+            let database = catalog.schema_by_id(schema).map_or(0, |schema| schema.database_id);
+            key(Namespace::Extension, database, &extension.name)
+        }
+        Descriptor::Schema(schema) => key(Namespace::Schema, schema.database_id, &schema.name),
+        Descriptor::Database(database) => key(Namespace::Database, 0, &database.name),
+        Descriptor::Role(role) => key(Namespace::Role, 0, &role.name),
+    };
+    BTreeSet::from([name])
+}

@@ -1,0 +1,46 @@
+//! Carries the catalog's messages between nodes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use kv_types::version::Feature;
+use sql_catalog::CatalogPeers;
+use sql_catalog::locks::LockReport;
+use sql_catalog::peer_message::{Answer, Question, SessionReport, SyncRequest, Synced};
+use txn::TxnId;
+
+use super::Peers;
+
+impl CatalogPeers for Peers {
+    fn has_object_locks(&self) -> bool {
+        self.network.require(Feature::OBJECT_LOCKS).is_ok()
+    }
+
+    fn live_nodes(&self) -> Vec<u64> {
+        self.others().filter(|peer| peer.is_live).map(|peer| peer.node_id).collect()
+    }
+
+    fn announce(self: Arc<Self>, is_awaited: bool) {
+        self.tasks.clone().spawn("announce a catalog", async move {
+            self.tell(self.others(), &Question::Refresh { is_awaited }).await
+        });
+    }
+
+    fn sync_node(&self, node: u64, request: SyncRequest, timeout: Duration) -> BoxFuture<'_, Option<Synced>> {
+        Box::pin(async move {
+            match self.ask_within(node, &Question::SyncCatalog(request), timeout).await {
+                Ok(Answer::Synced(synced)) => synced,
+                _ => None,
+            }
+        })
+    }
+
+    fn contended_locks(&self) -> BoxFuture<'_, Vec<LockReport>> {
+        Box::pin(self.locks(None, true))
+    }
+
+    fn session_of(&self, transaction: TxnId) -> BoxFuture<'_, Option<SessionReport>> {
+        Box::pin(self.who_runs(transaction))
+    }
+}

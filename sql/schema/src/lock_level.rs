@@ -1,0 +1,52 @@
+//! The mode in which each statement locks the existing tables that it changes.
+//!
+//! Source: PostgreSQL 15 manual, "Table-Level Locks" and `ALTER TABLE`.
+
+use sql_catalog::LockMode;
+use sql_parser::ddl::TableConstraint;
+use sql_parser::{
+    AccessStatement, ObjectStatement, RoutineStatement, StatementKind, TableChange, TableStatement, TuningChange,
+};
+use sqlparser::ast::{AlterTableOperation as Operation, ObjectType};
+
+/// REINDEX gets ACCESS EXCLUSIVE, since PostgreSQL takes that on the index, which every query of the table locks.
+pub(crate) fn of_statement(kind: &StatementKind) -> LockMode {
+    match kind {
+        StatementKind::Table(statement) => match &**statement {
+            TableStatement::CreateIndex { .. } => LockMode::Share,
+            TableStatement::Alter { kind, changes, .. } if *kind != ObjectType::View => {
+                changes.iter().map(of_change).max().unwrap_or(LockMode::AccessExclusive)
+            }
+            _ => LockMode::AccessExclusive,
+        },
+        StatementKind::Object(statement) => of_object_statement(statement),
+        _ => LockMode::AccessExclusive,
+    }
+}
+
+fn of_object_statement(statement: &ObjectStatement) -> LockMode {
+    match statement {
+        ObjectStatement::Access(AccessStatement::Privileges { .. }) => LockMode::AccessShare,
+        ObjectStatement::Comment { .. } | ObjectStatement::RenameIndex { .. } | ObjectStatement::Statistics(_) => {
+            LockMode::ShareUpdateExclusive
+        }
+        ObjectStatement::Routine(RoutineStatement::CreateTrigger(_)) => LockMode::ShareRowExclusive,
+        _ => LockMode::AccessExclusive,
+    }
+}
+
+fn of_change(change: &TableChange) -> LockMode {
+    match change {
+        TableChange::Tune(_, TuningChange::Storage(_)) => LockMode::AccessExclusive,
+        TableChange::Tune(..)
+        | TableChange::Needless(_)
+        | TableChange::ResetOptions(_)
+        | TableChange::Sql(Operation::SetOptionsParens { .. } | Operation::ValidateConstraint { .. }) => {
+            LockMode::ShareUpdateExclusive
+        }
+        TableChange::Triggers(..) | TableChange::AddConstraint { constraint: TableConstraint::ForeignKey(_), .. } => {
+            LockMode::ShareRowExclusive
+        }
+        _ => LockMode::AccessExclusive,
+    }
+}
