@@ -564,9 +564,10 @@ impl ColumnDescriptor {
         self.hidden && self.generated.is_some()
     }
 
-    /// Its name, or the expression that it stands for.
+    /// Its name, or a stand-in for an index expression where the deparser is out of reach.
     pub fn label(&self) -> &str {
-        self.generated.as_deref().filter(|_| self.hidden).unwrap_or(&self.name)
+        let expression = self.generated.as_ref().filter(|_| self.hidden);
+        expression.map_or(&self.name, |expression| expression.legacy_text().unwrap_or("expression"))
     }
 
     /// Its type with its modifier.

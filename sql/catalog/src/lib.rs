@@ -45,6 +45,7 @@ mod deadlock;
 pub mod definition;
 pub mod dependency;
 mod descriptor;
+mod drop_plan;
 pub mod dropped;
 mod entry_columns;
 mod index_keys;
@@ -90,6 +91,7 @@ pub use descriptor::{
     RoutineDescriptor, RoutineType, RoutineVolatility,
 };
 pub use descriptor::{PendingChange, Shadow, ShadowState};
+pub use drop_plan::DropPlan;
 pub use entry_columns::EntryColumns;
 pub use index_keys::IndexKeys;
 pub use keys::{AdvisoryKey, CatalogPart, id_counter_key, notifications_key};

@@ -20,11 +20,13 @@ mod define;
 mod deparse;
 mod functions;
 pub mod legacy;
+mod object_description;
 mod printer;
 mod rows;
 
 pub use define::table::create_statement;
 pub use functions::print;
+pub use object_description::describe_object;
 pub use printer::Printer;
 pub use rows::{meridian_jobs, pg_locks, pg_stat_activity, pg_stat_progress_create_index, rows};
 

@@ -22,12 +22,12 @@ use sqlparser::ast::{
 pub(crate) use constraint::named as constraint_named;
 
 use self::order::{Pass, in_execution_order, pass_of};
-use crate::alter::column::{add_column, alter_column, alter_types, drop_column, rename_column};
+use crate::alter::column::{add_column, alter_column, alter_types, drop_column};
 use crate::alter::constraint::{
     add_constraint, add_using_index, drop_constraint, rename_constraint, set_deferrability, validate_constraint,
 };
 use crate::alter::identity::alter_identity;
-use crate::alter::rename::{rename_table, set_schema};
+use crate::alter::rename::{rename_column, rename_table, set_schema};
 use crate::context::{CommandTag, Ddl, done};
 use crate::index::{add_index, rename_index};
 use crate::index_definition::IndexDefinition;

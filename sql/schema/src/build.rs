@@ -1,41 +1,36 @@
-//! A table's descriptor, put together from column definitions and constraints.
+//! Builds a table's descriptor from column definitions and constraints.
 
+mod index;
 mod like;
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use sql_bind::{Binder, Clause, find_collation, find_type, normalize};
-use sql_catalog::pg_catalog::{Context, OperatorClass};
+use sql_bind::{Site, find_collation, find_type, normalize};
+use sql_catalog::definition::{Constant, Definition, NodeKind, StoredDefinition};
+use sql_catalog::pg_catalog::Context;
 use sql_catalog::{
-    CatalogManager, CheckDescriptor, ColumnDescriptor, FIRST_INDEX_ID, IndexColumn, IndexDescriptor, IndexMethod,
-    SequenceDescriptor, TableDescriptor,
+    CatalogManager, CheckDescriptor, ColumnDescriptor, FIRST_INDEX_ID, IndexDescriptor, SequenceDescriptor, Table,
+    TableDescriptor,
 };
-use sql_context::names::generated_name;
 use sql_error::{SqlError, code};
 use sql_execute::dml::exclusion::ExclusionCheck;
 use sql_execute::dml::rules::Rules;
 use sql_parser::ddl::{ColumnDef, ColumnOption, ColumnOptionDef, ForeignKeyConstraint, TableConstraint};
-use sql_parser::{SequenceClauses, Statement, TableElement, parse_expression};
+use sql_parser::{SequenceClauses, Statement, TableElement};
 use sql_types::{PgType, Type};
 use sqlparser::ast::{self, DataType, Expr};
 
 use crate::context::Ddl;
-use crate::index_definition::{Element, IndexDefinition, refuse_unenforced};
-use crate::kept::{as_condition, bare_draft, draft, functions, kept, without_parentheses};
+use crate::definitions::{draft, functions, resolve_expression, uses_whole_row};
+use crate::index_definition::{IndexDefinition, refuse_unenforced};
 use crate::names::free_name;
-use crate::qualifiers::unqualified;
 use crate::sequence::{identity_of, identity_sequence_name, owner_of, sequence_of_column};
-use crate::user_type::{check_indexable, is_pseudo_type};
-use crate::visit::for_each_part;
+use crate::user_type::is_pseudo_type;
 
-/// The name of the hidden row ID.
-const ROW_ID: &str = "rowid";
-
-/// The most columns that a table has: PostgreSQL's.
+/// Maximum number of columns in a table, as in PostgreSQL.
 const COLUMNS_MAX: usize = 1_600;
 
-/// Puts a table's descriptor together.
+/// Builds a table's descriptor, and collects the objects that must be created with it.
 pub(crate) struct TableBuilder<'a> {
     pub table: TableDescriptor,
     /// Sequences of serial and identity columns.
@@ -49,7 +44,7 @@ pub(crate) struct TableBuilder<'a> {
     taken: Vec<String>,
 }
 
-/// Goes on with a table's descriptor.
+/// A builder that starts from a copy of `table`.
 pub(crate) fn table_builder<'a>(
     ddl: &mut Ddl<'_>,
     table: &TableDescriptor,
@@ -66,7 +61,7 @@ pub(crate) fn table_builder<'a>(
     }
 }
 
-/// That of a new table or view, which has nothing yet.
+/// The descriptor of a new table or view, without columns.
 pub(crate) async fn blank_table(ddl: &Ddl<'_>, schema_id: u32, name: String) -> Result<TableDescriptor, SqlError> {
     let (id, owner) = (ddl.node.manager.allocate_id().await?, ddl.view().user().id);
     let primary = IndexDescriptor { index_id: FIRST_INDEX_ID, unique: true, constraint: true, ..Default::default() };
@@ -74,20 +69,27 @@ pub(crate) async fn blank_table(ddl: &Ddl<'_>, schema_id: u32, name: String) -> 
 }
 
 impl TableBuilder<'_> {
-    /// Adds what CREATE TABLE lists: the columns first, as a constraint may name those behind it.
+    /// Adds the elements of CREATE TABLE. Columns come first, because an expression or a constraint may name later ones.
     pub async fn add_elements(&mut self, elements: &[TableElement]) -> Result<(), SqlError> {
         for element in elements {
             match element {
-                TableElement::Column(column) => self.add_column(column).await?,
+                TableElement::Column(column) => self.declare_column(column).await?,
                 TableElement::Like(name, included) => self.add_like(name, included).await?,
                 _ => {}
             }
         }
+
+        for element in elements {
+            if let TableElement::Column(column) = element {
+                self.add_row_expressions(column).await?;
+            }
+        }
+
         for element in elements {
             match element {
                 TableElement::Constraint(constraint) => self.add_constraint(constraint).await?,
                 TableElement::Exclusion(exclusion) => {
-                    self.add_index(IndexDefinition::of_exclusion(exclusion)?).await.map(drop)?
+                    self.add_index(IndexDefinition::of_exclusion(exclusion)?).await?;
                 }
                 _ => {}
             }
@@ -95,7 +97,7 @@ impl TableBuilder<'_> {
         Ok(())
     }
 
-    /// Adds a column that has nothing but its type.
+    /// Adds a nullable column without a default.
     pub fn add_plain_column(&mut self, name: &str, ty: &Type) -> Result<&mut ColumnDescriptor, SqlError> {
         if self.table.column(name).is_some() {
             return Err(SqlError::new(code::DUPLICATE_COLUMN, format!("column \"{name}\" specified more than once")));
@@ -111,6 +113,7 @@ impl TableBuilder<'_> {
                 format!("tables can have at most {COLUMNS_MAX} columns"),
             ));
         }
+
         self.table.columns.push(ColumnDescriptor::new(self.table.next_column_id, name, ty));
         self.table.next_column_id += 1;
         self.column_mut(name)
@@ -118,16 +121,24 @@ impl TableBuilder<'_> {
 
     /// Adds a column with its constraints.
     pub async fn add_column(&mut self, definition: &ColumnDef) -> Result<(), SqlError> {
+        self.declare_column(definition).await?;
+        self.add_row_expressions(definition).await
+    }
+
+    /// Adds a column with the options that do not refer to other columns.
+    async fn declare_column(&mut self, definition: &ColumnDef) -> Result<(), SqlError> {
         let name = name_of_column(&definition.name)?;
         let gives_value = |one: &&ColumnOptionDef| {
             matches!(one.option, ColumnOption::Default(_) | ColumnOption::Generated(_) | ColumnOption::Identity(..))
         };
+
         let serial = serial_type(&definition.data_type);
         if definition.options.iter().filter(gives_value).count() + usize::from(serial.is_some()) > 1 {
             let message =
                 format!("more than one default, identity or generation expression specified for column \"{name}\"");
             return Err(SqlError::syntax(message));
         }
+
         let says = |wanted: ColumnOption| definition.options.iter().any(|one| one.option == wanted);
         if says(ColumnOption::Null) && (says(ColumnOption::NotNull) || serial.is_some()) {
             return Err(SqlError::syntax(format!("conflicting NULL/NOT NULL declarations for column \"{name}\"")));
@@ -135,15 +146,14 @@ impl TableBuilder<'_> {
         if let Some(ty) = serial {
             self.add_plain_column(&name, &ty.into())?.nullable = false;
             let sequence = self.add_sequence(&name, ty, &SequenceClauses::default()).await?;
-            let sequence = self.context.name_in_schema(self.table.schema_id, &sequence).replace('\'', "''");
-            self.column_mut(&name)?.default =
-                Some(sql_catalog::definition::StoredDefinition::Legacy(format!("nextval('{sequence}'::regclass)")));
+            self.column_mut(&name)?.default = Some(Definition::next_value(sequence).into());
         } else {
             self.add_plain_column(
                 &name,
                 &find_type(&self.context.catalog, &self.context.session, &definition.data_type)?,
             )?;
         }
+
         for option in &definition.options {
             self.add_option(&definition.name, option).await?;
         }
@@ -154,7 +164,7 @@ impl TableBuilder<'_> {
         let column = &*normalize(written);
         let name = option.name.as_ref().map(normalize);
         match &option.option {
-            ColumnOption::Null => {}
+            ColumnOption::Null | ColumnOption::Check(_) | ColumnOption::Generated(_) => {}
             ColumnOption::NotNull => self.column_mut(column)?.nullable = false,
             ColumnOption::Default(expr) => self.set_default(column, expr)?,
             ColumnOption::PrimaryKey(primary) => {
@@ -163,16 +173,8 @@ impl TableBuilder<'_> {
             ColumnOption::Unique(unique) => {
                 self.add_index(IndexDefinition::of_unique(unique)?.named(name)).await?;
             }
-            ColumnOption::Check(check) => {
-                refuse_unenforced(check.enforced)?;
-                self.add_check(name, &check.expr).await?;
-            }
             ColumnOption::ForeignKey(key) => {
                 self.foreign_keys.push(ForeignKeyConstraint { name: option.name.clone(), ..key.clone() });
-            }
-            ColumnOption::Generated(expr) => {
-                let expr = &unqualified(expr, &self.table, &self.context)?;
-                self.column_mut(column)?.generated = Some(kept(without_parentheses(expr))?)
             }
             ColumnOption::Identity(generated_as, clauses) => {
                 let ty = self.column_mut(column)?.full_type().declared();
@@ -183,6 +185,25 @@ impl TableBuilder<'_> {
             ColumnOption::Collation(collation) => {
                 let column = self.column_mut(column)?;
                 column.collation = find_collation(collation, column.ty)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds a declared column's checks and generation expression.
+    async fn add_row_expressions(&mut self, definition: &ColumnDef) -> Result<(), SqlError> {
+        for ColumnOptionDef { name, option } in &definition.options {
+            match option {
+                ColumnOption::Check(check) => {
+                    refuse_unenforced(check.enforced)?;
+                    self.add_check(name.as_ref().map(normalize), &check.expr).await?;
+                }
+                ColumnOption::Generated(expr) => {
+                    let column = self.column_mut(&normalize(&definition.name))?.clone();
+                    let expression = self.resolve(expr, Site::Generated(&draft(&self.table), &column))?;
+                    self.column_mut(&column.name)?.generated = Some(expression.into());
+                }
+                _ => {}
             }
         }
         Ok(())
@@ -204,167 +225,28 @@ impl TableBuilder<'_> {
         }
     }
 
-    /// Makes the columns the primary key, in the place of a hidden row ID.
-    pub async fn set_primary(&mut self, definition: IndexDefinition) -> Result<(), SqlError> {
-        if self.table.has_primary_key {
-            let message = format!("multiple primary keys for table \"{}\" are not allowed", self.table.name);
-            return Err(SqlError::new(code::INVALID_TABLE_DEFINITION, message));
-        }
-        let index =
-            IndexDescriptor { index_id: self.table.primary.index_id, ..self.index(definition, "", "pkey").await? };
-        self.table.columns.retain(|column| !column.is_row_id());
-        for column in self.table.columns.iter_mut().filter(|column| index.column_ids().any(|id| id == column.id)) {
-            column.nullable = false;
-        }
-        (self.table.primary, self.table.has_primary_key) = (index, true);
-        Ok(())
-    }
-
-    /// Makes a hidden row ID the key, in the place of a declared one.
-    pub async fn set_row_id(&mut self) -> Result<(), SqlError> {
-        let (name, column_id) =
-            (if self.table.column(ROW_ID).is_some() { "rowid_1" } else { ROW_ID }, self.table.next_column_id);
-        let column = ColumnDescriptor::new(column_id, name, &PgType::Int8.into());
-        self.table.columns.push(ColumnDescriptor { nullable: false, hidden: true, ..column });
-        self.table.next_column_id += 1;
-        self.table.has_primary_key = false;
-        self.table.primary = IndexDescriptor {
-            id: self.manager.allocate_id().await?,
-            index_id: self.table.primary.index_id,
-            name: generated_name(&self.table.name, "", ROW_ID),
-            columns: vec![IndexColumn { column_id, descending: false, nulls_first: false }],
-            unique: true,
-            constraint: true,
-            ..IndexDescriptor::default()
-        };
-        Ok(())
-    }
-
-    /// Adds a secondary index, and answers it.
-    pub async fn add_index(&mut self, definition: IndexDefinition) -> Result<IndexDescriptor, SqlError> {
-        let mut names: Vec<String> = Vec::new();
-        for label in definition.elements.iter().map(Element::label).chain(definition.included.iter().cloned()) {
-            let numbered = (1..).map(|number| format!("{label}{number}"));
-            names.extend(std::iter::once(label.clone()).chain(numbered).find(|name| !names.contains(name)));
-        }
-        let suffix = match &definition.exclusion {
-            Some(_) => "excl",
-            None if definition.constraint => "key",
-            None => "idx",
-        };
-        let index = self.index(definition, &names.join("_"), suffix).await?;
-        self.table.indexes.push(index.clone());
-        Ok(index)
-    }
-
-    /// An index that gets a name of these columns and this label unless it has one.
-    async fn index(
-        &mut self,
-        definition: IndexDefinition,
-        columns: &str,
-        label: &str,
-    ) -> Result<IndexDescriptor, SqlError> {
-        let IndexDefinition { name, elements, predicate, unique, constraint, .. } = &definition;
-        let mut parts: Vec<IndexColumn> = Vec::with_capacity(elements.len());
-        let mut operator_classes = Vec::new();
-        for Element { expr, descending, nulls_first, operator_class } in elements {
-            let column_id = self.indexed_column(expr, *constraint)?;
-            if let Some(column) = self.table.column_by_id(column_id) {
-                check_key_type(column, definition.method, operator_class.as_deref(), &self.context)?;
-                let class = OperatorClass::find(definition.method, column.ty, operator_class.as_deref());
-                operator_classes
-                    .extend(class.ok().filter(|class| !class.is_default).map(|class| (column_id, class.name.clone())));
-            }
-            if parts.iter().any(|part| part.column_id == column_id) {
-                let message = format!("column \"{expr}\" appears twice in the constraint");
-                return Err(SqlError::new(code::DUPLICATE_COLUMN, message));
-            }
-            parts.push(IndexColumn { column_id, descending: *descending, nulls_first: *nulls_first });
-        }
-        let included =
-            definition.included.iter().map(|name| self.named_column(name, *constraint)).collect::<Result<_, _>>()?;
-        let predicate = predicate.as_ref().map(|predicate| self.predicate_column(predicate)).transpose()?;
-        let name = self.relation_name(name.clone(), columns, label)?;
-        if *constraint {
-            check_constraint_name(&self.table, &name)?;
-        }
-        let id = self.manager.allocate_id().await?;
-        Ok(IndexDescriptor {
-            id,
-            index_id: id,
-            name,
-            columns: parts,
-            included,
-            method: definition.method,
-            operator_classes,
-            predicate,
-            unique: *unique,
-            constraint: *constraint,
-            nulls_not_distinct: definition.nulls_not_distinct,
-            deferrability: definition.deferrability,
-            exclusion: definition.exclusion,
-            bucket_count: definition.bucket_count,
-            options: definition.options,
-            ..IndexDescriptor::default()
-        })
-    }
-
-    /// The ID of the column that an element of an index names, or of a new virtual one for its expression.
-    fn indexed_column(&mut self, expr: &Expr, is_of_constraint: bool) -> Result<u32, SqlError> {
-        Ok(if let Expr::Identifier(name) = expr {
-            self.named_column(&normalize(name), is_of_constraint)?
-        } else {
-            let expr = &unqualified(expr, &self.table, &self.context)?;
-            let table = bare_draft(&self.table);
-            let bound = Binder::immutable(functions(&self.context), &table, expr, "index expression")?;
-            match bound.as_column() {
-                Some(position) => table.columns[position].id,
-                None => self.table.add_virtual_column(kept(expr)?, &bound.ty.base.into()),
-            }
-        })
-    }
-
-    fn named_column(&self, name: &str, is_of_constraint: bool) -> Result<u32, SqlError> {
-        let column = self.table.column(name).filter(|column| !column.hidden);
-        column.map(|column| column.id).ok_or_else(|| missing_column(name, is_of_constraint))
-    }
-
-    fn predicate_column(&mut self, predicate: &Expr) -> Result<u32, SqlError> {
-        let predicate = &as_condition(&unqualified(predicate, &self.table, &self.context)?);
-        let ty =
-            Binder::immutable(functions(&self.context), &bare_draft(&self.table), predicate, "index predicate")?.ty;
-        if ty.base != PgType::Bool {
-            let message = format!("argument of WHERE must be type boolean, not type {}", ty.base);
-            return Err(SqlError::new(code::DATATYPE_MISMATCH, message));
-        }
-        Ok(self.table.add_virtual_column(kept(predicate)?, &PgType::Bool.into()))
-    }
-
     async fn add_check(&mut self, name: Option<String>, expr: &Expr) -> Result<(), SqlError> {
-        let expr = &unqualified(expr, &self.table, &self.context)?;
-
-        // A check on one column is named after it.
-        let named: BTreeSet<String> =
-            columns_named(expr).into_iter().filter(|name| self.table.column(name).is_some()).collect();
-        let column = named.first().filter(|_| named.len() == 1).map_or("", String::as_str);
-        let name = constraint_name(&self.table, name, column, "check")?;
-        let id = self.manager.allocate_id().await?;
-        self.table.checks.push(CheckDescriptor {
-            id,
-            name,
-            expression: kept(without_parentheses(expr))?,
-            not_valid: false,
-        });
-        Ok(())
+        let expression = self.resolve(expr, Site::Check(&draft(&self.table)))?;
+        self.add_stored_check(name, expression.into()).await.map(drop)
     }
 
-    /// Gives a column a sequence, which gets a name unless one is given. Answers the name.
-    pub async fn add_sequence(
-        &mut self,
-        column: &str,
-        ty: PgType,
-        clauses: &SequenceClauses,
-    ) -> Result<String, SqlError> {
+    /// Returns the constraint's OID.
+    async fn add_stored_check(&mut self, name: Option<String>, expression: StoredDefinition) -> Result<u32, SqlError> {
+        // A check on one column is named after it.
+        let column = match expression.own_columns()[..] {
+            [only] => self.table.column_by_id(only).map_or("", |column| &column.name),
+            _ => "",
+        };
+
+        let name = constraint_name(&self.table, name, column, "check")?;
+
+        let id = self.manager.allocate_id().await?;
+        self.table.checks.push(CheckDescriptor { id, name, expression, not_valid: false });
+        Ok(id)
+    }
+
+    /// Gives a column its own sequence, and returns the sequence's OID.
+    pub async fn add_sequence(&mut self, column: &str, ty: PgType, clauses: &SequenceClauses) -> Result<u32, SqlError> {
         let name = identity_sequence_name(&self.context, &self.table, clauses)?;
         let name = self.relation_name(name, column, "seq")?;
         let id = self.manager.allocate_id().await?;
@@ -374,35 +256,25 @@ impl TableBuilder<'_> {
             // As in PostgreSQL, the clause is checked, but the identity column owns the sequence.
             owner_of(&self.context.catalog, &self.context.session, owner, &sequence)?;
         }
+
         self.sequences.push(sequence);
         self.column_mut(column)?.sequence_id = Some(id);
-        Ok(name)
+        Ok(id)
     }
 
-    /// Binds all that the table computes and demands, so that what is wrong shows now. Virtual columns get the types that their
-    /// expressions have now.
-    pub fn verify(&mut self) -> Result<(), SqlError> {
-        let (table, context) = (bare_draft(&self.table), functions(&self.context));
-        for column in &mut self.table.columns {
-            let Some(text) = &column.generated else { continue };
-            let what = if column.hidden { "index expression" } else { "column generation expression" };
-            let bound = Binder::immutable(context, &table, &parse_expression(text)?, what)?;
-            if column.hidden {
-                column.ty = bound.ty.base;
-                continue;
-            }
-            let mut used = bound.columns().into_iter().map(|position| &table.columns[position]);
-            if let Some(other) = used.find(|other| other.generated.is_some()) {
-                let message = format!("cannot use generated column \"{}\" in column generation expression", other.name);
-                return Err(SqlError::new(code::INVALID_OBJECT_DEFINITION, message));
-            }
+    /// Checks the rules that involve several parts of the table.
+    pub fn verify(&self) -> Result<(), SqlError> {
+        let stored = self.table.columns.iter().filter(|column| !column.hidden);
+        for expression in stored.filter_map(|column| column.generated.as_ref()) {
+            check_generation_inputs(&self.table, expression)?;
         }
-        let rules = Rules::bind(&draft(&self.table), context)?;
+
+        let context = functions(&self.context);
+        let rules = Rules::bind(&Arc::new(Table::new(self.table.clone())), context)?;
         for index in self.table.all_indexes() {
-            let mut columns = index.columns.iter().filter_map(|part| self.table.column_by_id(part.column_id));
-            columns.try_for_each(|column| {
-                check_key_type(column, index.method, index.operator_class(column.id), &self.context)
-            })?;
+            for column in index.columns.iter().filter_map(|key| self.table.column_by_id(key.column_id)) {
+                index::check_key_type(column, index.method, index.operator_class(column.id), &self.context)?;
+            }
             if index.is_checked_afterwards() {
                 ExclusionCheck::bind(&rules, index, context)?;
             }
@@ -410,16 +282,20 @@ impl TableBuilder<'_> {
         Ok(())
     }
 
-    /// Gives a column a default, which is bound so that a wrong one shows now.
-    pub fn set_default(&mut self, column: &str, expr: &Expr) -> Result<(), SqlError> {
-        let (context, statement) = (self.context.clone(), self.statement);
-        let (column, mut binder) = (self.column_mut(column)?, Binder::new(functions(&context), &statement.text, &[]));
-        binder.in_clause(Clause::Plain("DEFAULT expression"), |binder| binder.bind_assigned(expr, column))?;
-        if !binder.params.is_empty() {
-            return Err(SqlError::new(code::UNDEFINED_PARAMETER, "a default cannot have parameters"));
-        }
-        column.default = Some(kept(expr)?);
+    /// Sets a column's default.
+    pub fn set_default(&mut self, name: &str, expr: &Expr) -> Result<(), SqlError> {
+        let column = self.column_mut(name)?.clone();
+        let default = self.resolve(expr, Site::Default(&column))?;
+
+        // PostgreSQL stores DEFAULT NULL only where it overrides a domain's default or is cast to a type modifier.
+        let is_null = default.expression().is_some_and(|root| root.kind == NodeKind::Constant(Constant::Null));
+        let is_implied = is_null && column.domain.is_none() && column.typmod < 0;
+        self.column_mut(name)?.default = (!is_implied).then(|| default.into());
         Ok(())
+    }
+
+    fn resolve(&self, expr: &Expr, site: Site<'_>) -> Result<Definition, SqlError> {
+        resolve_expression(&self.context, self.statement, expr, site)
     }
 
     fn column_mut(&mut self, name: &str) -> Result<&mut ColumnDescriptor, SqlError> {
@@ -427,7 +303,7 @@ impl TableBuilder<'_> {
         found.ok_or_else(|| missing_column(name, true))
     }
 
-    /// The name of a new index or sequence: the given one, or one made of the table's, these columns' and a label.
+    /// Reserves a name for a new index or sequence: the given one, or else `table_columns_label`.
     fn relation_name(&mut self, given: Option<String>, columns: &str, label: &str) -> Result<String, SqlError> {
         crate::names::require_create(&self.context, self.table.schema_id)?;
 
@@ -439,12 +315,13 @@ impl TableBuilder<'_> {
             Some(name) => name,
             None => free_name(&self.table.name, columns, label, is_free),
         };
+
         self.taken.push(name.clone());
         Ok(name)
     }
 }
 
-/// The name of a new constraint: the given one, or one made of the table's, these columns' and a label.
+/// The name of a new constraint: the given one, or else `table_columns_label`.
 pub(crate) fn constraint_name(
     table: &TableDescriptor,
     given: Option<String>,
@@ -466,37 +343,10 @@ pub(crate) fn check_constraint_name(table: &TableDescriptor, name: &str) -> Resu
     Err(SqlError::new(code::DUPLICATE_OBJECT, message))
 }
 
-/// Refuses a column that an index of this method cannot have, under the operator class that is named.
-fn check_key_type(
-    column: &ColumnDescriptor,
-    method: IndexMethod,
-    class: Option<&str>,
-    context: &Context,
-) -> Result<(), SqlError> {
-    let of_trigrams = class.filter(|name| OperatorClass::is_of_trigrams(name));
-    if let Some(name) = of_trigrams.filter(|name| context.extension_of_class(name).is_none()) {
-        let message = format!("operator class \"{name}\" does not exist for access method \"{}\"", method.name());
-        return Err(SqlError::new(code::UNDEFINED_OBJECT, message).hint("CREATE EXTENSION pg_trgm brings it."));
-    }
-    if is_pseudo_type(column.ty)
-        || (method == IndexMethod::Gist && of_trigrams.is_none() && column.ty != PgType::TsVector)
-    {
-        return Err(SqlError::unsupported(format!("a {} index on {}", method.name(), column.ty.typname())));
-    }
-    if method.is_inverted() || class.is_some() {
-        OperatorClass::find(method, column.ty, class)?;
-    }
-    if !column.full_type().is_comparable() {
-        let message = format!("data type {} has no default operator class for access method \"btree\"", column.ty);
-        return Err(SqlError::new(code::UNDEFINED_OBJECT, message));
-    }
-    check_indexable(&context.catalog, column)
-}
-
-/// A name for a column of a table.
+/// Normalizes the name of a new column.
 ///
 /// # Errors
-/// 42701 for those of PostgreSQL's system columns, by which clients would get something else than they ask for.
+/// 42701 for the name of one of PostgreSQL's system columns.
 pub(crate) fn name_of_column(name: &ast::Ident) -> Result<String, SqlError> {
     let name = normalize(name);
     if matches!(&*name, "tableoid" | "xmin" | "cmin" | "xmax" | "cmax" | "ctid") {
@@ -506,15 +356,10 @@ pub(crate) fn name_of_column(name: &ast::Ident) -> Result<String, SqlError> {
     Ok(name)
 }
 
-/// The names that may be columns in an expression.
-fn columns_named(expr: &Expr) -> BTreeSet<String> {
-    let mut names = BTreeSet::new();
-    for_each_part(&mut expr.clone(), |part| match part {
-        Expr::Identifier(ident) => drop(names.insert(normalize(ident))),
-        Expr::CompoundIdentifier(parts) => names.extend(parts.last().map(normalize)),
-        _ => {}
-    });
-    names
+/// Refuses a name that a column of the table has.
+pub(crate) fn check_column_name(table: &Table, name: &str) -> Result<(), SqlError> {
+    let message = || format!("column \"{name}\" of relation \"{}\" already exists", table.name);
+    table.column(name).map_or(Ok(()), |_| Err(SqlError::new(code::DUPLICATE_COLUMN, message())))
 }
 
 fn missing_column(name: &str, constraint: bool) -> SqlError {
@@ -527,10 +372,23 @@ fn serial_type(data_type: &DataType) -> Option<PgType> {
     if !modifiers.is_empty() {
         return None;
     }
+
     match name.to_string().to_lowercase().as_str() {
         "serial" | "serial4" => Some(PgType::Int4),
         "bigserial" | "serial8" => Some(PgType::Int8),
         "smallserial" | "serial2" => Some(PgType::Int2),
         _ => None,
     }
+}
+
+/// A generated column may use only columns that are not generated.
+fn check_generation_inputs(table: &TableDescriptor, expression: &StoredDefinition) -> Result<(), SqlError> {
+    let mut inputs = expression.own_columns().into_iter().filter_map(|id| table.column_by_id(id));
+    let input = match inputs.find(|column| column.generated.is_some()) {
+        Some(column) => format!("generated column \"{}\"", column.name),
+        None if uses_whole_row(expression) => "whole-row variable".to_owned(),
+        None => return Ok(()),
+    };
+
+    Err(SqlError::new(code::INVALID_OBJECT_DEFINITION, format!("cannot use {input} in column generation expression")))
 }

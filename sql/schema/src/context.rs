@@ -85,7 +85,7 @@ impl<'a> Ddl<'a> {
     }
 
     pub(crate) fn notice(&mut self, message: impl Into<String>) {
-        self.host.notice(message.into());
+        self.host.notice(SqlError::new("00000", message));
     }
 
     pub(crate) fn warning(&mut self, warning: SqlError) {

@@ -12,6 +12,7 @@ use crate::build::{TableBuilder, blank_table, name_of_column, table_builder};
 use crate::context::{CommandTag, Ddl, done};
 use crate::foreign_key::put_foreign_key;
 use crate::names::exists_already;
+use crate::row_id::set_row_id_key;
 use crate::storage_parameters::{self, Target};
 use crate::temporary::place_object;
 
@@ -96,7 +97,7 @@ pub(crate) async fn begin_relation(
 /// Writes a new table with its sequences and foreign keys. A table without a primary key gets a hidden row ID.
 pub(crate) async fn put_new_table(ddl: &mut Ddl<'_>, mut builder: TableBuilder<'_>) -> Result<Arc<Table>, SqlError> {
     if !builder.table.has_primary_key {
-        builder.set_row_id().await?;
+        set_row_id_key(&mut builder.table, ddl.node.manager.allocate_id().await?);
     }
     builder.verify()?;
     for sequence in builder.sequences {

@@ -1,342 +1,219 @@
-//! What cannot stay when a table, a view, a column, an index, a sequence or a routine goes: it is refused then, or dropped too by CASCADE.
+//! Drops objects together with their dependents. Every kind of DROP ends here.
+//!
+//! ```text
+//!   search the graph ─▶ refuse, unless CASCADE ─▶ lock the affected tables ─▶ report ─▶ remove
+//! ```
+//!
+//! Knows nothing of privileges. Callers check them on the targets; as in PostgreSQL, CASCADE needs none on dependents.
 
-use sql_bind::Binder;
-use sql_bind::dml::default_of;
+use std::collections::{BTreeMap, BTreeSet};
+
+use sql_catalog::definition::FieldOwner;
+use sql_catalog::dependency::{ObjectAddress, Part};
 use sql_catalog::pg_catalog::Context;
-use sql_catalog::{
-    Catalog, ColumnDescriptor, Descriptor, ForeignKeyDescriptor, RoutineType, Table, TablePart, ViewDefinition,
-};
-use sql_error::stack::{KEPT_LEVELS_MAX, with_room};
+use sql_catalog::{DatabaseDescriptor, Descriptor, DropPlan, TablePart, TypeDefinition};
 use sql_error::{SqlError, code};
+use sql_pg_catalog::describe_object;
+use sql_types::PgType;
 
-use crate::alter::column::drop_column;
+use crate::backfill::rewrite;
 use crate::context::Ddl;
-use crate::index::remove_index;
-use crate::kept::{calls_routine, functions};
-use crate::user_type::drop::drop_from_domain;
+use crate::row_id::set_row_id_key;
+use crate::type_change::Alteration;
 
-/// Something that depends on what is dropped.
-pub(crate) struct Dependent {
-    /// The OID of the view, the table, the routine or the domain that it is, or is a part of.
-    pub object: u32,
-    part: Part,
-    /// What it is, and what it depends on, in words.
-    words: [String; 2],
+/// Maximum number of dependents listed in a message, as in PostgreSQL.
+const LISTED_MAX: usize = 100;
+
+/// Drops `targets`, which may depend on each other. Any table may have changed afterwards.
+///
+/// # Errors
+/// 2BP01 if a target is an internal part of another object, or if others depend on it and `cascade` is off.
+pub(crate) async fn drop_objects(ddl: &mut Ddl<'_>, targets: &[ObjectAddress], cascade: bool) -> Result<(), SqlError> {
+    let plan = locked_plan(ddl, targets, cascade).await?;
+    report_cascades(ddl, &plan);
+    Box::pin(remove(ddl, &plan)).await
 }
 
-#[derive(PartialEq)]
-enum Part {
-    Whole,
-    /// A foreign key or a check, by OID.
-    Constraint(u32),
-    /// Of the column of this ID; 0 in a domain.
-    Default(u32),
-    /// A generated column, or one of an index, by ID.
-    Column(u32),
-    /// By OID.
-    Index(u32),
-    /// A trigger or a policy.
-    Named(TablePart),
+/// [`drop_objects`] for whole descriptors.
+pub(crate) async fn drop_descriptors(ddl: &mut Ddl<'_>, ids: &[u32], cascade: bool) -> Result<(), SqlError> {
+    let targets: Vec<_> = ids.iter().copied().map(ObjectAddress::whole).collect();
+    drop_objects(ddl, &targets, cascade).await
 }
 
-impl Dependent {
-    /// A view, a trigger or a policy.
-    fn of_part(table: &Table, part: TablePart, on: &str) -> Dependent {
-        let trigger = table
-            .triggers
-            .iter()
-            .find(|trigger| part == TablePart::Trigger(trigger.id))
-            .map(|trigger| format!("trigger {} on ", trigger.name));
-        let policy = table.row_security.policies.iter().find(|policy| part == TablePart::Policy(policy.id));
-        let within = trigger.or_else(|| policy.map(|policy| format!("policy {} on ", policy.name))).unwrap_or_default();
-        let part = if part == TablePart::Whole { Part::Whole } else { Part::Named(part) };
-        Dependent { object: table.id, part, words: [format!("{within}{} {}", table.kind(), table.name), on.to_owned()] }
+/// Drops a descriptor, if it still exists, with CASCADE and without a notice.
+pub(crate) async fn drop_silently(ddl: &mut Ddl<'_>, id: u32) -> Result<(), SqlError> {
+    let plan = locked_plan(ddl, &[ObjectAddress::whole(id)], true).await?;
+    Box::pin(remove(ddl, &plan)).await
+}
+
+/// An object's kind and name, for a message.
+pub(crate) fn describe(context: &Context, object: ObjectAddress) -> String {
+    describe_object(context, object).unwrap_or_else(|| format!("object {}", object.oid()))
+}
+
+async fn locked_plan(ddl: &mut Ddl<'_>, targets: &[ObjectAddress], cascade: bool) -> Result<DropPlan, SqlError> {
+    let context = ddl.context();
+    refuse_internal_parts(&context, targets)?;
+
+    let plan = DropPlan::new(&context.catalog, targets);
+    if !cascade && !plan.cascades.is_empty() {
+        return Err(still_needed(&context, targets, &plan));
     }
+
+    let ids: Vec<u32> = plan.parts.keys().copied().collect();
+    ddl.lock_tables(&ids, ddl.lock_mode).await?;
+    Ok(plan)
 }
 
-/// The views, and the triggers and policies with a condition, that are such.
-fn definitions(catalog: &Catalog, on: &str, is_such: impl Fn(&Table, &ViewDefinition) -> bool) -> Vec<Dependent> {
-    let mut all = Vec::new();
-    for table in catalog.tables() {
-        all.extend(
-            table
-                .definitions()
-                .filter(|(_, definition)| is_such(table, definition))
-                .map(|(part, _)| Dependent::of_part(table, part, on)),
-        );
-    }
-    all.dedup_by(|one, other| (one.object, &one.part) == (other.object, &other.part));
-    all
-}
-
-/// The views, triggers and policies that read a relation, or its column of this ID.
-pub(crate) fn readers(catalog: &Catalog, table: &Table, column_id: Option<u32>, on: &str) -> Vec<Dependent> {
-    let mut all = definitions(catalog, on, |_, definition| {
-        definition.dependency_on(table.id).is_some_and(|read| column_id.is_none_or(|id| read.columns.contains(&id)))
-    });
-    let fired = table.triggers.iter().filter(|trigger| column_id.is_some_and(|id| trigger.columns.contains(&id)));
-    all.extend(fired.map(|trigger| Dependent::of_part(table, TablePart::Trigger(trigger.id), on)));
-    all
-}
-
-/// What calls the routine of this OID, or uses a function or an operator class of the extension.
-fn of_function(context: &Context, id: u32, on: &str) -> Vec<Dependent> {
-    let (catalog, is_named) = (&context.catalog, |text: &str| context.functions_in(text).any(|(own, ..)| own == id));
-    let mut all = definitions(catalog, on, |_, definition| definition.routines.contains(&id));
-    for table in catalog.tables_of(context.session.database_id) {
-        let fired = table.triggers.iter().filter(|trigger| trigger.function == id);
-        all.extend(fired.map(|trigger| Dependent::of_part(table, TablePart::Trigger(trigger.id), on)));
-        let calls =
-            |text: &str| is_named(text) && (catalog.routine(id).is_none() || calls_routine(table, text, id, context));
-        let mut add = |part, what: String| {
-            all.push(Dependent {
-                object: table.id,
-                part,
-                words: [format!("{what} table {}", table.name), on.to_owned()],
-            })
-        };
-        for index in table.indexes.iter().filter(|index| context.extension_of_index(index) == Some(id)) {
-            add(Part::Index(index.id), format!("index {} on", index.name));
-        }
-        for column in &table.columns {
-            column
-                .default
-                .iter()
-                .filter(|text| calls(text))
-                .for_each(|_| add(Part::Default(column.id), format!("default value for column {} of", column.name)));
-            column
-                .generated
-                .iter()
-                .filter(|text| calls(text))
-                .for_each(|_| add(Part::Column(column.id), format!("column {} of", column.label())));
-        }
-        table
-            .checks
-            .iter()
-            .filter(|check| calls(&check.expression))
-            .for_each(|check| add(Part::Constraint(check.id), format!("constraint {} on", check.name)));
-    }
-    for (ty, domain) in catalog.types().filter_map(|ty| Some((ty, ty.domain()?))) {
-        let checks =
-            domain.checks.iter().filter(|check| is_named(&check.expression)).map(|check| Part::Constraint(check.id));
-        let parts = checks.chain(domain.default.iter().filter(|text| is_named(text)).map(|_| Part::Default(0)));
-        all.extend(parts.map(|part| Dependent {
-            object: ty.id,
-            part,
-            words: [format!("type {}", ty.name), on.to_owned()],
-        }));
-    }
-    all
-}
-
-/// Refuses to give a routine another name, if something keeps the one that it has.
-pub(crate) fn refuse_if_called_by_name(context: &Context, id: u32) -> Result<(), SqlError> {
-    let fires = |one: &Dependent| {
-        let triggers = context.catalog.table(one.object).into_iter().flat_map(|table| &table.triggers);
-        triggers
-            .filter(|trigger| trigger.function == id)
-            .any(|trigger| one.part == Part::Named(TablePart::Trigger(trigger.id)))
-    };
-    of_function(context, id, "")
-        .into_iter()
-        .find(|one| !fires(one))
-        .map_or(Ok(()), |one| Err(cannot_follow("renaming a routine", &one)))
-}
-
-fn cannot_follow(what: &str, dependent: &Dependent) -> SqlError {
-    SqlError::unsupported(format!("{what} that another object depends on"))
-        .detail(format!("The {} depends on it.", dependent.words[0]))
-        .hint("Drop that, and create it again afterwards.")
-}
-
-/// Such foreign keys as refer to a table.
-pub(crate) fn foreign_keys(
-    catalog: &Catalog,
-    table: &Table,
-    on: &str,
-    is_such: impl Fn(&ForeignKeyDescriptor) -> bool,
-) -> Vec<Dependent> {
-    let dependent = |(of, key): (&std::sync::Arc<Table>, &ForeignKeyDescriptor)| Dependent {
-        object: of.id,
-        part: Part::Constraint(key.id),
-        words: [format!("constraint {} on table {}", key.name, of.name), on.to_owned()],
-    };
-    catalog.references_to(table.id).filter(|(_, key)| is_such(key)).map(dependent).collect()
-}
-
-/// The defaults and views that name a sequence.
-pub(crate) fn of_sequence(context: &Context, id: u32) -> Vec<Dependent> {
-    let (Some(sequence), mut all) = (context.catalog.sequence(id), Vec::new()) else { return Vec::new() };
-    // Both are kept as text, and only one that spells the name is worth binding.
-    let word =
-        sequence.name.to_lowercase().split(['"', '\'']).max_by_key(|word| word.len()).unwrap_or_default().to_owned();
-    let spells = |text: &str| text.to_lowercase().contains(&word);
-    let draws = |column: &&ColumnDescriptor| {
-        let mut draws = column.identity.and(column.sequence_id) == Some(id);
-        if column.default.as_deref().is_some_and(spells)
-            && let Ok(default) = default_of(column, &context.catalog, &context.session)
+fn refuse_internal_parts(context: &Context, targets: &[ObjectAddress]) -> Result<(), SqlError> {
+    for target in targets {
+        if let Some(owner) = context.catalog.internal_owner(*target)
+            && !targets.iter().any(|other| other.contains(owner))
         {
-            default.walk(&mut |part| draws |= part.drawn_sequence() == Some(id));
-        }
-        draws
-    };
-    // In other databases the names stand for other sequences.
-    for table in context.catalog.tables_of(context.session.database_id) {
-        let mut add = |part, what| {
-            all.push(Dependent { object: table.id, part, words: [what, format!("sequence {}", sequence.name)] })
-        };
-        for column in table.columns.iter().filter(draws) {
-            add(Part::Default(column.id), format!("default value for column {} of table {}", column.name, table.name));
-        }
-        if let Some(view) = table.view.as_ref().filter(|view| spells(&view.query)) {
-            let mut binder = Binder::new(functions(context), "", &[]).unchecked();
-            if with_room(KEPT_LEVELS_MAX, || binder.view_query(table.id, view).is_ok())
-                && binder.sequences.contains(&id)
-            {
-                add(Part::Whole, format!("{} {}", table.kind(), table.name));
-            }
+            let [target, owner] = [*target, owner].map(|object| describe(context, object));
+            let message = format!("cannot drop {target} because {owner} requires it");
+            let hint = format!("You can drop {owner} instead.");
+            return Err(SqlError::new(code::DEPENDENT_OBJECTS_STILL_EXIST, message).hint(hint));
         }
     }
-    all
+    Ok(())
 }
 
-/// What an object is, in words.
-pub(crate) fn describe(context: &Context, id: u32) -> String {
-    match (context.catalog.routine(id), context.catalog.descriptor(id)) {
-        (Some(routine), _) => format!("{} {}", routine.kind(), context.routine_signature(routine)),
-        (_, object) => object
-            .as_ref()
-            .and_then(Descriptor::securable)
-            .map(|object| format!("{} {}", object.word, object.name))
-            .unwrap_or_default(),
-    }
-}
-
-/// All else that depends on a relation, on a sequence that goes with it, on a routine or on an extension.
-pub(crate) fn of_object(context: &Context, id: u32) -> Vec<Dependent> {
-    let (catalog, on) = (&context.catalog, describe(context, id));
-    let Some(table) = catalog.table(id) else {
-        return if catalog.sequence(id).is_some() { of_sequence(context, id) } else { of_function(context, id, &on) };
+fn still_needed(context: &Context, targets: &[ObjectAddress], plan: &DropPlan) -> SqlError {
+    let message = match targets {
+        [only] => format!("cannot drop {} because other objects depend on it", describe(context, *only)),
+        _ => "cannot drop desired object(s) because other objects depend on them".to_owned(),
     };
-    let mut all = foreign_keys(catalog, table, &on, |_| true);
-    all.extend(readers(catalog, table, None, &on));
-    all.extend(catalog.owned_sequences(id, None).flat_map(|owned| of_sequence(context, owned.id)));
-    let routines = catalog.routines().filter(|routine| routine.types().any(|ty| ty == RoutineType::Row(id)));
-    all.extend(routines.map(|routine| Dependent {
-        object: routine.id,
-        part: Part::Whole,
-        words: [describe(context, routine.id), on.clone()],
-    }));
-    all.retain(|dependent| dependent.object != id);
-    all
-}
+    let lines = plan.cascades.iter().map(|(dependent, referenced)| {
+        format!("{} depends on {}", describe(context, *dependent), describe(context, *referenced))
+    });
 
-/// All else that depends on the sequences that go with a column.
-pub(crate) fn of_counter(context: &Context, table: &Table, column: &ColumnDescriptor) -> Vec<Dependent> {
-    let all =
-        context.catalog.owned_sequences(table.id, Some(column.id)).flat_map(|owned| of_sequence(context, owned.id));
-    all.filter(|dependent| (dependent.object, &dependent.part) != (table.id, &Part::Default(column.id))).collect()
-}
-
-/// 2BP01 for dropping `what`, with what depends on it.
-pub(crate) fn still_needed(what: &str, detail: String) -> SqlError {
-    SqlError::new(code::DEPENDENT_OBJECTS_STILL_EXIST, format!("cannot drop {what} because other objects depend on it"))
-        .detail(detail)
+    SqlError::new(code::DEPENDENT_OBJECTS_STILL_EXIST, message)
+        .detail(listed(lines))
         .hint("Use DROP ... CASCADE to drop the dependent objects too.")
 }
 
-/// Drops what depends on `what`, or refuses to. Any table may have changed afterwards.
-pub(crate) async fn drop_dependents(
+fn report_cascades(ddl: &mut Ddl<'_>, plan: &DropPlan) {
+    let context = ddl.context();
+    let list =
+        listed(plan.cascades.iter().map(|(object, _)| format!("drop cascades to {}", describe(&context, *object))));
+
+    match plan.cascades.len() {
+        0 => {}
+        1 => ddl.notice(list),
+        count => {
+            ddl.host.notice(SqlError::new("00000", format!("drop cascades to {count} other objects")).detail(list))
+        }
+    }
+}
+
+fn listed(lines: impl ExactSizeIterator<Item = String>) -> String {
+    let rest = match lines.len().saturating_sub(LISTED_MAX) {
+        0 => None,
+        1 => Some("and 1 other object".to_owned()),
+        count => Some(format!("and {count} other objects")),
+    };
+    lines.take(LISTED_MAX).chain(rest).collect::<Vec<_>>().join("\n")
+}
+
+/// Tables go first: a type changes together with the tables that still use it, whose definitions must bind by then.
+async fn remove(ddl: &mut Ddl<'_>, plan: &DropPlan) -> Result<(), SqlError> {
+    let catalog = ddl.catalog();
+    let (whole, partial): (BTreeMap<_, _>, BTreeMap<_, _>) =
+        plan.parts.iter().map(|(id, parts)| (*id, parts)).partition(|(_, parts)| parts.contains(&Part::Whole));
+    let (relations, others): (Vec<u32>, Vec<u32>) = whole.keys().partition(|id| catalog.table(**id).is_some());
+
+    for (id, parts) in &partial {
+        if catalog.table(*id).is_some() {
+            remove_table_parts(ddl, *id, parts, plan).await?;
+        }
+    }
+    for id in relations {
+        delete(ddl, id).await?;
+    }
+
+    for (id, parts) in &partial {
+        if let Some(ty) = catalog.type_by_id(*id) {
+            remove_type_parts(ddl, ty.pg_type(), parts).await?;
+        }
+    }
+    for id in others {
+        forget_default_privileges(ddl, id).await?;
+        delete(ddl, id).await?;
+    }
+    Ok(())
+}
+
+/// Deletes a locked descriptor whatever depends on it. A table's rows are cleared after the commit.
+pub(crate) async fn delete(ddl: &mut Ddl<'_>, id: u32) -> Result<(), SqlError> {
+    if let Some(table) = ddl.table_by_id(id).filter(|table| !table.is_plain_view()) {
+        table.all_indexes().for_each(|index| ddl.mark_stale(id, index.index_id));
+    }
+    ddl.delete_descriptor(id).await
+}
+
+/// The default privileges of a schema are stored with its database.
+async fn forget_default_privileges(ddl: &mut Ddl<'_>, id: u32) -> Result<(), SqlError> {
+    let catalog = ddl.catalog();
+    let database = catalog.schema_by_id(id).and_then(|schema| catalog.database_by_id(schema.database_id));
+    let Some(mut database) = database.map(|database| DatabaseDescriptor::clone(database)) else { return Ok(()) };
+
+    if database.default_privileges.extract_if(.., |entry| entry.schema_id == id).count() > 0 {
+        ddl.put_descriptor(Descriptor::Database(database)).await?;
+    }
+    Ok(())
+}
+
+async fn remove_table_parts(
     ddl: &mut Ddl<'_>,
-    what: &str,
-    all: Vec<Dependent>,
-    cascade: bool,
+    id: u32,
+    parts: &BTreeSet<Part>,
+    plan: &DropPlan,
 ) -> Result<(), SqlError> {
-    match &all[..] {
-        [] => {}
-        _ if !cascade => {
-            let lines: Vec<String> = all.iter().map(|one| one.words.join(" depends on ")).collect();
-            return Err(still_needed(what, lines.join("\n")));
-        }
-        [only] => ddl.notice(format!("drop cascades to {}", only.words[0])),
-        _ => ddl.notice(format!("drop cascades to {} other objects", all.len())),
-    }
-    for dependent in all {
-        if dependent.part == Part::Whole {
-            drop_with_dependents(ddl, dependent.object).await?;
-        }
-        drop_part(ddl, &dependent).await?;
-    }
-    Ok(())
-}
+    let old = ddl.locked_table(id).await?;
+    let mut table = old.descriptor().clone();
 
-/// Drops a relation, a routine or an extension, if it is still there, with all that depends on it.
-pub(crate) async fn drop_with_dependents(ddl: &mut Ddl<'_>, id: u32) -> Result<(), SqlError> {
-    let mut todo = vec![id];
-    while let Some(id) = todo.pop() {
-        if ddl.descriptor_to_change(id).await?.is_none() {
-            continue;
-        }
-        let context = ddl.context();
-        for dependent in of_object(&context, id) {
-            todo.extend((dependent.part == Part::Whole).then_some(dependent.object));
-            drop_part(ddl, &dependent).await?;
-        }
-        for sequence in context.catalog.owned_sequences(id, None) {
-            ddl.delete_descriptor(sequence.id).await?;
-        }
-        for index in context
-            .catalog
-            .table(id)
-            .into_iter()
-            .filter(|table| !table.is_plain_view())
-            .flat_map(|table| table.all_indexes())
-            .collect::<Vec<_>>()
-        {
-            ddl.mark_stale(id, index.index_id);
-        }
-        ddl.delete_descriptor(id).await?;
-    }
-    Ok(())
-}
-
-async fn drop_part(ddl: &mut Ddl<'_>, Dependent { object, part, .. }: &Dependent) -> Result<(), SqlError> {
-    if let Some(domain) = ddl.catalog().type_by_id(*object) {
-        return drop_from_domain(ddl, domain.pg_type(), if let Part::Constraint(id) = part { Some(*id) } else { None })
-            .await;
-    }
-    if *part == Part::Whole || ddl.table_by_id(*object).is_none() {
-        return Ok(());
-    }
-    let table = ddl.locked_table(*object).await?;
-    let mut descriptor = table.descriptor().clone();
-    match part {
-        Part::Column(id) => return Box::pin(drop_column(ddl, table, *id, true)).await.map(drop),
-        Part::Index(id) => remove_index(ddl, &mut descriptor, *id),
-        Part::Named(named) => descriptor.remove_part(*named),
-        Part::Constraint(id) => {
-            descriptor.foreign_keys.retain(|key| key.id != *id);
-            descriptor.checks.retain(|check| check.id != *id);
-        }
-        _ => {
-            for column in descriptor.columns.iter_mut().filter(|column| *part == Part::Default(column.id)) {
-                (column.sequence_id, column.default, column.identity) = (None, None, None);
+    for part in parts {
+        match *part {
+            Part::Column(id) => table.columns.retain(|column| column.id != id),
+            Part::Default(id) => {
+                if let Some(column) = table.columns.iter_mut().find(|column| column.id == id) {
+                    column.default = None;
+                    column.sequence_id.take_if(|sequence| plan.parts.contains_key(sequence));
+                }
+            }
+            Part::Index(id) => ddl.remove_index(&mut table, id),
+            Part::Constraint(id) => {
+                table.checks.retain(|check| check.id != id);
+                table.foreign_keys.retain(|key| key.id != id);
+            }
+            Part::Trigger(id) => table.remove_part(TablePart::Trigger(id)),
+            Part::Policy(id) => table.remove_part(TablePart::Policy(id)),
+            Part::Statistics(id) => table.statistics.retain(|statistics| statistics.id != id),
+            Part::Whole | Part::Rule | Part::RowType | Part::ArrayType => {
+                return Err(SqlError::internal("an internal part is dropped without its relation"));
             }
         }
     }
-    ddl.put_table(descriptor).await.map(drop)
+
+    if parts.contains(&Part::Index(old.primary.id)) {
+        set_row_id_key(&mut table, ddl.node.manager.allocate_id().await?);
+        return rewrite(ddl, &old, table, BTreeMap::new()).await.map(drop);
+    }
+    ddl.put_table(table).await.map(drop)
 }
 
-/// Refuses to do something to the column of this ID that a view, a trigger or a policy reads.
-pub(crate) fn refuse_if_read(ddl: &mut Ddl<'_>, table: &Table, column_id: u32, what: &str) -> Result<(), SqlError> {
-    readers(&ddl.catalog(), table, Some(column_id), "").first().map_or(Ok(()), |one| Err(cannot_follow(what, one)))
-}
+async fn remove_type_parts(ddl: &mut Ddl<'_>, ty: PgType, parts: &BTreeSet<Part>) -> Result<(), SqlError> {
+    let mut alteration = Alteration::begin(ddl, ty).await?;
 
-/// Refuses to rename a relation that a policy of another table reads, or any of its columns: even one which that does not use could
-/// take the name of one that it finds elsewhere.
-pub(crate) fn refuse_if_in_condition(ddl: &mut Ddl<'_>, table: &Table) -> Result<(), SqlError> {
-    let all = readers(&ddl.catalog(), table, None, "");
-    all.iter()
-        .find(|one| one.part != Part::Whole && one.object != table.id)
-        .map_or(Ok(()), |one| Err(cannot_follow("renaming a relation, or a column of one,", one)))
+    if let TypeDefinition::Domain(domain) = &mut alteration.ty.definition {
+        domain.checks.retain(|check| !parts.contains(&Part::Constraint(check.id)));
+    }
+    for (id, name) in ddl.catalog().declared_fields(FieldOwner::Type(ty.oid())) {
+        if parts.contains(&Part::Column(id)) {
+            alteration.drop_attribute(name)?;
+        }
+    }
+
+    alteration.finish(ddl).await
 }

@@ -16,22 +16,20 @@ use crate::alter::alter_table;
 use crate::comment::comment;
 use crate::context::{CommandTag, Ddl, done};
 use crate::create::{create_table, create_table_as};
-use crate::drop::{drop_database, drop_objects};
+use crate::database::{
+    create_database, drop_database, limit_database_connections, rename_database, set_database_owner,
+};
+use crate::drop::drop_named;
 use crate::extension::{create_extension, drop_extensions};
 use crate::grant::{alter_default_privileges, grant_privileges};
 use crate::host::Scope;
 use crate::index::{create_index, rename_index};
-use crate::kept::check_kept_literals;
 use crate::ownership::{drop_owned, reassign_owned};
 use crate::policy::put_policy;
 use crate::reindex;
-use crate::rename_schema::rename_schema;
 use crate::role::{alter_role, configure, create_role, drop_roles, grant_roles, rename_role};
 use crate::routine::{alter_routine, create_routine, drop_routines};
-use crate::schema::{
-    create_database, create_schema, limit_database_connections, rename_database, set_database_owner, set_schema_owner,
-    turn_of,
-};
+use crate::schema::{create_schema, rename_schema, set_schema_owner, turn_of};
 use crate::schema_usage::require_schema_usage;
 use crate::sequence::{alter_sequence, create_sequence};
 use crate::statistics::run_statistics_statement;
@@ -52,21 +50,15 @@ pub async fn execute(
 ) -> Result<CommandTag, SqlError> {
     ddl.lock_mode = crate::lock_level::of_statement(kind);
     match kind {
-        StatementKind::Table(table) => {
-            check_kept_literals(ddl, statement)?;
-            Box::pin(run_table_statement(ddl, statement, table, params)).await
-        }
-        StatementKind::Type(user_type) => {
-            check_kept_literals(ddl, statement)?;
-            Box::pin(run_type_statement(ddl, user_type)).await
-        }
+        StatementKind::Table(table) => Box::pin(run_table_statement(ddl, statement, table, params)).await,
+        StatementKind::Type(user_type) => Box::pin(run_type_statement(ddl, statement, user_type)).await,
         StatementKind::CreateSchema { if_not_exists, name, owner, elements } => {
             if let Some(schema) = Box::pin(create_schema(ddl, name.as_ref(), owner.as_ref(), *if_not_exists)).await? {
                 Box::pin(fill_schema(ddl, statement, &schema, elements)).await?;
             }
             done("CREATE SCHEMA")
         }
-        StatementKind::Object(object) => Box::pin(run_object_statement(ddl, statement, object)).await,
+        StatementKind::Object(object) => Box::pin(run_object_statement(ddl, object)).await,
         StatementKind::Sql(ast::Statement::Truncate(tables)) => Box::pin(truncate(ddl, tables)).await,
         _ => Err(SqlError::unsupported(statement.verbs())),
     }
@@ -82,7 +74,6 @@ async fn fill_schema(
     if elements.is_empty() {
         return Ok(());
     }
-    check_kept_literals(ddl, statement)?;
     let turns = elements.iter().map(|element| Ok((turn_of(element, &schema.name)?, element)));
     let mut elements = turns.collect::<Result<Vec<_>, SqlError>>()?;
     elements.sort_by_key(|(turn, _)| *turn);
@@ -121,7 +112,7 @@ async fn run_table_statement(
         TableStatement::Refresh { name, with_data, .. } => refresh(ddl, name, *with_data).await,
         TableStatement::CreateIndex(create) => create_index(ddl, statement, create).await,
         TableStatement::CreateSequence(create) => create_sequence(ddl, create).await,
-        TableStatement::Drop(objects) => drop_objects(ddl, objects).await,
+        TableStatement::Drop(objects) => drop_named(ddl, objects).await,
         TableStatement::Reindex { kind, name, .. } => reindex::reindex(ddl, *kind, name).await,
         TableStatement::Alter { kind, if_exists, name, changes } => {
             alter_table(ddl, statement, (*kind, name), *if_exists, changes).await
@@ -130,11 +121,7 @@ async fn run_table_statement(
 }
 
 /// Executes DDL on any other object.
-async fn run_object_statement(
-    ddl: &mut Ddl<'_>,
-    statement: &Statement,
-    about: &ObjectStatement,
-) -> Result<CommandTag, SqlError> {
+async fn run_object_statement(ddl: &mut Ddl<'_>, about: &ObjectStatement) -> Result<CommandTag, SqlError> {
     match about {
         ObjectStatement::Comment { target, text } => comment(ddl, target, text.clone()).await,
         ObjectStatement::AlterSequence { if_exists, name, change } => {
@@ -158,19 +145,15 @@ async fn run_object_statement(
         ObjectStatement::RenameIndex { if_exists, name, new } => {
             rename_index(ddl, name, *if_exists, normalize(new)).await
         }
-        ObjectStatement::Access(about) => Box::pin(run_access_statement(ddl, statement, about)).await,
-        ObjectStatement::Routine(about) => Box::pin(run_routine_statement(ddl, statement, about)).await,
+        ObjectStatement::Access(about) => Box::pin(run_access_statement(ddl, about)).await,
+        ObjectStatement::Routine(about) => Box::pin(run_routine_statement(ddl, about)).await,
         ObjectStatement::Statistics(about) => Box::pin(run_statistics_statement(ddl, about)).await,
         ObjectStatement::DropPart { part, if_exists } => drop_named_part(ddl, part, *if_exists).await,
         ObjectStatement::RenamePart { part, name } => rename_part(ddl, part, normalize(name)).await,
     }
 }
 
-async fn run_access_statement(
-    ddl: &mut Ddl<'_>,
-    statement: &Statement,
-    about: &AccessStatement,
-) -> Result<CommandTag, SqlError> {
+async fn run_access_statement(ddl: &mut Ddl<'_>, about: &AccessStatement) -> Result<CommandTag, SqlError> {
     let verb = |change: &GrantClauses| if change.is_grant { "GRANT" } else { "REVOKE" };
     match about {
         AccessStatement::CreateRole { name, is_user, options } => {
@@ -193,28 +176,18 @@ async fn run_access_statement(
         }
         AccessStatement::ReassignOwned { roles, to } => reassign_owned(ddl, roles, to).await,
         AccessStatement::DropOwned { roles, cascade } => drop_owned(ddl, roles, *cascade).await,
-        AccessStatement::Policy(clauses) => {
-            check_kept_literals(ddl, statement)?;
-            put_policy(ddl, clauses).await
-        }
+        AccessStatement::Policy(clauses) => put_policy(ddl, clauses).await,
     }
 }
 
-async fn run_routine_statement(
-    ddl: &mut Ddl<'_>,
-    statement: &Statement,
-    about: &RoutineStatement,
-) -> Result<CommandTag, SqlError> {
+async fn run_routine_statement(ddl: &mut Ddl<'_>, about: &RoutineStatement) -> Result<CommandTag, SqlError> {
     match about {
         RoutineStatement::Create(new) => create_routine(ddl, new).await,
         RoutineStatement::Alter { routine, change } => alter_routine(ddl, routine, change).await,
         RoutineStatement::Drop { routines, if_exists, cascade } => {
             drop_routines(ddl, routines, *if_exists, *cascade).await
         }
-        RoutineStatement::CreateTrigger(new) => {
-            check_kept_literals(ddl, statement)?;
-            create_trigger(ddl, new).await
-        }
+        RoutineStatement::CreateTrigger(new) => create_trigger(ddl, new).await,
         RoutineStatement::CreateExtension { name, if_not_exists, schema, version } => {
             create_extension(ddl, normalize(name), *if_not_exists, schema.as_ref(), version.as_deref()).await
         }

@@ -6,7 +6,7 @@ use sql_error::{SqlError, code};
 use sqlparser::ast::Ident;
 
 use crate::context::{CommandTag, Ddl, done};
-use crate::drop::drop_objects_by_id;
+use crate::dependents::drop_descriptors;
 use crate::names::place;
 use crate::ownership::require_on_database;
 
@@ -77,5 +77,5 @@ pub(crate) async fn drop_extensions(
             found => ids.push(found?.id),
         }
     }
-    drop_objects_by_id(ddl, &ids, cascade).await.and(done("DROP EXTENSION"))
+    drop_descriptors(ddl, &ids, cascade).await.and(done("DROP EXTENSION"))
 }

@@ -71,7 +71,7 @@ pub trait Host: Send + Sync {
     fn leave(&mut self);
 
     /// Reports a notice.
-    fn notice(&mut self, message: String);
+    fn notice(&mut self, notice: SqlError);
 
     /// Reports a warning.
     fn warning(&mut self, warning: SqlError);

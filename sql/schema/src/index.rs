@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use sql_bind::name_parts;
-use sql_catalog::{Privileges, RelationRef, Table, TableDescriptor};
+use sql_catalog::{Privileges, RelationRef, Table};
 use sql_error::{SqlError, code};
 use sql_parser::Statement;
 use sql_parser::ddl::CreateIndex;
@@ -53,14 +53,6 @@ pub(crate) async fn add_index(
     ddl.begin_index(table.id, &index).await?;
     let new = ddl.put_table(builder.table).await?;
     fill_index(ddl, &new, &index).await.map(|()| new)
-}
-
-/// Takes the secondary index of this OID out of a locked table's descriptor, with its virtual columns.
-pub(crate) fn remove_index(ddl: &mut Ddl<'_>, table: &mut TableDescriptor, id: u32) {
-    for index in table.indexes.extract_if(.., |index| index.id == id) {
-        table.columns.retain(|column| !column.is_virtual() || index.column_ids().all(|own| own != column.id));
-        ddl.mark_stale(table.id, index.index_id);
-    }
 }
 
 pub(crate) async fn rename_index(

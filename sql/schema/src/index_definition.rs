@@ -1,31 +1,32 @@
-//! What a statement asks of an index, be it by CREATE INDEX or by a constraint.
+//! The requested properties of an index, from CREATE INDEX or from a constraint.
 
 use std::ops::RangeInclusive;
 
 use sql_bind::normalize;
+use sql_catalog::definition::StoredDefinition;
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{Deferrability, Exclusion, IndexDescriptor, IndexMethod, Table};
 use sql_error::{SqlError, code};
 use sql_parser::ExclusionConstraint;
 use sql_parser::ddl::{CreateIndex, HashSharding, KeyConstraint};
+use sql_types::PgType;
 use sqlparser::ast::{self, Expr};
 
-use crate::qualifiers::parse_unqualified;
 use crate::storage_parameters::{Parameters, Target, validated};
 
-/// How many buckets a hash-sharded index may have, and has unless it says. Each is a range at least, and a request of every scan.
+/// Valid bucket counts of a hash-sharded index. Each bucket costs a range, and a request in every scan.
 const BUCKET_COUNTS: RangeInclusive<u32> = 2..=256;
 const DEFAULT_BUCKET_COUNT: u32 = 16;
 
-/// An index to be made.
+/// An index to create.
 #[derive(Default)]
 pub(crate) struct IndexDefinition {
     pub name: Option<String>,
     pub elements: Vec<Element>,
-    /// The names behind INCLUDE.
+    /// The INCLUDE columns.
     pub included: Vec<String>,
     pub method: IndexMethod,
-    pub predicate: Option<Expr>,
+    pub predicate: Option<IndexExpression>,
     pub unique: bool,
     pub nulls_not_distinct: bool,
     /// Whether it belongs to a constraint.
@@ -36,21 +37,30 @@ pub(crate) struct IndexDefinition {
     pub options: Parameters,
 }
 
-/// A column or an expression that it is sorted by.
+/// A key column or expression.
 pub(crate) struct Element {
-    pub expr: Expr,
+    pub expr: IndexExpression,
     pub descending: bool,
     pub nulls_first: bool,
     pub operator_class: Option<String>,
 }
 
+/// A key or the predicate of an index.
+pub(crate) enum IndexExpression {
+    /// A column name or an expression from the statement.
+    Written(Box<Expr>),
+    /// An expression of another index, and its type.
+    Copied(StoredDefinition, PgType),
+}
+
 impl IndexDefinition {
-    /// That of CREATE INDEX, under its name without a schema.
+    /// The index of CREATE INDEX. `name` is unqualified.
     pub fn of_statement(name: Option<String>, create: &CreateIndex) -> Result<Self, SqlError> {
         if create.with.iter().any(|parameter| parameter.to_string().to_lowercase().contains("bucket_count")) {
             return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, "\"bucket_count\" must follow USING HASH")
                 .hint("Write CREATE INDEX ON t (c) USING HASH WITH (bucket_count = 8)."));
         }
+
         let method = method(create)?;
         Ok(IndexDefinition {
             name,
@@ -58,7 +68,7 @@ impl IndexDefinition {
             included: create.include.iter().map(normalize).collect(),
             method,
             options: validated(&create.with, Target::Index(method.name()))?,
-            predicate: create.predicate.clone(),
+            predicate: create.predicate.as_ref().map(IndexExpression::written),
             unique: create.unique,
             nulls_not_distinct: create.nulls_not_distinct,
             bucket_count: bucket_count(create.sharding.as_ref())?,
@@ -66,7 +76,7 @@ impl IndexDefinition {
         })
     }
 
-    /// That of PRIMARY KEY.
+    /// The index of a PRIMARY KEY constraint.
     pub fn of_primary_key(primary: &KeyConstraint) -> Result<Self, SqlError> {
         if !deferrability(primary.characteristics)?.is_immediate() {
             return Err(SqlError::unsupported("a DEFERRABLE primary key"));
@@ -74,7 +84,7 @@ impl IndexDefinition {
         Self::of_key(primary)
     }
 
-    /// That of UNIQUE.
+    /// The index of a UNIQUE constraint.
     pub fn of_unique(unique: &KeyConstraint) -> Result<Self, SqlError> {
         Ok(IndexDefinition {
             nulls_not_distinct: unique.nulls_not_distinct,
@@ -83,10 +93,10 @@ impl IndexDefinition {
         })
     }
 
-    /// That of EXCLUDE.
+    /// The index of an EXCLUDE constraint.
     pub fn of_exclusion(exclusion: &ExclusionConstraint) -> Result<Self, SqlError> {
         let method = exclusion.method.as_ref().map_or("btree".to_owned(), normalize);
-        // A check looks for rivals from the side of the newer row only.
+        // Conflicts are checked only from the newer row, so the operators must be commutative.
         let commutative: &[&str] = match &*method {
             "btree" | "hash" => &["="],
             "gist" | "spgist" => &["=", "<>", "&&", "-|-"],
@@ -99,7 +109,7 @@ impl IndexDefinition {
         Ok(IndexDefinition {
             name: exclusion.name.as_ref().map(normalize),
             elements: elements(&exclusion.elements),
-            predicate: exclusion.predicate.clone(),
+            predicate: exclusion.predicate.as_ref().map(IndexExpression::written),
             constraint: true,
             deferrability: deferrability(exclusion.characteristics)?,
             options: validated(&exclusion.options, Target::Index(&method))?,
@@ -108,12 +118,16 @@ impl IndexDefinition {
         })
     }
 
-    /// What would make an index like this one, under a name of its own.
+    /// An unnamed copy of an existing index.
     pub fn like(table: &Table, index: &IndexDescriptor) -> Result<Self, SqlError> {
-        let expr = |id: u32| match table.column_by_id(id) {
-            Some(column) if !column.is_virtual() => Ok(Expr::Identifier(ast::Ident::with_quote('"', &column.name))),
-            column => parse_unqualified(column.map_or("", |column| column.label())),
+        let expr = |id: u32| -> Result<IndexExpression, SqlError> {
+            let column = table.column_by_id(id).ok_or_else(|| SqlError::internal("an indexed column is missing"))?;
+            Ok(match column.generated.as_ref().filter(|_| column.is_virtual()) {
+                Some(expression) => IndexExpression::Copied(expression.clone(), column.ty),
+                None => IndexExpression::written(&Expr::Identifier(ast::Ident::with_quote('"', &column.name))),
+            })
         };
+
         let elements = index.columns.iter().map(|part| {
             Ok(Element {
                 expr: expr(part.column_id)?,
@@ -138,7 +152,7 @@ impl IndexDefinition {
         })
     }
 
-    /// The same under the name that stands before a column's constraint.
+    /// Sets the name, which a column constraint has in its CONSTRAINT clause.
     pub fn named(self, name: Option<String>) -> Self {
         IndexDefinition { name, ..self }
     }
@@ -161,20 +175,9 @@ impl IndexDefinition {
     }
 }
 
-impl Element {
-    /// What stands for it in the name that an index gets.
-    pub fn label(&self) -> String {
-        let mut expr = &self.expr;
-        loop {
-            expr = match expr {
-                Expr::Nested(inner) | Expr::Cast { expr: inner, .. } | Expr::Collate { expr: inner, .. } => inner,
-                Expr::Identifier(name) => return normalize(name),
-                Expr::Function(call) if let Some(name) = call.name.0.last().and_then(|part| part.as_ident()) => {
-                    return normalize(name);
-                }
-                _ => return "expr".to_owned(),
-            };
-        }
+impl IndexExpression {
+    fn written(expr: &Expr) -> Self {
+        IndexExpression::Written(Box::new(expr.clone()))
     }
 }
 
@@ -194,7 +197,7 @@ pub(crate) fn check_class_schemas(columns: &[ast::IndexColumn], context: &Contex
     Ok(())
 }
 
-/// What an index is USING, if it asks no more of that than PostgreSQL's can do.
+/// The access method in USING. Refuses options that the method lacks in PostgreSQL.
 fn method(create: &CreateIndex) -> Result<IndexMethod, SqlError> {
     let method = match create.using.as_ref().map(|using| using.value.to_lowercase()).as_deref() {
         None | Some("btree") => return Ok(IndexMethod::Btree),
@@ -203,6 +206,7 @@ fn method(create: &CreateIndex) -> Result<IndexMethod, SqlError> {
         Some("gist") => IndexMethod::Gist,
         Some(other) => return Err(SqlError::unsupported(format!("an index USING {other}"))),
     };
+
     let mut orders = create.columns.iter().map(|element| &element.column.options);
     let lacking = match method {
         _ if create.unique => "unique indexes",
@@ -212,6 +216,7 @@ fn method(create: &CreateIndex) -> Result<IndexMethod, SqlError> {
         IndexMethod::Gin | IndexMethod::Gist if create.sharding.is_some() => "hash sharding",
         _ => return Ok(method),
     };
+
     let message = format!("access method \"{}\" does not support {lacking}", method.name());
     Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message))
 }
@@ -233,7 +238,7 @@ fn elements(columns: &[ast::IndexColumn]) -> Vec<Element> {
         let operator_class = operator_class.as_ref().and_then(|name| name.0.last()?.as_ident()).map(normalize);
         // NULLs are larger than everything else.
         Element {
-            expr: column.expr.clone(),
+            expr: IndexExpression::written(&column.expr),
             descending,
             nulls_first: column.options.nulls_first.unwrap_or(descending),
             operator_class,
@@ -242,7 +247,7 @@ fn elements(columns: &[ast::IndexColumn]) -> Vec<Element> {
     columns.iter().map(element).collect()
 }
 
-/// When a constraint is checked that says this.
+/// Converts a constraint's DEFERRABLE and INITIALLY clauses.
 pub(crate) fn deferrability(asked: Option<ast::ConstraintCharacteristics>) -> Result<Deferrability, SqlError> {
     let asked = asked.unwrap_or_default();
     refuse_unenforced(asked.enforced)?;

@@ -84,3 +84,8 @@ pub fn table_or_index(
     }
     Ok((sql_bind::find_table(catalog, view, &name_parts(name)?)?, None))
 }
+
+/// Refuses a name that a relation in the schema has.
+pub(crate) fn check_relation_name(catalog: &Catalog, schema_id: u32, name: &str) -> Result<(), SqlError> {
+    catalog.relation(schema_id, name).map_or(Ok(()), |_| Err(exists_already(name)))
+}

@@ -13,7 +13,7 @@ use sql_error::{SqlError, code};
 use sqlparser::ast::Owner;
 
 use crate::context::{CommandTag, Ddl, done};
-use crate::drop::drop_objects_by_id;
+use crate::dependents::drop_descriptors;
 
 /// Resolves a role specification.
 pub(crate) fn role_of(ddl: &Ddl<'_>, role: &Owner) -> Result<Arc<RoleDescriptor>, SqlError> {
@@ -118,7 +118,7 @@ pub(crate) async fn drop_owned(ddl: &mut Ddl<'_>, roles: &[Owner], cascade: bool
     let (ids, objects) = owners_and_objects(ddl, roles, "drop").await?;
     let (owned, others): (Vec<_>, Vec<_>) =
         objects.iter().partition(|object| is_owned(object, &ids) && !matches!(object, Descriptor::Database(_)));
-    drop_objects_by_id(ddl, &Vec::from_iter(owned.iter().map(|object| object.id())), cascade).await?;
+    drop_descriptors(ddl, &Vec::from_iter(owned.iter().map(|object| object.id())), cascade).await?;
     for id in others.into_iter().map(Descriptor::id) {
         if let Some(mut object) = ddl.descriptor_to_change(id).await? {
             ids.iter().try_for_each(|role| take_away(ddl, &mut object, *role))?;

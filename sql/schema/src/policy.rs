@@ -1,13 +1,12 @@
 //! CREATE POLICY and ALTER POLICY.
 
-use kv_types::version::Feature;
 use sql_bind::{Binder, Clause, find_relation, name_parts, normalize};
 use sql_catalog::{Command, PUBLIC, PolicyDescriptor};
 use sql_error::{SqlError, code};
 use sql_parser::PolicyClauses;
 
 use crate::context::{CommandTag, Ddl, done};
-use crate::kept::functions;
+use crate::definitions::functions;
 use crate::ownership::grantees;
 use crate::trigger::{check_is_table, no_such_part, part_exists};
 
@@ -18,6 +17,7 @@ pub(crate) async fn put_policy(ddl: &mut Ddl<'_>, clauses: &PolicyClauses) -> Re
     let (table, context) = (ddl.table_to_change_by_id(found.id).await?, ddl.context());
     let mut descriptor = table.descriptor().clone();
     let policies = &mut descriptor.row_security.policies;
+
     let old = policies.extract_if(.., |policy| policy.name == name).next();
     let mut policy = match (old, clauses.is_new) {
         (Some(policy), false) => policy,
@@ -33,6 +33,7 @@ pub(crate) async fn put_policy(ddl: &mut Ddl<'_>, clauses: &PolicyClauses) -> Re
             check: None,
         },
     };
+
     match policy.command {
         Some(Command::Select | Command::Delete) if clauses.check.is_some() => {
             return Err(SqlError::syntax("WITH CHECK cannot be applied to SELECT or DELETE"));
@@ -42,6 +43,7 @@ pub(crate) async fn put_policy(ddl: &mut Ddl<'_>, clauses: &PolicyClauses) -> Re
         }
         _ => {}
     }
+
     if let Some(roles) = &clauses.roles {
         policy.roles = grantees(ddl, roles)?;
         if policy.roles.len() > 1 && policy.roles.contains(&PUBLIC) {
@@ -49,20 +51,14 @@ pub(crate) async fn put_policy(ddl: &mut Ddl<'_>, clauses: &PolicyClauses) -> Re
             policy.roles = vec![PUBLIC];
         }
     }
-    for (kept, text) in [(&mut policy.using, &clauses.using), (&mut policy.check, &clauses.check)] {
+
+    for (stored, text) in [(&mut policy.using, &clauses.using), (&mut policy.check, &clauses.check)] {
         if let Some(text) = text {
-            *kept = Some(Binder::define_condition(
-                functions(&context),
-                &table,
-                text,
-                &[&table.name],
-                Clause::Row("POLICY"),
-            )?);
-            if Binder::examine_policy(functions(&context), &table, text)?.has_same_named_tables {
-                ddl.node.cluster.require(Feature::STORED_SAME_NAMED_TABLES)?;
-            }
+            let clause = Clause::Row("POLICY");
+            *stored = Some(Binder::resolve_condition(functions(&context), &table, text, &[&table.name], clause)?);
         }
     }
+
     let is_temporary =
         |id: u32| context.catalog.table(id).is_some_and(|read| context.catalog.is_temporary(read.schema_id));
     if !is_temporary(table.id)
@@ -70,6 +66,7 @@ pub(crate) async fn put_policy(ddl: &mut Ddl<'_>, clauses: &PolicyClauses) -> Re
     {
         return Err(SqlError::unsupported("a policy of a permanent table that reads a temporary one"));
     }
+
     policies.push(policy);
     policies.sort_by(|one, other| one.name.cmp(&other.name));
     ddl.put_table(descriptor).await.and(done(if clauses.is_new { "CREATE POLICY" } else { "ALTER POLICY" }))

@@ -1,11 +1,9 @@
 //! CREATE, ALTER and DROP of functions and procedures.
-//!
-//! A routine has no lock. A transaction calls it as it was when that began, and the commit that changes it waits until no node begins one
-//! with the old.
 
 use std::sync::Arc;
 
-use sql_bind::{Binder, is_built_in, name_parts, normalize, routine_type};
+use sql_bind::{Binder, Site, is_built_in, name_parts, normalize, routine_type};
+use sql_catalog::definition::StoredDefinition;
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{
     Acl, Descriptor, Language, Parameter, ParameterMode, PlannerHints, RoutineDescriptor, RoutineType,
@@ -14,15 +12,16 @@ use sql_catalog::{
 use sql_context::names::unaliased_schema;
 use sql_context::settings::names_user;
 use sql_error::{SqlError, code};
-use sql_parser::{NewRoutine, ObjectClass, ParameterSyntax, RoutineChange, RoutineName, RoutineOption};
+use sql_parser::{
+    NewRoutine, ObjectClass, ParameterSyntax, RoutineChange, RoutineName, RoutineOption, Statement, parse_expression,
+};
 use sql_types::PgType;
 use sqlparser::ast::Ident;
 
 use crate::context::{CommandTag, Ddl, done};
-use crate::dependents;
-use crate::drop::drop_objects_by_id;
+use crate::definitions::{functions, resolve_expression};
+use crate::dependents::drop_descriptors;
 use crate::host::Scope;
-use crate::kept::functions;
 use crate::names::place;
 use crate::ownership::{new_owner, put_with_owner, require_to_drop};
 use crate::role::change_settings;
@@ -56,12 +55,14 @@ pub(crate) async fn create_routine(ddl: &mut Ddl<'_>, new: &NewRoutine) -> Resul
         named_types: Vec::new(),
         comment: None,
     };
-    take_options(ddl, &mut routine, &new.options)?;
+
+    apply_options(ddl, &mut routine, &new.options)?;
     check_definition(&context, &routine)?;
     for ty in routine.types() {
         crate::user_type::require_usage(&context.catalog, &context.session, &ty.pg_type().into())?;
     }
-    match namesake(&context, &routine) {
+
+    match with_same_signature(&context, &routine) {
         Some(old) if new.or_replace => {
             ddl.roles().require_ownership(old.securable())?;
             check_replacement(&context, old, &routine)?;
@@ -71,7 +72,8 @@ pub(crate) async fn create_routine(ddl: &mut Ddl<'_>, new: &NewRoutine) -> Resul
         Some(old) => return Err(exists_already(old)),
         None => routine.id = ddl.node.manager.allocate_id().await?,
     }
-    // Before its body is looked at, which may call it.
+
+    // Written before the body is checked, because the body may be recursive.
     ddl.put_descriptor(Descriptor::Routine(routine.clone())).await?;
     let tag = format!("CREATE {}", routine.kind().to_uppercase());
     if ddl.host.show_setting("check_function_bodies")? == "on" {
@@ -83,11 +85,12 @@ pub(crate) async fn create_routine(ddl: &mut Ddl<'_>, new: &NewRoutine) -> Resul
     done(tag)
 }
 
-fn take_options(ddl: &Ddl<'_>, routine: &mut RoutineDescriptor, options: &[RoutineOption]) -> Result<(), SqlError> {
+fn apply_options(ddl: &Ddl<'_>, routine: &mut RoutineDescriptor, options: &[RoutineOption]) -> Result<(), SqlError> {
     let positive = |what: &str, text: &str| {
         let invalid = || SqlError::new(code::INVALID_PARAMETER_VALUE, format!("{what} must be positive"));
         text.parse().ok().filter(|number: &f32| *number > 0.0 && number.is_finite()).map(Some).ok_or_else(invalid)
     };
+
     for (at, option) in options.iter().enumerate() {
         let is_repeated =
             options[..at].iter().any(|earlier| std::mem::discriminant(earlier) == std::mem::discriminant(option));
@@ -124,6 +127,7 @@ fn take_options(ddl: &Ddl<'_>, routine: &mut RoutineDescriptor, options: &[Routi
             }
         }
     }
+
     match routine.settings.iter().any(|(name, _)| names_user(name)) {
         true => Err(SqlError::unsupported("SET role in the definition of a routine").hint("Use SECURITY DEFINER.")),
         false => Ok(()),
@@ -140,11 +144,13 @@ pub(crate) fn routine_named(ddl: &mut Ddl<'_>, named: &RoutineName) -> Result<Ar
         Some(schema) => vec![schema_named(ddl, unaliased_schema(&schema, &context.session.search_path))?.id],
         None => context.function_schemas(),
     };
+
     schemas.iter().try_for_each(|id| context.catalog.require_schema_usage(&ddl.roles(), *id))?;
     let written = named.parameters.as_ref().map(|parameters| parameters_of(&context, parameters)).transpose()?;
     let types = |all: &[Parameter], with_outputs: bool| {
         Vec::from_iter(all.iter().filter(|one| with_outputs || one.mode.is_input()).map(|one| one.ty))
     };
+
     let mut found = context.catalog.routines_named(&schemas, &name);
     found.retain(|routine| {
         let fits = |written: &[Parameter], with_outputs| {
@@ -152,10 +158,12 @@ pub(crate) fn routine_named(ddl: &mut Ddl<'_>, named: &RoutineName) -> Result<Ar
         };
         written.as_ref().is_none_or(|written| fits(written, false) || (routine.is_procedure && fits(written, true)))
     });
+
     let kind = if named.class == ObjectClass::Procedure { "procedure" } else { "function" };
     let listed = written.map(|written| {
         Vec::from_iter(types(&written, false).into_iter().map(|ty| context.routine_type_name(ty))).join(", ")
     });
+
     match (&found[..], listed) {
         ([only], _) if named.class == ObjectClass::Routine || only.kind() == kind => Ok(Arc::clone(only)),
         ([only], _) => {
@@ -173,7 +181,7 @@ pub(crate) fn routine_named(ddl: &mut Ddl<'_>, named: &RoutineName) -> Result<Ar
     }
 }
 
-/// A copy of one, for its owner to change it.
+/// A copy of the named routine. Requires ownership.
 pub(crate) async fn routine_to_change(ddl: &mut Ddl<'_>, named: &RoutineName) -> Result<RoutineDescriptor, SqlError> {
     ddl.begin_ddl().await?;
     let routine = routine_named(ddl, named)?;
@@ -189,7 +197,7 @@ pub(crate) async fn alter_routine(
     let (tag, mut owner) = (format!("ALTER {:?}", named.class).to_uppercase(), routine.owner);
     let schema = context.catalog.schema_by_id(routine.schema_id).map(|schema| Ident::with_quote('"', &schema.name));
     let new_name = match change {
-        RoutineChange::Options(options) => take_options(ddl, &mut routine, options).map(|()| None)?,
+        RoutineChange::Options(options) => apply_options(ddl, &mut routine, options).map(|()| None)?,
         RoutineChange::SetOwner(new) => {
             owner = new_owner(ddl, new, routine.schema_id)?;
             None
@@ -197,13 +205,14 @@ pub(crate) async fn alter_routine(
         RoutineChange::Rename(name) => schema.map(|schema| vec![schema, name.clone()]),
         RoutineChange::SetSchema(schema) => Some(vec![schema.clone(), Ident::with_quote('"', &routine.name)]),
     };
+
     if let Some(name) = new_name {
-        dependents::refuse_if_called_by_name(&context, routine.id)?;
         (routine.schema_id, routine.name) = place(&context.catalog, &context.session, &name.into())?;
-        namesake(&context, &routine)
+        with_same_signature(&context, &routine)
             .filter(|other| other.id != routine.id)
             .map_or(Ok(()), |other| Err(exists_already(other)))?;
     }
+
     put_with_owner(ddl, Descriptor::Routine(routine), owner).await.and(done(tag))
 }
 
@@ -231,8 +240,9 @@ pub(crate) async fn drop_routines(
             })?),
         }
     }
+
     let class = names.first().map_or(ObjectClass::Routine, |name| name.class);
-    drop_objects_by_id(ddl, &ids, cascade).await.and(done(format!("DROP {class:?}").to_uppercase()))
+    drop_descriptors(ddl, &ids, cascade).await.and(done(format!("DROP {class:?}").to_uppercase()))
 }
 
 fn invalid(message: impl Into<String>) -> SqlError {
@@ -247,7 +257,7 @@ fn exists_already(routine: &RoutineDescriptor) -> SqlError {
 }
 
 /// The routine that has the same schema, name and inputs.
-fn namesake<'c>(context: &'c Context, routine: &RoutineDescriptor) -> Option<&'c Arc<RoutineDescriptor>> {
+fn with_same_signature<'c>(context: &'c Context, routine: &RoutineDescriptor) -> Option<&'c Arc<RoutineDescriptor>> {
     context
         .catalog
         .routines_named(&[routine.schema_id], &routine.name)
@@ -265,6 +275,7 @@ fn language_of(options: &[RoutineOption]) -> Result<Language, SqlError> {
         name @ ("c" | "internal") => return Err(SqlError::unsupported(format!("a routine in the language {name}"))),
         name => return Err(SqlError::new(code::UNDEFINED_OBJECT, format!("language \"{name}\" does not exist"))),
     };
+
     if options.iter().any(|option| matches!(option, RoutineOption::Body(_))) {
         Ok(language)
     } else {
@@ -279,6 +290,7 @@ fn parameters_of(context: &Context, written: &[ParameterSyntax]) -> Result<Vec<P
             format!("functions cannot have more than {PARAMETERS_MAX} arguments"),
         ));
     }
+
     let parameter = |written: &ParameterSyntax| {
         let mode = match written.mode {
             "out" => ParameterMode::Out,
@@ -288,14 +300,22 @@ fn parameters_of(context: &Context, written: &[ParameterSyntax]) -> Result<Vec<P
             _ => ParameterMode::In,
         };
         let name = written.name.as_ref().map(normalize).unwrap_or_default();
-        Ok(Parameter {
-            name,
-            mode,
-            ty: routine_type(context, &written.ty)?.0,
-            default: written.default.clone().map(sql_catalog::definition::StoredDefinition::Legacy),
-        })
+        let ty = routine_type(context, &written.ty)?.0;
+        let default = written.default.as_deref().map(|text| parameter_default(context, text, ty)).transpose()?;
+        Ok(Parameter { name, mode, ty, default })
     };
     written.iter().map(parameter).collect()
+}
+
+fn parameter_default(context: &Context, text: &str, ty: RoutineType) -> Result<StoredDefinition, SqlError> {
+    let ty = context.catalog.type_of(ty)?;
+    let default =
+        resolve_expression(context, &Statement::empty(), &parse_expression(text)?, Site::ParameterDefault(&ty))?;
+
+    // Binding the stored form refuses the expressions that a call cannot evaluate.
+    let default = StoredDefinition::from(default);
+    Binder::new(functions(context), "", &[]).parameter_default(&default, &ty)?;
+    Ok(default)
 }
 
 fn result_of(context: &Context, new: &NewRoutine, parameters: &[Parameter]) -> Result<RoutineType, SqlError> {
@@ -305,6 +325,7 @@ fn result_of(context: &Context, new: &NewRoutine, parameters: &[Parameter]) -> R
         [only] if !new.is_procedure => Some(only.ty),
         _ => Some(RoutineType::Plain(PgType::Record)),
     };
+
     match (new.result.as_ref().map(|written| routine_type(context, written)).transpose()?, implied) {
         (Some((written, _)), Some(implied)) if written != implied => Err(invalid(format!(
             "function result type must be {} because of OUT parameters",
@@ -319,13 +340,13 @@ fn check_definition(context: &Context, routine: &RoutineDescriptor) -> Result<()
     let catalog = &context.catalog;
     for (at, parameter) in routine.parameters.iter().enumerate() {
         let (earlier, mode, ty) = (&routine.parameters[..at], parameter.mode, parameter.ty.pg_type());
-        let goes_alike = |other: &Parameter| {
+        let has_same_direction = |other: &Parameter| {
             (other.mode.is_input() && mode.is_input()) || (other.mode.is_output() && mode.is_output())
         };
         let needs_argument = mode.is_input() || routine.is_procedure;
         let message = match &parameter.default {
             _ if !parameter.name.is_empty()
-                && earlier.iter().any(|other| other.name == parameter.name && goes_alike(other)) =>
+                && earlier.iter().any(|other| other.name == parameter.name && has_same_direction(other)) =>
             {
                 &*format!("parameter name \"{}\" used more than once", parameter.name)
             }
@@ -340,14 +361,11 @@ fn check_definition(context: &Context, routine: &RoutineDescriptor) -> Result<()
                 "input parameters after one with a default value must also have defaults"
             }
             Some(_) if !mode.is_input() => "only input parameters can have default values",
-            Some(default) => {
-                Binder::new(functions(context), "", &[]).parameter_default(default, &catalog.type_of(parameter.ty)?)?;
-                continue;
-            }
-            None => continue,
+            _ => continue,
         };
         return Err(invalid(message));
     }
+
     if routine.types().any(RoutineType::is_polymorphic) && !routine.inputs().any(|input| input.ty.is_polymorphic()) {
         return Err(invalid("cannot determine result data type")
             .detail("A polymorphic result requires at least one polymorphic input."));
@@ -355,6 +373,7 @@ fn check_definition(context: &Context, routine: &RoutineDescriptor) -> Result<()
     if routine.is_trigger() && (routine.language == Language::Sql || routine.returns_set) {
         return Err(invalid("only a function in PL/pgSQL that returns no set can return type trigger"));
     }
+
     let is_temporary = |ty| matches!(ty, RoutineType::Row(id) if catalog.table(id).is_some_and(|table| catalog.is_temporary(table.schema_id)));
     if routine.types().any(is_temporary) {
         Err(SqlError::unsupported("a routine with the row type of a temporary table"))
@@ -363,7 +382,7 @@ fn check_definition(context: &Context, routine: &RoutineDescriptor) -> Result<()
     }
 }
 
-/// Whatever calls a routine must find the new one as it did the old.
+/// CREATE OR REPLACE must keep existing calls valid.
 fn check_replacement(context: &Context, old: &RoutineDescriptor, new: &RoutineDescriptor) -> Result<(), SqlError> {
     if old.is_procedure != new.is_procedure {
         return Err(SqlError::new(code::WRONG_OBJECT_TYPE, "cannot change routine kind").detail(format!(
@@ -372,11 +391,13 @@ fn check_replacement(context: &Context, old: &RoutineDescriptor, new: &RoutineDe
             old.kind()
         )));
     }
+
     let result = |of: &RoutineDescriptor| {
         let outputs =
             of.parameters.iter().filter(|one| one.mode.is_output() && of.result == RoutineType::Plain(PgType::Record));
         (of.result, of.returns_set, outputs.map(|one| (one.name.clone(), one.ty)).collect::<Vec<_>>())
     };
+
     let mut inputs = old.inputs().zip(new.inputs());
     let message = match inputs.find(|(old, new)| {
         (!old.name.is_empty() && old.name != new.name) || (old.default.is_some() && new.default.is_none())

@@ -1,6 +1,5 @@
-//! CREATE and ALTER of schemas and databases.
+//! CREATE and ALTER SCHEMA, and the lookup of schemas and databases.
 
-use kv_types::version::Feature;
 use sql_bind::{name_parts, normalize};
 use sql_catalog::{CatalogPart, DatabaseDescriptor, Descriptor, Privileges, SchemaDescriptor};
 use sql_error::{SqlError, code};
@@ -8,12 +7,9 @@ use sql_parser::{AccessStatement, ObjectStatement, RoutineStatement, StatementKi
 use sqlparser::ast;
 
 use crate::context::{CommandTag, Ddl, done};
-use crate::drop::wait_until_unused;
 use crate::ownership::{own_role, put_with_owner, require_on_database};
-use crate::role::has_attribute;
-use crate::setting_value::{parse_connection_limit, setting_text};
 
-/// Answers the schema, unless it was there before. Without a name it has that of its owner.
+/// Returns the new schema, or `None` if it existed. The default name is the owner's.
 pub(crate) async fn create_schema(
     ddl: &mut Ddl<'_>,
     name: Option<&ast::Ident>,
@@ -32,24 +28,26 @@ pub(crate) async fn create_schema(
         }
         checked => checked?,
     }
+
     let id = ddl.node.manager.allocate_id().await?;
     let schema = SchemaDescriptor::new(id, view.database_id, &name, owner);
     ddl.put_descriptor(Descriptor::Schema(schema.clone())).await.map(|_| Some(schema))
 }
 
-/// Refuses a name that a schema cannot get.
+/// Refuses a reserved or duplicate schema name.
 pub(crate) fn check_schema_name(ddl: &Ddl<'_>, name: &str) -> Result<(), SqlError> {
     if name.starts_with("pg_") || name == "information_schema" {
         return Err(SqlError::new(code::RESERVED_NAME, format!("unacceptable schema name \"{name}\""))
             .detail("The prefix \"pg_\" is reserved for system schemas."));
     }
+
     match ddl.catalog().schema(ddl.activity.database_id, name) {
         Some(_) => Err(SqlError::new(code::DUPLICATE_SCHEMA, format!("schema \"{name}\" already exists"))),
         None => Ok(()),
     }
 }
 
-/// A copy of the schema of a name.
+/// A copy of the schema with this name.
 pub(crate) fn schema_named(ddl: &Ddl<'_>, name: &str) -> Result<SchemaDescriptor, SqlError> {
     match ddl.catalog().schema(ddl.activity.database_id, name) {
         Some(schema) => Ok(SchemaDescriptor::clone(schema)),
@@ -60,11 +58,35 @@ pub(crate) fn schema_named(ddl: &Ddl<'_>, name: &str) -> Result<SchemaDescriptor
     }
 }
 
-/// The same for its owner to change it.
+/// A copy of a schema that is about to change. Requires ownership.
 pub(crate) async fn schema_to_change(ddl: &mut Ddl<'_>, name: &ast::Ident) -> Result<SchemaDescriptor, SqlError> {
     ddl.begin_ddl().await?;
     let schema = schema_named(ddl, &normalize(name))?;
     ddl.roles().require_ownership(schema.securable()).map(|()| schema)
+}
+
+/// Routine bodies keep the old name, as in PostgreSQL. All other definitions refer to objects by ID.
+pub(crate) async fn rename_schema(ddl: &mut Ddl<'_>, old: &ast::Ident, name: String) -> Result<CommandTag, SqlError> {
+    let schema = schema_to_change(ddl, old).await?;
+    require_on_database(ddl, Privileges::CREATE)?;
+    check_schema_name(ddl, &name)?;
+    if ddl.catalog().is_temporary(schema.id) {
+        return Err(SqlError::unsupported("renaming a temporary schema"));
+    }
+
+    ddl.put_descriptor(Descriptor::Schema(SchemaDescriptor { name, ..schema })).await?;
+    done("ALTER SCHEMA")
+}
+
+/// The OID of the target of SET SCHEMA, for an object in the schema `old`. Requires CREATE on the target.
+pub(crate) fn new_schema(ddl: &mut Ddl<'_>, name: &ast::Ident, old: u32) -> Result<u32, SqlError> {
+    let name = normalize(name);
+    if name.starts_with("pg_temp") || ddl.catalog().is_temporary(old) {
+        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "cannot move objects into or out of temporary schemas"));
+    }
+
+    let schema = schema_named(ddl, &name)?;
+    ddl.roles().require(schema.securable(), Privileges::CREATE).map(|()| schema.id)
 }
 
 pub(crate) async fn set_schema_owner(
@@ -77,13 +99,13 @@ pub(crate) async fn set_schema_owner(
     put_with_owner(ddl, Descriptor::Schema(schema), owner).await.and(done("ALTER SCHEMA"))
 }
 
-/// A copy of the database of a name.
+/// A copy of the database with this name.
 pub(crate) fn database_named(ddl: &Ddl<'_>, name: &str) -> Result<DatabaseDescriptor, SqlError> {
     let missing = || SqlError::new(code::INVALID_CATALOG_NAME, format!("database \"{name}\" does not exist"));
     ddl.catalog().database(name).map(|found| DatabaseDescriptor::clone(found)).ok_or_else(missing)
 }
 
-/// The same of the session's.
+/// A copy of the current database.
 pub(crate) fn own_database(ddl: &Ddl<'_>) -> Result<DatabaseDescriptor, SqlError> {
     let dropped = || SqlError::new(code::INVALID_CATALOG_NAME, "the database of this session was dropped");
     ddl.catalog()
@@ -92,7 +114,7 @@ pub(crate) fn own_database(ddl: &Ddl<'_>) -> Result<DatabaseDescriptor, SqlError
         .ok_or_else(dropped)
 }
 
-/// The database of a name, for its owner to change it.
+/// A copy of a database that is about to change. Requires ownership.
 pub(crate) async fn database_to_change(ddl: &mut Ddl<'_>, name: &ast::Ident) -> Result<DatabaseDescriptor, SqlError> {
     ddl.begin_ddl_of(CatalogPart::Databases).await?;
     let database = database_named(ddl, &normalize(name))?;
@@ -102,97 +124,10 @@ pub(crate) async fn database_to_change(ddl: &mut Ddl<'_>, name: &ast::Ident) -> 
     database_named(ddl, &database.name)
 }
 
-pub(crate) async fn set_database_owner(
-    ddl: &mut Ddl<'_>,
-    name: &ast::Ident,
-    owner: &ast::Owner,
-) -> Result<CommandTag, SqlError> {
-    let (database, owner) = (database_to_change(ddl, name).await?, own_role(ddl, owner)?);
-    if !has_attribute(ddl, |role| role.creates_databases) {
-        return Err(SqlError::denied("permission denied to change owner of database"));
-    }
-    put_with_owner(ddl, Descriptor::Database(database), owner).await.and(done("ALTER DATABASE"))
-}
-
-pub(crate) async fn rename_database(ddl: &mut Ddl<'_>, old: &ast::Ident, name: String) -> Result<CommandTag, SqlError> {
-    let database = database_to_change(ddl, old).await?;
-    if !has_attribute(ddl, |role| role.creates_databases) {
-        return Err(SqlError::denied("permission denied to rename database"));
-    }
-    if ddl.catalog().database(&name).is_some() {
-        return Err(SqlError::new(code::DUPLICATE_DATABASE, format!("database \"{name}\" already exists")));
-    }
-    if database.id == ddl.activity.database_id {
-        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "current database cannot be renamed"));
-    }
-    wait_until_unused(ddl, &database, false).await?;
-    ddl.put_descriptor(Descriptor::Database(DatabaseDescriptor { name, ..database })).await.and(done("ALTER DATABASE"))
-}
-
-pub(crate) async fn limit_database_connections(
-    ddl: &mut Ddl<'_>,
-    name: &ast::Ident,
-    limit: &str,
-) -> Result<CommandTag, SqlError> {
-    let connection_limit = database_connection_limit(ddl, limit)?;
-    let database = database_to_change(ddl, name).await?;
-    ddl.put_descriptor(Descriptor::Database(DatabaseDescriptor { connection_limit, ..database })).await?;
-    done("ALTER DATABASE")
-}
-
-/// Parses a database's limit, and checks that every node can enforce it.
-fn database_connection_limit(ddl: &Ddl<'_>, text: &str) -> Result<Option<u32>, SqlError> {
-    let limit = parse_connection_limit(text)?;
-    if limit.is_some() {
-        ddl.node.cluster.require(Feature::DATABASE_CONNECTION_LIMIT)?;
-    }
-    Ok(limit)
-}
-
-pub(crate) async fn create_database(
-    ddl: &mut Ddl<'_>,
-    name: String,
-    if_not_exists: bool,
-    options: &[(ast::Ident, ast::Expr)],
-) -> Result<CommandTag, SqlError> {
-    if !has_attribute(ddl, |role| role.creates_databases) {
-        return Err(SqlError::denied("permission denied to create database"));
-    }
-    let mut owner = ddl.view().user().id;
-    let mut connection_limit = None;
-    for (option, value) in options {
-        match (&*normalize(option), setting_text(value, "")) {
-            ("owner", role) => owner = own_role(ddl, &ast::Owner::Ident(ast::Ident::with_quote('"', role)))?,
-            ("connection limit", limit) => connection_limit = database_connection_limit(ddl, &limit)?,
-            (option, value) => check_database_option(option, &value)?,
-        }
-    }
-    ddl.begin_ddl_of(CatalogPart::Databases).await?;
-    if ddl.context().catalog.database(&name).is_some() {
-        if if_not_exists {
-            ddl.notice(format!("database \"{name}\" already exists, skipping"));
-            return done("CREATE DATABASE");
-        }
-        return Err(SqlError::new(code::DUPLICATE_DATABASE, format!("database \"{name}\" already exists")));
-    }
-    let id = ddl.node.manager.allocate_id().await?;
-    let public = ddl.node.manager.allocate_id().await?;
-    ddl.begin_ddl_of(CatalogPart::Database(id)).await?;
-    let database = DatabaseDescriptor {
-        locale: crate::collation::database_locale(options),
-        connection_limit,
-        ..DatabaseDescriptor::new(id, &name, owner)
-    };
-    let schema = database.public_schema(public);
-    ddl.put_descriptor(Descriptor::Database(database)).await?;
-    ddl.put_descriptor(Descriptor::Schema(schema)).await?;
-    done("CREATE DATABASE")
-}
-
-/// When a statement within CREATE SCHEMA is executed: after those that make what it may need.
+/// The execution order of a statement within CREATE SCHEMA. Objects are created before their possible dependents.
 ///
 /// # Errors
-/// 42601 for one that cannot stand there, 42P15 if it names another schema, 42P16 for what is temporary.
+/// 42601 for a statement that is not allowed there, 42P15 if it names another schema, 42P16 for a temporary object.
 pub(crate) fn turn_of(element: &StatementKind, schema: &str) -> Result<u8, SqlError> {
     let misplaced =
         || SqlError::syntax("CREATE SCHEMA takes only sequences, tables, views, indexes, triggers and GRANT");
@@ -211,6 +146,7 @@ pub(crate) fn turn_of(element: &StatementKind, schema: &str) -> Result<u8, SqlEr
         },
         _ => return Err(misplaced()),
     };
+
     match &name_parts(name)?[..] {
         [.., other, _] if other != schema => {
             let message =
@@ -222,25 +158,5 @@ pub(crate) fn turn_of(element: &StatementKind, schema: &str) -> Result<u8, SqlEr
             "cannot create temporary relation in non-temporary schema",
         )),
         _ => Ok(turn),
-    }
-}
-
-/// Refuses an option of CREATE DATABASE unless it says what all databases are.
-fn check_database_option(option: &str, value: &str) -> Result<(), SqlError> {
-    let taken: &[&str] = match option {
-        "template" => &["template0", "template1"],
-        "encoding" => &["utf8", "utf-8", "unicode", "6"],
-        "locale" | "lc_collate" | "lc_ctype" => &["c", "posix", "c.utf-8", "c.utf8"],
-        "locale_provider" => &["libc"],
-        "tablespace" => &["pg_default"],
-        "allow_connections" => &["true", "on"],
-        "is_template" => &["false", "off"],
-        "strategy" => &["wal_log", "file_copy"],
-        "icu_locale" | "collation_version" | "oid" => &[],
-        _ => return Err(SqlError::syntax(format!("option \"{option}\" not recognized"))),
-    };
-    match taken.iter().any(|known| known.eq_ignore_ascii_case(value)) {
-        true => Ok(()),
-        false => Err(SqlError::unsupported(format!("CREATE DATABASE with {} {value}", option.to_uppercase()))),
     }
 }

@@ -13,11 +13,10 @@ use sql_parser::{SequenceChange, SequenceClauses};
 use sql_types::{Names, PgType, from_sqlparser};
 use sqlparser::ast::{self, Expr, GeneratedAs, SequenceOptions};
 
-use crate::alter::rename::new_schema;
 use crate::context::{CommandTag, Ddl, done};
-use crate::dependents;
-use crate::names::{exists_already, resolve};
+use crate::names::{check_relation_name, exists_already, resolve};
 use crate::ownership::new_owner;
+use crate::schema::new_schema;
 use crate::temporary::place_object;
 
 pub(crate) async fn create_sequence(
@@ -94,43 +93,17 @@ pub(crate) async fn alter_sequence(
         SequenceChange::SetSchema(schema) => {
             let new = new_schema(ddl, schema, sequence.schema_id)?;
             if std::mem::replace(&mut sequence.schema_id, new) != new {
-                follow_new_name(ddl, &sequence).await?;
+                check_relation_name(&ddl.catalog(), sequence.schema_id, &sequence.name)?;
             }
         }
         SequenceChange::Rename(name) => {
             crate::names::require_create(&ddl.context(), sequence.schema_id)?;
             sequence.name = normalize(name);
-            follow_new_name(ddl, &sequence).await?;
+            check_relation_name(&ddl.catalog(), sequence.schema_id, &sequence.name)?;
         }
     }
     ddl.put_descriptor(Descriptor::Sequence(sequence)).await?;
     done("ALTER SEQUENCE")
-}
-
-/// Has the defaults that name a sequence call it what it is about to be called.
-pub(crate) async fn follow_new_name(ddl: &mut Ddl<'_>, sequence: &SequenceDescriptor) -> Result<(), SqlError> {
-    let context = ddl.context();
-    if context.catalog.relation(sequence.schema_id, &sequence.name).is_some() {
-        return Err(exists_already(&sequence.name));
-    }
-    let names_it = |text: &str| context.named_relations(text).iter().any(|(_, id)| *id == sequence.id);
-    let refusal = |what| Err(SqlError::unsupported(format!("renaming a sequence that {what} depends on")));
-    if context.catalog.types().filter_map(|ty| ty.domain()?.default.as_deref()).any(names_it) {
-        return refusal("a domain");
-    }
-    for dependent in dependents::of_sequence(&context, sequence.id) {
-        let mut table = ddl.locked_table(dependent.object).await?.descriptor().clone();
-        if table.view.is_some() {
-            return refusal("a view");
-        }
-        for default in table.columns.iter_mut().filter_map(|column| column.default.as_mut()) {
-            *default = sql_catalog::definition::StoredDefinition::Legacy(
-                context.qualify_relations(default, Some((sequence.id, (sequence.schema_id, &sequence.name)))),
-            );
-        }
-        ddl.put_table(table).await?;
-    }
-    Ok(())
 }
 
 /// Applies the clauses of ALTER SEQUENCE.

@@ -15,8 +15,7 @@ use sql_error::{SqlError, code};
 use sqlparser::ast::ObjectName;
 
 use crate::context::Ddl;
-use crate::dependents::drop_with_dependents;
-use crate::drop::drop_schema_if;
+use crate::dependents::drop_silently;
 use crate::names::place;
 use crate::ownership::require_on_database;
 
@@ -71,7 +70,7 @@ pub async fn act_on_commit(ddl: &mut Ddl<'_>) -> Result<(), SqlError> {
     let due: Vec<_> = own.filter(is_due).collect();
     for table in due {
         if table.on_commit == Some(OnCommit::Drop) {
-            drop_with_dependents(ddl, table.id).await?;
+            drop_silently(ddl, table.id).await?;
         } else {
             let table = ddl.locked_table(table.id).await?;
             ddl.put_emptied(table.descriptor().clone()).await?;
@@ -85,7 +84,7 @@ pub async fn drop_temporary_schema(ddl: &mut Ddl<'_>, name: &str) -> Result<(), 
     ddl.begin_ddl().await?;
     let (catalog, view) = (ddl.catalog(), ddl.view());
     match catalog.schema(view.database_id, name) {
-        Some(schema) => drop_schema_if(ddl, schema.id, true).await,
+        Some(schema) => drop_silently(ddl, schema.id).await,
         None => Ok(()),
     }
 }

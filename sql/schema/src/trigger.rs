@@ -1,4 +1,4 @@
-//! CREATE TRIGGER, ENABLE and DISABLE TRIGGER; and dropping and renaming, which are the same for triggers and policies.
+//! CREATE, ENABLE and DISABLE TRIGGER, and DROP and RENAME of both triggers and policies.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use sql_parser::{NamedPart, NewTrigger, ObjectClass, RoutineName};
 use sqlparser::ast::{Ident, ObjectName};
 
 use crate::context::{CommandTag, Ddl, done};
-use crate::kept::functions;
+use crate::definitions::functions;
 use crate::routine::routine_named;
 
 pub(crate) async fn create_trigger(ddl: &mut Ddl<'_>, new: &NewTrigger) -> Result<CommandTag, SqlError> {
@@ -24,6 +24,7 @@ pub(crate) async fn create_trigger(ddl: &mut Ddl<'_>, new: &NewTrigger) -> Resul
     let table =
         ddl.locked_table_if(found.id, |roles, table| roles.require(table.securable(), Privileges::TRIGGER)).await?;
     let mut events: Vec<Command> = new.events.iter().filter_map(|word| Command::named(word)).collect();
+
     events.sort();
     if events.windows(2).any(|pair| pair[0] == pair[1]) {
         return Err(SqlError::syntax("duplicate trigger events specified"));
@@ -31,6 +32,7 @@ pub(crate) async fn create_trigger(ddl: &mut Ddl<'_>, new: &NewTrigger) -> Resul
     if new.is_for_each_row && events.contains(&Command::Truncate) {
         return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "TRUNCATE FOR EACH ROW triggers are not supported"));
     }
+
     let condition = new
         .condition
         .as_ref()
@@ -39,12 +41,14 @@ pub(crate) async fn create_trigger(ddl: &mut Ddl<'_>, new: &NewTrigger) -> Resul
     if let Some(condition) = condition.as_ref().filter(|_| new.is_before) {
         refuse_new_generated(&ddl.context(), &table, condition)?;
     }
+
     let function = trigger_function(ddl, &new.function)?;
     let columns = new
         .columns
         .iter()
         .map(|column| Ok(table.columns[find_column(&table, &normalize(column))?].id))
         .collect::<Result<_, SqlError>>()?;
+
     let mut descriptor = table.descriptor().clone();
     let old = descriptor.triggers.extract_if(.., |trigger| trigger.name == name).next();
     let id = match old {
@@ -52,6 +56,7 @@ pub(crate) async fn create_trigger(ddl: &mut Ddl<'_>, new: &NewTrigger) -> Resul
         Some(_) => return Err(part_exists(true, &name, &table)),
         None => ddl.node.manager.allocate_id().await?,
     };
+
     let NewTrigger { is_before, is_instead, is_for_each_row, .. } = *new;
     let (arguments, firing) = (new.arguments.clone(), Firing::Origin);
     descriptor.triggers.push(TriggerDescriptor {
@@ -67,6 +72,7 @@ pub(crate) async fn create_trigger(ddl: &mut Ddl<'_>, new: &NewTrigger) -> Resul
         arguments,
         firing,
     });
+
     descriptor.triggers.sort_by(|one, other| one.name.cmp(&other.name));
     ddl.put_table(descriptor).await.and(done("CREATE TRIGGER"))
 }
@@ -91,7 +97,7 @@ fn trigger_function(ddl: &mut Ddl<'_>, name: &ObjectName) -> Result<u32, SqlErro
     Ok(function.id)
 }
 
-/// `words` are those before TRIGGER. ALL is also about what checks foreign keys.
+/// ENABLE or DISABLE TRIGGER. `words` precede the keyword TRIGGER. ALL includes foreign key checks.
 pub(crate) async fn set_firing(
     ddl: &mut Ddl<'_>,
     table: &Table,
@@ -104,11 +110,13 @@ pub(crate) async fn set_firing(
         "enable always" => Firing::Always,
         _ => Firing::Origin,
     };
+
     let (name, mut descriptor) = (normalize(which), table.descriptor().clone());
     let is_for_all = which.quote_style.is_none() && matches!(&*name, "all" | "user");
     if !is_for_all && table.triggers.iter().all(|trigger| trigger.name != name) {
         return Err(no_such_part(true, &name, table));
     }
+
     descriptor
         .triggers
         .iter_mut()
@@ -124,7 +132,7 @@ pub(crate) async fn set_firing(
     ddl.put_table(descriptor).await
 }
 
-/// A trigger or a policy, and its table, locked.
+/// Finds a trigger or a policy, and locks its table.
 pub(crate) async fn part_to_change(ddl: &mut Ddl<'_>, part: &NamedPart) -> Result<(Arc<Table>, TablePart), SqlError> {
     let (name, parts) = (normalize(&part.name), name_parts(&part.table)?);
     let found = ddl.find_to_change(|catalog, view| find_relation(catalog, view, &parts)).await?;
@@ -134,7 +142,7 @@ pub(crate) async fn part_to_change(ddl: &mut Ddl<'_>, part: &NamedPart) -> Resul
     Ok((table, found))
 }
 
-/// The same, but a missing part is reported before a missing privilege, so that anyone may skip it with IF EXISTS.
+/// Like [`part_to_change`], but reports a missing part before a missing privilege, so that anyone may use IF EXISTS.
 async fn part_to_drop(ddl: &mut Ddl<'_>, part: &NamedPart) -> Result<(Arc<Table>, TablePart), SqlError> {
     let denied = match part_to_change(ddl, part).await {
         Err(error) if error.code == code::INSUFFICIENT_PRIVILEGE => error,
@@ -166,6 +174,7 @@ pub(crate) async fn drop_named_part(
             ddl.put_table(descriptor).await?;
         }
     }
+
     done(format!("DROP {}", word(part.is_trigger).to_uppercase()))
 }
 
@@ -174,22 +183,25 @@ pub(crate) async fn rename_part(ddl: &mut Ddl<'_>, part: &NamedPart, name: Strin
     if part_named(&table, part.is_trigger, &name).is_some() {
         return Err(part_exists(part.is_trigger, &name, &table));
     }
+
     let mut descriptor = table.descriptor().clone();
     let (triggers, policies) = (&mut descriptor.triggers, &mut descriptor.row_security.policies);
     triggers
         .iter_mut()
         .filter(|trigger| found == TablePart::Trigger(trigger.id))
         .for_each(|trigger| trigger.name.clone_from(&name));
+
     policies
         .iter_mut()
         .filter(|policy| found == TablePart::Policy(policy.id))
         .for_each(|policy| policy.name.clone_from(&name));
     triggers.sort_by(|one, other| one.name.cmp(&other.name));
     policies.sort_by(|one, other| one.name.cmp(&other.name));
+
     ddl.put_table(descriptor).await.and(done(format!("ALTER {}", word(part.is_trigger).to_uppercase())))
 }
 
-/// WHEN, which may name only the rows that there are at each of the events.
+/// Resolves a WHEN condition. It may use OLD or NEW only if every event has that row.
 fn condition_of(
     context: &Context,
     table: &Arc<Table>,
@@ -198,11 +210,12 @@ fn condition_of(
     is_for_each_row: bool,
 ) -> Result<ViewDefinition, SqlError> {
     let define =
-        |names: &[&str]| Binder::define_condition(functions(context), table, text, names, Clause::Plain("WHEN"));
+        |names: &[&str]| Binder::resolve_condition(functions(context), table, text, names, Clause::Plain("WHEN"));
     let definition = define(&["old", "new"])?;
     let rows = [("old", Command::Insert), ("new", Command::Delete)].into_iter();
     let there: Vec<&str> =
         rows.filter(|(_, lacking)| is_for_each_row && !events.contains(lacking)).map(|(name, _)| name).collect();
+
     let message = "the WHEN condition of a trigger cannot reference a row that its events do not have";
     define(&there).map(|_| definition).map_err(|_| SqlError::new(code::INVALID_OBJECT_DEFINITION, message))
 }
@@ -221,7 +234,7 @@ fn refuse_new_generated(context: &Context, table: &Arc<Table>, condition: &ViewD
     Ok(())
 }
 
-/// A view has triggers INSTEAD OF rows, and around statements; a table has all others.
+/// Views take row-level INSTEAD OF triggers and statement triggers. Tables take all but INSTEAD OF.
 fn check_kind(table: &Table, new: &NewTrigger) -> Result<(), SqlError> {
     let wrong = |kind, detail| {
         Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{}\" is a {kind}", table.name)).detail(detail))

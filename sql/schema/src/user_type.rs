@@ -1,23 +1,10 @@
 //! CREATE, ALTER and DROP of enums, composite types and domains.
-//!
-//! ```text
-//!   ALTER   lock the tables that depend on the type ─▶ new type ─▶ those tables, each with a copy of it ─▶ commit shows all at once
-//! ```
-//!
-//! A type has no lock of its own. Its stored values are all in tables, and those are locked as by ALTER TABLE: a node whose catalog is
-//! behind sees the lock and waits, and so never reads a label that it does not know, nor writes what a new constraint refuses. No table
-//! comes to depend on the type meanwhile, because one transaction at a time changes a database.
-//!
-//! Invariant: no type depends on itself, and no chain of dependencies is longer than `DEPTH_MAX`.
 
 mod alter;
 mod composite;
 mod domain;
 pub(crate) mod drop;
 mod enums;
-mod expressions;
-
-use std::collections::BTreeMap;
 
 use sql_bind::{find_type_named, name_parts};
 use sql_catalog::{
@@ -25,27 +12,27 @@ use sql_catalog::{
 };
 use sql_context::SessionView;
 use sql_error::{SqlError, code};
-use sql_parser::TypeStatement;
+use sql_parser::{Statement, TypeStatement};
 use sql_types::{PgType, Type};
 use sqlparser::ast::ObjectName;
 
-pub(crate) use expressions::{note_dependencies, texts, verify};
-
 use crate::context::{CommandTag, Ddl, done};
 use crate::names::{exists_already, place};
+use crate::type_change::put_type;
 use crate::user_type::alter::alter_type;
 use crate::user_type::composite::new_composite;
 use crate::user_type::domain::new_domain;
 use crate::user_type::drop::drop_types_named;
 use crate::user_type::enums::new_enum;
 
-/// How deep types may be made of each other. Values are read, written and verified by recursion over their types.
-const DEPTH_MAX: usize = 10;
-
 /// Executes a statement about a type or a domain.
-pub(crate) async fn run_type_statement(ddl: &mut Ddl<'_>, statement: &TypeStatement) -> Result<CommandTag, SqlError> {
+pub(crate) async fn run_type_statement(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    kind: &TypeStatement,
+) -> Result<CommandTag, SqlError> {
     ddl.host.begin().await?;
-    let (verb, is_domain) = match statement {
+    let (verb, is_domain) = match kind {
         TypeStatement::CreateEnum { name, labels } => {
             let definition = new_enum(ddl, labels).await?;
             create_type(ddl, name, definition).await.map(|()| ("CREATE", false))?
@@ -55,16 +42,17 @@ pub(crate) async fn run_type_statement(ddl: &mut Ddl<'_>, statement: &TypeStatem
             create_type(ddl, name, definition).await.map(|()| ("CREATE", false))?
         }
         TypeStatement::CreateDomain { name, over, options } => {
-            let definition = new_domain(ddl, name, over, options).await?;
+            let definition = new_domain(ddl, statement, name, over, options).await?;
             create_type(ddl, name, definition).await.map(|()| ("CREATE", true))?
         }
         TypeStatement::Alter { is_domain, name, change } => {
-            alter_type(ddl, name, *is_domain, change).await.map(|()| ("ALTER", *is_domain))?
+            alter_type(ddl, statement, name, *is_domain, change).await.map(|()| ("ALTER", *is_domain))?
         }
         TypeStatement::Drop { is_domain, if_exists, names, cascade } => {
             drop_types_named(ddl, names, *is_domain, *if_exists, *cascade).await.map(|()| ("DROP", *is_domain))?
         }
     };
+
     done(format!("{verb} {}", if is_domain { "DOMAIN" } else { "TYPE" }))
 }
 
@@ -84,18 +72,19 @@ async fn create_type(ddl: &mut Ddl<'_>, name: &ObjectName, definition: TypeDefin
         named_types: Vec::new(),
         comment: None,
     };
+
     check_name_is_free(&catalog, &ty)?;
     put_type(ddl, ty).await
 }
 
-/// COMMENT ON a type or a domain. The copies that tables have of it do without.
+/// COMMENT ON a type or a domain. Tables' copies of a type have no comment, so they do not change.
 pub(crate) async fn comment_on_type(
     ddl: &mut Ddl<'_>,
     name: &ObjectName,
     is_domain: bool,
     comment: Option<String>,
 ) -> Result<(), SqlError> {
-    let Some(named) = type_named(ddl, name, false).await? else { return Err(undefined_type(name)?) };
+    let Some(named) = type_named(ddl, name).await? else { return Err(undefined_type(name)?) };
     match ddl.context().catalog.type_by_id(named.oid()) {
         Some(ty) if is_domain && ty.domain().is_none() => {
             Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{}\" is not a domain", ty.name)))
@@ -108,42 +97,10 @@ pub(crate) async fn comment_on_type(
     }
 }
 
-/// Writes a type, and refuses it if it makes types depend on each other too deeply.
-async fn put_type(ddl: &mut Ddl<'_>, ty: TypeDescriptor) -> Result<(), SqlError> {
-    let (id, is_domain) = (ty.id, ty.domain().is_some());
-    ddl.put_descriptor(Descriptor::Type(ty)).await?;
-    let catalog = ddl.catalog();
-    let Some(ty) = catalog.type_by_id(id) else { return Ok(()) };
-    if catalog.with_dependencies(ty.dependencies()).contains(&id) {
-        let message = format!("composite type {} cannot be made a member of itself", ty.pg_type());
-        return Err(match is_domain {
-            true => SqlError::unsupported("a default or a constraint of a domain that depends on that domain"),
-            false => SqlError::new(code::INVALID_TABLE_DEFINITION, message),
-        });
-    }
-    let mut known = BTreeMap::new();
-    if catalog.types().any(|ty| depth(&catalog, ty.id, &mut known) > DEPTH_MAX) {
-        let message = format!("types may be nested at most {DEPTH_MAX} levels deep");
-        return Err(SqlError::new(code::PROGRAM_LIMIT_EXCEEDED, message));
-    }
-    Ok(())
-}
-
-/// The type of this name among those that users have made, once nobody else can change the database. The tables that are known to
-/// depend on it are locked first, if asked: ALTER TABLE takes the two in that order, and would wait in a circle otherwise.
-async fn type_named(ddl: &mut Ddl<'_>, name: &ObjectName, locks_tables: bool) -> Result<Option<PgType>, SqlError> {
-    let parts = name_parts(name)?;
-    let (catalog, view) = (ddl.catalog(), ddl.view());
-    if let (true, Ok(Some(ty))) = (locks_tables, find_type_named(&catalog, &view, &parts))
-        && catalog.type_by_id(ty.oid()).is_some_and(|ty| ddl.roles().has(ty.owner))
-    {
-        for table in catalog.tables().filter(|table| table.uses_type(ty.oid())) {
-            ddl.locked_table(table.id).await?;
-        }
-    }
+/// Finds a user-defined type that is about to change.
+async fn type_named(ddl: &mut Ddl<'_>, name: &ObjectName) -> Result<Option<PgType>, SqlError> {
     ddl.begin_ddl().await?;
-    let (catalog, view) = (ddl.catalog(), ddl.view());
-    find_type_named(&catalog, &view, &parts)
+    find_type_named(&ddl.catalog(), &ddl.view(), &name_parts(name)?)
 }
 
 /// Refuses to give a table a name that a type has: in PostgreSQL each table is a type too.
@@ -152,7 +109,7 @@ pub(crate) fn check_no_type(catalog: &Catalog, schema_id: u32, name: &str) -> Re
     catalog.type_in(schema_id, name).map_or(Ok(()), |_| Err(type_exists(name).hint(hint)))
 }
 
-/// Refuses to make something of a type that the session may not use.
+/// Requires the USAGE privilege on a user-defined type.
 pub(crate) fn require_usage(catalog: &Catalog, view: &SessionView, ty: &Type) -> Result<(), SqlError> {
     let made = ty.declared().user_oid().and_then(|id| catalog.type_by_id(id));
     made.map_or(Ok(()), |ty| catalog.enabled_in(view).require(ty.securable(), Privileges::USAGE))
@@ -187,13 +144,4 @@ fn undefined_type(name: &ObjectName) -> Result<SqlError, SqlError> {
 /// Whether no value can be stored as this type.
 pub(crate) fn is_pseudo_type(ty: PgType) -> bool {
     matches!(ty.element().unwrap_or(ty).category(), 'P' | 'X')
-}
-
-/// How long the longest chain of dependencies is that begins with a type. REQUIRES: none is a circle.
-fn depth(catalog: &Catalog, id: u32, known: &mut BTreeMap<u32, usize>) -> usize {
-    if let Some(depth) = known.get(&id) {
-        return *depth;
-    }
-    let below = catalog.type_by_id(id).and_then(|ty| ty.dependencies().map(|id| depth(catalog, id, known)).max());
-    *known.entry(id).or_insert(1 + below.unwrap_or(0))
 }

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use kv_types::version::Feature;
 use sql_bind::{Binder, Output, Query, find_table, name_parts};
 use sql_catalog::{IndexDescriptor, LockMode, RelationRef, Table, TableDescriptor, ViewDefinition};
 use sql_error::stack::KEPT_LEVELS_MAX;
@@ -17,8 +16,8 @@ use sqlparser::ast::ObjectName;
 use crate::build::{TableBuilder, table_builder};
 use crate::context::{CommandTag, Ddl, done};
 use crate::create::{add_columns_of_query, begin_relation, put_new_table};
+use crate::definitions::functions;
 use crate::host::Scope;
-use crate::kept::functions;
 use crate::storage_parameters::{self, Target};
 use crate::temporary::place_object;
 use crate::verify::Pages;
@@ -37,10 +36,12 @@ pub(crate) async fn create_view(
     if is_temporary && !new.is_temporary {
         ddl.notice(format!("view \"{name}\" will be a temporary view"));
     }
+
     let old = match ddl.context().catalog.relation(schema_id, &name) {
         Some(RelationRef::Table(id)) if or_replace => Some(ddl.table_to_change_by_id(id).await?),
         _ => None,
     };
+
     let blank = match &old {
         Some(old) if !old.is_plain_view() => {
             return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a view")));
@@ -55,6 +56,7 @@ pub(crate) async fn create_view(
             begin_relation(ddl, new, is_temporary, true).await?.ok_or_else(|| crate::names::exists_already(&name))?
         }
     };
+
     let mut view = view_of(ddl, statement, &blank, new, query)?.table;
     check_may_have_check_option(&view)?;
     match old {
@@ -64,6 +66,7 @@ pub(crate) async fn create_view(
         }
         None => ddl.mark_created(view.id),
     }
+
     ddl.put_table(view).await?;
     done("CREATE VIEW")
 }
@@ -85,6 +88,7 @@ pub(crate) async fn create_materialized_view(
             return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
         }
     }
+
     let table = put_new_table(ddl, builder).await?;
     if with_data { done(format!("SELECT {}", populate(ddl, table).await?)) } else { without_rows() }
 }
@@ -108,12 +112,14 @@ pub(crate) async fn refresh_concurrently(ddl: &mut Ddl<'_>, name: &ObjectName) -
     crate::lock_table::lock(ddl, &table, LockMode::Exclusive, false).await?;
     // As it is after the wait.
     let table = ddl.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await?;
+
     ddl.roles().require_ownership(table.securable())?;
     check_concurrent_refresh(&table)?;
     ddl.host.use_tables(&[table.id], &[(table.id, LockMode::RowExclusive)]).await?;
     let running = ddl.running(Arc::from([]));
     // At an older snapshot it would leave the rows of the last refresh beside its own.
     running.transaction.refresh_to_now().await?;
+
     for index in table.all_indexes() {
         let mut pages = Pages::new(&running, &table, index);
         while let Some(page) = pages.next().await? {
@@ -122,10 +128,11 @@ pub(crate) async fn refresh_concurrently(ddl: &mut Ddl<'_>, name: &ObjectName) -
             }
         }
     }
+
     populate(ddl, table).await.and(done("REFRESH MATERIALIZED VIEW"))
 }
 
-/// Gives a materialized view the rows of its query, acting as its owner. Returns how many.
+/// Fills a materialized view, acting as its owner. Returns the number of rows.
 async fn populate(ddl: &mut Ddl<'_>, table: Arc<Table>) -> Result<u64, SqlError> {
     ddl.host.enter(Scope::Restricted(ddl.user_of(table.owner)?))?;
     let count = insert_rows_of_query(ddl, table).await;
@@ -149,6 +156,7 @@ async fn insert_rows_of_query(ddl: &mut Ddl<'_>, table: Arc<Table>) -> Result<u6
         let Binder { columns, tables, .. } = binder;
         (QueryPlan::new(rel, outputs, columns), Vec::from_iter(tables), calls_routines, is_eager)
     };
+
     ddl.host.use_tables(&used, &[]).await?;
     used.push(table.id);
     running.routines = calls_routines.then(Arc::default);
@@ -158,7 +166,7 @@ async fn insert_rows_of_query(ddl: &mut Ddl<'_>, table: Arc<Table>) -> Result<u6
     Ok(ddl.serve(routines, &used, Box::pin(with.modify(running, &insert))).await?.rows)
 }
 
-/// A blank descriptor with the columns and the definition that a query gives it.
+/// Adds a query and its columns to a blank descriptor.
 fn view_of<'a>(
     ddl: &mut Ddl<'_>,
     statement: &'a Statement,
@@ -181,11 +189,7 @@ fn define_view(
 ) -> Result<(Vec<Output>, ViewDefinition), SqlError> {
     let context = ddl.context();
     let mut binder = Binder::of_statement(functions(&context), statement, &[]);
-    let (bound, definition) = binder.define_view(id, query)?;
-
-    if binder.has_same_named_tables() {
-        ddl.node.cluster.require(Feature::STORED_SAME_NAMED_TABLES)?;
-    }
+    let (bound, definition) = binder.resolve_view(id, query)?;
     Ok((bound.outputs, definition))
 }
 
@@ -194,12 +198,13 @@ fn reads_temporary(ddl: &mut Ddl<'_>, view: &ViewDefinition) -> bool {
     view.reads.iter().filter_map(|read| catalog.table(read.table)).any(|table| catalog.is_temporary(table.schema_id))
 }
 
-/// Whoever reads a view finds its columns as they were, and perhaps more behind them.
+/// CREATE OR REPLACE may only append columns, because dependents use the existing ones.
 fn check_replacement(ddl: &Ddl<'_>, old: &Table, new: &TableDescriptor) -> Result<(), SqlError> {
     let refuse = |message: String| Err(SqlError::new(code::INVALID_TABLE_DEFINITION, message));
     if new.columns.len() < old.columns.len() {
         return refuse("cannot drop columns from view".to_owned());
     }
+
     for (old, new) in old.columns.iter().zip(&new.columns) {
         if old.name != new.name {
             return refuse(format!("cannot change name of view column \"{}\" to \"{}\"", old.name, new.name));
@@ -216,29 +221,32 @@ fn not_materialized(name: &str) -> SqlError {
     SqlError::new(code::FEATURE_NOT_SUPPORTED, format!("\"{name}\" is not a materialized view"))
 }
 
-/// Refuses what PostgreSQL cannot refresh concurrently.
+/// Applies PostgreSQL's preconditions for REFRESH … CONCURRENTLY.
 fn check_concurrent_refresh(table: &Table) -> Result<(), SqlError> {
     if !table.view.as_ref().ok_or_else(|| not_materialized(&table.name))?.is_populated {
         let message = "CONCURRENTLY cannot be used when the materialized view is not populated";
         return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
     }
+
     let is_plain = |id: u32| table.column_by_id(id).is_some_and(|column| !column.is_virtual());
     let is_key =
         |index: &IndexDescriptor| index.unique && index.predicate.is_none() && index.column_ids().all(is_plain);
     if table.indexes.iter().any(is_key) {
         return Ok(());
     }
+
     let message = format!("cannot refresh materialized view \"{}\" concurrently", table.name);
     Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
         .hint("Create a unique index with no WHERE clause on one or more columns of the materialized view."))
 }
 
-/// Refuses a view WITH CHECK OPTION whose rows would go nowhere.
+/// Refuses WITH CHECK OPTION on a view that is not automatically updatable.
 pub(crate) fn check_may_have_check_option(view: &TableDescriptor) -> Result<(), SqlError> {
     let base = view.view.as_ref().and_then(ViewDefinition::base);
     if view.check_option().is_none() || base.is_some_and(|base| base.column_ids.iter().any(Option::is_some)) {
         return Ok(());
     }
+
     let message = "WITH CHECK OPTION is supported only on automatically updatable views";
     Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message))
 }

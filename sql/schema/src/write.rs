@@ -7,7 +7,7 @@ use sql_catalog::{Descriptor, IndexDescriptor, IndexKeys, Table, TableDescriptor
 use sql_error::SqlError;
 
 use crate::context::Ddl;
-use crate::{collation, grant, ownership, user_type};
+use crate::{collation, definitions, grant, ownership};
 
 impl Ddl<'_> {
     /// Writes an object. A table's version rises.
@@ -19,7 +19,7 @@ impl Ddl<'_> {
 
         let context = self.context();
         let is_new = context.catalog.descriptor(descriptor.id()).is_none();
-        user_type::note_dependencies(&mut descriptor, &context)?;
+        definitions::summarize(&mut descriptor, &context.catalog);
         if is_new {
             grant::apply_default_privileges(&mut descriptor, &context);
         }
@@ -118,6 +118,14 @@ impl Ddl<'_> {
     pub(crate) fn mark_stale(&mut self, table_id: u32, index_id: u32) {
         if let Some(state) = self.host.state() {
             state.stale.insert((table_id, index_id));
+        }
+    }
+
+    /// Removes the secondary index with this OID, and its virtual columns, from a locked table's descriptor.
+    pub(crate) fn remove_index(&mut self, table: &mut TableDescriptor, id: u32) {
+        for index in table.indexes.extract_if(.., |index| index.id == id) {
+            table.columns.retain(|column| !column.is_virtual() || index.column_ids().all(|own| own != column.id));
+            self.mark_stale(table.id, index.index_id);
         }
     }
 }

@@ -456,8 +456,12 @@ impl Session {
     }
 
     pub(crate) fn notice(&mut self, message: impl Into<String>) {
+        self.detailed_notice(SqlError::new("00000", message));
+    }
+
+    pub(crate) fn detailed_notice(&mut self, error: SqlError) {
         if self.settings.tells(Severity::Notice) {
-            self.notices.push(Notice { severity: "NOTICE", error: SqlError::new("00000", message) });
+            self.notices.push(Notice { severity: "NOTICE", error });
         }
     }
 

@@ -34,15 +34,6 @@ impl StoredDefinition {
     }
 }
 
-/// For the callers that handle only legacy text so far.
-impl std::ops::Deref for StoredDefinition {
-    type Target = str;
-
-    fn deref(&self) -> &str {
-        self.legacy_text().unwrap_or_default()
-    }
-}
-
 impl From<Definition> for StoredDefinition {
     fn from(definition: Definition) -> StoredDefinition {
         StoredDefinition::Resolved(definition)

@@ -190,6 +190,10 @@ impl Collector {
 
     /// A view's query or a condition. In their legacy form these list the objects that they use.
     fn query(&mut self, part: Part, view: &ViewDefinition) {
+        if view.query.resolved().is_some() {
+            return self.definition(part, &view.query);
+        }
+
         for read in &view.reads {
             let whole = read.columns.is_empty().then_some(ObjectAddress::whole(read.table));
             self.add(part, columns(read.table, &read.columns).chain(whole), Normal);

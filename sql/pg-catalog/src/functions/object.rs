@@ -1,8 +1,7 @@
 //! What an entry of `pg_depend` stands for, in words.
 
-use std::sync::Arc;
-
 use sql_catalog::Table;
+use sql_catalog::dependency::{ObjectAddress, Part};
 use sql_catalog::pg_catalog::context::Relation;
 use sql_catalog::pg_catalog::{Context, layout};
 use sql_context::names::quote_identifier;
@@ -10,6 +9,7 @@ use sql_error::SqlError;
 use sql_types::{Datum, Names};
 
 use super::{oid_argument, optional};
+use crate::object_description::describe_object;
 use crate::rows::{default_id, rows};
 
 /// Of the OID of a system table, that of an object in it, and the number of a column or 0. NULL if there is no such object.
@@ -36,12 +36,10 @@ pub(super) fn describe(context: &Context, arguments: &[Datum]) -> Result<Datum, 
         "pg_ts_config" => ("text search configuration", name("cfgname")),
         "pg_opclass" => ("operator class", of_method("opcname", "opcmethod")),
         "pg_opfamily" => ("operator family", of_method("opfname", "opfmethod")),
-        "pg_constraint" => ("constraint", part().or_else(|| name("conname"))),
-        "pg_attrdef" => ("default value for", part()),
-        "pg_trigger" => ("trigger", part()),
-        "pg_policy" => ("policy", part()),
+        "pg_constraint" if let Some(description) = part() => return Ok(Datum::Text(description)),
+        "pg_constraint" => ("constraint", name("conname")),
+        "pg_attrdef" | "pg_trigger" | "pg_policy" | "pg_rewrite" => return Ok(optional(part())),
         "pg_statistic_ext" => ("statistics object", context.statistics_name(id)),
-        "pg_rewrite" => ("rule", part()),
         _ if field(context, class, id, "oid").is_none() => return Ok(Datum::Null),
         _ => return Err(SqlError::unsupported(format!("pg_describe_object of an object in {class}"))),
     };
@@ -69,20 +67,20 @@ fn relation(context: &Context, relation: &Relation, column: u32) -> Option<Strin
         _ if column == 0 => return Some(whole),
         Relation::System(table) => table.columns.get(column as usize - 1)?.name,
         Relation::Table(table) => &table.column_by_id(column)?.name,
+        Relation::Composite(ty) => return describe_object(context, ObjectAddress::new(ty.id, Part::Column(column))),
         _ => return None,
     };
     Some(format!("column {name} of {whole}"))
 }
 
-/// An object that belongs to a table, if it belongs to this one.
-fn part_of(context: &Context, table: &Arc<Table>, class: &str, id: u32) -> Option<String> {
-    let whole = |column| relation(context, &Relation::Table(table.clone()), column);
-    let name: &str = match class {
-        "pg_attrdef" => return whole(table.columns.iter().find(|column| default_id(table.id, column.id) == id)?.id),
-        "pg_constraint" => table.constraints().find(|(own, ..)| *own == id)?.1,
-        "pg_trigger" => &table.triggers.iter().find(|trigger| trigger.id == id)?.name,
-        "pg_policy" => &table.row_security.policies.iter().find(|policy| policy.id == id)?.name,
-        _ => (table.id == id && table.view.is_some()).then_some("_RETURN")?,
+/// The description of a constraint, default, trigger, policy or rule, if it belongs to this table.
+fn part_of(context: &Context, table: &Table, class: &str, id: u32) -> Option<String> {
+    let part = match class {
+        "pg_attrdef" => Part::Default(table.columns.iter().find(|column| default_id(table.id, column.id) == id)?.id),
+        "pg_constraint" => Part::Constraint(id),
+        "pg_trigger" => Part::Trigger(id),
+        "pg_policy" => Part::Policy(id),
+        _ => (table.id == id).then_some(Part::Rule)?,
     };
-    Some(format!("{name} on {}", whole(0)?))
+    describe_object(context, ObjectAddress::new(table.id, part))
 }

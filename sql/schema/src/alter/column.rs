@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use sql_bind::dml::default_of;
-use sql_bind::dml::find_column;
+use sql_bind::dml::{default_of, find_column};
 use sql_bind::tree::{EvalContext, Expr, Traits};
 use sql_bind::{Binder, Clause, find_collation, find_type, normalize};
+use sql_catalog::dependency::{ObjectAddress, Part};
 use sql_catalog::pg_catalog::Context;
-use sql_catalog::{ColumnDescriptor, Descriptor, Table, TableDescriptor};
+use sql_catalog::{ColumnDescriptor, Descriptor, Table};
 use sql_error::{SqlError, code};
 use sql_parser::ddl::ColumnDef;
 use sql_parser::{Statement, TableChange, check_kept};
@@ -16,16 +16,13 @@ use sql_types::numeric::precision_and_scale;
 use sql_types::{Datum, PgType, Type, TypeSettings, to_text};
 use sqlparser::ast::{self, AlterColumnOperation};
 
-use crate::alter::constraint::drop_constraint;
-use crate::alter::rename::put_renamed;
 use crate::backfill::rewrite;
-use crate::build::{name_of_column, table_builder};
+use crate::build::{check_column_name, table_builder};
 use crate::context::Ddl;
-use crate::dependents;
-use crate::dependents::{drop_dependents, refuse_if_read};
+use crate::definitions::functions;
+use crate::dependents::drop_objects;
 use crate::foreign_key::{add_foreign_key, check_columns};
-use crate::index::remove_index;
-use crate::kept::{functions, needs_column};
+use crate::retype::{check_retypable, resolve_again};
 use crate::sequence::altered;
 use crate::user_type::require_usage;
 use crate::verify::{has_rows, null_in, verify_foreign_key, verify_rows};
@@ -92,67 +89,19 @@ async fn missing_value(
     Ok((!value.is_null()).then(|| to_text(&value, column.ty, column.typmod, &TypeSettings::default())))
 }
 
-/// Drops the column of this ID, if it is still there, with the indexes and constraints of its table that have it.
+/// Drops a column, with the table's indexes and constraints that use it.
 pub(crate) async fn drop_column(
     ddl: &mut Ddl<'_>,
-    mut table: Arc<Table>,
+    table: Arc<Table>,
     id: u32,
     cascade: bool,
 ) -> Result<Arc<Table>, SqlError> {
-    let (Some(column), context) = (table.column_by_id(id).cloned(), ddl.context()) else { return Ok(table) };
-    let what = format!("column {} of table {}", column.label(), table.name);
-    if column.is_row_id() {
+    if table.column_by_id(id).is_some_and(ColumnDescriptor::is_row_id) {
         return Err(SqlError::unsupported("dropping the hidden row ID"));
     }
-    for other in generated_from(&table.clone(), id, &context) {
-        if !cascade && !other.is_virtual() {
-            let detail = format!("column {} of table {} depends on {what}", other.name, table.name);
-            return Err(dependents::still_needed(&what, detail));
-        }
-        table = Box::pin(drop_column(ddl, table, other.id, cascade)).await?;
-    }
-    let catalog = ddl.context().catalog;
-    let is_own =
-        |key: &sql_catalog::ForeignKeyDescriptor| table.foreign_keys.contains(key) && key.columns.contains(&id);
-    let mut all =
-        dependents::foreign_keys(&catalog, &table, &what, |key| key.referenced_columns.contains(&id) && !is_own(key));
-    all.append(&mut dependents::readers(&catalog, &table, Some(id), &what));
-    all.append(&mut dependents::of_counter(&ddl.context(), &table, &column));
-    drop_dependents(ddl, &what, all, cascade).await?;
-    table = ddl.locked_table(table.id).await?;
-    if table.primary.needs_column(id) {
-        table = drop_constraint(ddl, &table, table.primary.id, true).await?;
-    }
-    let mut descriptor = table.descriptor().clone();
-    for index in table.indexes.iter().filter(|index| index.needs_column(id)) {
-        remove_index(ddl, &mut descriptor, index.id);
-    }
-    descriptor.checks.retain(|check| !needs_column(&table, &check.expression, id, &context));
-    descriptor.foreign_keys.retain(|key| !key.columns.contains(&id));
-    descriptor.statistics.retain(|object| !object.columns.contains(&id));
-    descriptor.columns.retain(|column| column.id != id);
-    for sequence in catalog.owned_sequences(table.id, Some(id)) {
-        ddl.delete_descriptor(sequence.id).await?;
-    }
-    ddl.put_table(descriptor).await
-}
 
-pub(super) async fn rename_column(
-    ddl: &mut Ddl<'_>,
-    table: &Table,
-    old: &ast::Ident,
-    new: &ast::Ident,
-) -> Result<Arc<Table>, SqlError> {
-    let (old, new) = (normalize(old), name_of_column(new)?);
-    let missing = |_| SqlError::new(code::UNDEFINED_COLUMN, format!("column \"{old}\" does not exist"));
-    let position = find_column(table, &old).map_err(missing)?;
-    check_column_name(table, &new)?;
-    if table.definitions().any(|(_, own)| {
-        own.dependency_on(table.id).is_some_and(|read| read.columns.contains(&table.columns[position].id))
-    }) {
-        refuse_if_read(ddl, table, table.columns[position].id, "renaming a column")?;
-    }
-    put_renamed(ddl, table, |table| table.columns[position].name = new).await
+    drop_objects(ddl, &[ObjectAddress::new(table.id, Part::Column(id))], cascade).await?;
+    ddl.locked_table(table.id).await
 }
 
 pub(super) async fn alter_column(
@@ -215,7 +164,6 @@ pub(super) async fn alter_types(
         let TableChange::ColumnType { column_name, data_type, collation, using } = change else { continue };
         let position = find_column(table, &normalize(column_name))?;
         let (old, column) = (&table.columns[position], &mut builder.table.columns[position]);
-        refuse_if_read(ddl, table, old.id, "changing the type of a column")?;
         let Type { base, typmod, domain, collation: inherited, .. } =
             find_type(&context.catalog, &context.session, data_type)?;
         (column.ty, column.typmod, column.domain) = (base, typmod, domain);
@@ -238,8 +186,11 @@ pub(super) async fn alter_types(
             ddl.put_descriptor(Descriptor::Sequence(retyped)).await?;
         }
     }
-    builder.verify()?;
+
     let changed: Vec<u32> = values.keys().copied().collect();
+    resolve_again(table, &mut builder.table, &changed, &context)?;
+    builder.verify()?;
+
     let new = match rewrites {
         true => rewrite(ddl, original, builder.table, values).await?,
         false => ddl.put_table(builder.table).await?,
@@ -308,28 +259,6 @@ fn new_value(
     Ok(value)
 }
 
-/// Refuses a column that something needs as it is. Answers whether an index has an expression of it.
-fn check_retypable(table: &Table, column: &ColumnDescriptor, context: &Context) -> Result<bool, SqlError> {
-    let derived = generated_from(table, column.id, context);
-    if derived.iter().any(|other| !other.is_virtual()) {
-        return Err(SqlError::new(
-            code::FEATURE_NOT_SUPPORTED,
-            "cannot alter type of a column used by a generated column",
-        ));
-    }
-    let is_changed = |id: u32| id == column.id || derived.iter().any(|other| other.id == id);
-    if table.all_indexes().any(|index| !index.partitions.is_empty() && index.column_ids().any(is_changed)) {
-        return Err(SqlError::unsupported("changing the type of a column of a partitioned index"));
-    }
-    Ok(!derived.is_empty())
-}
-
-/// The generated and the virtual columns that are computed from the one of this ID.
-fn generated_from<'t>(table: &'t TableDescriptor, id: u32, context: &Context) -> Vec<&'t ColumnDescriptor> {
-    let needs = |text: &str| needs_column(table, text, id, context);
-    table.columns.iter().filter(|column| column.generated.as_deref().is_some_and(needs)).collect()
-}
-
 /// Whether every stored value of a column is, as it is, one of its new type.
 fn is_widened(old: &ColumnDescriptor, new: &ColumnDescriptor) -> bool {
     use PgType::{Int2, Int4, Int8, Text, Varchar};
@@ -355,9 +284,4 @@ fn holds_all(ty: PgType, old: i32, new: i32) -> bool {
         (PgType::Bit | PgType::Interval, ..) => new == old,
         _ => new >= old,
     }
-}
-
-fn check_column_name(table: &Table, name: &str) -> Result<(), SqlError> {
-    let message = || format!("column \"{name}\" of relation \"{}\" already exists", table.name);
-    table.column(name).map_or(Ok(()), |_| Err(SqlError::new(code::DUPLICATE_COLUMN, message())))
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use sql_bind::Binder;
+use sql_catalog::dependency::{ObjectAddress, Part};
 use sql_catalog::{IndexColumn, Table};
 use sql_context::names::is_named;
 use sql_error::{SqlError, code};
@@ -14,12 +14,10 @@ use sqlparser::ast::ConstraintCharacteristics;
 use crate::backfill::rewrite;
 use crate::build::{check_constraint_name, table_builder};
 use crate::context::Ddl;
-use crate::dependents;
-use crate::dependents::drop_dependents;
+use crate::dependents::drop_objects;
 use crate::foreign_key::add_foreign_key;
-use crate::index::{add_index, remove_index};
+use crate::index::add_index;
 use crate::index_definition::{IndexDefinition, deferrability};
-use crate::kept::functions;
 use crate::names::exists_already;
 use crate::verify::{verify_foreign_key, verify_rows};
 
@@ -95,7 +93,7 @@ pub(super) async fn add_using_index(
         ..IndexDefinition::like(table, found)?
     };
     let mut descriptor = table.descriptor().clone();
-    remove_index(ddl, &mut descriptor, found.id);
+    ddl.remove_index(&mut descriptor, found.id);
     let table = ddl.put_table(descriptor).await?;
     let mut builder = table_builder(ddl, &table, statement);
     builder.set_primary(definition).await?;
@@ -167,47 +165,15 @@ pub(super) async fn rename_constraint(
     ddl.put_table(descriptor).await
 }
 
-/// Drops the constraint of this OID. Without its primary key a table is written anew, under a hidden row ID.
+/// Drops the constraint with this OID. A table that loses its primary key is rewritten with a hidden row ID.
 pub(super) async fn drop_constraint(
     ddl: &mut Ddl<'_>,
     table: &Table,
     id: u32,
     cascade: bool,
 ) -> Result<Arc<Table>, SqlError> {
-    if let Some(index) = table.all_indexes().find(|index| index.id == id) {
-        let (what, on) =
-            (format!("constraint {} on table {}", index.name, table.name), format!("index {}", index.name));
-        let referring = dependents::foreign_keys(&ddl.context().catalog, table, &on, |key| key.referenced_index == id);
-        drop_dependents(ddl, &what, referring, cascade).await?;
-    }
-    let table = ddl.table_to_change_by_id(table.id).await?;
-    if table.primary.id == id {
-        let nothing = Statement::empty();
-        let mut builder = table_builder(ddl, &table, &nothing);
-        builder.set_row_id().await?;
-        let new = rewrite(ddl, &table, builder.table, BTreeMap::new()).await?;
-        return verify_views(ddl, &new).map(|()| new);
-    }
-    let mut descriptor = table.descriptor().clone();
-    descriptor.checks.retain(|check| check.id != id);
-    descriptor.foreign_keys.retain(|key| key.id != id);
-    remove_index(ddl, &mut descriptor, id);
-    ddl.put_table(descriptor).await
-}
-
-/// A view may group by a primary key alone, and select what that determines.
-fn verify_views(ddl: &mut Ddl<'_>, table: &Table) -> Result<(), SqlError> {
-    let context = ddl.context();
-    let views = context.catalog.tables().filter_map(|view| Some((view, view.view.as_ref()?)));
-    for (view, definition) in views.filter(|(_, definition)| definition.dependency_on(table.id).is_some()) {
-        let bound = Binder::new(functions(&context), "", &[]).unchecked().view_query(view.id, definition);
-        if bound.is_err_and(|error| error.code == code::GROUPING_ERROR) {
-            let message =
-                format!("cannot drop the primary key of table {} because view {} depends on it", table.name, view.name);
-            return Err(SqlError::new(code::DEPENDENT_OBJECTS_STILL_EXIST, message).hint("Drop the view first."));
-        }
-    }
-    Ok(())
+    drop_objects(ddl, &[ObjectAddress::new(table.id, Part::Constraint(id))], cascade).await?;
+    ddl.locked_table(table.id).await
 }
 
 /// The OID of a table's constraint.

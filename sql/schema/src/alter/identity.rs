@@ -9,8 +9,7 @@ use sql_parser::{IdentityChange, Statement};
 
 use crate::build::table_builder;
 use crate::context::Ddl;
-use crate::dependents;
-use crate::dependents::drop_dependents;
+use crate::dependents::drop_descriptors;
 use crate::sequence::{altered, identity_of};
 
 pub(super) async fn alter_identity(
@@ -41,11 +40,11 @@ pub(super) async fn alter_identity(
             builder.sequences.push(altered(ddl, SequenceDescriptor::clone(sequence), clauses).await?);
         }
         (IdentityChange::Drop(_), Some(sequence)) => {
-            let what = format!("sequence {}", sequence.name);
-            drop_dependents(ddl, &what, dependents::of_counter(&context, table, column), false).await?;
-            ddl.delete_descriptor(sequence.id).await?;
+            // The sequence cannot be dropped while it is part of the column.
             let own = &mut builder.table.columns[position];
             (own.identity, own.sequence_id) = (None, None);
+            let table = ddl.put_table(builder.table).await?;
+            return drop_descriptors(ddl, &[sequence.id], false).await.map(|()| table);
         }
         (IdentityChange::Drop(true), None) => ddl.notice(words("is not an identity column, skipping")),
         (_, None) => return refusal("is not an identity column"),

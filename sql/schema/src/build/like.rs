@@ -1,68 +1,103 @@
 //! `CREATE TABLE … (LIKE other INCLUDING …)`.
 
 use sql_bind::{find_relation, name_parts};
-use sql_catalog::{Privileges, SequenceDescriptor, StatisticsDescriptor, Table, TablePart};
-use sql_error::SqlError;
+use sql_catalog::definition::StoredDefinition;
+use sql_catalog::{
+    ColumnDescriptor, IndexDescriptor, Privileges, SequenceDescriptor, StatisticsDescriptor, Table, TablePart,
+};
+use sql_error::{SqlError, code};
 use sqlparser::ast::ObjectName;
 
 use super::TableBuilder;
-use crate::index_definition::IndexDefinition;
+use crate::definitions::uses_whole_row;
+use crate::index_definition::{IndexDefinition, IndexExpression};
 use crate::names::free_name;
-use crate::qualifiers::parse_unqualified;
 
 impl TableBuilder<'_> {
-    /// Adds the columns of another table, and what else is included of it.
+    /// Adds the columns of another table, and the `included` kinds of its other parts.
     pub(super) async fn add_like(&mut self, name: &ObjectName, included: &[&str]) -> Result<(), SqlError> {
         let model = find_relation(&self.context.catalog, &self.context.session, &name_parts(name)?)?;
         self.context.roles().require(model.securable(), Privileges::SELECT)?;
-        // The parts of the model with those that are made like them.
+
+        // Pairs of a part of the model and its copy.
         let mut copies = Vec::new();
-        for of_model in model.columns.iter().filter(|column| !column.hidden) {
-            let column = self.add_plain_column(&of_model.name, &of_model.full_type())?;
-            copies.push([of_model.id, column.id].map(TablePart::Column));
-            column.nullable = of_model.nullable;
-            column.tuning.storage = of_model.tuning.storage.filter(|_| included.contains(&"storage"));
-            column.default = of_model.default.clone().filter(|_| included.contains(&"defaults"));
-            column.generated = of_model.generated.clone().filter(|_| included.contains(&"generated"));
-            column.identity = of_model.identity.filter(|_| included.contains(&"identity"));
-            let counted_by = column.identity.and(of_model.sequence_id);
-            if let Some(counter) = counted_by.and_then(|id| self.context.catalog.sequence(id)).cloned() {
-                self.add_sequence(&of_model.name, counter.ty, &sql_parser::SequenceClauses::default()).await?;
-                let SequenceDescriptor { start, increment, min, max, cycle, cache, .. } = *counter;
-                let own = self.sequences.pop();
-                self.sequences.extend(own.map(|own| SequenceDescriptor {
-                    start,
-                    increment,
-                    min,
-                    max,
-                    cycle,
-                    cache,
-                    ..own
-                }));
-            }
+        let columns: Vec<_> = model.columns.iter().filter(|column| !column.hidden).collect();
+        for column in &columns {
+            copies.push([column.id, self.add_column_like(column, included).await?].map(TablePart::Column));
         }
+
+        for column in columns.iter().filter(|_| included.contains(&"generated")) {
+            let generated = column.generated.as_ref().map(|expression| self.remapped(&model, expression));
+            self.column_mut(&column.name)?.generated = generated.transpose()?;
+        }
+
         for check in model.checks.iter().filter(|_| included.contains(&"constraints")) {
-            self.add_check(Some(check.name.clone()), &parse_unqualified(&check.expression)?).await?;
-            copies.extend(self.table.checks.last().map(|own| [check.id, own.id].map(TablePart::Constraint)));
+            let expression = self.remapped(&model, &check.expression)?;
+            let id = self.add_stored_check(Some(check.name.clone()), expression).await?;
+            copies.push([check.id, id].map(TablePart::Constraint));
         }
+
         if included.contains(&"indexes") {
-            if let Some(primary) = model.primary_key() {
-                self.set_primary(IndexDefinition::like(&model, primary)?).await?;
-                copies.push([primary.id, self.table.primary.id].map(TablePart::Index));
-            }
-            for index in &model.indexes {
-                copies.push(
-                    [index.id, self.add_index(IndexDefinition::like(&model, index)?).await?.id].map(TablePart::Index),
-                );
+            for index in model.primary_key().into_iter().chain(&model.indexes) {
+                copies.push([index.id, self.add_index_like(&model, index).await?].map(TablePart::Index));
             }
         }
+
         for object in model.statistics.iter().filter(|_| included.contains(&"statistics")) {
             copies.push([object.id, self.add_statistics_like(&model, object).await?].map(TablePart::Statistics));
         }
-        for [of_model, own] in copies.into_iter().filter(|_| included.contains(&"comments")) {
-            self.table.set_comment(own, model.comment(of_model));
+
+        for [original, copy] in copies.into_iter().filter(|_| included.contains(&"comments")) {
+            self.table.set_comment(copy, model.comment(original));
         }
         Ok(())
+    }
+
+    /// Returns the ID of the copy.
+    async fn add_column_like(&mut self, original: &ColumnDescriptor, included: &[&str]) -> Result<u32, SqlError> {
+        let column = self.add_plain_column(&original.name, &original.full_type())?;
+        column.nullable = original.nullable;
+        column.tuning.storage = original.tuning.storage.filter(|_| included.contains(&"storage"));
+        column.default = original.default.clone().filter(|_| included.contains(&"defaults"));
+        column.identity = original.identity.filter(|_| included.contains(&"identity"));
+        let id = column.id;
+
+        let sequence_id = column.identity.and(original.sequence_id);
+        if let Some(sequence) = sequence_id.and_then(|id| self.context.catalog.sequence(id)).cloned() {
+            self.add_sequence(&original.name, sequence.ty, &sql_parser::SequenceClauses::default()).await?;
+            let SequenceDescriptor { start, increment, min, max, cycle, cache, .. } = *sequence;
+            let copy = self.sequences.pop().expect("a sequence was just added");
+            self.sequences.push(SequenceDescriptor { start, increment, min, max, cycle, cache, ..copy });
+        }
+        Ok(id)
+    }
+
+    /// Returns the OID of the copy.
+    async fn add_index_like(&mut self, model: &Table, index: &IndexDescriptor) -> Result<u32, SqlError> {
+        let mut definition = IndexDefinition::like(model, index)?;
+        for key in definition.elements.iter_mut().map(|element| &mut element.expr).chain(&mut definition.predicate) {
+            if let IndexExpression::Copied(expression, _) = key {
+                *expression = self.remapped(model, expression)?;
+            }
+        }
+
+        if index.id == model.primary.id {
+            self.set_primary(definition).await?;
+            return Ok(self.table.primary.id);
+        }
+        Ok(self.add_index(definition).await?.id)
+    }
+
+    /// An expression of the model, over the copies of its columns.
+    fn remapped(&self, model: &Table, expression: &StoredDefinition) -> Result<StoredDefinition, SqlError> {
+        if uses_whole_row(expression) {
+            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "cannot convert whole-row table reference")
+                .detail(format!("A constraint or index contains a whole-row reference to table \"{}\".", model.name)));
+        }
+
+        let copy_of =
+            |id| model.column_by_id(id).and_then(|column| self.table.column(&column.name)).map_or(id, |copy| copy.id);
+        Ok(expression.resolved().map_or_else(|| expression.clone(), |tree| tree.with_column_ids(copy_of).into()))
     }
 
     /// Returns the OID of the copy.

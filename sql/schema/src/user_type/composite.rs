@@ -8,9 +8,9 @@ use sql_parser::AttributeChange;
 use sql_parser::ddl::{ColumnDef, ColumnOption};
 use sql_types::Field;
 
-use super::alter::Alteration;
 use super::is_pseudo_type;
 use crate::context::Ddl;
+use crate::type_change::Alteration;
 
 /// The most attributes of a type: PostgreSQL's.
 const ATTRIBUTES_MAX: usize = 1600;

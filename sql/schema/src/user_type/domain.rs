@@ -1,29 +1,30 @@
 //! The constraints and defaults of domains.
 
 use sql_bind::tree::{EvalContext, Expr};
-use sql_bind::{Binder, find_collation, find_type, name_parts, normalize};
+use sql_bind::{Binder, Site, find_collation, find_type, name_parts, normalize};
+use sql_catalog::definition::StoredDefinition;
 use sql_catalog::{CheckDescriptor, ColumnDescriptor, DomainDefinition, Table, TypeDefinition};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use sql_parser::ddl::{ColumnOption, ColumnOptionDef};
-use sql_parser::{TypeChange, check_kept};
+use sql_parser::{Statement, TypeChange};
 use sql_types::Datum;
 use sqlparser::ast::{self, DataType, Ident, ObjectName};
 use txn::{ReadKind, ScanRequest};
 
-use super::alter::Alteration;
-use super::expressions::verify_domain;
 use super::is_pseudo_type;
 use crate::context::Ddl;
+use crate::definitions::{functions, resolve_expression};
 use crate::index_definition::refuse_unenforced;
-use crate::kept::{kept, without_parentheses};
-use crate::visit::for_each_part;
+use crate::names::free_name;
+use crate::type_change::Alteration;
 
 /// Bytes of rows that are verified at a time.
 const CHUNK_BYTES: u64 = 1 << 20;
 
 pub(super) async fn new_domain(
     ddl: &mut Ddl<'_>,
+    statement: &Statement,
     name: &ObjectName,
     over: &DataType,
     options: &[ColumnOptionDef],
@@ -36,9 +37,17 @@ pub(super) async fn new_domain(
         let message = format!("\"{}\" is not a valid base type for a domain", over.base);
         return Err(SqlError::new(code::DATATYPE_MISMATCH, message));
     }
+
     let default = catalog.domains_of(over.declared()).next().and_then(|(_, base)| base.default.clone());
     let mut domain = DomainDefinition { over, not_null: false, default, checks: Vec::new() };
-    let (mut has_default, mut not_null) = (false, None);
+    for option in options {
+        if let ColumnOption::Collation(collation) = &option.option {
+            domain.over.collation = find_collation(collation, domain.over.base)?;
+        }
+    }
+
+    let mut has_default = false;
+    let mut not_null = None;
     for ColumnOptionDef { name: constraint, option } in options {
         match option {
             ColumnOption::Null | ColumnOption::NotNull => {
@@ -50,30 +59,36 @@ pub(super) async fn new_domain(
             ColumnOption::Default(_) if has_default => {
                 return Err(SqlError::syntax("multiple default expressions"));
             }
-            ColumnOption::Default(default) => (domain.default, has_default) = (Some(kept(default)?), true),
+            ColumnOption::Default(default) => {
+                domain.default = Some(resolve_default(ddl, statement, &domain, &name, default)?);
+                has_default = true;
+            }
             ColumnOption::Check(check) => {
                 refuse_unenforced(check.enforced)?;
-                let id = ddl.node.manager.allocate_id().await?;
-                add_check(&mut domain, &name, id, constraint.as_ref(), &check.expr)?;
+                let check = new_check(ddl, statement, &domain, &name, constraint.as_ref(), &check.expr).await?;
+                domain.checks.push(check);
             }
-            ColumnOption::Collation(collation) => domain.over.collation = find_collation(collation, domain.over.base)?,
-            other => return Err(impossible(other)),
+            ColumnOption::Collation(_) => {}
+            other => return Err(unsupported_option(other)),
         }
     }
-    verify_domain(&name, &domain, FunctionContext { catalog: &catalog, session: &view })?;
     Ok(TypeDefinition::Domain(domain))
 }
 
-/// Makes a change that only ALTER DOMAIN has.
+/// Applies a change that is specific to ALTER DOMAIN.
 pub(super) async fn alter_domain(
     ddl: &mut Ddl<'_>,
+    statement: &Statement,
     alteration: &mut Alteration,
     change: &TypeChange,
 ) -> Result<(), SqlError> {
     let mut domain = alteration.ty.domain().cloned().ok_or_else(|| SqlError::internal("not a domain"))?;
     let (own, mut to_validate) = (&alteration.ty.name, None);
     match change {
-        TypeChange::SetDefault(default) => domain.default = default.as_deref().map(kept).transpose()?,
+        TypeChange::SetDefault(None) => domain.default = None,
+        TypeChange::SetDefault(Some(default)) => {
+            domain.default = Some(resolve_default(ddl, statement, &domain, own, default)?)
+        }
         TypeChange::SetNotNull(not_null) => {
             if *not_null && !domain.not_null {
                 verify_stored(ddl, alteration, None).await?;
@@ -81,8 +96,8 @@ pub(super) async fn alter_domain(
             domain.not_null = *not_null;
         }
         TypeChange::AddCheck { name, condition, not_valid } => {
-            let id = ddl.node.manager.allocate_id().await?;
-            add_check(&mut domain, own, id, name.as_ref(), condition)?.not_valid = *not_valid;
+            let check = new_check(ddl, statement, &domain, own, name.as_ref(), condition).await?;
+            domain.checks.push(CheckDescriptor { not_valid: *not_valid, ..check });
             to_validate = (!not_valid).then_some(domain.checks.len() - 1);
         }
         TypeChange::DropCheck { if_exists, name } => match place_of(&domain, own, name) {
@@ -96,13 +111,14 @@ pub(super) async fn alter_domain(
         TypeChange::ValidateCheck(name) => to_validate = Some(place_of(&domain, own, name)?),
         _ => return Err(SqlError::internal("not a change of a domain")),
     }
+
     let context = FunctionContext { catalog: &alteration.context.catalog, session: &alteration.context.session };
-    verify_domain(own, &domain, context)?;
     if let Some(place) = to_validate {
         let condition = Binder::new(context, "", &[]).domain_check(&domain.checks[place].expression, &domain.over)?;
         verify_stored(ddl, alteration, Some(&condition)).await?;
         domain.checks[place].not_valid = false;
     }
+
     alteration.ty.definition = TypeDefinition::Domain(domain);
     Ok(())
 }
@@ -113,6 +129,7 @@ async fn verify_stored(ddl: &mut Ddl<'_>, alteration: &Alteration, condition: Op
     let is_of_domain = |column: &ColumnDescriptor| {
         catalog.domains_of(column.full_type().declared()).any(|(id, _)| id == alteration.ty.id)
     };
+
     let what = "verifying a new constraint of a domain whose values are in an array or a composite type";
     alteration.refuse_stored(what, |_, column| !is_of_domain(column))?;
     let (transaction, context) = (ddl.host.transaction(), EvalContext::new(FunctionContext { catalog, session }));
@@ -143,29 +160,37 @@ async fn verify_stored(ddl: &mut Ddl<'_>, alteration: &Alteration, condition: Op
     Ok(())
 }
 
-fn add_check<'d>(
-    domain: &'d mut DomainDefinition,
-    own: &str,
-    id: u32,
+fn resolve_default(
+    ddl: &Ddl<'_>,
+    statement: &Statement,
+    domain: &DomainDefinition,
+    domain_name: &str,
+    default: &ast::Expr,
+) -> Result<StoredDefinition, SqlError> {
+    let column = ColumnDescriptor::new(0, domain_name, &domain.over);
+    Ok(resolve_expression(&ddl.context(), statement, default, Site::Default(&column))?.into())
+}
+
+async fn new_check(
+    ddl: &Ddl<'_>,
+    statement: &Statement,
+    domain: &DomainDefinition,
+    domain_name: &str,
     name: Option<&Ident>,
     condition: &ast::Expr,
-) -> Result<&'d mut CheckDescriptor, SqlError> {
+) -> Result<CheckDescriptor, SqlError> {
     let name = match name {
-        Some(name) => new_name(domain, own, name)?,
-        None => std::iter::once(format!("{own}_check"))
-            .chain((1..).map(|number| format!("{own}_check{number}")))
-            .find(|name| domain.checks.iter().all(|check| check.name != *name))
-            .expect("the numbers do not end"),
+        Some(name) => new_name(domain, domain_name, name)?,
+        None => free_name(domain_name, "", "check", |name| domain.checks.iter().all(|check| check.name != *name)),
     };
-    check_kept(condition)?;
-    let mut condition = without_parentheses(condition).clone();
-    // PostgreSQL shows the word in capitals, and tools that compare schemas expect that.
-    for_each_part(&mut condition, |part| match part {
-        ast::Expr::Identifier(word) if normalize(word) == "value" => *word = Ident::new("VALUE"),
-        _ => {}
-    });
-    domain.checks.push(CheckDescriptor { id, name, expression: kept(&condition)?, not_valid: false });
-    Ok(domain.checks.last_mut().expect("one was just added"))
+
+    let context = ddl.context();
+    let expression: StoredDefinition =
+        resolve_expression(&context, statement, condition, Site::DomainCheck(&domain.over))?.into();
+    // Binding the stored form refuses the calls that a domain constraint cannot make.
+    Binder::new(functions(&context), "", &[]).domain_check(&expression, &domain.over)?;
+
+    Ok(CheckDescriptor { id: ddl.node.manager.allocate_id().await?, name, expression, not_valid: false })
 }
 
 /// A name that no constraint of the domain has yet.
@@ -187,7 +212,7 @@ fn place_of(domain: &DomainDefinition, own: &str, name: &Ident) -> Result<usize,
     domain.checks.iter().position(|check| check.name == name).ok_or_else(missing)
 }
 
-fn impossible(option: &ColumnOption) -> SqlError {
+fn unsupported_option(option: &ColumnOption) -> SqlError {
     let kind = match option {
         ColumnOption::Unique(_) => "unique",
         ColumnOption::PrimaryKey(_) => "primary key",

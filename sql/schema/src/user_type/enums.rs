@@ -1,19 +1,15 @@
 //! The labels of enums.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
-use sql_catalog::pg_catalog::Context;
-use sql_catalog::{Descriptor, EnumLabel, TypeDefinition, TypeDescriptor};
+use sql_catalog::{EnumLabel, TypeDefinition, TypeDescriptor};
 use sql_error::{SqlError, code};
 
-use super::alter::Alteration;
-use super::expressions::{respell_literal, texts, verify};
 use crate::context::Ddl;
 
-/// The most bytes of a label, which `pg_enum` shows as a name.
+/// Maximum length of a label, which `pg_enum` shows as a name.
 const LABEL_BYTES_MAX: usize = 63;
-/// The most labels of an enum. Each table that uses it has a copy of them all.
+/// Maximum number of labels in an enum. Each table that uses it has a copy of them all.
 const LABELS_MAX: usize = 10_000;
 
 pub(super) async fn new_enum(ddl: &mut Ddl<'_>, labels: &[String]) -> Result<TypeDefinition, SqlError> {
@@ -24,6 +20,7 @@ pub(super) async fn new_enum(ddl: &mut Ddl<'_>, labels: &[String]) -> Result<Typ
             return Err(SqlError::new(code::UNIQUE_VIOLATION, format!("enum label \"{label}\" used more than once")));
         }
     }
+
     let ids = ddl.node.manager.allocate_ids(labels.len().max(1) as u32).await?..;
     let label = |(place, (label, id)): (usize, (&String, u32))| EnumLabel {
         id,
@@ -34,60 +31,37 @@ pub(super) async fn new_enum(ddl: &mut Ddl<'_>, labels: &[String]) -> Result<Typ
     Ok(TypeDefinition::Enum(labels.iter().zip(ids).enumerate().map(label).collect()))
 }
 
-impl Alteration {
-    /// Adds a label next to another, or at the end. No key of another label changes.
-    pub fn add_label(&mut self, id: u32, label: &str, is_before: bool, neighbor: Option<&str>) -> Result<(), SqlError> {
-        let labels = labels_of(&mut self.ty)?;
-        check_label(label, labels.len() + 1)?;
-        check_is_new(labels, label)?;
-        let place = match neighbor {
-            Some(neighbor) => place_of(labels, neighbor)? + usize::from(!is_before),
-            None => labels.len(),
-        };
-        let low = labels[..place].last().map_or(&[][..], |low| &low.key);
-        let key = EnumLabel::key_between(low, labels.get(place).map(|high| &high.key[..]));
-        let sort_order = Some(sort_order_at(labels, place));
-        labels.insert(place, EnumLabel { id, label: label.to_owned(), key, sort_order });
-        Ok(())
-    }
+/// Adds a label next to another, or at the end. No key of another label changes.
+pub(super) fn add_label(
+    ty: &mut TypeDescriptor,
+    id: u32,
+    label: &str,
+    is_before: bool,
+    neighbor: Option<&str>,
+) -> Result<(), SqlError> {
+    let labels = labels_of(ty)?;
+    check_label(label, labels.len() + 1)?;
+    check_is_new(labels, label)?;
+    let place = match neighbor {
+        Some(neighbor) => place_of(labels, neighbor)? + usize::from(!is_before),
+        None => labels.len(),
+    };
 
-    /// Renames a label, in the defaults and checks that spell it too.
-    pub fn rename_label(&mut self, old: &str, new: &str) -> Result<(), SqlError> {
-        let mut with_both = self.ty.clone();
-        let labels = labels_of(&mut self.ty)?;
-        check_label(new, labels.len())?;
-        let place = place_of(labels, old)?;
-        check_is_new(labels, new)?;
-        labels[place].label = new.to_owned();
-        labels_of(&mut with_both)?.insert(place, labels[place].clone());
-        let mut session = (*self.context.session).clone();
-        Arc::make_mut(&mut session.types.user_types).insert(with_both.id, with_both.user_type());
-        let with_both = Context { catalog: self.context.catalog.clone(), session: Arc::new(session) };
-        self.dependents.iter_mut().try_for_each(|object| respell_label(object, [old, new], [&self.context, &with_both]))
-    }
+    let low = labels[..place].last().map_or(&[][..], |low| &low.key);
+    let key = EnumLabel::key_between(low, labels.get(place).map(|high| &high.key[..]));
+    let sort_order = Some(sort_order_at(labels, place));
+    labels.insert(place, EnumLabel { id, label: label.to_owned(), key, sort_order });
+    Ok(())
 }
 
-/// Changes the literals that are read as the old label, and no others that happen to spell it. Only binding tells them apart: a literal
-/// is of the enum if, spelled anew, it binds with both labels and not with the old one alone.
-fn respell_label(
-    object: &mut Descriptor,
-    [old, new]: [&str; 2],
-    [with_old, with_both]: [&Context; 2],
-) -> Result<(), SqlError> {
-    let mut original = object.clone();
-    for at in 0..texts(object).len() {
-        let (text, mut kept) = (texts(&mut original)[at].clone(), 0);
-        for place in 0.. {
-            let Some(respelled) = respell_literal(&text, old, place, new)? else { break };
-            let mut trial = original.clone();
-            *texts(&mut trial)[at] = respelled;
-            let changed = texts(object).swap_remove(at);
-            match verify(&trial, with_old).is_err() && verify(&trial, with_both).is_ok() {
-                true => *changed = respell_literal(changed, old, kept, new)?.unwrap_or_else(|| changed.clone()),
-                false => kept += 1,
-            }
-        }
-    }
+/// Renames a label. Rows store its key and definitions its OID, so neither changes.
+pub(super) fn rename_label(ty: &mut TypeDescriptor, old: &str, new: &str) -> Result<(), SqlError> {
+    let labels = labels_of(ty)?;
+    check_label(new, labels.len())?;
+    let place = place_of(labels, old)?;
+    check_is_new(labels, new)?;
+
+    labels[place].label = new.to_owned();
     Ok(())
 }
 
@@ -128,7 +102,7 @@ fn check_is_new(labels: &[EnumLabel], label: &str) -> Result<(), SqlError> {
     }
 }
 
-/// Whether a label can be one of so many.
+/// Checks a label's length, and the enum's number of labels.
 fn check_label(label: &str, count: usize) -> Result<(), SqlError> {
     if count > LABELS_MAX {
         return Err(SqlError::new(

@@ -108,8 +108,8 @@ impl Host for SchemaHost<'_> {
         }
     }
 
-    fn notice(&mut self, message: String) {
-        self.session.notice(message);
+    fn notice(&mut self, notice: SqlError) {
+        self.session.detailed_notice(notice);
     }
 
     fn warning(&mut self, warning: SqlError) {

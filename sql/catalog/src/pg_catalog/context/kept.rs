@@ -83,7 +83,7 @@ impl Context {
 
     /// The query of a view, or a condition, with what it takes to mean the same here and now.
     pub fn shown_text(&self, view: &ViewDefinition) -> String {
-        let mut text = view.query.to_string();
+        let mut text = view.query.legacy_text().unwrap_or_default().to_owned();
         for (at, abbreviation) in view.abbreviations.iter().rev() {
             let schema = match abbreviation {
                 Abbreviation::Star(columns) => {

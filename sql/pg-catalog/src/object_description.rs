@@ -1,0 +1,65 @@
+//! Describes objects of the dependency graph as PostgreSQL's messages do.
+
+use std::sync::Arc;
+
+use sql_catalog::definition::FieldOwner;
+use sql_catalog::dependency::{ObjectAddress, Part};
+use sql_catalog::pg_catalog::Context;
+use sql_catalog::pg_catalog::context::Relation;
+use sql_catalog::{Table, TypeDescriptor};
+
+/// An object's kind and name, such as `column a of table t`. `None` if it does not exist.
+pub fn describe_object(context: &Context, object: ObjectAddress) -> Option<String> {
+    let (catalog, id) = (&context.catalog, object.descriptor);
+
+    if let Some(table) = catalog.table(id) {
+        table_part(context, table, object.part)
+    } else if let Some(ty) = catalog.type_by_id(id) {
+        type_part(context, ty, object.part)
+    } else if let Some(routine) = catalog.routine(id) {
+        Some(format!("function {}", context.routine_signature(routine)))
+    } else if let Some(sequence) = catalog.sequence(id) {
+        Some(format!("sequence {}", context.display_name(&Relation::Sequence(sequence.clone()))))
+    } else {
+        catalog.descriptor(id)?.securable().map(|object| format!("{} {}", object.word, object.name))
+    }
+}
+
+fn table_part(context: &Context, table: &Arc<Table>, part: Part) -> Option<String> {
+    let name = context.display_name(&Relation::Table(table.clone()));
+    let whole = format!("{} {name}", table.kind());
+
+    Some(match part {
+        Part::Whole => whole,
+        Part::RowType => format!("type {name}"),
+        Part::ArrayType => format!("type {name}[]"),
+        Part::Column(id) => format!("column {} of {whole}", table.column_by_id(id)?.name),
+        Part::Default(id) => format!("default value for column {} of {whole}", table.column_by_id(id)?.name),
+        Part::Rule => table.view.as_ref().map(|_| format!("rule _RETURN on {whole}"))?,
+        Part::Index(id) => {
+            let index = table.all_indexes().find(|index| index.id == id)?;
+            format!("index {}", context.display_name(&Relation::Index(table.clone(), Box::new(index.clone()))))
+        }
+        Part::Constraint(id) => format!("constraint {} on {whole}", table.constraints().find(|own| own.0 == id)?.1),
+        Part::Trigger(id) => format!("trigger {} on {whole}", table.triggers.iter().find(|own| own.id == id)?.name),
+        Part::Policy(id) => {
+            format!("policy {} on {whole}", table.row_security.policies.iter().find(|own| own.id == id)?.name)
+        }
+        Part::Statistics(id) => format!("statistics object {}", context.statistics_name(id)?),
+    })
+}
+
+fn type_part(context: &Context, ty: &TypeDescriptor, part: Part) -> Option<String> {
+    let name = context.type_name(ty.pg_type(), -1);
+
+    Some(match part {
+        Part::Whole => format!("type {name}"),
+        Part::ArrayType => format!("type {name}[]"),
+        Part::Column(id) => {
+            let attributes = context.catalog.declared_fields(FieldOwner::Type(ty.id));
+            format!("column {} of composite type {name}", attributes.iter().find(|own| own.0 == id)?.1)
+        }
+        Part::Constraint(id) => format!("constraint {}", ty.domain()?.checks.iter().find(|own| own.id == id)?.name),
+        _ => return None,
+    })
+}
