@@ -1,5 +1,6 @@
 //! Golden JSON of catalog descriptors. Private types have a `formats` module beside them.
 
+mod definitions;
 mod objects;
 mod released;
 mod tables;

@@ -1,0 +1,230 @@
+//! Every node of a resolved definition, with all options set.
+
+use golden::{Golden, variants};
+use sql_catalog::definition::*;
+use sql_types::{Collation, PgType};
+
+const NODE: NodeId = NodeId(1);
+const QUERY: QueryId = QueryId(2);
+const RANGE: RangeId = RangeId(3);
+const WINDOW: WindowId = WindowId(4);
+const COLUMN: ColumnRef = ColumnRef { range: RANGE, column: 5 };
+const KEY: Key = Key::Output(6);
+const FIELD: FieldRef = FieldRef::Declared(FieldOwner::Type(7), 8);
+
+#[test]
+fn definitions() {
+    let golden = &mut golden::open!("definitions");
+    golden.json("NodeId", NODE);
+    golden.json("QueryId", QUERY);
+    golden.json("RangeId", RANGE);
+    golden.json("WindowId", WINDOW);
+    golden.json("ColumnRef", COLUMN);
+    golden.json_variants(variants! { Root: Expression(NODE), Query(QUERY) });
+    values(golden);
+
+    let mut tree = Tree::default();
+    tree.levels = 9;
+    tree.nodes = vec![node(golden)];
+    tree.queries = vec![query(golden)];
+    tree.ranges = vec![range(golden)];
+    tree.windows = vec![window(golden)];
+    tree.grouped_tables = vec![10];
+    golden.json("Tree", tree);
+
+    golden.json_variants(variants! { StoredDefinition: Resolved(Definition::next_value(11)), Legacy("a > 0".into()) });
+}
+
+#[test]
+fn an_unknown_format_is_rejected() {
+    let stored = serde_json::to_string(&Definition::next_value(11)).unwrap().replace(r#""format":1"#, r#""format":2"#);
+
+    let error = serde_json::from_str::<StoredDefinition>(&stored).unwrap_err();
+    assert!(error.to_string().starts_with("expected definition format 1, found 2"), "{error}");
+}
+
+fn sort_key<T>(key: T) -> SortKey<T> {
+    SortKey { key, is_descending: true, nulls_first: true }
+}
+
+fn values(golden: &mut Golden) {
+    golden.json_variants(variants! { FieldOwner: Type(1), Relation(2) });
+    golden.json_variants(variants! { FieldRef: Declared(FieldOwner::Type(1), 2), Anonymous(0, "f1".into()) });
+    golden.json_variants(variants! { Constant:
+        Null,
+        Text("1.50".into()),
+        Object(1),
+        Label(2),
+        Array { dimensions: vec![(0, 1)], elements: vec![Constant::Label(2)] },
+        Record(vec![(1, Constant::Null)]),
+    });
+}
+
+fn node(golden: &mut Golden) -> Node {
+    golden.json_variants(variants! { Test: Null, True, False, Unknown });
+    golden.json_variants(variants! { SubqueryKind: Exists, Scalar, Array, Any("=".into()), All("<".into()) });
+    golden.json_variants(variants! { Subscript: Index, Slice { has_lower: true, has_upper: true } });
+
+    let kinds = variants! { NodeKind:
+        Constant(Constant::Null),
+        Column(COLUMN),
+        WholeRow(RANGE),
+        SystemColumn(RANGE, "ctid".into()),
+        OutputColumn("column1".into()),
+        DomainValue,
+        Cast,
+        ImplicitCast,
+        Collate(Collation::C),
+        Operator { symbol: "%".into(), extension: Some(1) },
+        And,
+        Or,
+        Not,
+        Is(Test::Null),
+        IsNot(Test::True),
+        Distinct,
+        Overlaps,
+        Between { is_negated: true, is_symmetric: true },
+        InList { is_negated: true },
+        Any("=".into()),
+        All("<".into()),
+        Subquery(SubqueryKind::Exists, QUERY),
+        Case { has_operand: true, has_else: true },
+        Call(Box::new(call(golden))),
+        Array,
+        Row,
+        Field(FIELD),
+        Subscripts(vec![Subscript::Index]),
+    };
+    golden.json_variants(kinds);
+    golden.json("Node", Node { kind: NodeKind::Not, args: vec![NODE], ty: PgType::Bool.into() })
+}
+
+fn call(golden: &mut Golden) -> Call {
+    golden.json_variants(variants! { Callee: BuiltIn("abs".into()), Extension(1, "similarity".into()), Routine(2) });
+    golden.json_variants(variants! { CallSyntax: Plain, Star, Keyword, Standard });
+
+    let call = Call {
+        callee: Callee::Routine(2),
+        syntax: CallSyntax::Plain,
+        argument_names: vec![None, Some("days".into())],
+        is_variadic: true,
+        is_distinct: true,
+        order_by: vec![golden.json("SortKey", sort_key(NODE))],
+        within_group: vec![sort_key(NODE)],
+        filter: Some(NODE),
+        over: Some(WINDOW),
+    };
+    golden.json("Call", call)
+}
+
+fn window(golden: &mut Golden) -> Window {
+    golden.json_variants(variants! { FrameUnits: Rows, Range, Groups });
+    golden.json_variants(variants! { FrameBound: Preceding(Some(NODE)), CurrentRow, Following(None) });
+    golden.json_variants(variants! { FrameExclusion: CurrentRow, Group, Ties });
+
+    let frame = Frame {
+        units: FrameUnits::Rows,
+        start: FrameBound::Preceding(None),
+        end: Some(FrameBound::CurrentRow),
+        exclusion: Some(FrameExclusion::Ties),
+    };
+    let frame = Some(golden.json("Frame", frame));
+    golden.json(
+        "Window",
+        Window { name: Some("w".into()), partition_by: vec![NODE], order_by: vec![sort_key(NODE)], frame },
+    )
+}
+
+fn query(golden: &mut Golden) -> Query {
+    golden.json_variants(variants! { SetOperator: Union, Intersect, Except });
+    golden.json_variants(variants! { LockStrength: KeyShare, Share, NoKeyUpdate, Update });
+    golden.json_variants(variants! { LockWait: Wait, SkipLocked, NoWait });
+    let bodies = variants! { Body:
+        Select(Box::new(select(golden))),
+        Values(vec![vec![NODE]]),
+        SetOperation { operator: SetOperator::Union, is_all: true, left: QueryId(0), right: QUERY },
+        Nested(QUERY),
+    };
+    golden.json_variants(bodies);
+
+    let query = Query {
+        with: vec![cte(golden)],
+        is_recursive: true,
+        body: Body::Nested(QUERY),
+        order_by: vec![sort_key(KEY)],
+        limit: Some(NODE),
+        with_ties: true,
+        offset: Some(NODE),
+        locks: vec![golden.json("Lock", Lock { strength: LockStrength::Share, of: Some(RANGE), wait: LockWait::Wait })],
+    };
+    golden.json("Query", query)
+}
+
+fn select(golden: &mut Golden) -> Select {
+    golden.json_variants(variants! { Key: Output(0), Expression(NODE) });
+    golden.json_variants(variants! { Grouping:
+        Keys(vec![KEY]),
+        Rollup(vec![vec![KEY]]),
+        Cube(vec![vec![KEY]]),
+        Sets(vec![Grouping::Keys(Vec::new())]),
+    });
+
+    let select = Select {
+        is_distinct: true,
+        distinct_on: vec![KEY],
+        targets: vec![golden.json("Target", Target { name: "a".into(), value: NODE })],
+        from: vec![RANGE],
+        filter: Some(NODE),
+        group_by: vec![Grouping::Keys(vec![KEY])],
+        having: Some(NODE),
+        windows: vec![WINDOW],
+    };
+    golden.json("Select", select)
+}
+
+fn cte(golden: &mut Golden) -> Cte {
+    let search = Search { is_depth_first: true, by: vec!["a".into()], sequence: "position".into() };
+    let cycle = Cycle { by: vec!["a".into()], mark: "seen".into(), values: Some([NODE; 2]), path: "route".into() };
+
+    let cte = Cte {
+        name: "walk".into(),
+        column_aliases: vec!["a".into()],
+        is_materialized: Some(false),
+        query: QUERY,
+        search: Some(golden.json("Search", search)),
+        cycle: Some(golden.json("Cycle", cycle)),
+    };
+    golden.json("Cte", cte)
+}
+
+fn range(golden: &mut Golden) -> Range {
+    golden.json_variants(variants! { JoinKind: Inner, Left, Right, Full });
+    let sample = Sample { is_bernoulli: true, percentage: NODE, seed: Some(NODE) };
+    let join = Join { kind: JoinKind::Left, left: RangeId(0), right: RANGE, on: Some(NODE), using: vec![[COLUMN; 2]] };
+
+    let kinds = variants! { RangeKind:
+        Owner,
+        Relation { id: 1, sample: Some(golden.json("Sample", sample)) },
+        System { schema: "pg_catalog".into(), name: "pg_class".into() },
+        Cte("walk".into()),
+        Subquery { query: QUERY, is_lateral: true },
+        Functions {
+            calls: vec![NODE],
+            outputs: vec![golden.json("FunctionColumn", FunctionColumn { call: 0, field: Some(FIELD) })],
+            column_types: vec![PgType::Text.into()],
+            with_ordinality: true,
+            is_lateral: true,
+        },
+        Join(golden.json("Join", join)),
+        AliasedJoin { join: RANGE, inputs: vec![COLUMN] },
+    };
+    golden.json_variants(kinds);
+
+    let range = Range {
+        kind: RangeKind::Owner,
+        alias: Some("new".into()),
+        columns: vec!["a".into()],
+        column_aliases: vec![(1, "b".into())],
+    };
+    golden.json("Range", range)
+}
