@@ -13,9 +13,9 @@ mod domain;
 mod expansion;
 mod expression;
 mod from;
-mod generated;
 mod grouping;
 mod json_record;
+mod legacy;
 mod legacy_index;
 mod literal;
 mod lock;
@@ -28,7 +28,6 @@ mod pinned;
 mod qualifier;
 mod query;
 mod recording;
-mod references;
 mod resolve;
 mod rights;
 mod routine;
@@ -50,7 +49,6 @@ pub use call::is_built_in;
 pub use collation::find_collation;
 pub use names::{find_relation, find_table, name_parts, normalize};
 pub use query::{Output, Query, is_bare};
-pub use references::{Examined, Qualifier, Reference};
 pub use resolve::Site;
 pub use routine::ProcedureCall;
 pub use routine_type::routine_type;
@@ -60,7 +58,7 @@ pub use variable::{VariableName, Variables};
 pub(crate) use with::binding_order;
 pub use written::{Written, WrittenRow};
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use sql_error::SqlError;
@@ -90,8 +88,6 @@ pub struct Binder<'a> {
     pub tables: BTreeSet<u32>,
     /// Those of them whose rows it may read.
     pub scanned: BTreeSet<u32>,
-    /// The sequences that were named in calls, by ID.
-    pub sequences: BTreeSet<u32>,
     /// A locking clause of one of its queries, as it is written.
     pub locks_rows: Option<&'static str>,
     /// Whether it takes advisory locks, or gives them up.
@@ -113,14 +109,10 @@ pub struct Binder<'a> {
     recording: Option<Box<RefCell<recording::Recording>>>,
     /// The resolved definition whose expansion is being bound.
     pinned: Option<pinned::Pinned>,
-    /// What a view's query names, while that is examined.
-    references: Option<RefCell<references::References>>,
     /// See [`Binder::for_stored_text`].
     is_stored_text: bool,
     /// See [`sql_catalog::ColumnDescriptor::applies_collations`].
     applies_collations: bool,
-    /// See [`Binder::has_same_named_tables`].
-    has_same_named_tables: Cell<bool>,
     rights: rights::Rights,
     variables: variable::Known<'a>,
     /// The queries that enclose what is being bound, the innermost last. Never empty.
@@ -147,7 +139,6 @@ impl<'a> Binder<'a> {
             columns: Vec::new(),
             tables: BTreeSet::new(),
             scanned: BTreeSet::new(),
-            sequences: BTreeSet::new(),
             locks_rows: None,
             uses_advisory_locks: false,
             routines: BTreeSet::new(),
@@ -161,10 +152,8 @@ impl<'a> Binder<'a> {
             views: Default::default(),
             recording: None,
             pinned: None,
-            references: None,
             is_stored_text: false,
             applies_collations: true,
-            has_same_named_tables: Cell::new(false),
             scopes: vec![Scope::default()],
             named: Vec::new(),
             subplans: 0,
@@ -192,12 +181,6 @@ impl<'a> Binder<'a> {
             Some(position) if error.position.is_none() => error.position(position),
             _ => error,
         }
-    }
-
-    /// The bytes of the text before a place in it, or before its end.
-    fn offset_of(&self, location: Location) -> Option<usize> {
-        let mut offsets = self.text.char_indices().map(|(at, _)| at).chain([self.text.len()]);
-        offsets.nth(sql_parser::position_of(self.text, location)? as usize - 1)
     }
 
     fn next_subplan(&mut self) -> usize {

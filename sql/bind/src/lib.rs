@@ -9,6 +9,8 @@
 //! A string literal, a NULL and a parameter have the type `unknown` until they meet something, so parameters are typed in the one pass
 //! there is. What follows from constants is computed at once, and fails at once, unless constants say that it is never reached.
 //!
+//! Stored definitions pass through the same binder: `resolve` makes them from syntax, `stored` and `view` bind them.
+//!
 //! Privileges on relations and columns are checked here, and policies applied: a plan is good for one user and one catalog.
 //!
 //! It is a pure function of the statement, the catalog and the session's settings. What it does not know it refuses by name (0A000).
@@ -20,7 +22,7 @@ pub mod dml;
 pub mod tree;
 
 pub use binder::{
-    Binder, Clause, ColumnInfo, Examined, Output, ProcedureCall, Qualifier, Query, Reference, Site, VariableName,
-    Variables, find_collation, find_relation, find_stored_type, find_table, find_type, find_type_named, is_bare,
-    is_built_in, name_parts, normalize, routine_type,
+    Binder, Clause, ColumnInfo, Output, ProcedureCall, Query, Site, VariableName, Variables, find_collation,
+    find_relation, find_stored_type, find_table, find_type, find_type_named, is_bare, is_built_in, name_parts,
+    normalize, routine_type,
 };

@@ -121,18 +121,6 @@ pub fn string_literals(text: &str) -> Vec<String> {
     tokens.into_iter().filter_map(said).collect()
 }
 
-/// Each `qualifier.name` in a text: the bytes of the qualifier, and both names.
-pub fn qualified_names(text: &str) -> Vec<(std::ops::Range<usize>, [ast::Ident; 2])> {
-    let (tokens, lexemes) = lexer::lex(text, Origin::Client, &mut |_| Ok(())).unwrap_or_default();
-    let qualified = |(at, three): (usize, &[TokenWithSpan])| match [0, 1, 2].map(|place| &three[place].token) {
-        [Token::Word(qualifier), Token::Period, Token::Word(name)] => {
-            Some((lexemes.bytes(at)?, [qualifier, name].map(|word| word.clone().into_ident(three[0].span))))
-        }
-        _ => None,
-    };
-    tokens.windows(3).enumerate().filter_map(qualified).collect()
-}
-
 /// The position, in characters from 1, of a location in a text.
 pub fn position_of(text: &str, location: Location) -> Option<u32> {
     if location.line == 0 {

@@ -59,8 +59,6 @@ pub struct KeptQuery {
     pub tree: Box<Query>,
     /// Its text, as it is written.
     pub text: String,
-    /// The bytes before that in the statement's whole text.
-    pub offset: usize,
 }
 
 /// One of what stands in the parentheses of CREATE TABLE.

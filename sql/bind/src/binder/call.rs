@@ -277,9 +277,6 @@ impl Binder<'_> {
             self.record_replacement(&args[0], &sequence);
             args[0] = sequence;
         }
-        if let Some(Datum::Oid(id)) = args.first().and_then(Expr::as_const) {
-            self.sequences.insert(*id);
-        }
         Ok(Expr::new(Op::Effect(effect), self.coerce_all(args, wanted)?, result))
     }
 

@@ -69,7 +69,6 @@ impl Binder<'_> {
         if to.declared().user_oid().is_none() {
             return self.convert(expr, to, how);
         }
-        self.note_type(to);
         let to = self.context.catalog.user_types().resolve(to)?;
         if let (Op::Param(number), PgType::Unknown) = (&expr.op, expr.ty.base) {
             self.params.infer(*number, to.declared());

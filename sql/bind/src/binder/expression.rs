@@ -118,7 +118,6 @@ impl Binder<'_> {
     pub(super) fn row_named(&mut self, name: &ast::ObjectName) -> Result<Expr> {
         let parts = name_parts(name)?;
         let row = self.item(&parts).map(|item| self.whole_row(item));
-        self.refer_to_qualifier(name.0.iter().filter_map(|part| part.as_ident()));
         let row = self.or_variable(&parts, row)?;
         self.use_columns(&row).map(|()| self.record(name, row))
     }

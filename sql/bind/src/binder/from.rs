@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use sql_catalog::pg_catalog::SystemTable;
-use sql_catalog::{Abbreviation, Command, RelationRef, Table, pg_catalog};
+use sql_catalog::{Command, RelationRef, Table, pg_catalog};
 use sql_error::stack::level;
 use sql_error::{SqlError, code};
 use sql_parser::ROWS_FROM;
@@ -80,7 +80,7 @@ impl Binder<'_> {
             }
         };
         self.restrict(table, &item, lock.is_some())?;
-        self.note_read(table, &mut item);
+        self.hide_later_columns(table, &mut item);
         item.relation = Some(table.id);
         Ok((rel, item))
     }
@@ -195,8 +195,6 @@ impl Binder<'_> {
                 let found = self.relation(&name_parts(name)?, alias.as_ref());
                 let (rel, item) =
                     found.map_err(|error| location.into_iter().fold(error, |error, at| self.placed(error, at)))?;
-                item.relation.into_iter().for_each(|id| self.refer_to_relation(name, id, alias.is_some()));
-                self.note_unqualified(name, item.relation.map(Abbreviation::Relation));
                 ((sample.iter().try_fold(rel, |rel, sample| self.sampled(rel, &item, sample))?, item), alias)
             }
             TableFactor::Function { name, alias, args, with_ordinality, .. } => {
@@ -340,6 +338,16 @@ impl Binder<'_> {
                 _ => Err(undefined_table(&parts.join("."))),
             },
         }
+    }
+
+    /// The schemas to search for a relation of this name.
+    fn path_for(&self, name: &str) -> Vec<String> {
+        let session = self.context.session;
+        let is_searched = |schema: &&String| {
+            let schema = self.context.catalog.schema(session.database_id, schema);
+            schema.is_none_or(|schema| self.may_use_schema(schema.id) && !self.has_later_relation(schema.id, name))
+        };
+        session.search_path.iter().filter(is_searched).cloned().collect()
     }
 
     /// The one row of a sequence. Nothing is logged ahead here, so `log_cnt` is 0.

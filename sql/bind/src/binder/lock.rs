@@ -198,7 +198,6 @@ impl Binder<'_> {
         }
         let mut tables = Vec::new();
         scope.locks.result.has_tables = scope.locks.gather(&scope.items, &scope.items, false, &mut tables)?;
-        self.refer_to_locked(&tables);
 
         if let (Some(mut recording), Some(scope)) = (self.recorder(), self.scopes.last()) {
             let named = scope.locks.written.iter().map(|(of, _)| first_named(of.as_ref()?, &scope.items)?.range);

@@ -11,7 +11,7 @@
 //! therefore resolved by its last part alone.
 
 use sql_catalog::TableDescriptor;
-use sql_context::names::{is_named, quote_identifier};
+use sql_context::names::is_named;
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 
@@ -33,21 +33,6 @@ impl Binder<'_> {
         // Schema USAGE was required of its author.
         self.rights.checks_names = false;
         Binder { is_stored_text: true, ..self }
-    }
-
-    /// Whether the text has FROM items that only a schema tells apart. Earlier releases refuse or misread such text.
-    pub fn has_same_named_tables(&self) -> bool {
-        self.has_same_named_tables.get()
-    }
-
-    /// Checks that a qualifier names this table, which need not be in the catalog yet.
-    ///
-    /// # Errors
-    /// 42P01 for another table or schema, 0A000 for another database, 42601 for too many parts.
-    pub fn check_qualifier(context: FunctionContext<'_>, table: &TableDescriptor, qualifier: &[String]) -> Result<()> {
-        let mut binder = Binder::new(context, "", &[]);
-        binder.add_item(binder.name_item(Item::default(), table, None), None)?;
-        binder.item(qualifier).map(drop)
     }
 
     /// Names an item by its alias, or else by its relation's schema and name.
@@ -88,30 +73,12 @@ impl Binder<'_> {
         self.find_item(name, |_| true)?.ok_or_else(|| missing_entry(name))
     }
 
-    /// The shortest qualifier that refers to an item from the current scope, as SQL text.
-    pub(super) fn qualifier_of(&self, item: &Item) -> Option<String> {
-        let name = item.name.as_deref()?;
-        Some(match &item.schema {
-            Some(schema) if !self.name_suffices(name, item) => {
-                format!("{}.{}", quote_identifier(schema), quote_identifier(name))
-            }
-            _ => quote_identifier(name),
-        })
-    }
-
-    fn name_suffices(&self, name: &str, item: &Item) -> bool {
-        self.item_named(name).is_ok_and(|found| std::ptr::eq(found, item))
-    }
-
     fn item_in_schema(&self, schema: &str, name: &str) -> Result<&Item> {
         let FunctionContext { catalog, session } = self.context;
         let schema = if schema == "pg_temp" { &*session.temporary_schema } else { schema };
 
         let is_in_schema = |item: &Item| item.schema.as_deref().is_some_and(|own| is_named(own, schema));
         if let Some(item) = self.find_item(name, is_in_schema)? {
-            if !self.name_suffices(name, item) {
-                self.has_same_named_tables.set(true);
-            }
             return Ok(item);
         }
         if self.is_stored_text {

@@ -11,7 +11,6 @@ use std::borrow::Cow;
 use std::cell::RefMut;
 use std::collections::{BTreeMap, BTreeSet};
 
-use sql_catalog::RoutineType;
 use sql_catalog::definition::{ColumnRef, NodeKind, RangeId};
 use sql_error::SqlError;
 use sql_types::{Datum, PgType, Type};
@@ -19,7 +18,7 @@ use sqlparser::ast;
 
 use super::scope::Item;
 use super::{Binder, Output, Result};
-use crate::tree::{Expr, Op, Tag};
+use crate::tree::{Expr, Tag};
 
 /// The decisions made for one definition.
 #[derive(Default)]
@@ -40,7 +39,7 @@ pub(super) struct Recording {
     /// Copies that were bound in place of the original syntax.
     pub windows: BySyntax<(ast::WindowSpec, sql_parser::FrameExclusion)>,
     pub value_lists: BySyntax<ast::Values>,
-    /// The anonymous record types that are rows of a relation, with its OID.
+    /// The types of whole rows, each with its relation's OID. Column aliases make such a type an anonymous record.
     pub row_types: Vec<(Type, u32)>,
     pub grouped_tables: BTreeSet<u32>,
     /// The target of the call that is being finished.
@@ -236,12 +235,6 @@ impl Binder<'_> {
     /// Records a finished call. It is identified by its first argument, because `unnest(a, b)` is several calls.
     pub(super) fn record_call(&self, name: &ast::ObjectName, args: &[ast::FunctionArg], mut bound: Expr) -> Expr {
         let Some(mut recording) = self.recorder() else { return bound };
-
-        if let Op::Routine(call) = &bound.op
-            && let RoutineType::Row(table) = call.routine.result
-        {
-            recording.row_types.push((bound.ty.clone(), table));
-        }
 
         let target = std::mem::take(&mut recording.target);
         match args.first() {

@@ -102,7 +102,6 @@ impl Binder<'_> {
 
     /// The columns of an expression are named.
     pub(super) fn use_columns(&self, expr: &Expr) -> Result<()> {
-        self.note_use(expr);
         let mut forbidden = None;
         expr.for_each_column(|id| {
             forbidden = forbidden.or(Some(&self.columns[id]).filter(|column| column.is_forbidden))

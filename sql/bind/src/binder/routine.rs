@@ -114,12 +114,12 @@ impl Binder<'_> {
                     .hint("To call a procedure, use CALL."))
             }
             (Some((candidate, types)), _) => {
-                self.note_routine(name, candidate.0.id);
+                self.record_callee(candidate.0.id);
                 self.routine_call(candidate, args, &types).map(Some)
             }
             (None, Some(_)) if !sql_functions::exists(own) => Err(SqlError::unsupported(format!("the function {own}"))),
             (None, _) if (is_built_in || extension.is_some()) && args.iter().all(|(name, _)| name.is_none()) => {
-                extension.into_iter().for_each(|id| self.note_routine(name, id));
+                extension.into_iter().for_each(|id| self.record_callee(id));
                 self.built_in_call(own, args.into_iter().map(|(_, value)| value).collect()).map(Some)
             }
             (None, _) if is_built_in && spreads(&args) && args.iter().rev().skip(1).all(|(name, _)| name.is_none()) => {
@@ -159,10 +159,10 @@ impl Binder<'_> {
         }
     }
 
-    /// The routines of a name. Within a view, those that it does not depend on are passed over.
+    /// The routines of a name. In a legacy view, those that it does not depend on are passed over.
     fn routines_of(&self, parts: &[String]) -> Result<Vec<Arc<RoutineDescriptor>>> {
         let (catalog, name) = (self.context.catalog, parts.last().map_or("", String::as_str));
-        Ok(match self.routines_of_view() {
+        Ok(match self.legacy_routines() {
             Some(ids) => ids
                 .iter()
                 .filter_map(|id| catalog.routine(*id))

@@ -189,8 +189,6 @@ impl Binder<'_> {
             [] => return fail(code::SYNTAX_ERROR, "empty column reference"),
         };
         let found = self.or_variable(&names, column).map_err(|error| self.placed(error, parts[0].span.start))?;
-        self.refer_to_column(parts, &found);
-        self.refer_to_qualifier(parts[..parts.len() - 1].iter());
         self.use_columns(&found).map(|()| found)
     }
 
@@ -269,7 +267,6 @@ impl Binder<'_> {
     /// Makes something known in the query at hand, by its alias if it has one.
     pub(super) fn add_item(&mut self, mut item: Item, alias: Option<&ast::TableAlias>) -> Result<()> {
         if let Some(alias) = alias {
-            item.columns.iter().take(alias.columns.len()).for_each(|column| self.note_use(&column.expr));
             rename(item.columns.iter_mut().map(|column| &mut column.name), alias, "table")?;
             item.name = Some(normalize(&alias.name));
             item.schema = None;
@@ -278,9 +275,6 @@ impl Binder<'_> {
             && self.scope().items.iter().any(|known| known.conflicts_with(&item))
         {
             return fail(code::DUPLICATE_ALIAS, format!("table name \"{name}\" specified more than once"));
-        }
-        if item.schema.is_some() && self.scope().items.iter().any(|known| known.name == item.name) {
-            self.has_same_named_tables.set(true);
         }
         self.scope().items.push(item);
         Ok(())

@@ -71,7 +71,6 @@ impl Binder<'_> {
             match item {
                 SelectItem::UnnamedExpr(expr) => {
                     outputs.push(Output { expr: self.bind(expr)?, name: name_of(expr) });
-                    self.refer_in_list(expr);
                 }
                 SelectItem::ExprWithAlias { expr, alias } => {
                     outputs.push(Output { name: normalize(alias), expr: self.bind(expr)? })
@@ -79,13 +78,11 @@ impl Binder<'_> {
                 SelectItem::Wildcard(_) if self.scope().items.is_empty() => {
                     return fail(code::SYNTAX_ERROR, "SELECT * with no tables specified is not valid");
                 }
-                SelectItem::Wildcard(star) => {
-                    self.note_star(star, None)?;
+                SelectItem::Wildcard(_) => {
                     let columns = visible(&self.scope().items).cloned().collect();
                     outputs.extend(self.record_star(item, columns));
                 }
-                SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(name), star) => {
-                    self.note_star(star, Some(name))?;
+                SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(name), _) => {
                     outputs.extend(self.columns_of(name)?)
                 }
                 SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::Expr(row), _) => {
@@ -104,7 +101,6 @@ impl Binder<'_> {
 
     /// What `t.*` stands for.
     pub(super) fn columns_of(&mut self, name: &ast::ObjectName) -> Result<Vec<Output>> {
-        self.refer_to_qualifier(name.0.iter().filter_map(|part| part.as_ident()));
         match self.item(&name_parts(name)?) {
             Ok(item) => Ok(self.record_star(name, item.columns.clone())),
             Err(_) => self.row_named(name).and_then(|variable| fields_of(self, &variable)),

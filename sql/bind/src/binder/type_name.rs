@@ -6,7 +6,7 @@ use sql_error::{SqlError, code};
 use sql_types::{PgType, Type, from_sqlparser};
 use sqlparser::ast::{ArrayElemTypeDef, DataType};
 
-use super::{Result, fail, name_parts};
+use super::{Binder, Result, fail, name_parts};
 
 /// Where a type name comes from, which decides how schema USAGE applies to it.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -17,6 +17,31 @@ pub(super) enum NameOrigin {
     StoredExpression,
     /// A view or policy, which has its own search path and records the types that it found.
     StoredQuery,
+}
+
+impl Binder<'_> {
+    /// The type that a cast or a column definition list names.
+    pub(super) fn named_type(&self, name: &DataType) -> Result<Type> {
+        let sql_functions::FunctionContext { catalog, session } = self.context;
+        if let Some(ty) = self.pinned_type(name) {
+            return Ok(ty);
+        }
+
+        let ty = match self.legacy_definition() {
+            Some(legacy) => self.legacy_type(legacy, name),
+            None if self.is_from_catalog() && !self.rights.checks_names => find_stored_type(catalog, session, name),
+            // Earlier releases accepted modifiers on any type here.
+            None if self.is_from_catalog() || self.is_in_routine() => {
+                resolve_type(catalog, session, name, NameOrigin::Client)
+            }
+            None => find_type(catalog, session, name),
+        }?;
+
+        if let Some(mut recording) = self.recorder() {
+            recording.types.insert(name, ty.clone());
+        }
+        Ok(ty)
+    }
 }
 
 /// The type that a statement names.

@@ -212,7 +212,7 @@ impl Binder<'_> {
         let (mut views, conditions, outputs) = self.within_view(view.id, definition, |inner, query| {
             let (select, _, alias) = simple_select(query).map_err(|_| not_updatable())?;
             let (views, mut item) = inner.through(&relations[1..], row)?;
-            inner.note_read(base, &mut item);
+            inner.hide_later_columns(base, &mut item);
             inner.pin_item(&mut item, alias);
             inner.add_item(inner.name_item(item, base, None), alias)?;
             let outputs = inner.in_clause(Clause::Row("SELECT"), |inner| inner.outputs(&select.projection))?;

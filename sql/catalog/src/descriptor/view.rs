@@ -1,8 +1,7 @@
 //! The query of a view, and likewise the condition of a policy or a trigger.
 //!
-//! It is kept as text and bound anew where it is read, yet means for ever what it meant when it was made: its names are looked for
-//! along the search path of that time, among the relations that they led to then, and it does not see columns that were added since.
-//! What it depends on cannot be dropped without it, nor get another type; the text of a view is changed when that is renamed.
+//! It is a resolved tree (see [`crate::definition`]) with a summary of the objects that it uses. Up to cluster version 4
+//! it is SQL text, which also needs its author's search path and time zone. Those fields are empty for a tree.
 
 use std::sync::Arc;
 

@@ -70,13 +70,12 @@ impl Grammar<'_, '_> {
     /// `AS query`.
     fn kept_query(&mut self) -> Result<KeptQuery> {
         self.expect("as")?;
-        let (lexemes, first) = (&self.dialect.lexemes, self.parser.index());
+        let first = self.parser.index();
         let tree = self.query()?;
         if self.dialect.as_of.borrow().is_some() {
             return Err(SqlError::unsupported("AS OF SYSTEM TIME in a view"));
         }
-        let offset = lexemes.bytes(first).map_or(0, |bytes| bytes.start);
-        Ok(KeptQuery { tree, offset, text: self.text_since(first).to_owned() })
+        Ok(KeptQuery { tree, text: self.text_since(first).to_owned() })
     }
 
     fn with_data(&mut self) -> Result<bool> {
