@@ -56,6 +56,7 @@ const EDGES: &[(&str, &[&str])] = &[
     (
         "sql-schema",
         &[
+            "sql-storage",
             "sql-jobs",
             "kv-types",
             "txn",

@@ -479,7 +479,9 @@ impl TableDescriptor {
 
     /// Whether writing its rows may call functions that users have made.
     pub fn calls_routines(&self) -> bool {
-        self.names_routines || !self.triggers.is_empty()
+        self.names_routines
+            || !self.triggers.is_empty()
+            || self.shadow().is_some_and(|shadow| shadow.table.calls_routines())
     }
 
     /// Whether this option of a view is on.

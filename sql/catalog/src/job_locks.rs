@@ -66,20 +66,25 @@ impl JobLocks {
 
     /// Waits for all transactions that began to use a table, in a mode that conflicts with `mode`, by an older catalog
     /// than the newest. Blocks nobody.
-    pub async fn wait_for_older_users(&self, table: u32, mode: LockMode) -> Result<(), SqlError> {
+    pub async fn wait_for_older_users(
+        &self,
+        table: u32,
+        mode: LockMode,
+        lock_timeout: Option<Duration>,
+    ) -> Result<(), SqlError> {
         let _report = self.manager.report_wait(Requester { activity: &self.activity, is_job: true }, (table, mode));
         self.manager.refresh().await?;
 
         let wanted = vec![(table, mode)];
         let request = SyncRequest { version: self.manager.version(), wanted, ..SyncRequest::default() };
-        self.manager.wait_for_nodes(request, None, None).await
+        self.manager.wait_for_nodes(request, None, lock_timeout).await
     }
 
     /// Locks tables in a strong mode. Gives up, and returns `false`, once their users have blocked it for `patience`.
     pub async fn try_lock(&mut self, tables: &[u32], mode: LockMode, patience: Duration) -> Result<bool, SqlError> {
         // Long transactions and silent nodes are waited out first, while no client is queued behind the lock.
         for &table in tables {
-            self.wait_for_older_users(table, mode).await?;
+            self.wait_for_older_users(table, mode, None).await?;
         }
 
         let requester = Requester { activity: &self.activity, is_job: true };

@@ -328,6 +328,12 @@ impl Catalog {
         }
     }
 
+    /// Adds a sequence that can be used although no committed catalog has it.
+    pub fn insert_uncommitted_sequence(&mut self, sequence: SequenceDescriptor) {
+        self.uncommitted_sequences.insert(sequence.id);
+        self.insert(Descriptor::Sequence(sequence));
+    }
+
     /// Adds or replaces a table that is known already, as it is.
     pub fn insert_table(&mut self, table: Arc<Table>) {
         self.remove(table.id);

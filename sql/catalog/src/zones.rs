@@ -79,7 +79,11 @@ fn zoned_database(catalog: &Catalog, id: u32) -> Option<u32> {
 }
 
 fn has_own_zone(table: &Table) -> bool {
-    !table.zone.is_empty() || table.all_indexes().any(|index| !index.zone.is_empty() || !index.partitions.is_empty())
+    !table.zone.is_empty()
+        || table
+            .all_indexes()
+            .chain(table.shadow_indexes())
+            .any(|index| !index.zone.is_empty() || !index.partitions.is_empty())
 }
 
 async fn publish_database(transaction: &Transaction, catalog: &Catalog, database_id: u32) -> Result<(), SqlError> {
@@ -88,7 +92,12 @@ async fn publish_database(transaction: &Transaction, catalog: &Catalog, database
     let has_zone = |table: &Table| !inherited.is_empty() || has_own_zone(table);
     for table in catalog.tables_of(database_id).filter(|table| !table.is_plain_view() && has_zone(table)) {
         spans.push(span(table.span(), inherited.clone().into_iter().chain(table.zone.clone()).collect()));
-        spans.extend(table.all_indexes().flat_map(|index| of_index(table, index, ZoneOptions::new())));
+        spans.extend(
+            table
+                .all_indexes()
+                .chain(table.shadow_indexes())
+                .flat_map(|index| of_index(table, index, ZoneOptions::new())),
+        );
     }
     write(transaction, database_id.into(), spans).await
 }

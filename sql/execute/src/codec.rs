@@ -108,6 +108,17 @@ pub fn row_key_of_entry(table: &Table, entry_value: &[u8]) -> Bytes {
     table.keys(&table.primary).stored(key).into()
 }
 
+/// A key of one index, under the prefix of another index of the same table.
+///
+/// # Panics
+/// If the key is not in an index.
+pub fn moved_key(key: &[u8], index_id: u32) -> Bytes {
+    let (table_id, _, columns) = kv_types::keys::decode_index_prefix(key).expect("the key is in an index");
+    let mut moved = kv_types::keys::index_prefix(table_id, index_id.into());
+    moved.extend_from_slice(columns);
+    moved.into()
+}
+
 /// What a row has in an index.
 #[derive(Debug)]
 pub struct Entry {

@@ -37,6 +37,7 @@ pub mod returning;
 mod row_change;
 pub mod rules;
 mod search;
+mod shadow;
 pub mod triggers;
 mod upsert;
 pub mod writer;

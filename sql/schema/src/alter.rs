@@ -1,6 +1,7 @@
 //! ALTER TABLE and ALTER VIEW, and the storage parameters of ALTER INDEX.
 
 pub(crate) mod column;
+mod column_type;
 mod constraint;
 mod identity;
 mod order;
@@ -22,17 +23,20 @@ use sqlparser::ast::{
 pub(crate) use constraint::named as constraint_named;
 
 use self::order::{Pass, in_execution_order, pass_of};
-use crate::alter::column::{add_column, alter_column, alter_types, drop_column};
+use crate::alter::column::{add_column, alter_column, drop_column};
+use crate::alter::column_type::alter_types;
 use crate::alter::constraint::{
     add_constraint, add_using_index, drop_constraint, rename_constraint, set_deferrability, validate_constraint,
 };
 use crate::alter::identity::alter_identity;
 use crate::alter::rename::{rename_column, rename_table, set_schema};
+use crate::change::{Change, Online};
 use crate::context::{CommandTag, Ddl, done};
 use crate::index::{add_index, rename_index};
 use crate::index_definition::IndexDefinition;
 use crate::names::resolve;
 use crate::ownership::{new_owner, put_with_owner};
+use crate::plan::RowMapping;
 use crate::sequence::alter_sequence;
 use crate::storage_parameters::{self, Target};
 use crate::trigger::set_firing;
@@ -56,6 +60,7 @@ pub(crate) async fn alter_table(
     {
         return rename_index(ddl, name, if_exists, normalize(&new)).await.and(done(tag));
     }
+
     if matches!(kind, ObjectType::Table | ObjectType::Index)
         && let Ok((Some(RelationRef::Index { table, index }), _)) = resolve(&catalog, &view, name)
     {
@@ -67,6 +72,7 @@ pub(crate) async fn alter_table(
         changes.iter().try_for_each(|change| tuning::tune_index(index, change))?;
         return ddl.put_table(table).await.and(done(tag));
     }
+
     let found = match ddl.find_to_change(|catalog, view| find_relation(catalog, view, &parts)).await {
         Err(error) if if_exists && error.code == code::UNDEFINED_TABLE => {
             ddl.notice(format!("relation \"{}\" does not exist, skipping", parts.join(".")));
@@ -75,23 +81,47 @@ pub(crate) async fn alter_table(
         found => found?,
     };
     check_kind(&found, kind, changes)?;
-    let table = ddl.table_to_change_by_id(found.id).await?;
-    apply_changes(ddl, statement, &table, changes).await.and(done(tag))
+
+    let online =
+        if changes.iter().any(|change| can_run_online(&found, change)) { Online::IfLarge } else { Online::Never };
+    let change = Change::begin_as_owner(ddl, found.id, online).await?;
+    let mapping = Box::pin(apply_changes(ddl, statement, &change.source, changes)).await?;
+    change.finish(ddl, statement, mapping).await.and(done(tag))
 }
 
+/// Whether a subcommand is of a kind that may scan the table, or adds or drops an index.
+fn can_run_online(table: &Table, change: &TableChange) -> bool {
+    use TableChange::{AddColumn, AddConstraint, AddExclusion, AddUsingIndex, ColumnType, Sql};
+
+    match change {
+        AddColumn { .. } | AddConstraint { .. } | AddExclusion(_) | AddUsingIndex { .. } | ColumnType { .. } => true,
+        Sql(Operation::ValidateConstraint { .. } | Operation::DropConstraint { .. }) => true,
+        Sql(Operation::AlterColumn { op: AlterColumnOperation::SetNotNull, .. }) => true,
+        Sql(Operation::DropColumn { column_names, .. }) => {
+            table.column(&normalize(&column_names[0])).is_some_and(|column| table.primary.needs_column(column.id))
+        }
+        _ => false,
+    }
+}
+
+/// Applies the subcommands to the descriptors. Returns how the rows must change.
 async fn apply_changes(
     ddl: &mut Ddl<'_>,
     statement: &Statement,
     original: &Arc<Table>,
     changes: &[TableChange],
-) -> Result<(), SqlError> {
+) -> Result<RowMapping, SqlError> {
     let mut table = original.clone();
+    let mut mapping = RowMapping::default();
+
     let changes = in_execution_order(original, changes);
     for changes in changes.chunk_by(|one, next| [pass_of(one), pass_of(next)] == [Pass::Type; 2]) {
         table = match &changes[0] {
-            TableChange::ColumnType { .. } => alter_types(ddl, statement, original, &table, changes).await?,
+            TableChange::ColumnType { .. } => {
+                alter_types(ddl, statement, original, &table, changes, &mut mapping).await?
+            }
             TableChange::AddColumn { if_not_exists, column_def } => {
-                add_column(ddl, statement, table, column_def, *if_not_exists).await?
+                add_column(ddl, statement, table, column_def, *if_not_exists, &mut mapping).await?
             }
             TableChange::AddConstraint { constraint, not_valid } => {
                 add_constraint(ddl, statement, &table, constraint, *not_valid).await?
@@ -133,7 +163,7 @@ async fn apply_changes(
             TableChange::Sql(operation) => alter_once(ddl, statement, table, operation).await?,
         };
     }
-    Ok(())
+    Ok(mapping)
 }
 
 async fn alter_once(
@@ -208,7 +238,7 @@ async fn put_changed(
     ddl.put_table(descriptor).await
 }
 
-/// The change of a sequence that ALTER TABLE can make, if that is what these are.
+/// The equivalent ALTER SEQUENCE, for the subcommands that ALTER TABLE accepts on a sequence.
 fn as_sequence_change(changes: &[TableChange]) -> Option<SequenceChange> {
     match changes {
         [TableChange::Sql(Operation::OwnerTo { new_owner })] => Some(SequenceChange::SetOwner(new_owner.clone())),
@@ -220,7 +250,7 @@ fn as_sequence_change(changes: &[TableChange]) -> Option<SequenceChange> {
     }
 }
 
-/// ALTER TABLE takes any relation; of a view only names, options and the owner can be changed.
+/// Checks the relation's kind. ALTER TABLE accepts views, but only to change names, options and the owner.
 fn check_kind(table: &Table, kind: ObjectType, changes: &[TableChange]) -> Result<(), SqlError> {
     let (asked, name) = (kind.to_string().to_lowercase(), &table.name);
     if kind != ObjectType::Table && asked != table.kind() {

@@ -28,6 +28,8 @@ pub struct Node {
     pub cluster: Arc<dyn ClusterView>,
     /// The cached catalog and its lease.
     pub manager: Arc<CatalogManager>,
+    /// The job registry.
+    pub jobs: Arc<sql_jobs::Jobs>,
     /// Sequence counters.
     pub sequences: Arc<NodeSequences>,
     /// Memory, threads and peers.
@@ -37,6 +39,8 @@ pub struct Node {
 /// The context of one DDL statement.
 pub struct Ddl<'a> {
     pub(crate) host: Box<dyn Host + 'a>,
+    /// The table whose row work is deferred until its change is fully planned.
+    pub(crate) planned_table: Option<u32>,
     pub(crate) node: Node,
     pub(crate) activity: Arc<Activity>,
     /// The mode in which the statement locks the tables that it changes.
@@ -48,7 +52,14 @@ pub struct Ddl<'a> {
 impl<'a> Ddl<'a> {
     /// A context in the transaction of `host`. Waits and warnings are reported to `activity`.
     pub fn new(host: impl Host + 'a, node: Node, activity: Arc<Activity>) -> Self {
-        Ddl { host: Box::new(host), node, activity, lock_mode: LockMode::AccessExclusive, locked: BTreeMap::new() }
+        Ddl {
+            host: Box::new(host),
+            planned_table: None,
+            node,
+            activity,
+            lock_mode: LockMode::AccessExclusive,
+            locked: BTreeMap::new(),
+        }
     }
 
     /// The catalog, including the transaction's own changes.

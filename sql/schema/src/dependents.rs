@@ -16,7 +16,7 @@ use sql_error::{SqlError, code};
 use sql_pg_catalog::describe_object;
 use sql_types::PgType;
 
-use crate::backfill::rewrite;
+use crate::change::put_with_new_key;
 use crate::context::Ddl;
 use crate::row_id::set_row_id_key;
 use crate::type_change::Alteration;
@@ -198,7 +198,7 @@ async fn remove_table_parts(
 
     if parts.contains(&Part::Index(old.primary.id)) {
         set_row_id_key(&mut table, ddl.node.manager.allocate_id().await?);
-        return rewrite(ddl, &old, table, BTreeMap::new()).await.map(drop);
+        return put_with_new_key(ddl, &old, table).await;
     }
     ddl.put_table(table).await.map(drop)
 }

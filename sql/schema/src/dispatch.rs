@@ -20,6 +20,7 @@ use crate::database::{
     create_database, drop_database, limit_database_connections, rename_database, set_database_owner,
 };
 use crate::drop::drop_named;
+use crate::drop_index::drop_indexes;
 use crate::extension::{create_extension, drop_extensions};
 use crate::grant::{alter_default_privileges, grant_privileges};
 use crate::host::Scope;
@@ -112,8 +113,13 @@ async fn run_table_statement(
         TableStatement::Refresh { name, with_data, .. } => refresh(ddl, name, *with_data).await,
         TableStatement::CreateIndex(create) => create_index(ddl, statement, create).await,
         TableStatement::CreateSequence(create) => create_sequence(ddl, create).await,
+        TableStatement::Drop(indexes) if indexes.object_type == ast::ObjectType::Index => {
+            drop_indexes(ddl, statement, indexes).await
+        }
         TableStatement::Drop(objects) => drop_named(ddl, objects).await,
-        TableStatement::Reindex { kind, name, .. } => reindex::reindex(ddl, *kind, name).await,
+        TableStatement::Reindex { kind, name, concurrently } => {
+            reindex::reindex(ddl, statement, (*kind, name), *concurrently).await
+        }
         TableStatement::Alter { kind, if_exists, name, changes } => {
             alter_table(ddl, statement, (*kind, name), *if_exists, changes).await
         }

@@ -1,6 +1,6 @@
 //! The definition of a foreign key.
 //!
-//! The referenced table is locked too, though its descriptor does not change: whoever deletes its rows must have heard of the constraint.
+//! The referenced table is locked too, because its writers must enforce the constraint.
 
 use std::sync::Arc;
 
@@ -16,23 +16,8 @@ use sqlparser::ast::{self, Ident};
 use crate::build::constraint_name;
 use crate::context::Ddl;
 use crate::index_definition::deferrability;
-use crate::verify::verify_foreign_key;
 
-/// Gives a locked table a foreign key, and verifies its rows unless that is NOT VALID.
-pub(crate) async fn add_foreign_key(
-    ddl: &mut Ddl<'_>,
-    table: &Table,
-    key: &ForeignKeyConstraint,
-    not_valid: bool,
-) -> Result<Arc<Table>, SqlError> {
-    let table = put_foreign_key(ddl, table, key, not_valid).await?;
-    if let Some(added) = table.foreign_keys.last().filter(|_| !not_valid) {
-        verify_foreign_key(ddl, &table, added).await?;
-    }
-    Ok(table)
-}
-
-/// The same without a look at the rows.
+/// Adds a foreign key to the descriptor of a locked table.
 pub(crate) async fn put_foreign_key(
     ddl: &mut Ddl<'_>,
     table: &Table,
@@ -44,6 +29,7 @@ pub(crate) async fn put_foreign_key(
     ddl.roles().require_on_columns(&referenced, &[], Privileges::REFERENCES)?;
     ddl.lock_tables(&[referenced.id], ddl.lock_mode.min(sql_catalog::LockMode::ShareRowExclusive)).await?;
     check_kinds(ddl, table, &referenced)?;
+
     let columns = column_ids(table, &key.columns)?;
     let (index, referenced_columns) = referenced_key(&referenced, &key.referred_columns)?;
     let positions: Vec<usize> = referenced_columns.iter().filter_map(|id| referenced.position_of_id(*id)).collect();
@@ -51,11 +37,13 @@ pub(crate) async fn put_foreign_key(
     if columns.len() != referenced_columns.len() {
         return Err(invalid("number of referencing and referenced columns for foreign key disagree"));
     }
+
     let set_on_delete = column_ids(table, &key.set_on_delete)?;
     if set_on_delete.iter().any(|id| !columns.contains(id)) {
         let message = "a column referenced in ON DELETE SET action must be part of foreign key";
         return Err(SqlError::new(code::INVALID_COLUMN_REFERENCE, message));
     }
+
     let names: Vec<String> = key.columns.iter().map(normalize).collect();
     let added = ForeignKeyDescriptor {
         name: constraint_name(table, key.name.as_ref().map(normalize), &names.join("_"), "fkey")?,
@@ -95,7 +83,7 @@ fn check_kinds(ddl: &mut Ddl<'_>, table: &Table, referenced: &Table) -> Result<(
     Err(SqlError::new(code::INVALID_TABLE_DEFINITION, message))
 }
 
-/// Refuses a foreign key between columns that do not compare by their keys, or whose actions would write a generated one.
+/// Refuses a foreign key whose columns have different key encodings, or whose actions would write a generated column.
 pub(crate) fn check_columns(
     key: &ForeignKeyDescriptor,
     table: &TableDescriptor,

@@ -31,6 +31,14 @@ pub enum Scope {
     },
 }
 
+/// A job that completes a statement after its transaction has committed.
+pub struct SubmittedJob {
+    pub(crate) id: sql_jobs::JobId,
+    pub(crate) table_id: u32,
+    /// The lock that the statement would have waited for without a job.
+    pub(crate) lock_mode: sql_catalog::LockMode,
+}
+
 /// Provides DDL with a transaction, settings and a way to run user code.
 #[async_trait]
 pub trait Host: Send + Sync {
@@ -72,6 +80,12 @@ pub trait Host: Send + Sync {
 
     /// Reports a notice.
     fn notice(&mut self, notice: SqlError);
+
+    /// Whether the statement is a transaction of its own, so that it may leave work to jobs.
+    fn may_run_jobs(&self) -> bool;
+
+    /// Makes the statement's result depend on a job.
+    fn wait_after_commit(&mut self, job: SubmittedJob);
 
     /// Reports a warning.
     fn warning(&mut self, warning: SqlError);

@@ -2,45 +2,45 @@
 
 use std::sync::Arc;
 
-use sql_bind::name_parts;
+use sql_bind::{find_table, name_parts};
 use sql_catalog::{Privileges, RelationRef, Table};
 use sql_error::{SqlError, code};
 use sql_parser::Statement;
 use sql_parser::ddl::CreateIndex;
 use sqlparser::ast;
 
-use crate::backfill::fill_index;
 use crate::build::table_builder;
+use crate::change::{Change, Online};
 use crate::context::{CommandTag, Ddl, done};
 use crate::index_definition::{IndexDefinition, check_class_schemas};
 use crate::names::{exists_already, resolve};
+use crate::plan::RowMapping;
 
 pub(crate) async fn create_index(
     ddl: &mut Ddl<'_>,
     statement: &Statement,
     create: &CreateIndex,
 ) -> Result<CommandTag, SqlError> {
-    let table = ddl.table_to_change(&name_parts(&create.table_name)?).await?;
-    let catalog = ddl.catalog();
+    let parts = name_parts(&create.table_name)?;
+    let table_id = ddl.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await?.id;
+    let change = Change::begin_as_owner(ddl, table_id, Online::of_index_statement(create.concurrently)).await?;
+
+    let (catalog, table) = (ddl.catalog(), &change.source);
     if let Some(schema) = catalog.schema_by_id(table.schema_id).filter(|schema| !catalog.is_temporary(schema.id)) {
         ddl.roles().require(schema.securable(), Privileges::CREATE)?;
     }
     check_class_schemas(&create.columns, &ddl.context())?;
+
     let name = create.name.as_ref().map(sql_bind::normalize);
-    if let Some(name) = &name
-        && catalog.relation(table.schema_id, name).is_some()
-    {
-        if create.if_not_exists {
-            ddl.notice(format!("relation \"{name}\" already exists, skipping"));
-            return done("CREATE INDEX");
-        }
-        return Err(exists_already(name));
+    match name.clone().filter(|name| catalog.relation(table.schema_id, name).is_some()) {
+        Some(taken) if create.if_not_exists => ddl.notice(format!("relation \"{taken}\" already exists, skipping")),
+        Some(taken) => return Err(exists_already(&taken)),
+        None => _ = add_index(ddl, statement, table, IndexDefinition::of_statement(name, create)?).await?,
     }
-    add_index(ddl, statement, &table, IndexDefinition::of_statement(name, create)?).await?;
-    done("CREATE INDEX")
+    change.finish(ddl, statement, RowMapping::default()).await.and(done("CREATE INDEX"))
 }
 
-/// Gives a table a secondary index, and fills it. Answers the table as it is then.
+/// Adds a secondary index to the descriptor. REQUIRES: a [`Change`] covers the table, and will fill the index.
 pub(crate) async fn add_index(
     ddl: &mut Ddl<'_>,
     statement: &Statement,
@@ -51,8 +51,7 @@ pub(crate) async fn add_index(
     let index = builder.add_index(definition).await?;
     builder.verify()?;
     ddl.begin_index(table.id, &index).await?;
-    let new = ddl.put_table(builder.table).await?;
-    fill_index(ddl, &new, &index).await.map(|()| new)
+    ddl.put_table(builder.table).await
 }
 
 pub(crate) async fn rename_index(

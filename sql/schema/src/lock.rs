@@ -93,6 +93,10 @@ impl Ddl<'_> {
             self.lock_tables(&[id], self.lock_mode).await?;
         }
 
+        if matches!(new, None | Some(Descriptor::Type(_))) {
+            refuse_if_job_uses(&self.catalog(), id)?;
+        }
+
         let Some(new) = new else { return Ok(()) };
         let mut referenced = self.state()?.writer.referenced_tables(new);
         referenced.retain(|id| !self.locked.contains_key(id));
@@ -109,4 +113,15 @@ impl Ddl<'_> {
         }
         Ok(self.catalog().descriptor(id))
     }
+}
+
+/// Protects the objects that unpublished definitions need. The dependency graph has only public ones.
+fn refuse_if_job_uses(catalog: &Catalog, id: u32) -> Result<(), SqlError> {
+    let descriptor = catalog.table(id).is_none().then(|| catalog.descriptor(id)).flatten();
+    let Some(object) = descriptor.as_ref().and_then(Descriptor::securable) else { return Ok(()) };
+    let mut changes = catalog.tables().filter_map(|table| table.pending.as_ref());
+    let Some(change) = changes.find(|change| change.uses.contains(&id)) else { return Ok(()) };
+
+    let message = format!("{} \"{}\" is being used by a schema change", object.word, object.name);
+    Err(SqlError::new(code::OBJECT_IN_USE, message).hint(format!("Wait for job {}, or cancel it.", change.job)))
 }

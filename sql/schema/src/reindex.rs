@@ -2,26 +2,35 @@
 //! the commit. A primary index holds the rows themselves, so there is nothing to rebuild it from.
 
 use sql_bind::{find_table, name_parts};
-use sql_catalog::{Catalog, RelationRef, Table, pg_catalog};
+use sql_catalog::{Catalog, RelationRef, pg_catalog};
 use sql_context::SessionView;
 use sql_error::{SqlError, code};
+use sql_parser::Statement;
 use sqlparser::ast::{ObjectName, ObjectType};
 
-use crate::backfill::fill_index;
+use crate::change::{Change, Online};
 use crate::context::{CommandTag, Ddl, done};
 use crate::names::resolve;
+use crate::plan::RowMapping;
 use crate::schema::{own_database, schema_named};
 
-pub(crate) async fn reindex(ddl: &mut Ddl<'_>, kind: ObjectType, name: &ObjectName) -> Result<CommandTag, SqlError> {
+pub(crate) async fn reindex(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    (kind, name): (ObjectType, &ObjectName),
+    concurrently: bool,
+) -> Result<CommandTag, SqlError> {
     let parts = name_parts(name)?;
+    let online = Online::of_index_statement(concurrently);
+
     match kind {
         ObjectType::Index => {
             let (table_id, index_id) = ddl.find_to_change(|catalog, view| find_index(catalog, view, name)).await?;
-            let table = ddl.table_to_change_by_id(table_id).await?;
-            if table.primary.id == index_id {
+            let change = Change::begin_as_owner(ddl, table_id, online).await?;
+            if change.source.primary.id == index_id {
                 ddl.notice("REINDEX does nothing: the primary index is the table itself");
             }
-            rebuild(ddl, &table, Some(index_id)).await?;
+            rebuild(ddl, statement, change, Some(index_id)).await?;
         }
         ObjectType::Table => match ddl.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await {
             Err(_) if is_system_table(&parts) => {
@@ -29,38 +38,35 @@ pub(crate) async fn reindex(ddl: &mut Ddl<'_>, kind: ObjectType, name: &ObjectNa
                 ddl.notice("REINDEX does nothing: system catalogs have no indexes")
             }
             found => {
-                let table = ddl.table_to_change_by_id(found?.id).await?;
-                rebuild(ddl, &table, None).await?;
+                let change = Change::begin_as_owner(ddl, found?.id, online).await?;
+                rebuild(ddl, statement, change, None).await?;
             }
         },
         _ => {
             for id in indexed_tables(ddl, kind, &parts.concat())? {
-                let table = ddl.locked_table(id).await?;
-                rebuild(ddl, &table, None).await?;
+                let change = Change::begin(ddl, id, online).await?;
+                rebuild(ddl, statement, change, None).await?;
             }
         }
     }
     done("REINDEX")
 }
 
-/// Rebuilds the secondary indexes of a locked table, or only the one with this OID.
-async fn rebuild(ddl: &mut Ddl<'_>, table: &Table, only: Option<u32>) -> Result<(), SqlError> {
-    let mut descriptor = table.descriptor().clone();
-    let mut rebuilt = Vec::new();
-    for index in &mut descriptor.indexes {
+/// Rebuilds a table's secondary indexes, or only the one with this OID.
+async fn rebuild(ddl: &mut Ddl<'_>, statement: &Statement, change: Change, only: Option<u32>) -> Result<(), SqlError> {
+    let mut table = change.source.descriptor().clone();
+    for index in &mut table.indexes {
         if only.is_none_or(|id| id == index.id) {
             ddl.mark_stale(table.id, index.index_id);
             index.index_id = ddl.node.manager.allocate_id().await?;
             ddl.begin_index(table.id, index).await?;
-            rebuilt.push(index.clone());
         }
     }
 
-    let table = ddl.put_table(descriptor).await?;
-    for index in &rebuilt {
-        fill_index(ddl, &table, index).await?;
+    if table.indexes != change.source.indexes {
+        ddl.put_table(table).await?;
     }
-    Ok(())
+    change.finish(ddl, statement, RowMapping::default()).await
 }
 
 /// The OIDs of an index's table and of the index.

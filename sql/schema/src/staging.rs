@@ -22,8 +22,8 @@ use sql_execute::dml::rules::Rules;
 use sql_execute::dml::writer::Writer;
 
 use crate::context::Ddl;
+use crate::scan::{Pages, has_rows};
 use crate::state::DdlState;
-use crate::verify::{Pages, has_rows};
 
 /// How long it waits for each kind of those in its way, before it does without.
 const PATIENCE: Duration = Duration::from_millis(500);
@@ -108,7 +108,7 @@ async fn is_empty_now(ddl: &mut Ddl<'_>, table: &Table) -> Result<bool, SqlError
     transaction.refresh_to_now().await?;
 
     transaction.set_lock_timeout(Some(PATIENCE));
-    let has_rows = has_rows(ddl, table).await;
+    let has_rows = has_rows(&ddl.running(Arc::from([])), table).await;
     transaction.set_lock_timeout(ddl.host.settings().settings.timeouts.lock);
     unless_kept_waiting(has_rows.map(|has_rows| !has_rows))
 }

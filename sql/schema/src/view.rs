@@ -18,9 +18,9 @@ use crate::context::{CommandTag, Ddl, done};
 use crate::create::{add_columns_of_query, begin_relation, put_new_table};
 use crate::definitions::functions;
 use crate::host::Scope;
+use crate::scan::Pages;
 use crate::storage_parameters::{self, Target};
 use crate::temporary::place_object;
-use crate::verify::Pages;
 
 pub(crate) async fn create_view(
     ddl: &mut Ddl<'_>,

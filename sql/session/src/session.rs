@@ -153,6 +153,8 @@ pub struct Session {
     report: Option<sql_execute::report::Report>,
     /// Whether the latest statement has committed changes, so that no later error may suggest a rollback.
     has_committed_writes: bool,
+    /// The jobs that the running statement has created; `None` if it may not create any.
+    schema_jobs: Option<Vec<sql_schema::SubmittedJob>>,
     /// The running statement, if its duration may have to be logged.
     timed_statement: Option<Box<statement_log::TimedStatement>>,
 }
@@ -188,6 +190,7 @@ impl Session {
             notices: Vec::new(),
             report: None,
             has_committed_writes: false,
+            schema_jobs: None,
             timed_statement: None,
             parameter_changes: Vec::new(),
         })

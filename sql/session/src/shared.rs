@@ -151,6 +151,8 @@ impl Shared {
             sessions,
             connection_slots: ConnectionSlots::new(settings.connections),
         });
+        let detached = Shared::detached_sessions(Arc::downgrade(&shared));
+        sql_schema::register_schema_changes(&shared.schema_node(), detached, shared.sessions.clone());
         garbage::start(&shared);
         statistics::start(&shared);
         Ok(shared)
@@ -162,6 +164,7 @@ impl Shared {
             database: self.database.clone(),
             cluster: self.cluster.clone(),
             manager: self.manager.clone(),
+            jobs: self.jobs.clone(),
             sequences: self.sequences.clone(),
             resources: self.resources.clone(),
         }

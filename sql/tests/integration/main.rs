@@ -15,6 +15,7 @@ mod large;
 mod locks;
 mod memory;
 mod object_locks;
+mod online_changes;
 mod queries_as_views;
 mod routine_snapshots;
 mod scans;

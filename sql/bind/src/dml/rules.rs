@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sql_catalog::{CheckDescriptor, Command, Table};
+use sql_catalog::{CheckDescriptor, Command, ShadowState, Table};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 
@@ -27,6 +27,8 @@ pub struct BoundRules {
     pub waiting_checks: Vec<(String, RowExprs)>,
     /// `None` if the statement fires no trigger.
     pub triggers: Option<BoundTriggers>,
+    /// The rules of the indexes and constraints that a job is adding or dropping, if writers maintain them.
+    pub shadow: Option<Box<BoundRules>>,
     /// Row-level security for new rows.
     pub policies: Option<BoundRowCheck>,
     /// WITH CHECK OPTION of the views that the rows are written through.
@@ -58,6 +60,7 @@ impl BoundRules {
             checks: Vec::new(),
             waiting_checks: Vec::new(),
             triggers: None,
+            shadow: Self::of_shadow(table, context)?,
             policies: None,
             check_options: Vec::new(),
             assigned: Vec::new(),
@@ -92,6 +95,12 @@ impl BoundRules {
         self.table.names_routines
             || self.triggers.as_ref().is_some_and(BoundTriggers::run_between_rows)
             || self.policies.iter().chain(&self.check_options).any(|check| check.condition.has_side_effects())
+    }
+
+    fn of_shadow(table: &Table, context: FunctionContext<'_>) -> Result<Option<Box<Self>>, SqlError> {
+        let shadow = table.shadow().filter(|shadow| !matches!(shadow.state, ShadowState::Logged(_)));
+        let Some(shadow) = shadow.map(|shadow| Arc::new(Table::new(*shadow.table.clone()))) else { return Ok(None) };
+        Ok(Some(Box::new(Self::bind(&shadow, context, |_| true)?)))
     }
 
     /// Binds all rules, with the triggers for a command that sets the columns at `assigned`.

@@ -10,6 +10,9 @@ pub struct PendingChange {
     /// The job's ID.
     #[serde(rename = "job")]
     pub job: u64,
+    /// The OIDs of the types, routines, sequences and extensions that the job needs.
+    #[serde(rename = "uses", default, skip_serializing_if = "Vec::is_empty")]
+    pub uses: Vec<u32>,
     /// Extra work for the table's writers.
     #[serde(rename = "shadow", default, skip_serializing_if = "Option::is_none")]
     pub shadow: Option<Shadow>,

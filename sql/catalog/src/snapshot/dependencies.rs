@@ -31,6 +31,11 @@ impl Catalog {
         self.edges_to(id).iter().map(|edge| edge.dependent.descriptor).filter(|other| *other != id).collect()
     }
 
+    /// The IDs of the descriptors that this one and its parts depend on directly.
+    pub fn referenced_ids(&self, id: u32) -> BTreeSet<u32> {
+        self.graph.edges_from(id).iter().map(|edge| edge.referenced.descriptor).collect()
+    }
+
     /// The object that this one is an internal part of.
     pub fn internal_owner(&self, object: ObjectAddress) -> Option<ObjectAddress> {
         let own = self.graph.edges_from(object.descriptor).iter().filter(|edge| edge.dependent == object);

@@ -52,6 +52,10 @@ pub fn table(golden: &mut Golden, user_type: TypeDescriptor) -> TableDescriptor 
         lock: Some(TableLock { node: 5, incarnation: 6, number: 7 }),
     };
     golden.json("TableDescriptor, unlogged", TableDescriptor { is_unlogged: true, ..TableDescriptor::default() });
+    golden.json_variants(variants!(ShadowState: DeleteOnly, WriteOnly, Logged(1)));
+    let shadow = Some(golden.json("Shadow", Shadow { table: Box::default(), state: ShadowState::WriteOnly }));
+    let pending = Some(golden.json("PendingChange", PendingChange { job: 1, uses: vec![2], shadow }));
+    golden.json("TableDescriptor, with a job", TableDescriptor { pending, ..TableDescriptor::default() });
     golden.json("TableDescriptor", table)
 }
 

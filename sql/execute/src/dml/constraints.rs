@@ -128,7 +128,8 @@ pub async fn check_deferred(running: &Running, is_commit: bool) -> Result<(), Sq
 }
 
 fn is_deferred(running: &Running, subject: Subject) -> bool {
-    let mut constraints = running.catalog.table(subject.table).into_iter().flat_map(|table| table.constraints());
+    let Some(table) = running.catalog.table(subject.table) else { return false };
+    let mut constraints = table.constraints().chain(table.shadow().into_iter().flat_map(|one| one.table.constraints()));
     constraints.any(|(id, _, declared)| id == subject.constraint && running.deferred.is_deferred(id, declared))
 }
 
@@ -139,8 +140,17 @@ async fn check(running: &Running, subject: Subject, values: &[&Row]) -> Result<(
         let Some(key) = table.foreign_keys.iter().find(|key| key.id == subject.constraint) else { return Ok(()) };
         return ForeignKey::new(&running.catalog, table, key)?.check(running, subject.check, values).await;
     }
+
+    let mut rules = Rules::bind(table, running.functions())?;
+    if table.indexes.iter().all(|index| index.id != subject.constraint)
+        && let Some(shadow) = rules.shadow.take()
+    {
+        rules = *shadow;
+    }
+
+    let table = &rules.table;
     let Some(index) = table.indexes.iter().find(|index| index.id == subject.constraint) else { return Ok(()) };
-    let (rules, prefix) = (Rules::bind(table, running.functions())?, table.keys(&table.primary).prefix());
+    let prefix = table.keys(&table.primary).prefix();
     let exclusion = ExclusionCheck::bind(&rules, index, running.functions())?;
     for values in values.chunks(BATCH_ROWS) {
         let key =

@@ -57,7 +57,8 @@ impl<'c> ForeignKey<'c> {
             }
         }
         let keys = wanted.iter().map(|(_, key)| self.stored_key(key)).collect::<Result<Vec<_>, _>>()?;
-        let missing = wanted.iter().zip(are_there(running, keys).await?).filter(|(_, is_there)| !is_there);
+        let missing =
+            wanted.iter().zip(are_there(running, keys, ReadKind::Unverified).await?).filter(|(_, is_there)| !is_there);
         violations.extend(missing.map(|((at, key), _)| (*at, self.violation(running, Check::Reference, key))));
         Ok(violations)
     }
@@ -65,7 +66,8 @@ impl<'c> ForeignKey<'c> {
     /// Fails if one of these keys is not there and a row refers to it.
     pub(super) async fn check(&self, running: &Running, why: Check, keys: &[&Row]) -> Result<(), SqlError> {
         let stored = keys.iter().map(|key| self.stored_key(key)).collect::<Result<Vec<_>, _>>()?;
-        let missing = keys.iter().zip(are_there(running, stored).await?).filter(|(_, is_there)| !is_there);
+        let missing =
+            keys.iter().zip(are_there(running, stored, ReadKind::Existence).await?).filter(|(_, is_there)| !is_there);
         self.refuse_references(running, why, &by_key(missing.map(|(key, _)| &key[..]), self.positions.len())).await
     }
 
@@ -258,7 +260,8 @@ pub(super) async fn missing_references(
     table: &Table,
     wanted: References,
 ) -> Result<Vec<(usize, Subject, Row)>, SqlError> {
-    let found = are_there(running, wanted.keys().map(|(_, stored)| stored.clone()).collect()).await?;
+    let found =
+        are_there(running, wanted.keys().map(|(_, stored)| stored.clone()).collect(), ReadKind::Existence).await?;
     let mut missing = Vec::new();
     for (((constraint, _), (at, key)), _) in wanted.into_iter().zip(found).filter(|(_, is_there)| !is_there) {
         missing.push((at, Subject { table: table.id, constraint, check: Check::Reference }, key));
@@ -343,13 +346,13 @@ pub fn changed_along(catalog: &Catalog, tables: &[u32]) -> BTreeSet<u32> {
     changed
 }
 
-/// Whether there is something at each of these keys. What is there is there at the commit too.
-async fn are_there(running: &Running, keys: Vec<Bytes>) -> Result<Vec<bool>, SqlError> {
+/// Whether there is something at each of these keys.
+async fn are_there(running: &Running, keys: Vec<Bytes>, kind: ReadKind) -> Result<Vec<bool>, SqlError> {
     const KEYS_MAX: usize = 1024;
     let (possible, mut found) = (Vec::from_iter(keys.iter().filter(|key| is_possible(key)).cloned()), Vec::new());
     while found.len() < possible.len() {
         let next = &possible[found.len()..possible.len().min(found.len() + KEYS_MAX)];
-        let options = GetOptions { kind: ReadKind::Existence, ..GetOptions::default() };
+        let options = GetOptions { kind, ..GetOptions::default() };
         let values = running.transaction.get_within(next, options, PIECE_BYTES).await?;
         found.extend(values.iter().map(Option::is_some));
     }

@@ -31,6 +31,8 @@ pub struct Rules {
     waiting_checks: Vec<(String, Projection)>,
     /// Those of the statement that they are for; none if it has none.
     pub(crate) triggers: Option<Triggers>,
+    /// The rules of the indexes and constraints that a job is adding or dropping.
+    pub(super) shadow: Option<Box<Rules>>,
     policies: Option<RowCheck>,
     /// Of the views that the rows are written through.
     check_options: Vec<RowCheck>,
@@ -60,6 +62,7 @@ impl Rules {
             checks: bound.checks,
             waiting_checks: bound.waiting_checks.into_iter().map(|(name, check)| (name, check.into())).collect(),
             triggers: bound.triggers.map(Triggers::new),
+            shadow: bound.shadow.map(|shadow| Box::new(Rules::new(*shadow))),
             policies: bound.policies.map(RowCheck::new),
             check_options: bound.check_options.into_iter().map(RowCheck::new).collect(),
             assigned: bound.assigned,

@@ -1,4 +1,4 @@
-//! Rows and their index entries, written.
+//! Writes rows with their index entries. Every change of a public table passes through here.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -14,13 +14,14 @@ use super::exclusion::unique_violation;
 use super::foreign_key::{missing_references, new_references, note_removal, offer_to_referrers};
 use super::pending::Pending;
 use super::rules::Rules;
+use super::shadow;
 use super::triggers::Turn;
 use crate::Running;
 use crate::codec::{Entry, index_entries, row_entry};
 use crate::cursor_position::Departure;
 use crate::deferred::{Check, Subject};
 
-/// Writes rows of one table for one statement. New rows are those that its rules have admitted.
+/// Writes rows of one table for one statement. REQUIRES: new rows have passed [`Rules::admit`].
 pub struct Writer<'a> {
     running: &'a Running,
     table: &'a Table,
@@ -32,11 +33,11 @@ pub struct Writer<'a> {
 
 /// A row that is replaced.
 pub struct Replacement {
-    /// Where the old one is.
+    /// The old row's key.
     pub key: Bytes,
-    /// What it was.
+    /// The old row.
     pub old: Row,
-    /// What it becomes.
+    /// The new row.
     pub new: Row,
 }
 
@@ -49,17 +50,17 @@ struct Claim<'r> {
 }
 
 impl<'a> Writer<'a> {
-    /// For a statement that writes rows of a table which others may see.
+    /// A writer for the table of `rules`. Work for the end of the statement is added to `pending`.
     pub fn new(running: &'a Running, rules: &'a Rules, pending: &'a mut Pending) -> Self {
         Writer { running, table: &rules.table, rules, pending, duplicate_at: None }
     }
 
-    /// The place of the row for whose key [`Writer::insert`] has failed, if that is why.
+    /// The position of the row whose duplicate key made [`Writer::insert`] fail.
     pub(crate) fn duplicate_at(&self) -> Option<usize> {
         self.duplicate_at
     }
 
-    /// Writes new rows. Of each row's unique keys none may exist.
+    /// Inserts rows. Fails with 23505 if one of their unique keys exists.
     pub async fn insert(&mut self, rows: &[Row]) -> Result<(), SqlError> {
         let (mut claims, mut puts, mut slice) = (Vec::new(), Vec::with_capacity(rows.len()), TimeSlice::begin());
         for row in rows {
@@ -70,15 +71,17 @@ impl<'a> Writer<'a> {
                     .for_each(|entry| add_entry(entry, index, row, &mut claims, &mut puts));
             }
         }
+
         if let Some(taken) = self.put(&claims, None, puts).await? {
             self.duplicate_at = rows.iter().position(|row| std::ptr::eq(&row[..], taken.row));
             return Err(self.violation(taken));
         }
+
         self.count(rows.len());
-        self.relate(rows.iter().map(|row| (None, row))).await
+        self.after_write(rows.iter().map(|row| (None, row))).await
     }
 
-    /// The same into a table that nobody else can see yet.
+    /// Inserts rows into a table that no other transaction can see yet.
     pub(crate) async fn load(&mut self, load: &mut BulkLoad, rows: &[Row]) -> Result<(), SqlError> {
         let mut slice = TimeSlice::begin();
         for row in rows {
@@ -89,8 +92,9 @@ impl<'a> Writer<'a> {
             // They may refer to each other.
             Box::pin(load.flush(self.running, self.rules)).await?;
         }
+
         self.count(rows.len());
-        self.relate(rows.iter().map(|row| (None, row))).await
+        self.after_write(rows.iter().map(|row| (None, row))).await
     }
 
     /// Replaces rows. As in PostgreSQL, a row may take a unique key that an earlier row gave up, but not a later one.
@@ -133,6 +137,7 @@ impl<'a> Writer<'a> {
                 }
             }
         }
+
         for key in stale {
             self.forget(&key);
             self.running.transaction.delete(key).await?;
@@ -140,8 +145,9 @@ impl<'a> Writer<'a> {
         if let Some(taken) = self.put(&claims, premature, puts).await? {
             return Err(self.violation(taken));
         }
+
         self.count(changes.len());
-        self.relate(changes.iter().map(|change| (Some(&change.old), &change.new))).await
+        self.after_write(changes.iter().map(|change| (Some(&change.old), &change.new))).await
     }
 
     /// Deletes a row.
@@ -152,6 +158,10 @@ impl<'a> Writer<'a> {
                 self.running.transaction.delete(entry.key).await?;
             }
         }
+        if self.table.shadow().is_some() {
+            Box::pin(shadow::maintain(self.running, self.rules, &[(Some(&*row), None)], self.pending)).await?;
+        }
+
         self.tell_cursors(key, Departure::Deleted)?;
         self.count(1);
         self.running.transaction.delete(key.clone()).await?;
@@ -172,7 +182,7 @@ impl<'a> Writer<'a> {
         self.running.cursors.iter().try_for_each(|cursor| cursor.note(self.table, key, departure))
     }
 
-    /// Answers whether the row's key is another than it was.
+    /// Adds a row's entry in the primary index. Returns whether its key differs from `former`.
     fn add_row<'r>(
         &mut self,
         row: &'r [Datum],
@@ -228,9 +238,17 @@ impl<'a> Writer<'a> {
         unique_violation(self.table, taken.index, taken.row, self.running.functions())
     }
 
-    /// Verifies the check options of written rows, and queues their foreign key events and AFTER triggers.
-    async fn relate<'r>(&mut self, rows: impl Iterator<Item = (Option<&'r Row>, &'r Row)>) -> Result<(), SqlError> {
+    /// Maintains the shadow, verifies check options, and queues foreign key events and AFTER triggers.
+    async fn after_write<'r>(
+        &mut self,
+        rows: impl Iterator<Item = (Option<&'r Row>, &'r Row)>,
+    ) -> Result<(), SqlError> {
         let rows: Vec<_> = rows.collect();
+        if self.table.shadow().is_some() {
+            let writes = Vec::from_iter(rows.iter().map(|(old, new)| (old.map(Vec::as_slice), Some(new.as_slice()))));
+            Box::pin(shadow::maintain(self.running, self.rules, &writes, self.pending)).await?;
+        }
+
         offer_to_referrers(self.running, self.table, &rows)?;
         let mut wanted = new_references(self.running, self.table, &rows)?;
         if let Some(prefetched) = &mut self.pending.prefetched {

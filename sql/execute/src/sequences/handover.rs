@@ -38,6 +38,11 @@ impl CounterHandover {
         Ok(CounterHandover { old: old.clone(), new: new.clone(), copied: state })
     }
 
+    /// The sequence's OID.
+    pub fn sequence_id(&self) -> u32 {
+        self.new.id
+    }
+
     /// Retires the old counter, right before the transaction commits.
     ///
     /// # Errors

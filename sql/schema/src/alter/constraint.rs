@@ -1,6 +1,5 @@
-//! ALTER TABLE, as far as it is about constraints.
+//! The subcommands of ALTER TABLE that add, validate, alter and drop constraints.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use sql_catalog::dependency::{ObjectAddress, Part};
@@ -11,15 +10,13 @@ use sql_parser::Statement;
 use sql_parser::ddl::TableConstraint;
 use sqlparser::ast::ConstraintCharacteristics;
 
-use crate::backfill::rewrite;
 use crate::build::{check_constraint_name, table_builder};
 use crate::context::Ddl;
 use crate::dependents::drop_objects;
-use crate::foreign_key::add_foreign_key;
+use crate::foreign_key::put_foreign_key;
 use crate::index::add_index;
 use crate::index_definition::{IndexDefinition, deferrability};
 use crate::names::exists_already;
-use crate::verify::{verify_foreign_key, verify_rows};
 
 pub(super) async fn add_constraint(
     ddl: &mut Ddl<'_>,
@@ -30,24 +27,23 @@ pub(super) async fn add_constraint(
 ) -> Result<Arc<Table>, SqlError> {
     let mut builder = table_builder(ddl, table, statement);
     match constraint {
-        TableConstraint::ForeignKey(key) => add_foreign_key(ddl, table, key, not_valid).await,
+        TableConstraint::ForeignKey(key) => put_foreign_key(ddl, table, key, not_valid).await,
         TableConstraint::Check(_) => {
             builder.add_constraint(constraint).await?;
             builder.verify()?;
             builder.table.checks.last_mut().into_iter().for_each(|added| added.not_valid = not_valid);
-            let new = ddl.put_table(builder.table).await?;
-            if not_valid { Ok(new) } else { verify_rows(ddl, &new).await.map(|()| new) }
+            ddl.put_table(builder.table).await
         }
         _ if not_valid => Err(SqlError::unsupported("NOT VALID for a PRIMARY KEY or UNIQUE constraint")),
         TableConstraint::Unique(unique) => add_index(ddl, statement, table, IndexDefinition::of_unique(unique)?).await,
         _ => {
             builder.add_constraint(constraint).await?;
-            rewrite(ddl, table, builder.table, BTreeMap::new()).await
+            ddl.put_table(builder.table).await
         }
     }
 }
 
-/// Makes a unique index that of a constraint, under the constraint's name. For a primary key the table is written anew, in that order.
+/// Turns a unique index into a constraint, and renames it. A primary key replaces the index, and rewrites the table.
 pub(super) async fn add_using_index(
     ddl: &mut Ddl<'_>,
     statement: &Statement,
@@ -75,6 +71,7 @@ pub(super) async fn add_using_index(
             );
         }
     };
+
     if name != found.name && ddl.catalog().relation(table.schema_id, &name).is_some() {
         return Err(exists_already(&name));
     }
@@ -83,6 +80,7 @@ pub(super) async fn add_using_index(
         ddl.change_index(table, found.id, |index| (index.name, index.constraint) = (name, true)).await?;
         return ddl.locked_table(table.id).await;
     }
+
     if ddl.catalog().references_to(table.id).any(|(_, key)| key.referenced_index == found.id) {
         return Err(SqlError::unsupported("PRIMARY KEY USING an index that a foreign key refers to"));
     }
@@ -97,10 +95,10 @@ pub(super) async fn add_using_index(
     let table = ddl.put_table(descriptor).await?;
     let mut builder = table_builder(ddl, &table, statement);
     builder.set_primary(definition).await?;
-    rewrite(ddl, &table, builder.table, BTreeMap::new()).await
+    ddl.put_table(builder.table).await
 }
 
-/// ALTER CONSTRAINT, which only a foreign key takes.
+/// ALTER CONSTRAINT, which applies only to foreign keys.
 pub(super) async fn set_deferrability(
     ddl: &mut Ddl<'_>,
     table: &Table,
@@ -132,15 +130,7 @@ pub(super) async fn validate_constraint(
     if !std::mem::take(not_valid) {
         return Ok(table.clone());
     }
-    let new = ddl.put_table(descriptor).await?;
-    match new.foreign_keys.iter().find(|key| key.id == id) {
-        Some(key) => {
-            ddl.host.use_tables(&[key.referenced_table], &[]).await?;
-            verify_foreign_key(ddl, &new, key).await?;
-        }
-        None => verify_rows(ddl, &new).await?,
-    }
-    Ok(new)
+    ddl.put_table(descriptor).await
 }
 
 pub(super) async fn rename_constraint(
@@ -156,6 +146,7 @@ pub(super) async fn rename_constraint(
         return Err(exists_already(&new));
     }
     check_constraint_name(table, &new)?;
+
     let indexes = std::iter::once(&mut descriptor.primary).chain(&mut descriptor.indexes);
     let names = indexes
         .map(|index| (index.id, &mut index.name))

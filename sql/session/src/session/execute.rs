@@ -101,7 +101,32 @@ impl Session {
             }
             _ => {}
         }
-        self.attempt(prepared, params.into(), options).await
+
+        self.schema_jobs = (options.end_of_implicit && !self.open.has_several_statements()).then(Vec::new);
+        let result = self.attempt(prepared, params.into(), options).await;
+        match self.schema_jobs.take().filter(|jobs| !jobs.is_empty() && result.is_ok()) {
+            Some(jobs) => Box::pin(self.wait_for_jobs(&jobs, prepared, options)).await.and(result),
+            None => result,
+        }
+    }
+
+    /// Waits for the jobs that a statement has committed.
+    async fn wait_for_jobs(
+        &mut self,
+        jobs: &[sql_schema::SubmittedJob],
+        prepared: &Arc<Prepared>,
+        options: &ExecuteOptions,
+    ) -> Result<(), SqlError> {
+        let (node, mut deadline) = (self.shared.schema_node(), self.deadline(options));
+        let result = sql_schema::wait_for_jobs(&node, self.settings.base(), jobs, &options.cancel, &mut deadline).await;
+        self.has_committed_writes = result.is_ok();
+
+        // A job evaluates expressions read-only. Side effects must be atomic with the change.
+        if result.as_ref().is_err_and(|error| error.code == code::READ_ONLY_SQL_TRANSACTION) {
+            self.notice("the table is locked during this change, because it calls a function that writes");
+            return self.attempt(prepared, Arc::from([]), options).await.map(drop);
+        }
+        result
     }
 
     /// The end of a batch of statements: commits what is left of the implicit transaction.
@@ -290,6 +315,7 @@ impl Session {
             }
             tracing::debug!(%error, attempt, verb = prepared.statement.verb(), "a statement is tried again");
             self.notices.truncate(notices);
+            self.schema_jobs.iter_mut().for_each(Vec::clear);
             if let Some(settings) = settings {
                 self.settings.go_back(&settings, &mut self.parameter_changes);
             }

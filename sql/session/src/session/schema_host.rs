@@ -112,6 +112,14 @@ impl Host for SchemaHost<'_> {
         self.session.detailed_notice(notice);
     }
 
+    fn may_run_jobs(&self) -> bool {
+        self.session.schema_jobs.is_some() && !self.session.calls.is_within()
+    }
+
+    fn wait_after_commit(&mut self, job: sql_schema::SubmittedJob) {
+        self.session.schema_jobs.get_or_insert_default().push(job);
+    }
+
     fn warning(&mut self, warning: SqlError) {
         self.session.warning(warning);
     }

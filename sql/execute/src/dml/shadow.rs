@@ -1,0 +1,157 @@
+//! The extra writes that an online schema change needs from a table's writers. See [`ShadowState`].
+//!
+//! An update leaves unchanged entries alone even if they are not backfilled yet: the backfill's snapshot has them too.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use sql_catalog::{ShadowState, Table};
+use sql_context::Row;
+use sql_error::{SqlError, code};
+use sql_types::Datum;
+
+use super::exclusion::unique_violation;
+use super::pending::Pending;
+use super::rules::Rules;
+use crate::Running;
+use crate::codec::{decode_row, index_entries, moved_key, row_key, row_value};
+use crate::deferred::{Check, Subject};
+
+/// A row before and after a write; `None` where it does not exist.
+pub(super) type Write<'r> = (Option<&'r [Datum]>, Option<&'r [Datum]>);
+
+/// Applies writes to the table's shadow, if it has one.
+pub(super) async fn maintain(
+    running: &Running,
+    rules: &Rules,
+    writes: &[Write<'_>],
+    pending: &mut Pending,
+) -> Result<(), SqlError> {
+    let table = &*rules.table;
+    match (table.shadow().map(|shadow| shadow.state), &rules.shadow) {
+        (Some(ShadowState::Logged(change_log)), _) => {
+            for (old, new) in writes {
+                for row in old.iter().chain(new) {
+                    running.transaction.put(moved_key(&row_key(table, row)?, change_log), Bytes::new()).await?;
+                }
+            }
+            Ok(())
+        }
+        (Some(state), Some(rules)) => {
+            let writer = ShadowWriter { running, public: table, rules };
+            match state {
+                ShadowState::WriteOnly => writer.write(writes, pending).await,
+                _ => writer.delete_only(writes).await,
+            }
+        }
+        (Some(_), None) => Err(SqlError::internal("the rules of a table's shadow are not bound")),
+        (None, _) => Ok(()),
+    }
+}
+
+struct ShadowWriter<'a> {
+    running: &'a Running,
+    public: &'a Table,
+    /// The shadow's rules.
+    rules: &'a Rules,
+}
+
+impl ShadowWriter<'_> {
+    async fn delete_only(&self, writes: &[Write<'_>]) -> Result<(), SqlError> {
+        for (old, new) in writes {
+            let kept = self.possible_entries(old.and(*new)).await?;
+            for (key, value) in self.possible_entries(*old).await? {
+                if kept.get(&key) != Some(&value) {
+                    self.running.transaction.delete(key).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn write(&self, writes: &[Write<'_>], pending: &mut Pending) -> Result<(), SqlError> {
+        let (table, transaction) = (&*self.rules.table, &self.running.transaction);
+        let (mut unique, mut puts) = (Vec::new(), Vec::new());
+        let mut claimed = BTreeSet::new();
+        let mut rows = Vec::new();
+
+        for (old, new) in writes {
+            let mut stale = self.possible_entries(*old).await?;
+            if let Some(new) = new {
+                let row = self.admit(new, pending).await?;
+                for index in &table.indexes {
+                    for entry in index_entries(table, index, &row)? {
+                        match stale.remove(&entry.key) {
+                            Some(value) if value == entry.value => {}
+                            None if entry.is_exclusive && !claimed.insert(entry.key.clone()) => {
+                                return Err(unique_violation(table, index, &row, self.running.functions()));
+                            }
+                            None if entry.is_exclusive => unique.push((entry.key, entry.value)),
+                            _ => puts.push((entry.key, entry.value)),
+                        }
+                    }
+                }
+                rows.push(row);
+            }
+
+            for key in stale.into_keys() {
+                transaction.delete(key).await?;
+            }
+        }
+
+        match transaction.insert(unique, puts).await {
+            Err(txn::Error::KeyExists(key)) => Err(self.violation(&rows, key)?),
+            inserted => Ok(inserted?),
+        }
+    }
+
+    /// Checks a new row against the shadow's constraints, and returns it in the shadow's layout.
+    async fn admit(&self, row: &[Datum], pending: &mut Pending) -> Result<Row, SqlError> {
+        let table = &*self.rules.table;
+        let mut row = self.convert(row)?;
+        self.rules.verify(self.running, &row).await?;
+        self.rules.compute_virtual(&mut row, self.running.functions())?;
+
+        for index in table.indexes.iter().filter(|index| index.is_checked_afterwards()) {
+            let subject = Subject { table: table.id, constraint: index.id, check: Check::Exclusion };
+            pending.check_later(subject, vec![Datum::Bytea(row_key(table, &row)?.to_vec())])?;
+        }
+        Ok(row)
+    }
+
+    /// The entries that a row may have. A row that cannot be indexed has none, and must remain deletable.
+    async fn possible_entries(&self, row: Option<&[Datum]>) -> Result<BTreeMap<Bytes, Bytes>, SqlError> {
+        let table = &*self.rules.table;
+        let Some(row) = row.filter(|_| !table.indexes.is_empty()) else { return Ok(BTreeMap::new()) };
+
+        let mut row = self.convert(row)?;
+        let mut entries = BTreeMap::new();
+        let computed = self.rules.compute_virtual(&mut row, self.running.functions()).and_then(|()| {
+            table.indexes.iter().try_for_each(|index| {
+                entries.extend(index_entries(table, index, &row)?.map(|entry| (entry.key, entry.value)));
+                Ok(())
+            })
+        });
+        match computed {
+            Err(error) if !error.code.starts_with("22") && error.code != code::PROGRAM_LIMIT_EXCEEDED => Err(error),
+            _ => Ok(entries),
+        }
+    }
+
+    /// Reads a row as the shadow would read it from storage, with added and widened columns.
+    fn convert(&self, row: &[Datum]) -> Result<Row, SqlError> {
+        decode_row(&self.rules.table, &row_value(self.public, row))
+    }
+
+    fn violation(&self, rows: &[Row], key: Bytes) -> Result<SqlError, SqlError> {
+        let table = &*self.rules.table;
+        for row in rows {
+            for index in &table.indexes {
+                if index_entries(table, index, row)?.any(|entry| entry.key == key) {
+                    return Ok(unique_violation(table, index, row, self.running.functions()));
+                }
+            }
+        }
+        Ok(txn::Error::KeyExists(key).into())
+    }
+}

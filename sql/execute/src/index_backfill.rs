@@ -1,0 +1,61 @@
+//! Writes the entries of an online backfill, sorted, at the timestamp of the snapshot that they were derived from.
+
+use std::sync::Arc;
+
+use sql_error::SqlError;
+use txn::{BulkBatch, Transaction};
+
+use crate::Running;
+use crate::external_sort::ExternalSort;
+
+/// Entries that are sorted in memory.
+const SORT_BYTES: usize = 8 << 20;
+
+/// Entries per request. Writers wait for a request's latch, so it is smaller than a bulk load's.
+const REQUEST_BYTES: usize = 512 << 10;
+
+/// The entries of one chunk, for any number of indexes. Of entries with equal keys, one is written.
+pub struct IndexBackfill {
+    snapshot: Arc<Transaction>,
+    sort: ExternalSort,
+}
+
+impl IndexBackfill {
+    /// REQUIRES: the transaction is historical.
+    pub fn new(running: &Running) -> Self {
+        let sort = ExternalSort::new(running.resources.tasks.clone(), SORT_BYTES);
+        IndexBackfill { snapshot: running.transaction.clone(), sort }
+    }
+
+    /// Adds an entry.
+    ///
+    /// # Errors
+    /// As any write; 58030 when a temporary file cannot be read back.
+    pub async fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), SqlError> {
+        self.sort.push(key, value);
+        if self.sort.is_full() { Box::pin(self.write_sorted()).await } else { Ok(()) }
+    }
+
+    /// Returns when all entries are durable.
+    ///
+    /// # Errors
+    /// As [`IndexBackfill::put`].
+    pub async fn finish(mut self) -> Result<(), SqlError> {
+        self.sort.end();
+        self.write_sorted().await
+    }
+
+    async fn write_sorted(&mut self) -> Result<(), SqlError> {
+        while let Some(sorted) = self.sort.next().await? {
+            let mut request = BulkBatch::default();
+            for (key, value) in sorted.iter() {
+                request.push(key, value);
+                if request.bytes() >= REQUEST_BYTES {
+                    self.snapshot.backfill(std::mem::take(&mut request)).await?;
+                }
+            }
+            self.snapshot.backfill(request).await?;
+        }
+        Ok(())
+    }
+}

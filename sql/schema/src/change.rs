@@ -1,0 +1,193 @@
+//! Plans a statement's change to a table, and chooses how to run it.
+//!
+//! ```text
+//!   Change::begin ─▶ DDL code changes descriptors ─▶ Change::finish ─▶ plan ─┬▶ blocking: rows in this transaction
+//!                                                                            └▶ submit: descriptors restored, job created
+//! ```
+//!
+//! Invariant: between `begin` and `finish`, DDL code writes no rows or index entries.
+
+mod blocking;
+mod submit;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use kv_types::version::Feature;
+use sql_catalog::{Catalog, LockMode, Table, TableDescriptor};
+use sql_error::{SqlError, code};
+use sql_parser::Statement;
+use txn::{ReadKind, ScanRequest, TxnOptions};
+
+use crate::context::Ddl;
+use crate::plan::{ChangePlan, RowMapping};
+use crate::state::DdlState;
+
+/// A table with this many bytes is large, however few its rows.
+const SMALL_TABLE_BYTES: u64 = 4 << 20;
+
+/// When a change may run as a job.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Online {
+    Never,
+    IfLarge,
+    /// The statement says CONCURRENTLY.
+    Requested,
+}
+
+impl Online {
+    pub fn of_index_statement(concurrently: bool) -> Self {
+        if concurrently { Online::Requested } else { Online::IfLarge }
+    }
+}
+
+/// A change to one table that is being planned.
+pub(crate) struct Change {
+    /// The table before the change.
+    pub source: Arc<Table>,
+    before: Arc<Catalog>,
+    /// The transaction's state to return to; `None` unless the change is going to be a job.
+    savepoint: Option<DdlState>,
+    /// The lock that the change needs if it runs in the client's transaction.
+    blocking_mode: LockMode,
+    online: Online,
+}
+
+impl Change {
+    /// Checks that the user owns the table, and then acts as [`Change::begin`].
+    pub async fn begin_as_owner(ddl: &mut Ddl<'_>, table_id: u32, online: Online) -> Result<Change, SqlError> {
+        ddl.table_by_id(table_id).iter().try_for_each(|table| ddl.roles().require_ownership(table.securable()))?;
+        Change::begin(ddl, table_id, online).await
+    }
+
+    /// Locks the table. If the change will be a job, its locks exclude only other DDL.
+    pub async fn begin(ddl: &mut Ddl<'_>, table_id: u32, online: Online) -> Result<Change, SqlError> {
+        let blocking_mode = ddl.lock_mode;
+        let is_job = runs_as_job(ddl, table_id, online).await?;
+        if is_job {
+            ddl.lock_mode = LockMode::ShareUpdateExclusive;
+        }
+
+        let source = ddl.locked_table(table_id).await?;
+        let savepoint = if is_job { Some(ddl.state()?.clone()) } else { None };
+        ddl.planned_table = Some(table_id);
+        Ok(Change { source, before: ddl.catalog(), savepoint, blocking_mode, online })
+    }
+
+    /// Does the row work that the changed descriptors need, or leaves it and them to a job.
+    pub async fn finish(self, ddl: &mut Ddl<'_>, statement: &Statement, mapping: RowMapping) -> Result<(), SqlError> {
+        ddl.planned_table = None;
+        let plan = plan(ddl, &self.source, mapping).await?;
+        let Some(savepoint) = &self.savepoint else { return Box::pin(blocking::run(ddl, &plan)).await };
+
+        let keys = plan.foreign_keys_to_validate(&ddl.catalog());
+        let Some((_, key)) = keys.iter().find(|(table, key)| plan.changes_values_of(table.id, key)) else {
+            let submitted = Box::pin(submit::submit(ddl, &self, savepoint, statement, plan)).await;
+            ddl.lock_mode = self.blocking_mode;
+            return submitted;
+        };
+
+        // Writers cannot enforce a foreign key on values that only the job has.
+        ddl.notice(format!(
+            "table \"{}\" is locked during this change, because it affects the key columns of foreign key \"{}\"",
+            self.source.name, key.name
+        ));
+        ddl.lock_mode = self.blocking_mode;
+        let tables = Vec::from_iter(self.involved_tables(&ddl.catalog(), &plan));
+        let (mut locker, state) = ddl.host.locker();
+        let state = state.as_mut().expect("the statement has changed descriptors");
+        Box::pin(locker.lock_for_change(&mut state.writer, &tables, self.blocking_mode)).await?;
+        Box::pin(blocking::run(ddl, &plan)).await
+    }
+
+    /// The changed tables, and those at the other end of the foreign keys that are changed or validated.
+    fn involved_tables(&self, after: &Catalog, plan: &ChangePlan) -> BTreeSet<u32> {
+        let mut tables = after.changed_objects(&self.before);
+
+        let (old, new) = (&plan.source.foreign_keys, &plan.target.foreign_keys);
+        let changed_keys = old.iter().chain(new).filter(|key| old.contains(key) != new.contains(key));
+        tables.extend(changed_keys.map(|key| key.referenced_table));
+        tables.extend(plan.foreign_keys_to_validate(after).iter().flat_map(|(of, key)| [of.id, key.referenced_table]));
+
+        tables.insert(self.source.id);
+        tables.retain(|id| self.before.table(*id).is_some());
+        tables
+    }
+}
+
+/// Writes a locked table that has a new primary key. Unless a [`Change`] covers the table, its rows are rewritten at once.
+pub(crate) async fn put_with_new_key(
+    ddl: &mut Ddl<'_>,
+    source: &Arc<Table>,
+    target: TableDescriptor,
+) -> Result<(), SqlError> {
+    ddl.put_table(target).await?;
+    if ddl.planned_table == Some(source.id) {
+        return Ok(());
+    }
+    if ddl.lock_mode == LockMode::ShareUpdateExclusive {
+        return Err(SqlError::unsupported("an online schema change that cascades to another table's primary key")
+            .hint("Run the schema change inside a transaction block."));
+    }
+
+    let plan = plan(ddl, source, RowMapping::default()).await?;
+    Box::pin(blocking::run(ddl, &plan)).await
+}
+
+/// Compares the table with `source`. If its rows must be rewritten, all of its indexes get new key spans.
+async fn plan(ddl: &mut Ddl<'_>, source: &Table, mapping: RowMapping) -> Result<ChangePlan, SqlError> {
+    let target = ddl.table_by_id(source.id).ok_or_else(|| SqlError::internal("an altered table has vanished"))?;
+    let mut target = target.descriptor().clone();
+
+    if mapping.needs_rewrite() || target.primary.id != source.primary.id {
+        for column in &mut target.columns {
+            column.missing.take_if(|_| source.column_by_id(column.id).is_some());
+            column.applies_collations = column.is_virtual();
+        }
+        target = ddl.put_emptied(target).await?.descriptor().clone();
+    }
+    Ok(ChangePlan { source: source.descriptor().clone(), target, mapping })
+}
+
+async fn runs_as_job(ddl: &mut Ddl<'_>, table_id: u32, online: Online) -> Result<bool, SqlError> {
+    let Some(table) = ddl.table_by_id(table_id) else { return Ok(false) };
+    let is_new = ddl.host.state().is_some_and(|state| state.created.contains(&table_id));
+    if online == Online::Never || is_new || table.is_plain_view() || ddl.catalog().is_temporary(table.schema_id) {
+        return Ok(false);
+    }
+
+    let possible = match ddl.host.may_run_jobs() {
+        true => ddl.node.cluster.require(Feature::ONLINE_SCHEMA_CHANGES),
+        false => Err(SqlError::new(code::ACTIVE_SQL_TRANSACTION, "CONCURRENTLY has no effect in a transaction block")),
+    };
+    match (possible, online) {
+        (Ok(()), Online::Requested) => Ok(true),
+        (Ok(()), _) => is_large(ddl, &table).await,
+        (Err(reason), Online::Requested) => {
+            ddl.warning(reason.detail(format!("Table \"{}\" is locked until the transaction ends.", table.name)));
+            Ok(false)
+        }
+        (Err(_), _) => Ok(false),
+    }
+}
+
+/// Counts rows up to the threshold. Statistics would miss a table that has just been loaded.
+async fn is_large(ddl: &Ddl<'_>, table: &Table) -> Result<bool, SqlError> {
+    let Some(min_rows) = ddl.host.settings().settings.integer("online_ddl_min_rows") else { return Ok(false) };
+    let transaction = ddl.node.database.begin(TxnOptions::default())?;
+    transaction.set_non_blocking(true);
+
+    let (start, end) = table.index_span(&table.primary);
+    let mut request = ScanRequest { kind: ReadKind::Unverified, ..ScanRequest::over(start, end) };
+    (request.max_rows, request.max_bytes) = (min_rows as u64, SMALL_TABLE_BYTES);
+    while request.max_rows > 0 && request.max_bytes > 0 {
+        let page = transaction.scan(&request).await?;
+        let bytes: usize = page.rows.iter().map(|row| row.key.len() + row.value.len()).sum();
+        request.max_rows = request.max_rows.saturating_sub(page.rows.len() as u64);
+        request.max_bytes = request.max_bytes.saturating_sub(bytes as u64);
+
+        let Some(rest) = page.resume else { break };
+        request = request.resumed(rest);
+    }
+    Ok(request.max_rows == 0 || request.max_bytes == 0)
+}

@@ -1,0 +1,112 @@
+//! Runs a plan in the client's transaction, whose locks keep other writers out of the table.
+
+use std::sync::Arc;
+
+use sql_catalog::{IndexDescriptor, Table};
+use sql_error::SqlError;
+use sql_execute::codec::index_entries;
+use sql_execute::{IndexLoad, Running};
+use sql_types::Datum;
+
+use crate::context::Ddl;
+use crate::host::Scope;
+use crate::plan::ChangePlan;
+use crate::scan::{IndexedRows, Pages};
+use crate::verify::{duplicate_error, verify_exclusions, verify_foreign_key, verify_rows};
+
+/// REQUIRES: the transaction has written the plan's target.
+pub(super) async fn run(ddl: &mut Ddl<'_>, plan: &ChangePlan) -> Result<(), SqlError> {
+    // A statement cannot be retried once it has loaded rows, so all tables are acquired first.
+    let foreign_keys = plan.foreign_keys_to_validate(&ddl.catalog());
+    for (_, key) in &foreign_keys {
+        ddl.host.use_tables(&[key.referenced_table], &[]).await?;
+    }
+
+    let table = &Arc::new(Table::new(plan.additions()));
+    if plan.validates_rows() {
+        let running = with_routines(ddl);
+        ddl.host.serve_alteration(&running, table.id, Box::pin(verify_rows(&running, table))).await?;
+    }
+
+    if plan.is_rewrite() {
+        let running = with_routines(ddl);
+        ddl.host.serve_alteration(&running, table.id, Box::pin(rewrite(&running, plan, table))).await?;
+    } else if !table.indexes.is_empty() {
+        let owner = ddl.user_of(table.owner)?;
+        ddl.host.enter(Scope::Restricted(owner))?;
+        let running = with_routines(ddl);
+        let filled = ddl.host.serve_alteration(&running, table.id, Box::pin(fill_indexes(&running, table))).await;
+        ddl.host.leave();
+        filled?;
+    }
+
+    for (table, key) in &foreign_keys {
+        verify_foreign_key(&ddl.running(Arc::from([])), table, key).await?;
+    }
+    Ok(())
+}
+
+fn with_routines(ddl: &Ddl<'_>) -> Running {
+    Running { routines: Some(Arc::default()), ..ddl.running(Arc::from([])) }
+}
+
+async fn fill_indexes(running: &Running, table: &Arc<Table>) -> Result<(), SqlError> {
+    let mut loader = Loader::new(running, table, table.indexes.iter().collect());
+    let mut rows = IndexedRows::new(running, table, &table.indexes)?;
+    let mut pages = Pages::new(running, table, &table.primary);
+    while let Some(page) = pages.next().await? {
+        for stored in page {
+            loader.put(rows.decode(&stored.value).await?).await?;
+        }
+    }
+    loader.finish().await
+}
+
+async fn rewrite(running: &Running, plan: &ChangePlan, target: &Arc<Table>) -> Result<(), SqlError> {
+    let source = Arc::new(Table::new(plan.source.clone()));
+    let mapper = plan.mapping.bind(running, &source, target)?;
+
+    let mut loader = Loader::new(running, target, target.all_indexes().collect());
+    let mut pages = Pages::new(running, &source, &source.primary);
+    while let Some(rows) = pages.next_rows().await? {
+        running.catalog.statistics.count_modified(target.id, rows.len());
+        for row in mapper.map(running, rows.into_iter().map(|(_, row)| row).collect()).await? {
+            loader.put(&row).await?;
+        }
+    }
+    loader.finish().await
+}
+
+/// Loads rows into several empty indexes, and checks their constraints.
+struct Loader<'a> {
+    running: &'a Running,
+    table: &'a Arc<Table>,
+    loads: Vec<(&'a IndexDescriptor, IndexLoad)>,
+}
+
+impl<'a> Loader<'a> {
+    fn new(running: &'a Running, table: &'a Arc<Table>, indexes: Vec<&'a IndexDescriptor>) -> Self {
+        let loads = indexes.iter().map(|index| (*index, IndexLoad::new(running, table.id, index, indexes.len(), &[])));
+        Loader { running, table, loads: loads.collect() }
+    }
+
+    async fn put(&mut self, row: &[Datum]) -> Result<(), SqlError> {
+        for (index, load) in &mut self.loads {
+            for entry in index_entries(self.table, index, row)? {
+                if load.put(self.running, &entry).await?.is_some() {
+                    return Err(duplicate_error(index));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn finish(self) -> Result<(), SqlError> {
+        for (index, mut load) in self.loads {
+            if load.flush(self.running).await?.is_some() {
+                return Err(duplicate_error(index));
+            }
+        }
+        verify_exclusions(self.running, self.table).await
+    }
+}

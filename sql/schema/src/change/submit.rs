@@ -1,0 +1,129 @@
+//! Hands a planned change to a job. The client's transaction commits only the job and the reservation of its tables.
+
+use std::collections::BTreeSet;
+
+use sql_catalog::{Catalog, Descriptor, PendingChange};
+use sql_context::settings::{Settings, definition, names_user};
+use sql_error::SqlError;
+use sql_jobs::{IndexBuild, NewJob};
+use sql_parser::Statement;
+
+use super::{Change, Online};
+use crate::context::Ddl;
+use crate::host::SubmittedJob;
+use crate::job::{Environment, JOB_KIND, ObjectChange, Payload};
+use crate::plan::ChangePlan;
+use crate::state::DdlState;
+
+pub(super) async fn submit(
+    ddl: &mut Ddl<'_>,
+    change: &Change,
+    savepoint: &DdlState,
+    statement: &Statement,
+    plan: ChangePlan,
+) -> Result<(), SqlError> {
+    let after = ddl.catalog();
+    let changed = after.changed_objects(&change.before);
+    if changed.is_empty() {
+        return Ok(());
+    }
+
+    let payload = payload(ddl, change, savepoint, plan, &changed).await?;
+    ddl.state()?.writer = savepoint.writer.clone();
+
+    let transaction = ddl.host.transaction();
+    let job = NewJob {
+        kind: JOB_KIND,
+        description: statement.sql.to_string(),
+        owner: ddl.view().user().id,
+        payload: serde_json::to_value(&payload).map_err(|error| SqlError::internal(error.to_string()))?,
+        index_build: index_build(ddl, change, &payload.plan),
+    };
+    let id = ddl.node.jobs.create(&transaction, job).await?;
+
+    let pending = PendingChange { job: id.0, uses: used_objects(&after, &payload.plan), shadow: None };
+    for table_id in &payload.tables {
+        let mut table = ddl.locked_table(*table_id).await?.descriptor().clone();
+        table.pending = Some(pending.clone());
+        ddl.put_table(table).await?;
+    }
+
+    ddl.host.wait_after_commit(SubmittedJob { id, table_id: change.source.id, lock_mode: change.blocking_mode });
+    Ok(())
+}
+
+/// Describes the change, and takes its indexes and sequence handovers away from the transaction.
+async fn payload(
+    ddl: &mut Ddl<'_>,
+    change: &Change,
+    savepoint: &DdlState,
+    plan: ChangePlan,
+    changed: &BTreeSet<u32>,
+) -> Result<Payload, SqlError> {
+    let (after, view) = (ddl.catalog(), ddl.view());
+    let table_id = change.source.id;
+    let row_index_id = match plan.is_rewrite() && !plan.preserves_row_keys() {
+        true => ddl.node.manager.allocate_id().await?,
+        false => plan.target.primary.index_id,
+    };
+
+    let state = ddl.state()?;
+    let stale = std::mem::replace(&mut state.stale, savepoint.stale.clone());
+    let dropped_indexes = &(&stale - &state.stale) - &state.fresh;
+    state.fresh.retain(|(table, index)| *table != table_id || !plan.target.has_index_at(*index));
+
+    let handovers = std::mem::take(&mut state.handovers);
+    let others = changed.iter().filter(|id| **id != table_id).map(|id| ObjectChange {
+        id: *id,
+        before: change.before.descriptor(*id),
+        after: after.descriptor(*id),
+        continues_sequence: handovers.iter().any(|handover| handover.sequence_id() == *id),
+    });
+
+    Ok(Payload {
+        others: others.collect(),
+        tables: change.involved_tables(&after, &plan),
+        foreign_keys: plan.foreign_keys_to_validate(&after).into_iter().map(|(_, key)| key).collect(),
+        dropped_indexes,
+        row_index_id,
+        environment: Environment {
+            database_id: view.database_id,
+            settings: inherited_settings(&view.settings),
+            transaction_micros: view.types.transaction_micros,
+            chunk_rows: view.settings.integer("online_ddl_chunk_rows").unwrap_or(1) as u64,
+        },
+        plan,
+    })
+}
+
+/// The settings that the job's expressions may depend on.
+fn inherited_settings(settings: &Settings) -> Vec<(String, String)> {
+    let is_inherited = |name: &str| {
+        let limits_session = name.contains("transaction") || name.ends_with("_timeout") || names_user(name);
+        definition(name).is_none_or(|known| known.context == "user" && !limits_session)
+    };
+    let inherited = settings.all_changed().filter(|(name, _)| is_inherited(name));
+    inherited.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+}
+
+/// The types, routines, sequences and extensions that the target depends on.
+fn used_objects(after: &Catalog, plan: &ChangePlan) -> Vec<u32> {
+    let mut used = after.referenced_ids(plan.target.id);
+    used.extend(plan.target.types.iter().map(|ty| ty.id));
+    let is_shared =
+        |id: &u32| !matches!(after.descriptor(*id), None | Some(Descriptor::Table(_) | Descriptor::Schema(_)));
+    used.into_iter().filter(is_shared).collect()
+}
+
+/// The job's row in `pg_stat_progress_create_index`.
+fn index_build(ddl: &Ddl<'_>, change: &Change, plan: &ChangePlan) -> Option<IndexBuild> {
+    let index = plan.new_indexes().next().filter(|_| !plan.is_rewrite())?;
+    let verb = if plan.source.indexes.iter().any(|old| old.id == index.id) { "REINDEX" } else { "CREATE INDEX" };
+    Some(IndexBuild {
+        database: ddl.activity.database_id,
+        table: plan.target.id,
+        index: index.id,
+        command: if change.online == Online::Requested { format!("{verb} CONCURRENTLY") } else { verb.to_owned() },
+        pid: ddl.activity.backend_pid.cast_signed(),
+    })
+}

@@ -1,0 +1,79 @@
+//! Runs a change plan as a job, while the table stays in use.
+//!
+//! ```text
+//!                indexes and constraints
+//!             ┌▶ delete-only ─▶ write-only ─┐                           ┌───────────────┐
+//!   reserved ─┤                             ├▶ backfill ─▶ validation ──┤               ├▶ published ─▶ released
+//!             └▶ change log ─▶ copy rows ───┘                           └▶ replay log ──┘
+//!                rewrites
+//! ```
+//!
+//! Invariants:
+//!
+//! - Writers are at most one state apart, because each stage first waits for the users of older descriptors.
+//! - `backfill_is_online`: a backfill never hides a concurrent write, and an index is compared with the rows before it
+//!   is published.
+//! - `claim_fences`: every transaction that writes verifies the job's claim. Backfills can be repeated.
+//!
+//! Knows nothing of syntax trees and connections.
+//!
+//! Source: Rae et al., "Online, Asynchronous Schema Change in F1".
+
+mod backfill;
+mod checksum;
+mod conflicts;
+mod context;
+#[cfg(test)]
+mod formats;
+mod payload;
+mod publisher;
+mod replay;
+mod stages;
+mod wait;
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use sql_context::activity::Sessions;
+use sql_error::SqlError;
+use sql_execute::detached::DetachedSessions;
+use sql_jobs::{Job, JobKind};
+use tokio::sync::Semaphore;
+
+pub(crate) use payload::{Environment, ObjectChange, Payload};
+pub use wait::wait_for_jobs;
+
+use self::context::{JobContext, Services};
+use crate::context::Node;
+
+/// The `job_type` in SHOW JOBS.
+pub(crate) const JOB_KIND: &str = "SCHEMA CHANGE";
+
+/// The number of jobs that scan tables on one node at a time.
+const CONCURRENT_SCANS: usize = 4;
+
+/// Lets the node run and adopt schema change jobs.
+pub fn register_schema_changes(node: &Node, sessions: Arc<dyn DetachedSessions>, activities: Arc<Sessions>) {
+    let services = Services {
+        database: node.database.clone(),
+        manager: node.manager.clone(),
+        sequences: node.sequences.clone(),
+        sessions,
+        activities,
+        scans: Semaphore::new(CONCURRENT_SCANS),
+    };
+    node.jobs.register(JOB_KIND, Arc::new(SchemaChange(services)));
+}
+
+struct SchemaChange(Services);
+
+#[async_trait]
+impl JobKind for SchemaChange {
+    async fn resume(&self, job: &Job) -> Result<(), SqlError> {
+        stages::run(&JobContext::load(&self.0, job).await?).await
+    }
+
+    async fn revert(&self, job: &Job) -> Result<(), SqlError> {
+        stages::revert(&JobContext::load(&self.0, job).await?).await
+    }
+}

@@ -1,0 +1,139 @@
+//! Fills new indexes from a snapshot, in checkpointed chunks.
+//!
+//! Entries are written at the snapshot's timestamp, so concurrent writes and deletions lie above them. If a chunk is
+//! repeated, the first value of each key stays. A rewrite therefore stores its rows, which may contain volatile values,
+//! before it derives any index from them.
+
+use sql_catalog::IndexDescriptor;
+use sql_error::{SqlError, code};
+use sql_execute::codec::{decode_row, index_entries};
+use sql_execute::{IndexBackfill, Running};
+use txn::{KeyValue, Span, Timestamp};
+
+use super::checksum;
+use super::context::JobContext;
+use super::payload::Checkpoint;
+use crate::plan::RowMapper;
+use crate::scan::{IndexedRows, Pages};
+
+/// Rows that are converted without yielding to other tasks.
+const CONVERTED_ROWS: usize = 128;
+
+/// Converts the source's rows into the row index, as the statement's user.
+pub(super) async fn copy_rows(context: &JobContext<'_>) -> Result<(), SqlError> {
+    let (mut session, running) = context.snapshot_at(timestamp(context).await?, context.job.owner()).await?;
+    let mapper = context.payload.plan.mapping.bind(&running, &context.source, &context.additions)?;
+
+    let copied = fill(context, &running, context.source.primary.index_id, Producer::Rows(Box::new(mapper)));
+    session.serve(context.source.id, Box::pin(copied)).await?;
+    checksum::verify_copy(context, &running).await
+}
+
+/// Derives the other new indexes from the row index, as the table's owner.
+pub(super) async fn build_indexes(context: &JobContext<'_>) -> Result<(), SqlError> {
+    let indexes = context.derived_indexes();
+    if indexes.is_empty() {
+        return Ok(());
+    }
+
+    let (mut session, running) = context.snapshot_at(timestamp(context).await?, context.source.owner).await?;
+    let rows = IndexedRows::new(&running, &context.additions, &indexes)?;
+    let built = fill(context, &running, context.payload.row_index_id, Producer::Entries(Box::new(rows), indexes));
+    session.serve(context.source.id, Box::pin(built)).await
+}
+
+/// The stage's timestamp. The first call chooses and protects it.
+async fn timestamp(context: &JobContext<'_>) -> Result<Timestamp, SqlError> {
+    let checkpoint = context.checkpoint().await?;
+    if let Some((wall_ns, logical)) = checkpoint.backfill_timestamp {
+        return Ok(Timestamp::new(wall_ns, logical));
+    }
+
+    let (start, end) = context.source.span();
+    let now = loop {
+        let now = context.node.database.now()?;
+        match context.job.protect(vec![Span { start: start.clone(), end: end.clone() }], now).await {
+            // Garbage collection passed the timestamp before the protection was written.
+            Err(error) if error.code == code::OBJECT_NOT_IN_PREREQUISITE_STATE => {}
+            protected => break protected.map(|()| now)?,
+        }
+    };
+
+    let checkpoint = Checkpoint { backfill_timestamp: Some((now.wall_ns, now.logical)), ..checkpoint };
+    let estimate = context.node.manager.current().statistics.of(&context.source).map_or(0, |known| known.rows);
+    let stored = context.job.checkpoint(|progress| {
+        checkpoint.store(progress);
+        progress.total = estimate;
+    });
+    stored.await.map(|()| now)
+}
+
+/// Feeds the parts of an index that no checkpoint covers to a producer.
+async fn fill(
+    context: &JobContext<'_>,
+    running: &Running,
+    index_id: u32,
+    mut producer: Producer<'_>,
+) -> Result<(), SqlError> {
+    let _permit = context.node.scans.acquire().await;
+    let chunk_rows = context.payload.environment.chunk_rows;
+
+    for span in context.job.progress().await?.spans.missing(&context.span(index_id)) {
+        let mut pages = Pages::over(running, &context.source, span.clone());
+        while let Some(start) = pages.position().cloned() {
+            let mut output = IndexBackfill::new(running);
+            let mut rows = 0;
+            while rows < chunk_rows
+                && let Some(page) = pages.next_up_to(chunk_rows - rows).await?
+            {
+                rows += page.len() as u64;
+                producer.produce(context, running, &page, &mut output).await?;
+            }
+
+            let chunk = Span { start, end: pages.position().unwrap_or(&span.end).clone() };
+            context.job.complete_span(&chunk, rows, output.finish()).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Turns stored rows into the entries to write.
+enum Producer<'a> {
+    Rows(Box<RowMapper>),
+    Entries(Box<IndexedRows<'a>>, Vec<IndexDescriptor>),
+}
+
+impl Producer<'_> {
+    async fn produce(
+        &mut self,
+        context: &JobContext<'_>,
+        running: &Running,
+        page: &[KeyValue],
+        output: &mut IndexBackfill,
+    ) -> Result<(), SqlError> {
+        let table = &context.additions;
+        match self {
+            Producer::Rows(mapper) => {
+                for batch in page.chunks(CONVERTED_ROWS) {
+                    let rows =
+                        batch.iter().map(|row| decode_row(&context.source, &row.value)).collect::<Result<_, _>>()?;
+                    for (old, new) in batch.iter().zip(mapper.map(running, rows).await?) {
+                        output.put(&context.row_index_key(&old.key), &table.codec.encode(&new)).await?;
+                    }
+                    tokio::task::yield_now().await;
+                }
+            }
+            Producer::Entries(rows, indexes) => {
+                for stored in page {
+                    let row = rows.decode(&stored.value).await?;
+                    for index in &*indexes {
+                        for entry in index_entries(table, index, row)? {
+                            output.put(&entry.key, &entry.value).await?;
+                        }
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,113 @@
+//! The inputs that all stages of a job share.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use sql_catalog::{CatalogManager, Descriptor, IndexDescriptor, SUPERUSER_OID, Table};
+use sql_context::activity::{Activity, Sessions};
+use sql_error::SqlError;
+use sql_execute::detached::{DetachedOptions, DetachedSession, DetachedSessions};
+use sql_execute::{NodeSequences, Running};
+use sql_jobs::Job;
+use tokio::sync::Semaphore;
+use txn::{Span, Timestamp, TxnOptions};
+
+use super::payload::{Checkpoint, Payload};
+use crate::scan::span_of;
+
+/// The node's services.
+pub(super) struct Services {
+    pub database: txn::Database,
+    pub manager: Arc<CatalogManager>,
+    pub sequences: Arc<NodeSequences>,
+    pub sessions: Arc<dyn DetachedSessions>,
+    pub activities: Arc<Sessions>,
+    /// Limits the jobs that scan tables at the same time.
+    pub scans: Semaphore,
+}
+
+/// One claimed job.
+pub(super) struct JobContext<'a> {
+    pub node: &'a Services,
+    pub job: &'a Job,
+    /// The job's identity in `pg_locks`.
+    pub activity: Arc<Activity>,
+    pub payload: Payload,
+    pub source: Arc<Table>,
+    /// The target with only the indexes and checks that need row work.
+    pub additions: Arc<Table>,
+}
+
+impl<'a> JobContext<'a> {
+    pub async fn load(node: &'a Services, job: &'a Job) -> Result<Self, SqlError> {
+        // The previous worker may have published a version that this node has not seen.
+        node.manager.refresh().await?;
+
+        let payload: Payload = job.payload()?;
+        let source = Arc::new(Table::new(payload.plan.source.clone()));
+        let additions = Arc::new(Table::new(payload.plan.additions()));
+
+        // A job whose owner was dropped must still be able to revert.
+        let catalog = node.manager.current();
+        let owner = catalog.role(job.owner()).or(catalog.role(SUPERUSER_OID));
+        let user = owner.ok_or_else(|| SqlError::internal("the bootstrap superuser is missing"))?.user();
+        let activity =
+            Activity::open(&node.activities, node.database.gateway(), 0, user, payload.environment.database_id)?;
+        activity.state.lock().application_name = format!("job {}", job.id());
+
+        Ok(JobContext { node, job, activity, payload, source, additions })
+    }
+
+    pub async fn checkpoint(&self) -> Result<Checkpoint, SqlError> {
+        Checkpoint::of(&self.job.progress().await?)
+    }
+
+    /// The new indexes that are derived from the row index.
+    pub fn derived_indexes(&self) -> Vec<IndexDescriptor> {
+        self.additions.all_indexes().filter(|index| index.index_id != self.payload.row_index_id).cloned().collect()
+    }
+
+    pub fn span(&self, index_id: u32) -> Span {
+        span_of(self.source.id, index_id)
+    }
+
+    /// The key in the row index that corresponds to a key of the source or of a change log.
+    pub fn row_index_key(&self, key: &[u8]) -> Bytes {
+        sql_execute::codec::moved_key(key, self.payload.row_index_id)
+    }
+
+    /// Opens a read-only snapshot of the present. Its reads push writers and do not wait for them.
+    ///
+    /// It includes the commits of all transactions that the job has waited for, because messages carry their clocks.
+    pub async fn snapshot(&self, role: u32) -> Result<(Box<dyn DetachedSession>, Running), SqlError> {
+        self.snapshot_at(self.node.database.now()?, role).await
+    }
+
+    /// Opens a snapshot in which expressions run as `role`, and see the sequences that the change creates.
+    pub async fn snapshot_at(
+        &self,
+        read_timestamp: Timestamp,
+        role: u32,
+    ) -> Result<(Box<dyn DetachedSession>, Running), SqlError> {
+        let mut catalog = self.node.manager.current();
+        for other in self.payload.others.iter().filter(|other| other.before.is_none()) {
+            if let Some(Descriptor::Sequence(sequence)) = &other.after {
+                Arc::make_mut(&mut catalog).insert_uncommitted_sequence(sequence.clone());
+            }
+        }
+
+        let environment = &self.payload.environment;
+        let options = DetachedOptions {
+            transaction: self.node.database.begin(TxnOptions { as_of: Some(read_timestamp), ..Default::default() })?,
+            catalog,
+            database_id: environment.database_id,
+            role,
+            settings: environment.settings.clone(),
+        };
+        let session = self.node.sessions.open(options).await?;
+
+        let mut running = session.running();
+        Arc::make_mut(&mut running.view).types.transaction_micros = environment.transaction_micros;
+        Ok((session, running))
+    }
+}

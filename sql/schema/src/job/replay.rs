@@ -1,0 +1,186 @@
+//! Brings a rewritten copy up to date, by converting the rows named in the change logs again.
+//!
+//! Only the job writes the copy, so replaying never conflicts with a client, and can be repeated.
+//!
+//! A row may collide in a unique or exclusion constraint with an outdated row that a later batch replaces. The first
+//! pass therefore only deletes the rows of a batch that collides. No outdated row is left after it, so a collision in
+//! the second pass is a real violation.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use sql_context::Row;
+use sql_error::{RetryScope, SqlError, code};
+use sql_execute::Running;
+use sql_execute::codec::{Entry, decode_row, index_entries, moved_key, row_key};
+use txn::{GetOptions, LockStrength, Transaction, TxnOptions};
+
+use super::context::JobContext;
+use crate::plan::RowMapper;
+use crate::scan::Pages;
+use crate::verify::{duplicate_error, verify_exclusions_of};
+
+/// Limits of the rows that one transaction replaces.
+const BATCH_ROWS: u64 = 1024;
+const BATCH_BYTES: usize = 1 << 20;
+
+/// Makes the copy equal to the source as of now. Returns the number of logged rows.
+///
+/// REQUIRES: the logs name every row in which the two differ.
+pub(super) async fn replay(context: &JobContext<'_>, change_logs: &[u32]) -> Result<u64, SqlError> {
+    let (mut session, snapshot) = context.snapshot(context.job.owner()).await?;
+    let mapper = context.payload.plan.mapping.bind(&snapshot, &context.source, &context.additions)?;
+    let replay = Replay { context, snapshot, mapper };
+
+    let mut first = Pass::default();
+    let replayed = async {
+        first = replay.pass(change_logs).await?;
+        match first.collision {
+            Some(_) => replay.pass(change_logs).await?.collision.map_or(Ok(()), Err),
+            None => Ok(()),
+        }
+    };
+    session.serve(context.source.id, Box::pin(replayed)).await?;
+    Ok(first.rows)
+}
+
+/// Whether a change log names more than `rows` rows.
+pub(super) async fn exceeds(context: &JobContext<'_>, change_log: u32, rows: u64) -> Result<bool, SqlError> {
+    let (_session, snapshot) = context.snapshot(context.job.owner()).await?;
+    Ok(Pages::over(&snapshot, &context.source, context.span(change_log)).count_up_to(rows + 1).await? > rows)
+}
+
+struct Replay<'a> {
+    context: &'a JobContext<'a>,
+    snapshot: Running,
+    mapper: RowMapper,
+}
+
+/// The result of one pass over the logs.
+#[derive(Default)]
+struct Pass {
+    rows: u64,
+    collision: Option<SqlError>,
+}
+
+impl Replay<'_> {
+    async fn pass(&self, change_logs: &[u32]) -> Result<Pass, SqlError> {
+        let source = &self.context.source;
+        let mut pass = Pass::default();
+
+        for change_log in change_logs {
+            let mut pages = Pages::over(&self.snapshot, source, self.context.span(*change_log));
+            while let Some(page) = pages.next_up_to(BATCH_ROWS).await? {
+                let keys = Vec::from_iter(page.iter().map(|logged| moved_key(&logged.key, source.primary.index_id)));
+                let mut rest = &keys[..];
+                while !rest.is_empty() {
+                    let values = self.snapshot.transaction.get_within(rest, GetOptions::default(), BATCH_BYTES).await?;
+                    let collision = self.batch(&rest[..values.len()], &values).await?;
+                    pass.collision = pass.collision.or(collision);
+                    rest = &rest[values.len()..];
+                }
+                pass.rows += keys.len() as u64;
+            }
+        }
+        Ok(pass)
+    }
+
+    /// Replaces the copies of source rows. If they collide with others, deletes them and returns the violation.
+    async fn batch(&self, source_keys: &[Bytes], values: &[Option<Bytes>]) -> Result<Option<SqlError>, SqlError> {
+        let keys = Vec::from_iter(source_keys.iter().map(|key| self.context.row_index_key(key)));
+        let (mut live_keys, mut rows) = (Vec::new(), Vec::new());
+        for (key, value) in keys.iter().zip(values) {
+            let Some(value) = value else { continue };
+            live_keys.push(key.clone());
+            rows.push(decode_row(&self.context.source, value)?);
+        }
+        let rows = Vec::from_iter(live_keys.into_iter().zip(self.mapper.map(&self.snapshot, rows).await?));
+
+        match self.replace(&keys, &rows).await {
+            Err(error) if matches!(error.code, code::UNIQUE_VIOLATION | code::EXCLUSION_VIOLATION) => {
+                self.replace(&keys, &[]).await.map(|()| Some(error))
+            }
+            replaced => replaced.map(|()| None),
+        }
+    }
+
+    /// Replaces the rows at some keys of the row index with `rows`, in all indexes.
+    async fn replace(&self, keys: &[Bytes], rows: &[(Bytes, Row)]) -> Result<(), SqlError> {
+        loop {
+            // No client sees these writes before the publication, which has its own commit wait.
+            let transaction =
+                self.context.node.database.begin(TxnOptions { relaxed: true, ..TxnOptions::default() })?;
+            let Err(error) = self.try_replace(transaction.clone(), keys, rows).await else { return Ok(()) };
+
+            transaction.rollback().await;
+            if error.retry == RetryScope::None {
+                return Err(error);
+            }
+        }
+    }
+
+    async fn try_replace(
+        &self,
+        transaction: Arc<Transaction>,
+        keys: &[Bytes],
+        rows: &[(Bytes, Row)],
+    ) -> Result<(), SqlError> {
+        let table = &self.context.additions;
+        let mut outdated = Vec::new();
+        for (key, value) in keys.iter().zip(transaction.get_many(keys.to_vec(), LockStrength::None).await?) {
+            let Some(value) = value else { continue };
+            let mut row = decode_row(table, &value)?;
+            self.mapper.rules.compute_virtual(&mut row, self.snapshot.functions())?;
+            outdated.push((key.clone(), row));
+        }
+
+        let mut stale = self.entries(&outdated)?;
+        let (mut unique, mut puts) = (Vec::new(), Vec::new());
+        for (key, entry) in self.entries(rows)? {
+            match stale.remove(&key) {
+                Some(old) if old.value == entry.value => {}
+                None if entry.is_exclusive => unique.push((key, entry.value)),
+                _ => puts.push((key, entry.value)),
+            }
+        }
+
+        for key in stale.into_keys() {
+            transaction.delete(key).await?;
+        }
+        match transaction.insert(unique, puts).await {
+            Err(txn::Error::KeyExists(key)) => return Err(self.duplicate_at(&key)),
+            inserted => inserted?,
+        }
+
+        let written = rows.iter().map(|(_, row)| Ok((row_key(table, row)?, row.clone())));
+        let written = written.collect::<Result<Vec<_>, SqlError>>()?;
+        let running = Running { transaction, ..self.snapshot.clone() };
+        verify_exclusions_of(&running, &self.mapper.rules, &written).await?;
+        self.context.job.verify(&running.transaction).await?;
+        Ok(running.transaction.commit().await.map(drop)?)
+    }
+
+    /// The entries of rows in the row index and in the derived indexes.
+    fn entries(&self, rows: &[(Bytes, Row)]) -> Result<BTreeMap<Bytes, Entry>, SqlError> {
+        let (table, indexes) = (&self.context.additions, self.context.derived_indexes());
+        let mut entries = BTreeMap::new();
+
+        for (key, row) in rows {
+            let value = table.codec.encode(row).into();
+            entries.insert(key.clone(), Entry { key: key.clone(), value, is_exclusive: false });
+            for index in &indexes {
+                if index_entries(table, index, row)?.any(|entry| entries.insert(entry.key.clone(), entry).is_some()) {
+                    return Err(duplicate_error(index));
+                }
+            }
+        }
+        Ok(entries)
+    }
+
+    fn duplicate_at(&self, key: &[u8]) -> SqlError {
+        let table = &self.context.additions;
+        let index = table.indexes.iter().find(|index| key.starts_with(&table.keys(index).prefix()));
+        duplicate_error(index.unwrap_or(&table.primary))
+    }
+}

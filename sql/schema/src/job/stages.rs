@@ -1,0 +1,186 @@
+//! The order of a job's stages, and the waits between them.
+
+use std::time::Duration;
+
+use sql_catalog::{LockMode, ShadowState};
+use sql_error::SqlError;
+use tokio::time::Instant;
+
+use super::context::JobContext;
+use super::payload::{Checkpoint, Stage};
+use super::publisher::{Publisher, Transition};
+use super::{backfill, checksum, replay};
+use crate::verify::{verify_exclusions, verify_foreign_key, verify_rows};
+
+/// How long an attempt to lock the tables waits for open transactions, while new ones queue behind it.
+const LOCK_TIMEOUT: Duration = Duration::from_millis(400);
+
+/// Bounds of the pause after a failed attempt.
+const LOCK_BACKOFF_MIN: Duration = Duration::from_millis(500);
+const LOCK_BACKOFF_MAX: Duration = Duration::from_secs(8);
+
+/// The backlog that may be left to replay under the lock: this much work, or this many rows if that is more.
+const LOCKED_REPLAY_TIME: Duration = Duration::from_millis(150);
+const LOCKED_REPLAY_ROWS: u64 = 256;
+
+/// Runs the job from its last checkpoint to its end.
+pub(super) async fn run(context: &JobContext<'_>) -> Result<(), SqlError> {
+    let mut publisher = Publisher::new(context);
+    loop {
+        let checkpoint = context.checkpoint().await?;
+        if !matches!(checkpoint.stage, Stage::Reserved | Stage::Validated | Stage::Published) {
+            publisher.wait_for_writers().await?;
+        }
+
+        match checkpoint.stage {
+            Stage::Reserved => Box::pin(start(context, &mut publisher)).await?,
+            Stage::DeleteOnly => {
+                publisher.commit(Transition::Attach(ShadowState::WriteOnly), checkpoint.at(Stage::Backfilling)).await?
+            }
+            Stage::Copying => {
+                Box::pin(backfill::copy_rows(context)).await?;
+                context.job.checkpoint(|progress| checkpoint.at(Stage::Backfilling).store(progress)).await?;
+            }
+            Stage::Backfilling => {
+                Box::pin(backfill::build_indexes(context)).await?;
+
+                // An open transaction may have checked a unique key before it was backfilled. A new version makes the
+                // validation wait for that transaction.
+                publisher.commit(Transition::NewVersion, checkpoint.at(Stage::Validating)).await?;
+            }
+            Stage::Validating => {
+                Box::pin(validate(context)).await?;
+                context.job.checkpoint(|progress| checkpoint.at(Stage::Validated).store(progress)).await?;
+            }
+            Stage::Validated if context.payload.needs_lock() => Box::pin(switch(context, &mut publisher)).await?,
+            Stage::Validated => publisher.commit(Transition::Publish, checkpoint.at(Stage::Published)).await?,
+            Stage::Published => return Box::pin(retire(&mut publisher, checkpoint)).await,
+        }
+    }
+}
+
+/// Removes everything that an unpublished change has added.
+pub(super) async fn revert(context: &JobContext<'_>) -> Result<(), SqlError> {
+    retire(&mut Publisher::new(context), context.checkpoint().await?).await
+}
+
+async fn start(context: &JobContext<'_>, publisher: &mut Publisher<'_>) -> Result<(), SqlError> {
+    let (plan, initial) = (&context.payload.plan, Checkpoint::default());
+    if plan.is_rewrite() {
+        start_change_log(context, publisher, initial.at(Stage::Copying)).await.map(drop)
+    } else if plan.new_indexes().next().is_some() {
+        publisher.commit(Transition::Attach(ShadowState::DeleteOnly), initial.at(Stage::DeleteOnly)).await
+    } else if plan.validates_rows() || !context.payload.foreign_keys.is_empty() {
+        publisher.commit(Transition::Attach(ShadowState::WriteOnly), initial.at(Stage::Validating)).await
+    } else {
+        context.job.checkpoint(|progress| initial.at(Stage::Validated).store(progress)).await
+    }
+}
+
+/// Directs writers to a new, empty change log. Returns its index ID.
+async fn start_change_log(
+    context: &JobContext<'_>,
+    publisher: &mut Publisher<'_>,
+    mut checkpoint: Checkpoint,
+) -> Result<u32, SqlError> {
+    let change_log = context.node.manager.allocate_id().await?;
+    checkpoint.change_logs.push(change_log);
+    publisher.commit(Transition::Attach(ShadowState::Logged(change_log)), checkpoint).await.map(|()| change_log)
+}
+
+/// Validates a snapshot. Writers, or the replay of a rewrite, check the rows that change after it.
+async fn validate(context: &JobContext<'_>) -> Result<(), SqlError> {
+    context.job.unprotect().await?;
+    context.job.checkpoint(|progress| "validating".clone_into(&mut progress.phase)).await?;
+    let _permit = context.node.scans.acquire().await;
+    let table = &context.additions;
+
+    let (mut session, running) = context.snapshot(context.job.owner()).await?;
+    if context.payload.plan.validates_rows() {
+        session.serve(table.id, Box::pin(verify_rows(&running, table))).await?;
+    }
+    for key in &context.payload.foreign_keys {
+        verify_foreign_key(&running, &context.source, key).await?;
+    }
+
+    let (mut session, running) = context.snapshot(context.source.owner).await?;
+    session.serve(table.id, Box::pin(checksum::verify_indexes(context, &running))).await?;
+    session.serve(table.id, Box::pin(verify_exclusions(&running, table))).await
+}
+
+/// Publishes the target under a brief exclusive lock. Long transactions are waited for without it.
+async fn switch(context: &JobContext<'_>, publisher: &mut Publisher<'_>) -> Result<(), SqlError> {
+    let mut backoff = LOCK_BACKOFF_MIN;
+    let mut checkpoint = context.checkpoint().await?;
+    loop {
+        let mut backlog = None;
+        if context.payload.plan.is_rewrite() {
+            backlog = Some(catch_up(context, publisher, &mut checkpoint).await?);
+        } else {
+            publisher.commit(Transition::NewVersion, checkpoint.clone()).await?;
+            publisher.wait_for_users(LockMode::AccessExclusive).await?;
+        }
+
+        if publisher.try_lock(LOCK_TIMEOUT).await? {
+            // A large transaction may have committed since the backlog was counted.
+            if let Some((change_log, max_rows)) = backlog {
+                if replay::exceeds(context, change_log, 2 * max_rows).await? {
+                    publisher.unlock().await;
+                    continue;
+                }
+                replay::replay(context, &[change_log]).await?;
+            }
+            return publisher.commit(Transition::Publish, checkpoint.at(Stage::Published)).await;
+        }
+
+        tokio::time::sleep(backoff).await;
+        backoff = LOCK_BACKOFF_MAX.min(2 * backoff);
+    }
+}
+
+/// Replays change logs until a short one is left. Returns that log, and the number of rows that counts as short.
+async fn catch_up(
+    context: &JobContext<'_>,
+    publisher: &mut Publisher<'_>,
+    checkpoint: &mut Checkpoint,
+) -> Result<(u32, u64), SqlError> {
+    let mut previous_rows = u64::MAX;
+    loop {
+        let change_log = start_change_log(context, publisher, checkpoint.clone()).await?;
+        checkpoint.change_logs.push(change_log);
+        publisher.wait_for_users(LockMode::AccessExclusive).await?;
+
+        // The older logs are complete now, so this is their last replay.
+        let started = Instant::now();
+        let rows = replay::replay(context, &checkpoint.change_logs).await?;
+        let elapsed = started.elapsed().max(LOCKED_REPLAY_TIME);
+        checkpoint.change_logs = vec![change_log];
+
+        // With long round trips the backlog stops shrinking early. A single batch cannot be made faster.
+        let floor = if rows >= previous_rows { 4 * LOCKED_REPLAY_ROWS } else { LOCKED_REPLAY_ROWS };
+        let max_rows = floor.max((rows as f64 * LOCKED_REPLAY_TIME.div_duration_f64(elapsed)) as u64);
+        if !replay::exceeds(context, change_log, max_rows).await? {
+            return Ok((change_log, max_rows));
+        }
+        previous_rows = rows;
+    }
+}
+
+/// Takes the shadow back through write-only and delete-only, and releases the tables.
+async fn retire(publisher: &mut Publisher<'_>, checkpoint: Checkpoint) -> Result<(), SqlError> {
+    let is_published = checkpoint.stage == Stage::Published;
+    while let Some(pending) = publisher.reservation() {
+        let state = pending.shadow.map(|shadow| shadow.state);
+        match state {
+            // Queries may still read the dropped indexes.
+            Some(ShadowState::WriteOnly) if is_published => publisher.wait_for_users(LockMode::AccessExclusive).await?,
+            Some(ShadowState::WriteOnly | ShadowState::Logged(_)) => {}
+            None if !is_published && !publisher.has_written_entries(&checkpoint) => {}
+            Some(ShadowState::DeleteOnly) | None => publisher.wait_for_writers().await?,
+        }
+
+        let transition = if state.is_some() { Transition::Detach } else { Transition::Release };
+        publisher.commit(transition, checkpoint.clone()).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,99 @@
+//! Computes the rows of a rewritten table from its old rows.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use sql_bind::Binder;
+use sql_bind::dml::default_of;
+use sql_bind::tree::Expr;
+use sql_catalog::definition::StoredDefinition;
+use sql_catalog::{ColumnDescriptor, Table};
+use sql_context::Row;
+use sql_error::SqlError;
+use sql_execute::Running;
+use sql_execute::dml::rules::Rules;
+use sql_execute::executor::Projection;
+
+use crate::verify::existing_row_error;
+
+/// The columns that get new values. Other columns keep theirs, or get their missing value if they are new.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct RowMapping {
+    #[serde(rename = "conversions")]
+    pub conversions: Vec<Conversion>,
+    /// New columns whose value is computed for each row, as they were added: a later subcommand may change the default.
+    #[serde(rename = "computed")]
+    pub computed: Vec<ColumnDescriptor>,
+}
+
+/// A change of one column's type.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Conversion {
+    #[serde(rename = "column_id")]
+    pub column_id: u32,
+    /// An expression over the old row; `None` for an assignment cast.
+    #[serde(rename = "using")]
+    pub using: Option<StoredDefinition>,
+    /// Whether every converted value has the same key encoding as the old one.
+    #[serde(rename = "preserves_values")]
+    pub preserves_values: bool,
+    /// Whether the stored rows or index entries are invalid under the new type.
+    #[serde(rename = "needs_rewrite")]
+    pub needs_rewrite: bool,
+}
+
+/// A bound [`RowMapping`].
+pub(crate) struct RowMapper {
+    projection: Projection,
+    /// The target's rules.
+    pub rules: Rules,
+}
+
+impl RowMapping {
+    pub fn needs_rewrite(&self) -> bool {
+        !self.computed.is_empty() || self.conversions.iter().any(|conversion| conversion.needs_rewrite)
+    }
+
+    pub fn conversion(&self, column_id: u32) -> Option<&Conversion> {
+        self.conversions.iter().find(|conversion| conversion.column_id == column_id)
+    }
+
+    pub fn bind(&self, running: &Running, source: &Arc<Table>, target: &Arc<Table>) -> Result<RowMapper, SqlError> {
+        let mut binder = Binder::new(running.functions(), "", &[]);
+        binder.add_table(source)?;
+
+        let mut values = Vec::new();
+        for (column, missing) in target.columns.iter().zip(target.absent_row()) {
+            let position = source.position_of_id(column.id).filter(|_| !column.is_virtual());
+            values.push(match (position, self.conversion(column.id)) {
+                (_, Some(Conversion { using: Some(using), .. })) => binder.stored_assigned(using, column)?,
+                (Some(position), Some(_)) => {
+                    let old = binder.column(position);
+                    binder.assign(old, column)?
+                }
+                (Some(position), None) => binder.column(position),
+                (None, _) => {
+                    let added = self.computed.iter().find(|added| added.id == column.id);
+                    match added.or(column.is_row_id().then_some(column)) {
+                        Some(added) => default_of(added, &running.catalog, &running.view)?,
+                        None => Expr::constant(missing, column.full_type()),
+                    }
+                }
+            });
+        }
+
+        let projection = Projection::new((0..source.columns.len()).collect(), values, &binder.columns);
+        Ok(RowMapper { projection, rules: Rules::of_valid(target, running.functions())? })
+    }
+}
+
+impl RowMapper {
+    /// Converts rows, computes their generated and virtual columns, and checks NOT NULL and CHECK.
+    pub async fn map(&self, running: &Running, rows: Vec<Row>) -> Result<Vec<Row>, SqlError> {
+        let mut rows = self.projection.apply(running, rows).await?;
+        for row in &mut rows {
+            self.rules.admit(running, None, row).await.map_err(|error| existing_row_error(error, &self.rules.table))?;
+        }
+        Ok(rows)
+    }
+}

@@ -1,0 +1,127 @@
+//! Reads whole indexes for schema changes.
+//!
+//! The reads are not verified at the commit. A table lock or a fixed snapshot keeps them valid.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use clock::TimeSlice;
+use sql_catalog::{IndexDescriptor, Table, index_span};
+use sql_context::Row;
+use sql_error::SqlError;
+use sql_execute::Running;
+use sql_execute::codec::decode_row;
+use sql_execute::dml::rules::Rules;
+use sql_storage::RowCodec;
+use sql_types::Datum;
+use txn::{KeyValue, ReadKind, ScanRequest, Span};
+
+/// Pages of this size count as bulk work in admission control.
+const PAGE_BYTES: u64 = 256 << 10;
+
+/// A scan of one index, page by page.
+pub(crate) struct Pages<'a> {
+    running: &'a Running,
+    table: &'a Table,
+    rest: Option<Span>,
+}
+
+impl<'a> Pages<'a> {
+    /// Scans all of an index.
+    pub fn new(running: &'a Running, table: &'a Table, index: &IndexDescriptor) -> Self {
+        Pages::over(running, table, span_of(table.id, index.index_id))
+    }
+
+    pub fn over(running: &'a Running, table: &'a Table, span: Span) -> Self {
+        Pages { running, table, rest: Some(span) }
+    }
+
+    /// The next page, which may be empty; `None` at the end.
+    pub async fn next(&mut self) -> Result<Option<Vec<KeyValue>>, SqlError> {
+        self.next_up_to(0).await
+    }
+
+    /// The next page of a primary index, as keys and decoded rows.
+    pub async fn next_rows(&mut self) -> Result<Option<Vec<(Bytes, Row)>>, SqlError> {
+        let Some(page) = self.next().await? else { return Ok(None) };
+        let rows = page.into_iter().map(|row| Ok((row.key, decode_row(self.table, &row.value)?)));
+        rows.collect::<Result<_, _>>().map(Some)
+    }
+
+    /// Like [`Pages::next`], with a row limit unless that is 0.
+    pub async fn next_up_to(&mut self, max_rows: u64) -> Result<Option<Vec<KeyValue>>, SqlError> {
+        let Some(Span { start, end }) = self.rest.take() else { return Ok(None) };
+        let request = ScanRequest {
+            max_rows,
+            max_bytes: PAGE_BYTES,
+            kind: ReadKind::Unverified,
+            ..ScanRequest::over(start, end)
+        };
+
+        let page = self.running.transaction.scan(&request).await?;
+        self.rest = page.resume;
+        Ok(Some(page.rows))
+    }
+
+    /// The key at which the next page starts; `None` at the end.
+    pub fn position(&self) -> Option<&Bytes> {
+        self.rest.as_ref().map(|rest| &rest.start)
+    }
+
+    /// Counts the remaining entries, up to a limit.
+    pub async fn count_up_to(mut self, limit: u64) -> Result<u64, SqlError> {
+        let mut count = 0;
+        while count < limit
+            && let Some(page) = self.next_up_to(limit - count).await?
+        {
+            count += page.len() as u64;
+        }
+        Ok(count)
+    }
+}
+
+/// Decodes as much of each stored row as some indexes need for their entries.
+pub(crate) struct IndexedRows<'a> {
+    running: &'a Running,
+    /// `None` if no index has an expression.
+    rules: Option<Rules>,
+    codec: RowCodec,
+    row: Row,
+    slice: TimeSlice,
+}
+
+impl<'a> IndexedRows<'a> {
+    pub fn new(running: &'a Running, table: &Arc<Table>, indexes: &[IndexDescriptor]) -> Result<Self, SqlError> {
+        let ids = Vec::from_iter(indexes.iter().chain([&table.primary]).flat_map(IndexDescriptor::column_ids));
+        let needed = table.positions_of_ids(&ids);
+        let has_expressions = needed.iter().any(|position| table.columns[*position].is_virtual());
+        let needs_all = has_expressions || indexes.contains(&table.primary);
+
+        Ok(IndexedRows {
+            running,
+            rules: has_expressions.then(|| Rules::bind(table, running.functions())).transpose()?,
+            codec: table.codec.only(|position| needs_all || needed.contains(&position)),
+            row: vec![Datum::Null; table.columns.len()],
+            slice: TimeSlice::begin(),
+        })
+    }
+
+    pub async fn decode(&mut self, value: &[u8]) -> Result<&[Datum], SqlError> {
+        self.slice.give_way().await;
+        self.codec.decode_into(value, &mut self.row)?;
+        if let Some(rules) = &self.rules {
+            rules.compute_virtual(&mut self.row, self.running.functions())?;
+        }
+        Ok(&self.row)
+    }
+}
+
+/// Whether the table has any row.
+pub(crate) async fn has_rows(running: &Running, table: &Table) -> Result<bool, SqlError> {
+    Ok(Pages::new(running, table, &table.primary).count_up_to(1).await? > 0)
+}
+
+pub(crate) fn span_of(table_id: u32, index_id: u32) -> Span {
+    let (start, end) = index_span(table_id, index_id);
+    Span { start, end }
+}
