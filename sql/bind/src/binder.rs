@@ -14,6 +14,7 @@ mod expansion;
 mod expression;
 mod from;
 mod grouping;
+pub mod index_functions;
 mod json_record;
 mod legacy;
 mod legacy_index;
@@ -113,6 +114,8 @@ pub struct Binder<'a> {
     is_stored_text: bool,
     /// See [`sql_catalog::ColumnDescriptor::applies_collations`].
     applies_collations: bool,
+    /// Whether calls of simple SQL functions are replaced by their bodies.
+    inlines: bool,
     rights: rights::Rights,
     variables: variable::Known<'a>,
     /// The queries that enclose what is being bound, the innermost last. Never empty.
@@ -154,6 +157,7 @@ impl<'a> Binder<'a> {
             pinned: None,
             is_stored_text: false,
             applies_collations: true,
+            inlines: true,
             scopes: vec![Scope::default()],
             named: Vec::new(),
             subplans: 0,

@@ -9,6 +9,7 @@ use crate::definition::StoredDefinition;
 
 mod acl;
 mod constraint;
+mod functions;
 mod index;
 mod index_method;
 mod locale;
@@ -296,6 +297,9 @@ pub struct ColumnDescriptor {
     /// go on doing so to find their entries.
     #[serde(rename = "applies_collations", default, skip_serializing_if = "std::ops::Not::not")]
     pub applies_collations: bool,
+    /// For an index expression or predicate that calls user functions, the settings that they run with. Otherwise empty.
+    #[serde(rename = "function_settings", default, skip_serializing_if = "Vec::is_empty")]
+    pub function_settings: Vec<(String, String)>,
     /// Whether NULL is allowed.
     #[serde(rename = "nullable")]
     pub nullable: bool,
@@ -482,6 +486,7 @@ impl TableDescriptor {
         self.names_routines
             || !self.triggers.is_empty()
             || self.shadow().is_some_and(|shadow| shadow.table.calls_routines())
+            || self.computes_with_functions()
     }
 
     /// Whether this option of a view is on.
@@ -544,6 +549,7 @@ impl ColumnDescriptor {
             typmod: ty.typmod,
             collation: ty.collation,
             applies_collations: false,
+            function_settings: Vec::new(),
             nullable: true,
             default: None,
             missing: None,

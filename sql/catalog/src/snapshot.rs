@@ -53,6 +53,8 @@ pub struct Catalog {
     /// Pairs of a table and a sequence that it owns.
     sequence_owners: OrdSet<(u32, u32)>,
     tables: OrdMap<u32, Arc<Table>>,
+    /// The tables whose indexes call user functions.
+    function_indexed: OrdSet<u32>,
     sequences: OrdMap<u32, Arc<SequenceDescriptor>>,
     types: OrdMap<u32, Arc<TypeDescriptor>>,
     /// The OIDs of `types`, by schema and name.
@@ -344,6 +346,7 @@ impl Catalog {
         self.graph.insert(table.id, table_edges(&table));
         self.insert_row_type(table.row_type());
         self.index_legacy_text(table.id, table.stored_definitions());
+        self.function_indexed.extend(table.function_index_columns().next().map(|_| table.id));
         self.tables.insert(table.id, table);
     }
 
@@ -386,6 +389,7 @@ impl Catalog {
             self.remove_row_type(id);
             relation_names(&table).for_each(|(name, relation)| self.relations.remove(table.schema_id, name, relation));
             self.contents.remove(&(table.schema_id, id));
+            self.function_indexed.remove(&id);
             table.foreign_keys.iter().for_each(|key| _ = self.references.remove(&(key.referenced_table, id)));
         }
         if let Some(sequence) = self.sequences.remove(&id) {

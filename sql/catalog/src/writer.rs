@@ -142,6 +142,16 @@ impl CatalogWriter {
         self.acquire(transaction, wanted).await
     }
 
+/// Keeps other transactions from changing these objects until this one ends.
+///
+/// # Errors
+/// As [`CatalogWriter::put`].
+pub async fn keep_unchanged(&mut self, transaction: &Transaction, ids: &[u32]) -> Result<(), SqlError> {
+let mut wanted = Claims::default();
+ids.iter().for_each(|id| wanted.add(Resource::Object(*id), LockStrength::Share));
+self.acquire(transaction, wanted).await
+}
+
     /// Locks tables and gives them new versions, which outdates their plans. A new foreign key does not change the
     /// descriptor of the table that it references, for example.
     pub(crate) async fn touch(&mut self, transaction: &Transaction, tables: &[u32]) -> Result<(), SqlError> {

@@ -73,7 +73,7 @@ impl Check<'_> {
         let (table, mut expected, mut rows) = (self.table, Vec::new(), Vec::new());
         for found in page {
             self.slice.give_way().await;
-            let Some(row) = self.row(found) else { continue };
+            let Some(row) = self.row(found).await else { continue };
             for index in &table.indexes {
                 expected.extend(index_entries(table, index, &row)?.map(|entry| (&found.key, index, entry)));
             }
@@ -89,7 +89,7 @@ impl Check<'_> {
             let other = entry.map(|entry| row_key_of_entry(table, &entry));
             if let Some(other) = other
                 && let Some(twin) = self.running.transaction.get(other.clone(), LockStrength::None).await?
-                && self.has_entry(index, &twin, &key)
+                && self.has_entry(index, &twin, &key).await
             {
                 let detail = format!("{} has the same values in index \"{}\"", self.named(&other), index.name);
                 self.report("unique_violation", row, detail);
@@ -121,8 +121,8 @@ impl Check<'_> {
     }
 
     /// Checks a row by itself; its values, if they are a row of this key.
-    fn row(&mut self, found: &KeyValue) -> Option<Row> {
-        let decoded = self.decode(&found.value).and_then(|row| Ok((row_key(self.table, &row)?, row)));
+    async fn row(&mut self, found: &KeyValue) -> Option<Row> {
+        let decoded = self.decode(&found.value).await.and_then(|row| Ok((row_key(self.table, &row)?, row)));
         match decoded {
             Err(error) => self.report("unreadable_row", &found.key, error.message.clone()),
             Ok((key, _)) if key != found.key => {
@@ -144,8 +144,11 @@ impl Check<'_> {
         while at < keys.len() {
             for row in self.running.transaction.get_within(&keys[at..], GetOptions::default(), PAGE_BYTES).await? {
                 self.slice.give_way().await;
-                if !row.as_ref().is_some_and(|row| self.has_entry(index, row, &page[at].key)) {
-                    let why = if row.is_some() { "has other values" } else { "does not exist" };
+                let problem = match &row {
+                    None => Some("does not exist"),
+                    Some(row) => (!self.has_entry(index, row, &page[at].key).await).then_some("has other values"),
+                };
+                if let Some(why) = problem {
                     self.report("dangling_index_entry", &page[at].key, format!("{} {why}", self.named(&keys[at])));
                 }
                 at += 1;
@@ -155,14 +158,14 @@ impl Check<'_> {
     }
 
     /// Whether a stored row can be read, and should have an entry at this key.
-    fn has_entry(&self, index: &IndexDescriptor, row: &[u8], key: &Bytes) -> bool {
-        let entries = self.decode(row).and_then(|row| index_entries(self.table, index, &row));
+    async fn has_entry(&self, index: &IndexDescriptor, row: &[u8], key: &Bytes) -> bool {
+        let entries = self.decode(row).await.and_then(|row| index_entries(self.table, index, &row));
         entries.is_ok_and(|mut entries| entries.any(|entry| entry.key == *key))
     }
 
-    fn decode(&self, value: &[u8]) -> Result<Row, SqlError> {
+    async fn decode(&self, value: &[u8]) -> Result<Row, SqlError> {
         let mut row = decode_row(self.table, value)?;
-        self.rules.compute_virtual(&mut row, self.running.functions()).map(|()| row)
+        self.rules.compute_virtual(self.running, &mut row).await.map(|()| row)
     }
 
     fn named(&self, key: &[u8]) -> String {

@@ -22,6 +22,7 @@ mod blanks;
 mod built_in_trigger;
 pub mod bulk_load;
 pub mod change;
+mod computed;
 pub mod constraints;
 pub mod error_detail;
 pub mod exclusion;

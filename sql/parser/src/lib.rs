@@ -65,7 +65,7 @@ pub use object_statement::{
     CommentTarget, IdentityChange, NamedPart, ObjectStatement, SequenceChange, SequenceClauses, StatisticsStatement,
 };
 pub use parse::{
-    parse, parse_counted, parse_expression, parse_plpgsql, parse_view, position_of, string_literals,
+    called_names, parse, parse_counted, parse_expression, parse_plpgsql, parse_view, position_of, string_literals,
     with_standard_strings,
 };
 pub use routine_statement::{

@@ -16,6 +16,16 @@ const DEPTH_MAX: usize = 128;
 /// Limit on the cached bodies of a session.
 const BODIES_MAX: usize = 256;
 
+/// The uses of a routine that need separate plans.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Usage {
+    Call,
+    /// With the settings of an index.
+    Index,
+    /// With the row type of this table.
+    Trigger(u32),
+}
+
 /// A session's routine state. `P` is the host's plan type.
 pub struct CallStack<P> {
     pub(crate) depth: usize,
@@ -23,14 +33,16 @@ pub struct CallStack<P> {
     pub(crate) tables_in_use: Vec<u32>,
     /// The subset that is being altered.
     pub(crate) altered_tables: Vec<u32>,
+    /// Whether one of the running routines computes an index entry.
+    pub(crate) computes_index_entry: bool,
     /// The number of writing statements that routines have executed.
     pub(crate) writes: u64,
     /// The number of PL/pgSQL statement lists executed.
     pub(crate) steps: u64,
     /// The text of the statement that was planned last, and the variables in its scope.
     variables: Option<(Arc<str>, Arc<Variables>)>,
-    /// Keyed by the routine's OID and, for a trigger, the table's.
-    bodies: BTreeMap<(u32, Option<u32>), (Arc<RoutineDescriptor>, Arc<Body<P>>)>,
+    /// Keyed by the routine's OID and its use.
+    bodies: BTreeMap<(u32, Usage), (Arc<RoutineDescriptor>, Arc<Body<P>>)>,
 }
 
 impl<P> Default for CallStack<P> {
@@ -39,6 +51,7 @@ impl<P> Default for CallStack<P> {
             depth: 0,
             tables_in_use: Vec::new(),
             altered_tables: Vec::new(),
+            computes_index_entry: false,
             writes: 0,
             steps: 0,
             variables: None,
@@ -81,6 +94,7 @@ impl<P> CallStack<P> {
     /// Empties the stack after the outermost statement has failed, possibly by cancellation in the middle of a call.
     pub fn abandon(&mut self) {
         self.depth = 0;
+        self.computes_index_entry = false;
         self.variables = None;
         self.tables_in_use.clear();
         self.altered_tables.clear();
@@ -100,14 +114,14 @@ impl<P> CallStack<P> {
         self.depth -= 1;
     }
 
-    /// The parsed body of a routine. A trigger function has one per table, since its plans depend on the row type.
+    /// The parsed body of a routine.
     pub(crate) fn body(
         &mut self,
         routine: &Arc<RoutineDescriptor>,
-        table_id: Option<u32>,
+        usage: Usage,
         memory: &ClientMemory,
     ) -> Result<Arc<Body<P>>, SqlError> {
-        let key = (routine.id, table_id);
+        let key = (routine.id, usage);
         if let Some((cached, body)) = self.bodies.get(&key)
             && (Arc::ptr_eq(cached, routine) || cached == routine)
         {

@@ -97,4 +97,6 @@ pub enum Scope<'a> {
     Routine(&'a Arc<RoutineDescriptor>),
     /// A referential action, which runs as this table owner.
     ReferentialAction(User),
+    /// A security-restricted operation, which runs as the role with this OID.
+    Restricted(u32),
 }

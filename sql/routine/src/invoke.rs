@@ -12,6 +12,7 @@ use sql_execute::routines::{Invocation, Routines};
 use sql_execute::{KeptRows, Running};
 
 use crate::body::Body;
+use crate::call_stack::Usage;
 use crate::host::{Host, Scope};
 use crate::validate::check_strings;
 use crate::{plpgsql, sql_function};
@@ -83,14 +84,23 @@ pub fn run_do<'a, H: Host>(host: &'a mut H, text: &'a str) -> BoxFuture<'a, Resu
     })
 }
 
-/// Executes a routine, as the `owner` of a table if a referential action calls it.
+/// Executes a routine, as the `owner` of a table if a referential action calls it. When a table is rewritten, the
+/// functions of its indexes also run as its owner.
 async fn invoke_as<H: Host>(host: &mut H, invocation: Invocation, owner: Option<User>) -> Result<KeptRows, SqlError> {
-    let Some(owner) = owner.filter(|owner| host.state().session.users.referential_owner() != Some(owner)) else {
-        return invoke(host, invocation).await;
+    let index_owner = match &invocation {
+        Invocation::Routine(call, _) if !host.call_stack().altered_tables.is_empty() => call.index_owner,
+        _ => None,
+    };
+    let scope = match (index_owner, owner) {
+        (Some(owner), _) if host.state().session.user().id != owner => Scope::Restricted(owner),
+        (_, Some(owner)) if host.state().session.users.referential_owner() != Some(&owner) => {
+            Scope::ReferentialAction(owner)
+        }
+        _ => return invoke(host, invocation).await,
     };
 
     host.apply_set_config()?;
-    let saved = host.enter(Scope::ReferentialAction(owner))?;
+    let saved = host.enter(scope)?;
     let values = invoke(host, invocation).await;
     host.leave(saved);
     values.map_err(|error| redact(host, error))
@@ -100,24 +110,27 @@ fn invoke<H: Host>(host: &mut H, invocation: Invocation) -> BoxFuture<'_, Result
     Box::pin(level_async(Box::pin(async move {
         let memory = host.state().memory.clone();
         let catalog = host.context().catalog;
-        let (routine, table_id) = match &invocation {
+        let (routine, usage) = match &invocation {
             Invocation::Settings => return host.apply_set_config().map(|()| KeptRows::new(&memory)),
             Invocation::Routine(call, _) => {
                 catalog.enabled_in(host.state().session).require(call.routine.securable(), Privileges::EXECUTE)?;
-                (call.routine.clone(), None)
+                (call.routine.clone(), if call.index_owner.is_some() { Usage::Index } else { Usage::Call })
             }
             Invocation::Trigger(call) => {
                 let dropped = || SqlError::new(code::UNDEFINED_FUNCTION, "the function of a trigger was dropped");
                 let routine = catalog.routine(call.table.triggers[call.place].function).ok_or_else(dropped)?;
-                (routine.clone(), Some(call.table.id))
+                (routine.clone(), Usage::Trigger(call.table.id))
             }
         };
 
-        let body = host.call_stack().body(&routine, table_id, &memory)?;
+        let body = host.call_stack().body(&routine, usage, &memory)?;
         host.apply_set_config()?;
 
         host.call_stack().push()?;
+        let was_for_index = host.call_stack().computes_index_entry;
+        host.call_stack().computes_index_entry |= usage == Usage::Index;
         let values = run_body(host, &routine, &body, invocation).await;
+        host.call_stack().computes_index_entry = was_for_index;
         host.call_stack().pop();
         values
     })))

@@ -77,6 +77,10 @@ async fn run_plan<H: Host>(
     fetch: Fetch,
 ) -> Result<StatementResult, SqlError> {
     check_nestable(statement)?;
+    if host.call_stack().computes_index_entry && !plan.tables.is_empty() {
+        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "a function in an index cannot use tables")
+            .hint("Store the function's result in a generated column, and index that."));
+    }
     if plan.tables.iter().any(|table| host.call_stack().altered_tables.contains(table)) {
         let message = "a routine cannot use a table for whose alteration it is called";
         return Err(SqlError::new(code::OBJECT_IN_USE, message));

@@ -94,9 +94,12 @@ fn summarize_table(table: &mut TableDescriptor, mut types: BTreeSet<u32>, catalo
     table.types =
         types.map(|ty| TypeDescriptor { comment: None, acl: Acl::default(), ..TypeDescriptor::clone(ty) }).collect();
 
-    // The session executes `set_config` as it does a routine.
+    // The session executes `set_config` as it does a routine. Generated columns and indexes do not count: their
+    // functions are immutable, so rows can still be written in batches.
     let domain_defaults = table.types.iter().filter_map(|ty| ty.domain()?.default.as_ref());
-    let names_routines = row_expressions(table).chain(domain_defaults).any(|expression| match expression.resolved() {
+    let defaults = table.columns.iter().filter_map(|column| column.default.as_ref());
+    let checks = table.checks.iter().map(|check| &check.expression);
+    let names_routines = defaults.chain(checks).chain(domain_defaults).any(|expression| match expression.resolved() {
         Some(tree) => calls_routine(tree) || tree.calls_built_in("set_config"),
         None => table.names_routines,
     });

@@ -50,7 +50,8 @@ pub async fn execute(
     params: &Arc<[Datum]>,
 ) -> Result<CommandTag, SqlError> {
     ddl.lock_mode = crate::lock_level::of_statement(kind);
-    match kind {
+    let before = ddl.catalog();
+    let tag = match kind {
         StatementKind::Table(table) => Box::pin(run_table_statement(ddl, statement, table, params)).await,
         StatementKind::Type(user_type) => Box::pin(run_type_statement(ddl, statement, user_type)).await,
         StatementKind::CreateSchema { if_not_exists, name, owner, elements } => {
@@ -62,7 +63,10 @@ pub async fn execute(
         StatementKind::Object(object) => Box::pin(run_object_statement(ddl, object)).await,
         StatementKind::Sql(ast::Statement::Truncate(tables)) => Box::pin(truncate(ddl, tables)).await,
         _ => Err(SqlError::unsupported(statement.verbs())),
-    }
+    }?;
+
+    Box::pin(crate::function_indexes::follow_changes(ddl, statement, &before)).await?;
+    Ok(tag)
 }
 
 /// Executes the statements within CREATE SCHEMA, as the schema's owner and with the schema first on the search path.

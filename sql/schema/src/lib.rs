@@ -27,6 +27,7 @@ mod drop;
 mod drop_index;
 mod extension;
 mod foreign_key;
+mod function_indexes;
 mod grant;
 mod host;
 mod index;

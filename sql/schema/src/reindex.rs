@@ -30,7 +30,7 @@ pub(crate) async fn reindex(
             if change.source.primary.id == index_id {
                 ddl.notice("REINDEX does nothing: the primary index is the table itself");
             }
-            rebuild(ddl, statement, change, Some(index_id)).await?;
+            rebuild(ddl, statement, change, Some(&[index_id])).await?;
         }
         ObjectType::Table => match ddl.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await {
             Err(_) if is_system_table(&parts) => {
@@ -52,11 +52,16 @@ pub(crate) async fn reindex(
     done("REINDEX")
 }
 
-/// Rebuilds a table's secondary indexes, or only the one with this OID.
-async fn rebuild(ddl: &mut Ddl<'_>, statement: &Statement, change: Change, only: Option<u32>) -> Result<(), SqlError> {
+/// Rebuilds a table's secondary indexes, or only those with these OIDs.
+pub(crate) async fn rebuild(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    change: Change,
+    only: Option<&[u32]>,
+) -> Result<(), SqlError> {
     let mut table = change.source.descriptor().clone();
     for index in &mut table.indexes {
-        if only.is_none_or(|id| id == index.id) {
+        if only.is_none_or(|ids| ids.contains(&index.id)) {
             ddl.mark_stale(table.id, index.index_id);
             index.index_id = ddl.node.manager.allocate_id().await?;
             ddl.begin_index(table.id, index).await?;

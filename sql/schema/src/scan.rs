@@ -110,7 +110,7 @@ impl<'a> IndexedRows<'a> {
         self.slice.give_way().await;
         self.codec.decode_into(value, &mut self.row)?;
         if let Some(rules) = &self.rules {
-            rules.compute_virtual(&mut self.row, self.running.functions())?;
+            rules.compute_virtual(self.running, &mut self.row).await?;
         }
         Ok(&self.row)
     }

@@ -146,7 +146,9 @@ async fn insert_staged(ddl: &Ddl<'_>, table: &Arc<Table>, staged: &Table) -> Res
     let mut pages = Pages::new(&running, staged, &staged.primary);
     while let Some(page) = pages.next_rows().await? {
         let mut rows = Vec::from_iter(page.into_iter().map(|(_, row)| row));
-        rows.iter_mut().try_for_each(|row| rules.compute_virtual(row, running.functions()))?;
+        for row in &mut rows {
+            rules.compute_virtual(&running, row).await?;
+        }
         let inserted = Writer::new(&running, &rules, &mut pending).insert(&rows).await;
         inserted.map_err(|error| error.context(format!("COPY {}", table.name)))?;
     }

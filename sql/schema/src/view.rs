@@ -159,7 +159,7 @@ async fn insert_rows_of_query(ddl: &mut Ddl<'_>, table: Arc<Table>) -> Result<u6
 
     ddl.host.use_tables(&used, &[]).await?;
     used.push(table.id);
-    running.routines = calls_routines.then(Arc::default);
+    running.routines = (calls_routines || table.calls_routines()).then(Arc::default);
     running.may_load = !is_eager && ddl.host.may_load(&table);
     let insert = Modification::Insert(InsertPlan::of_query(table, source, running.functions())?);
     let (routines, with) = (running.routines.clone(), WithSteps::default());

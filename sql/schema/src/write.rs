@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use kv_types::version::Feature;
+use sql_bind::index_functions::{Reachable, settings_to_store};
 use sql_catalog::{Descriptor, IndexDescriptor, IndexKeys, Table, TableDescriptor};
 use sql_error::SqlError;
 
@@ -15,6 +16,10 @@ impl Ddl<'_> {
         let warning = collation::remove_gated(&mut descriptor, &self.context().catalog, &*self.node.cluster);
         if let Some(warning) = warning {
             self.warning(warning);
+        }
+
+        if let Descriptor::Table(table) = &mut descriptor {
+            prepare_function_indexes(self, table).await?;
         }
 
         let context = self.context();
@@ -128,4 +133,27 @@ impl Ddl<'_> {
             self.mark_stale(table.id, index.index_id);
         }
     }
+}
+
+/// Stores the settings of new index expressions that call user functions, and locks the functions that they reach.
+async fn prepare_function_indexes(ddl: &mut Ddl<'_>, table: &mut TableDescriptor) -> Result<(), SqlError> {
+    if !table.computes_with_functions() {
+        return Ok(());
+    }
+    if ddl.table_by_id(table.id).is_none_or(|old| !old.computes_with_functions()) {
+        let gate = ddl.node.cluster.require(Feature::RESOLVED_DEFINITIONS);
+        gate.map_err(|error| error.detail("An index or a generated column calls a user-defined function."))?;
+    }
+
+    let context = ddl.context();
+    let mut reached = Vec::new();
+    for column in table.columns.iter_mut().filter(|column| column.is_virtual()) {
+        if column.function_settings.is_empty() && column.called_functions().next().is_some() {
+            column.function_settings = settings_to_store(definitions::functions(&context), column);
+            reached.extend(Reachable::of(&context.catalog, column).functions.into_keys());
+        }
+    }
+
+    let transaction = ddl.host.transaction();
+    Box::pin(ddl.state()?.writer.keep_unchanged(&transaction, &reached)).await
 }

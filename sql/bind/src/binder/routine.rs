@@ -298,6 +298,7 @@ impl Binder<'_> {
             || self.context.catalog.enabled_in(self.context.session).may(routine.securable(), Privileges::EXECUTE);
         // The names in a view are looked for along another path than those in a body.
         if !is_plain
+            || !self.inlines
             || depth > INLINED_DEPTH_MAX
             || self.recording.is_some()
             || self.is_defining_view()
@@ -368,7 +369,7 @@ impl RoutineCall {
             .collect();
         let is_row = fields.len() > usize::from(!routine.is_procedure);
         let result = if is_row { Type::record(fields.into()) } else { resolved(routine.result)? };
-        Ok(RoutineCall { routine, types, result })
+        Ok(RoutineCall { routine, types, result, index_owner: None })
     }
 }
 

@@ -4,13 +4,16 @@ use std::sync::Arc;
 
 use sql_catalog::definition::{Root, StoredDefinition};
 use sql_catalog::{ColumnDescriptor, Table};
+use sql_context::SessionView;
 use sql_error::SqlError;
 use sql_functions::FunctionContext;
 use sql_parser::parse_expression;
 use sqlparser::ast;
 
 use super::expansion::Expander;
+use super::index_functions::{attach_settings, resolves_alike, stored_view};
 use super::scope::Item;
+use super::volatility::{depends_on_session, depends_on_time_zone};
 use super::{Binder, Result};
 use crate::tree::Expr;
 
@@ -53,21 +56,72 @@ impl Binder<'_> {
     }
 
     /// The index expressions and predicates of a table by column ID, over the columns of this item.
+    ///
+    /// One that calls user functions appears with and without inlining, since a query may have either form. It is
+    /// omitted if it would mean something else in this session, so that queries do not use its index.
     pub(super) fn virtual_columns(&mut self, table: &Table, item: &Item) -> Result<Arc<[(u32, Expr)]>> {
-        let context = FunctionContext { session: &self.context.session.in_default_style(), ..self.context };
+        let session = self.context.session;
 
         let mut expressions = Vec::new();
         for column in table.columns.iter().filter(|column| column.is_virtual()) {
-            let Some(stored) = &column.generated else { continue };
-            let mut binder = Binder::new(context, "", &[]).for_stored_text();
-            binder.applies_collations = column.applies_collations;
-            binder.columns = std::mem::take(&mut self.columns);
-            binder.scope().items.push(Item { name: Some(table.name.clone()), ..item.clone() });
+            if column.function_settings.is_empty() {
+                expressions
+                    .push((column.id, self.virtual_column(table, item, column, &session.in_default_style(), true)?));
+                continue;
+            }
 
-            let bound = binder.stored_resolved(stored);
-            self.columns = binder.columns;
-            expressions.push((column.id, bound?));
+            let view = stored_view(session, column)?;
+            let inlined = self.virtual_column(table, item, column, &view, true)?;
+            let is_same_zone = view.settings.changed("TimeZone") == session.settings.changed("TimeZone");
+            if resolves_alike(self.context, column) && (is_same_zone || !any_part(&inlined, depends_on_time_zone)) {
+                expressions.push((column.id, inlined));
+                expressions.push((column.id, self.virtual_column(table, item, column, &view, false)?));
+            }
         }
         Ok(expressions.into())
     }
+
+    /// An index expression that calls user functions, as writers evaluate it. REQUIRES: [`Binder::add_table`] came first.
+    pub(crate) fn function_index_column(&mut self, table: &Table, column: &ColumnDescriptor) -> Result<Expr> {
+        let item = self.scope().items[0].clone();
+        let view = stored_view(self.context.session, column)?;
+
+        // Only a call can switch to the stored settings.
+        let mut value = self.virtual_column(table, &item, column, &view, true)?;
+        if any_part(&value, depends_on_session) {
+            value = self.virtual_column(table, &item, column, &view, false)?;
+        }
+
+        attach_settings(&mut value, column, table.owner);
+        Ok(value)
+    }
+
+    fn virtual_column(
+        &mut self,
+        table: &Table,
+        item: &Item,
+        column: &ColumnDescriptor,
+        session: &Arc<SessionView>,
+        inlines: bool,
+    ) -> Result<Expr> {
+        let stored =
+            column.generated.as_ref().ok_or_else(|| SqlError::internal("a virtual column has no expression"))?;
+
+        let mut binder = Binder::new(FunctionContext { session, ..self.context }, "", &[]).for_stored_text();
+        binder.applies_collations = column.applies_collations;
+        binder.inlines = inlines;
+        binder.columns = std::mem::take(&mut self.columns);
+        binder.scope().items.push(Item { name: Some(table.name.clone()), ..item.clone() });
+
+        let bound = binder.stored_resolved(stored);
+        self.columns = binder.columns;
+        self.view_levels = self.view_levels.max(binder.view_levels);
+        bound
+    }
+}
+
+fn any_part(expr: &Expr, test: fn(&Expr) -> bool) -> bool {
+    let mut found = false;
+    expr.walk(&mut |part| found |= test(part));
+    found
 }

@@ -8,7 +8,7 @@ use sql_functions::FunctionContext;
 
 use super::row_exprs::RowExprs;
 use super::triggers::BoundTriggers;
-use crate::binder::{Binder, Clause, Written};
+use crate::binder::{Binder, Clause, ColumnInfo, Written};
 use crate::tree::{Effect, Expr, Node, Op, Traits};
 
 /// A table's rules for one statement. In its plain expressions, a column's ID is its position in the table.
@@ -21,6 +21,8 @@ pub struct BoundRules {
     pub predicates: Vec<(usize, Expr)>,
     /// Index expressions, with the positions of their virtual columns.
     pub index_expressions: Vec<(usize, Expr)>,
+    /// The columns that those three kinds of expressions use.
+    pub columns: Vec<ColumnInfo>,
     /// CHECK constraints that can be evaluated synchronously, in name order.
     pub checks: Vec<(String, Expr)>,
     /// CHECK constraints that call routines, in name order.
@@ -57,6 +59,7 @@ impl BoundRules {
             generated: Vec::new(),
             predicates: Vec::new(),
             index_expressions: Vec::new(),
+            columns: Vec::new(),
             checks: Vec::new(),
             waiting_checks: Vec::new(),
             triggers: None,
@@ -74,13 +77,19 @@ impl BoundRules {
         let Node::Scan(scan) = binder.add_table(table)?.node else { unreachable!("a table is scanned") };
         for (position, column) in table.columns.iter().enumerate() {
             let is_predicate = || table.indexes.iter().any(|index| index.predicate == Some(column.id));
-            match (scan.virtual_column(column.id), &column.generated) {
-                (Some(value), _) if is_predicate() => rules.predicates.push((position, value.clone())),
-                (Some(value), _) => rules.index_expressions.push((position, value.clone())),
+            let indexed = match column.function_settings.is_empty() {
+                true => scan.virtual_column(column.id).next().cloned(),
+                false => Some(binder.function_index_column(table, column)?),
+            };
+            match (indexed, &column.generated) {
+                (Some(value), _) if is_predicate() => rules.predicates.push((position, value)),
+                (Some(value), _) => rules.index_expressions.push((position, value)),
                 (_, Some(stored)) => rules.generated.push((position, binder.stored_assigned(stored, column)?)),
                 _ => {}
             }
         }
+        rules.columns.clone_from(&binder.columns);
+        binder.calls_routines = false;
 
         let mut checks = Vec::from_iter(table.checks.iter().filter(|check| is_wanted(check)));
         checks.sort_by(|one, other| one.name.cmp(&other.name));

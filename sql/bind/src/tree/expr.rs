@@ -122,6 +122,8 @@ pub struct RoutineCall {
     pub types: Vec<Type>,
     /// That of its value, or of each of them.
     pub result: Type,
+    /// If the call computes index entries, the owner of the table.
+    pub index_owner: Option<u32>,
 }
 
 impl RoutineCall {

@@ -340,19 +340,17 @@ impl Scan {
     pub fn is_column(&self, column_id: u32, expr: &Expr) -> bool {
         let position = expr.as_column().and_then(|id| self.position(id));
         position.is_some_and(|position| self.table.columns[position].id == column_id)
-            || self.virtual_column(column_id) == Some(expr)
+            || self.virtual_column(column_id).any(|form| form == expr)
     }
 
-    /// What the virtual column of this ID stands for.
-    pub fn virtual_column(&self, column_id: u32) -> Option<&Expr> {
-        self.virtual_columns.iter().find(|(id, _)| *id == column_id).map(|(_, expr)| expr)
+    /// The equivalent forms of the expression of a virtual column.
+    pub fn virtual_column(&self, column_id: u32) -> impl Iterator<Item = &Expr> {
+        self.virtual_columns.iter().filter(move |(id, _)| *id == column_id).map(|(_, expr)| expr)
     }
 
     /// Whether an index is certain to have all rows for which these conditions hold.
     pub fn is_covered(&self, index: &IndexDescriptor, conditions: &[&Expr]) -> bool {
-        index
-            .predicate
-            .is_none_or(|id| self.virtual_column(id).is_some_and(|predicate| predicate.follows_from(conditions)))
+        index.predicate.is_none_or(|id| self.virtual_column(id).any(|predicate| predicate.follows_from(conditions)))
     }
 }
 

@@ -13,6 +13,11 @@ impl Catalog {
         self.routines.values()
     }
 
+    /// The tables whose indexes call user functions.
+    pub fn tables_with_function_indexes(&self) -> impl Iterator<Item = &Arc<crate::Table>> {
+        self.function_indexed.iter().filter_map(|id| self.table(*id))
+    }
+
     /// The routine with that OID.
     pub fn routine(&self, id: u32) -> Option<&Arc<RoutineDescriptor>> {
         self.routines.get(&id)

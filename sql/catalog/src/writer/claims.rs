@@ -144,7 +144,10 @@ fn keeps_references(old: &Descriptor, new: &Descriptor) -> bool {
         && old.schema_id() == new.schema_id()
         && match (old, new) {
             (Descriptor::Table(old), Descriptor::Table(new)) => keeps_columns_and_keys(old, new),
-            (Descriptor::Routine(old), Descriptor::Routine(new)) => old.volatility == new.volatility,
+            (Descriptor::Routine(old), Descriptor::Routine(new)) => {
+// An index holds the results of an immutable function.
+old.volatility == new.volatility && (old.volatility != crate::RoutineVolatility::Immutable || old.computes_same_as(new))
+}
             // Tables keep copies of their types.
             (Descriptor::Type(old), Descriptor::Type(new)) => old == new,
             _ => true,

@@ -79,6 +79,7 @@ fn column(golden: &mut Golden) -> ColumnDescriptor {
         typmod: -1,
         collation: Collation::Default,
         applies_collations: false,
+        function_settings: Vec::new(),
         nullable: false,
         default: Some(StoredDefinition::Legacy("3".into())),
         missing: Some("4".into()),
@@ -94,6 +95,8 @@ fn column(golden: &mut Golden) -> ColumnDescriptor {
     golden.json("ColumnDescriptor, tuned", ColumnDescriptor { tuning, ..column.clone() });
     let collated = ColumnDescriptor { collation: Collation::C, applies_collations: true, ..column.clone() };
     golden.json("ColumnDescriptor, with a collation", collated);
+    let function_settings = vec![("TimeZone".into(), "UTC".into())];
+    golden.json("ColumnDescriptor, with function settings", ColumnDescriptor { function_settings, ..column.clone() });
     golden.json("ColumnDescriptor", column)
 }
 

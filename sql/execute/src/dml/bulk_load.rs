@@ -96,7 +96,7 @@ impl BulkLoad {
             }
         };
         let mut row = decode_row(table, &value)?;
-        rules.compute_virtual(&mut row, running.functions())?;
+        rules.compute_virtual(running, &mut row).await?;
         Ok(unique_violation(table, index, &row, running.functions()))
     }
 }

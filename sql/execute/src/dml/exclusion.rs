@@ -14,7 +14,7 @@ use sql_types::{Datum, PgType};
 
 use super::error_detail;
 use super::rules::Rules;
-use super::search::{first_found, search, values_at};
+use super::search::{Search, first_found, values_at};
 use crate::Running;
 use crate::codec::is_indexed;
 
@@ -70,19 +70,25 @@ impl<'r> ExclusionCheck<'r> {
         mut row: Row,
     ) -> Result<Option<(usize, SqlError)>, SqlError> {
         let table = &self.rules.table;
-        self.rules.compute_virtual(&mut row, running.functions())?;
+        self.rules.compute_virtual(running, &mut row).await?;
         let own = values_at(&row, &self.positions);
         if !is_indexed(table, self.index, &row) || (own.iter().any(Datum::is_null) && !self.index.nulls_not_distinct) {
             return Ok(None);
         }
-        let conflicts = |other_key, mut other: Row| {
-            self.rules.compute_virtual(&mut other, running.functions())?;
+
+        let mut search = Search::new(table, self.index, &own[..self.equal])?;
+        while let Some((other_key, mut other)) = search.next(running).await? {
+            if other_key == key {
+                continue;
+            }
+
+            self.rules.compute_virtual(running, &mut other).await?;
             let both = [own.clone(), values_at(&other, &self.positions)].concat();
-            let holds = self.conflict.eval(&EvalContext { row: &both, ..running.eval_context() })?;
-            Ok((other_key != key && holds == Datum::Bool(true)).then_some(both))
-        };
-        let found = search(running, (table, self.index), own[..self.equal].to_vec(), conflicts).await?;
-        Ok(found.map(|both| (at, self.error(&row, &both, running.functions()))))
+            if self.conflict.eval(&EvalContext { row: &both, ..running.eval_context() })? == Datum::Bool(true) {
+                return Ok(Some((at, self.error(&row, &both, running.functions()))));
+            }
+        }
+        Ok(None)
     }
 
     fn error(&self, row: &[Datum], both: &[Datum], context: FunctionContext<'_>) -> SqlError {

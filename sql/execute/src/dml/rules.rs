@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use sql_bind::dml::BoundRules;
 use sql_bind::tree::{EvalContext, Expr};
-use sql_catalog::Table;
+use sql_catalog::{IndexDescriptor, Table};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use sql_types::Datum;
 
+use super::computed::{Computed, verify_entries};
 use super::error_detail::with_failing_row;
 use super::pending::Pending;
 use super::policies::RowCheck;
@@ -22,10 +23,9 @@ use crate::executor::Projection;
 pub struct Rules {
     /// Whose they are.
     pub table: Arc<Table>,
-    /// By position.
-    generated: Vec<(usize, Expr)>,
-    predicates: Vec<(usize, Expr)>,
-    index_expressions: Vec<(usize, Expr)>,
+    generated: Vec<Computed>,
+    predicates: Vec<Computed>,
+    index_expressions: Vec<Computed>,
     checks: Vec<(String, Expr)>,
     /// Those that call routines.
     waiting_checks: Vec<(String, Projection)>,
@@ -56,9 +56,9 @@ impl Rules {
         Rules {
             is_order_sensitive: bound.is_order_sensitive(),
             table: bound.table,
-            generated: bound.generated,
-            predicates: bound.predicates,
-            index_expressions: bound.index_expressions,
+            generated: Computed::all(bound.generated, &bound.columns),
+            predicates: Computed::all(bound.predicates, &bound.columns),
+            index_expressions: Computed::all(bound.index_expressions, &bound.columns),
             checks: bound.checks,
             waiting_checks: bound.waiting_checks.into_iter().map(|(name, check)| (name, check.into())).collect(),
             triggers: bound.triggers.map(Triggers::new),
@@ -72,7 +72,8 @@ impl Rules {
     /// Whether the statement sets the column in this position, or an input of it if it is generated.
     pub(super) fn changes(&self, position: usize) -> bool {
         let is_assigned = |position: usize| self.assigned.contains(&position);
-        is_assigned(position) || self.generated.iter().any(|(own, value)| *own == position && value.uses(is_assigned))
+        is_assigned(position)
+            || self.generated.iter().any(|column| column.position == position && column.value.uses(is_assigned))
     }
 
     /// See [`BoundRules::is_order_sensitive`].
@@ -103,13 +104,14 @@ impl Rules {
     /// As [`Rules::verify`]; 42501; 44000; what computing meets.
     pub async fn admit(&self, running: &Running, old: Option<&[Datum]>, row: &mut [Datum]) -> Result<bool, SqlError> {
         if let Some(triggers) = &self.triggers {
-            self.generated.iter().for_each(|(position, _)| row[*position] = Datum::Null);
+            self.generated.iter().for_each(|column| row[column.position] = Datum::Null);
             if !Box::pin(triggers.before_row(running, old, Some(row))).await? {
                 return Ok(false);
             }
         }
-        let context = running.functions();
-        compute(&self.generated, row, FunctionContext { session: &context.session.in_default_style(), ..context })?;
+        for column in &self.generated {
+            column.fill(running, row).await?;
+        }
         super::blanks::drop_if_gated(running, &self.table, row);
         if let Some(policies) = &self.policies {
             Box::pin(policies.verify(running, row)).await?;
@@ -119,7 +121,7 @@ impl Rules {
             // Its INSTEAD OF triggers have written the row.
             self.verify_check_options(running, row).await?;
         }
-        self.compute_virtual(row, context).map(|()| true)
+        self.compute_virtual(running, row).await.map(|()| true)
     }
 
     /// Fails with 44000 if a row that has been written is not visible through a view WITH CHECK OPTION.
@@ -132,20 +134,46 @@ impl Rules {
         Ok(())
     }
 
-    /// Gives a stored row the values that its entries in indexes were made of. An expression is left NULL where no index that
-    /// has it covers the row: a predicate may be there to keep it from rows for which it fails.
-    pub fn compute_virtual(&self, row: &mut [Datum], context: FunctionContext<'_>) -> Result<(), SqlError> {
-        let context = FunctionContext { session: &context.session.in_default_style(), ..context };
-        compute(&self.predicates, row, context)?;
-        for (position, value) in &self.index_expressions {
-            let (table, id) = (&self.table, self.table.columns[*position].id);
-            let mut having = table.indexes.iter().filter(|index| index.column_ids().any(|own| own == id));
-            row[*position] = match having.any(|index| is_indexed(table, index, row)) {
-                true => value.eval(&EvalContext { row, ..EvalContext::new(context) })?,
-                false => Datum::Null,
-            };
+    /// Computes a row's index predicates and expressions. An expression stays NULL if the row is not in its index,
+    /// because the predicate may exist to exclude rows for which the expression fails.
+    pub async fn compute_virtual(&self, running: &Running, row: &mut [Datum]) -> Result<(), SqlError> {
+        for column in &self.predicates {
+            column.fill(running, row).await?;
+        }
+
+        for column in &self.index_expressions {
+            if self
+                .table
+                .indexes
+                .iter()
+                .any(|index| self.is_part_of(column, index) && is_indexed(&self.table, index, row))
+            {
+                column.fill(running, row).await?;
+            } else {
+                row[column.position] = Datum::Null;
+            }
         }
         Ok(())
+    }
+
+    /// Whether index entries depend on routines, whose immutability cannot be proved.
+    pub(super) fn indexes_call_routines(&self) -> bool {
+        self.predicates.iter().chain(&self.index_expressions).any(Computed::calls_routines)
+    }
+
+    /// Fails with 55000 unless such indexes have the entries of these old rows. REQUIRES: [`Rules::compute_virtual`].
+    pub(super) async fn verify_old_entries(&self, running: &Running, rows: &[&[Datum]]) -> Result<(), SqlError> {
+        for index in &self.table.indexes {
+            let mut columns = self.predicates.iter().chain(&self.index_expressions);
+            if columns.any(|column| column.calls_routines() && self.is_part_of(column, index)) {
+                verify_entries(running, &self.table, index, rows).await?;
+            }
+        }
+        Ok(())
+    }
+
+    fn is_part_of(&self, column: &Computed, index: &IndexDescriptor) -> bool {
+        index.column_ids().any(|id| id == self.table.columns[column.position].id)
     }
 
     /// Verifies a row.
@@ -193,11 +221,4 @@ impl Rules {
         let error = SqlError::new(code::CHECK_VIOLATION, message).constraint(name);
         with_failing_row(error, &self.table, row, &self.assigned, context)
     }
-}
-
-fn compute(columns: &[(usize, Expr)], row: &mut [Datum], context: FunctionContext<'_>) -> Result<(), SqlError> {
-    for (position, value) in columns {
-        row[*position] = value.eval(&EvalContext { row, ..EvalContext::new(context) })?;
-    }
-    Ok(())
 }

@@ -1,6 +1,8 @@
 //! Finding the rows that a constraint is about, among all that the transaction sees, its newest writes included. Below
 //! SERIALIZABLE that is the newest data, not the snapshot.
 
+use std::collections::VecDeque;
+
 use bytes::Bytes;
 use futures::future::try_join_all;
 use sql_catalog::{IndexDescriptor, Table};
@@ -22,6 +24,65 @@ const FIRST_PAGE_ROWS: u64 = 2;
 const LARGEST_PAGE_ROWS: u64 = 1024;
 const GROWTH: u64 = 8;
 
+/// The rows whose entries in an index begin with some values.
+pub(super) struct Search<'a> {
+    table: &'a Table,
+    is_primary: bool,
+    scan: IndexScan,
+    page_rows: u64,
+    /// The keys of rows that were found in a secondary index and are not fetched yet.
+    keys: Vec<Bytes>,
+    /// The keys and values of fetched rows.
+    rows: VecDeque<(Bytes, Bytes)>,
+}
+
+impl<'a> Search<'a> {
+    pub fn new(table: &'a Table, index: &IndexDescriptor, values: &[Datum]) -> Result<Self, SqlError> {
+        let prefix = key_prefix(table, index, values)?;
+        let end = kv_types::keys::prefix_end(&prefix).to_vec();
+        let (start, end) = possible_span(prefix, end);
+        let request = ScanRequest { kind: ReadKind::Constraint, ..ScanRequest::over(start.into(), end.into()) };
+
+        Ok(Search {
+            table,
+            is_primary: index.id == table.primary.id,
+            scan: IndexScan::new(table.keys(index), request, false),
+            page_rows: FIRST_PAGE_ROWS,
+            keys: Vec::new(),
+            rows: VecDeque::new(),
+        })
+    }
+
+    /// The next row, with its key.
+    pub async fn next(&mut self, running: &Running) -> Result<Option<(Bytes, Row)>, SqlError> {
+        loop {
+            if let Some((key, value)) = self.rows.pop_front() {
+                return Ok(Some((key, decode_row(self.table, &value)?)));
+            }
+
+            if !self.keys.is_empty() {
+                let options = GetOptions { kind: ReadKind::Constraint, ..GetOptions::default() };
+                let values = running.transaction.get_within(&self.keys, options, PIECE_BYTES).await?;
+                self.rows
+                    .extend(self.keys.drain(..values.len()).zip(values).filter_map(|(key, value)| Some((key, value?))));
+                continue;
+            }
+            if self.scan.is_done() {
+                return Ok(None);
+            }
+
+            tokio::task::coop::consume_budget().await;
+            let page = self.scan.next(&running.transaction, self.page_rows, PIECE_BYTES as u64).await?;
+            self.page_rows = LARGEST_PAGE_ROWS.min(self.page_rows * GROWTH);
+            if self.is_primary {
+                self.rows.extend(page.into_iter().map(|row| (row.key, row.value)));
+            } else {
+                self.keys.extend(page.iter().map(|entry| row_key_of_entry(self.table, &entry.value)));
+            }
+        }
+    }
+}
+
 /// Goes through the rows whose entries in an index begin with these values, with their keys, until `visit` answers something.
 pub(super) async fn search<T>(
     running: &Running,
@@ -29,33 +90,11 @@ pub(super) async fn search<T>(
     values: Row,
     visit: impl Fn(Bytes, Row) -> Result<Option<T>, SqlError>,
 ) -> Result<Option<T>, SqlError> {
-    let (transaction, prefix) = (&running.transaction, key_prefix(table, index, &values)?);
-    let end = kv_types::keys::prefix_end(&prefix).to_vec();
-    let (start, end) = possible_span(prefix, end);
-    let options = GetOptions { kind: ReadKind::Constraint, ..GetOptions::default() };
-    let request = ScanRequest { kind: options.kind, ..ScanRequest::over(start.into(), end.into()) };
-    let mut scan = IndexScan::new(table.keys(index), request, false);
-    let mut page_rows = FIRST_PAGE_ROWS;
-    while !scan.is_done() {
-        let mut page = scan.next(transaction, page_rows, PIECE_BYTES as u64).await?;
-        page_rows = LARGEST_PAGE_ROWS.min(page_rows * GROWTH);
-        while !page.is_empty() {
-            let rows: Vec<(Bytes, Option<Bytes>)> = if index.id == table.primary.id {
-                page.drain(..).map(|row| (row.key, Some(row.value))).collect()
-            } else {
-                let keys: Vec<Bytes> = page.iter().map(|entry| row_key_of_entry(table, &entry.value)).collect();
-                let values = transaction.get_within(&keys, options, PIECE_BYTES).await?;
-                page.drain(..values.len());
-                keys.into_iter().zip(values).collect()
-            };
-            for (key, value) in rows {
-                let Some(value) = value else { continue };
-                if let Some(found) = visit(key, decode_row(table, &value)?)? {
-                    return Ok(Some(found));
-                }
-            }
+    let mut rows = Search::new(table, index, &values)?;
+    while let Some((key, row)) = rows.next(running).await? {
+        if let Some(found) = visit(key, row)? {
+            return Ok(Some(found));
         }
-        tokio::task::coop::consume_budget().await;
     }
     Ok(None)
 }

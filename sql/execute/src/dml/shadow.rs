@@ -110,7 +110,7 @@ impl ShadowWriter<'_> {
         let table = &*self.rules.table;
         let mut row = self.convert(row)?;
         self.rules.verify(self.running, &row).await?;
-        self.rules.compute_virtual(&mut row, self.running.functions())?;
+        self.rules.compute_virtual(self.running, &mut row).await?;
 
         for index in table.indexes.iter().filter(|index| index.is_checked_afterwards()) {
             let subject = Subject { table: table.id, constraint: index.id, check: Check::Exclusion };
@@ -126,7 +126,7 @@ impl ShadowWriter<'_> {
 
         let mut row = self.convert(row)?;
         let mut entries = BTreeMap::new();
-        let computed = self.rules.compute_virtual(&mut row, self.running.functions()).and_then(|()| {
+        let computed = self.rules.compute_virtual(self.running, &mut row).await.and_then(|()| {
             table.indexes.iter().try_for_each(|index| {
                 entries.extend(index_entries(table, index, &row)?.map(|entry| (entry.key, entry.value)));
                 Ok(())

@@ -102,9 +102,14 @@ impl<'a> Writer<'a> {
     /// PostgreSQL's rows are not in primary key order. So a batch may also shift keys down, which works in the index's order.
     pub async fn update(&mut self, changes: &mut [Replacement]) -> Result<(), SqlError> {
         let (mut claims, mut puts, mut stale) = (Vec::new(), Vec::with_capacity(changes.len()), Vec::new());
-        changes
-            .iter_mut()
-            .try_for_each(|change| self.rules.compute_virtual(&mut change.old, self.running.functions()))?;
+        for change in &mut *changes {
+            self.rules.compute_virtual(self.running, &mut change.old).await?;
+        }
+        if self.rules.indexes_call_routines() {
+            let rows = Vec::from_iter(changes.iter().map(|change| change.old.as_slice()));
+            Box::pin(self.rules.verify_old_entries(self.running, &rows)).await?;
+        }
+
         // The claims of the rows so far, by key, and the first of them whose key a later row still had.
         let (mut claimed, mut premature) = (BTreeMap::<Bytes, usize>::new(), None);
         for Replacement { key, old, new } in &*changes {
@@ -152,7 +157,11 @@ impl<'a> Writer<'a> {
 
     /// Deletes a row.
     pub async fn delete(&mut self, key: &Bytes, row: &mut [Datum]) -> Result<(), SqlError> {
-        self.rules.compute_virtual(row, self.running.functions())?;
+        self.rules.compute_virtual(self.running, row).await?;
+        if self.rules.indexes_call_routines() {
+            Box::pin(self.rules.verify_old_entries(self.running, &[&*row])).await?;
+        }
+
         for index in &self.table.indexes {
             for entry in index_entries(self.table, index, row)? {
                 self.running.transaction.delete(entry.key).await?;

@@ -131,7 +131,7 @@ impl Replay<'_> {
         for (key, value) in keys.iter().zip(transaction.get_many(keys.to_vec(), LockStrength::None).await?) {
             let Some(value) = value else { continue };
             let mut row = decode_row(table, &value)?;
-            self.mapper.rules.compute_virtual(&mut row, self.snapshot.functions())?;
+            self.mapper.rules.compute_virtual(&self.snapshot, &mut row).await?;
             outdated.push((key.clone(), row));
         }
 

@@ -31,7 +31,7 @@ impl Session {
         self.deferred.set_mode(&constraints, are_deferred);
         if !are_deferred {
             self.cover_deferred_checks().await?;
-            check_deferred(&running, false).await?;
+            self.check_deferred(false).await?;
         }
         done("SET CONSTRAINTS")
     }
@@ -41,6 +41,12 @@ impl Session {
         let Some(handle) = self.open.handle.as_mut().filter(|_| !self.deferred.is_empty()) else { return Ok(()) };
         let used = Vec::from_iter(handle.pin.noted().iter().map(|(table, _)| *table));
         handle.pin.cover_tables(&handle.transaction, &used, false).await
+    }
+
+    /// Checks the due constraints. An exclusion constraint may call user functions.
+    async fn check_deferred(&mut self, is_commit: bool) -> Result<(), SqlError> {
+        let running = Running { routines: Some(Arc::default()), ..self.running(Arc::from([])) };
+        sql_routine::serve(self, running.routines.clone(), &[], Box::pin(check_deferred(&running, is_commit))).await
     }
 
     /// What is left to do before the open transaction commits, as one more statement of it.
@@ -59,7 +65,7 @@ impl Session {
         loop {
             attempt += 1;
             let mark = running.transaction.statement();
-            match check_deferred(&running, true).await {
+            match self.check_deferred(true).await {
                 Err(error) if error.retry == RetryScope::Statement && attempt < CHECK_ATTEMPTS => {
                     running.transaction.rewind(mark)?;
                 }

@@ -40,6 +40,7 @@ pub struct SavedSettings(Saved);
 enum Saved {
     Routine(Arc<RoutineDescriptor>, (RoutineSettings, SettingsMark)),
     ReferentialAction(RoutineSettings),
+    Restricted(SettingsMark),
 }
 
 #[async_trait]
@@ -95,6 +96,7 @@ impl Host for Session {
                 let definer = routine.is_security_definer.then(|| self.user_of(routine.owner)).transpose()?;
                 Saved::Routine(routine.clone(), self.settings.enter_call(routine, definer)?)
             }
+            Scope::Restricted(owner) => Saved::Restricted(self.settings.enter_restricted(self.user_of(owner)?)),
             Scope::ReferentialAction(owner) => Saved::ReferentialAction(self.settings.enter_referential_action(owner)),
         }))
     }
@@ -102,6 +104,7 @@ impl Host for Session {
     fn leave(&mut self, saved: SavedSettings) {
         match saved.0 {
             Saved::Routine(routine, entered) => self.settings.leave_routine(entered, &routine.settings),
+            Saved::Restricted(mark) => self.settings.leave_restricted(&mark, &mut self.parameter_changes),
             Saved::ReferentialAction(entered) => self.settings.leave_referential_action(entered),
         }
     }

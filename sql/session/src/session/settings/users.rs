@@ -117,7 +117,8 @@ impl Settings {
         routine: &Arc<RoutineDescriptor>,
         definer: Option<User>,
     ) -> Result<(RoutineSettings, SettingsMark), SqlError> {
-        let previous = self.routines.remove(&routine.id).filter(|(cached, _)| Arc::ptr_eq(cached, routine));
+        let previous =
+            self.routines.remove(&routine.id).filter(|(cached, _)| Arc::ptr_eq(cached, routine) || cached == routine);
         let entered = self.enter_routine(definer, &routine.settings, previous.map(|(_, settings)| settings))?;
 
         if self.routines.len() >= CACHED_ROUTINES_MAX {

@@ -112,7 +112,9 @@ impl Session {
             StatementKind::CheckTable { table } => {
                 let table = self.shown_table(table)?;
                 let mark = self.settings.enter_restricted(self.user_of(table.owner)?);
-                let problems = check_table(&self.running(params.clone()), &table).await;
+                let running = sql_execute::Running { routines: Some(Arc::default()), ..self.running(params.clone()) };
+                let check = Box::pin(check_table(&running, &table));
+                let problems = sql_routine::serve(self, running.routines.clone(), &[table.id], check).await;
                 self.settings.leave_restricted(&mark, &mut self.parameter_changes);
                 (problems?, "CHECK TABLE")
             }

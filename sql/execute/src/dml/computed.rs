@@ -1,0 +1,81 @@
+//! Evaluates generated columns, index expressions and index predicates.
+
+use sql_bind::ColumnInfo;
+use sql_bind::tree::{EvalContext, Expr, Traits};
+use sql_catalog::{IndexDescriptor, Table};
+use sql_error::{SqlError, code};
+use sql_functions::FunctionContext;
+use sql_types::Datum;
+use txn::LockStrength;
+
+use crate::Running;
+use crate::codec::{index_entries, is_indexed};
+use crate::executor::Projection;
+
+/// A column that is computed from the others in its row.
+#[derive(Debug)]
+pub(super) struct Computed {
+    pub position: usize,
+    /// Its column IDs are positions in the table.
+    pub value: Expr,
+    /// Evaluates `value` if that calls routines.
+    calls: Option<Projection>,
+}
+
+impl Computed {
+    pub fn all(values: Vec<(usize, Expr)>, columns: &[ColumnInfo]) -> Vec<Computed> {
+        let computed = |(position, value): (usize, Expr)| {
+            let projection = || Projection::new((0..columns.len()).collect(), vec![value.clone()], columns);
+            Computed { position, calls: value.traits.has(Traits::WAITS).then(projection), value }
+        };
+        values.into_iter().map(computed).collect()
+    }
+
+    pub fn calls_routines(&self) -> bool {
+        self.calls.is_some()
+    }
+
+    /// Computes the column and stores it in the row.
+    pub async fn fill(&self, running: &Running, row: &mut [Datum]) -> Result<(), SqlError> {
+        row[self.position] = match &self.calls {
+            Some(calls) => Box::pin(calls.apply(running, vec![row.to_vec()])).await?.swap_remove(0).swap_remove(0),
+            None => {
+                let context = FunctionContext { session: &running.view.in_default_style(), ..running.functions() };
+                self.value.eval(&EvalContext { row, ..EvalContext::new(context) })?
+            }
+        };
+        Ok(())
+    }
+}
+
+/// Checks that the recomputed entries of locked rows are those in the index. Otherwise, changing the rows would leave
+/// their actual entries dangling.
+pub(super) async fn verify_entries(
+    running: &Running,
+    table: &Table,
+    index: &IndexDescriptor,
+    rows: &[&[Datum]],
+) -> Result<(), SqlError> {
+    let mut expected = Vec::new();
+    for row in rows {
+        if is_indexed(table, index, row) {
+            expected.extend(index_entries(table, index, row)?.map(|entry| (entry, true)));
+        } else if let Some(predicate) = index.predicate.and_then(|id| table.position_of_id(id)) {
+            // The predicate may have held when the row was written. A key that cannot be encoded has no entry.
+            let mut row = row.to_vec();
+            row[predicate] = Datum::Bool(true);
+            expected.extend(index_entries(table, index, &row).into_iter().flatten().map(|entry| (entry, false)));
+        }
+    }
+
+    let keys = expected.iter().map(|(entry, _)| entry.key.clone()).collect();
+    let stored = running.transaction.get_many(keys, LockStrength::None).await?;
+    if expected.iter().zip(stored).all(|((entry, exists), value)| (value.as_ref() == Some(&entry.value)) == *exists) {
+        return Ok(());
+    }
+
+    let message = format!("index \"{}\" does not match a row of table \"{}\"", index.name, table.name);
+    Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+        .detail("A function of the index is marked IMMUTABLE, but its result has changed since the row was written.")
+        .hint("REINDEX the index, or drop it if the function's result can change again."))
+}

@@ -1,0 +1,121 @@
+//! Rebuilds an index in the transaction that changes one of its user functions. See [`sql_bind::index_functions`].
+
+use std::collections::BTreeSet;
+
+use sql_bind::index_functions::{Reachable, rename_stored_schema};
+use sql_catalog::{Catalog, ColumnDescriptor, LockMode, RoutineVolatility};
+use sql_error::{RetryScope, SqlError, code};
+use sql_parser::Statement;
+
+use crate::change::{Change, Online};
+use crate::context::Ddl;
+use crate::reindex::rebuild;
+
+/// Applies the statement's changes of functions and schemas to indexes. `before` is the catalog at its start.
+pub(crate) async fn follow_changes(ddl: &mut Ddl<'_>, statement: &Statement, before: &Catalog) -> Result<(), SqlError> {
+    let after = ddl.catalog();
+    let mut changed = before.changed_objects(&after);
+    changed.retain(|id| before.routine(*id).or(after.routine(*id)).is_some() || before.schema_by_id(*id).is_some());
+    if changed.is_empty() {
+        return Ok(());
+    }
+    retry_if_indexed_meanwhile(ddl, &changed)?;
+
+    for id in changed {
+        check_still_immutable(&after, id)?;
+        follow_schema_rename(ddl, before, id).await?;
+    }
+
+    let after = ddl.catalog();
+    for table in Vec::from_iter(after.tables_with_function_indexes().cloned()) {
+        let Some(old_table) = before.table(table.id) else { continue };
+        let is_stale = |new: &&ColumnDescriptor| {
+            let old = old_table.function_index_columns().find(|old| old.id == new.id);
+            old.is_some_and(|old| needs_rebuild(&Reachable::of(before, old), &Reachable::of(&after, new)))
+        };
+        let stale: Vec<u32> = table.function_index_columns().filter(is_stale).map(|column| column.id).collect();
+        if stale.is_empty() {
+            continue;
+        }
+
+        ddl.lock_mode = LockMode::AccessExclusive;
+        let change = Change::begin(ddl, table.id, Online::Never).await?;
+        let mut indexes = Vec::new();
+        for index in &table.indexes {
+            if index.column_ids().any(|id| stale.contains(&id)) {
+                ddl.notice(format!(
+                    "rebuilding index \"{}\", because a function that it calls has changed",
+                    index.name
+                ));
+                indexes.push(index.id);
+            }
+        }
+        Box::pin(rebuild(ddl, statement, change, Some(&indexes))).await?;
+    }
+    Ok(())
+}
+
+/// The statement may have waited for the lock on a function while another transaction built an index that reaches it.
+fn retry_if_indexed_meanwhile(ddl: &mut Ddl<'_>, changed: &BTreeSet<u32>) -> Result<(), SqlError> {
+    let newest = ddl.node.manager.current();
+    let known = ddl.host.locker().0.pin.committed().clone();
+
+    let tables = newest.tables_with_function_indexes().filter(|table| known.table(table.id) != Some(*table));
+    let mut columns = tables.flat_map(|table| table.function_index_columns());
+    if columns.any(|column| Reachable::of(&newest, column).functions.keys().any(|id| changed.contains(id))) {
+        let message = "could not serialize access due to a concurrent change of an index that calls the function";
+        return Err(SqlError::new(code::SERIALIZATION_FAILURE, message).retrying(RetryScope::Statement));
+    }
+    Ok(())
+}
+
+fn check_still_immutable(catalog: &Catalog, id: u32) -> Result<(), SqlError> {
+    let Some(routine) = catalog.routine(id).filter(|routine| routine.volatility != RoutineVolatility::Immutable) else {
+        return Ok(());
+    };
+
+    let calls_it = |column: &ColumnDescriptor| column.called_functions().any(|called| called == id);
+    for table in catalog.referrers(id).into_iter().filter_map(|referrer| catalog.table(referrer)) {
+        if table.columns.iter().chain(table.function_index_columns()).any(calls_it) {
+            let message = format!("function \"{}\" must remain IMMUTABLE", routine.name);
+            let detail = format!("An index or a generated column of table \"{}\" calls it.", table.name);
+            return Err(SqlError::new(code::INVALID_OBJECT_DEFINITION, message).detail(detail));
+        }
+    }
+    Ok(())
+}
+
+/// Updates the stored search paths, if `id` is a schema that was renamed.
+async fn follow_schema_rename(ddl: &mut Ddl<'_>, before: &Catalog, id: u32) -> Result<(), SqlError> {
+    let after = ddl.catalog();
+    let Some((old, new)) =
+        before.schema_by_id(id).zip(after.schema_by_id(id)).filter(|(old, new)| old.name != new.name)
+    else {
+        return Ok(());
+    };
+
+    for table in Vec::from_iter(after.tables_with_function_indexes().cloned()) {
+        if after.schema_by_id(table.schema_id).is_none_or(|schema| schema.database_id != new.database_id) {
+            continue;
+        }
+
+        let mut descriptor = table.descriptor().clone();
+        descriptor.columns.iter_mut().for_each(|column| rename_stored_schema(column, &old.name, &new.name));
+        if descriptor != *table.descriptor() || table.has_pending_change() {
+            ddl.put_table(descriptor).await?;
+        }
+    }
+    Ok(())
+}
+
+fn needs_rebuild(old: &Reachable, new: &Reachable) -> bool {
+    // A body calls a function that is gone, so writes fail. The statement that creates it again rebuilds the index.
+    let is_broken =
+        |name: &String| !sql_bind::is_built_in(name) && new.unmatched.contains(name) && !old.unmatched.contains(name);
+    if old.functions.iter().any(|(id, routine)| !new.functions.contains_key(id) && is_broken(&routine.name)) {
+        return false;
+    }
+
+    !old.functions.keys().eq(new.functions.keys())
+        || old.functions.values().zip(new.functions.values()).any(|(old, new)| !old.computes_same_as(new))
+}
