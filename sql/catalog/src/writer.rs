@@ -254,6 +254,14 @@ self.acquire(transaction, wanted).await
             locks: newest.explicit_locks.iter().filter(|lock| !locks.owns(lock)).cloned().collect(),
             ..CatalogUpdate::default()
         };
+        if !manager.has_object_locks() {
+            // A tree that is already stored comes from a node whose gate opened earlier.
+            let has_trees = |object: &Option<Descriptor>| object.as_ref().is_some_and(Descriptor::has_trees);
+            if update.objects.iter().any(|(id, new)| has_trees(new) && !has_trees(&newest.descriptor(*id))) {
+                return Err(SqlError::internal("old_until_finalized: a resolved definition at cluster version 4"));
+            }
+        }
+
         // A node that does not find a new relation, type or schema looks for a newer catalog by itself.
         let is_awaited = update.objects.iter().any(|(id, new)| {
             matches!(new, Some(Descriptor::Role(_) | Descriptor::Routine(_) | Descriptor::Extension(_)))

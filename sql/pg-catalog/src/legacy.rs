@@ -20,7 +20,7 @@ use sql_parser::parse_expression;
 use sql_types::TypeSettings;
 
 /// A context whose catalog has the definitions of the session's database resolved.
-pub fn resolved_context(context: &Context) -> Context {
+pub(crate) fn resolved_context(context: &Context) -> Context {
     with_resolved(context, context.catalog.legacy_descriptors_of(context.session.database_id))
 }
 

@@ -25,6 +25,7 @@ use crate::extension::{create_extension, drop_extensions};
 use crate::grant::{alter_default_privileges, grant_privileges};
 use crate::host::Scope;
 use crate::index::{create_index, rename_index};
+use crate::migration::Overlay;
 use crate::ownership::{drop_owned, reassign_owned};
 use crate::policy::put_policy;
 use crate::reindex;
@@ -50,6 +51,21 @@ pub async fn execute(
     params: &Arc<[Datum]>,
 ) -> Result<CommandTag, SqlError> {
     ddl.lock_mode = crate::lock_level::of_statement(kind);
+
+    let overlay = Box::pin(Overlay::begin(ddl, kind)).await?;
+    let tag = run_statement(ddl, statement, kind, params).await?;
+    if let Some(overlay) = overlay {
+        Box::pin(overlay.finish(ddl)).await?;
+    }
+    Ok(tag)
+}
+
+async fn run_statement(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    kind: &StatementKind,
+    params: &Arc<[Datum]>,
+) -> Result<CommandTag, SqlError> {
     let before = ddl.catalog();
     let tag = match kind {
         StatementKind::Table(table) => Box::pin(run_table_statement(ddl, statement, table, params)).await,

@@ -152,6 +152,7 @@ impl Shared {
             connection_slots: ConnectionSlots::new(settings.connections),
         });
         let detached = Shared::detached_sessions(Arc::downgrade(&shared));
+        shared.tasks.spawn("migrate definitions", sql_schema::start_migration(&shared.schema_node(), detached.clone()));
         sql_schema::register_schema_changes(&shared.schema_node(), detached, shared.sessions.clone());
         garbage::start(&shared);
         statistics::start(&shared);

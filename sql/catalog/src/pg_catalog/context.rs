@@ -1,6 +1,5 @@
 //! Whose catalog it is, and who asks: the objects of one database, and which of them the search path shows.
 
-mod kept;
 mod routines;
 mod statistics;
 mod user_types;
@@ -8,7 +7,7 @@ mod user_types;
 use std::sync::Arc;
 
 use sql_context::SessionView;
-use sql_context::names::{is_temporary_schema, may_mention, quote_identifier, unaliased_schema};
+use sql_context::names::{is_temporary_schema, quote_identifier, unaliased_schema};
 use sql_error::{SqlError, code};
 use sql_types::identifiers::{self, qualified_name};
 use sql_types::{Names, PgType};

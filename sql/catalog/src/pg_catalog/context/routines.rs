@@ -5,8 +5,8 @@ use std::sync::Arc;
 use sql_types::Names;
 use sql_types::identifiers::{qualified_name, signature};
 
-use super::{Context, Relation, may_mention, quote_identifier};
-use crate::{Extension, ExtensionDescriptor, RoutineDescriptor, RoutineType};
+use super::{Context, Relation, quote_identifier};
+use crate::{ExtensionDescriptor, RoutineDescriptor, RoutineType};
 
 impl Context {
     /// The routines of the session's database.
@@ -74,26 +74,5 @@ impl Context {
         self.routines_called(name).into_iter().find(|routine| {
             routine.inputs().count() == types.len() && routine.signature().into_iter().zip(&types).all(is_it)
         })
-    }
-
-    /// The functions of users and extensions that a kept expression may call: the OID of the routine or the extension, its schema and the
-    /// function's name. They stand there with their schemas. Routines of one name are not told apart.
-    pub fn functions_in<'a>(&'a self, expression: &'a str) -> impl Iterator<Item = (u32, u32, &'a str)> {
-        let of_users = self.routines().map(|routine| (routine.id, routine.schema_id, routine.name.as_str()));
-        let of_extensions = self.extensions().flat_map(|extension| {
-            let names = Extension::named(&extension.name).into_iter().flat_map(Extension::functions);
-            names.map(|name| (extension.id, extension.schema_id, name))
-        });
-        of_users.chain(of_extensions).filter(move |(_, schema_id, name)| {
-            may_mention(expression, name) && expression.contains(&(self.name_in_schema(*schema_id, name) + "("))
-        })
-    }
-
-    /// Whether the name of a routine, or of a function of an extension, needs no schema. `id` is the OID of either.
-    pub(super) fn is_function_visible(&self, id: u32, schema_id: u32) -> bool {
-        match self.catalog.routine(id) {
-            Some(routine) => self.is_routine_visible(routine),
-            None => self.function_schemas().contains(&schema_id),
-        }
     }
 }

@@ -1,0 +1,104 @@
+//! Stores definitions as the SQL text that cluster version 4 reads.
+
+use sql_catalog::definition::{Reference, StoredDefinition};
+use sql_catalog::pg_catalog::Context;
+use sql_catalog::{Descriptor, TableDescriptor, ViewDefinition};
+use sql_error::SqlError;
+use sql_pg_catalog::{Printer, legacy};
+
+/// Replaces all trees of a descriptor with text.
+///
+/// # Errors
+/// If version 4 cannot express a definition.
+pub(super) fn print(context: &Context, descriptor: &mut Descriptor) -> Result<(), SqlError> {
+    let context = &legacy::owner_context(context, descriptor);
+    let unresolved = legacy::resolve(context, &mut descriptor.clone()).len();
+
+    let printer = Printer(context);
+    let owner = if let Descriptor::Table(table) = descriptor { Some(table.clone()) } else { None };
+    if let (Descriptor::Table(table), Some(owner)) = (&mut *descriptor, &owner) {
+        refuse_stored_calls(owner)?;
+        for column in table.columns.iter_mut().filter(|column| column.is_virtual()) {
+            column.generated = Some(StoredDefinition::Legacy(printer.index_key_source(owner, column)));
+        }
+        table.queries_mut().for_each(|query| print_query(context, owner, query));
+    }
+    for expression in descriptor.expressions_mut() {
+        *expression = StoredDefinition::Legacy(printer.source(expression, owner.as_deref()));
+    }
+
+    let mut errors = legacy::resolve(context, &mut descriptor.clone());
+    if errors.len() > unresolved { errors.pop().map_or(Ok(()), Err) } else { Ok(()) }
+}
+
+/// Puts back the text that a definition had before the statement, wherever it still resolves to the same tree.
+///
+/// `stored` is the descriptor before the statement, and `resolved` is the same with its text resolved.
+pub(super) fn restore(
+    context: &Context,
+    descriptor: &mut Descriptor,
+    mut stored: Descriptor,
+    mut resolved: Descriptor,
+) {
+    let mut restored = descriptor.clone();
+    replace_equal(restored.expressions_mut(), &resolved.expressions_mut(), &stored.expressions_mut());
+    replace_equal(queries(&mut restored), &queries(&mut resolved), &queries(&mut stored));
+
+    let mut meaning = restored.clone();
+    legacy::resolve(context, &mut meaning);
+
+    let expressions = restored.expressions_mut().into_iter().zip(meaning.expressions_mut());
+    for (tree, (text, meaning)) in descriptor.expressions_mut().into_iter().zip(expressions) {
+        if tree == meaning {
+            tree.clone_from(text);
+        }
+    }
+
+    let texts = queries(&mut restored).into_iter().zip(queries(&mut meaning));
+    for (tree, (text, meaning)) in queries(descriptor).into_iter().zip(texts) {
+        if tree.query == meaning.query {
+            tree.clone_from(text);
+        }
+    }
+}
+
+/// Replaces each of `values` that occurs in `from` with the entry of `to` at that position.
+fn replace_equal<T: Clone + PartialEq>(values: Vec<&mut T>, from: &[&mut T], to: &[&mut T]) {
+    for value in values {
+        if let Some(position) = from.iter().position(|known| **known == *value) {
+            value.clone_from(to[position]);
+        }
+    }
+}
+
+fn queries(descriptor: &mut Descriptor) -> Vec<&mut ViewDefinition> {
+    if let Descriptor::Table(table) = descriptor { table.queries_mut().collect() } else { Vec::new() }
+}
+
+fn print_query(context: &Context, owner: &TableDescriptor, query: &mut ViewDefinition) {
+    if query.query.resolved().is_none() {
+        return;
+    }
+
+    query.query = StoredDefinition::Legacy(Printer(context).source(&query.query, Some(owner)));
+    query.search_path = vec![context.session.temporary_schema.clone()];
+    query.time_zone = "UTC".to_owned();
+
+    // The text has the view's current column names, and its alias lists count the tables' current columns.
+    for (name, column) in query.output_names.iter_mut().zip(&owner.columns) {
+        name.clone_from(&column.name);
+    }
+    for read in &mut query.reads {
+        read.next_column_id =
+            context.catalog.table(read.table).map_or(read.next_column_id, |table| table.next_column_id);
+    }
+}
+
+/// Version 4 cannot call a user's function while it computes an index entry or a generated column.
+fn refuse_stored_calls(table: &TableDescriptor) -> Result<(), SqlError> {
+    let trees = table.columns.iter().filter_map(|column| column.generated.as_ref()?.resolved());
+    if trees.flat_map(|tree| tree.references()).any(|reference| matches!(reference, Reference::Routine(_))) {
+        return Err(SqlError::unsupported("a user-defined function in an index or a generated column"));
+    }
+    Ok(())
+}
