@@ -28,12 +28,11 @@ const HOLD_TIME: Duration = Duration::from_secs(19);
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Statements that need the new cluster version.
-const GATED: [&str; 4] = [
+const GATED: [&str; 3] = [
     "CREATE FUNCTION twice(n int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 2 * n'; \
      CREATE TABLE doubled (n int, m int GENERATED ALWAYS AS (twice(n)) STORED)",
     "ALTER DATABASE postgres CONNECTION LIMIT 500",
     "SET CLUSTER SETTING server.time_until_store_dead = '10m'",
-    "CREATE VIEW common AS SELECT s1.items.id FROM s1.items WHERE EXISTS (SELECT FROM s2.items WHERE s2.items.id = s1.items.id)",
 ];
 
 /// `jepsen upgrade`

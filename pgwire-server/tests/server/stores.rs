@@ -76,6 +76,62 @@ async fn a_sequence_keeps_its_counter_until_finalization() -> Result<()> {
     node.stop().await
 }
 
+#[tokio::test]
+async fn definitions_follow_renames_before_finalization() -> Result<()> {
+    check_renames(false).await
+}
+
+#[tokio::test]
+async fn definitions_follow_renames_after_migration() -> Result<()> {
+    check_renames(true).await
+}
+
+/// Renames everything that the text definitions of a fixture use. Its answers must stay the same.
+async fn check_renames(migrates_first: bool) -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let root = directory.path();
+    tar(root, "-xf", &fixtures().join("format-4-definitions.tar.xz"), &[])?;
+    let expected = fs::read_to_string(root.join("answers"))?;
+
+    let node = Node::start(&root.join("data")).await?;
+    let client = node.connect().await?;
+    client.batch_execute("set cluster setting cluster.preserve_downgrade_option = '4'").await?;
+    if migrates_first {
+        migrate(&client).await?;
+    }
+
+    for statement in statements("definitions-rename.sql")? {
+        client.batch_execute(&statement).await.context(statement)?;
+    }
+    assert_eq!(answers(&node, "definitions").await?, expected);
+
+    if !migrates_first {
+        migrate(&client).await?;
+        assert_eq!(answers(&node, "definitions").await?, expected);
+    }
+    read_everything(&node).await?;
+
+    let unresolved = "select pg_get_expr(adbin, adrelid) from pg_attrdef where adrelid = 'broken'::regclass";
+    assert_eq!(rows(&client, unresolved).await?, ["'gone'"]);
+    client.batch_execute("alter table broken alter target drop default; insert into broken (n) values (1)").await?;
+    drop(client);
+    node.stop().await
+}
+
+/// Finalizes the upgrade and waits for the migration of text definitions.
+async fn migrate(client: &Client) -> Result<()> {
+    client.batch_execute("reset cluster setting cluster.preserve_downgrade_option").await?;
+    client.batch_execute("set cluster setting version = '5'").await?;
+
+    let migrated = async {
+        while rows(client, "select status from meridian_jobs where job_type = 'MIGRATION'").await? != ["succeeded"] {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        Ok(())
+    };
+    tokio::time::timeout(FINALIZATION_TIMEOUT, migrated).await.context("the definitions were not migrated")?
+}
+
 async fn check(archive: &Path, current_format: u32) -> Result<()> {
     let directory = tempfile::tempdir()?;
     let root = directory.path();
