@@ -28,9 +28,10 @@ const HOLD_TIME: Duration = Duration::from_secs(19);
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Statements that need the new cluster version.
-const GATED: [&str; 3] = [
+const GATED: [&str; 4] = [
     "CREATE FUNCTION twice(n int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 2 * n'; \
      CREATE TABLE doubled (n int, m int GENERATED ALWAYS AS (twice(n)) STORED)",
+    "CREATE TABLE item_history (was s1.items)",
     "ALTER DATABASE postgres CONNECTION LIMIT 500",
     "SET CLUSTER SETTING server.time_until_store_dead = '10m'",
 ];

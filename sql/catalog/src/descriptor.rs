@@ -12,6 +12,7 @@ mod constraint;
 mod functions;
 mod index;
 mod index_method;
+mod kind;
 mod locale;
 mod ownership;
 mod pending;
@@ -30,6 +31,7 @@ pub use acl::{Acl, AclItem, DefaultPrivileges, ObjectKind, PUBLIC, Privileges, S
 pub use constraint::{CheckDescriptor, Deferrability, Exclusion, ForeignKeyDescriptor, ReferentialAction};
 pub use index::{FIRST_INDEX_ID, IndexColumn, IndexDescriptor, PartitionDescriptor};
 pub use index_method::IndexMethod;
+pub use kind::RelationKind;
 pub use locale::Locale;
 pub use pending::{PendingChange, Shadow, ShadowState};
 pub use role::{
@@ -416,20 +418,6 @@ impl TableDescriptor {
             ..column
         });
         id
-    }
-
-    /// Whether it is a view that keeps no rows.
-    pub fn is_plain_view(&self) -> bool {
-        self.view.as_ref().is_some_and(|view| !view.is_materialized)
-    }
-
-    /// What it is, in the words of messages.
-    pub fn kind(&self) -> &'static str {
-        match &self.view {
-            None => "table",
-            Some(view) if view.is_materialized => "materialized view",
-            Some(_) => "view",
-        }
     }
 
     /// The OID, the name and the deferrability of each of its constraints.

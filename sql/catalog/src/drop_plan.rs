@@ -25,7 +25,7 @@ impl DropPlan {
         // A view cannot lose a column. Its query normally has the same dependency, and has taken the view already.
         let mut next = 0;
         while let Some(&object) = search.finished.get(next) {
-            let is_view = catalog.table(object.descriptor).is_some_and(|table| table.view.is_some());
+            let is_view = catalog.table(object.descriptor).is_some_and(|table| table.kind().has_query());
             if is_view && matches!(object.part, Part::Column(_)) && !search.is_in_dropped_relation(object) {
                 search.run(ObjectAddress::whole(object.descriptor), search.causes[&object]);
             }

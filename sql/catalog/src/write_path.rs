@@ -29,7 +29,7 @@ impl WritePath {
         let mut path = WritePath { relations: vec![named.clone()], command };
         while let Some(view) = &path.end().view {
             let (name, verb) = (&path.end().name, command.word());
-            if view.is_materialized {
+            if path.end().is_materialized_view() {
                 let message = format!("cannot change materialized view \"{name}\"");
                 return Err(SqlError::new(code::WRONG_OBJECT_TYPE, message));
             }

@@ -90,7 +90,7 @@ async fn publish_database(transaction: &Transaction, catalog: &Catalog, database
     let inherited = catalog.database_by_id(database_id).map(|database| database.zone.clone()).unwrap_or_default();
     let mut spans = Vec::new();
     let has_zone = |table: &Table| !inherited.is_empty() || has_own_zone(table);
-    for table in catalog.tables_of(database_id).filter(|table| !table.is_plain_view() && has_zone(table)) {
+    for table in catalog.tables_of(database_id).filter(|table| table.kind().has_storage() && has_zone(table)) {
         spans.push(span(table.span(), inherited.clone().into_iter().chain(table.zone.clone()).collect()));
         spans.extend(
             table

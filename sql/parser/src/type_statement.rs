@@ -36,7 +36,7 @@ pub enum TypeChange {
     RenameValue { old: String, new: String },
     /// `RENAME ATTRIBUTE old TO new`.
     RenameAttribute { old: Ident, new: Ident },
-    /// `{ADD | DROP} ATTRIBUTE …, …`.
+    /// `{ADD | ALTER | DROP} ATTRIBUTE …, …`.
     Attributes(Vec<AttributeChange>),
     /// `SET DEFAULT expression`, `DROP DEFAULT`.
     SetDefault(Option<Box<Expr>>),
@@ -58,6 +58,8 @@ pub enum TypeChange {
 pub enum AttributeChange {
     /// `ADD ATTRIBUTE name type`.
     Add(ColumnDef),
+    /// `ALTER ATTRIBUTE name [SET DATA] TYPE type`.
+    SetType(ColumnDef),
     /// `DROP ATTRIBUTE [IF EXISTS] name [CASCADE]`.
     Drop { if_exists: bool, name: Ident, cascade: bool },
 }

@@ -15,6 +15,7 @@ use sql_bind::{find_relation, name_parts, normalize};
 use sql_catalog::{Descriptor, RelationRef, SequenceDescriptor, Table, TableDescriptor};
 use sql_error::{SqlError, code};
 use sql_parser::{SequenceChange, Statement, TableChange};
+use sql_types::PgType;
 use sqlparser::ast::{
     self, AlterColumnOperation, AlterTableOperation as Operation, DropBehavior, ObjectName, ObjectType,
     RenameTableNameKind,
@@ -40,6 +41,7 @@ use crate::plan::RowMapping;
 use crate::sequence::alter_sequence;
 use crate::storage_parameters::{self, Target};
 use crate::trigger::set_firing;
+use crate::type_change::storing_column;
 
 pub(crate) async fn alter_table(
     ddl: &mut Ddl<'_>,
@@ -82,11 +84,38 @@ pub(crate) async fn alter_table(
     };
     check_kind(&found, kind, changes)?;
 
-    let online =
-        if changes.iter().any(|change| can_run_online(&found, change)) { Online::IfLarge } else { Online::Never };
+    // Tables that store the row type must change in the same transaction as its columns.
+    let stored_in =
+        storing_column(&ddl.catalog(), PgType::row_of(found.id).oid()).filter(|_| changes.iter().any(changes_row_type));
+    let is_online = stored_in.is_none() && changes.iter().any(|change| can_run_online(&found, change));
+    let online = if is_online { Online::IfLarge } else { Online::Never };
+
     let change = Change::begin_as_owner(ddl, found.id, online).await?;
     let mapping = Box::pin(apply_changes(ddl, statement, &change.source, changes)).await?;
+    if let Some(column) = stored_in
+        && (mapping.needs_rewrite() || changes_values(&found, &*ddl.locked_table(found.id).await?))
+    {
+        let message = format!("cannot alter table \"{}\" because column \"{column}\" uses its row type", found.name);
+        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
+    }
     change.finish(ddl, statement, mapping).await.and(done(tag))
+}
+
+fn changes_row_type(change: &TableChange) -> bool {
+    matches!(
+        change,
+        TableChange::AddColumn { .. }
+            | TableChange::ColumnType { .. }
+            | TableChange::Sql(Operation::DropColumn { .. } | Operation::RenameColumn { .. })
+    )
+}
+
+/// Whether a column has another type, or was added with a value other than NULL.
+fn changes_values(old: &Table, new: &Table) -> bool {
+    new.columns.iter().any(|column| match old.column_by_id(column.id) {
+        Some(before) => before.full_type() != column.full_type(),
+        None => column.missing.is_some(),
+    })
 }
 
 /// Whether a subcommand is of a kind that may scan the table, or adds or drops an index.
@@ -253,7 +282,7 @@ fn as_sequence_change(changes: &[TableChange]) -> Option<SequenceChange> {
 /// Checks the relation's kind. ALTER TABLE accepts views, but only to change names, options and the owner.
 fn check_kind(table: &Table, kind: ObjectType, changes: &[TableChange]) -> Result<(), SqlError> {
     let (asked, name) = (kind.to_string().to_lowercase(), &table.name);
-    if kind != ObjectType::Table && asked != table.kind() {
+    if kind != ObjectType::Table && asked != table.kind().name() {
         let article = if kind == ObjectType::Index { "an" } else { "a" };
         return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{name}\" is not {article} {asked}")));
     }
@@ -266,7 +295,7 @@ fn check_kind(table: &Table, kind: ObjectType, changes: &[TableChange]) -> Resul
                 | TableChange::SetSchema(_)
         ) || (matches!(change, TableChange::Tune(..)) && !table.is_plain_view())
     };
-    if table.view.is_none() || changes.iter().all(fits_views) {
+    if !table.kind().has_query() || changes.iter().all(fits_views) {
         return Ok(());
     }
     if let [TableChange::Sql(Operation::AlterColumn { op: AlterColumnOperation::SetDefault { .. }, .. })] = changes {

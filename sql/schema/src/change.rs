@@ -109,14 +109,16 @@ impl Change {
         tables.extend(changed_keys.map(|key| key.referenced_table));
         tables.extend(plan.foreign_keys_to_validate(after).iter().flat_map(|(of, key)| [of.id, key.referenced_table]));
 
+        tables.extend(crate::row_type::newly_copied(Some(&plan.source), &plan.target));
         tables.insert(self.source.id);
         tables.retain(|id| self.before.table(*id).is_some());
         tables
     }
 }
 
-/// Writes a locked table that has a new primary key. Unless a [`Change`] covers the table, its rows are rewritten at once.
-pub(crate) async fn put_with_new_key(
+/// Writes a locked table that may have a new primary key or new index spans. Unless a [`Change`] covers the table,
+/// they are filled at once.
+pub(crate) async fn put_with_row_work(
     ddl: &mut Ddl<'_>,
     source: &Arc<Table>,
     target: TableDescriptor,
@@ -152,7 +154,7 @@ async fn plan(ddl: &mut Ddl<'_>, source: &Table, mapping: RowMapping) -> Result<
 async fn runs_as_job(ddl: &mut Ddl<'_>, table_id: u32, online: Online) -> Result<bool, SqlError> {
     let Some(table) = ddl.table_by_id(table_id) else { return Ok(false) };
     let is_new = ddl.host.state().is_some_and(|state| state.created.contains(&table_id));
-    if online == Online::Never || is_new || table.is_plain_view() || ddl.catalog().is_temporary(table.schema_id) {
+    if online == Online::Never || is_new || !table.kind().has_storage() || ddl.catalog().is_temporary(table.schema_id) {
         return Ok(false);
     }
 

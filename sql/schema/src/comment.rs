@@ -109,7 +109,7 @@ async fn comment_on_relation(
     match (found.await?, kind) {
         (RelationRef::Table(id), _) => {
             comment_on_part(ddl, id, comment, |table| {
-                (table.kind() == asked).then_some(TablePart::Whole).ok_or_else(other_kind)
+                (table.kind().name() == asked).then_some(TablePart::Whole).ok_or_else(other_kind)
             })
             .await
         }

@@ -8,12 +8,13 @@ use sql_bind::{Binder, Clause, Site};
 use sql_catalog::definition::{Definition, Reference, StoredDefinition};
 use sql_catalog::dependency::{DependencyKind, ObjectAddress, Part};
 use sql_catalog::pg_catalog::Context;
-use sql_catalog::{Acl, Catalog, Descriptor, Table, TableDescriptor, TablePart, TypeDescriptor};
+use sql_catalog::{Acl, Catalog, ColumnDescriptor, Descriptor, Table, TableDescriptor, TablePart, TypeDescriptor};
 use sql_error::SqlError;
 use sql_error::stack::{KEPT_LEVELS_MAX, with_room};
 use sql_execute::dml::rules::Rules;
 use sql_functions::FunctionContext;
 use sql_parser::Statement;
+use sql_types::{TypeSettings, to_text};
 use sqlparser::ast::Expr;
 
 /// The context in the form that the binder takes.
@@ -104,6 +105,27 @@ fn summarize_table(table: &mut TableDescriptor, mut types: BTreeSet<u32>, catalo
         None => table.names_routines,
     });
     table.names_routines = names_routines;
+}
+
+/// The value of an added column in older rows is stored in text format. If the table's types have changed, encodes it
+/// with the old types and decodes it with the new ones, as happens to stored rows.
+pub(crate) fn convert_missing_values(table: &mut TableDescriptor, old: &Table) -> Result<(), SqlError> {
+    if table.types == old.types {
+        return Ok(());
+    }
+    let types = Arc::new(table.user_types());
+
+    for column in table.columns.iter_mut().filter(|column| column.ty.user_oid().is_some() && column.missing.is_some()) {
+        let is_same =
+            |known: &ColumnDescriptor| (known.id, known.ty, &known.missing) == (column.id, column.ty, &column.missing);
+        let Some(position) = old.columns.iter().position(is_same) else { continue };
+
+        let codec = old.codec.only(|at| at == position);
+        let bytes = codec.encode(&old.absent_row());
+        let row = codec.with_types(types.clone()).decode(&bytes)?;
+        column.missing = Some(to_text(&row[position], column.ty, column.typmod, &TypeSettings::default()));
+    }
+    Ok(())
 }
 
 fn row_expressions(table: &TableDescriptor) -> impl Iterator<Item = &StoredDefinition> {

@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sql_catalog::definition::FieldOwner;
+use kv_types::version::Feature;
 use sql_catalog::dependency::{ObjectAddress, Part};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{DatabaseDescriptor, Descriptor, DropPlan, TablePart, TypeDefinition};
@@ -16,10 +16,10 @@ use sql_error::{SqlError, code};
 use sql_pg_catalog::describe_object;
 use sql_types::PgType;
 
-use crate::change::put_with_new_key;
+use crate::change::put_with_row_work;
 use crate::context::Ddl;
 use crate::row_id::set_row_id_key;
-use crate::type_change::Alteration;
+use crate::type_change::{Alteration, storing_column};
 
 /// Maximum number of dependents listed in a message, as in PostgreSQL.
 const LISTED_MAX: usize = 100;
@@ -146,7 +146,7 @@ async fn remove(ddl: &mut Ddl<'_>, plan: &DropPlan) -> Result<(), SqlError> {
 
 /// Deletes a locked descriptor whatever depends on it. A table's rows are cleared after the commit.
 pub(crate) async fn delete(ddl: &mut Ddl<'_>, id: u32) -> Result<(), SqlError> {
-    if let Some(table) = ddl.table_by_id(id).filter(|table| !table.is_plain_view()) {
+    if let Some(table) = ddl.table_by_id(id).filter(|table| table.kind().has_storage()) {
         table.all_indexes().for_each(|index| ddl.mark_stale(id, index.index_id));
     }
     ddl.delete_descriptor(id).await
@@ -198,7 +198,7 @@ async fn remove_table_parts(
 
     if parts.contains(&Part::Index(old.primary.id)) {
         set_row_id_key(&mut table, ddl.node.manager.allocate_id().await?);
-        return put_with_new_key(ddl, &old, table).await;
+        return put_with_row_work(ddl, &old, table).await;
     }
     ddl.put_table(table).await.map(drop)
 }
@@ -209,10 +209,17 @@ async fn remove_type_parts(ddl: &mut Ddl<'_>, ty: PgType, parts: &BTreeSet<Part>
     if let TypeDefinition::Domain(domain) = &mut alteration.ty.definition {
         domain.checks.retain(|check| !parts.contains(&Part::Constraint(check.id)));
     }
-    for (id, name) in ddl.catalog().declared_fields(FieldOwner::Type(ty.oid())) {
-        if parts.contains(&Part::Column(id)) {
-            alteration.drop_attribute(name)?;
+    for part in parts {
+        let Some(position) = alteration.ty.numbered_attributes().position(|(id, _)| *part == Part::Column(id)) else {
+            continue;
+        };
+        let is_stored = storing_column(&alteration.context.catalog, ty.oid()).is_some();
+        if is_stored {
+            ddl.node.cluster.require(Feature::ROW_TYPES).map_err(|gated| {
+                gated.detail("Dropping an attribute of a type that a table stores needs the same format.")
+            })?;
         }
+        alteration.ty.remove_attribute(position, is_stored);
     }
 
     alteration.finish(ddl).await

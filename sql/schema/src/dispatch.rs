@@ -29,6 +29,7 @@ use crate::migration::Overlay;
 use crate::ownership::{drop_owned, reassign_owned};
 use crate::policy::put_policy;
 use crate::reindex;
+use crate::reshape;
 use crate::role::{alter_role, configure, create_role, drop_roles, grant_roles, rename_role};
 use crate::routine::{alter_routine, create_routine, drop_routines};
 use crate::schema::{create_schema, rename_schema, set_schema_owner, turn_of};
@@ -81,6 +82,7 @@ async fn run_statement(
         _ => Err(SqlError::unsupported(statement.verbs())),
     }?;
 
+    Box::pin(reshape::update_users(ddl, &before)).await?;
     Box::pin(crate::function_indexes::follow_changes(ddl, statement, &before)).await?;
     Ok(tag)
 }

@@ -52,7 +52,7 @@ async fn relation_to_drop(
 
     let word = kind.to_string().to_lowercase();
     let target = match found {
-        RelationRef::Table(id) if ddl.table_by_id(id).is_some_and(|table| table.kind() == word) => {
+        RelationRef::Table(id) if ddl.table_by_id(id).is_some_and(|table| table.kind().name() == word) => {
             ObjectAddress::whole(id)
         }
         RelationRef::Sequence(id) if kind == ObjectType::Sequence => ObjectAddress::whole(id),

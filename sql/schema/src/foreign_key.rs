@@ -66,7 +66,7 @@ pub(crate) async fn put_foreign_key(
 }
 
 fn check_kinds(ddl: &mut Ddl<'_>, table: &Table, referenced: &Table) -> Result<(), SqlError> {
-    if referenced.view.is_some() {
+    if referenced.kind().has_query() {
         let message = format!("referenced relation \"{}\" is not a table", referenced.name);
         return Err(SqlError::new(code::WRONG_OBJECT_TYPE, message));
     }

@@ -102,6 +102,9 @@ fn granted_object(
             Some(ty) if ty.is_array() => {
                 Err(SqlError::new(code::INVALID_GRANT_OPERATION, "cannot set privileges of array types"))
             }
+            Some(ty) if ty.relation().is_some() => {
+                Err(SqlError::unsupported("a privilege on the row type of a relation"))
+            }
             Some(ty) => Ok(ty.oid()),
             None if sql_types::from_sql_name(&own).is_some() => {
                 Err(SqlError::unsupported("a privilege on a built-in type"))

@@ -242,7 +242,7 @@ fn check_kind(table: &Table, new: &NewTrigger) -> Result<(), SqlError> {
     let refuse = |what| Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, format!("INSTEAD OF triggers {what}")));
     match (table.is_plain_view(), new.is_instead) {
         (false, false) => check_is_table(table),
-        (false, true) => wrong(table.kind(), "Tables cannot have INSTEAD OF triggers."),
+        (false, true) => wrong(table.kind().name(), "Tables cannot have INSTEAD OF triggers."),
         (true, false) if new.is_for_each_row => wrong("view", "Views cannot have row-level BEFORE or AFTER triggers."),
         _ if new.events.contains(&"truncate") => wrong("view", "Views cannot have TRUNCATE triggers."),
         (_, true) if !new.is_for_each_row => refuse("must be FOR EACH ROW"),
@@ -253,7 +253,7 @@ fn check_kind(table: &Table, new: &NewTrigger) -> Result<(), SqlError> {
 }
 
 pub(crate) fn check_is_table(table: &Table) -> Result<(), SqlError> {
-    if table.view.is_none() {
+    if !table.kind().has_query() {
         Ok(())
     } else {
         Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", table.name)))

@@ -18,7 +18,7 @@ pub(crate) async fn truncate(ddl: &mut Ddl<'_>, truncate: &ast::Truncate) -> Res
         let parts = name_parts(&target.name)?;
         let id = ddl.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await?.id;
         let table = ddl.locked_table_if(id, may_truncate).await?;
-        if table.view.is_some() {
+        if table.kind().has_query() {
             return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", table.name)));
         }
         tables.extend(Some(table.id).filter(|id| !tables.contains(id)));

@@ -12,13 +12,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use sql_catalog::dependency::Part;
 use sql_catalog::pg_catalog::Context;
-use sql_catalog::{Catalog, Descriptor, Table, TableDescriptor, TypeDescriptor};
+use sql_catalog::{Catalog, Descriptor, Table, TypeDescriptor};
 use sql_error::{SqlError, code};
-use sql_types::{PgType, TypeSettings, to_text};
+use sql_types::PgType;
 
 use crate::context::Ddl;
-use crate::definitions::verify;
 
 /// Maximum nesting of types. Values are read, written and verified by recursion over their types.
 const DEPTH_MAX: usize = 10;
@@ -35,6 +35,10 @@ pub(crate) struct Alteration {
 impl Alteration {
     /// Locks the tables that use a type. REQUIRES: `begin_ddl`.
     pub async fn begin(ddl: &mut Ddl<'_>, ty: PgType) -> Result<Alteration, SqlError> {
+        if ty.relation().is_some() {
+            return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("{ty} is a table's row type"))
+                .hint("Use ALTER TABLE instead."));
+        }
         if let Some(element) = ty.element() {
             return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("cannot alter array type {ty}"))
                 .hint(format!("You can alter type {element}, which will alter the array type as well.")));
@@ -52,26 +56,11 @@ impl Alteration {
 
     /// Writes the type and the tables that use it.
     pub async fn finish(self, ddl: &mut Ddl<'_>) -> Result<(), SqlError> {
-        let id = self.ty.id;
-        let is_reshaped =
-            self.context.catalog.type_by_id(id).is_some_and(|old| old.attributes() != self.ty.attributes());
         put_type(ddl, self.ty).await?;
-
-        for old in &self.tables {
-            let mut table = old.descriptor().clone();
-            convert_missing_values(&mut table, old, &ddl.view().types)?;
-            ddl.put_descriptor(Descriptor::Table(Box::new(table))).await?;
+        for table in &self.tables {
+            ddl.put_descriptor(Descriptor::Table(Box::new(table.descriptor().clone()))).await?;
         }
-
-        if !is_reshaped {
-            return Ok(());
-        }
-        let context = ddl.context();
-        users_of(&context.catalog, id).into_iter().try_for_each(|user| verify(&context, user)).map_err(|error| {
-            SqlError::unsupported("changing a type in a way that invalidates a default, a check constraint or a view")
-                .detail(format!("It would fail with: {}.", error.message))
-                .hint("Drop the default, the constraint or the view, and add it again afterwards.")
-        })
+        Ok(())
     }
 }
 
@@ -90,8 +79,13 @@ pub(crate) async fn put_type(ddl: &mut Ddl<'_>, ty: TypeDescriptor) -> Result<()
         });
     }
 
+    check_depth(&catalog, users_of(&catalog, id))
+}
+
+/// Refuses if any of these objects is a type that nests too deeply. REQUIRES: there is no cycle.
+pub(crate) fn check_depth(catalog: &Catalog, ids: impl IntoIterator<Item = u32>) -> Result<(), SqlError> {
     let mut depths = BTreeMap::new();
-    if users_of(&catalog, id).into_iter().any(|user| depth(&catalog, user, &mut depths) > DEPTH_MAX) {
+    if ids.into_iter().any(|id| depth(catalog, id, &mut depths) > DEPTH_MAX) {
         let message = format!("types may be nested at most {DEPTH_MAX} levels deep");
         return Err(SqlError::new(code::PROGRAM_LIMIT_EXCEEDED, message));
     }
@@ -99,15 +93,30 @@ pub(crate) async fn put_type(ddl: &mut Ddl<'_>, ty: TypeDescriptor) -> Result<()
 }
 
 /// The tables and views that hold a copy of a type.
-fn tables_using(catalog: &Catalog, id: u32) -> Vec<Arc<Table>> {
+pub(crate) fn tables_using(catalog: &Catalog, id: u32) -> Vec<Arc<Table>> {
     let tables = users_of(catalog, id).into_iter().filter_map(|user| catalog.table(user));
     tables.filter(|table| table.uses_type(id)).cloned().collect()
 }
 
+/// A column that stores values of a type, directly or within other types, as `table.column`.
+pub(crate) fn storing_column(catalog: &Catalog, id: u32) -> Option<String> {
+    tables_using(catalog, id).iter().filter(|table| table.kind().has_storage()).find_map(|table| {
+        let column = table.columns.iter().find(|column| catalog.is_made_of(column.ty, id))?;
+        Some(format!("{}.{}", table.name, column.name))
+    })
+}
+
 /// A type, and the descriptors that use it directly or through other types, routines and tables.
-fn users_of(catalog: &Catalog, id: u32) -> BTreeSet<u32> {
+pub(crate) fn users_of(catalog: &Catalog, id: u32) -> BTreeSet<u32> {
     let mut found = BTreeSet::new();
-    let mut pending = vec![id];
+    let mut pending = match PgType::relation_of_oid(id) {
+        None => vec![id],
+        Some(relation) => {
+            let edges = catalog.edges_to(relation).into_iter().filter(|edge| edge.dependent.descriptor != relation);
+            let on_type = edges.filter(|edge| matches!(edge.referenced.part, Part::RowType | Part::ArrayType));
+            on_type.map(|edge| edge.dependent.descriptor).collect()
+        }
+    };
 
     while let Some(next) = pending.pop() {
         if found.insert(next) && catalog.table(next).is_none_or(|table| table.uses_type(id)) {
@@ -125,17 +134,4 @@ fn depth(catalog: &Catalog, id: u32, known: &mut BTreeMap<u32, usize>) -> usize 
 
     let below = catalog.type_by_id(id).and_then(|ty| ty.dependencies().map(|id| depth(catalog, id, known)).max());
     *known.entry(id).or_insert(1 + below.unwrap_or(0))
-}
-
-/// The value of an added column in older rows is stored in text format. Encodes it with the old types and decodes it
-/// with the new ones, as happens to stored rows.
-fn convert_missing_values(table: &mut TableDescriptor, old: &Table, new: &TypeSettings) -> Result<(), SqlError> {
-    let values = old.codec.clone().with_types(new.user_types.clone()).decode(&old.codec.encode(&old.absent_row()))?;
-
-    for (column, value) in table.columns.iter_mut().zip(values) {
-        if column.ty.user_oid().is_some() && column.missing.is_some() {
-            column.missing = Some(to_text(&value, column.ty, column.typmod, &TypeSettings::default()));
-        }
-    }
-    Ok(())
 }

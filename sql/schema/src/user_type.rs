@@ -89,6 +89,7 @@ pub(crate) async fn comment_on_type(
         Some(ty) if is_domain && ty.domain().is_none() => {
             Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{}\" is not a domain", ty.name)))
         }
+        Some(_) if named.relation().is_some() => Err(SqlError::unsupported("a comment on the row type of a relation")),
         Some(ty) => {
             ddl.roles().require_ownership(ty.securable())?;
             ddl.put_descriptor(Descriptor::Type(TypeDescriptor { comment, ..TypeDescriptor::clone(ty) })).await

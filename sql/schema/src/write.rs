@@ -8,7 +8,7 @@ use sql_catalog::{Descriptor, IndexDescriptor, IndexKeys, Table, TableDescriptor
 use sql_error::SqlError;
 
 use crate::context::Ddl;
-use crate::{collation, definitions, grant, ownership};
+use crate::{collation, definitions, grant, ownership, row_type};
 
 impl Ddl<'_> {
     /// Writes an object. A table's version rises.
@@ -25,11 +25,17 @@ impl Ddl<'_> {
         let context = self.context();
         let is_new = context.catalog.descriptor(descriptor.id()).is_none();
         definitions::summarize(&mut descriptor, &context.catalog);
+        if let Descriptor::Table(table) = &mut descriptor
+            && let Some(old) = context.catalog.table(table.id)
+        {
+            definitions::convert_missing_values(table, old)?;
+        }
         if is_new {
             grant::apply_default_privileges(&mut descriptor, &context);
         }
         ownership::check_roles_exist(&mut descriptor, &context.catalog)?;
         drop(context);
+        Box::pin(row_type::admit_uses(self, &descriptor)).await?;
 
         self.lock_for_write(descriptor.id(), Some(&descriptor)).await?;
         let transaction = self.host.transaction();

@@ -72,7 +72,7 @@ impl Binder<'_> {
     /// Reads a table or a view.
     pub(super) fn read(&mut self, table: &Arc<Table>, lock: Option<LockMode>) -> Result<(Rel, Item)> {
         let (rel, mut item) = match &table.view {
-            Some(view) if !view.is_materialized => self.expand_view(table, view, lock)?,
+            Some(view) if table.is_plain_view() => self.expand_view(table, view, lock)?,
             _ => {
                 let ((rel, item), commands) = (self.scan(table)?, [Command::Select, Command::Update]);
                 let columns = Vec::from_iter(rel.defined());

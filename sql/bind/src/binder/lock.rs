@@ -96,7 +96,7 @@ impl Locks {
                     has_tables |= level(|| self.gather(from, hidden, is_nullable, tables))?;
                     continue;
                 }
-                (Lockable::Table(table), Some(_)) if table.view.is_some() => {
+                (Lockable::Table(table), Some(_)) if table.kind().has_query() => {
                     let message = format!("cannot lock rows in materialized view \"{}\"", table.name);
                     return fail(code::WRONG_OBJECT_TYPE, message);
                 }

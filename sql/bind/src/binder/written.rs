@@ -239,7 +239,7 @@ impl Binder<'_> {
             binder.ordering(order, None, &mut outputs)?;
             let (catalog, scope) = (binder.context.catalog, binder.scope());
             let base = scope.items[0].relation.and_then(|id| catalog.table(id));
-            let base = match base.filter(|base| base.view.is_none() || base.is_plain_view()) {
+            let base = match base.filter(|base| !base.is_materialized_view()) {
                 _ if !scope.aggregates.is_empty() => return refused("that return aggregate functions"),
                 _ if !scope.windows.is_empty() => return refused("that return window functions"),
                 _ if !scope.set_functions.is_empty() => return refused("that return set-returning functions"),

@@ -20,7 +20,7 @@ macro_rules! securable {
 securable! {
     DatabaseDescriptor: Database, |_| "database";
     SchemaDescriptor: Schema, |_| "schema";
-    TableDescriptor: Table, TableDescriptor::kind;
+    TableDescriptor: Table, |table| table.kind().name();
     SequenceDescriptor: Sequence, |_| "sequence";
     TypeDescriptor: Type, |_| "type";
     RoutineDescriptor: Routine, RoutineDescriptor::kind;

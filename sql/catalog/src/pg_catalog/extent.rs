@@ -80,7 +80,7 @@ impl SizeFunction {
     fn of_relation(self, catalog: &Catalog, relation: &Relation) -> Extent {
         let mut extent = Extent::default();
         match (relation, self) {
-            (Relation::Table(table), _) if table.is_plain_view() => {}
+            (Relation::Table(table), _) if !table.kind().has_storage() => {}
             (Relation::Table(table), Self::TotalRelation) => extent.add_table(table),
             (Relation::Table(table), Self::Indexes) => {
                 table.primary_key().into_iter().chain(&table.indexes).for_each(|index| extent.add_index(table, index))
@@ -116,7 +116,7 @@ impl Extent {
         for schema in catalog.schemas().filter(|schema| schema.database_id == id) {
             catalog.contents_of(schema.id).chain([schema.id]).for_each(|id| self.add_descriptor(catalog, id));
         }
-        catalog.tables_of(id).filter(|table| !table.is_plain_view()).for_each(|table| self.add_table(table));
+        catalog.tables_of(id).filter(|table| table.kind().has_storage()).for_each(|table| self.add_table(table));
     }
 }
 

@@ -58,8 +58,27 @@ impl Catalog {
         };
         Ok(schemas.into_iter().filter_map(|schema| self.schema(database_id, schema)).find_map(|schema| {
             let named = |name: &str| self.type_in(schema.id, name).map(|ty| ty.pg_type());
-            named(name).or_else(|| named(name.strip_prefix('_')?)?.array())
+            let elements = std::iter::successors(name.strip_prefix('_'), |rest| rest.strip_prefix('_'));
+            let mut elements = elements.filter_map(|element| self.type_in(schema.id, element));
+            named(name).or_else(|| elements.find(|ty| self.array_type_name(ty) == *name)?.pg_type().array())
         }))
+    }
+
+    /// The name of a type's array type: its own, after as many underscores as make it unique in the schema. Among types
+    /// whose names differ only in leading underscores, the shorter name chooses first.
+    pub fn array_type_name(&self, ty: &TypeDescriptor) -> String {
+        let mut name = ty.name.trim_start_matches('_').to_owned();
+        let mut unnamed_arrays = 0_usize;
+        loop {
+            if self.type_in(ty.schema_id, &name).is_some_and(|found| found.name == name) {
+                unnamed_arrays += usize::from(name.len() <= ty.name.len());
+            } else if name.len() > ty.name.len() && unnamed_arrays <= 1 {
+                return name;
+            } else {
+                unnamed_arrays = unnamed_arrays.saturating_sub(1);
+            }
+            name.insert(0, '_');
+        }
     }
 
     /// The domain that a type is, then the one that it is declared over, and so on; none if it is no domain.

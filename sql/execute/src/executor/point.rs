@@ -28,7 +28,7 @@ impl<'p> PointRead<'p> {
     pub fn of(plan: &'p QueryPlan) -> Option<Self> {
         let Node::Scan(scan) = &plan.rel.unfiltered().1.node else { return None };
         let is_by_key =
-            scan.table.view.is_none() && scan.access.is_point(&scan.table) && scan.access.paths[0].index.is_none();
+            !scan.table.kind().has_query() && scan.access.is_point(&scan.table) && scan.access.paths[0].index.is_none();
         (is_by_key && !plan.traits.has(Traits::WAITS | Traits::COSTLY)).then_some(PointRead { plan, scan })
     }
 

@@ -1,7 +1,7 @@
 //! CREATE, ALTER and DROP of types and domains. Each rule begins at TYPE or DOMAIN.
 
 use sql_error::SqlError;
-use sqlparser::ast::DropBehavior;
+use sqlparser::ast::{DropBehavior, Ident};
 
 use super::{Grammar, Result};
 use crate::ddl::{ColumnDef, ColumnOption, ColumnOptionDef};
@@ -75,10 +75,14 @@ impl Grammar<'_, '_> {
 
     /// Except after DROP, CASCADE is about typed tables, of which there are none.
     fn attribute_change(&mut self) -> Result<AttributeChange> {
-        self.refuse("alter attribute", "ALTER TYPE … ALTER ATTRIBUTE")?;
         let change = if self.take("add") {
             self.expect("attribute")?;
             AttributeChange::Add(self.attribute()?)
+        } else if self.take("alter") {
+            self.expect("attribute")?;
+            let name = self.name()?;
+            self.expect(if self.at("set") { "set data type" } else { "type" })?;
+            AttributeChange::SetType(self.attribute_named(name)?)
         } else {
             self.expect("drop attribute")?;
             let (if_exists, name) = (self.if_exists(), self.name()?);
@@ -132,8 +136,13 @@ impl Grammar<'_, '_> {
 
     /// `name type [COLLATE collation]`.
     fn attribute(&mut self) -> Result<ColumnDef> {
-        let (name, data_type, collation) =
-            (self.name()?, self.data_type()?, self.behind("collate", Self::qualified_name)?);
+        let name = self.name()?;
+        self.attribute_named(name)
+    }
+
+    fn attribute_named(&mut self, name: Ident) -> Result<ColumnDef> {
+        let data_type = self.data_type()?;
+        let collation = self.behind("collate", Self::qualified_name)?;
         let options =
             collation.map(|collation| ColumnOptionDef { name: None, option: ColumnOption::Collation(collation) });
         Ok(ColumnDef { name, data_type, options: options.into_iter().collect() })

@@ -15,7 +15,7 @@ const STYLE: Style = Style::Pretty(0);
 pub fn create_statement(context: &Context, table: &Table) -> String {
     let name = quote_identifier(&table.name);
     let persistence = if table.is_unlogged { "UNLOGGED " } else { "" };
-    let mut text = format!("CREATE {persistence}{} {name}", table.kind().to_uppercase());
+    let mut text = format!("CREATE {persistence}{} {name}", table.kind().name().to_uppercase());
 
     if let Some(view) = &table.view {
         let columns = column_names(table, &Vec::from_iter(shown_columns(table).map(|column| column.id)));

@@ -57,7 +57,7 @@ fn relation(context: &Context, relation: &Relation, column: u32) -> Option<Strin
     let kind = match relation {
         Relation::System(table) if table.kind == 'v' => "view",
         Relation::System(_) => "table",
-        Relation::Table(table) => table.kind(),
+        Relation::Table(table) => table.kind().name(),
         Relation::Index(..) => "index",
         Relation::Sequence(_) => "sequence",
         Relation::Composite(_) => "composite type",

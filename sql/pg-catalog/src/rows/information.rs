@@ -78,7 +78,7 @@ fn schema(context: &Context, schema_id: u32) -> Datum {
 /// The tables and views that the current user has to do with, but for materialized ones, which the standard does not know.
 fn standard_tables(context: &Context) -> impl Iterator<Item = &Arc<Table>> {
     let (roles, all) = (context.roles(), context.tables());
-    all.filter(|table| table.view.as_ref().is_none_or(|view| !view.is_materialized))
+    all.filter(|table| !table.is_materialized_view())
         .filter(move |table| roles.has(table.owner) || roles.may_on_any_column(table, ObjectKind::Table.privileges()))
 }
 

@@ -215,15 +215,15 @@ fn user_table(table: &Table) -> Class<'_> {
     Class {
         id: table.id,
         place: match table.primary.index_id {
-            _ if table.is_plain_view() => 0,
+            _ if !table.kind().has_storage() => 0,
             FIRST_INDEX_ID => table.id,
             place => place,
         },
         name: &table.name,
         schema_id: table.schema_id,
         owner: table.owner,
-        access_method: if table.is_plain_view() { 0 } else { HEAP },
-        kind: table.view.as_ref().map_or('r', |view| if view.is_materialized { 'm' } else { 'v' }),
+        access_method: if table.kind().has_storage() { HEAP } else { 0 },
+        kind: table.kind().code(),
         columns: shown_columns(table).map(|column| column.id as usize).max().unwrap_or(0),
         checks: table.checks.len(),
         has_indexes: shown_indexes(table).next().is_some(),
@@ -268,7 +268,7 @@ pub(super) fn pg_matviews(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows =
         Rows::new(table, ["schemaname", "matviewname", "matviewowner", "hasindexes", "ispopulated", "definition"]);
     for user in context.tables() {
-        let Some(view) = user.view.as_ref().filter(|view| view.is_materialized) else { continue };
+        let Some(view) = user.view.as_ref().filter(|_| user.is_materialized_view()) else { continue };
         rows.push([
             optional(context.schema_name_of(user.schema_id)),
             text(&*user.name),
@@ -284,7 +284,7 @@ pub(super) fn pg_matviews(table: &SystemTable, context: &Context) -> Vec<Row> {
 /// PostgreSQL keeps the query of a view as a rule, which has the view's OID here. There are no other rules.
 pub(super) fn pg_rewrite(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows = Rows::new(table, ["oid", "rulename", "ev_class", "ev_type", "ev_enabled", "is_instead"]);
-    for view in context.tables().filter(|table| table.view.is_some()) {
+    for view in context.tables().filter(|table| table.kind().has_query()) {
         rows.push([oid(view.id), text("_RETURN"), oid(view.id), char('1'), char('O'), TRUE]);
     }
     rows.finish()
@@ -293,7 +293,7 @@ pub(super) fn pg_rewrite(table: &SystemTable, context: &Context) -> Vec<Row> {
 /// The tables with none of their statistics, which nobody keeps.
 pub(super) fn pg_stat_tables(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows = Rows::new(table, ["relid", "schemaname", "relname"]);
-    for user in context.tables().filter(|table| !table.is_plain_view()) {
+    for user in context.tables().filter(|table| table.kind().has_storage()) {
         rows.push([oid(user.id), optional(context.schema_name_of(user.schema_id)), text(&*user.name)]);
     }
     rows.finish()

@@ -1,18 +1,15 @@
 //! ALTER TYPE and ALTER DOMAIN.
 
 use sql_bind::normalize;
-use sql_catalog::definition::FieldOwner;
-use sql_catalog::dependency::{ObjectAddress, Part};
 use sql_error::{SqlError, code};
-use sql_parser::{AttributeChange, Statement, TypeChange};
-use sql_types::PgType;
+use sql_parser::{Statement, TypeChange};
 use sqlparser::ast::ObjectName;
 
+use super::composite::{alter_attributes, rename_attribute};
 use super::domain::alter_domain;
 use super::enums::{add_label, rename_label};
 use super::{check_name_is_free, type_named, undefined_type};
 use crate::context::Ddl;
-use crate::dependents::drop_objects;
 use crate::ownership::new_owner;
 use crate::schema::new_schema;
 use crate::type_change::Alteration;
@@ -58,38 +55,10 @@ pub(super) async fn alter_type(
             }
         }
         TypeChange::RenameValue { old, new } => rename_label(ty, old, new)?,
-        TypeChange::RenameAttribute { old, new } => alteration.rename_attribute(&normalize(old), normalize(new))?,
-        TypeChange::Attributes(changes) => return alter_attributes(ddl, named, changes).await,
+        TypeChange::RenameAttribute { old, new } => rename_attribute(ty, &normalize(old), normalize(new))?,
+        TypeChange::Attributes(changes) => return alter_attributes(ddl, alteration, changes).await,
         of_domain => alter_domain(ddl, statement, &mut alteration, of_domain).await?,
     }
 
     alteration.finish(ddl).await
-}
-
-/// As in PostgreSQL, drops come first and additions last, whatever the written order.
-async fn alter_attributes(ddl: &mut Ddl<'_>, ty: PgType, changes: &[AttributeChange]) -> Result<(), SqlError> {
-    let mut remaining = Vec::new();
-    for change in changes {
-        match change {
-            AttributeChange::Drop { name, cascade, .. }
-                if let Some(attribute) = attribute(ddl, ty, &normalize(name)) =>
-            {
-                drop_objects(ddl, &[attribute], *cascade).await?;
-            }
-            other => remaining.push(other),
-        }
-    }
-    remaining.sort_by_key(|change| matches!(change, AttributeChange::Add(_)));
-
-    let mut alteration = Alteration::begin(ddl, ty).await?;
-    for change in remaining {
-        alteration.change_attribute(change)?.into_iter().for_each(|notice| ddl.notice(notice));
-    }
-    alteration.finish(ddl).await
-}
-
-fn attribute(ddl: &Ddl<'_>, ty: PgType, name: &str) -> Option<ObjectAddress> {
-    let catalog = ddl.catalog();
-    let (id, _) = catalog.declared_fields(FieldOwner::Type(ty.oid())).into_iter().find(|(_, own)| *own == name)?;
-    Some(ObjectAddress::new(ty.oid(), Part::Column(id)))
 }

@@ -1,8 +1,9 @@
-//! The attributes of composite types. Rows store their values by place, and keys hold them all.
+//! The attributes of composite types.
 
 use sql_bind::{find_collation, find_type, normalize};
+use sql_catalog::dependency::{ObjectAddress, Part};
 use sql_catalog::pg_catalog::Context;
-use sql_catalog::{ColumnDescriptor, Table, TypeDefinition};
+use sql_catalog::{TypeDefinition, TypeDescriptor};
 use sql_error::{SqlError, code};
 use sql_parser::AttributeChange;
 use sql_parser::ddl::{ColumnDef, ColumnOption};
@@ -10,9 +11,10 @@ use sql_types::Field;
 
 use super::is_pseudo_type;
 use crate::context::Ddl;
-use crate::type_change::Alteration;
+use crate::dependents::{describe, drop_objects};
+use crate::type_change::{Alteration, storing_column};
 
-/// The most attributes of a type: PostgreSQL's.
+/// Maximum number of attributes, as in PostgreSQL.
 const ATTRIBUTES_MAX: usize = 1600;
 
 pub(super) async fn new_composite(ddl: &mut Ddl<'_>, definitions: &[ColumnDef]) -> Result<TypeDefinition, SqlError> {
@@ -32,82 +34,99 @@ pub(super) async fn new_composite(ddl: &mut Ddl<'_>, definitions: &[ColumnDef]) 
     Ok(TypeDefinition::Composite(attributes))
 }
 
-impl Alteration {
-    /// Adds or drops an attribute. Returns what the client is to be told.
-    pub fn change_attribute(&mut self, change: &AttributeChange) -> Result<Option<String>, SqlError> {
-        match change {
-            AttributeChange::Add(definition) => {
-                let new = attribute(definition, self.attributes()?.len(), &self.context)?;
-                self.check_attribute_is_new(&new.name)?;
-                self.refuse_stored("adding an attribute to a type whose values are in an index", |table, column| {
-                    table.all_indexes().any(|index| index.columns.iter().any(|part| part.column_id == column.id))
-                })?;
-                self.attributes()?.push(new);
-            }
-            AttributeChange::Drop { if_exists, name, .. } => match self.drop_attribute(&normalize(name)) {
-                Err(error) if *if_exists && error.code == code::UNDEFINED_COLUMN => {
-                    return Ok(Some(format!("{}, skipping", error.message)));
-                }
-                dropped => dropped?,
-            },
-        }
-        Ok(None)
-    }
+/// As in PostgreSQL, drops come first and additions last, whatever the written order.
+pub(super) async fn alter_attributes(
+    ddl: &mut Ddl<'_>,
+    mut alteration: Alteration,
+    changes: &[AttributeChange],
+) -> Result<(), SqlError> {
+    attributes_mut(&mut alteration.ty)?;
 
-    pub fn drop_attribute(&mut self, name: &str) -> Result<(), SqlError> {
-        let Some(place) = self.attributes()?.iter().position(|known| known.name == name) else {
-            let message = format!("column \"{name}\" of relation \"{}\" does not exist", self.ty.name);
-            return Err(SqlError::new(code::UNDEFINED_COLUMN, message));
-        };
-        self.refuse_stored("dropping an attribute of a type whose values are in a table", |_, _| true)?;
-        self.ty.remove_attribute(place, false);
-        Ok(())
-    }
-
-    pub fn rename_attribute(&mut self, old: &str, new: String) -> Result<(), SqlError> {
-        let Some(place) = self.attributes()?.iter().position(|known| known.name == old) else {
-            return Err(SqlError::new(code::UNDEFINED_COLUMN, format!("column \"{old}\" does not exist")));
-        };
-        self.check_attribute_is_new(&new)?;
-        self.attributes()?[place].name = new;
-        Ok(())
-    }
-
-    fn attributes(&mut self) -> Result<&mut Vec<Field>, SqlError> {
-        match &mut self.ty.definition {
-            TypeDefinition::Composite(attributes) => Ok(attributes),
-            _ => Err(SqlError::new(code::UNDEFINED_TABLE, format!("relation \"{}\" does not exist", self.ty.name))),
-        }
-    }
-
-    fn check_attribute_is_new(&self, name: &str) -> Result<(), SqlError> {
-        if self.ty.attributes().iter().any(|known| known.name == name) {
-            let message = format!("column \"{name}\" of relation \"{}\" already exists", self.ty.name);
-            return Err(SqlError::new(code::DUPLICATE_COLUMN, message));
-        }
-        Ok(())
-    }
-
-    /// Refuses a change if the type is a part of such a column.
-    pub fn refuse_stored(
-        &self,
-        what: &str,
-        is_such: impl Fn(&Table, &ColumnDescriptor) -> bool,
-    ) -> Result<(), SqlError> {
-        let has_it =
-            |column: &ColumnDescriptor| self.context.catalog.is_made_of(column.full_type().declared(), self.ty.id);
-        for table in &self.tables {
-            if let Some(column) = table.columns.iter().find(|column| has_it(column) && is_such(table, column)) {
-                return Err(
-                    SqlError::unsupported(what).detail(format!("Column \"{}.{}\" uses it.", table.name, column.name))
-                );
+    for change in changes {
+        let AttributeChange::Drop { if_exists, name, cascade } = change else { continue };
+        match find_attribute(&alteration.ty, &normalize(name)) {
+            Err(error) if *if_exists => ddl.notice(format!("{}, skipping", error.message)),
+            found => {
+                drop_objects(ddl, &[found?.1], *cascade).await?;
+                alteration = Alteration::begin(ddl, alteration.ty.pg_type()).await?;
             }
         }
-        Ok(())
+    }
+
+    let Alteration { ty, context, .. } = &mut alteration;
+    for change in changes {
+        if let AttributeChange::SetType(definition) = change {
+            set_type(ty, definition, context)?;
+        }
+    }
+    for change in changes {
+        if let AttributeChange::Add(definition) = change {
+            let new = attribute(definition, ty.attributes().len(), context)?;
+            check_name_is_new(ty, &new.name)?;
+            attributes_mut(ty)?.push(new);
+        }
+    }
+    alteration.finish(ddl).await
+}
+
+pub(super) fn rename_attribute(ty: &mut TypeDescriptor, old: &str, new: String) -> Result<(), SqlError> {
+    let Some(position) = attributes_mut(ty)?.iter().position(|known| known.name == old) else {
+        return Err(SqlError::new(code::UNDEFINED_COLUMN, format!("column \"{old}\" does not exist")));
+    };
+    check_name_is_new(ty, &new)?;
+    attributes_mut(ty)?[position].name = new;
+    Ok(())
+}
+
+/// Nothing is converted, so no table may store the type, and no definition may select the attribute.
+fn set_type(ty: &mut TypeDescriptor, definition: &ColumnDef, context: &Context) -> Result<(), SqlError> {
+    let (position, address) = find_attribute(ty, &normalize(&definition.name))?;
+    let new = attribute(definition, position, context)?;
+
+    if let Some(column) = storing_column(&context.catalog, ty.id) {
+        let message = format!("cannot alter type \"{}\" because column \"{column}\" uses it", ty.name);
+        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
+    }
+    if let Some(edge) = context.catalog.dependents(address).first() {
+        let user = if edge.dependent.part == Part::Rule { "a view or rule" } else { "another object" };
+        return Err(SqlError::new(
+            code::FEATURE_NOT_SUPPORTED,
+            format!("cannot alter type of a column used by {user}"),
+        )
+        .detail(format!("{} depends on column \"{}\"", describe(context, edge.dependent), new.name)));
+    }
+
+    attributes_mut(ty)?[position] = new;
+    Ok(())
+}
+
+/// An attribute's position and address.
+fn find_attribute(ty: &TypeDescriptor, name: &str) -> Result<(usize, ObjectAddress), SqlError> {
+    match ty.numbered_attributes().enumerate().find(|(_, (_, field))| field.name == name) {
+        Some((position, (id, _))) => Ok((position, ObjectAddress::new(ty.id, Part::Column(id)))),
+        None => Err(SqlError::new(
+            code::UNDEFINED_COLUMN,
+            format!("column \"{name}\" of relation \"{}\" does not exist", ty.name),
+        )),
     }
 }
 
-/// The attribute that comes behind so many.
+fn attributes_mut(ty: &mut TypeDescriptor) -> Result<&mut Vec<Field>, SqlError> {
+    match &mut ty.definition {
+        TypeDefinition::Composite(attributes) => Ok(attributes),
+        _ => Err(SqlError::new(code::UNDEFINED_TABLE, format!("relation \"{}\" does not exist", ty.name))),
+    }
+}
+
+fn check_name_is_new(ty: &TypeDescriptor, name: &str) -> Result<(), SqlError> {
+    if ty.attributes().iter().any(|known| known.name == name) {
+        let message = format!("column \"{name}\" of relation \"{}\" already exists", ty.name);
+        return Err(SqlError::new(code::DUPLICATE_COLUMN, message));
+    }
+    Ok(())
+}
+
+/// Resolves the attribute that follows `before` others.
 fn attribute(definition: &ColumnDef, before: usize, context: &Context) -> Result<Field, SqlError> {
     if before >= ATTRIBUTES_MAX {
         return Err(SqlError::new(code::TOO_MANY_COLUMNS, format!("tables can have at most {ATTRIBUTES_MAX} columns")));

@@ -131,7 +131,16 @@ async fn verify_stored(ddl: &mut Ddl<'_>, alteration: &Alteration, condition: Op
     };
 
     let what = "verifying a new constraint of a domain whose values are in an array or a composite type";
-    alteration.refuse_stored(what, |_, column| !is_of_domain(column))?;
+    for table in &alteration.tables {
+        let mut others = table.columns.iter().filter(|column| !is_of_domain(column));
+        if let Some(column) = others.find(|column| catalog.is_made_of(column.full_type().declared(), alteration.ty.id))
+        {
+            return Err(
+                SqlError::unsupported(what).detail(format!("Column \"{}.{}\" uses it.", table.name, column.name))
+            );
+        }
+    }
+
     let (transaction, context) = (ddl.host.transaction(), EvalContext::new(FunctionContext { catalog, session }));
     for table in &alteration.tables {
         let places: Vec<usize> = (0..table.columns.len()).filter(|at| is_of_domain(&table.columns[*at])).collect();

@@ -119,16 +119,15 @@ impl Session {
         let (running, parts) = (self.running(Arc::from([])), name_parts(name)?);
         let (catalog, view, parts) =
             (&running.catalog, &running.view, Vec::from_iter(parts.iter().map(String::as_str)));
-        let kind =
-            match catalog.resolve_for(view, &parts) {
-                Ok(Some(RelationRef::Sequence(_))) => "sequence",
-                Ok(Some(RelationRef::Table(id)))
-                    if let Some(view) = catalog.table(id).and_then(|table| table.view.as_ref()) =>
-                {
-                    if view.is_materialized { "materialized view" } else { "view" }
-                }
-                _ => return Ok(()),
-            };
+        let kind = match catalog.resolve_for(view, &parts) {
+            Ok(Some(RelationRef::Sequence(_))) => "sequence",
+            Ok(Some(RelationRef::Table(id)))
+                if let Some(table) = catalog.table(id).filter(|table| table.kind().has_query()) =>
+            {
+                table.kind().name()
+            }
+            _ => return Ok(()),
+        };
         let (way, name) = (if is_source { "from" } else { "to" }, parts.last().copied().unwrap_or_default());
         let error = SqlError::new(code::WRONG_OBJECT_TYPE, format!("cannot copy {way} {kind} \"{name}\""));
         Err(if is_source && kind != "sequence" { error.hint("Try the COPY (SELECT ...) TO variant.") } else { error })

@@ -2,11 +2,13 @@
 
 mod samples;
 
+use std::sync::Arc;
+
 use samples::Sample;
 use sql_storage::{
     KeyColumn, RowCodec, StoredColumn, decode_key, encode_key, is_key_type, key_keeps_value, pack, terms_of, unpack,
 };
-use sql_types::{Datum, PgType, Type, UserKind, compare};
+use sql_types::{Datum, Field, PgType, Type, UserKind, UserType, UserTypes, compare};
 
 /// Unlike `==`, this treats NaN as equal to itself and tells the two zeros apart.
 fn assert_identical(decoded: &Datum, value: &Datum, label: &str) {
@@ -102,4 +104,31 @@ fn type_codes() {
         golden.json(label, PgType::User(kind, 16_384));
         golden.json(&format!("{label}, array"), PgType::UserArray(kind, 16_384));
     }
+}
+
+#[test]
+fn row_type_oids_follow_from_the_relation() {
+    assert_eq!(PgType::row_of(16_384).oid(), 0x4000_8000);
+    assert_eq!(PgType::relation_of_oid(0x4000_8001), Some(16_384));
+}
+
+#[test]
+fn dropped_fields_keep_their_slots() {
+    let ty = PgType::row_of(16_384);
+    let version = |values: &[&str], dropped_slots: Vec<usize>| {
+        let field = |name: &&str| Field { name: name.to_string(), ty: PgType::Text.into() };
+        let fields: Arc<[Field]> = values.iter().map(field).collect();
+        let mut types = UserTypes::default();
+        types.insert(ty.oid(), UserType::Composite(fields.clone(), dropped_slots));
+
+        let codec = RowCodec::new([StoredColumn { id: 1, ty, typmod: -1, missing: Datum::Null }]);
+        let row = Datum::record(fields, values.iter().map(|value| Datum::from(*value)).collect()).unwrap();
+        (codec.with_types(Arc::new(types)), [row])
+    };
+    let (old_codec, old_row) = version(&["a", "b", "c", "d", "e", "f"], Vec::new());
+    let (codec, row) = version(&["b", "e"], vec![0, 2, 3, 5]);
+
+    assert_eq!(codec.encode(&row), b"\x0c\x09\x00\x04\x01b\x00\x00\x04\x01e");
+    assert_eq!(codec.decode(&codec.encode(&row)).unwrap(), row);
+    assert_eq!(codec.decode(&old_codec.encode(&old_row)).unwrap(), row);
 }

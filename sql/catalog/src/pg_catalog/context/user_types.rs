@@ -55,7 +55,9 @@ impl Context {
     /// The schema and the name that any type has in `pg_type`.
     pub fn type_place(&self, ty: PgType) -> (u32, String) {
         match ty.user_oid().and_then(|id| self.catalog.type_by_id(id)) {
-            Some(found) => (found.schema_id, format!("{}{}", if ty.is_array() { "_" } else { "" }, found.name)),
+            Some(found) => {
+                (found.schema_id, if ty.is_array() { self.catalog.array_type_name(found) } else { found.name.clone() })
+            }
             None => (PG_CATALOG_OID, ty.typname().to_owned()),
         }
     }

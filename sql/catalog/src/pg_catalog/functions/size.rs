@@ -22,7 +22,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     }),
     strict("pg_relation_filenode", PgType::Oid, (1, 1), |context, arguments| {
         let has_storage = |id: &u32| match context.relation(*id) {
-            Some(Relation::Table(table)) => !table.is_plain_view(),
+            Some(Relation::Table(table)) => table.kind().has_storage(),
             Some(Relation::Index(..) | Relation::Sequence(_)) => true,
             _ => false,
         };
@@ -57,7 +57,7 @@ fn is_permanent_table(context: &Context, arguments: &[Datum]) -> Option<bool> {
     let Relation::Table(table) = context.relation(relation_argument(context, arguments, 0)?)? else {
         return Some(false);
     };
-    Some(table.view.is_none() && !table.is_unlogged && !context.catalog.is_temporary(table.schema_id))
+    Some(!table.kind().has_query() && !table.is_unlogged && !context.catalog.is_temporary(table.schema_id))
 }
 
 /// Bytes in the largest unit that leaves few digits, as PostgreSQL rounds them.

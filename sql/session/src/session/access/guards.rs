@@ -77,7 +77,7 @@ impl Guards {
 }
 
 fn plain_view(table: &Table) -> Option<&ViewDefinition> {
-    table.view.as_ref().filter(|view| !view.is_materialized)
+    table.view.as_ref().filter(|_| table.is_plain_view())
 }
 
 /// Whether a view may show different rows to different sessions. Errs towards yes.

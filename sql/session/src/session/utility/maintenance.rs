@@ -29,7 +29,7 @@ impl Session {
         };
         let roles = catalog.enabled_in(&view);
         let target = view.settings.integer("default_statistics_target");
-        for table in tables.into_iter().filter(|table| !table.is_plain_view()) {
+        for table in tables.into_iter().filter(|table| table.kind().has_storage()) {
             let name = &table.name;
             if roles.require_ownership(table.securable()).is_err() && !roles.has(DATABASE_OWNER_OID) {
                 let message = format!("skipping \"{name}\" --- only table or database owner can analyze it");

@@ -188,7 +188,7 @@ impl Session {
                     for (name, relation) in catalog.relations_in(schema.id) {
                         let kind = match relation {
                             RelationRef::Table(id) if what == "tables" => {
-                                catalog.table(id).map_or("table", |table| table.kind())
+                                catalog.table(id).map_or("table", |table| table.kind().name())
                             }
                             RelationRef::Sequence(_) => "sequence",
                             RelationRef::Composite(_) => "type",

@@ -1,0 +1,78 @@
+//! Rules for objects that use the row type of a table or a view.
+//!
+//! A table that stores such values holds a copy of the row type, as of any user-defined type. [`crate::reshape`] keeps
+//! the copies current.
+
+use kv_types::version::Feature;
+use sql_catalog::definition::NodeKind;
+use sql_catalog::dependency::Part;
+use sql_catalog::{Catalog, Descriptor, LockMode, TableDescriptor};
+use sql_error::{SqlError, code};
+use sql_types::PgType;
+
+use crate::context::Ddl;
+use crate::type_change::check_depth;
+
+/// Checks the row types that an object is about to use, and locks the relations whose row types a table begins to store.
+pub(crate) async fn admit_uses(ddl: &mut Ddl<'_>, object: &Descriptor) -> Result<(), SqlError> {
+    let catalog = ddl.catalog();
+    if names_row_type(object) {
+        if !catalog.descriptor(object.id()).as_ref().is_some_and(names_row_type) {
+            ddl.node.cluster.require(Feature::ROW_TYPES)?;
+        }
+        refuse_temporary(&catalog, object)?;
+    }
+
+    let Descriptor::Table(table) = object else { return Ok(()) };
+    let relations = newly_copied(catalog.table(table.id).map(|old| old.descriptor()), table);
+    let column_types = || table.columns.iter().filter_map(|column| column.full_type().declared().user_oid());
+    let own = PgType::row_of(table.id);
+    if catalog.with_dependencies(column_types()).contains(&own.oid()) {
+        let message = format!("composite type {own} cannot be made a member of itself");
+        return Err(SqlError::new(code::INVALID_TABLE_DEFINITION, message));
+    }
+    check_depth(&catalog, column_types())?;
+
+    if relations.is_empty() || !table.kind().has_storage() {
+        return Ok(());
+    }
+    // A concurrent ALTER TABLE, or its job, would not know that it has to update this copy.
+    ddl.lock_tables(&relations, LockMode::ShareUpdateExclusive).await
+}
+
+/// The other relations whose row types `new` holds copies of, and `old` did not.
+pub(crate) fn newly_copied(old: Option<&TableDescriptor>, new: &TableDescriptor) -> Vec<u32> {
+    let added = new.types.iter().filter(|ty| old.is_none_or(|old| !old.uses_type(ty.id)));
+    added.filter_map(|ty| ty.pg_type().relation()).filter(|relation| *relation != new.id).collect()
+}
+
+/// Whether an object names a row type where cluster version 4 cannot. Routines could always take and return single rows.
+fn names_row_type(object: &Descriptor) -> bool {
+    let is_of_relation = |ty: PgType| PgType::relation_of_oid(ty.oid()).is_some();
+    let declares = match object {
+        Descriptor::Table(table) => table.columns.iter().any(|column| is_of_relation(column.ty)),
+        Descriptor::Type(ty) => ty.parts().any(|id| PgType::relation_of_oid(id).is_some()),
+        Descriptor::Routine(routine) => {
+            routine.types().any(|ty| ty.pg_type().is_array() && is_of_relation(ty.pg_type()))
+        }
+        _ => false,
+    };
+
+    let mut nodes =
+        object.stored_definitions().into_iter().filter_map(|stored| stored.resolved()).flat_map(|tree| &tree.nodes);
+    declares
+        || nodes.any(|node| matches!(node.kind, NodeKind::Cast | NodeKind::Constant(_)) && is_of_relation(node.ty.base))
+}
+
+/// Other sessions could not resolve the row type of a temporary table.
+fn refuse_temporary(catalog: &Catalog, object: &Descriptor) -> Result<(), SqlError> {
+    let uses_temporary = object.edges().iter().any(|edge| {
+        matches!(edge.referenced.part, Part::RowType | Part::ArrayType)
+            && catalog.table(edge.referenced.descriptor).is_some_and(|table| catalog.is_temporary(table.schema_id))
+    });
+
+    if uses_temporary && object.schema_id().is_some_and(|schema| !catalog.is_temporary(schema)) {
+        return Err(SqlError::unsupported("using the row type of a temporary table in a permanent object"));
+    }
+    Ok(())
+}
