@@ -97,8 +97,8 @@ pub trait Workload: Send + Sync {
 const REGISTRY: &[(&str, fn() -> Box<dyn Workload>)] = &[
     ("append", || Box::new(Transactions::new(Model::Append))),
     ("bank", || Box::new(bank::Bank::default())),
-    ("catalog", || Box::new(catalog::ConcurrentDdl)),
     ("bank-joins", || Box::new(bank::Bank { joins: true, ..Default::default() })),
+    ("catalog", || Box::new(catalog::ConcurrentDdl)),
     ("comments", || Box::new(comments::Comments::default())),
     ("counter", || Box::new(counter::Counters::default())),
     ("ddl", || Box::new(ddl::SchemaChange)),

@@ -296,6 +296,7 @@ impl CatalogManager {
 
     /// Puts the newest catalog in force. Returns its version.
     async fn reload(&self) -> Result<u64, SqlError> {
+        let has_object_locks = self.has_object_locks();
         let mut transaction = self.database.begin(TxnOptions::default())?;
         let newest = store::read_counter(&transaction, keys::version_key(), LockStrength::None).await?.unwrap_or(0);
         let loading = if newest > self.version() { Some(self.loading.lock().await) } else { None };
@@ -312,6 +313,7 @@ impl CatalogManager {
             self.install(known, transaction.read_timestamp());
         }
         drop(loading);
+        self.pins.lock().has_object_locks |= has_object_locks;
 
         transaction.commit().await?;
         Ok(self.version())

@@ -43,6 +43,8 @@ pub struct Pin {
     /// When the catalog of the first use was known to be the newest.
     read_at: Timestamp,
     expiration: Expiration,
+    /// Every table lock since `read_at` has rewritten its descriptor. Those of the previous release do not.
+    has_object_locks: bool,
 }
 
 /// Keeps a [`Pin`] from adopting newer catalogs, until it is dropped.
@@ -70,6 +72,7 @@ impl Pin {
             freezes: None,
             noted: Vec::new(),
             read_at: pins.read_at,
+            has_object_locks: pins.has_object_locks,
             expiration: pins.expiration.clone(),
         }
     }
@@ -243,12 +246,12 @@ impl Pin {
         &self.noted
     }
 
-    /// The keys to verify beyond the lease: the table locks, and the descriptors in use unless the commit verifies them.
+    /// The keys to verify beyond the lease: the descriptors in use, unless the commit verifies them.
     pub fn leased_reads(&self, is_verified: impl Fn(u32) -> bool) -> LeasedReads {
         let used = self.noted.iter().filter(|(id, mode)| *mode == LockMode::AccessShare && !is_verified(*id));
         let mut keys = Vec::with_capacity(self.noted.len() + 1);
         keys.extend(used.map(|(id, _)| keys::descriptor_key(*id)));
-        keys.extend((!keys.is_empty()).then(keys::explicit_locks_key));
+        keys.extend((!keys.is_empty() && !self.has_object_locks).then(keys::explicit_locks_key));
         LeasedReads { keys, read_at: self.read_at, expiration: self.expiration.clone() }
     }
 

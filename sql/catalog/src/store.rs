@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use sql_error::SqlError;
 use txn::{LockStrength, ReadKind, ScanRequest, Transaction};
 
-use super::{Catalog, DatabaseDescriptor, Descriptor, FIRST_USER_ID, SUPERUSER_OID, keys};
+use super::{Catalog, DatabaseDescriptor, Descriptor, ExplicitLock, FIRST_USER_ID, SUPERUSER_OID, keys};
 use crate::peer_message::CatalogUpdate;
 
 /// The databases of a new cluster, with the OIDs of their `public` schemas.
@@ -69,13 +69,29 @@ pub(super) async fn write_update(
             None => transaction.delete(keys::descriptor_key(*id)).await?,
         }
     }
+    let changed: BTreeSet<u32> = update.objects.iter().map(|(id, _)| *id).collect();
+
     if update.locks != newest.explicit_locks {
         transaction.put(keys::explicit_locks_key(), encode(&update.locks)?).await?;
+
+        // A transaction that has outlived its lease verifies only the descriptors of its own tables. Writing them again
+        // makes it notice a lock.
+        for table in &relocked_tables(&newest.explicit_locks, &update.locks) - &changed {
+            if let Some(unchanged) = newest.descriptor(table) {
+                put(transaction, &unchanged).await?;
+            }
+        }
     }
 
-    let changed = update.objects.iter().map(|(id, _)| *id).collect();
     write_counter(transaction, keys::version_key(), newest.version + 1).await?;
     load::log_changes(transaction, newest.version + 1, &changed).await
+}
+
+/// The tables that have gained or lost a lock.
+fn relocked_tables(old: &[ExplicitLock], new: &[ExplicitLock]) -> BTreeSet<u32> {
+    let identity = |lock: &ExplicitLock| (lock.table, lock.holder.node, lock.holder.incarnation, lock.holder.number);
+    let [old, new] = [old, new].map(|locks| BTreeSet::from_iter(locks.iter().map(identity)));
+    old.symmetric_difference(&new).map(|(table, ..)| *table).collect()
 }
 
 /// Reads an object, locking it.

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! Each writes before it reads what the other writes, so one of them sees the other. A node that was not waited for has
-//! lost its lease, and its transactions commit only if the list is unchanged (`lease_bounds_use`).
+//! lost its lease, and its transactions commit only if their tables have had no lock (`lease_bounds_use`).
 //!
 //! Invariant (`locks_have_owner`): a stored lock of a live node belongs to a [`TableLocks`], which removes it when
 //! dropped. The owner exists before the lock is written, because the request may be cancelled before it is answered.
@@ -54,6 +54,20 @@ impl TableLocks {
     /// Whether there are none.
     pub fn is_empty(&self) -> bool {
         self.held.is_empty()
+    }
+
+    /// Their number, as a mark for [`TableLocks::release_since`].
+    pub fn len(&self) -> usize {
+        self.held.len()
+    }
+
+    /// Releases the locks that were taken after a mark.
+    pub async fn release_since(&mut self, mark: usize) {
+        if mark < self.held.len() {
+            let held = self.held.split_off(mark);
+            let reports = self.reports.split_off(mark);
+            Box::pin(TableLocks { held, reports, manager: self.manager.clone() }.release()).await;
+        }
     }
 
     /// When a lock was granted that includes `mode`.

@@ -197,3 +197,12 @@ async fn a_queued_lock_yields_to_end_a_deadlock() {
         tokio::join!(ok(&mut a, "TABLE other; COMMIT"), ok(&mut c, "TABLE t; COMMIT"))
     });
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_savepoint_releases_the_locks_of_ddl() {
+    let (_nodes, mut a, mut b, _) = cluster().await;
+    ok(&mut a, "BEGIN; CREATE TABLE kept (); SAVEPOINT s; DROP TABLE t; CREATE TABLE x (); ROLLBACK TO s").await;
+    ok(&mut b, "CREATE TABLE x (); ALTER TABLE t ADD c int").await;
+    ok(&mut a, "SELECT c FROM t, x; COMMIT").await;
+    assert_eq!(count(&mut b, "t LEFT JOIN kept ON true").await, 50);
+}

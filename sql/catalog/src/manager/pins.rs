@@ -20,6 +20,8 @@ pub(crate) struct Pins {
     pub first_read_at: Timestamp,
     /// The end of the current lease. A late renewal starts another lease, and open transactions keep the former one.
     pub expiration: Expiration,
+    /// No node ran the previous release at `read_at`.
+    pub has_object_locks: bool,
     /// The stored lease may list uses of older versions, so it must be rewritten when they end.
     pub are_in_lease: bool,
 }

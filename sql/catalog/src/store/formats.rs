@@ -3,7 +3,7 @@
 use super::*;
 use crate::keys::Namespace;
 use crate::lease::{Lease, OlderPin};
-use crate::{AdvisoryKey, CatalogPart, ExplicitLock, LockMode, NamedZone, TableLock};
+use crate::{AdvisoryKey, CatalogPart, LockMode, NamedZone, TableLock};
 
 const ID: u32 = 0x0102_0304;
 

@@ -16,7 +16,7 @@ use txn::LockStrength;
 use super::merge::{is_same_definition, only_adds_indexes};
 use crate::dependency::{ObjectAddress, Part};
 use crate::mutation::{self, Mutant};
-use crate::{Catalog, Descriptor, RelationRef, RoutineType, TableDescriptor, keys};
+use crate::{Catalog, Descriptor, RelationRef, TableDescriptor, keys};
 
 /// A thing to lock.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -145,9 +145,10 @@ fn keeps_references(old: &Descriptor, new: &Descriptor) -> bool {
         && match (old, new) {
             (Descriptor::Table(old), Descriptor::Table(new)) => keeps_columns_and_keys(old, new),
             (Descriptor::Routine(old), Descriptor::Routine(new)) => {
-// An index holds the results of an immutable function.
-old.volatility == new.volatility && (old.volatility != crate::RoutineVolatility::Immutable || old.computes_same_as(new))
-}
+                // An index holds the results of an immutable function.
+                old.volatility == new.volatility
+                    && (old.volatility != crate::RoutineVolatility::Immutable || old.computes_same_as(new))
+            }
             // Tables keep copies of their types.
             (Descriptor::Type(old), Descriptor::Type(new)) => old == new,
             _ => true,
@@ -155,13 +156,8 @@ old.volatility == new.volatility && (old.volatility != crate::RoutineVolatility:
 }
 
 fn keeps_columns_and_keys(old: &TableDescriptor, new: &TableDescriptor) -> bool {
-    let keeps_columns = old.columns.iter().filter(|column| !column.hidden).all(|old| {
-        new.column_by_id(old.id).is_some_and(|new| {
-            (&old.name, old.ty, old.typmod, old.collation) == (&new.name, new.ty, new.typmod, new.collation)
-        })
-    });
     let mut keys = old.all_indexes().filter(|index| index.unique);
-    keeps_columns && keys.all(|old| new.all_indexes().any(|new| new.id == old.id))
+    old.row_type() == new.row_type() && keys.all(|old| new.all_indexes().any(|new| new.id == old.id))
 }
 
 /// The other objects that `new` references, or references further parts of, compared with its state in `base`.
@@ -181,7 +177,7 @@ fn references(mut object: Descriptor) -> BTreeSet<ObjectAddress> {
         _ => {}
     }
 
-    let others = others.into_iter().map(|descriptor| ObjectAddress { descriptor, part: Part::Whole });
+    let others = others.into_iter().map(|descriptor| ObjectAddress { descriptor, part: Part::Whole }.canonical());
     object.edges().into_iter().map(|edge| edge.referenced).chain(others).collect()
 }
 
@@ -205,10 +201,7 @@ fn names(catalog: &Catalog, id: u32) -> BTreeSet<Bytes> {
         Descriptor::Sequence(sequence) => key(Namespace::Relation, schema, &sequence.name),
         Descriptor::Type(ty) => key(Namespace::Relation, schema, &ty.name),
         Descriptor::Routine(routine) => {
-            let types = Vec::from_iter(routine.signature().into_iter().map(|ty| match ty {
-                RoutineType::Plain(ty) => ty.oid().to_string(),
-                RoutineType::Row(table) => table.to_string(),
-            }));
+            let types = Vec::from_iter(routine.signature().into_iter().map(|ty| ty.pg_type().oid().to_string()));
             key(Namespace::Routine, schema, &format!("{}({})", routine.name, types.join(",")))
         }
         Descriptor::Extension(extension) => {

@@ -7,7 +7,7 @@
 //!   ROLLBACK TO s2: s1' is gone, s2 stays; a failed transaction goes on
 //! ```
 //!
-//! Values drawn from sequences, prepared statements and locks on tables stay, as in PostgreSQL. A savepoint does not make a
+//! Values drawn from sequences, prepared statements and weak table locks stay. A savepoint does not make a
 //! conflict good: after 40001 the whole transaction must be tried again.
 
 use sql_bind::normalize;
@@ -46,6 +46,8 @@ pub(super) struct SessionMark {
     ddl: Option<DdlState>,
     /// How many requests were in the outbox.
     requests: usize,
+    /// How many strong table locks were held.
+    table_locks: usize,
 }
 
 impl Session {
@@ -107,6 +109,7 @@ impl Session {
             tracing::debug!(%error, "locks stay until the end of their transaction");
         }
         self.go_back(&mark).await;
+        self.open.locked.release_since(mark.table_locks).await;
         self.open.failed = false;
         super::done("ROLLBACK")
     }
@@ -122,6 +125,7 @@ impl Session {
             advisory_locks: self.advisory_locks.mark(),
             ddl,
             requests,
+            table_locks: self.open.locked.len(),
         }
     }
 
