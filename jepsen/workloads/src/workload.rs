@@ -17,6 +17,7 @@
 //! | [`sequence`] | call `nextval` and `setval`, and alter the sequence | no value twice, and none from before a `setval` |
 //! | [`sequential`] | write keys one after the other | who sees a later one sees the earlier ones |
 //! | [`set`] | insert rows | every acknowledged row is there at the end once, and none that failed |
+//! | [`temporary`] | change temporary tables under savepoints | the rows match a model, also after they move to the ranges |
 //! | [`transactions`] | append to lists or write registers, and read them | strict serializability, by cycles of dependencies |
 //! | [`triples`] | insert a row into each of three tables in a transaction | acknowledged ones are read at once, and at the end in all tables or none |
 //! | [`write_skew`] | insert a row if there is none | of two, one does |
@@ -45,6 +46,7 @@ pub mod scan;
 pub mod sequence;
 pub mod sequential;
 pub mod set;
+pub mod temporary;
 pub mod transactions;
 pub mod triples;
 pub mod write_skew;
@@ -113,6 +115,7 @@ const REGISTRY: &[(&str, fn() -> Box<dyn Workload>)] = &[
     ("sequence", || Box::new(sequence::SequenceResets)),
     ("sequential", || Box::new(sequential::Sequential::default())),
     ("set", || Box::new(set::Set)),
+    ("temporary", || Box::new(temporary::TemporaryTables)),
     ("triples", || Box::new(triples::Triples)),
     ("weak-counter", || Box::new(counter::Counters { is_weak: true, ..Default::default() })),
     ("write-skew", || Box::new(write_skew::WriteSkew)),

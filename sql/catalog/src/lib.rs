@@ -60,6 +60,7 @@ pub mod mutation;
 pub mod peer_message;
 pub mod pg_catalog;
 mod pin;
+mod private;
 mod readable;
 pub mod sequence_cache;
 pub mod sequence_counter;
@@ -96,6 +97,7 @@ pub use entry_columns::EntryColumns;
 pub use index_keys::IndexKeys;
 pub use keys::{AdvisoryKey, CatalogPart, id_counter_key, notifications_key};
 pub use lock_mode::{ExplicitLock, LockMode, TableUse};
+pub use private::PrivateObjects;
 pub use readable::{readable_end, readable_key};
 pub use snapshot::{Catalog, EnabledRoles, RelationRef};
 pub use statistics::{

@@ -20,10 +20,12 @@ use txn::{Expiration, Isolation, LeasedReads, ScanRequest, Timestamp, Transactio
 
 use crate::manager::PinRecord;
 use crate::mutation::{self, Mutant};
-use crate::{Catalog, CatalogManager, CatalogWriter, Descriptor, LockMode, Table, TableUse, keys};
+use crate::{Catalog, CatalogManager, CatalogWriter, Descriptor, LockMode, PrivateObjects, Table, TableUse, keys};
 
 /// Registers the tables that an open transaction uses, until it is dropped.
 pub struct Pin {
+    /// The session's private objects, which its schema changes start from.
+    pub private: Option<Arc<PrivateObjects>>,
     pub(crate) manager: Arc<CatalogManager>,
     pub(crate) id: u64,
     /// The catalog of the current statement, without the transaction's own changes.
@@ -62,6 +64,7 @@ impl Pin {
 
         let committed = manager.current();
         Pin {
+            private: None,
             manager: manager.clone(),
             id,
             at_snapshot: committed.clone(),
@@ -84,7 +87,11 @@ impl Pin {
 
     /// A writer for the transaction's first schema change.
     pub fn writer(&self) -> CatalogWriter {
-        CatalogWriter::new(&self.manager, self.committed.clone())
+        let mut writer = CatalogWriter::new(&self.manager, self.committed.clone());
+        if let Some(private) = &self.private {
+            writer.catalog = private.over(&self.committed);
+        }
+        writer
     }
 
     /// Moves to the node's newest catalog. Returns the catalog to plan by, if that has changed.

@@ -72,6 +72,12 @@ impl CounterRecord {
         Ok(transaction.put(keys::sequence_key(counter), Bytes::from_static(RETIRED)).await?)
     }
 
+    /// Takes the next value without caching any; `None` if the sequence is exhausted.
+    pub fn advance(&mut self, sequence: &SequenceDescriptor) -> Option<i64> {
+        let end = self.end.checked_add(sequence.stride())?;
+        value_ending_at(sequence, self.offset, end).inspect(|_| self.end = end)
+    }
+
     /// Whether a node has reserved values since the counter was created or set.
     pub fn has_moved(&self) -> bool {
         self.end != self.last_set.map_or(0, |(end, _)| end)

@@ -44,6 +44,8 @@ pub struct Catalog {
     pub(crate) sequence_epoch: u64,
     /// In a transaction's own copy: the sequences that it has created or changed.
     pub(crate) uncommitted_sequences: OrdSet<u32>,
+    /// In a session's own copy: its [private objects](crate::PrivateObjects).
+    pub(crate) private: OrdSet<u32>,
     databases: OrdMap<u32, Arc<DatabaseDescriptor>>,
     schemas: OrdMap<u32, Arc<SchemaDescriptor>>,
     /// The OIDs of `schemas`, by database and name.
@@ -202,6 +204,11 @@ impl Catalog {
     /// Whether a schema is one that a session keeps its temporary objects in.
     pub fn is_temporary(&self, schema_id: u32) -> bool {
         self.schema_by_id(schema_id).is_some_and(|schema| is_temporary_schema(&schema.name))
+    }
+
+    /// Whether an object exists only in this session's copy of the catalog.
+    pub fn is_private(&self, id: u32) -> bool {
+        self.private.contains(&id)
     }
 
     /// The sequences of all databases, by OID.

@@ -13,7 +13,7 @@ mod sample;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -108,6 +108,8 @@ fn estimate_distinct<T>(groups: &[&[T]], fraction: f64) -> f64 {
 #[derive(Debug, Default)]
 pub struct Statistics {
     tables: Mutex<BTreeMap<u32, Arc<TableStatistics>>>,
+    /// Tables that the node's catalog does not list. Locked after `tables`.
+    private: Mutex<BTreeSet<u32>>,
     version: AtomicU64,
     modified: Mutex<BTreeMap<u32, u64>>,
 }
@@ -140,6 +142,17 @@ impl Statistics {
         self.modified.lock().remove(&table);
     }
 
+    /// Keeps the statistics of a private table, until [`Statistics::release_private`].
+    pub fn install_private(&self, table: u32, statistics: TableStatistics) {
+        self.private.lock().insert(table);
+        self.install(table, statistics);
+    }
+
+    /// Lets a table's statistics be removed unless the node's catalog lists the table.
+    pub fn release_private(&self, table: u32) {
+        self.private.lock().remove(&table);
+    }
+
     pub(crate) fn taken_ns(&self, table: u32) -> u64 {
         self.tables.lock().get(&table).map_or(0, |found| found.taken_ns)
     }
@@ -150,7 +163,7 @@ impl Statistics {
     }
 
     pub(crate) fn retain(&self, exists: impl Fn(u32) -> bool) {
-        self.tables.lock().retain(|table, _| exists(*table));
+        self.tables.lock().retain(|table, _| exists(*table) || self.private.lock().contains(table));
     }
 }
 

@@ -21,7 +21,7 @@ use sql_error::{RetryScope, SqlError, code};
 use txn::{GetOptions, LockStrength, ReadKind, Transaction};
 
 use crate::peer_message::{CatalogUpdate, SyncRequest};
-use crate::{Catalog, CatalogManager, CatalogPart, Descriptor, TableLocks, keys, store, zones};
+use crate::{Catalog, CatalogManager, CatalogPart, Descriptor, TableLocks, keys, private, store, zones};
 use claims::{Claims, Resource};
 
 /// Changes the catalog within a transaction. Nothing is stored before the commit, so a clone serves as a savepoint.
@@ -120,9 +120,51 @@ impl CatalogWriter {
             catalog.uncommitted_sequences.insert(id);
         }
 
-        self.acquire(transaction, Claims::of_change(&self.base, &catalog, id)).await?;
+        let is_temporary = catalog.is_temporary(new.as_ref().and_then(Descriptor::schema_id).unwrap_or(id));
+        if is_temporary && self.catalog.descriptor(id).is_none() && self.manager.has_object_locks() {
+            catalog.private.insert(id);
+        }
+        let stays_private = match new {
+            Some(_) => catalog.is_private(id) && private::may_stay_private(&catalog, id),
+            None => catalog.private.remove(&id).is_some(),
+        };
+        if stays_private {
+            self.catalog = Arc::new(catalog);
+            return Ok(());
+        }
+        self.store(transaction, catalog, id, new).await
+    }
+
+    /// Makes a private object a stored one. Does nothing for other objects.
+    ///
+    /// # Errors
+    /// As [`CatalogWriter::put`].
+    pub async fn share(&mut self, transaction: &Transaction, id: u32) -> Result<(), SqlError> {
+        if !self.catalog.is_private(id) {
+            return Ok(());
+        }
+        self.store(transaction, Catalog::clone(&self.catalog), id, self.catalog.descriptor(id)).await
+    }
+
+    /// Adopts `catalog`, and has the commit store an object with the private objects connected to it.
+    async fn store(
+        &mut self,
+        transaction: &Transaction,
+        mut catalog: Catalog,
+        id: u32,
+        mut new: Option<Descriptor>,
+    ) -> Result<(), SqlError> {
+        let ids = private::stored_together(&catalog, id);
+        let mut wanted = Claims::default();
+        ids.iter().for_each(|id| wanted.extend(Claims::of_change(&self.base, &catalog, *id)));
+        self.acquire(transaction, wanted).await?;
+
+        for stored in ids {
+            let descriptor = if stored == id { new.take() } else { catalog.descriptor(stored) };
+            self.changes.insert(stored, descriptor.map(Arc::new));
+            catalog.private.remove(&stored);
+        }
         self.catalog = Arc::new(catalog);
-        self.changes.insert(id, new.map(Arc::new));
         Ok(())
     }
 
@@ -142,15 +184,15 @@ impl CatalogWriter {
         self.acquire(transaction, wanted).await
     }
 
-/// Keeps other transactions from changing these objects until this one ends.
-///
-/// # Errors
-/// As [`CatalogWriter::put`].
-pub async fn keep_unchanged(&mut self, transaction: &Transaction, ids: &[u32]) -> Result<(), SqlError> {
-let mut wanted = Claims::default();
-ids.iter().for_each(|id| wanted.add(Resource::Object(*id), LockStrength::Share));
-self.acquire(transaction, wanted).await
-}
+    /// Keeps other transactions from changing these objects until this one ends.
+    ///
+    /// # Errors
+    /// As [`CatalogWriter::put`].
+    pub async fn keep_unchanged(&mut self, transaction: &Transaction, ids: &[u32]) -> Result<(), SqlError> {
+        let mut wanted = Claims::default();
+        ids.iter().for_each(|id| wanted.add(Resource::Object(*id), LockStrength::Share));
+        self.acquire(transaction, wanted).await
+    }
 
     /// Locks tables and gives them new versions, which outdates their plans. A new foreign key does not change the
     /// descriptor of the table that it references, for example.

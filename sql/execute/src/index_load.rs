@@ -15,6 +15,9 @@ use crate::external_sort::ExternalSort;
 /// What the indexes that are loaded together gather in memory, to be sorted.
 const SORT_BYTES: usize = 8 << 20;
 
+/// A larger batch moves a local temporary table to the ranges.
+const LOCAL_BATCH_BYTES_MAX: usize = 1 << 20;
+
 /// So many keys are looked up at a time.
 const KEYS_AT_ONCE: usize = 1_024;
 
@@ -66,18 +69,33 @@ impl IndexLoad {
             {
                 return Ok(Some(Duplicate(Bytes::copy_from_slice(value))));
             }
-            let mut entries = batch.iter();
-            if let Some((table_id, index_id)) = self.unrecorded.take() {
-                // The first entry comes before: it keeps the statement from being rewound.
-                transaction.put_invisible(entries.next()).await?;
-                staged::begin(&running.resources.database, transaction, table_id, index_id).await?;
-            }
-            transaction.put_invisible(entries).await?;
+            self.write(running, &batch).await?;
             if let Some((last, _)) = batch.iter().next_back().filter(|(last, _)| **last > *self.greatest) {
                 last.clone_into(&mut self.greatest);
             }
         }
         Ok(None)
+    }
+
+    async fn write(&mut self, running: &Running, batch: &BulkBatch) -> Result<(), SqlError> {
+        let transaction = &running.transaction;
+        let mut entries = batch.iter();
+
+        if let Some((table_id, index_id)) = self.unrecorded {
+            if transaction.is_local(table_id) && batch.bytes() <= LOCAL_BATCH_BYTES_MAX {
+                for (key, value) in entries {
+                    transaction.put(Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)).await?;
+                }
+                return Ok(());
+            }
+            transaction.replicate(table_id).await?;
+
+            // The first entry comes before: it keeps the statement from being rewound.
+            self.unrecorded = None;
+            transaction.put_invisible(entries.next()).await?;
+            staged::begin(&running.resources.database, transaction, table_id, index_id).await?;
+        }
+        Ok(transaction.put_invisible(entries).await?)
     }
 
     async fn first_duplicate<'b>(

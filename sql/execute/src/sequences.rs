@@ -4,9 +4,11 @@
 
 mod handover;
 mod session;
+mod temporary;
 
 pub use handover::CounterHandover;
 pub use session::SessionSequences;
+pub use temporary::TemporaryCounters;
 
 use std::sync::Arc;
 
@@ -25,6 +27,8 @@ const REVOKE_ATTEMPTS: u32 = 5;
 
 /// The sequences, as all sessions of a node use them. Methods take a sequence with the catalog that it was found in.
 pub struct NodeSequences {
+    /// The counters of temporary sequences.
+    pub temporary: TemporaryCounters,
     database: txn::Database,
     manager: Arc<CatalogManager>,
     peers: Arc<Peers>,
@@ -35,7 +39,7 @@ pub struct NodeSequences {
 impl NodeSequences {
     /// With nothing cached.
     pub fn new(database: txn::Database, manager: Arc<CatalogManager>, peers: Arc<Peers>, default_cache: i64) -> Self {
-        NodeSequences { database, manager, peers, default_cache }
+        NodeSequences { temporary: TemporaryCounters::default(), database, manager, peers, default_cache }
     }
 
     /// `last_value` and `is_called`.
@@ -43,6 +47,9 @@ impl NodeSequences {
     /// # Errors
     /// What reading the counter meets.
     pub async fn state(&self, catalog: &Catalog, pinned: &Arc<SequenceDescriptor>) -> Result<SequenceState, SqlError> {
+        if catalog.is_temporary(pinned.schema_id) {
+            return Ok(self.temporary.state(pinned));
+        }
         loop {
             let (sequence, _) = self.manager.lease_sequence(catalog, pinned).await?;
             match self.swap_record(&sequence, None).await? {
@@ -68,6 +75,9 @@ impl NodeSequences {
                 return Err(SqlError::new(code::NUMERIC_VALUE_OUT_OF_RANGE, message));
             }
 
+            if catalog.is_temporary(sequence.schema_id) {
+                return self.temporary.set(&sequence, state);
+            }
             match self.swap_record(&sequence, Some(CounterRecord::at(&sequence, state)?)).await? {
                 Some(old) => return self.revoke(&sequence, old).await,
                 None => self.find_successor(catalog, pinned, &sequence).await?,

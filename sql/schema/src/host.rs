@@ -14,6 +14,7 @@ use sql_types::{Datum, Type};
 use txn::Transaction;
 
 use crate::state::DdlState;
+use crate::temporary_store::TemporaryStore;
 
 /// Row work that may call user-defined routines.
 pub type Work<'a> = BoxFuture<'a, Result<(), SqlError>>;
@@ -116,6 +117,9 @@ pub trait Host: Send + Sync {
 
     /// Announces a temporary object. Fails in a security-restricted operation.
     fn use_temporary_schema(&mut self) -> Result<(), SqlError>;
+
+    /// The temporary objects; `None` before [`Host::use_temporary_schema`].
+    fn temporary(&mut self) -> Option<&mut TemporaryStore>;
 
     /// Announces a table with an ON COMMIT action.
     fn expect_commit_actions(&mut self);

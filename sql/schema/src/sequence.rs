@@ -132,6 +132,10 @@ pub(crate) async fn altered(
         let state = Box::pin(ddl.node.sequences.state(&catalog, &old)).await?;
         check_within("RESTART", state.last_value, &new)?;
 
+        if catalog.is_temporary(old.schema_id) {
+            new.restart(ddl.node.manager.allocate_id().await?, state.last_value);
+            return ddl.node.sequences.temporary.set(&new, state).map(|()| new);
+        }
         if let Err(gated) = ddl.node.cluster.require(Feature::SEQUENCE_HANDOVER) {
             let can_stay = can_keep_counter(&old, &new);
             if !state.is_called && (!can_stay || new.increment != old.increment) {

@@ -29,6 +29,8 @@ pub async fn split_at(
 ) -> Result<Vec<Row>, SqlError> {
     let running = ddl.running(params.clone());
     let (table, index) = table_or_index(&running.catalog, &running.view, name)?;
+    crate::temporary::share(ddl, table.id).await?;
+
     let index = index.as_ref().unwrap_or(&table.primary);
     let mut keys = Vec::with_capacity(rows.len());
     for row in rows {

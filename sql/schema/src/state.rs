@@ -66,7 +66,9 @@ impl DdlState {
         for &(table, index) in self.stale.difference(&self.fresh) {
             let is_used = self.writer.catalog.table(table).is_some_and(|table| table.has_index_at(index));
             assert!(!is_used, "catalog_is_consistent: index {index} of table {table} is dropped but still in use");
-            dropped::record(transaction, &manager.current(), table, index).await?;
+            if !transaction.is_local(table) {
+                dropped::record(transaction, &manager.current(), table, index).await?;
+            }
         }
         for handover in &self.handovers {
             Box::pin(handover.finish(sequences, transaction)).await?;

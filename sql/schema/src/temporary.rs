@@ -1,22 +1,21 @@
-//! Temporary tables, views and sequences: ordinary ones in a schema that only their session sees, and that goes with it.
+//! Temporary tables, views and sequences, in a schema that only their session sees.
 //!
-//! ```text
-//!   the session ends ─▶ it drops its schema
-//!   that fails, or its node is killed ─▶ the node drops it, at the latest after its next start; any node does once that one is decommissioned
-//! ```
-//!
-//! Source: CockroachDB's temporary schemas.
+//! They start in the session's [memory](crate::TemporaryStore). Those that have been stored are dropped when the session
+//! ends. If that fails or the node is killed, the node drops them after its next start, or any node does once it is
+//! decommissioned.
 
 use std::sync::Arc;
 
 use sql_bind::name_parts;
-use sql_catalog::{Descriptor, OnCommit, Privileges, RelationRef, SUPERUSER_OID, SchemaDescriptor};
+use sql_catalog::{Catalog, Descriptor, OnCommit, Privileges, RelationRef, SUPERUSER_OID, SchemaDescriptor};
+use sql_context::SessionView;
 use sql_error::{SqlError, code};
-use sqlparser::ast::ObjectName;
+use sql_parser::{StatementKind, TableStatement};
+use sqlparser::ast::{ObjectName, ObjectType, Statement};
 
 use crate::context::Ddl;
 use crate::dependents::drop_silently;
-use crate::names::place;
+use crate::names::{place, table_or_index};
 use crate::ownership::require_on_database;
 
 /// The schema that a new table, view, sequence or routine goes to, and its name. Makes the transaction one that changes the database.
@@ -54,7 +53,7 @@ pub(crate) async fn place_object(
     Ok((id, own))
 }
 
-/// Does what the session's tables say for ON COMMIT.
+/// Runs the ON COMMIT actions of the session's tables.
 pub async fn act_on_commit(ddl: &mut Ddl<'_>) -> Result<(), SqlError> {
     let (catalog, view) = (ddl.catalog(), ddl.view());
     let created = ddl.host.state().map(|state| state.created.clone()).unwrap_or_default();
@@ -90,6 +89,55 @@ pub async fn drop_temporary_schema(ddl: &mut Ddl<'_>, name: &str) -> Result<(), 
 }
 
 /// Whether the search path names `pg_temp` before any other schema that exists and may be used.
-fn creates_in_pg_temp(catalog: &sql_catalog::Catalog, view: &sql_context::SessionView) -> bool {
+fn creates_in_pg_temp(catalog: &Catalog, view: &SessionView) -> bool {
     catalog.explicit_path(view).first() == Some(&view.temporary_schema)
+}
+
+/// Decides which temporary tables stay in the session's memory. REQUIRES: the transaction commits next.
+///
+/// # Errors
+/// As any write.
+pub async fn prepare_temporary_commit(ddl: &mut Ddl<'_>) -> Result<(), SqlError> {
+    let transaction = ddl.host.transaction();
+    let Some(store) = ddl.host.temporary() else { return Ok(()) };
+    for table in store.oversized(&transaction) {
+        share(ddl, table).await?;
+    }
+
+    let catalog = ddl.catalog();
+    let store = ddl.host.temporary().expect("it was found above");
+    store.replicate_stored(&transaction, &catalog).await
+}
+
+/// Has the commit store and replicate a table, if it is private.
+pub(crate) async fn share(ddl: &mut Ddl<'_>, table: u32) -> Result<(), SqlError> {
+    if !ddl.catalog().is_private(table) {
+        return Ok(());
+    }
+    ddl.begin_ddl().await?;
+    let transaction = ddl.host.transaction();
+    Box::pin(ddl.state()?.writer.share(&transaction, table)).await
+}
+
+/// Whether a statement creates a temporary relation or changes only private ones, so that the cached catalog will do.
+pub fn is_private_ddl(kind: &StatementKind, catalog: &Catalog, view: &SessionView) -> bool {
+    let is_private =
+        |name: &ObjectName| table_or_index(catalog, view, name).is_ok_and(|(table, _)| catalog.is_private(table.id));
+
+    match kind {
+        StatementKind::Table(statement) => match &**statement {
+            TableStatement::Create { new, .. } | TableStatement::CreateAs { new, .. } => new.is_temporary,
+            TableStatement::Alter { name, .. } => is_private(name),
+            TableStatement::CreateIndex(index) => is_private(&index.table_name),
+            TableStatement::Drop(objects) => {
+                matches!(objects.object_type, ObjectType::Table | ObjectType::Index)
+                    && objects.names.iter().all(is_private)
+            }
+            _ => false,
+        },
+        StatementKind::Sql(Statement::Truncate(truncate)) => {
+            truncate.table_names.iter().all(|table| is_private(&table.name))
+        }
+        _ => false,
+    }
 }

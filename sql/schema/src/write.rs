@@ -44,7 +44,10 @@ impl Ddl<'_> {
             table.version += 1;
             table.prune_comments();
         }
-        Box::pin(state.writer.put(&transaction, descriptor)).await
+        let (id, schema_id) = (descriptor.id(), descriptor.schema_id());
+        Box::pin(state.writer.put(&transaction, descriptor)).await?;
+        self.note_if_temporary(id, schema_id);
+        Ok(())
     }
 
     /// Writes a table, and returns it as the transaction now sees it.
@@ -67,7 +70,18 @@ impl Ddl<'_> {
     pub(crate) async fn delete_descriptor(&mut self, id: u32) -> Result<(), SqlError> {
         let transaction = self.host.transaction();
         self.lock_for_write(id, None).await?;
+        self.note_if_temporary(id, self.catalog().descriptor(id).and_then(|old| old.schema_id()));
         Box::pin(self.state()?.writer.delete(&transaction, id)).await
+    }
+
+    fn note_if_temporary(&mut self, id: u32, schema_id: Option<u32>) {
+        let catalog = self.catalog();
+        let transaction = self.host.transaction();
+        if (catalog.is_private(id) || catalog.is_temporary(schema_id.unwrap_or(id)))
+            && let Some(store) = self.host.temporary()
+        {
+            store.note_change(&transaction, &catalog, id);
+        }
     }
 
     /// Writes a locked table with a new, empty place for each index. The old ones are cleared after the commit.

@@ -136,8 +136,8 @@ pub struct Session {
     sequences: Arc<SessionSequences>,
     deferred: Arc<DeferredChecks>,
     advisory_locks: Arc<AdvisoryLocks>,
-    /// Whether it has ever made a temporary object.
-    has_temporary: bool,
+    /// Present once it has made a temporary object.
+    temporary: Option<Box<sql_schema::TemporaryStore>>,
     /// Whether it has ever made a table that says what to do ON COMMIT.
     has_commit_actions: bool,
     /// How many of its next blocks are expected to write, because an earlier one has.
@@ -183,7 +183,7 @@ impl Session {
             sequences,
             deferred: Arc::default(),
             advisory_locks: Arc::default(),
-            has_temporary: false,
+            temporary: None,
             has_commit_actions: false,
             expected_writers: 0,
             listener: None,
@@ -341,7 +341,7 @@ impl Session {
             Some(handle) => Arc::new(self.settings.view(handle.view.types.transaction_micros, handle.catalog())),
             None => {
                 // What is said of the moment ('now', 'today') is said of the time of its planning.
-                Arc::new(self.settings.view(self.now_micros().unwrap_or(0), &self.shared.manager.current()))
+                Arc::new(self.settings.view(self.now_micros().unwrap_or(0), &self.catalog()))
             }
         }
     }
@@ -358,7 +358,10 @@ impl Session {
 
     /// The catalog as the open transaction sees it, or else the one in force.
     fn catalog(&self) -> Arc<Catalog> {
-        self.open.handle.as_ref().map_or_else(|| self.shared.manager.current(), |handle| handle.catalog().clone())
+        self.open
+            .handle
+            .as_ref()
+            .map_or_else(|| self.with_private(self.shared.manager.current()), |handle| handle.catalog().clone())
     }
 
     /// Whose privileges it has.

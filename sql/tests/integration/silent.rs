@@ -1,6 +1,7 @@
 //! The ranges do not answer: a statement keeps to its time all the same, and what needs no range is answered.
 
 mod sequences;
+mod temporary;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -53,6 +53,10 @@ impl SessionSequences {
         pinned: &Arc<SequenceDescriptor>,
         count: usize,
     ) -> Result<(), SqlError> {
+        if catalog.is_temporary(pinned.schema_id) {
+            return Ok(());
+        }
+
         let (sequence, lease) = self.node.manager.lease_sequence(catalog, pinned).await?;
         let ready: i64 =
             self.state.lock().usable(&sequence, &lease).map_or(0, |blocks| blocks.iter().map(Block::remaining).sum());
@@ -75,6 +79,7 @@ impl SessionSequences {
         let cached = ready.or_else(|| manager.sequence_cache.take(&sequence, 1, &lease).as_mut().map(Block::pop));
         let value = match cached {
             Some(value) => value,
+            None if catalog.is_temporary(sequence.schema_id) => self.node.temporary.next(&sequence),
             None => Box::pin(self.node.take(catalog, pinned, 1)).await?.pop(),
         };
         let value = value.ok_or_else(|| exhausted(&sequence))?;

@@ -39,7 +39,10 @@ impl Session {
             None => handle.pin.adopt(&handle.transaction),
         };
 
-        if let Some(catalog) = adopted {
+        if let Some(mut catalog) = adopted {
+            if let Some(store) = &self.temporary {
+                catalog = store.over(catalog);
+            }
             handle.view = Arc::new(self.settings.view(handle.view.types.transaction_micros, &catalog));
             handle.catalog = catalog;
         }

@@ -70,9 +70,14 @@ impl Session {
                     running.transaction.rewind(mark)?;
                 }
                 Err(error) => return Err(of_whole_transaction(error)),
-                Ok(()) => return sql_schema::act_on_commit(&mut self.ddl()).await.map_err(of_whole_transaction),
+                Ok(()) => break,
             }
         }
+
+        if self.has_commit_actions {
+            sql_schema::act_on_commit(&mut self.ddl()).await.map_err(of_whole_transaction)?;
+        }
+        sql_schema::prepare_temporary_commit(&mut self.ddl()).await.map_err(of_whole_transaction)
     }
 }
 

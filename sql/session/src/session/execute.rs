@@ -64,6 +64,7 @@ impl Session {
                 if let Outcome::CopyIn(copy) = &mut outcome
                     && is_alone
                     && sql_schema::may_stage(copy.table())
+                    && self.local_change_time(copy.table().id).is_none()
                 {
                     copy.hold_back();
                 }
@@ -181,7 +182,7 @@ impl Session {
     pub async fn close(mut self) {
         drop(self.connection_slot.take());
         self.roll_back().await;
-        if self.has_temporary {
+        if self.temporary.is_some() {
             let tasks = self.shared.tasks.clone();
             let schema = self.view().temporary_schema.clone();
             tasks.spawn("drop temporary tables", async move { self.drop_temporary_schema_alone(&schema).await });
@@ -408,7 +409,9 @@ impl Session {
 
     /// Begins the transaction that a statement runs in, with the plan it runs by.
     async fn begin(&mut self, prepared: &Arc<Prepared>) -> Result<Arc<Planned>, SqlError> {
-        if prepared.planned.load().resolves_names_late(&prepared.statement) {
+        if prepared.planned.load().resolves_names_late(&prepared.statement)
+            && !sql_schema::is_private_ddl(&prepared.statement.kind, &self.catalog(), &self.view())
+        {
             // Another node may have created a moment ago what it names, and IF EXISTS would not even fail.
             self.shared.manager.ensure_lease().await?;
             Box::pin(self.shared.manager.refresh()).await?;

@@ -144,7 +144,7 @@ impl Session {
     }
 }
 
-fn is_missing(error: &SqlError) -> bool {
+pub(super) fn is_missing(error: &SqlError) -> bool {
     // It may be that of an enum.
     let is_label = error.code == code::INVALID_TEXT_REPRESENTATION;
     matches!(

@@ -11,7 +11,7 @@ use sql_execute::dml::insert::InsertPlan;
 use sql_execute::dml::modification::Modification;
 use sql_execute::routines::Routines;
 use sql_parser::Statement;
-use sql_schema::{DdlState, Host, Scope, Work};
+use sql_schema::{DdlState, Host, Scope, TemporaryStore, Work};
 use sql_types::{Datum, Type};
 use txn::Transaction;
 
@@ -180,8 +180,15 @@ impl Host for SchemaHost<'_> {
 
     fn use_temporary_schema(&mut self) -> Result<(), SqlError> {
         self.session.settings.refuse_if_restricted("create temporary table")?;
-        self.session.has_temporary = true;
+        let Session { temporary, shared, memory, .. } = &mut *self.session;
+        temporary.get_or_insert_with(|| {
+            Box::new(TemporaryStore::new(shared.manager.clone(), shared.sequences.clone(), memory.nothing()))
+        });
         Ok(())
+    }
+
+    fn temporary(&mut self) -> Option<&mut TemporaryStore> {
+        self.session.temporary.as_deref_mut()
     }
 
     fn expect_commit_actions(&mut self) {

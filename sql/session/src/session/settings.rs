@@ -312,7 +312,7 @@ impl Settings {
         Ok(())
     }
 
-    fn next_version(&mut self) {
+    pub fn next_version(&mut self) {
         self.newest_version += 1;
         self.version = self.newest_version;
     }

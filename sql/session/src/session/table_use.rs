@@ -71,6 +71,9 @@ impl Session {
     }
 
     async fn use_past_tables(&mut self, tables: &[u32], row_modes: &[TableUse]) -> Result<(), SqlError> {
+        let as_of = self.open_handle().transaction.read_timestamp();
+        let tables = &self.without_local_tables(tables, as_of)?;
+
         let pin = &self.open_handle().pin;
         let before = pin.noted().len();
         let first_used = Vec::from_iter(tables.iter().copied().filter(|id| !pin.has_used(*id)));

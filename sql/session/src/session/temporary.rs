@@ -1,13 +1,48 @@
-//! Drops the temporary schemas of sessions that have ended.
+//! Connects a session's temporary objects with its transactions, and drops the stored ones after it has ended.
 
 use std::sync::Arc;
 
-use sql_catalog::SUPERUSER_OID;
+use sql_catalog::{Catalog, SUPERUSER_OID};
+use sql_error::{SqlError, code};
+use txn::Timestamp;
 
 use super::Session;
 use crate::shared::Shared;
 
 impl Session {
+    /// Adds the session's private objects to a stored catalog.
+    pub(super) fn with_private(&self, stored: Arc<Catalog>) -> Arc<Catalog> {
+        match &self.temporary {
+            Some(store) => store.over(stored),
+            None => stored,
+        }
+    }
+
+    /// When a table with local rows last changed; `None` for any other table.
+    pub(super) fn local_change_time(&self, table: u32) -> Option<Timestamp> {
+        self.temporary.as_ref()?.rows.changed_at(table)
+    }
+
+    /// The tables of a historical read that are not local. Fails if a local one has changed since the read's time.
+    pub(super) fn without_local_tables(&self, tables: &[u32], as_of: Timestamp) -> Result<Vec<u32>, SqlError> {
+        let changed = tables.iter().find(|id| self.local_change_time(**id) > Some(as_of));
+        if let Some(table) = changed.and_then(|id| self.catalog().table(*id).cloned()) {
+            let message =
+                format!("temporary table \"{}\" has changed since that time, and keeps no history", table.name);
+            return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+        }
+        Ok(tables.iter().copied().filter(|id| self.local_change_time(*id).is_none()).collect())
+    }
+
+    /// See [`sql_schema::TemporaryStore::end_transaction`].
+    pub(super) fn settle_temporary(&mut self, committed: Option<&Arc<Catalog>>) {
+        let Some(store) = &mut self.temporary else { return };
+        if store.end_transaction(committed, self.shared.database.now().unwrap_or(Timestamp::MAX)) {
+            // The catalog version has not changed, so plans are outdated through the settings.
+            self.settings.next_version();
+        }
+    }
+
     /// Drops a temporary schema in a transaction of its own. If that fails, the schema is left to [`Session::sweep_temporary_schemas`].
     pub(in crate::session) async fn drop_temporary_schema_alone(mut self, name: &str) {
         let dropped = sql_schema::drop_temporary_schema(&mut self.ddl(), name).await;

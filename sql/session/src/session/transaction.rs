@@ -123,7 +123,7 @@ impl Session {
     pub(crate) async fn handle(&mut self) -> Result<&mut Handle, SqlError> {
         if self.open.handle.is_none() {
             self.shared.manager.ensure_lease().await?;
-            let pin = Pin::new(&self.shared.manager, &self.activity);
+            let mut pin = Pin::new(&self.shared.manager, &self.activity);
             let mut catalog = pin.committed().clone();
             let modes = self.modes();
             self.open.modes = Some(modes);
@@ -150,6 +150,11 @@ impl Session {
                 catalog = Box::pin(self.shared.manager.catalog_of(&transaction, catalog)).await?;
             }
             let access = transaction.is_historical().then(|| Box::new(HistoricalAccess::new(catalog.clone())));
+            if let Some(store) = &self.temporary {
+                transaction.use_local(&store.rows);
+                pin.private.clone_from(&store.private);
+                catalog = store.over(catalog);
+            }
             let view = Arc::new(self.settings.view(micros, &catalog));
             let (buffered, outbox) = (self.memory.nothing(), Arc::default());
             self.open.handle = Some(Handle { transaction, catalog, pin, access, view, buffered, ddl: None, outbox });
@@ -213,7 +218,7 @@ impl Session {
     /// was committed that did not change the catalog.
     pub(super) async fn commit_open(&mut self) -> Result<Option<CommitOutcome>, SqlError> {
         if self.open.handle.is_some()
-            && (self.has_commit_actions
+            && (self.temporary.is_some()
                 || !self.deferred.is_empty()
                 || !self.advisory_locks.is_empty()
                 || self.may_have_lost_table_locks())
@@ -248,6 +253,7 @@ impl Session {
         let result = contained_commit(pin!(handle.transaction.commit()).err_into()).await;
         drop(handle);
         self.clear(abandoned);
+        self.settle_temporary(None);
         let outcome = result?;
         self.has_committed_writes |= outcome.wrote;
         Ok(Some(outcome))
@@ -278,16 +284,28 @@ impl Session {
         locked.release().await;
         self.clear(abandoned);
 
+        let catalog = ddl.writer.catalog.clone();
         let committed = match result {
             Ok(committed) => committed,
             // The commit may have happened, so its indexes must stay.
-            Err(error) if error.code == code::STATEMENT_COMPLETION_UNKNOWN => return Err(error),
+            Err(error) if error.code == code::STATEMENT_COMPLETION_UNKNOWN => {
+                if self.temporary.as_mut().is_some_and(|store| store.discard_if_changed()) {
+                    self.settings.next_version();
+                    self.warning(SqlError::new(
+                        code::WARNING,
+                        "temporary objects were discarded, because their state is unknown",
+                    ));
+                }
+                return Err(error);
+            }
             Err(error) => {
                 self.clear(ddl.fresh);
+                self.settle_temporary(None);
                 return Err(super::constraints::of_whole_transaction(error));
             }
         };
         self.clear(ddl.unused());
+        self.settle_temporary(Some(&catalog));
 
         if let Err(error) = committed.publish().await {
             let message = "the change is committed, but it is not known whether all nodes have heard of it";
@@ -304,6 +322,7 @@ impl Session {
         self.release_advisory_locks().await;
         locked.release().await;
         self.clear(abandoned);
+        self.settle_temporary(None);
     }
 
     /// Rolls back a transaction proper; its locks on tables stay.
@@ -317,7 +336,8 @@ impl Session {
     }
 
     /// Removes the contents of indexes that nobody has ever seen, and lets their ranges be merged, in the background.
-    pub(super) fn clear(&self, indexes: BTreeSet<(u32, u32)>) {
+    pub(super) fn clear(&self, mut indexes: BTreeSet<(u32, u32)>) {
+        indexes.retain(|(table, _)| self.local_change_time(*table).is_none());
         if indexes.is_empty() {
             return;
         }

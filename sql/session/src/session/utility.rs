@@ -13,7 +13,7 @@ use std::sync::Arc;
 use sql_bind::tree::Traits;
 use sql_bind::{Binder, find_type, normalize};
 use sql_context::Column;
-use sql_error::{SqlError, code};
+use sql_error::{RetryScope, SqlError, code};
 use sql_execute::executor::Projection;
 use sql_parser::{Execute, Set, Statement, StatementKind};
 use sql_schema::{dotted_name, setting_text, setting_value};
@@ -21,6 +21,7 @@ use sql_types::Datum;
 use sqlparser::ast::{self, Expr};
 
 use super::constraints::of_whole_transaction;
+use super::planning::is_missing;
 use super::{Outcome, Prepared, Session};
 
 /// What the rows of a utility statement consist of; `None` when it has none.
@@ -104,7 +105,7 @@ impl Session {
         if matches!(what, ast::DiscardObject::ALL | ast::DiscardObject::SEQUENCES) {
             self.sequences.discard();
         }
-        if self.has_temporary && matches!(what, ast::DiscardObject::ALL | ast::DiscardObject::TEMP) {
+        if self.temporary.is_some() && matches!(what, ast::DiscardObject::ALL | ast::DiscardObject::TEMP) {
             let schema = self.view().temporary_schema.clone();
             Box::pin(sql_schema::drop_temporary_schema(&mut self.ddl(), &schema))
                 .await
@@ -139,7 +140,23 @@ impl Session {
     }
 
     async fn run_ddl(&mut self, statement: &Statement, params: &Arc<[Datum]>) -> Result<Outcome, SqlError> {
-        done(Box::pin(sql_schema::execute(&mut self.ddl(), statement, &statement.kind, params)).await?)
+        let catalog = self.catalog();
+        let error = match Box::pin(sql_schema::execute(&mut self.ddl(), statement, &statement.kind, params)).await {
+            Ok(tag) => return done(tag),
+            Err(error) => error,
+        };
+
+        // DDL on temporary objects runs without first looking for a newer catalog.
+        if is_missing(&error)
+            && !self.calls.is_within()
+            && sql_schema::is_private_ddl(&statement.kind, &catalog, &self.view())
+        {
+            self.shared.manager.refresh().await?;
+            if self.shared.manager.version() > catalog.version {
+                return Err(error.retrying(RetryScope::Statement));
+            }
+        }
+        Err(error)
     }
 
     async fn run_prepare(

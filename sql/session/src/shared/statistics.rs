@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use sql_catalog::{Sample, Table};
+use sql_catalog::{Sample, Table, TableStatistics};
 use sql_error::SqlError;
-use txn::{ScanRequest, Timestamp, TxnOptions};
+use txn::{ScanRequest, Timestamp, Transaction, TxnOptions};
 
 use super::Shared;
 
@@ -83,19 +83,30 @@ impl Shared {
         target: Option<usize>,
     ) -> Result<(), SqlError> {
         let past = self.database.begin(TxnOptions { as_of: Some(at), ..TxnOptions::default() })?;
-        let (id, mut sample) = (table.id, Sample::new(self.random.fork("sample")));
+        self.manager.publish_statistics(table.id, self.sample(past, table.clone(), target).await?).await
+    }
+
+    /// Computes a table's statistics from the rows that a transaction sees.
+    pub(crate) async fn sample(
+        &self,
+        transaction: Arc<Transaction>,
+        table: Arc<Table>,
+        target: Option<usize>,
+    ) -> Result<TableStatistics, SqlError> {
+        let at = transaction.read_timestamp();
+        let mut sample = Sample::new(self.random.fork("sample"));
         let statistics = self.resources.apart.run(async move {
             let (start, end) = table.index_span(&table.primary);
             let mut rest = Some(ScanRequest { max_bytes: PAGE_BYTES, ..ScanRequest::over(start, end) });
             while let Some(request) = rest {
                 sql_context::interrupt::check()?;
-                let page = past.scan(&request).await?;
+                let page = transaction.scan(&request).await?;
                 page.rows.iter().for_each(|row| sample.offer(&row.value));
                 rest = page.resume.map(|span| request.resumed(span));
             }
             sample.statistics(&table, at.wall_ns, target)
         });
-        self.manager.publish_statistics(id, statistics.await?).await
+        statistics.await
     }
 }
 

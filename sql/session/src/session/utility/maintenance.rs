@@ -14,7 +14,7 @@ impl Session {
     pub(super) async fn analyze(&mut self, named: &[Maintained]) -> Result<(), SqlError> {
         self.shared.manager.refresh().await?;
         self.find_maintained(named).await?;
-        let (committed, view) = (self.shared.manager.current(), self.view());
+        let (committed, view) = (self.with_private(self.shared.manager.current()), self.view());
         let own = self.open.handle.as_ref().filter(|open| open.ddl.is_some()).map(|open| open.catalog().clone());
         let catalog = own.unwrap_or_else(|| committed.clone());
         let is_here =
@@ -34,6 +34,11 @@ impl Session {
             if roles.require_ownership(table.securable()).is_err() && !roles.has(DATABASE_OWNER_OID) {
                 let message = format!("skipping \"{name}\" --- only table or database owner can analyze it");
                 self.warning(SqlError::new("01000", message));
+            } else if catalog.is_private(table.id) {
+                let transaction = self.handle().await?.transaction.clone();
+                catalog
+                    .statistics
+                    .install_private(table.id, self.shared.sample(transaction, table.clone(), target).await?);
             } else if committed.table(table.id).is_none_or(|known| known.primary.index_id != table.primary.index_id) {
                 self.notice(format!("skipping \"{name}\" --- only committed rows are analyzed"));
             } else {
@@ -84,7 +89,7 @@ impl Session {
         }
         // Another node may have created it a moment ago.
         manager.refresh().await?;
-        find_all(&manager.current())
+        find_all(&self.with_private(manager.current()))
     }
 }
 
