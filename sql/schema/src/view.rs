@@ -110,7 +110,7 @@ pub(crate) async fn refresh_concurrently(ddl: &mut Ddl<'_>, name: &ObjectName) -
     let table = ddl.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await?;
     ddl.roles().require_ownership(table.securable())?;
     crate::lock_table::lock(ddl, &table, LockMode::Exclusive, false).await?;
-    // As it is after the wait.
+    // The view may have changed during the wait.
     let table = ddl.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await?;
 
     ddl.roles().require_ownership(table.securable())?;
