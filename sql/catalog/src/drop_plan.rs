@@ -87,7 +87,7 @@ impl Search<'_> {
 
         let edges = self.edges.entry(object.descriptor).or_insert_with(|| {
             let mut edges = self.catalog.edges_to(object.descriptor);
-            edges.sort_by_key(|edge| report_order(edge.dependent));
+            edges.sort_by_key(|edge| report_order(self.catalog, edge));
             edges
         });
         for edge in edges.iter().filter(|edge| object.contains(edge.referenced)) {
@@ -105,8 +105,13 @@ impl Search<'_> {
     }
 }
 
-/// PostgreSQL reports dependents by OID, and a relation's columns from last to first.
-fn report_order(object: ObjectAddress) -> (u32, Part) {
-    let part = if let Part::Column(id) = object.part { Part::Column(u32::MAX - id) } else { object.part };
-    (object.oid(), part)
+/// PostgreSQL reports dependents by OID, and a relation's columns from last to first. It creates a composite type's
+/// attributes before the type, and a serial column's sequence before the table.
+fn report_order(catalog: &Catalog, Edge { dependent, referenced, .. }: &Edge) -> (bool, u32, Part) {
+    let is_on_attribute = matches!(referenced.part, Part::Column(_)) && catalog.table(referenced.descriptor).is_none();
+    let owner = catalog.sequence(dependent.descriptor).and_then(|sequence| sequence.owned_by);
+
+    let oid = owner.map_or(dependent.oid(), |(table, _)| dependent.oid().min(table - 1));
+    let part = if let Part::Column(id) = dependent.part { Part::Column(u32::MAX - id) } else { dependent.part };
+    (!is_on_attribute, oid, part)
 }

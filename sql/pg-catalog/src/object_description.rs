@@ -54,6 +54,7 @@ fn type_part(context: &Context, ty: &TypeDescriptor, part: Part) -> Option<Strin
 
     Some(match part {
         Part::Whole => format!("type {name}"),
+        Part::Default(_) => format!("default value for type {name}"),
         Part::ArrayType => format!("type {name}[]"),
         Part::Column(id) => {
             let attributes = context.catalog.declared_fields(FieldOwner::Type(ty.id));

@@ -287,8 +287,10 @@ impl TableBuilder<'_> {
         let column = self.column_mut(name)?.clone();
         let default = self.resolve(expr, Site::Default(&column))?;
 
-        // PostgreSQL stores DEFAULT NULL only where it overrides a domain's default or is cast to a type modifier.
-        let is_null = default.expression().is_some_and(|root| root.kind == NodeKind::Constant(Constant::Null));
+        // PostgreSQL stores DEFAULT NULL only where it overrides a domain's default or needs a cast.
+        let is_null = default
+            .expression()
+            .is_some_and(|root| root.kind == NodeKind::Constant(Constant::Null) && root.ty.base == column.ty);
         let is_implied = is_null && column.domain.is_none() && column.typmod < 0;
         self.column_mut(name)?.default = (!is_implied).then(|| default.into());
         Ok(())

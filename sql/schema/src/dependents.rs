@@ -208,6 +208,7 @@ async fn remove_type_parts(ddl: &mut Ddl<'_>, ty: PgType, parts: &BTreeSet<Part>
 
     if let TypeDefinition::Domain(domain) = &mut alteration.ty.definition {
         domain.checks.retain(|check| !parts.contains(&Part::Constraint(check.id)));
+        domain.default.take_if(|_| parts.contains(&Part::Default(0)));
     }
     for part in parts {
         let Some(position) = alteration.ty.numbered_attributes().position(|(id, _)| *part == Part::Column(id)) else {

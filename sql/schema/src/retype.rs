@@ -1,7 +1,8 @@
 //! The effect of ALTER COLUMN TYPE on the definitions that use the column.
 
+use sql_bind::dml::default_of;
 use sql_bind::{Binder, Site};
-use sql_catalog::definition::StoredDefinition;
+use sql_catalog::definition::{Constant, Definition, NodeKind, StoredDefinition, Tree};
 use sql_catalog::dependency::{ObjectAddress, Part};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{ColumnDescriptor, Table, TableDescriptor};
@@ -10,6 +11,7 @@ use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use sql_parser::parse_expression;
 use sql_pg_catalog::Printer;
+use sql_types::{PgType, TypeSettings, to_text};
 
 use crate::definitions::{draft, functions, uses_whole_row};
 use crate::dependents::describe;
@@ -62,8 +64,7 @@ fn check_dependent(
 
 /// Resolves the checks and index expressions that use the `changed` columns again, for their types in `new`.
 ///
-/// As in PostgreSQL, each is printed and parsed, so that operators and implicit casts are chosen anew. Defaults need
-/// nothing: they are stored without the cast to their column's type.
+/// As in PostgreSQL, each is printed and parsed, so that operators and implicit casts are chosen anew.
 pub(crate) fn resolve_again(
     old: &TableDescriptor,
     new: &mut TableDescriptor,
@@ -71,15 +72,11 @@ pub(crate) fn resolve_again(
     context: &Context,
 ) -> Result<(), SqlError> {
     let table = draft(new);
-    let session = &*context.session.in_default_style();
     let resolve = |stored: &mut StoredDefinition, site| {
-        with_room(KEPT_LEVELS_MAX, || {
-            let expr = parse_expression(&Printer(context).source(stored, Some(old)))?;
-            let mut binder = Binder::new(FunctionContext { session, ..functions(context) }, "", &[]);
-            let (definition, bound) = binder.resolve_expression(&expr, site)?;
-            *stored = definition.into();
-            Ok::<_, SqlError>(bound.ty.base)
-        })
+        let (definition, ty) = reparse(stored, old, site, context)
+            .or_else(|error| reparse(&with_untyped_literals(stored, context), old, site, context).or(Err(error)))?;
+        *stored = definition;
+        Ok::<_, SqlError>(ty)
     };
 
     for check in new.checks.iter_mut().filter(|check| uses_any(&check.expression, changed)) {
@@ -93,6 +90,53 @@ pub(crate) fn resolve_again(
         column.ty = resolve(expression, site)?;
     }
     Ok(())
+}
+
+/// Adapts the default of a column that has its new type. Most need nothing, as they are stored without the cast to
+/// that type. One that cannot be adapted is left for the caller to refuse.
+pub(crate) fn convert_default(old: &TableDescriptor, column: &mut ColumnDescriptor, context: &Context) {
+    if let Some(default) = &column.default
+        && default_of(column, &context.catalog, &context.session).is_err()
+        && let Ok((converted, _)) =
+            reparse(&with_untyped_literals(default, context), old, Site::Default(column), context)
+    {
+        column.default = Some(converted);
+    }
+}
+
+/// Prints an expression of `table` and resolves the text. Returns its type too.
+fn reparse(
+    stored: &StoredDefinition,
+    table: &TableDescriptor,
+    site: Site<'_>,
+    context: &Context,
+) -> Result<(StoredDefinition, PgType), SqlError> {
+    let session = &*context.session.in_default_style();
+    let mut binder = Binder::new(FunctionContext { session, ..functions(context) }, "", &[]);
+
+    with_room(KEPT_LEVELS_MAX, || {
+        let expr = parse_expression(&Printer(context).source(stored, Some(table)))?;
+        let (definition, bound) = binder.resolve_expression(&expr, site)?;
+        Ok((definition.into(), bound.ty.base))
+    })
+}
+
+/// A copy whose quoted literals have no type yet. It is tried only where PostgreSQL fails: earlier releases read such
+/// literals as the column's new type, and migrations from text to an enum may rely on that.
+fn with_untyped_literals(stored: &StoredDefinition, context: &Context) -> StoredDefinition {
+    let Some(mut tree) = stored.resolved().map(|tree| Tree::clone(tree)) else { return stored.clone() };
+
+    for node in tree.nodes.iter_mut().filter(|node| !matches!(node.ty.base.category(), 'N' | 'B')) {
+        if let NodeKind::Constant(constant) = &mut node.kind
+            && let Ok(value) = context.catalog.constant_value(constant, node.ty.base)
+        {
+            if !value.is_null() {
+                *constant = Constant::Text(to_text(&value, node.ty.base, -1, &TypeSettings::default()));
+            }
+            node.ty = PgType::Unknown.into();
+        }
+    }
+    Definition::from(tree).into()
 }
 
 /// Legacy text may use any column.

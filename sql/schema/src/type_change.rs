@@ -35,23 +35,12 @@ pub(crate) struct Alteration {
 impl Alteration {
     /// Locks the tables that use a type. REQUIRES: `begin_ddl`.
     pub async fn begin(ddl: &mut Ddl<'_>, ty: PgType) -> Result<Alteration, SqlError> {
-        if ty.relation().is_some() {
-            return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("{ty} is a table's row type"))
-                .hint("Use ALTER TABLE instead."));
-        }
-        if let Some(element) = ty.element() {
-            return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("cannot alter array type {ty}"))
-                .hint(format!("You can alter type {element}, which will alter the array type as well.")));
-        }
+        let ty = alterable_type(&ddl.catalog(), ty)?;
 
-        let tables = tables_using(&ddl.catalog(), ty.oid());
+        let tables = tables_using(&ddl.catalog(), ty.id);
         let ids: Vec<u32> = tables.iter().map(|table| table.id).collect();
         ddl.lock_tables(&ids, ddl.lock_mode).await?;
-
-        let context = ddl.context();
-        let ty =
-            context.catalog.type_by_id(ty.oid()).ok_or_else(|| SqlError::internal("the altered type is missing"))?;
-        Ok(Alteration { ty: TypeDescriptor::clone(ty), tables, context })
+        Ok(Alteration { ty, tables, context: ddl.context() })
     }
 
     /// Writes the type and the tables that use it.
@@ -62,6 +51,21 @@ impl Alteration {
         }
         Ok(())
     }
+}
+
+/// A copy of a type's descriptor. Row types and array types have none of their own.
+pub(crate) fn alterable_type(catalog: &Catalog, ty: PgType) -> Result<TypeDescriptor, SqlError> {
+    if ty.relation().is_some() {
+        return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("{ty} is a table's row type"))
+            .hint("Use ALTER TABLE instead."));
+    }
+    if let Some(element) = ty.element() {
+        return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("cannot alter array type {ty}"))
+            .hint(format!("You can alter type {element}, which will alter the array type as well.")));
+    }
+
+    let found = catalog.type_by_id(ty.oid()).ok_or_else(|| SqlError::internal("the altered type is missing"))?;
+    Ok(TypeDescriptor::clone(found))
 }
 
 /// Writes a type, unless that makes it contain itself or nests types too deeply.

@@ -22,7 +22,7 @@ pub enum Part {
     Whole,
     /// The column or composite attribute with this ID.
     Column(u32),
-    /// The default or generation expression of the column with this ID.
+    /// The default or generation expression of the column with this ID; 0 for a domain's default.
     Default(u32),
     /// The query of a view.
     Rule,

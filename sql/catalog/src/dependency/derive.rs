@@ -14,7 +14,7 @@ use crate::descriptor::{
 };
 
 /// Stands for the `pg_trgm` extension in the edges of an index, which stores only the name of its operator class.
-pub(crate) const TRIGRAM_CLASSES: ObjectAddress = ObjectAddress::whole(u32::MAX);
+pub(crate) const TRIGRAM_CLASSES: ObjectAddress = ObjectAddress::whole(1);
 
 impl Descriptor {
     /// The dependencies of this object and of its parts.
@@ -164,7 +164,16 @@ impl Collector {
 
         let Some(domain) = ty.domain() else { return };
         self.add(Part::Whole, ObjectAddress::of_type(domain.over.declared()), Normal);
-        domain.default.iter().for_each(|default| self.definition(Part::Whole, default));
+
+        // PostgreSQL drops a domain, and so its columns, with a function or sequence that its default uses. Earlier
+        // releases kept that data, so here only the default goes.
+        if let Some(default) = &domain.default {
+            self.add_own(Part::Default(0), Part::Whole, Auto);
+            for referenced in referenced_objects(ty.id, default) {
+                let is_type = ty.named_types.contains(&referenced.descriptor);
+                self.add(if is_type { Part::Whole } else { Part::Default(0) }, [referenced], Normal);
+            }
+        }
 
         for check in &domain.checks {
             self.add_own(Part::Constraint(check.id), Part::Whole, Auto);

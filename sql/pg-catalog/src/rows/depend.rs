@@ -33,7 +33,12 @@ pub(super) fn pg_depend(table: &SystemTable, context: &Context) -> Vec<Row> {
             DependencyKind::Auto => 'a',
             DependencyKind::Internal => 'i',
         };
-        push(entry(catalog, edge.dependent), entry(catalog, edge.referenced), kind);
+
+        // A domain and its default share an entry.
+        let [from, to] = [edge.dependent, edge.referenced].map(|object| entry(catalog, object));
+        if from != to {
+            push(from, to, kind);
+        }
     }
 
     for ty in context.composites() {
@@ -52,7 +57,7 @@ fn entry(catalog: &Catalog, object: ObjectAddress) -> Entry {
     let id = object.descriptor;
 
     match (object.part, catalog.type_by_id(id)) {
-        (Part::Whole, Some(_)) => ("pg_type", id, 0),
+        (Part::Whole | Part::Default(_), Some(_)) => ("pg_type", id, 0),
         (Part::ArrayType, ty) => {
             let element = ty.map_or_else(|| PgType::row_of(id), |ty| ty.pg_type());
             ("pg_type", element.array().map_or(id, |array| array.oid()), 0)

@@ -17,8 +17,8 @@ use crate::build::table_builder;
 use crate::context::Ddl;
 use crate::definitions::functions;
 use crate::foreign_key::check_columns;
-use crate::retype::{check_retypable, resolve_again};
 use crate::plan::{Conversion, RowMapping};
+use crate::retype::{check_retypable, convert_default, resolve_again};
 use crate::sequence::altered;
 use crate::user_type::require_usage;
 
@@ -45,6 +45,7 @@ pub(super) async fn alter_types(
         require_usage(&context.catalog, &context.session, &column.full_type())?;
         column.collation = collation.as_ref().map_or(Ok(inherited), |name| find_collation(name, base))?;
         column.tuning.storage = None;
+        convert_default(table, column, &context);
 
         let is_plain_cast = using.as_ref().is_none_or(|using| is_cast_of(using, &old.name, data_type));
         let using = resolve_conversion(statement, original, column, using.as_ref(), &context)?;

@@ -3,6 +3,7 @@
 use sql_bind::normalize;
 use sql_error::{SqlError, code};
 use sql_parser::{Statement, TypeChange};
+use sql_types::PgType;
 use sqlparser::ast::ObjectName;
 
 use super::composite::{alter_attributes, rename_attribute};
@@ -12,7 +13,7 @@ use super::{check_name_is_free, type_named, undefined_type};
 use crate::context::Ddl;
 use crate::ownership::new_owner;
 use crate::schema::new_schema;
-use crate::type_change::Alteration;
+use crate::type_change::{Alteration, alterable_type, put_type};
 
 pub(super) async fn alter_type(
     ddl: &mut Ddl<'_>,
@@ -24,8 +25,7 @@ pub(super) async fn alter_type(
     let Some(named) = type_named(ddl, name).await? else { return Err(undefined_type(name)?) };
     ddl.catalog().type_by_id(named.oid()).iter().try_for_each(|ty| ddl.roles().require_ownership(ty.securable()))?;
 
-    let mut alteration = Alteration::begin(ddl, named).await?;
-    let ty = &mut alteration.ty;
+    let mut ty = alterable_type(&ddl.catalog(), named)?;
     if is_domain && ty.domain().is_none() {
         return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("{named} is not a domain")));
     }
@@ -33,18 +33,36 @@ pub(super) async fn alter_type(
     match change {
         TypeChange::Rename(name) => {
             ty.name = normalize(name);
-            check_name_is_free(&ddl.catalog(), ty)?;
+            check_name_is_free(&ddl.catalog(), &ty)?;
         }
         TypeChange::SetSchema(schema) => {
             let schema_id = new_schema(ddl, schema, ty.schema_id)?;
             if std::mem::replace(&mut ty.schema_id, schema_id) != schema_id {
-                check_name_is_free(&ddl.catalog(), ty)?;
+                check_name_is_free(&ddl.catalog(), &ty)?;
             }
         }
         TypeChange::SetOwner(owner) => {
             let new = new_owner(ddl, owner, ty.schema_id)?;
             ty.acl.change_owner(std::mem::replace(&mut ty.owner, new), new);
         }
+        _ => return alter_definition(ddl, statement, named, change).await,
+    }
+
+    // Tables use neither the name nor the owner in their copies of the type, so they are not locked.
+    put_type(ddl, ty).await
+}
+
+/// Applies a change that affects the type's values, and so the tables that use it.
+async fn alter_definition(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    named: PgType,
+    change: &TypeChange,
+) -> Result<(), SqlError> {
+    let mut alteration = Alteration::begin(ddl, named).await?;
+    let ty = &mut alteration.ty;
+
+    match change {
         TypeChange::AddValue { if_not_exists, label, is_before, neighbor } => {
             let id = ddl.node.manager.allocate_id().await?;
             match add_label(ty, id, label, *is_before, neighbor.as_deref()) {
