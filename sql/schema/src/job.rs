@@ -29,6 +29,7 @@ mod payload;
 mod publisher;
 mod replay;
 mod stages;
+mod validation;
 mod wait;
 
 use std::sync::Arc;

@@ -3,6 +3,7 @@
 //! The reads are not verified at the commit. A table lock or a fixed snapshot keeps them valid.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use clock::TimeSlice;
@@ -24,6 +25,7 @@ pub(crate) struct Pages<'a> {
     running: &'a Running,
     table: &'a Table,
     rest: Option<Span>,
+    scanned: Option<&'a AtomicU64>,
 }
 
 impl<'a> Pages<'a> {
@@ -33,7 +35,12 @@ impl<'a> Pages<'a> {
     }
 
     pub fn over(running: &'a Running, table: &'a Table, span: Span) -> Self {
-        Pages { running, table, rest: Some(span) }
+        Pages { running, table, rest: Some(span), scanned: None }
+    }
+
+    /// Adds the entries that are read to a counter, if there is one.
+    pub fn counted_in(self, scanned: Option<&'a AtomicU64>) -> Self {
+        Pages { scanned, ..self }
     }
 
     /// The next page, which may be empty; `None` at the end.
@@ -60,6 +67,9 @@ impl<'a> Pages<'a> {
 
         let page = self.running.transaction.scan(&request).await?;
         self.rest = page.resume;
+        if let Some(scanned) = self.scanned {
+            scanned.fetch_add(page.rows.len() as u64, Ordering::Relaxed);
+        }
         Ok(Some(page.rows))
     }
 

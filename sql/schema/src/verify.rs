@@ -1,6 +1,7 @@
-//! Validates existing rows against new constraints.
+//! Validates existing rows against new constraints. Jobs pass a counter of scanned rows, to report their progress.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use bytes::Bytes;
 use clock::TimeSlice;
@@ -15,11 +16,15 @@ use sql_execute::dml::rules::Rules;
 use crate::scan::Pages;
 
 /// Validates NOT NULL, and the checks that are not marked NOT VALID.
-pub(crate) async fn verify_rows(running: &Running, table: &Arc<Table>) -> Result<(), SqlError> {
+pub(crate) async fn verify_rows(
+    running: &Running,
+    table: &Arc<Table>,
+    scanned: Option<&AtomicU64>,
+) -> Result<(), SqlError> {
     let rules = Rules::of_valid(table, running.functions())?;
     let mut slice = TimeSlice::begin();
 
-    let mut pages = Pages::new(running, table, &table.primary);
+    let mut pages = Pages::new(running, table, &table.primary).counted_in(scanned);
     while let Some(rows) = pages.next_rows().await? {
         for (_, row) in rows {
             slice.give_way().await;
@@ -33,10 +38,11 @@ pub(crate) async fn verify_foreign_key(
     running: &Running,
     table: &Table,
     key: &ForeignKeyDescriptor,
+    scanned: Option<&AtomicU64>,
 ) -> Result<(), SqlError> {
     let key = ForeignKey::new(&running.catalog, table, key)?;
 
-    let mut pages = Pages::new(running, table, &table.primary);
+    let mut pages = Pages::new(running, table, &table.primary).counted_in(scanned);
     while let Some(rows) = pages.next_rows().await? {
         let rows: Vec<Row> = rows.into_iter().map(|(_, row)| row).collect();
         if let Some((_, error)) = key.violations(running, &rows).await?.into_iter().next() {
@@ -47,13 +53,17 @@ pub(crate) async fn verify_foreign_key(
 }
 
 /// Validates EXCLUDE and deferrable UNIQUE constraints. REQUIRES: their indexes are complete.
-pub(crate) async fn verify_exclusions(running: &Running, table: &Arc<Table>) -> Result<(), SqlError> {
+pub(crate) async fn verify_exclusions(
+    running: &Running,
+    table: &Arc<Table>,
+    scanned: Option<&AtomicU64>,
+) -> Result<(), SqlError> {
     if !table.indexes.iter().any(IndexDescriptor::is_checked_afterwards) {
         return Ok(());
     }
 
     let rules = Rules::bind(table, running.functions())?;
-    let mut pages = Pages::new(running, table, &table.primary);
+    let mut pages = Pages::new(running, table, &table.primary).counted_in(scanned);
     while let Some(rows) = pages.next_rows().await? {
         verify_exclusions_of(running, &rules, &rows).await?;
     }

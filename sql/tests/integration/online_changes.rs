@@ -182,6 +182,38 @@ fn a_default_that_writes_runs_once_for_each_row() {
     });
 }
 
+#[test]
+fn overlapping_transactions_survive_every_stage() {
+    for change in ["CREATE UNIQUE INDEX ON t (u)", "REINDEX TABLE t", "DROP INDEX t_n"] {
+        in_runtime(async {
+            let mut cluster = Cluster::start().await;
+            let mut writers = [session(&cluster.nodes[0]).await, session(&cluster.nodes[1]).await];
+            let is_done = std::cell::Cell::new(false);
+
+            // One of the two is always open, so the job could never lock the table.
+            let written = async {
+                for id in [0, 1].into_iter().cycle().take_while(|_| !is_done.get()) {
+                    let text = format!(
+                        "COMMIT; BEGIN ISOLATION LEVEL REPEATABLE READ; UPDATE t SET n = n + 1, u = -u WHERE id = {id} + 1"
+                    );
+                    Box::pin(run(&mut writers[id], &text)).await.expect(change);
+                    tokio::time::sleep(Duration::from_millis(20)).await;
+                }
+            };
+            let changed = async {
+                Box::pin(run(&mut cluster.ddl, change)).await.expect(change);
+                is_done.set(true);
+            };
+            tokio::join!(written, changed);
+
+            for writer in &mut writers {
+                run(writer, "COMMIT").await.expect(change);
+            }
+            assert_eq!(cluster.ok("CHECK TABLE t").await, Vec::<Row>::new(), "{change}");
+        });
+    }
+}
+
 /// Holds back backfill requests while `open` is locked.
 #[derive(Default)]
 struct Gate {
@@ -208,7 +240,7 @@ struct Cluster {
     client: Session,
     gate: Arc<Gate>,
     range: Arc<dyn Sender>,
-    _nodes: Vec<SqlNode>,
+    nodes: Vec<SqlNode>,
 }
 
 impl Cluster {
@@ -227,7 +259,7 @@ impl Cluster {
         let (mut ddl, client) = (session(&nodes[0]).await, session(&nodes[1]).await);
         run(&mut ddl, &TABLE.replace('@', "t")).await.expect("created");
         run(&mut ddl, "SET online_ddl_min_rows = 30; SET online_ddl_chunk_rows = 8").await.expect("set");
-        Cluster { ddl, client, gate, range: range.expect("the nodes have a range"), _nodes: nodes }
+        Cluster { ddl, client, gate, range: range.expect("the nodes have a range"), nodes }
     }
 
     async fn ok(&mut self, text: &str) -> Vec<Row> {

@@ -25,7 +25,7 @@ pub(super) async fn run(ddl: &mut Ddl<'_>, plan: &ChangePlan) -> Result<(), SqlE
     let table = &Arc::new(Table::new(plan.additions()));
     if plan.validates_rows() {
         let running = with_routines(ddl);
-        ddl.host.serve_alteration(&running, table.id, Box::pin(verify_rows(&running, table))).await?;
+        ddl.host.serve_alteration(&running, table.id, Box::pin(verify_rows(&running, table, None))).await?;
     }
 
     if plan.is_rewrite() {
@@ -41,7 +41,7 @@ pub(super) async fn run(ddl: &mut Ddl<'_>, plan: &ChangePlan) -> Result<(), SqlE
     }
 
     for (table, key) in &foreign_keys {
-        verify_foreign_key(&ddl.running(Arc::from([])), table, key).await?;
+        verify_foreign_key(&ddl.running(Arc::from([])), table, key, None).await?;
     }
     Ok(())
 }
@@ -107,6 +107,6 @@ impl<'a> Loader<'a> {
                 return Err(duplicate_error(index));
             }
         }
-        verify_exclusions(self.running, self.table).await
+        verify_exclusions(self.running, self.table, None).await
     }
 }

@@ -5,14 +5,13 @@
 //! before it derives any index from them.
 
 use sql_catalog::IndexDescriptor;
-use sql_error::{SqlError, code};
+use sql_error::SqlError;
 use sql_execute::codec::{decode_row, index_entries};
 use sql_execute::{IndexBackfill, Running};
 use txn::{KeyValue, Span, Timestamp};
 
 use super::checksum;
 use super::context::JobContext;
-use super::payload::Checkpoint;
 use crate::plan::RowMapper;
 use crate::scan::{IndexedRows, Pages};
 
@@ -20,8 +19,8 @@ use crate::scan::{IndexedRows, Pages};
 const CONVERTED_ROWS: usize = 128;
 
 /// Converts the source's rows into the row index, as the statement's user.
-pub(super) async fn copy_rows(context: &JobContext<'_>) -> Result<(), SqlError> {
-    let (mut session, running) = context.snapshot_at(timestamp(context).await?, context.job.owner()).await?;
+pub(super) async fn copy_rows(context: &JobContext<'_>, read_timestamp: Timestamp) -> Result<(), SqlError> {
+    let (mut session, running) = context.snapshot_at(read_timestamp, context.job.owner()).await?;
     let mapper = context.payload.plan.mapping.bind(&running, &context.source, &context.additions)?;
 
     let copied = fill(context, &running, context.source.primary.index_id, Producer::Rows(Box::new(mapper)));
@@ -30,42 +29,16 @@ pub(super) async fn copy_rows(context: &JobContext<'_>) -> Result<(), SqlError> 
 }
 
 /// Derives the other new indexes from the row index, as the table's owner.
-pub(super) async fn build_indexes(context: &JobContext<'_>) -> Result<(), SqlError> {
+pub(super) async fn build_indexes(context: &JobContext<'_>, read_timestamp: Timestamp) -> Result<(), SqlError> {
     let indexes = context.derived_indexes();
     if indexes.is_empty() {
         return Ok(());
     }
 
-    let (mut session, running) = context.snapshot_at(timestamp(context).await?, context.source.owner).await?;
+    let (mut session, running) = context.snapshot_at(read_timestamp, context.source.owner).await?;
     let rows = IndexedRows::new(&running, &context.additions, &indexes)?;
     let built = fill(context, &running, context.payload.row_index_id, Producer::Entries(Box::new(rows), indexes));
     session.serve(context.source.id, Box::pin(built)).await
-}
-
-/// The stage's timestamp. The first call chooses and protects it.
-async fn timestamp(context: &JobContext<'_>) -> Result<Timestamp, SqlError> {
-    let checkpoint = context.checkpoint().await?;
-    if let Some((wall_ns, logical)) = checkpoint.backfill_timestamp {
-        return Ok(Timestamp::new(wall_ns, logical));
-    }
-
-    let (start, end) = context.source.span();
-    let now = loop {
-        let now = context.node.database.now()?;
-        match context.job.protect(vec![Span { start: start.clone(), end: end.clone() }], now).await {
-            // Garbage collection passed the timestamp before the protection was written.
-            Err(error) if error.code == code::OBJECT_NOT_IN_PREREQUISITE_STATE => {}
-            protected => break protected.map(|()| now)?,
-        }
-    };
-
-    let checkpoint = Checkpoint { backfill_timestamp: Some((now.wall_ns, now.logical)), ..checkpoint };
-    let estimate = context.node.manager.current().statistics.of(&context.source).map_or(0, |known| known.rows);
-    let stored = context.job.checkpoint(|progress| {
-        checkpoint.store(progress);
-        progress.total = estimate;
-    });
-    stored.await.map(|()| now)
 }
 
 /// Feeds the parts of an index that no checkpoint covers to a producer.
@@ -77,6 +50,7 @@ async fn fill(
 ) -> Result<(), SqlError> {
     let _permit = context.node.scans.acquire().await;
     let chunk_rows = context.payload.environment.chunk_rows;
+    context.job.checkpoint(|progress| progress.total = context.estimated_rows()).await?;
 
     for span in context.job.progress().await?.spans.missing(&context.span(index_id)) {
         let mut pages = Pages::over(running, &context.source, span.clone());

@@ -1,5 +1,7 @@
 //! Compares backfilled indexes with the rows (`backfill_is_online`), by sequential scans.
 
+use std::sync::atomic::AtomicU64;
+
 use sql_error::SqlError;
 use sql_execute::Running;
 use sql_execute::codec::index_entries;
@@ -19,7 +21,11 @@ struct Checksum {
 ///
 /// # Errors
 /// 23505 if a unique index has fewer, because rows share a key; XX000 for any other difference.
-pub(super) async fn verify_indexes(context: &JobContext<'_>, running: &Running) -> Result<(), SqlError> {
+pub(super) async fn verify_indexes(
+    context: &JobContext<'_>,
+    running: &Running,
+    scanned: &AtomicU64,
+) -> Result<(), SqlError> {
     let (table, indexes) = (&context.additions, context.derived_indexes());
     if indexes.is_empty() {
         return Ok(());
@@ -27,7 +33,7 @@ pub(super) async fn verify_indexes(context: &JobContext<'_>, running: &Running) 
 
     let mut expected = vec![Checksum::default(); indexes.len()];
     let mut rows = IndexedRows::new(running, table, &indexes)?;
-    let mut pages = Pages::over(running, table, context.span(context.payload.row_index_id));
+    let mut pages = Pages::over(running, table, context.span(context.payload.row_index_id)).counted_in(Some(scanned));
     while let Some(page) = pages.next().await? {
         for stored in page {
             let row = rows.decode(&stored.value).await?;

@@ -80,13 +80,6 @@ fn is_broken(current: &Catalog, payload: &Payload, edge: &Edge) -> bool {
         Part::Index(id) | Part::Constraint(id) => {
             plan.source.all_indexes().any(|old| old.id == id) && plan.target.all_indexes().all(|new| new.id != id)
         }
-        Part::RowType | Part::ArrayType => {
-            let stores_rows = current.table(dependent.descriptor).is_some_and(|table| !table.is_plain_view());
-            let columns = |table: &sql_catalog::TableDescriptor| {
-                Vec::from_iter(table.columns.iter().filter(|one| !one.hidden).map(|one| (one.id, one.full_type())))
-            };
-            stores_rows && columns(&plan.source) != columns(&plan.target)
-        }
         _ => false,
     }
 }

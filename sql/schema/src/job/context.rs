@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use sql_catalog::{CatalogManager, Descriptor, IndexDescriptor, SUPERUSER_OID, Table};
 use sql_context::activity::{Activity, Sessions};
-use sql_error::SqlError;
+use sql_error::{SqlError, code};
 use sql_execute::detached::{DetachedOptions, DetachedSession, DetachedSessions};
 use sql_execute::{NodeSequences, Running};
 use sql_jobs::Job;
@@ -74,6 +74,27 @@ impl<'a> JobContext<'a> {
     /// The key in the row index that corresponds to a key of the source or of a change log.
     pub fn row_index_key(&self, key: &[u8]) -> Bytes {
         sql_execute::codec::moved_key(key, self.payload.row_index_id)
+    }
+
+    /// The table's size by its statistics; 0 if it has none.
+    pub fn estimated_rows(&self) -> u64 {
+        self.node.manager.current().statistics.of(&self.source).map_or(0, |statistics| statistics.rows)
+    }
+
+    /// Moves the protected timestamp of the job's tables to the present, and returns it.
+    pub async fn protect_present(&self) -> Result<Timestamp, SqlError> {
+        let catalog = self.node.manager.current();
+        let bounds = self.payload.tables.iter().filter_map(|id| Some(catalog.table(*id)?.span()));
+        let spans = Vec::from_iter(bounds.map(|(start, end)| Span { start, end }));
+
+        loop {
+            let now = self.node.database.now()?;
+            match self.job.protect(spans.clone(), now).await {
+                // Garbage collection passed the timestamp before the protection was written.
+                Err(error) if error.code == code::OBJECT_NOT_IN_PREREQUISITE_STATE => {}
+                protected => return protected.map(|()| now),
+            }
+        }
     }
 
     /// Opens a read-only snapshot of the present. Its reads push writers and do not wait for them.

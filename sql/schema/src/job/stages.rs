@@ -5,12 +5,13 @@ use std::time::Duration;
 use sql_catalog::{LockMode, ShadowState};
 use sql_error::SqlError;
 use tokio::time::Instant;
+use txn::Timestamp;
 
 use super::context::JobContext;
 use super::payload::{Checkpoint, Stage};
 use super::publisher::{Publisher, Transition};
-use super::{backfill, checksum, replay};
-use crate::verify::{verify_exclusions, verify_foreign_key, verify_rows};
+use super::validation::validate;
+use super::{backfill, replay};
 
 /// How long an attempt to lock the tables waits for open transactions, while new ones queue behind it.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(400);
@@ -37,17 +38,7 @@ pub(super) async fn run(context: &JobContext<'_>) -> Result<(), SqlError> {
             Stage::DeleteOnly => {
                 publisher.commit(Transition::Attach(ShadowState::WriteOnly), checkpoint.at(Stage::Backfilling)).await?
             }
-            Stage::Copying => {
-                Box::pin(backfill::copy_rows(context)).await?;
-                context.job.checkpoint(|progress| checkpoint.at(Stage::Backfilling).store(progress)).await?;
-            }
-            Stage::Backfilling => {
-                Box::pin(backfill::build_indexes(context)).await?;
-
-                // An open transaction may have checked a unique key before it was backfilled. A new version makes the
-                // validation wait for that transaction.
-                publisher.commit(Transition::NewVersion, checkpoint.at(Stage::Validating)).await?;
-            }
+            Stage::Copying | Stage::Backfilling => Box::pin(fill(context, &mut publisher, checkpoint)).await?,
             Stage::Validating => {
                 Box::pin(validate(context)).await?;
                 context.job.checkpoint(|progress| checkpoint.at(Stage::Validated).store(progress)).await?;
@@ -88,24 +79,24 @@ async fn start_change_log(
     publisher.commit(Transition::Attach(ShadowState::Logged(change_log)), checkpoint).await.map(|()| change_log)
 }
 
-/// Validates a snapshot. Writers, or the replay of a rewrite, check the rows that change after it.
-async fn validate(context: &JobContext<'_>) -> Result<(), SqlError> {
-    context.job.unprotect().await?;
-    context.job.checkpoint(|progress| "validating".clone_into(&mut progress.phase)).await?;
-    let _permit = context.node.scans.acquire().await;
-    let table = &context.additions;
+/// Chooses the timestamp of a backfill or, once that is stored, runs it.
+async fn fill(context: &JobContext<'_>, publisher: &mut Publisher<'_>, checkpoint: Checkpoint) -> Result<(), SqlError> {
+    let Some((wall_ns, logical)) = checkpoint.backfill_timestamp else {
+        // To writers with older snapshots, backfilled entries would look like conflicts. They are waited for first.
+        let now = context.protect_present().await?;
+        let next = Checkpoint { backfill_timestamp: Some((now.wall_ns, now.logical)), ..checkpoint };
+        return publisher.commit(Transition::NewVersion, next).await;
+    };
 
-    let (mut session, running) = context.snapshot(context.job.owner()).await?;
-    if context.payload.plan.validates_rows() {
-        session.serve(table.id, Box::pin(verify_rows(&running, table))).await?;
-    }
-    for key in &context.payload.foreign_keys {
-        verify_foreign_key(&running, &context.source, key).await?;
+    let read_timestamp = Timestamp::new(wall_ns, logical);
+    if checkpoint.stage == Stage::Copying {
+        backfill::copy_rows(context, read_timestamp).await?;
+        return context.job.checkpoint(|progress| checkpoint.at(Stage::Backfilling).store(progress)).await;
     }
 
-    let (mut session, running) = context.snapshot(context.source.owner).await?;
-    session.serve(table.id, Box::pin(checksum::verify_indexes(context, &running))).await?;
-    session.serve(table.id, Box::pin(verify_exclusions(&running, table))).await
+    // An open transaction may have checked a unique key before it was backfilled, so the validation waits for it.
+    backfill::build_indexes(context, read_timestamp).await?;
+    publisher.commit(Transition::NewVersion, checkpoint.at(Stage::Validating)).await
 }
 
 /// Publishes the target under a brief exclusive lock. Long transactions are waited for without it.
@@ -151,6 +142,7 @@ async fn catch_up(
         publisher.wait_for_users(LockMode::AccessExclusive).await?;
 
         // The older logs are complete now, so this is their last replay.
+        context.protect_present().await?;
         let started = Instant::now();
         let rows = replay::replay(context, &checkpoint.change_logs).await?;
         let elapsed = started.elapsed().max(LOCKED_REPLAY_TIME);

@@ -1,0 +1,62 @@
+//! Validates a snapshot against the new indexes and constraints.
+//!
+//! Writers, or the replay of a rewrite, check the rows that change after the snapshot.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use sql_catalog::IndexDescriptor;
+use sql_error::SqlError;
+
+use super::checksum;
+use super::context::JobContext;
+use crate::verify::{verify_exclusions, verify_foreign_key, verify_rows};
+
+/// How often progress is stored. That also renews the protected timestamp.
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(super) async fn validate(context: &JobContext<'_>) -> Result<(), SqlError> {
+    let _permit = context.node.scans.acquire().await;
+    context.protect_present().await?;
+
+    let scanned = AtomicU64::new(0);
+    tokio::select! {
+        biased;
+        validated = Box::pin(scan(context, &scanned)) => validated?,
+        stopped = report(context, &scanned) => stopped?,
+    }
+    context.job.unprotect().await
+}
+
+async fn scan(context: &JobContext<'_>, scanned: &AtomicU64) -> Result<(), SqlError> {
+    let table = &context.additions;
+    let (mut session, running) = context.snapshot(context.job.owner()).await?;
+    if context.payload.plan.validates_rows() {
+        session.serve(table.id, Box::pin(verify_rows(&running, table, Some(scanned)))).await?;
+    }
+    for key in &context.payload.foreign_keys {
+        verify_foreign_key(&running, &context.source, key, Some(scanned)).await?;
+    }
+
+    let (mut session, running) = context.snapshot(context.source.owner).await?;
+    session.serve(table.id, Box::pin(checksum::verify_indexes(context, &running, scanned))).await?;
+    session.serve(table.id, Box::pin(verify_exclusions(&running, table, Some(scanned)))).await
+}
+
+/// Stores the number of scanned rows, averaged over the scans, until that fails.
+async fn report(context: &JobContext<'_>, scanned: &AtomicU64) -> Result<(), SqlError> {
+    let scans = context.payload.foreign_keys.len() as u64
+        + u64::from(context.payload.plan.validates_rows())
+        + u64::from(!context.derived_indexes().is_empty())
+        + u64::from(context.additions.indexes.iter().any(IndexDescriptor::is_checked_afterwards));
+
+    loop {
+        let stored = context.job.checkpoint(|progress| {
+            "validating".clone_into(&mut progress.phase);
+            progress.done = scanned.load(Ordering::Relaxed) / scans.max(1);
+            progress.total = context.estimated_rows();
+        });
+        stored.await?;
+        tokio::time::sleep(REPORT_INTERVAL).await;
+    }
+}
