@@ -150,6 +150,10 @@ impl Binder<'_> {
 
     /// Subscripts and fields.
     fn indirection(&mut self, root: &Ast, mut chain: &[AccessExpr]) -> Result<Expr> {
+        if let ([AccessExpr::Dot(Ast::Identifier(pin))], true) = (chain, self.pinned.is_some()) {
+            return self.pinned_field(root, &pin.value);
+        }
+
         let mut value = match root {
             Ast::Identifier(first) => {
                 let mut parts = vec![first.clone()];
@@ -164,9 +168,6 @@ impl Binder<'_> {
         let is_subscript = |access: &AccessExpr| matches!(access, AccessExpr::Subscript(_));
         for accesses in chain.chunk_by(|one, next| is_subscript(one) && is_subscript(next)) {
             let part = match &accesses[0] {
-                AccessExpr::Dot(Ast::Identifier(pin)) if self.pinned.is_some() => {
-                    self.pinned_field(value, &pin.value)?
-                }
                 AccessExpr::Dot(Ast::Identifier(name)) => {
                     field_named(self.with_fields(&value.ty), value, &normalize(name))?
                 }

@@ -27,6 +27,8 @@ pub(super) struct Pinned {
     definition: Definition,
     /// The scope whose first items are the rows of the definition's own table.
     depth: usize,
+    /// The last field node that was bound, with its row.
+    last_field: Option<(usize, Expr)>,
 }
 
 impl Pinned {
@@ -39,7 +41,8 @@ impl Pinned {
 impl Binder<'_> {
     /// Binds the expansion of a definition.
     pub(super) fn with_pins<T>(&mut self, definition: &Definition, bind: impl FnOnce(&mut Self) -> T) -> T {
-        let outer = self.pinned.replace(Pinned { definition: definition.clone(), depth: self.depth() });
+        let outer =
+            self.pinned.replace(Pinned { definition: definition.clone(), depth: self.depth(), last_field: None });
         let bound = bind(self);
 
         self.pinned = outer;
@@ -148,7 +151,24 @@ impl Binder<'_> {
             .ok_or_else(|| SqlError::new(code::UNDEFINED_FUNCTION, message()))
     }
 
-    pub(super) fn pinned_field(&self, row: Expr, pin: &str) -> Result<Expr> {
+    /// The row that a field is taken from. `(f()).*` is stored as consecutive fields of one node, which is bound
+    /// once, so that all columns come from the same call of a set-returning function.
+    fn pinned_row(&mut self, syntax: &ast::Expr, pin: &str) -> Result<Expr> {
+        let last = self.pinned.as_mut().and_then(|pinned| pinned.last_field.take());
+        let (tree, index) = self.pin(pin).ok_or_else(|| missing("field"))?;
+
+        let row = match last.filter(|(last, _)| last + 1 == index && tree.nodes[*last].args == tree.nodes[index].args) {
+            Some((_, row)) => row,
+            None => self.bind(syntax)?,
+        };
+        if let Some(pinned) = &mut self.pinned {
+            pinned.last_field = Some((index, row.clone()));
+        }
+        Ok(row)
+    }
+
+    pub(super) fn pinned_field(&mut self, row: &ast::Expr, pin: &str) -> Result<Expr> {
+        let row = self.pinned_row(row, pin)?;
         let fields = self.with_fields(&row.ty).fields.unwrap_or_default();
 
         let index = match self.pin(pin).map(|(tree, index)| &tree.nodes[index].kind) {

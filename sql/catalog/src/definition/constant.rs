@@ -17,7 +17,7 @@ pub enum Constant {
     /// The enum label with this OID.
     #[serde(rename = "label")]
     Label(u32),
-    /// An array of objects, labels or records. Other arrays are text.
+    /// An array whose elements may need more than their text format. Other arrays are text.
     #[serde(rename = "array")]
     Array {
         /// The lower bound and length of each dimension.

@@ -1,7 +1,7 @@
 //! Converts between values and the constants of resolved definitions, which refer to labels and fields by ID.
 
 use sql_error::{SqlError, code};
-use sql_types::{Datum, Dimension, Field, PgType, TypeSettings, parse_text, to_text};
+use sql_types::{Datum, Dimension, Field, Interval, PgType, Special, TypeSettings, parse_text, to_text};
 
 use super::Catalog;
 use crate::definition::{Constant, FieldOwner};
@@ -39,7 +39,12 @@ impl Catalog {
                 let label = self.labels(ty).iter().find(|label| label.key == value.key);
                 Constant::Label(label.ok_or_else(|| missing_part(ty))?.id)
             }
-            Datum::Array(array) if is_alias(array.element) || array.element.user_oid().is_some() => Constant::Array {
+            // Output omits a redundant XML declaration, and the smallest interval's output cannot be parsed.
+            Datum::Special(special) if let Special::Xml(text) = &**special => Constant::Text(text.clone()),
+            Datum::Interval(Interval { months, days, micros: micros @ i64::MIN }) => {
+                Constant::Text(format!("{months} months {days} days {micros} microseconds"))
+            }
+            Datum::Array(array) if is_stored_by_element(array.element) => Constant::Array {
                 dimensions: array.dimensions().iter().map(|dimension| (dimension.lower, dimension.length)).collect(),
                 elements: array
                     .values
@@ -107,6 +112,11 @@ impl Catalog {
 /// Whether values of the type are written as the names of objects.
 fn is_alias(ty: PgType) -> bool {
     ty.is_oid() && !matches!(ty, PgType::Oid | PgType::Xid)
+}
+
+/// Whether an array's own text format could lose something about elements of this type.
+fn is_stored_by_element(element: PgType) -> bool {
+    is_alias(element) || element.user_oid().is_some() || matches!(element, PgType::Xml | PgType::Interval)
 }
 
 fn missing_part(ty: PgType) -> SqlError {
