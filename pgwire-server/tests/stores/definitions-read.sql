@@ -14,6 +14,6 @@ set role porter;
 select * from job;
 reset role;
 set timezone = 'Asia/Tokyo';
-insert into stamped default values returning at = now(), since;
+insert into stamped default values returning now() - at between '-1 min' and '1 min', since;
 insert into broken values ('job', 0);
 insert into broken (n) values (1);

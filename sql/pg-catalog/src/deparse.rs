@@ -75,7 +75,7 @@ fn print(
     let mut tree = tree.clone();
     merged_columns::replace_with_inputs(&mut tree, &context.catalog);
     if style != Style::Source {
-        normalize::normalize(&mut tree);
+        normalize::normalize(&mut tree, &context.catalog);
     }
 
     let names = Namespace::outermost(&tree, owner);

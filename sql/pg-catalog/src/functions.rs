@@ -2,6 +2,8 @@
 
 mod object;
 
+use sql_catalog::TableDescriptor;
+use sql_catalog::definition::{NodeKind, Root, StoredDefinition, Tree};
 use sql_catalog::pg_catalog::builtin::function_signature;
 use sql_catalog::pg_catalog::context::{Relation, index_columns};
 use sql_catalog::pg_catalog::row_builder::optional;
@@ -115,7 +117,8 @@ fn expression(context: &Context, plain: &str, relation: u32, style: Style) -> St
     };
     let printer = Printer(context);
     if let Some(found) = definitions.into_iter().find(|definition| printer.expression(definition, owner) == plain) {
-        return printer.styled(found, owner, style);
+        let assigned = owner.and_then(|table| with_assignment_cast(table, found));
+        return printer.styled(assigned.as_ref().unwrap_or(found), owner, style);
     }
 
     let keys = table.and_then(|table| {
@@ -123,4 +126,19 @@ fn expression(context: &Context, plain: &str, relation: u32, style: Style) -> St
         print(table.indexes.iter().find(|index| print(*index, Style::Plain).as_deref() == Some(plain))?, style)
     });
     keys.unwrap_or_else(|| plain.to_owned())
+}
+
+/// A column's expression, if it needs a cast to the column's type. The pretty style hides that cast but keeps its parentheses.
+fn with_assignment_cast(table: &TableDescriptor, definition: &StoredDefinition) -> Option<StoredDefinition> {
+    let mut columns = table.columns.iter().filter(|column| !column.hidden);
+    let column = columns.find(|column| column.default.as_ref().or(column.generated.as_ref()) == Some(definition))?;
+
+    let mut tree = Tree::clone(definition.resolved()?);
+    let Root::Expression(root) = tree.root else { return None };
+    if tree[root].ty == column.full_type() {
+        return None;
+    }
+
+    tree.root = Root::Expression(tree.add(NodeKind::ImplicitCast, vec![root], column.full_type()));
+    Some(StoredDefinition::Resolved(tree.into()))
 }

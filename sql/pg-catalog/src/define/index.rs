@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sql_catalog::definition::StoredDefinition;
+use sql_catalog::definition::{NodeKind, Root, StoredDefinition, Tree};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::pg_catalog::context::index_columns;
 use sql_catalog::{IndexColumn, IndexDescriptor, Table};
@@ -27,7 +27,8 @@ pub(crate) fn predicate<'a>(table: &'a Table, index: &IndexDescriptor) -> Option
 pub(crate) fn expressions(context: &Context, table: &Table, index: &IndexDescriptor, style: Style) -> Option<String> {
     let computed = index_columns(table, index).into_iter().filter(|column| column.is_virtual());
     let definitions = computed.filter_map(|column| column.generated.as_ref());
-    let printed = Vec::from_iter(definitions.map(|key| Printer(context).styled(key, Some(table), style)));
+    let printed =
+        Vec::from_iter(definitions.map(|key| Printer(context).styled(&without_collation(key), Some(table), style)));
     (!printed.is_empty()).then(|| printed.join(", "))
 }
 
@@ -68,4 +69,13 @@ pub(super) fn include_clause(table: &Table, index: &IndexDescriptor) -> String {
 
 pub(super) fn nulls_clause(index: &IndexDescriptor) -> &'static str {
     if index.nulls_not_distinct { " NULLS NOT DISTINCT" } else { "" }
+}
+
+/// `pg_index` has the collation of a key in `indcollation`.
+fn without_collation(key: &StoredDefinition) -> StoredDefinition {
+    let Some(mut tree) = key.resolved().map(|tree| Tree::clone(tree)) else { return key.clone() };
+    if let Some(top) = tree.expression().filter(|top| matches!(top.kind, NodeKind::Collate(_))) {
+        tree.root = Root::Expression(top.args[0]);
+    }
+    StoredDefinition::Resolved(tree.into())
 }

@@ -26,7 +26,8 @@ const KEYWORD_CALLS: [&str; 9] = [
 
 /// A call up to its closing parenthesis. `args` and the aggregate's `order_by` clause are already printed.
 pub(super) fn invocation(scope: Scope<'_>, node: &Node, call: &Call, args: &[String], order_by: &str) -> String {
-    if let Some(text) = standard_notation(scope, node, call, args) {
+    if let Some(text) = standard_notation(scope, node, call, args).or_else(|| string_notation(scope, node, call, args))
+    {
         return text;
     }
 
@@ -118,6 +119,31 @@ fn standard_notation(scope: Scope<'_>, node: &Node, call: &Call, args: &[String]
         ("btrim", _) => trim("BOTH")?,
         ("ltrim", _) => trim("LEADING")?,
         ("rtrim", _) => trim("TRAILING")?,
+        _ => return None,
+    })
+}
+
+/// The parser turns these notations into plain calls, which are rarely written by hand.
+fn string_notation(scope: Scope<'_>, node: &Node, call: &Call, args: &[String]) -> Option<String> {
+    let Callee::BuiltIn(name) = &call.callee else { return None };
+    let second = node.args.get(1).map(|id| &scope.tree[*id]);
+    let form = || match &second?.kind {
+        NodeKind::Constant(Constant::Text(form)) if matches!(form.as_str(), "NFC" | "NFD" | "NFKC" | "NFKD") => {
+            Some(form)
+        }
+        _ => None,
+    };
+    let operand =
+        |text: &String| parenthesize(scope.is_pretty() && needs_parentheses(scope.tree, node, 0), text.clone());
+
+    Some(match (name.as_str(), args) {
+        ("normalize", [text]) => format!("NORMALIZE({text})"),
+        ("normalize", [text, _]) => format!("NORMALIZE({text}, {})", form()?),
+        ("is_normalized", [text]) => format!("({} IS NORMALIZED)", operand(text)),
+        ("is_normalized", [text, _]) => format!("({} IS {} NORMALIZED)", operand(text), form()?),
+        ("substring", [text, pattern, escape]) if second?.ty.base == PgType::Text => {
+            format!("SUBSTRING({text} SIMILAR {pattern} ESCAPE {escape})")
+        }
         _ => return None,
     })
 }

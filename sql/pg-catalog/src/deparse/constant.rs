@@ -1,18 +1,22 @@
 //! Prints constants, in the reader's time zone and styles.
 
 use sql_catalog::definition::Constant;
-use sql_types::{PgType, to_text};
+use sql_types::{PgType, Type, to_text};
 
 use super::scope::Scope;
 
 /// A constant, with a cast unless its spelling implies its type.
-pub(super) fn typed(scope: Scope<'_>, constant: &Constant, ty: PgType) -> String {
+pub(super) fn typed(scope: Scope<'_>, constant: &Constant, declared: &Type) -> String {
+    let ty = declared.base;
+    // Other types apply their modifier in a cast.
+    let typmod = if ty == PgType::Interval { declared.typmod } else { -1 };
+
     let text = literal(scope, constant, ty);
     let needs_cast = match ty {
         PgType::Unknown => *constant == Constant::Null && !scope.is_source(),
         _ => *constant == Constant::Null || text.starts_with('\''),
     };
-    if needs_cast { format!("{text}::{}", scope.context.type_declaration(ty, -1)) } else { text }
+    if needs_cast { format!("{text}::{}", scope.context.type_declaration(ty, typmod)) } else { text }
 }
 
 /// A constant without its type.

@@ -26,7 +26,8 @@ pub(super) fn expression(scope: Scope<'_>, id: NodeId) -> String {
 
 /// An expression whose context implies the implicit cast at its top.
 pub(super) fn uncast(scope: Scope<'_>, id: NodeId) -> String {
-    expression(scope, without_implicit_casts(scope.tree, id))
+    let node = &scope.tree[id];
+    if node.kind == NodeKind::ImplicitCast { operand(scope, node, 0) } else { expression(scope, id) }
 }
 
 /// An entry of a select list, ROW or VALUES, where a bare `t.*` would be expanded into columns.
@@ -94,7 +95,7 @@ fn operation(scope: Scope<'_>, node: &Node) -> String {
     let joined = |separator| scope.group(Vec::from_iter((0..args.len()).map(operand)).join(separator));
 
     match &node.kind {
-        NodeKind::Constant(value) => constant::typed(scope, value, node.ty.base),
+        NodeKind::Constant(value) => constant::typed(scope, value, &node.ty),
         NodeKind::Column(reference) => match scope.names.column(*reference) {
             Some(name) => column(scope, reference.range, name),
             None => MISSING.to_owned(),
@@ -137,7 +138,9 @@ fn operation(scope: Scope<'_>, node: &Node) -> String {
 
 fn operand(scope: Scope<'_>, parent: &Node, position: usize) -> String {
     let text = match parent.kind {
-        NodeKind::And | NodeKind::Or | NodeKind::Not | NodeKind::Cast => uncast(scope, parent.args[position]),
+        NodeKind::And | NodeKind::Or | NodeKind::Not | NodeKind::Cast | NodeKind::ImplicitCast => {
+            uncast(scope, parent.args[position])
+        }
         _ => expression(scope, parent.args[position]),
     };
     parenthesize(scope.is_pretty() && needs_parentheses(scope.tree, parent, position), text)
@@ -162,9 +165,11 @@ fn whole_row(scope: Scope<'_>, range: RangeId) -> String {
 }
 
 fn cast(scope: Scope<'_>, node: &Node) -> String {
-    let input = &scope.tree[node.args[0]];
+    let input = &scope.tree[without_implicit_casts(scope.tree, node.args[0])];
     let value = match &input.kind {
-        NodeKind::Constant(value) if input.ty.base == node.ty.declared() => {
+        NodeKind::Constant(value)
+            if input.ty.base == node.ty.base && (node.ty.domain.is_none() || node.ty.declared().is_array()) =>
+        {
             constant::literal(scope, value, input.ty.base)
         }
         NodeKind::Array if input.args.is_empty() && scope.is_source() => "ARRAY[]".to_owned(),

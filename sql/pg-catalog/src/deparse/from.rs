@@ -25,7 +25,8 @@ pub(super) fn item(scope: Scope<'_>, id: RangeId) -> String {
             format!("{}({})", when(*is_lateral, "LATERAL "), (scope.print_query)(inner, *query, true))
         }
         RangeKind::Functions { calls, with_ordinality, is_lateral, .. } => {
-            let is_lateral = *is_lateral || calls.iter().any(|call| has_columns(scope.tree, *call));
+            let is_lateral = *is_lateral
+                || calls.iter().any(|call| has_columns(scope.tree, *call, &|range| scope.names.is_local(range)));
             let ordinality = when(*with_ordinality, " WITH ORDINALITY");
             format!("{}{}{ordinality}", when(is_lateral, "LATERAL "), functions(inner, calls))
         }
@@ -94,7 +95,12 @@ fn join(scope: Scope<'_>, id: RangeId, join: &Join) -> String {
 fn functions(scope: Scope<'_>, calls: &[NodeId]) -> String {
     // FROM takes only what looks like a call.
     let function = |id: &NodeId| match &scope.tree[*id].kind {
-        NodeKind::Call(_) => expression(scope, *id),
+        NodeKind::Call(_)
+            if let text = expression(scope, *id)
+                && !text.starts_with('(') =>
+        {
+            text
+        }
         _ => format!("CAST({} AS {})", uncast(scope, *id), scope.type_name(&scope.tree[*id].ty)),
     };
     let unnested_array = |id: &NodeId| match &scope.tree[*id].kind {

@@ -89,6 +89,11 @@ impl<'a> Namespace<'a> {
         self.outer.is_none() && self.entries.len() == 1
     }
 
+    /// Whether an entry belongs to this level rather than to an outer one.
+    pub fn is_local(&self, range: RangeId) -> bool {
+        self.entries.contains_key(&range)
+    }
+
     /// Whether any visible column has this name.
     pub fn has_column(&self, name: &str) -> bool {
         self.all_entries().flat_map(|entry| &entry.columns).any(|column| column.name == name)

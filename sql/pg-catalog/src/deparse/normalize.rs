@@ -1,30 +1,42 @@
 //! Rewrites a tree into the shape in which PostgreSQL stores it: BETWEEN, IN and row equality are expanded, redundant casts
 //! are gone, and every operand has exactly the type that its operator declares.
 
-use sql_catalog::definition::{Body, Callee, Constant, Node, NodeId, NodeKind, QueryId, SubqueryKind, Tree};
+use sql_catalog::definition::{
+    Body, Callee, ColumnRef, Constant, Node, NodeId, NodeKind, QueryId, RangeId, SubqueryKind, Test, Tree,
+};
+use sql_catalog::{Catalog, ParameterMode};
 use sql_error::stack::level;
 use sql_types::{PgType, Type, common_type};
 
 use super::overloads::{Parameter, choose};
 use super::precedence::{compares_rows, without_implicit_casts};
 
-pub(super) fn normalize(tree: &mut Tree) {
-    // A pass also visits the nodes that it adds.
-    for pass in [restore_in_list, simplify_cast, expand, cast_operands] {
-        let mut next = 0;
-        while let Some(node) = tree.nodes.get(next).cloned() {
-            if let Some(replacement) = pass(tree, node) {
-                tree.nodes[next] = replacement;
-            }
-            next += 1;
+pub(super) fn normalize(tree: &mut Tree, catalog: &Catalog) {
+    for pass in [restore_in_list, simplify_cast, absorb_negation, expand, cast_operands] {
+        rewrite(tree, pass);
+    }
+    rewrite(tree, |tree, node| cast_routine_arguments(tree, node, catalog));
+}
+
+/// Replaces each node for which `pass` returns another. Also visits the nodes that the pass adds.
+fn rewrite(tree: &mut Tree, pass: impl Fn(&mut Tree, Node) -> Option<Node>) {
+    let mut next = 0;
+    while let Some(node) = tree.nodes.get(next).cloned() {
+        if let Some(replacement) = pass(tree, node) {
+            tree.nodes[next] = replacement;
         }
+        next += 1;
     }
 }
 
-/// Whether an expression refers to a column, outside subqueries.
-pub(super) fn has_columns(tree: &Tree, id: NodeId) -> bool {
-    matches!(tree[id].kind, NodeKind::Column(_) | NodeKind::WholeRow(_) | NodeKind::SystemColumn(..))
-        || level(|| tree[id].args.iter().any(|arg| has_columns(tree, *arg)))
+/// Whether an expression refers to a column of one of the range entries that `counts` selects, outside subqueries.
+pub(super) fn has_columns(tree: &Tree, id: NodeId, counts: &dyn Fn(RangeId) -> bool) -> bool {
+    match tree[id].kind {
+        NodeKind::Column(ColumnRef { range, .. }) | NodeKind::WholeRow(range) | NodeKind::SystemColumn(range, _) => {
+            counts(range)
+        }
+        _ => level(|| tree[id].args.iter().any(|arg| has_columns(tree, *arg, counts))),
+    }
 }
 
 /// Recognizes the printed form of `varchar IN (…)`, so that it prints the same after a dump and restore. PostgreSQL moves
@@ -68,12 +80,36 @@ fn simplify_cast(tree: &mut Tree, node: Node) -> Option<Node> {
     (operand.ty == node.ty && !applies_modifier && operand.kind != NodeKind::Row).then_some(operand)
 }
 
+/// `NOT BETWEEN SYMMETRIC` and `IS NOT DISTINCT FROM NULL` are stored as a NOT of the positive form.
+fn absorb_negation(tree: &mut Tree, node: Node) -> Option<Node> {
+    let NodeKind::Not = node.kind else { return None };
+    let operand = &tree[node.args[0]];
+
+    let (kind, args) = match operand.kind {
+        NodeKind::Between { is_negated, is_symmetric: true } => {
+            (NodeKind::Between { is_negated: !is_negated, is_symmetric: true }, operand.args.clone())
+        }
+        NodeKind::Distinct if is_null_test(tree, operand) => (NodeKind::Is(Test::Null), vec![operand.args[0]]),
+        _ => return None,
+    };
+    Some(Node { kind, args, ..node })
+}
+
+/// Whether IS DISTINCT FROM compares a scalar with a bare NULL.
+fn is_null_test(tree: &Tree, distinct: &Node) -> bool {
+    let [value, other] = [0, 1].map(|side| &tree[distinct.args[side]]);
+    other.kind == NodeKind::Constant(Constant::Null) && other.ty.base == PgType::Unknown && !value.ty.base.is_row()
+}
+
 fn expand(tree: &mut Tree, mut node: Node) -> Option<Node> {
     let expanded = match &node.kind {
         NodeKind::Between { is_negated, is_symmetric } => between(tree, &node.args, *is_negated, *is_symmetric),
         NodeKind::InList { is_negated } => in_list(tree, &node.args, *is_negated)?,
         NodeKind::Operator { symbol, .. } if compares_rows(tree, &node) => {
             row_equality(tree, symbol, node.args[0], node.args[1])?
+        }
+        NodeKind::Distinct if is_null_test(tree, &node) => {
+            tree.add(NodeKind::IsNot(Test::Null), vec![node.args[0]], PgType::Bool)
         }
         NodeKind::Distinct if compares_rows(tree, &node) => {
             let tests = field_tests(tree, &NodeKind::Distinct, node.args[0], node.args[1]);
@@ -113,7 +149,8 @@ fn in_list(tree: &mut Tree, args: &[NodeId], is_negated: bool) -> Option<NodeId>
     let (value, mut entries) = (args[0], args[1..].to_vec());
     let mut tests = Vec::new();
 
-    let (variable, fixed): (Vec<NodeId>, Vec<NodeId>) = entries.iter().partition(|id| has_columns(tree, **id));
+    let (variable, fixed): (Vec<NodeId>, Vec<NodeId>) =
+        entries.iter().partition(|id| has_columns(tree, **id, &|_| true));
     if fixed.len() > 1
         && let Ok(element) = common_type([&value].into_iter().chain(&fixed).map(|id| tree[*id].ty.base))
         && let Some(array) = element.array().filter(|_| element != PgType::Record && !element.is_geometric())
@@ -204,6 +241,25 @@ fn cast_operands(tree: &mut Tree, mut node: Node) -> Option<Node> {
         },
         _ => return None,
     };
+    Some(node)
+}
+
+/// Shows the casts from domains to parameter types, and the array that a variadic parameter receives.
+fn cast_routine_arguments(tree: &mut Tree, mut node: Node, catalog: &Catalog) -> Option<Node> {
+    let NodeKind::Call(call) = &mut node.kind else { return None };
+    let Callee::Routine(id) = call.callee else { return None };
+    let routine = catalog.routine(id).filter(|_| call.argument_names.is_empty() && !call.is_variadic)?;
+
+    for (position, parameter) in routine.inputs().enumerate().take(node.args.len()) {
+        let given = tree[node.args[position]].ty.base;
+        if parameter.mode == ParameterMode::Variadic && given.array() == Some(parameter.ty.pg_type()) {
+            let elements = node.args.split_off(position);
+            node.args.push(tree.add(NodeKind::Array, elements, parameter.ty.pg_type()));
+            call.is_variadic = true;
+        } else if given == parameter.ty.pg_type() {
+            node.args[position] = cast_to(tree, node.args[position], given);
+        }
+    }
     Some(node)
 }
 

@@ -79,7 +79,7 @@ impl Overload {
         self.fixed.iter().copied().chain(self.variadic.into_iter().cycle())
     }
 
-    /// Counts exact matches, conversions to a preferred type, and untyped literals taken as text. `None` if it does not fit.
+    /// Counts exact matches, conversions to a preferred type, and untyped literals taken as strings. `None` if it does not fit.
     fn score(&self, given: &[PgType]) -> Option<[usize; 3]> {
         let extra = given.len().checked_sub(self.fixed.len())?;
         if (extra > 0) != self.variadic.is_some() {
@@ -92,7 +92,8 @@ impl Overload {
                 _ if !parameter.accepts(from) => return None,
                 Parameter::Exact(to) if from == to => score[0] += 1,
                 Parameter::Exact(to) if to.is_preferred() && to.category() == from.category() => score[1] += 1,
-                Parameter::Exact(PgType::Text) if from == PgType::Unknown => score[2] += 1,
+                Parameter::Exact(PgType::Text) if from == PgType::Unknown => score[2] += 2,
+                Parameter::Exact(to) if from == PgType::Unknown && to.is_string() => score[2] += 1,
                 _ => {}
             }
         }

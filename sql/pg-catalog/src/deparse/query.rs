@@ -155,11 +155,20 @@ fn key(scope: Scope<'_>, select: &Select, columns: ColumnNames<'_>, key: Key) ->
     let is_captured = select.targets.iter().enumerate().any(|(index, target)| {
         quote_identifier(target_name(select, columns, index)) == text && scope.tree[target.value] != *node
     });
+    // Of two equal result columns, the expression would select the first.
+    let repeats = |count: usize| select.targets[..count].iter().any(|other| is_same(scope.tree, other.value, value));
     match position {
+        Some(position) if repeats(position - 1) => position.to_string(),
         _ if !is_captured => text,
         Some(position) => position.to_string(),
         None => format!("({text})::{}", scope.type_name(&node.ty)),
     }
+}
+
+fn is_same(tree: &Tree, one: NodeId, other: NodeId) -> bool {
+    let (one, other) = (&tree[one], &tree[other]);
+    (&one.kind, &one.ty, one.args.len()) == (&other.kind, &other.ty, other.args.len())
+        && level(|| one.args.iter().zip(&other.args).all(|(one, other)| is_same(tree, *one, *other)))
 }
 
 fn grouping(element: &Grouping, is_in_sets: bool, key: &dyn Fn(Key) -> String) -> String {

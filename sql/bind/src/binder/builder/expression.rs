@@ -347,10 +347,20 @@ fn terms<'a>(left: &'a Ast, connective: &BinaryOperator, right: &'a Ast) -> Vec<
     let mut pending = vec![right, left];
 
     while let Some(next) = pending.pop() {
-        match if terms.is_empty() { unnested(next) } else { next } {
+        match if terms.is_empty() && !is_printed_between(unnested(next)) { unnested(next) } else { next } {
             Ast::BinaryOp { left, op, right } if op == connective => pending.extend([&**right, &**left]),
             _ => terms.push(next),
         }
     }
     terms
+}
+
+/// Whether this is how BETWEEN is printed. It stays one term, so that a restored dump prints the same again.
+fn is_printed_between(expr: &Ast) -> bool {
+    let Ast::BinaryOp { left, op: BinaryOperator::And, right } = expr else { return false };
+    let (Ast::Nested(lower), Ast::Nested(upper)) = (&**left, &**right) else { return false };
+    matches!((&**lower, &**upper), (
+    Ast::BinaryOp { left: value, op: BinaryOperator::GtEq, .. },
+    Ast::BinaryOp { left: same, op: BinaryOperator::LtEq, .. },
+) if value == same)
 }
