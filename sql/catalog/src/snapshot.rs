@@ -57,6 +57,8 @@ pub struct Catalog {
     tables: OrdMap<u32, Arc<Table>>,
     /// The tables whose indexes call user functions.
     function_indexed: OrdSet<u32>,
+    /// The tables that a schema change job has reserved.
+    reserved: OrdSet<u32>,
     sequences: OrdMap<u32, Arc<SequenceDescriptor>>,
     types: OrdMap<u32, Arc<TypeDescriptor>>,
     /// The OIDs of `types`, by schema and name.
@@ -186,6 +188,11 @@ impl Catalog {
         let schemas = self.schema_names.within(database_id);
         let ids: BTreeSet<u32> = schemas.flat_map(|(_, schema)| paired_with(&self.contents, schema)).collect();
         ids.into_iter().filter_map(|id| self.table(id))
+    }
+
+    /// The schema changes that jobs are running.
+    pub fn pending_changes(&self) -> impl Iterator<Item = &crate::PendingChange> {
+        self.reserved.iter().filter_map(|id| self.table(*id)?.pending.as_ref())
     }
 
     /// The table with that OID.
@@ -354,6 +361,7 @@ impl Catalog {
         self.insert_row_type(table.row_type());
         self.index_legacy_text(table.id, table.stored_definitions());
         self.function_indexed.extend(table.function_index_columns().next().map(|_| table.id));
+        self.reserved.extend(table.has_pending_change().then_some(table.id));
         self.tables.insert(table.id, table);
     }
 
@@ -397,6 +405,7 @@ impl Catalog {
             relation_names(&table).for_each(|(name, relation)| self.relations.remove(table.schema_id, name, relation));
             self.contents.remove(&(table.schema_id, id));
             self.function_indexed.remove(&id);
+            self.reserved.remove(&id);
             table.foreign_keys.iter().for_each(|key| _ = self.references.remove(&(key.referenced_table, id)));
         }
         if let Some(sequence) = self.sequences.remove(&id) {

@@ -119,7 +119,7 @@ impl Ddl<'_> {
 fn refuse_if_job_uses(catalog: &Catalog, id: u32) -> Result<(), SqlError> {
     let descriptor = catalog.table(id).is_none().then(|| catalog.descriptor(id)).flatten();
     let Some(object) = descriptor.as_ref().and_then(Descriptor::securable) else { return Ok(()) };
-    let mut changes = catalog.tables().filter_map(|table| table.pending.as_ref());
+    let mut changes = catalog.pending_changes();
     let Some(change) = changes.find(|change| change.uses.contains(&id)) else { return Ok(()) };
 
     let message = format!("{} \"{}\" is being used by a schema change", object.word, object.name);
