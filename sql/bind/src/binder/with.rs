@@ -185,7 +185,8 @@ impl Binder<'_> {
         reads_work_table(&query.rel.inputs[1], round).map_err(|how| misplaced(name, how))?;
         for (number, ((_, first), overall)) in (1..).zip(columns.iter().zip(&query.outputs)) {
             let overall = &overall.expr.ty;
-            if first.base != overall.base || (first.fields.is_some() && overall.fields.is_none()) {
+            let is_same = first.base == overall.base || (first.fields.is_some() && first.fields == overall.fields);
+            if !is_same || (first.fields.is_some() && overall.fields.is_none()) {
                 let (first, overall) = (first.base, overall.base);
                 let message = format!(
                     "recursive query \"{name}\" column {number} has type {first} in non-recursive term but type {overall} overall"

@@ -3,6 +3,7 @@
 use sql_error::SqlError;
 use sqlparser::ast::{AccessExpr, Expr, Ident, ObjectName, SelectItem};
 
+use super::query::nested_write;
 use super::{Grammar, Result};
 use crate::dml::{
     Assignment, Body, Command, ConflictTarget, ConflictUpdate, Dml, Insert, InsertColumns, OnConflict, Preparable,
@@ -22,6 +23,10 @@ impl Grammar<'_, '_> {
 
     fn top_level(&mut self, allows_write: bool) -> Result<Preparable> {
         self.nested(|grammar| {
+            if grammar.at("(") {
+                return grammar.parenthesized_top_level();
+            }
+
             let with = grammar.with_items()?;
             let body = if allows_write && grammar.at_write() {
                 Body::Write(grammar.write()?)
@@ -32,6 +37,19 @@ impl Grammar<'_, '_> {
             };
             Ok(Preparable::Dml(Dml { with, body }))
         })
+    }
+
+    /// A query in parentheses is still at the top level, unless it is an operand of a set operation.
+    fn parenthesized_top_level(&mut self) -> Result<Preparable> {
+        match self.parenthesized(Self::top_level_query)? {
+            Preparable::Query(query) => self.query_from(query).map(Preparable::Query),
+            Preparable::Dml(Dml { with, body: Body::Query(query) })
+                if !matches!(self.peek(), "union" | "intersect" | "except") =>
+            {
+                Ok(Preparable::Dml(Dml { with, body: Body::Query(self.query_from(query)?) }))
+            }
+            Preparable::Dml(_) => Err(nested_write()),
+        }
     }
 
     pub(super) fn at_write(&self) -> bool {

@@ -128,10 +128,7 @@ impl Grammar<'_, '_> {
     pub(super) fn read_only_with(with: dml::With) -> Result<Option<With>> {
         let query = |item| match item {
             WithItem::Query(cte) => Ok(*cte),
-            WithItem::Write { .. } => Err(SqlError::new(
-                code::FEATURE_NOT_SUPPORTED,
-                "WITH clause containing a data-modifying statement must be at the top level",
-            )),
+            WithItem::Write { .. } => Err(nested_write()),
         };
         let cte_tables = with.items.into_iter().map(query).collect::<Result<Vec<_>>>()?;
         let recursive = with.is_recursive;
@@ -444,4 +441,11 @@ pub fn select_of(projection: Vec<SelectItem>, from: Vec<TableWithJoins>) -> Box<
         value_table_mode: None,
         flavor: SelectFlavor::Standard,
     })
+}
+
+pub(super) fn nested_write() -> SqlError {
+    SqlError::new(
+        code::FEATURE_NOT_SUPPORTED,
+        "WITH clause containing a data-modifying statement must be at the top level",
+    )
 }
