@@ -38,6 +38,7 @@ use crate::index_definition::IndexDefinition;
 use crate::names::resolve;
 use crate::ownership::{new_owner, put_with_owner};
 use crate::plan::RowMapping;
+use crate::reshape::has_users_to_update;
 use crate::sequence::alter_sequence;
 use crate::storage_parameters::{self, Target};
 use crate::trigger::set_firing;
@@ -84,10 +85,9 @@ pub(crate) async fn alter_table(
     };
     check_kind(&found, kind, changes)?;
 
-    // Tables that store the row type must change in the same transaction as its columns.
-    let stored_in =
-        storing_column(&ddl.catalog(), PgType::row_of(found.id).oid()).filter(|_| changes.iter().any(changes_row_type));
-    let is_online = stored_in.is_none() && changes.iter().any(|change| can_run_online(&found, change));
+    let affects_users = changes.iter().any(changes_row_type) && has_users_to_update(&ddl.catalog(), found.id);
+    let stored_in = if affects_users { storing_column(&ddl.catalog(), PgType::row_of(found.id).oid()) } else { None };
+    let is_online = !affects_users && changes.iter().any(|change| can_run_online(&found, change));
     let online = if is_online { Online::IfLarge } else { Online::Never };
 
     let change = Change::begin_as_owner(ddl, found.id, online).await?;

@@ -48,6 +48,7 @@ mod reshape;
 mod retype;
 mod role;
 mod routine;
+mod row_constructors;
 mod row_id;
 mod row_type;
 mod scan;

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sql_catalog::definition::NodeKind;
+use sql_catalog::dependency::{DependencyKind, ObjectAddress, Part};
 use sql_catalog::{Catalog, ColumnDescriptor, IndexDescriptor, LockMode, Table, TypeDescriptor};
 use sql_error::SqlError;
 use sql_types::PgType;
@@ -14,7 +15,8 @@ use sql_types::PgType;
 use crate::change::put_with_row_work;
 use crate::context::Ddl;
 use crate::definitions::verify;
-use crate::type_change::{check_depth, tables_using, users_of};
+use crate::row_constructors::{Refit, has_constructor};
+use crate::type_change::{check_depth, storing_column, tables_using, users_of};
 use crate::user_type::check_indexable;
 
 /// Runs at the end of a statement that began with the catalog `before`.
@@ -30,6 +32,7 @@ pub(crate) async fn update_users(ddl: &mut Ddl<'_>, before: &Catalog) -> Result<
             continue;
         }
         users.extend(users_of(&after, new.id));
+        users.extend(has_constructor(&after, id).then_some(id));
         tables.extend(tables_using(&after, new.id).iter().map(|table| table.id));
         if old.numbered_attributes().map(|(id, _)| id).ne(new.numbered_attributes().map(|(id, _)| id)) {
             resized.push(new.id);
@@ -37,11 +40,19 @@ pub(crate) async fn update_users(ddl: &mut Ddl<'_>, before: &Catalog) -> Result<
     }
     check_depth(&after, users.iter().copied())?;
 
+    let refit = Refit { before, after: &after };
+    let refitted = Vec::from_iter(users.iter().filter_map(|id| refit.descriptor(*id)));
+    for object in refitted {
+        tables.extend(after.table(object.id()).map(|table| table.id));
+        ddl.put_descriptor(object).await?;
+    }
+
     if !tables.is_empty() {
         ddl.lock_tables(&Vec::from_iter(tables.iter().copied()), LockMode::AccessExclusive).await?;
     }
-    for table in tables.into_iter().filter_map(|id| after.table(id)) {
-        update_table(ddl, table, &resized).await?;
+    for id in tables {
+        let Some(table) = ddl.table_by_id(id) else { continue };
+        update_table(ddl, &table, &resized).await?;
     }
 
     let context = ddl.context();
@@ -50,6 +61,17 @@ pub(crate) async fn update_users(ddl: &mut Ddl<'_>, before: &Catalog) -> Result<
             .detail(format!("It would fail with: {}.", error.message))
             .hint("Drop the default, the constraint or the view, and add it again afterwards.")
     })
+}
+
+/// Whether other objects, or its own row constructors, must change in the same transaction as a relation's columns.
+pub(crate) fn has_users_to_update(catalog: &Catalog, relation: u32) -> bool {
+    let row_type = PgType::row_of(relation).oid();
+    let is_own_user = catalog
+        .dependents(ObjectAddress::new(relation, Part::RowType))
+        .iter()
+        .any(|edge| edge.dependent.descriptor == relation && edge.kind == DependencyKind::Normal);
+    let mut users = users_of(catalog, row_type).into_iter().chain(is_own_user.then_some(relation));
+    storing_column(catalog, row_type).is_some() || users.any(|user| has_constructor(catalog, user))
 }
 
 /// The type that a descriptor defines.

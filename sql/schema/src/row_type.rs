@@ -4,7 +4,7 @@
 //! the copies current.
 
 use kv_types::version::Feature;
-use sql_catalog::definition::NodeKind;
+use sql_catalog::definition::{Constant, NodeKind};
 use sql_catalog::dependency::Part;
 use sql_catalog::{Catalog, Descriptor, LockMode, TableDescriptor};
 use sql_error::{SqlError, code};
@@ -36,7 +36,7 @@ pub(crate) async fn admit_uses(ddl: &mut Ddl<'_>, object: &Descriptor) -> Result
     if relations.is_empty() || !table.kind().has_storage() {
         return Ok(());
     }
-    // A concurrent ALTER TABLE, or its job, would not know that it has to update this copy.
+    // A schema change job of the relation would not know that it has to update this copy.
     ddl.lock_tables(&relations, LockMode::ShareUpdateExclusive).await
 }
 
@@ -61,7 +61,10 @@ fn names_row_type(object: &Descriptor) -> bool {
     let mut nodes =
         object.stored_definitions().into_iter().filter_map(|stored| stored.resolved()).flat_map(|tree| &tree.nodes);
     declares
-        || nodes.any(|node| matches!(node.kind, NodeKind::Cast | NodeKind::Constant(_)) && is_of_relation(node.ty.base))
+        || nodes.any(|node| {
+            matches!(node.kind, NodeKind::Cast | NodeKind::Constant(Constant::Record(_) | Constant::Array { .. }))
+                && is_of_relation(node.ty.base)
+        })
 }
 
 /// Other sessions could not resolve the row type of a temporary table.

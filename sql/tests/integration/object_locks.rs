@@ -206,3 +206,18 @@ async fn a_savepoint_releases_the_locks_of_ddl() {
     ok(&mut a, "SELECT c FROM t, x; COMMIT").await;
     assert_eq!(count(&mut b, "t LEFT JOIN kept ON true").await, 50);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_new_table_follows_a_concurrent_change_of_its_row_type() {
+    let create = "CREATE TABLE history (was t_row); INSERT INTO history SELECT t FROM t";
+    for alter in ["ALTER TABLE t DROP a", "ALTER TABLE t ADD c int"] {
+        for (first, second) in [(create, alter), (alter, create)] {
+            let (_nodes, mut a, mut b, _) = cluster().await;
+            ok(&mut a, "CREATE DOMAIN t_row AS t").await;
+
+            ok(&mut a, &format!("BEGIN; {first}")).await;
+            assert_eq!(behind(&mut a, &mut b, second).await, "ok");
+            assert_eq!(count(&mut a, "history JOIN t ON was::text = t::text").await, 50, "{second} after {first}");
+        }
+    }
+}

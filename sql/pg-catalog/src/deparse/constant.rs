@@ -14,6 +14,8 @@ pub(super) fn typed(scope: Scope<'_>, constant: &Constant, declared: &Type) -> S
     let text = literal(scope, constant, ty);
     let needs_cast = match ty {
         PgType::Unknown => *constant == Constant::Null && !scope.is_source(),
+        // Cluster version 4 cannot name a row type.
+        _ if *constant == Constant::Null && PgType::relation_of_oid(ty.oid()).is_some() => !scope.is_source(),
         _ => *constant == Constant::Null || text.starts_with('\''),
     };
     if needs_cast { format!("{text}::{}", scope.context.type_declaration(ty, typmod)) } else { text }

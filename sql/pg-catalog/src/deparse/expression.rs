@@ -251,6 +251,7 @@ fn case(scope: Scope<'_>, args: &[NodeId], has_operand: bool) -> String {
 fn call(scope: Scope<'_>, node: &Node, call: &Call) -> String {
     // The casts select the overload of a user's function, so every style prints them.
     let argument = |id: &NodeId| match call.callee {
+        Callee::Routine(_) if scope.tree[*id].ty.base.relation().is_some() => uncast(scope, *id),
         Callee::Routine(_) if scope.tree[*id].kind == NodeKind::ImplicitCast => cast(scope, &scope.tree[*id]),
         _ => expression(scope, *id),
     };

@@ -8,6 +8,7 @@ use sql_error::{SqlError, code};
 
 use super::payload::Payload;
 use crate::names::exists_already;
+use crate::row_constructors::has_constructor;
 
 /// Fails unless the payload's results can be published on top of `current`.
 pub(super) fn check(current: &Catalog, payload: &Payload) -> Result<(), SqlError> {
@@ -76,6 +77,10 @@ fn is_broken(current: &Catalog, payload: &Payload, edge: &Edge) -> bool {
             let follows_type =
                 matches!(dependent.part, Part::Constraint(_)) || current.sequence(dependent.descriptor).is_some();
             plan.target.column_by_id(id).is_none() || (plan.mapping.conversion(id).is_some() && !follows_type)
+        }
+        Part::RowType | Part::ArrayType => {
+            has_constructor(current, dependent.descriptor)
+                && plan.source.row_type().attributes() != plan.target.row_type().attributes()
         }
         Part::Index(id) | Part::Constraint(id) => {
             plan.source.all_indexes().any(|old| old.id == id) && plan.target.all_indexes().all(|new| new.id != id)

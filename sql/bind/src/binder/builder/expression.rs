@@ -106,7 +106,9 @@ impl<'a> Builder<'a> {
 
     /// An explicit cast. It is omitted where it only gives a literal its type.
     pub(super) fn cast(&mut self, operand: NodeId, written: &Value, to: &Type) -> NodeId {
-        if written.ty.base == PgType::Unknown && self.tree[operand].ty == *to {
+        // Cluster version 4 cannot name a row type, so `NULL::t` must differ from a NULL whose type is inferred.
+        let is_row_type = PgType::relation_of_oid(to.base.oid()).is_some();
+        if written.ty.base == PgType::Unknown && self.tree[operand].ty == *to && !is_row_type {
             return operand;
         }
         self.tree.add(NodeKind::Cast, vec![operand], to.clone())
