@@ -33,8 +33,8 @@ use sql_catalog::pg_catalog::{Context, SystemTable, builtin, layout, pg_settings
 use sql_context::Row;
 use sql_types::{Datum, PgType};
 
-/// The tables that need legacy text resolved. `pg_type`, which drivers read on connecting, resolves only its domains.
-const SHOWS_DEFINITIONS: [&str; 19] = [
+/// The tables that need legacy text resolved. Drivers often read `pg_type` and `pg_index`, so those resolve only their part.
+const SHOWS_DEFINITIONS: [&str; 18] = [
     "check_constraints",
     "column_column_usage",
     "columns",
@@ -44,7 +44,6 @@ const SHOWS_DEFINITIONS: [&str; 19] = [
     "pg_attrdef",
     "pg_constraint",
     "pg_depend",
-    "pg_index",
     "pg_indexes",
     "pg_matviews",
     "pg_policies",

@@ -11,8 +11,11 @@ use super::call::{extension_qualifier, invocation, is_keyword};
 use super::constant;
 use super::layout::{comma_separated, parenthesize, when};
 use super::names::MISSING;
-use super::precedence::{compares_rows, is_function_cast, needs_parentheses, without_implicit_casts};
+use super::precedence::{compares_rows, is_function_cast, left_chain, needs_parentheses, without_implicit_casts};
 use super::scope::Scope;
+
+/// A longer chain such as `a + b + c` gets no inner parentheses. They count towards the depth limit when it is restored.
+const NESTED_CHAIN_MAX: usize = 100;
 
 /// An expression, including an implicit cast at its top.
 pub(super) fn expression(scope: Scope<'_>, id: NodeId) -> String {
@@ -180,6 +183,14 @@ fn cast(scope: Scope<'_>, node: &Node) -> String {
 }
 
 fn operator(scope: Scope<'_>, node: &Node, symbol: &str, extension: Option<u32>) -> String {
+    let chain = left_chain(scope.tree, node);
+    if let [_, .., (first, _)] = chain[..]
+        && (scope.is_source() || chain.len() > NESTED_CHAIN_MAX)
+    {
+        let steps = chain.iter().rev().map(|(step, symbol)| format!(" {symbol} {}", operand(scope, step, 1)));
+        return scope.group(operand(scope, first, 0) + &String::from_iter(steps));
+    }
+
     let symbol = match extension.and_then(|id| extension_qualifier(scope, id)) {
         Some(schema) => format!("OPERATOR({schema}.{symbol})"),
         None => symbol.to_owned(),
@@ -249,10 +260,11 @@ fn case(scope: Scope<'_>, args: &[NodeId], has_operand: bool) -> String {
 }
 
 fn call(scope: Scope<'_>, node: &Node, call: &Call) -> String {
-    // The casts select the overload of a user's function, so every style prints them.
-    let argument = |id: &NodeId| match call.callee {
-        Callee::Routine(_) if scope.tree[*id].ty.base.relation().is_some() => uncast(scope, *id),
-        Callee::Routine(_) if scope.tree[*id].kind == NodeKind::ImplicitCast => cast(scope, &scope.tree[*id]),
+    // Casts select the overload of a user's function, so every style prints them. Version 4 cannot name row types, though.
+    let argument = |id: &NodeId| match (&call.callee, &scope.tree[*id]) {
+        (Callee::Routine(_), value) if value.kind == NodeKind::ImplicitCast && !value.ty.base.is_row() => {
+            cast(scope, value)
+        }
         _ => expression(scope, *id),
     };
     let args = Vec::from_iter(node.args.iter().map(argument));

@@ -44,6 +44,22 @@ pub(super) fn without_implicit_casts(tree: &Tree, mut id: NodeId) -> NodeId {
     id
 }
 
+/// The operations of a left-associative chain such as `a + b - c` or `a || b || c`, last first, with their symbols.
+pub(super) fn left_chain<'a>(tree: &'a Tree, last: &'a Node) -> Vec<(&'a Node, &'a str)> {
+    let rank = arithmetic_rank(last);
+    let mut chain = Vec::new();
+    let mut node = last;
+
+    while let NodeKind::Operator { symbol, extension: None } = &node.kind
+        && arithmetic_rank(node) == rank
+        && (rank.is_some() || symbol == "||")
+    {
+        chain.push((node, symbol.as_str()));
+        node = &tree[node.args[0]];
+    }
+    chain
+}
+
 fn arithmetic_rank(node: &Node) -> Option<u8> {
     let NodeKind::Operator { symbol, .. } = &node.kind else { return None };
     match (symbol.as_str(), node.args.len()) {

@@ -17,6 +17,9 @@ const DESCENDING: usize = 1;
 const NULLS_FIRST: usize = 2;
 
 pub(super) fn pg_index(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let with_expressions = context.tables().filter(|user| user.columns.iter().any(ColumnDescriptor::is_virtual));
+    let context = &crate::legacy::with_resolved(context, with_expressions.map(|user| user.id));
+
     let mut rows = Rows::new(
         table,
         [

@@ -1,5 +1,6 @@
 //! Shows resolved definitions to one DDL statement, and stores its results in the form of the cluster version.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kv_types::version::Feature;
@@ -47,10 +48,12 @@ impl Overlay {
     pub async fn finish(self, ddl: &mut Ddl<'_>) -> Result<(), SqlError> {
         let context = ddl.context();
         let written = self.resolved.changed_objects(&context.catalog);
+        let affected = self.affected_by(&written, &context.catalog);
 
         for id in &self.stored.changed_objects(&self.resolved) - &written {
             let Some(stored) = self.stored.descriptor(id) else { continue };
-            if self.with_valid_text(&context, id).as_ref() == Some(&stored) {
+            let is_unaffected = affected.as_ref().is_some_and(|affected| !affected.contains(&id));
+            if is_unaffected || self.with_valid_text(&context, id).as_ref() == Some(&stored) {
                 Arc::make_mut(&mut ddl.state()?.writer.catalog).insert(stored);
             } else if let Some(resolved) = ddl.descriptor_to_change(id).await? {
                 ddl.put_descriptor(resolved).await?;
@@ -62,6 +65,24 @@ impl Overlay {
             self.store_as_text(ddl, id).await?;
         }
         Ok(())
+    }
+
+    /// The descriptors whose text may mean something else after the statement; `None` for all. Text can name types, schemas
+    /// and relations without depending on them directly, as in an array literal.
+    fn affected_by(&self, written: &BTreeSet<u32>, after: &Catalog) -> Option<BTreeSet<u32>> {
+        let mut affected = BTreeSet::new();
+        for &id in written {
+            match (self.resolved.descriptor(id), after.descriptor(id)) {
+                (Some(Descriptor::Table(old)), Some(Descriptor::Table(new)))
+                    if old.name == new.name && old.schema_id == new.schema_id =>
+                {
+                    affected.extend(self.resolved.referrers(id))
+                }
+                (_, None) | (None, Some(Descriptor::Table(_) | Descriptor::Sequence(_))) => {}
+                _ => return None,
+            }
+        }
+        Some(affected)
     }
 
     /// A descriptor after the statement, with its former text wherever that still has the same meaning.
