@@ -131,10 +131,13 @@ fn catalog_in_words(catalog: &Catalog, kind: keys::Kind) -> Option<String> {
         keys::Kind::Version => "the version of the catalog".to_owned(),
         keys::Kind::Guard(0) => "the list of databases and roles".to_owned(),
         keys::Kind::Guard(id) => format!("the definitions in database \"{}\"", catalog.database_by_id(id)?.name),
-        keys::Kind::Descriptor(id) => match (catalog.table(id), catalog.sequence(id)) {
-            (Some(table), _) => format!("the definition of relation \"{}\"", table.name),
-            (None, Some(sequence)) => format!("the definition of sequence \"{}\"", sequence.name),
-            (None, None) => "a definition in the catalog".to_owned(),
+        keys::Kind::Descriptor(id) => match catalog.descriptor(id) {
+            Some(crate::Descriptor::Table(table)) => format!("the definition of relation \"{}\"", table.name),
+            Some(crate::Descriptor::Role(role)) => format!("the definition of role \"{}\"", role.name),
+            Some(other) => {
+                other.securable().map(|object| format!("the definition of {} \"{}\"", object.word, object.name))?
+            }
+            None => "a definition in the catalog".to_owned(),
         },
         keys::Kind::Sequence(id) => format!("the counter of sequence \"{}\"", catalog.sequence(id)?.name),
     };
