@@ -221,3 +221,29 @@ async fn a_new_table_follows_a_concurrent_change_of_its_row_type() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_routine_waits_for_a_change_without_starting_over() {
+    for level in LEVELS {
+        for statement in ["ALTER TABLE t ADD d int", "UPDATE t SET a = 1"] {
+            let (_nodes, mut a, mut b, _) = cluster().await;
+            ok(&mut a, "BEGIN; ALTER TABLE t ADD c int").await;
+            ok(&mut b, &format!("BEGIN ISOLATION LEVEL {level}; SELECT 1")).await;
+
+            // A statement that has built an index cannot be repeated.
+            let block = format!("DO 'BEGIN CREATE INDEX ON other (n); {statement}; END'; SELECT c FROM t; COMMIT");
+            assert_eq!(behind(&mut a, &mut b, &block).await, "ok", "{statement} at {level}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn validating_a_foreign_key_leaves_its_parents_writable() {
+    for level in LEVELS {
+        let (_nodes, mut a, mut b, _) = cluster().await;
+        ok(&mut a, "BEGIN; ALTER TABLE other ADD CONSTRAINT f FOREIGN KEY (id) REFERENCES t NOT VALID; COMMIT").await;
+        ok(&mut a, &format!("BEGIN ISOLATION LEVEL {level}; ALTER TABLE other VALIDATE CONSTRAINT f")).await;
+        ok(&mut b, "DELETE FROM other; DELETE FROM t").await;
+        ok(&mut a, "COMMIT").await;
+    }
+}

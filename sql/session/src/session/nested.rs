@@ -117,26 +117,23 @@ impl Host for Session {
     ) -> Result<Arc<StatementPlan<NestedPlan>>, SqlError> {
         self.settings.check_restrictions(statement)?;
         self.adopt_catalog()?;
-        let catalog = Arc::downgrade(self.handle().await?.catalog());
-        if let Some(cached) = cached.filter(|cached| cached.executable.is_valid(self, &catalog)) {
-            return Ok(cached);
+        loop {
+            let catalog = Arc::downgrade(self.handle().await?.catalog());
+            let plan = match cached.as_ref().filter(|cached| cached.executable.is_valid(self, &catalog)) {
+                Some(cached) => cached.clone(),
+                None => NestedPlan::make(self, statement, variables, catalog).await?,
+            };
+            if plan.tables.is_empty() || self.open.as_of.is_some() {
+                return Ok(plan);
+            }
+
+            // If a table changes during the wait, only this statement is planned again, and its caller goes on.
+            let locked = self.locker().0.use_tables(&plan.tables, &plan.executable.planned.row_modes).await;
+            match locked {
+                Err(error) if error.retry == RetryScope::Statement && adopts_newer_catalog(self)? => {}
+                locked => return locked.map(|()| plan),
+            }
         }
-
-        self.calls.set_variables(statement, variables);
-        let planned = Box::pin(self.plan(statement, &[])).await.map_err(SqlError::without_position)?;
-
-        let is_utility = matches!(planned.plan, Plan::Utility);
-        let write_command = planned.writes(statement);
-        let variable = |target: &Option<usize>| planned.used_variables.get((*target)?).copied();
-        Ok(Arc::new(StatementPlan {
-            variables: planned.used_variables.iter().map(|at| (*at, variables.types[*at].clone())).collect(),
-            call_targets: planned.call_targets.as_ref().map(|targets| targets.iter().map(variable).collect()),
-            columns: planned.columns.clone().filter(|_| !is_utility),
-            tables: planned.tables.clone(),
-            may_write: write_command.is_some() || (is_utility && planned.may_change_rows(statement)),
-            write_command,
-            executable: NestedPlan { planned, catalog },
-        }))
     }
 
     async fn execute_nested(
@@ -187,7 +184,37 @@ impl Host for Session {
     }
 }
 
+/// Adopts the node's catalog. Returns whether it is newer, and no enclosing DDL statement keeps the old one.
+fn adopts_newer_catalog(session: &mut Session) -> Result<bool, SqlError> {
+    let version = session.open_handle().pin.committed().version;
+    session.adopt_catalog()?;
+    Ok(session.open_handle().pin.committed().version > version)
+}
+
 impl NestedPlan {
+    async fn make(
+        session: &mut Session,
+        statement: &Statement,
+        variables: &Variables,
+        catalog: Weak<Catalog>,
+    ) -> Result<Arc<StatementPlan<NestedPlan>>, SqlError> {
+        session.calls.set_variables(statement, variables);
+        let planned = Box::pin(session.plan(statement, &[])).await.map_err(SqlError::without_position)?;
+
+        let is_utility = matches!(planned.plan, Plan::Utility);
+        let write_command = planned.writes(statement);
+        let variable = |target: &Option<usize>| planned.used_variables.get((*target)?).copied();
+        Ok(Arc::new(StatementPlan {
+            variables: planned.used_variables.iter().map(|at| (*at, variables.types[*at].clone())).collect(),
+            call_targets: planned.call_targets.as_ref().map(|targets| targets.iter().map(variable).collect()),
+            columns: planned.columns.clone().filter(|_| !is_utility),
+            tables: planned.tables.clone(),
+            may_write: write_command.is_some() || (is_utility && planned.may_change_rows(statement)),
+            write_command,
+            executable: NestedPlan { planned, catalog },
+        }))
+    }
+
     fn is_valid(&self, session: &Session, catalog: &Weak<Catalog>) -> bool {
         self.catalog.ptr_eq(catalog)
             && self.planned.settings_version == session.settings.version()
@@ -206,18 +233,17 @@ struct NestedStatement<'a> {
 
 impl NestedStatement<'_> {
     /// Executes it for a volatile routine. At READ COMMITTED it has its own snapshot, and is retried after a conflict.
+    /// DDL is retried at every level if its objects have changed.
     async fn run_volatile(&self, session: &mut Session) -> Result<StatementResult, SqlError> {
         let planned = self.planned;
         let transaction = session.open_handle().transaction.clone();
         let is_expression =
             matches!(planned.plan, Plan::Rows(_)) && planned.tables.is_empty() && !planned.calls_routines;
-        if is_expression || transaction.isolation() != txn::Isolation::ReadCommitted {
+        let is_ddl = planned.tables.is_empty() && planned.resolves_names_late(self.statement);
+        if is_expression || (transaction.isolation() != txn::Isolation::ReadCommitted && !is_ddl) {
             let _nested = transaction.nest();
             return self.run(session).await;
         }
-
-        // The snapshot is taken after any wait for a table.
-        session.locker().0.use_tables(&planned.tables, &planned.row_modes).await?;
 
         let mark = session.mark();
         let advisory_mark = session.advisory_locks.mark();
@@ -226,7 +252,7 @@ impl NestedStatement<'_> {
         loop {
             let nested = transaction.nest_with_snapshot();
             let error = match self.run_at_snapshot(session).await {
-                Err(error) if error.retry == RetryScope::Statement && nested.can_rewind() => error,
+                Err(error) if error.retry == RetryScope::Statement && (is_ddl || nested.can_rewind()) => error,
                 result => return result,
             };
 
@@ -234,9 +260,18 @@ impl NestedStatement<'_> {
             if attempts == ATTEMPTS_MAX || !Box::pin(session.advisory_locks.undo(advisory_mark)).await {
                 return Err(error.retrying(RetryScope::Transaction));
             }
-            nested.rewind()?;
+            let is_row_conflict = nested.can_rewind();
+            if is_row_conflict {
+                nested.rewind()?;
+            } else {
+                nested.undo()?;
+            }
             session.notices.truncate(notices);
             Box::pin(session.go_back(&mark)).await;
+
+            if !is_row_conflict && !adopts_newer_catalog(session)? {
+                return Err(error);
+            }
         }
     }
 
@@ -245,7 +280,9 @@ impl NestedStatement<'_> {
         let result = self.run(session).await?;
 
         let handle = session.open_handle();
-        if let Some(ddl) = handle.ddl.as_mut().filter(|_| matches!(self.planned.plan, Plan::Utility)) {
+        if let Some(ddl) = handle.ddl.as_mut().filter(|_| matches!(self.planned.plan, Plan::Utility))
+            && handle.transaction.isolation() == txn::Isolation::ReadCommitted
+        {
             handle.transaction.finish_bulk().await?;
             ddl.filled_at = ddl.filled_at.max(handle.transaction.read_timestamp());
         }
