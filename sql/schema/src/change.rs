@@ -80,18 +80,13 @@ impl Change {
         let plan = plan(ddl, &self.source, mapping).await?;
         let Some(savepoint) = &self.savepoint else { return Box::pin(blocking::run(ddl, &plan)).await };
 
-        let keys = plan.foreign_keys_to_validate(&ddl.catalog());
-        let Some((_, key)) = keys.iter().find(|(table, key)| plan.changes_values_of(table.id, key)) else {
+        let Some(reason) = reason_to_block(ddl, &plan) else {
             let submitted = Box::pin(submit::submit(ddl, &self, savepoint, statement, plan)).await;
             ddl.lock_mode = self.blocking_mode;
             return submitted;
         };
 
-        // Writers cannot enforce a foreign key on values that only the job has.
-        ddl.notice(format!(
-            "table \"{}\" is locked during this change, because it affects the key columns of foreign key \"{}\"",
-            self.source.name, key.name
-        ));
+        ddl.notice(format!("table \"{}\" is locked during this change, because {reason}", self.source.name));
         ddl.lock_mode = self.blocking_mode;
         let tables = Vec::from_iter(self.involved_tables(&ddl.catalog(), &plan));
         let (mut locker, state) = ddl.host.locker();
@@ -149,6 +144,22 @@ async fn plan(ddl: &mut Ddl<'_>, source: &Table, mapping: RowMapping) -> Result<
         target = ddl.put_emptied(target).await?.descriptor().clone();
     }
     Ok(ChangePlan { source: source.descriptor().clone(), target, mapping })
+}
+
+/// Why a job cannot run this plan, if it cannot.
+fn reason_to_block(ddl: &Ddl<'_>, plan: &ChangePlan) -> Option<String> {
+    let catalog = ddl.catalog();
+
+    // Writers cannot enforce a foreign key on values that only the job has.
+    let keys = plan.foreign_keys_to_validate(&catalog);
+    if let Some((_, key)) = keys.iter().find(|(table, key)| plan.changes_values_of(table.id, key)) {
+        return Some(format!("it affects the key columns of foreign key \"{}\"", key.name));
+    }
+
+    let temporary = catalog.schema(ddl.activity.database_id, &ddl.host.settings().temporary_schema)?;
+    let has_temporary_objects = catalog.contents_of(temporary.id).next().is_some();
+    (has_temporary_objects && plan.may_use_other_objects())
+        .then(|| "its expressions may use the session's temporary objects".to_owned())
 }
 
 async fn runs_as_job(ddl: &mut Ddl<'_>, table_id: u32, online: Online) -> Result<bool, SqlError> {

@@ -183,6 +183,24 @@ fn a_default_that_writes_runs_once_for_each_row() {
 }
 
 #[test]
+fn a_conversion_sees_temporary_objects() {
+    in_runtime(async {
+        let mut cluster = Cluster::start().await;
+        cluster.ok("CREATE TABLE m AS SELECT 1 AS v").await;
+        cluster.ok("CREATE FUNCTION f() RETURNS int LANGUAGE sql AS 'SELECT v FROM m'").await;
+
+        for text in [
+            "CREATE TEMP TABLE m AS SELECT 2 AS v; CREATE TEMP SEQUENCE q START 100",
+            "ALTER TABLE t ALTER n TYPE int USING f()",
+            "ALTER TABLE t ALTER u TYPE int USING nextval('q')",
+        ] {
+            run(&mut cluster.ddl, text).await.expect(text);
+        }
+        assert_eq!(cluster.ok("SELECT FROM t WHERE n = 2 AND u >= 100").await.len(), 30);
+    });
+}
+
+#[test]
 fn overlapping_transactions_survive_every_stage() {
     for change in ["CREATE UNIQUE INDEX ON t (u)", "REINDEX TABLE t", "DROP INDEX t_n"] {
         in_runtime(async {
