@@ -22,7 +22,7 @@ use crate::scan::Pages;
 use crate::verify::{duplicate_error, verify_exclusions_of};
 
 /// Limits of the rows that one transaction replaces.
-const BATCH_ROWS: u64 = 1024;
+pub(super) const BATCH_ROWS: u64 = 1024;
 const BATCH_BYTES: usize = 1 << 20;
 
 /// Makes the copy equal to the source as of now. Returns the number of logged rows.

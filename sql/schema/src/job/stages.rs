@@ -21,8 +21,11 @@ const LOCK_BACKOFF_MIN: Duration = Duration::from_millis(500);
 const LOCK_BACKOFF_MAX: Duration = Duration::from_secs(8);
 
 /// The backlog that may be left to replay under the lock: this much work, or this many rows if that is more.
-const LOCKED_REPLAY_TIME: Duration = Duration::from_millis(150);
-const LOCKED_REPLAY_ROWS: u64 = 256;
+const LOCKED_REPLAY_TIME: Duration = Duration::from_millis(100);
+const LOCKED_REPLAY_ROWS: u64 = 16;
+
+/// Further rows that may be logged while the lock is being acquired.
+const LATE_ROWS: u64 = 256;
 
 /// Runs the job from its last checkpoint to its end.
 pub(super) async fn run(context: &JobContext<'_>) -> Result<(), SqlError> {
@@ -115,7 +118,7 @@ async fn switch(context: &JobContext<'_>, publisher: &mut Publisher<'_>) -> Resu
         if publisher.try_lock(LOCK_TIMEOUT).await? {
             // A large transaction may have committed since the backlog was counted.
             if let Some((change_log, max_rows)) = backlog {
-                if replay::exceeds(context, change_log, 2 * max_rows).await? {
+                if replay::exceeds(context, change_log, 2 * max_rows + LATE_ROWS).await? {
                     publisher.unlock().await;
                     continue;
                 }
@@ -149,7 +152,7 @@ async fn catch_up(
         checkpoint.change_logs = vec![change_log];
 
         // With long round trips the backlog stops shrinking early. A single batch cannot be made faster.
-        let floor = if rows >= previous_rows { 4 * LOCKED_REPLAY_ROWS } else { LOCKED_REPLAY_ROWS };
+        let floor = if rows >= previous_rows { replay::BATCH_ROWS } else { LOCKED_REPLAY_ROWS };
         let max_rows = floor.max((rows as f64 * LOCKED_REPLAY_TIME.div_duration_f64(elapsed)) as u64);
         if !replay::exceeds(context, change_log, max_rows).await? {
             return Ok((change_log, max_rows));
