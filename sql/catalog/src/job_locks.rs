@@ -89,7 +89,7 @@ impl JobLocks {
 
         let requester = Requester { activity: &self.activity, is_job: true };
         let lock_timeout = Some(patience);
-        let request = Request { manager: &self.manager, requester, pin: None, tables, mode, lock_timeout };
+        let request = Request { manager: &self.manager, requester, used: &[], pin: None, tables, mode, lock_timeout };
         match self.locks.acquire(&request).await {
             Err(error) if error.code == code::LOCK_NOT_AVAILABLE => Ok(false),
             acquired => acquired.map(|()| true),

@@ -86,7 +86,8 @@ impl Locker<'_> {
             let request = Request {
                 manager: &manager,
                 requester: Requester { activity: &self.session.activity, is_job: false },
-                pin: Some(self.pin),
+                used: self.pin.noted(),
+                pin: Some(self.pin.id),
                 tables: &missing,
                 mode,
                 lock_timeout: self.lock_timeout,

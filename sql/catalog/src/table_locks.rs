@@ -19,7 +19,7 @@ use txn::Timestamp;
 
 use crate::deadlock::must_yield;
 use crate::manager::{LockRequest, Requester};
-use crate::{Catalog, CatalogManager, ExplicitLock, LockMode, Pin, TableLock, TableUse};
+use crate::{Catalog, CatalogManager, ExplicitLock, LockMode, TableLock, TableUse};
 
 /// How long a release is awaited before it continues in the background. A rollback must not wait for a quorum.
 const RELEASE_PATIENCE: Duration = Duration::from_secs(1);
@@ -44,7 +44,9 @@ pub(crate) struct Request<'a> {
     pub manager: &'a Arc<CatalogManager>,
     pub requester: Requester<'a>,
     /// The requester's own uses, which do not block it.
-    pub pin: Option<&'a Pin>,
+    pub used: &'a [TableUse],
+    /// The ID of the pin that has them.
+    pub pin: Option<u64>,
     pub tables: &'a [u32],
     pub mode: LockMode,
     pub lock_timeout: Option<Duration>,
@@ -141,8 +143,7 @@ impl TableLocks {
         locks: &[ExplicitLock],
         queued: &mut TableLocks,
     ) -> Result<bool, SqlError> {
-        let &Request { manager, requester, pin, tables, mode, lock_timeout } = request;
-        let used = pin.map_or(&[][..], Pin::noted);
+        let &Request { manager, requester, used, pin, tables, mode, lock_timeout } = request;
         let is_blocked = |catalog: &Catalog| {
             tables.iter().any(|&table| {
                 self.is_blocked(catalog, used, (table, mode)) || (!requester.is_job && has_job(catalog, table))
@@ -159,7 +160,7 @@ impl TableLocks {
         news.wanted.extend(tables.iter().map(|table| (*table, mode)));
         tokio::select! {
             biased;
-            waited = manager.wait_for_nodes(news, pin.map(|pin| pin.id), lock_timeout) => waited?,
+            waited = manager.wait_for_nodes(news, pin, lock_timeout) => waited?,
             () = must_yield(manager, requester.activity.backend_pid) => return Ok(false),
         }
 
