@@ -6,7 +6,7 @@ use sql_error::{SqlError, code};
 use sql_types::{CastContext, Datum, PgType, cast_context};
 
 use super::{Context, builtin};
-use crate::{ExtensionDescriptor, IndexDescriptor, IndexMethod, PG_TRGM};
+use crate::{ExtensionDescriptor, IndexMethod, PG_TRGM};
 
 /// The OIDs of pseudo-types.
 const ANY_ARRAY: u32 = 2277;
@@ -71,11 +71,6 @@ impl Context {
         OperatorClass::is_of_trigrams(name)
             .then(|| self.catalog.extension(self.session.database_id, PG_TRGM))?
             .map(|found| &**found)
-    }
-
-    /// The OID of the extension whose operator class an index has.
-    pub fn extension_of_index(&self, index: &IndexDescriptor) -> Option<u32> {
-        index.operator_classes.iter().find_map(|(_, name)| Some(self.extension_of_class(name)?.id))
     }
 
     /// The name of an operator class, with its schema where the search path needs that.
