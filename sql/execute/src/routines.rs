@@ -16,8 +16,8 @@ use parking_lot::Mutex;
 use sql_bind::tree::RoutineCall;
 use sql_catalog::{Command, Table};
 use sql_context::User;
-use sql_error::SqlError;
-use sql_types::Datum;
+use sql_error::{SqlError, code};
+use sql_types::{Datum, Field, PgType, UserTypes};
 use tokio::sync::{Notify, oneshot};
 
 use crate::KeptRows;
@@ -89,4 +89,28 @@ impl Routines {
     pub fn note_writes(&self) {
         self.has_written.store(true, Ordering::Relaxed);
     }
+}
+
+/// Rejects a returned row whose fields are not where the calling statement expects them. A routine sees DDL that
+/// committed after its caller was planned with `types`.
+pub(crate) fn check_fields(value: &Datum, ty: PgType, types: &UserTypes) -> Result<(), SqlError> {
+    let row = match value {
+        Datum::Record(row) => row,
+        Datum::Array(array) if array.element.is_row() => {
+            return array.values.iter().try_for_each(|element| check_fields(element, array.element, types));
+        }
+        _ => return Ok(()),
+    };
+
+    if let Some(expected) = types.fields(ty).filter(|expected| !Arc::ptr_eq(expected, &row.fields)) {
+        let is_in_place = |(planned, actual): (&Field, &Field)| {
+            planned.ty.base == actual.ty.base
+                && (planned.name == actual.name || expected.iter().all(|other| other.name != actual.name))
+        };
+        if row.fields.len() < expected.len() || !expected.iter().zip(row.fields.iter()).all(is_in_place) {
+            let message = format!("type {ty} was changed while a function that returns it was running");
+            return Err(SqlError::new(code::DATATYPE_MISMATCH, message));
+        }
+    }
+    row.fields.iter().zip(&row.values).try_for_each(|(field, value)| check_fields(value, field.ty.base, types))
 }

@@ -20,7 +20,7 @@ use crate::deferred::DeferredChecks;
 use crate::engine::Engine;
 use crate::outbox::{Message, Outbox, Request};
 use crate::peers::Peers;
-use crate::routines::{Invocation, Routines};
+use crate::routines::{Invocation, Routines, check_fields};
 use crate::step_rows::StepRows;
 use crate::{AdvisoryLocks, KeptRows, SessionSequences};
 
@@ -142,10 +142,16 @@ impl Running {
 
     /// Has the session execute a routine.
     pub(crate) async fn invoke(&self, invocation: Invocation) -> Result<KeptRows, SqlError> {
-        match &self.routines {
-            Some(routines) => routines.invoke(invocation, self.view.users.referential_owner().cloned()).await,
-            None => Err(SqlError::unsupported("a function that a user has made in this place")),
+        let Some(routines) = &self.routines else {
+            return Err(SqlError::unsupported("a function that a user has made in this place"));
+        };
+        let result_type = if let Invocation::Routine(call, _) = &invocation { Some(call.result.base) } else { None };
+        let values = routines.invoke(invocation, self.view.users.referential_owner().cloned()).await?;
+
+        if let Some(ty) = result_type {
+            values.rows().iter().flatten().try_for_each(|value| check_fields(value, ty, self.catalog.user_types()))?;
         }
+        Ok(values)
     }
 
     /// Takes ahead the values of sequences that are certain to be drawn when expressions are evaluated so many times.

@@ -9,7 +9,7 @@ use sql_error::{SqlError, code};
 use sql_parser::plpgsql::NameConflict;
 use sql_types::{Datum, PgType, Type};
 
-use crate::values::{convert, fields_of_type};
+use crate::values::{convert, fields_of_type, with_current_fields};
 
 pub(crate) struct Frame {
     pub variables: Variables,
@@ -131,11 +131,13 @@ impl Frame {
     }
 
     /// The value of a variable or field.
-    pub fn read(&self, place: &Place) -> Datum {
-        let found = place.fields.iter().try_fold(self.value(place.variable), |row, at| {
-            if let Datum::Record(row) = row { row.values.get(*at) } else { None }
-        });
-        found.cloned().unwrap_or_default()
+    pub fn read(&self, context: &Context, place: &Place) -> Result<Datum, SqlError> {
+        let ty = self.variables.types[place.variable].base;
+        let whole = with_current_fields(context, self.value(place.variable).clone(), ty)?;
+        Ok(place.fields.iter().fold(whole, |row, at| match row {
+            Datum::Record(row) => row.values.into_iter().nth(*at).unwrap_or_default(),
+            _ => Datum::Null,
+        }))
     }
 
     /// Converts a value and assigns it to a variable or field.
@@ -183,7 +185,11 @@ fn set_field(context: &Context, whole: &mut Datum, ty: &Type, path: &[usize], va
         return Ok(());
     };
 
-    let mut values = if let Datum::Record(row) = std::mem::take(whole) { row.values } else { Vec::new() };
+    let mut values = if let Datum::Record(row) = with_current_fields(context, std::mem::take(whole), ty.base)? {
+        row.values
+    } else {
+        Vec::new()
+    };
     values.resize(fields.len(), Datum::Null);
     set_field(context, &mut values[*at], &fields[*at].ty, rest, value)?;
     *whole = Datum::record(fields, values)?;

@@ -12,7 +12,7 @@ use crate::body::{BYTES_PER_SOURCE_BYTE, Body, StatementPlan, parse_statements};
 use crate::frame::Frame;
 use crate::host::Host;
 use crate::result::{Fetch, StatementResult};
-use crate::values::fields_of;
+use crate::values::{fields_of, with_current_fields};
 
 /// Plans a statement of a body, or reuses its cached plan.
 pub(crate) async fn plan_static<H: Host>(
@@ -91,8 +91,13 @@ async fn run_plan<H: Host>(
     }
 
     host.call_stack().writes += u64::from(plan.may_write);
-    let params = plan.variables.iter().map(|(variable, _)| frame.value(*variable).clone()).collect();
-    let mut result = host.execute_nested(plan, statement, params, is_volatile, fetch).await?;
+    let mut params = Vec::with_capacity(plan.variables.len());
+    for (variable, ty) in &plan.variables {
+        let value = frame.value(*variable).clone();
+        let has_rows = ty.base.element().unwrap_or(ty.base).is_row();
+        params.push(if has_rows { with_current_fields(&host.context(), value, ty.base)? } else { value });
+    }
+    let mut result = host.execute_nested(plan, statement, params.into(), is_volatile, fetch).await?;
 
     result.fields = result.columns.as_ref().map(|columns| fields_of(&host.context(), columns)).transpose()?;
     result.targets.clone_from(&plan.call_targets);

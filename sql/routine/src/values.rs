@@ -111,6 +111,42 @@ fn keeps_value(context: &Context, value: &Datum, from: &Type, to: &Type) -> bool
     }
 }
 
+/// Gives a variable's rows the fields that their types have now, since DDL may commit while a routine runs.
+pub(crate) fn with_current_fields(context: &Context, value: Datum, ty: PgType) -> Result<Datum, SqlError> {
+    let mut row = match value {
+        Datum::Record(row) => row,
+        Datum::Array(mut array) if array.element.is_row() => {
+            let element = array.element;
+            for value in &mut array.values {
+                *value = with_current_fields(context, std::mem::take(value), element)?;
+            }
+            return Ok(Datum::Array(array));
+        }
+        other => return Ok(other),
+    };
+
+    let old = row.fields.clone();
+    for (field, value) in old.iter().zip(&mut row.values) {
+        *value = with_current_fields(context, std::mem::take(value), field.ty.base)?;
+    }
+    let changed = context.catalog.user_types().fields(ty).filter(|new| !Arc::ptr_eq(new, &old) && **new != old);
+    let Some(new) = changed else { return Ok(Datum::Record(row)) };
+
+    // Values carry no field IDs. A field counts as renamed if it replaces one of the same type.
+    let is_renamed = |at: usize| {
+        old.len() == new.len() && old[at].ty == new[at].ty && new.iter().all(|field| field.name != old[at].name)
+    };
+    let mut values = Vec::with_capacity(new.len());
+    for (at, field) in new.iter().enumerate() {
+        let source = old.iter().position(|known| known.name == field.name).or(is_renamed(at).then_some(at));
+        values.push(match source {
+            Some(source) => convert(context, std::mem::take(&mut row.values[source]), &old[source].ty, &field.ty)?,
+            None => Datum::Null,
+        });
+    }
+    Datum::record(new.clone(), values)
+}
+
 /// Converts a value by an assignment cast if there is one, and otherwise through its text form.
 pub(crate) fn convert(context: &Context, value: Datum, from: &Type, to: &Type) -> Result<Datum, SqlError> {
     let value = match (value, fields_of_type(context, to)) {

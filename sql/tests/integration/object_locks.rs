@@ -247,3 +247,13 @@ async fn validating_a_foreign_key_leaves_its_parents_writable() {
         ok(&mut a, "COMMIT").await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_function_does_not_return_shifted_fields() {
+    let (_nodes, mut a, mut b, _) = cluster().await;
+    ok(&mut a, "CREATE FUNCTION all_t() RETURNS SETOF t LANGUAGE plpgsql AS 'BEGIN RETURN QUERY SELECT * FROM t; END'")
+        .await;
+
+    ok(&mut a, "BEGIN; ALTER TABLE t DROP a").await;
+    assert_eq!(behind(&mut a, &mut b, "SELECT a FROM all_t()").await, "42804");
+}

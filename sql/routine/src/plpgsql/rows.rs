@@ -79,7 +79,7 @@ impl<'a, H: Host> Interpreter<'a, H> {
         let element = Type::new(place.ty.base.element().ok_or_else(no_array)?, place.ty.typmod);
         let context = self.host.context();
         let value = Expr::constant(convert(&context, value.0, &value.1, &element)?, element);
-        let mut args = vec![Expr::constant(self.frame.read(&place), place.ty.base), value];
+        let mut args = vec![Expr::constant(self.frame.read(&context, &place)?, place.ty.base), value];
         for subscript in subscripts {
             args.push(Expr::constant(self.value_as(*subscript, PgType::Int4).await?, PgType::Int4));
         }
