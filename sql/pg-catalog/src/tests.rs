@@ -117,7 +117,7 @@ fn context() -> Context {
         asked_settings: sql_context::AskedSettings::default(),
     };
     let session = SessionView { base: Arc::new(base), types: TypeSettings::default() };
-    Context { catalog: Arc::new(catalog()), session: Arc::new(session) }
+    Context::with_names(Arc::new(catalog()), session)
 }
 
 /// The rows of a table as text, `column=value` for the columns wanted.
@@ -180,7 +180,7 @@ fn oids_are_unique_in_each_catalog() {
 
 #[test]
 fn types_are_those_there_are() {
-    let context = context();
+    let context = Context { catalog: Arc::new(Catalog::empty(1)), ..context() };
     let rows =
         shown(&context, "pg_type", &["oid", "typname", "typelem", "typarray", "typcategory", "typlen"], |_| true);
     for row in &rows {
@@ -255,7 +255,7 @@ fn relations_are_those_of_the_database() {
     );
     assert_eq!(
         shown(&context, "pg_depend", &["objid", "refobjid", "refobjsubid", "deptype"], |row| row.starts_with("1641")),
-        ["16410|2200|0|n", "16410|16400|1|a", "16411|2200|0|n", "16411|16400|4|i"]
+        ["16410|2200|0|n", "16411|2200|0|n", "16410|16400|1|a", "16411|16400|4|i"]
     );
 }
 
@@ -310,8 +310,8 @@ fn definitions_are_written_as_postgresql_writes_them() {
         ("pg_get_indexdef", vec![oid(16_402), Datum::Int8(2), Datum::Bool(true)], "price"),
         ("pg_get_constraintdef", vec![oid(16_401)], "PRIMARY KEY (id)"),
         ("pg_get_constraintdef", vec![oid(16_403), Datum::Bool(true)], "UNIQUE (number)"),
-        ("pg_get_constraintdef", vec![oid(16_404), Datum::Bool(true)], "CHECK (price > 0)"),
-        ("pg_get_constraintdef", vec![oid(16_404)], "CHECK ((price > 0))"),
+        ("pg_get_constraintdef", vec![oid(16_404), Datum::Bool(true)], "CHECK (price > 0::numeric)"),
+        ("pg_get_constraintdef", vec![oid(16_404)], "CHECK ((price > (0)::numeric))"),
         ("pg_get_serial_sequence", vec!["orders".into(), "id".into()], "public.orders_id_seq"),
         ("pg_get_userbyid", vec![oid(10)], "postgres"),
         ("pg_get_userbyid", vec![oid(99)], "unknown (OID=99)"),

@@ -5,6 +5,7 @@ use sql_catalog::pg_catalog::Context;
 use sql_catalog::{Descriptor, TableDescriptor, ViewDefinition};
 use sql_error::SqlError;
 use sql_pg_catalog::{Printer, legacy};
+use sql_types::PgType;
 
 /// Replaces all trees of a descriptor with text.
 ///
@@ -12,7 +13,8 @@ use sql_pg_catalog::{Printer, legacy};
 /// If version 4 cannot express a definition.
 pub(super) fn print(context: &Context, descriptor: &mut Descriptor) -> Result<(), SqlError> {
     let context = &legacy::owner_context(context, descriptor);
-    let unresolved = legacy::resolve(context, &mut descriptor.clone()).len();
+    let mut before = descriptor.clone();
+    let unresolved = legacy::resolve(context, &mut before).len();
 
     let printer = Printer(context);
     let owner = if let Descriptor::Table(table) = descriptor { Some(table.clone()) } else { None };
@@ -27,8 +29,14 @@ pub(super) fn print(context: &Context, descriptor: &mut Descriptor) -> Result<()
         *expression = StoredDefinition::Legacy(printer.source(expression, owner.as_deref()));
     }
 
-    let mut errors = legacy::resolve(context, &mut descriptor.clone());
-    if errors.len() > unresolved { errors.pop().map_or(Ok(()), Err) } else { Ok(()) }
+    let mut after = descriptor.clone();
+    if let Some(error) = legacy::resolve(context, &mut after).into_iter().nth(unresolved) {
+        return Err(error);
+    }
+    if implied_objects(&before) != implied_objects(&after) {
+        return Err(SqlError::unsupported("naming a relation's row type"));
+    }
+    Ok(())
 }
 
 /// Puts back the text that a definition had before the statement, wherever it still resolves to the same tree.
@@ -101,4 +109,15 @@ fn refuse_stored_calls(table: &TableDescriptor) -> Result<(), SqlError> {
         return Err(SqlError::unsupported("a user-defined function in an index or a generated column"));
     }
     Ok(())
+}
+
+/// The functions and row types that a descriptor's trees use. Text cannot name row types, so its context must imply them.
+fn implied_objects(descriptor: &Descriptor) -> Vec<Reference> {
+    let trees = descriptor.stored_definitions().into_iter().filter_map(StoredDefinition::resolved);
+    let is_implied = |reference: &Reference| match reference {
+        Reference::Routine(_) => true,
+        Reference::Type(oid) => PgType::relation_of_oid(*oid).is_some(),
+        _ => false,
+    };
+    trees.flat_map(|tree| tree.references()).filter(is_implied).collect()
 }
