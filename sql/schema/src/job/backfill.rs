@@ -50,7 +50,8 @@ async fn fill(
 ) -> Result<(), SqlError> {
     let _permit = context.node.scans.acquire().await;
     let chunk_rows = context.payload.environment.chunk_rows;
-    context.job.checkpoint(|progress| progress.total = context.estimated_rows()).await?;
+    let total = context.estimated_rows().await?;
+    context.job.checkpoint(|progress| progress.total = total).await?;
 
     for span in context.job.progress().await?.spans.missing(&context.span(index_id)) {
         let mut pages = Pages::over(running, &context.source, span.clone());

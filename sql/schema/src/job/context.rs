@@ -1,6 +1,6 @@
 //! The inputs that all stages of a job share.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use sql_catalog::{CatalogManager, Descriptor, IndexDescriptor, SUPERUSER_OID, Table};
@@ -13,7 +13,7 @@ use tokio::sync::Semaphore;
 use txn::{Span, Timestamp, TxnOptions};
 
 use super::payload::{Checkpoint, Payload};
-use crate::scan::span_of;
+use crate::scan::{Pages, span_of};
 
 /// The node's services.
 pub(super) struct Services {
@@ -36,6 +36,7 @@ pub(super) struct JobContext<'a> {
     pub source: Arc<Table>,
     /// The target with only the indexes and checks that need row work.
     pub additions: Arc<Table>,
+    counted_rows: OnceLock<u64>,
 }
 
 impl<'a> JobContext<'a> {
@@ -55,7 +56,7 @@ impl<'a> JobContext<'a> {
             Activity::open(&node.activities, node.database.gateway(), 0, user, payload.environment.database_id)?;
         activity.state.lock().application_name = format!("job {}", job.id());
 
-        Ok(JobContext { node, job, activity, payload, source, additions })
+        Ok(JobContext { node, job, activity, payload, source, additions, counted_rows: OnceLock::new() })
     }
 
     pub async fn checkpoint(&self) -> Result<Checkpoint, SqlError> {
@@ -76,9 +77,16 @@ impl<'a> JobContext<'a> {
         sql_execute::codec::moved_key(key, self.payload.row_index_id)
     }
 
-    /// The table's size by its statistics; 0 if it has none.
-    pub fn estimated_rows(&self) -> u64 {
-        self.node.manager.current().statistics.of(&self.source).map_or(0, |statistics| statistics.rows)
+    /// The table's size by its statistics, or by a count if it has none. REQUIRES: the job has a protected timestamp.
+    pub async fn estimated_rows(&self) -> Result<u64, SqlError> {
+        let analyzed = self.node.manager.current().statistics.of(&self.source).map(|statistics| statistics.rows);
+        if let Some(rows) = analyzed.filter(|rows| *rows > 0).or(self.counted_rows.get().copied()) {
+            return Ok(rows);
+        }
+
+        let (_session, running) = self.snapshot(self.source.owner).await?;
+        let rows = Pages::new(&running, &self.source, &self.source.primary).count_up_to(u32::MAX.into()).await?;
+        Ok(*self.counted_rows.get_or_init(|| rows))
     }
 
     /// Moves the protected timestamp of the job's tables to the present, and returns it.

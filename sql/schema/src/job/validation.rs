@@ -50,11 +50,12 @@ async fn report(context: &JobContext<'_>, scanned: &AtomicU64) -> Result<(), Sql
         + u64::from(!context.derived_indexes().is_empty())
         + u64::from(context.additions.indexes.iter().any(IndexDescriptor::is_checked_afterwards));
 
+    let total = context.estimated_rows().await?;
     loop {
         let stored = context.job.checkpoint(|progress| {
             "validating".clone_into(&mut progress.phase);
             progress.done = scanned.load(Ordering::Relaxed) / scans.max(1);
-            progress.total = context.estimated_rows();
+            progress.total = total;
         });
         stored.await?;
         tokio::time::sleep(REPORT_INTERVAL).await;
