@@ -269,8 +269,15 @@ impl TableBuilder<'_> {
             check_generation_inputs(&self.table, expression)?;
         }
 
-        let context = functions(&self.context);
-        let rules = Rules::bind(&Arc::new(Table::new(self.table.clone())), context)?;
+        // A function that takes the table's row must see the new row type.
+        let table = Arc::new(Table::new(self.table.clone()));
+        let mut catalog = self.context.catalog.clone();
+        if table.stored_definitions().any(uses_whole_row) {
+            Arc::make_mut(&mut catalog).insert_table(table.clone());
+        }
+
+        let context = sql_functions::FunctionContext { catalog: &catalog, ..functions(&self.context) };
+        let rules = Rules::bind(&table, context)?;
         for index in self.table.all_indexes() {
             for column in index.columns.iter().filter_map(|key| self.table.column_by_id(key.column_id)) {
                 index::check_key_type(column, index.method, index.operator_class(column.id), &self.context)?;

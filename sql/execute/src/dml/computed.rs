@@ -31,10 +31,6 @@ impl Computed {
         values.into_iter().map(computed).collect()
     }
 
-    pub fn calls_routines(&self) -> bool {
-        self.calls.is_some()
-    }
-
     /// Computes the column and stores it in the row.
     pub async fn fill(&self, running: &Running, row: &mut [Datum]) -> Result<(), SqlError> {
         row[self.position] = match &self.calls {
@@ -54,7 +50,7 @@ pub(super) async fn verify_entries(
     running: &Running,
     table: &Table,
     index: &IndexDescriptor,
-    rows: &[&[Datum]],
+    rows: &[&mut [Datum]],
 ) -> Result<(), SqlError> {
     let mut expected = Vec::new();
     for row in rows {

@@ -81,7 +81,8 @@ impl RowChange {
             (Writer::new(running, &self.rules, pending), Vec::new(), Vec::new());
         let (mut count, is_stored) = (0, !self.rules.table.is_plain_view());
         let mut skipped = Vec::new();
-        for Found { key, mut old, values } in found {
+        let mut deleted = Vec::new();
+        for Found { key, old, values } in found {
             let mut values = values.into_iter();
             let mut new = self.assignments.as_ref().map(|assignments| assignments.apply(old.clone(), &mut values));
             let is_wanted = match (&mut new, &self.rules.triggers) {
@@ -106,8 +107,11 @@ impl RowChange {
             match new {
                 _ if !is_stored => {}
                 Some(new) => changes.push(Replacement { key, old, new }),
-                None => Box::pin(writer.delete(&key, &mut old)).await?,
+                None => deleted.push((key, old)),
             }
+        }
+        if !deleted.is_empty() {
+            Box::pin(writer.delete(&mut deleted)).await?;
         }
         writer.update(&mut changes).await?;
 

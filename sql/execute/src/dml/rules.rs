@@ -156,20 +156,31 @@ impl Rules {
         Ok(())
     }
 
-    /// Whether index entries depend on routines, whose immutability cannot be proved.
-    pub(super) fn indexes_call_routines(&self) -> bool {
-        self.predicates.iter().chain(&self.index_expressions).any(Computed::calls_routines)
-    }
+    /// Computes the virtual columns of rows that are being replaced or deleted. Fails with 55000 if an index that calls
+    /// user functions has other entries for them.
+    pub(super) async fn recompute_old(&self, running: &Running, mut rows: Vec<&mut [Datum]>) -> Result<(), SqlError> {
+        for row in &mut rows {
+            self.compute_virtual(running, row).await?;
+        }
 
-    /// Fails with 55000 unless such indexes have the entries of these old rows. REQUIRES: [`Rules::compute_virtual`].
-    pub(super) async fn verify_old_entries(&self, running: &Running, rows: &[&[Datum]]) -> Result<(), SqlError> {
+        let calls_functions =
+            |id: u32| self.table.column_by_id(id).is_some_and(|column| !column.function_settings.is_empty());
         for index in &self.table.indexes {
-            let mut columns = self.predicates.iter().chain(&self.index_expressions);
-            if columns.any(|column| column.calls_routines() && self.is_part_of(column, index)) {
-                verify_entries(running, &self.table, index, rows).await?;
+            if !rows.is_empty() && index.column_ids().any(calls_functions) {
+                Box::pin(verify_entries(running, &self.table, index, &rows)).await?;
             }
         }
         Ok(())
+    }
+
+    /// Whether an index has an expression or a predicate.
+    pub(super) fn has_virtual_columns(&self) -> bool {
+        !(self.predicates.is_empty() && self.index_expressions.is_empty())
+    }
+
+    /// Makes [`Rules::admit`] keep the given values of the generated columns at the selected positions.
+    pub fn keep_generated(&mut self, is_kept: impl Fn(usize) -> bool) {
+        self.generated.retain(|column| !is_kept(column.position));
     }
 
     fn is_part_of(&self, column: &Computed, index: &IndexDescriptor) -> bool {

@@ -102,12 +102,9 @@ impl<'a> Writer<'a> {
     /// PostgreSQL's rows are not in primary key order. So a batch may also shift keys down, which works in the index's order.
     pub async fn update(&mut self, changes: &mut [Replacement]) -> Result<(), SqlError> {
         let (mut claims, mut puts, mut stale) = (Vec::new(), Vec::with_capacity(changes.len()), Vec::new());
-        for change in &mut *changes {
-            self.rules.compute_virtual(self.running, &mut change.old).await?;
-        }
-        if self.rules.indexes_call_routines() {
-            let rows = Vec::from_iter(changes.iter().map(|change| change.old.as_slice()));
-            Box::pin(self.rules.verify_old_entries(self.running, &rows)).await?;
+        if self.rules.has_virtual_columns() {
+            let rows = Vec::from_iter(changes.iter_mut().map(|change| change.old.as_mut_slice()));
+            self.rules.recompute_old(self.running, rows).await?;
         }
 
         // The claims of the rows so far, by key, and the first of them whose key a later row still had.
@@ -155,20 +152,27 @@ impl<'a> Writer<'a> {
         self.after_write(changes.iter().map(|change| (Some(&change.old), &change.new))).await
     }
 
-    /// Deletes a row.
-    pub async fn delete(&mut self, key: &Bytes, row: &mut [Datum]) -> Result<(), SqlError> {
-        self.rules.compute_virtual(self.running, row).await?;
-        if self.rules.indexes_call_routines() {
-            Box::pin(self.rules.verify_old_entries(self.running, &[&*row])).await?;
+    /// Deletes rows, given with their keys.
+    pub async fn delete(&mut self, rows: &mut [(Bytes, Row)]) -> Result<(), SqlError> {
+        if self.rules.has_virtual_columns() {
+            let rows = Vec::from_iter(rows.iter_mut().map(|(_, row)| row.as_mut_slice()));
+            self.rules.recompute_old(self.running, rows).await?;
         }
 
+        for (key, row) in &*rows {
+            self.delete_row(key, row).await?;
+        }
+        Ok(())
+    }
+
+    async fn delete_row(&mut self, key: &Bytes, row: &[Datum]) -> Result<(), SqlError> {
         for index in &self.table.indexes {
             for entry in index_entries(self.table, index, row)? {
                 self.running.transaction.delete(entry.key).await?;
             }
         }
         if self.table.shadow().is_some() {
-            Box::pin(shadow::maintain(self.running, self.rules, &[(Some(&*row), None)], self.pending)).await?;
+            Box::pin(shadow::maintain(self.running, self.rules, &[(Some(row), None)], self.pending)).await?;
         }
 
         self.tell_cursors(key, Departure::Deleted)?;

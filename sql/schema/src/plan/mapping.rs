@@ -83,7 +83,15 @@ impl RowMapping {
         }
 
         let projection = Projection::new((0..source.columns.len()).collect(), values, &binder.columns);
-        Ok(RowMapper { projection, rules: Rules::of_valid(target, running.functions())? })
+
+        // A function may have been replaced since it computed a stored value, and a rewrite must not change that value.
+        let mut rules = Rules::of_valid(target, running.functions())?;
+        rules.keep_generated(|position| {
+            let column = &target.columns[position];
+            let is_copied = source.column_by_id(column.id).is_some() && self.conversion(column.id).is_none();
+            is_copied && column.called_functions().next().is_some()
+        });
+        Ok(RowMapper { projection, rules })
     }
 }
 
