@@ -14,6 +14,9 @@ use super::text;
 use crate::context::Ddl;
 use crate::state::DdlState;
 
+/// Other sessions share the thread, so resolving pauses after this many descriptors.
+const DESCRIPTORS_PER_YIELD: usize = 8;
+
 /// The catalog before a statement, in both forms.
 pub(crate) struct Overlay {
     stored: Arc<Catalog>,
@@ -29,8 +32,14 @@ impl Overlay {
         // Domains are always resolved, because new tables copy them.
         let needs_all = uses_existing_definitions(statement);
         let ids = stored.legacy_descriptors_of(ddl.activity.database_id);
-        let ids = ids.filter(|id| needs_all || stored.type_by_id(*id).is_some());
-        let resolved = legacy::with_resolved(&ddl.context(), ids).catalog;
+        let ids = Vec::from_iter(ids.filter(|id| needs_all || stored.type_by_id(*id).is_some()));
+
+        let mut resolved = stored.clone();
+        for chunk in ids.chunks(DESCRIPTORS_PER_YIELD) {
+            let context = Context { catalog: resolved, session: ddl.view() };
+            resolved = legacy::with_resolved(&context, chunk.to_vec()).catalog;
+            tokio::task::yield_now().await;
+        }
 
         if !Arc::ptr_eq(&stored, &resolved) {
             let (locker, state) = ddl.host.locker();
@@ -51,6 +60,7 @@ impl Overlay {
         let affected = self.affected_by(&written, &context.catalog);
 
         for id in &self.stored.changed_objects(&self.resolved) - &written {
+            tokio::task::yield_now().await;
             let Some(stored) = self.stored.descriptor(id) else { continue };
             let is_unaffected = affected.as_ref().is_some_and(|affected| !affected.contains(&id));
             if is_unaffected || self.with_valid_text(&context, id).as_ref() == Some(&stored) {
