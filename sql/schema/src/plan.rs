@@ -118,6 +118,7 @@ impl ChangePlan {
         let mut references = clauses.flat_map(|using| using.references());
         references.any(|used| !matches!(used, Reference::OwnColumn(_) | Reference::Type(_) | Reference::Label(_)))
             || (self.target.names_routines && (self.is_rewrite() || self.validates_rows()))
+            || self.target.computes_with_functions()
     }
 
     fn validates_check(&self, check: &CheckDescriptor) -> bool {

@@ -36,6 +36,7 @@ pub(crate) async fn update_users(ddl: &mut Ddl<'_>, before: &Catalog) -> Result<
         tables.extend(tables_using(&after, new.id).iter().map(|table| table.id));
         if old.numbered_attributes().map(|(id, _)| id).ne(new.numbered_attributes().map(|(id, _)| id)) {
             resized.push(new.id);
+            tables.extend(indexes_whole_row(&after, id).then_some(id));
         }
     }
     check_depth(&after, users.iter().copied())?;
@@ -63,7 +64,7 @@ pub(crate) async fn update_users(ddl: &mut Ddl<'_>, before: &Catalog) -> Result<
     })
 }
 
-/// Whether other objects, or its own row constructors, must change in the same transaction as a relation's columns.
+/// Whether other objects, or its own row constructors or indexes, must change in the same transaction as a relation's columns.
 pub(crate) fn has_users_to_update(catalog: &Catalog, relation: u32) -> bool {
     let row_type = PgType::row_of(relation).oid();
     let is_own_user = catalog
@@ -71,7 +72,15 @@ pub(crate) fn has_users_to_update(catalog: &Catalog, relation: u32) -> bool {
         .iter()
         .any(|edge| edge.dependent.descriptor == relation && edge.kind == DependencyKind::Normal);
     let mut users = users_of(catalog, row_type).into_iter().chain(is_own_user.then_some(relation));
-    storing_column(catalog, row_type).is_some() || users.any(|user| has_constructor(catalog, user))
+    indexes_whole_row(catalog, relation)
+        || storing_column(catalog, row_type).is_some()
+        || users.any(|user| has_constructor(catalog, user))
+}
+
+/// Whether an index expression of a relation uses its whole row.
+fn indexes_whole_row(catalog: &Catalog, relation: u32) -> bool {
+    let columns = catalog.table(relation).into_iter().flat_map(|table| &table.columns);
+    columns.filter_map(|column| column.generated.as_ref()).any(crate::definitions::uses_whole_row)
 }
 
 /// The type that a descriptor defines.
