@@ -233,6 +233,7 @@ fn a_large_copy_does_not_keep_others_waiting_for_a_node_that_is_lost() {
             let copy = begin_large_copy(&mut both.0).await.expect("begun");
             is_lost.store(true, Ordering::Relaxed);
             let _other = answers.then_some(other);
+            support::LOST_AFTER_ANSWER.set(answers.then_some(2));
             let read = async {
                 tokio::time::sleep(Duration::from_millis(100)).await;
                 let begun = tokio::time::Instant::now();

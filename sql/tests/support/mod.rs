@@ -46,6 +46,9 @@ impl PeerNetwork for OneRange {
         if UNREACHABLE_PEER.get() == Some(node_id) {
             return Err("it is unreachable".to_owned());
         }
+        if LOST_AFTER_ANSWER.get() == Some(node_id) {
+            UNREACHABLE_PEER.set(Some(node_id));
+        }
         self.handlers[&node_id].get().ok_or("it has not started")?(question).await
     }
 }
@@ -167,6 +170,8 @@ pub async fn nodes_behind(
 thread_local! {
     /// The node that does not answer the other SQL nodes in this thread's test.
     pub static UNREACHABLE_PEER: std::cell::Cell<Option<u64>> = const { std::cell::Cell::new(None) };
+    /// The node that becomes unreachable after its next answer.
+    pub static LOST_AFTER_ANSWER: std::cell::Cell<Option<u64>> = const { std::cell::Cell::new(None) };
 }
 
 /// A session of the superuser.
