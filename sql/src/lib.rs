@@ -37,10 +37,10 @@ pub use sql_execute::{Cell, ColumnCacheSize, ColumnFileRoom, RowStream, Rows};
 pub use sql_functions::{aggregate_names, signatures};
 pub use sql_jobs as jobs;
 pub use sql_parser::{Statement, parse};
-pub use sql_session::cluster::{
+pub use sql_schema::cluster::{
     CheckView, ClockView, ClusterView, ConformanceView, DecisionView, NodeView, RangeView, SettingView,
 };
-pub use sql_session::password;
+pub use sql_schema::password;
 pub use sql_session::{
     ConnectionLimits, ExecuteOptions, Notice, Notification, Outcome, Prepared, RowsTag, Session, SessionParams,
     SqlNodeConfig, SqlSettings, TransactionStatus,

@@ -79,7 +79,7 @@ impl SqlNode {
     }
 
     /// What is kept of the password of a role, if it has one that is still valid.
-    pub fn password_of(&self, user: &str) -> Option<sql_session::password::Verifier> {
+    pub fn password_of(&self, user: &str) -> Option<sql_schema::password::Verifier> {
         self.shared.password_of(user)
     }
 

@@ -86,7 +86,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "sql-schema",
         ],
     ),
-    ("sql", &["sql-jobs", "sql-parser", "sql-catalog", "sql-functions", "sql-execute", "sql-session"]),
+    ("sql", &["sql-schema", "sql-jobs", "sql-parser", "sql-catalog", "sql-functions", "sql-execute", "sql-session"]),
     ("pgwire-server", &["raft-groups", "kv", "txn", "sql"]),
     ("jepsen-sim", &["raft-groups", "kv", "txn", "sql", "pgwire-server", "jepsen-workloads", "jepsen-harness"]),
     ("jepsen-fuzz", &["sql", "jepsen-harness"]),

@@ -21,14 +21,13 @@ const KNOWN_CYCLES: &[&str] = &[
     "pgwire-server::wire::{framed, frontend}",
     "raft-groups::group::{peer, snapshot}",
     "raft-groups::wal::{group_log, queue}",
-    "sql-bind::binder::{call, coerce, expression, lock, order, query, scope, window}",
+    "sql-bind::binder::{call, expression, lock, order, query, scope, window}",
     "sql-bind::tree::{access, constraints, eval, expr, rel}",
     "sql-execute::executor::{aggregate, buffer, column_scan, cursor, distributed, explain, flow, function, join, \
      kernels, lock, lookup, pipeline, query, scan, set_operation, sort, source, vectorized, window}",
     "sql-parser::grammar::{call, expression}",
     "sql-plan::planner::{joins, pushdown}",
-    "sql-session::session::{constraints, cursor, ddl, plan, prepared, routine, savepoint, table_use, transaction, \
-     utility}",
+    "sql-session::session::{constraints, plan, prepared, utility}",
 ];
 
 /// Bounds the re-exports followed for one path, since names of different kinds may be equal and form a loop.

@@ -89,12 +89,6 @@ impl Feature {
     /// Older nodes would look for the trigger's function among the user-defined ones, and fail every write.
     pub const BUILT_IN_TRIGGERS: Feature =
         Feature { name: "a trigger that executes a built-in function", since: ClusterVersion(5) };
-
-    /// Older nodes ignore the schema in `schema.table.column`, so they would bind the stored SQL text differently.
-    pub const STORED_SAME_NAMED_TABLES: Feature = Feature {
-        name: "a stored definition that uses equally named tables of different schemas",
-        since: ClusterVersion(5),
-    };
 }
 
 /// A feature was used before the upgrade that brings it was finalized.

@@ -70,11 +70,6 @@ pub fn quote_identifier(name: &str) -> String {
     if is_plain { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
 }
 
-/// A quick test of whether SQL text may contain a name, whose quotes are doubled there.
-pub fn may_mention(text: &str, name: &str) -> bool {
-    name.split(['"', '\'']).all(|piece| text.contains(piece))
-}
-
 /// Whether the value of a setting is a list of names, each quoted as an identifier.
 pub fn is_name_list(setting: &str) -> bool {
     matches!(setting, "search_path" | "temp_tablespaces")

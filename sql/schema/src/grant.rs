@@ -1,6 +1,6 @@
 //! GRANT and REVOKE of privileges, and ALTER DEFAULT PRIVILEGES.
 //!
-//! A table is locked for it as for ALTER TABLE, so that once a REVOKE is acknowledged no transaction has what it took.
+//! Every statement that begins after a REVOKE was acknowledged sees it, also in an open transaction.
 //!
 //! Source: PostgreSQL 15 manual on these statements.
 

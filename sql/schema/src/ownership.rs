@@ -1,7 +1,6 @@
 //! OWNER TO, REASSIGN OWNED and DROP OWNED.
 //!
-//! Invariant: no object names a role that is not there. Whoever drops a role has entered all databases, and whoever writes an object
-//! has entered its database and looks for its roles then.
+//! No stored object references a missing role: writing an object locks its roles against DROP ROLE.
 
 use std::sync::Arc;
 

@@ -1,6 +1,6 @@
 //! Schema USAGE for the names in new defaults, checks, generated columns and index expressions.
 //!
-//! These expressions are stored as text, and bound later without that check: as in PostgreSQL, their author needs USAGE
+//! These expressions are resolved and used without that check: as in PostgreSQL, their author needs USAGE
 //! and their users do not. Views, policies and trigger conditions are checked by the binder that defines them.
 
 use std::ops::ControlFlow;

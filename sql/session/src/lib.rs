@@ -26,4 +26,3 @@ pub use connection_limits::ConnectionLimits;
 pub use notifications::Notification;
 pub use session::{ExecuteOptions, Notice, Outcome, Prepared, RowsTag, Session, SessionParams, TransactionStatus};
 pub use shared::{Shared, SqlNodeConfig, SqlSettings};
-pub use sql_schema::{cluster, password};

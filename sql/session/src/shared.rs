@@ -15,12 +15,12 @@ use sql_error::SqlError;
 use sql_execute::peers::Peers;
 use sql_execute::{ColumnCacheSize, NodeSequences, Resources};
 use sql_jobs::Jobs;
+use sql_schema::cluster::ClusterView;
+use sql_schema::password::Verifier;
 
-use crate::cluster::ClusterView;
 use crate::connection_limits::{ConnectionLimits, ConnectionSlots};
 use crate::contention_queue::ContentionQueues;
 use crate::notifications::Notifications;
-use crate::password::Verifier;
 
 /// What the SQL side of a node is made of.
 pub struct SqlNodeConfig {

@@ -64,10 +64,3 @@ pub enum IntervalStyle {
     /// `P3DT4H5M6S`.
     Iso8601,
 }
-
-impl TextStyle {
-    /// Whether it reads every text as the default style does.
-    pub fn reads_as_default(self) -> bool {
-        self.order == DateOrder::Mdy && self.intervals != IntervalStyle::SqlStandard
-    }
-}

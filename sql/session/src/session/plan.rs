@@ -313,3 +313,17 @@ impl Planned {
         writes.then(|| statement.verb())
     }
 }
+
+/// Whether a newer catalog might avoid an error.
+pub(super) fn is_missing(error: &SqlError) -> bool {
+    // It may be that of an enum.
+    let is_label = error.code == sql_error::code::INVALID_TEXT_REPRESENTATION;
+    matches!(
+        error.code,
+        sql_error::code::UNDEFINED_TABLE
+            | sql_error::code::UNDEFINED_OBJECT
+            | sql_error::code::INVALID_SCHEMA_NAME
+            | sql_error::code::UNDEFINED_COLUMN
+            | sql_error::code::INSUFFICIENT_PRIVILEGE
+    ) || is_label
+}

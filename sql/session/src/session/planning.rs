@@ -12,12 +12,12 @@ use std::sync::Arc;
 use sql_catalog::{ExplicitLock, LockMode};
 use sql_context::interrupt;
 use sql_error::stack::contained;
-use sql_error::{RetryScope, SqlError, code};
+use sql_error::{RetryScope, SqlError};
 use sql_functions::FunctionContext;
 use sql_parser::Statement;
 use sql_types::PgType;
 
-use super::plan::Planned;
+use super::plan::{Planned, is_missing};
 use super::{LONG_TEXT_BYTES, Prepared, Session};
 
 /// A statement of more levels, of which each table is one, is planned apart from what serves clients, and can be stopped meanwhile.
@@ -142,17 +142,4 @@ impl Session {
         prepared.planned.store(new.clone());
         Ok(new)
     }
-}
-
-pub(super) fn is_missing(error: &SqlError) -> bool {
-    // It may be that of an enum.
-    let is_label = error.code == code::INVALID_TEXT_REPRESENTATION;
-    matches!(
-        error.code,
-        code::UNDEFINED_TABLE
-            | code::UNDEFINED_OBJECT
-            | code::INVALID_SCHEMA_NAME
-            | code::UNDEFINED_COLUMN
-            | code::INSUFFICIENT_PRIVILEGE
-    ) || is_label
 }

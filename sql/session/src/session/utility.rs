@@ -21,7 +21,7 @@ use sql_types::Datum;
 use sqlparser::ast::{self, Expr};
 
 use super::constraints::of_whole_transaction;
-use super::planning::is_missing;
+use super::plan::is_missing;
 use super::{Outcome, Prepared, Session};
 
 /// What the rows of a utility statement consist of; `None` when it has none.

@@ -7,9 +7,8 @@ use bytes::Bytes;
 use kv_types::version::Feature;
 use sql_error::SqlError;
 use sql_jobs::JobCluster;
+use sql_schema::cluster::ClusterView;
 use txn::Span;
-
-use crate::cluster::ClusterView;
 
 pub(super) struct Adapter(pub Arc<dyn ClusterView>);
 

@@ -9,11 +9,11 @@ use sql_error::{SqlError, code};
 use sql_execute::RowStream;
 use sql_execute::check_table::check_table;
 use sql_parser::{Statement, StatementKind};
+use sql_schema::cluster::{ClockView, NodeView};
 use sql_types::{Datum, Interval, PgType};
 use sqlparser::ast;
 
 use super::super::{Outcome, RowsTag, Session};
-use crate::cluster::{ClockView, NodeView};
 
 /// What the rows of such a statement consist of; `None` when it has none.
 pub(super) fn columns(kind: &StatementKind) -> Option<Arc<[Column]>> {
@@ -160,7 +160,7 @@ impl Session {
         let catalog = self.running(Arc::from([])).catalog;
         let keys = KeyFormatter::new(&catalog, self.settings.base());
         let is_superuser = self.roles().is_superuser;
-        let row = |range: crate::cluster::CheckView| {
+        let row = |range: sql_schema::cluster::CheckView| {
             // A difference quotes raw keys and values, which may belong to any table in the range.
             let is_redacted = range.status == "inconsistent" && !is_superuser;
             vec![
@@ -177,7 +177,7 @@ impl Session {
     /// What was decided about a range lately, and what would be decided now, whose time is NULL.
     async fn explain_range(&self, range_id: u64) -> Result<Vec<Row>, SqlError> {
         let decisions = self.shared.cluster.explain_range(range_id).await?;
-        let row = |decision: crate::cluster::DecisionView| {
+        let row = |decision: sql_schema::cluster::DecisionView| {
             vec![
                 Datum::Int8(decision.node_id as i64),
                 decision.at.map_or(Datum::Null, Datum::TimestampTz),
@@ -231,7 +231,7 @@ impl Session {
         let settings = self.shared.cluster.settings();
         let text = |text: &str| Datum::Text(text.to_owned());
         let Some(name) = name else {
-            let row = |setting: crate::cluster::SettingView| {
+            let row = |setting: sql_schema::cluster::SettingView| {
                 vec![text(setting.name), Datum::Text(setting.value), text(setting.description)]
             };
             return Ok(settings.into_iter().map(row).collect());
