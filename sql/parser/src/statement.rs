@@ -299,24 +299,24 @@ impl Statement {
     /// Whether it asks or changes only what the node knows by itself, such as the session's settings: it takes no snapshot, and is
     /// answered though no range has a quorum.
     pub fn is_about_session(&self) -> bool {
-        match &**self.kind {
+        matches!(
+            &**self.kind,
             StatementKind::ShowSetting { .. }
-            | StatementKind::ShowNodes
-            | StatementKind::Sessions(_)
-            | StatementKind::ShowCluster
-            | StatementKind::ShowClock
-            | StatementKind::ShowTimeZoneRules
-            | StatementKind::ExplainRange { .. }
-            | StatementKind::ShowClusterSettings { .. }
-            | StatementKind::SetTransactionTime
-            | StatementKind::Set { .. }
-            | StatementKind::Deallocate { .. }
-            | StatementKind::Sql(ast::Statement::Reset(_) | ast::Statement::Discard { .. })
-            | StatementKind::Cursor(CursorStatement::Fetch { .. } | CursorStatement::Close { .. })
-            | StatementKind::Analyze { .. }
-            | StatementKind::Maintenance { .. } => true,
-            _ => false,
-        }
+                | StatementKind::ShowNodes
+                | StatementKind::Sessions(_)
+                | StatementKind::ShowCluster
+                | StatementKind::ShowClock
+                | StatementKind::ShowTimeZoneRules
+                | StatementKind::ExplainRange { .. }
+                | StatementKind::ShowClusterSettings { .. }
+                | StatementKind::SetTransactionTime
+                | StatementKind::Set { .. }
+                | StatementKind::Deallocate { .. }
+                | StatementKind::Sql(ast::Statement::Reset(_) | ast::Statement::Discard { .. })
+                | StatementKind::Cursor(CursorStatement::Fetch { .. } | CursorStatement::Close { .. })
+                | StatementKind::Analyze { .. }
+                | StatementKind::Maintenance { .. }
+        )
     }
 
     /// Whether it is BEGIN or one of its kin.

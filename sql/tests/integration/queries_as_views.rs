@@ -90,7 +90,7 @@ async fn compare(session: &mut Session, queries: &[String]) {
     }
 
     for rename in rows(session, RENAMES).await {
-        rows(session, rename[0].as_str().unwrap()).await;
+        rows(session, rename[0].as_str().expect("a statement")).await;
     }
     rows(session, "SET LOCAL search_path = ''").await;
 
