@@ -155,6 +155,11 @@ impl CatalogWriter {
         mut new: Option<Descriptor>,
     ) -> Result<(), SqlError> {
         let ids = private::stored_together(&catalog, id);
+        let private = ids.iter().filter(|id| catalog.is_private(**id));
+        if private.filter_map(|id| catalog.descriptor(*id)?.schema_id()).any(|schema| !catalog.is_temporary(schema)) {
+            return Err(SqlError::new(code::INVALID_SCHEMA_NAME, "the temporary schema was concurrently dropped"));
+        }
+
         let mut wanted = Claims::default();
         ids.iter().for_each(|id| wanted.extend(Claims::of_change(&self.base, &catalog, *id)));
         self.acquire(transaction, wanted).await?;

@@ -80,7 +80,7 @@ impl Change {
         let plan = plan(ddl, &self.source, mapping).await?;
         let Some(savepoint) = &self.savepoint else { return Box::pin(blocking::run(ddl, &plan)).await };
 
-        let Some(reason) = reason_to_block(ddl, &plan) else {
+        let Some(reason) = reason_to_block(ddl, &self, &plan) else {
             let submitted = Box::pin(submit::submit(ddl, &self, savepoint, statement, plan)).await;
             ddl.lock_mode = self.blocking_mode;
             return submitted;
@@ -147,7 +147,7 @@ async fn plan(ddl: &mut Ddl<'_>, source: &Table, mapping: RowMapping) -> Result<
 }
 
 /// Why a job cannot run this plan, if it cannot.
-fn reason_to_block(ddl: &Ddl<'_>, plan: &ChangePlan) -> Option<String> {
+fn reason_to_block(ddl: &Ddl<'_>, change: &Change, plan: &ChangePlan) -> Option<String> {
     let catalog = ddl.catalog();
 
     // Writers cannot enforce a foreign key on values that only the job has.
@@ -156,9 +156,16 @@ fn reason_to_block(ddl: &Ddl<'_>, plan: &ChangePlan) -> Option<String> {
         return Some(format!("it affects the key columns of foreign key \"{}\"", key.name));
     }
 
+    // The last replay would wait for the job's own lock.
+    if plan.is_rewrite() && plan.may_use_other_objects() && change.involved_tables(&catalog, plan).len() > 1 {
+        return Some("its expressions may read another table that it changes".to_owned());
+    }
+
     let temporary = catalog.schema(ddl.activity.database_id, &ddl.host.settings().temporary_schema)?;
     let has_temporary_objects = catalog.contents_of(temporary.id).next().is_some();
-    (has_temporary_objects && plan.may_use_other_objects())
+    let is_temporary = |id: u32| catalog.descriptor(id).and_then(|used| used.schema_id()) == Some(temporary.id);
+    let uses_temporary = catalog.referenced_ids(plan.target.id).into_iter().any(is_temporary);
+    (uses_temporary || (has_temporary_objects && plan.may_use_other_objects()))
         .then(|| "its expressions may use the session's temporary objects".to_owned())
 }
 

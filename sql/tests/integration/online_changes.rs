@@ -183,6 +183,59 @@ fn a_default_that_writes_runs_once_for_each_row() {
 }
 
 #[test]
+fn a_table_that_the_new_definition_names_must_still_exist() {
+    in_runtime(async {
+        let mut cluster = Cluster::start().await;
+        cluster.ok("CREATE TABLE o ()").await;
+        let change = "ALTER TABLE t ADD UNIQUE (u), ADD CHECK (n <> 'o'::regclass::int)";
+        assert_eq!(cluster.during(change, &[("DROP TABLE o", "")]).await.expect_err("o is gone").code, "55006");
+    });
+}
+
+#[test]
+fn a_rewrite_that_would_wait_for_its_own_lock_is_no_job() {
+    in_runtime(async {
+        let mut cluster = Cluster::start().await;
+        cluster.ok("CREATE TABLE p (id int PRIMARY KEY); INSERT INTO p SELECT generate_series(0, 4)").await;
+        cluster.ok("CREATE FUNCTION f() RETURNS bigint LANGUAGE sql AS 'SELECT count(*) FROM p'").await;
+
+        let change = "ALTER TABLE t ALTER u TYPE numeric USING f(), ADD FOREIGN KEY (n) REFERENCES p";
+        run(&mut cluster.ddl, change).await.expect(change);
+        assert!(cluster.ok("SHOW JOBS").await.is_empty());
+    });
+}
+
+#[test]
+fn a_domain_change_that_began_before_a_job_conflicts_with_it() {
+    in_runtime(async {
+        let mut cluster = Cluster::start().await;
+        cluster.ok("CREATE DOMAIN d AS int; CREATE TABLE typed (x d)").await;
+        let node = &cluster.nodes[0];
+        let [mut of_t, mut of_typed, mut alters] = [session(node).await, session(node).await, session(node).await];
+        run(&mut of_t, "BEGIN; INSERT INTO t (id) VALUES (0)").await.expect("inserted");
+        run(&mut of_typed, "BEGIN; TABLE typed").await.expect("read");
+
+        let domain = Box::pin(async {
+            let altered = run(&mut alters, "ALTER DOMAIN d ADD CHECK (VALUE < 0)").await;
+            run(&mut of_t, "COMMIT").await.expect("committed");
+            altered
+        });
+        let column = Box::pin(run(&mut cluster.ddl, "ALTER TABLE t ADD w d DEFAULT 5"));
+        let release = Box::pin(async {
+            let mut watcher = session(node).await;
+            while run(&mut watcher, "SHOW JOBS").await.expect("listed").is_empty() {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+            run(&mut of_typed, "COMMIT").await.expect("committed");
+        });
+
+        let (domain, column, ()) = tokio::join!(domain, column, release);
+        column.expect("added");
+        assert_eq!(domain.expect_err("the job uses the domain").code, "55006");
+    });
+}
+
+#[test]
 fn a_conversion_sees_temporary_objects() {
     in_runtime(async {
         let mut cluster = Cluster::start().await;
@@ -193,6 +246,7 @@ fn a_conversion_sees_temporary_objects() {
             "CREATE TEMP TABLE m AS SELECT 2 AS v; CREATE TEMP SEQUENCE q START 100",
             "ALTER TABLE t ALTER n TYPE int USING f()",
             "ALTER TABLE t ALTER u TYPE int USING nextval('q')",
+            "ALTER TABLE t ADD c int DEFAULT nextval('q')",
         ] {
             run(&mut cluster.ddl, text).await.expect(text);
         }

@@ -190,6 +190,25 @@ fn a_temporary_table_is_its_sessions_alone_and_goes_with_it() {
 }
 
 #[test]
+fn a_temporary_table_is_not_stored_in_a_dropped_schema() {
+    in_runtime(async {
+        let [one, two] = two_nodes().await;
+        let (mut a, mut b) = (session(&one).await, session(&two).await);
+        run(&mut a, "CREATE TYPE e AS ENUM (); CREATE TEMP TABLE stored (e e); CREATE TEMP TABLE w (v text)")
+            .await
+            .expect("created");
+        let schema =
+            run(&mut a, "SELECT nspname::text FROM pg_namespace WHERE oid = pg_my_temp_schema()").await.expect("found");
+
+        run(&mut a, "BEGIN; INSERT INTO w SELECT repeat('x', 1000000) FROM generate_series(1, 5)")
+            .await
+            .expect("inserted");
+        run(&mut b, &format!("DROP SCHEMA {} CASCADE", schema[0][0].as_str().expect("text"))).await.expect("dropped");
+        assert_eq!(run(&mut a, "SELECT 1; COMMIT").await.expect_err("the schema is gone").code, "3F000");
+    });
+}
+
+#[test]
 fn a_node_follows_names_that_are_swapped_and_changes_of_any_size() {
     in_runtime(async {
         let [one, two] = two_nodes().await;

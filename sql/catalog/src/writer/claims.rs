@@ -171,7 +171,10 @@ fn references(mut object: Descriptor) -> BTreeSet<ObjectAddress> {
     // These are not in the dependency graph.
     let mut others = object.named_roles();
     match &object {
-        Descriptor::Table(table) => others.extend(table.types.iter().map(|ty| ty.id)),
+        Descriptor::Table(table) => {
+            others.extend(table.types.iter().map(|ty| ty.id));
+            others.extend(table.pending.iter().flat_map(|pending| pending.uses.iter().copied()));
+        }
         Descriptor::Schema(schema) => others.push(schema.database_id),
         Descriptor::Role(role) => others.extend(role.memberships.iter().map(|membership| membership.role)),
         _ => {}

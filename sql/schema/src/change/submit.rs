@@ -106,12 +106,14 @@ fn inherited_settings(settings: &Settings) -> Vec<(String, String)> {
     inherited.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
-/// The types, routines, sequences and extensions that the target depends on.
+/// The other objects that the target depends on.
 fn used_objects(after: &Catalog, plan: &ChangePlan) -> Vec<u32> {
     let mut used = after.referenced_ids(plan.target.id);
     used.extend(plan.target.types.iter().map(|ty| ty.id));
-    let is_shared =
-        |id: &u32| !matches!(after.descriptor(*id), None | Some(Descriptor::Table(_) | Descriptor::Schema(_)));
+
+    // The job reserves the tables of the foreign keys that it changes.
+    used.retain(|id| *id != plan.target.id && plan.target.foreign_keys.iter().all(|key| key.referenced_table != *id));
+    let is_shared = |id: &u32| !matches!(after.descriptor(*id), None | Some(Descriptor::Schema(_)));
     used.into_iter().filter(is_shared).collect()
 }
 

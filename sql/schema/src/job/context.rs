@@ -1,5 +1,6 @@
 //! The inputs that all stages of a job share.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
@@ -37,6 +38,8 @@ pub(super) struct JobContext<'a> {
     /// The target with only the indexes and checks that need row work.
     pub additions: Arc<Table>,
     counted_rows: OnceLock<u64>,
+    /// The table is locked, so expressions must not wait long for other tables: their holders may be waiting for it.
+    pub holds_lock: AtomicBool,
 }
 
 impl<'a> JobContext<'a> {
@@ -56,7 +59,16 @@ impl<'a> JobContext<'a> {
             Activity::open(&node.activities, node.database.gateway(), 0, user, payload.environment.database_id)?;
         activity.state.lock().application_name = format!("job {}", job.id());
 
-        Ok(JobContext { node, job, activity, payload, source, additions, counted_rows: OnceLock::new() })
+        Ok(JobContext {
+            node,
+            job,
+            activity,
+            payload,
+            source,
+            additions,
+            counted_rows: OnceLock::new(),
+            holds_lock: AtomicBool::new(false),
+        })
     }
 
     pub async fn checkpoint(&self) -> Result<Checkpoint, SqlError> {
@@ -126,12 +138,16 @@ impl<'a> JobContext<'a> {
         }
 
         let environment = &self.payload.environment;
+        let mut settings = environment.settings.clone();
+        if self.holds_lock.load(Ordering::Relaxed) {
+            settings.push(("lock_timeout".to_owned(), "200ms".to_owned()));
+        }
         let options = DetachedOptions {
             transaction: self.node.database.begin(TxnOptions { as_of: Some(read_timestamp), ..Default::default() })?,
             catalog,
             database_id: environment.database_id,
             role,
-            settings: environment.settings.clone(),
+            settings,
         };
         let session = self.node.sessions.open(options).await?;
 

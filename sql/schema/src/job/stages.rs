@@ -1,5 +1,6 @@
 //! The order of a job's stages, and the waits between them.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use sql_catalog::{LockMode, ShadowState};
@@ -122,7 +123,15 @@ async fn switch(context: &JobContext<'_>, publisher: &mut Publisher<'_>) -> Resu
                     publisher.unlock().await;
                     continue;
                 }
-                replay::replay(context, &[change_log]).await?;
+
+                context.holds_lock.store(true, Ordering::Relaxed);
+                let replayed = replay::replay(context, &[change_log]).await;
+                context.holds_lock.store(false, Ordering::Relaxed);
+                if replayed.as_ref().is_err_and(|error| error.code == sql_error::code::LOCK_NOT_AVAILABLE) {
+                    publisher.unlock().await;
+                    continue;
+                }
+                replayed?;
             }
             return publisher.commit(Transition::Publish, checkpoint.at(Stage::Published)).await;
         }
