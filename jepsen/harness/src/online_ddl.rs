@@ -211,7 +211,7 @@ async fn kill_halfway(cluster: &mut Cluster, client: &Client, sql: &str) -> Resu
     let observer = cluster.connect(0).await?;
     let halfway = async {
         // A short validation may end between two progress reports, so it is interrupted soon after it starts.
-        let query = "SELECT job_id, coordinator_id, running_status, rows_done FROM meridian_jobs \
+        let query = "SELECT job_id, coordinator_id, running_status, rows_done FROM pg_jobs \
                      WHERE status = 'running' AND (fraction_completed >= 0.45 OR running_status = 'validating' \
                      AND rows_total <= 200000 AND modified < now() - interval '50 ms')";
         loop {

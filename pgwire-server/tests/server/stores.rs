@@ -124,7 +124,7 @@ async fn migrate(client: &Client) -> Result<()> {
     client.batch_execute("set cluster setting version = '5'").await?;
 
     let migrated = async {
-        while rows(client, "select status from meridian_jobs where job_type = 'MIGRATION'").await? != ["succeeded"] {
+        while rows(client, "select status from pg_jobs where job_type = 'MIGRATION'").await? != ["succeeded"] {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         Ok(())

@@ -28,7 +28,7 @@ pub use define::table::create_statement;
 pub use functions::print;
 pub use object_description::describe_object;
 pub use printer::Printer;
-pub use rows::{meridian_jobs, pg_locks, pg_stat_activity, pg_stat_progress_create_index, rows};
+pub use rows::{pg_jobs, pg_locks, pg_stat_activity, pg_stat_progress_create_index, rows};
 
 #[cfg(test)]
 mod tests;

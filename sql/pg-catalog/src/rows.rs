@@ -25,7 +25,7 @@ mod user_types;
 pub(crate) use attribute::default_id;
 use attribute::has_default;
 pub use cluster::pg_stat_activity;
-pub use jobs::{meridian_jobs, pg_stat_progress_create_index};
+pub use jobs::{pg_jobs, pg_stat_progress_create_index};
 pub use locks::pg_locks;
 
 use sql_catalog::pg_catalog::row_builder::{Rows, optional, text};

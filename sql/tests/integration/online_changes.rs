@@ -110,7 +110,7 @@ fn a_failed_change_leaves_the_old_schema_and_no_keys() {
     const SCHEMA: &str = "SELECT relname::text FROM pg_class WHERE relnamespace = 2200 AND relkind <> 'v'
         UNION ALL SELECT conname FROM pg_constraint
         UNION ALL SELECT attname || atttypid FROM pg_attribute WHERE attrelid = 't'::regclass ORDER BY 1";
-    const CANCEL: &str = "CANCEL JOBS (SELECT job_id FROM meridian_jobs WHERE status = 'running')";
+    const CANCEL: &str = "CANCEL JOBS (SELECT job_id FROM pg_jobs WHERE status = 'running')";
 
     for (change, concurrent, code) in [
         ("CREATE UNIQUE INDEX ON t (u)", "INSERT INTO t VALUES (50, 30)", "23505"),

@@ -38,7 +38,7 @@ const ROWS: u64 = 32;
 const CLASSES: u64 = 5;
 
 const ALL_ROWS: &str = "SELECT * FROM evolving";
-const OWN_JOBS: &str = "SELECT job_id FROM meridian_jobs WHERE description LIKE '%evolving%' AND finished IS NULL";
+const OWN_JOBS: &str = "SELECT job_id FROM pg_jobs WHERE description LIKE '%evolving%' AND finished IS NULL";
 
 /// See the module.
 #[derive(Clone, Copy, Debug, Default)]
@@ -92,7 +92,7 @@ impl Workload for OnlineDdl {
         if database.dialect() == Dialect::Meridian {
             wait_for_jobs(database).await;
             let leftovers = format!(
-                "SELECT concat_ws(': ', description, status, running_status) FROM meridian_jobs \
+                "SELECT concat_ws(': ', description, status, running_status) FROM pg_jobs \
                  WHERE job_id IN ({OWN_JOBS}) \
                  UNION ALL SELECT indexrelid::regclass::text FROM pg_index WHERE NOT indisvalid \
                  UNION ALL SELECT conname::text FROM pg_constraint WHERE NOT convalidated AND conname <> 'evolving_late'"

@@ -2,7 +2,7 @@
 //!
 //! `layout.tsv` holds a line for each table of PostgreSQL 15: OID, schema, name, kind (`r` table, `v` view), columns with
 //! types. Types that Meridian lacks stand there as the nearest one it has (`pg_node_tree` as text, `information_schema`'s
-//! domains as what they are domains of). The last line is `meridian_jobs`, which PostgreSQL does not have.
+//! domains as what they are domains of). The last line is `pg_jobs`, which PostgreSQL does not have.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;

@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use sql_bind::tree::{ColumnId, Cte, Expr, Op, Rel};
 use sql_catalog::pg_catalog::SystemTable;
 use sql_functions::Rows;
-use sql_pg_catalog::{meridian_jobs, pg_locks, pg_stat_activity, pg_stat_progress_create_index};
+use sql_pg_catalog::{pg_jobs, pg_locks, pg_stat_activity, pg_stat_progress_create_index};
 use sql_types::{Datum, row_bytes};
 
 use super::buffer::{RowBuffer, packed, replay};
@@ -49,9 +49,7 @@ pub(super) async fn system<'p>(
             let (sessions, locks) = futures::join!(peers.sessions(&context.session.activity), peers.locks(None, true));
             pg_stat_activity(table, &context, sessions, &locks)
         }
-        "meridian_jobs" => {
-            meridian_jobs(table, &context, &sql_jobs::list(&run.running.resources.database, true).await?)
-        }
+        "pg_jobs" => pg_jobs(table, &context, &sql_jobs::list(&run.running.resources.database, true).await?),
         "pg_stat_progress_create_index" => {
             let unfinished = sql_jobs::list(&run.running.resources.database, false).await?;
             pg_stat_progress_create_index(table, &context, &unfinished)

@@ -1,4 +1,4 @@
-//! `meridian_jobs` and `pg_stat_progress_create_index`.
+//! `pg_jobs` and `pg_stat_progress_create_index`.
 
 use sql_catalog::pg_catalog::{Context, SystemTable};
 use sql_context::Row;
@@ -7,8 +7,8 @@ use sql_types::Datum;
 
 use super::{Rows, oid, optional, text};
 
-/// The rows of `meridian_jobs` and `SHOW JOBS`: the jobs of roles whose privileges the user has.
-pub fn meridian_jobs(table: &SystemTable, context: &Context, jobs: &[JobRecord]) -> Vec<Row> {
+/// The rows of `pg_jobs` and `SHOW JOBS`: the jobs of roles whose privileges the user has.
+pub fn pg_jobs(table: &SystemTable, context: &Context, jobs: &[JobRecord]) -> Vec<Row> {
     let mut rows = Rows::new(
         table,
         [

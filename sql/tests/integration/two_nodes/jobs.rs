@@ -51,12 +51,12 @@ async fn only_owners_see_and_control_a_job() {
         assert_eq!(run(client, &format!("{verb} JOB {id}")).await.unwrap_err().code, "42501");
     }
 
-    assert_eq!(value(client, "SET ROLE ann; SELECT fraction_completed FROM meridian_jobs").await, Datum::Float8(0.25));
+    assert_eq!(value(client, "SET ROLE ann; SELECT fraction_completed FROM pg_jobs").await, Datum::Float8(0.25));
     assert_eq!(value(client, tuples).await, Datum::Int8(4));
-    run(client, "PAUSE JOBS SELECT job_id FROM meridian_jobs").await.unwrap();
-    assert_eq!(value(client, "SELECT status LIKE 'pause%' FROM meridian_jobs").await, Datum::Bool(true));
+    run(client, "PAUSE JOBS SELECT job_id FROM pg_jobs").await.unwrap();
+    assert_eq!(value(client, "SELECT status LIKE 'pause%' FROM pg_jobs").await, Datum::Bool(true));
     run(client, &format!("RESUME JOB '{id}'")).await.unwrap();
-    assert_eq!(value(client, "SELECT status FROM meridian_jobs").await, "running".into());
+    assert_eq!(value(client, "SELECT status FROM pg_jobs").await, "running".into());
 
     let shown = run(client, &format!("CANCEL JOB {id}; SHOW JOB WHEN COMPLETE {id}")).await.unwrap();
     assert_eq!(shown[0][4], "canceled".into());

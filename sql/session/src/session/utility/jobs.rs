@@ -99,7 +99,7 @@ async fn recent(jobs: &Jobs) -> Result<Vec<JobRecord>, SqlError> {
 }
 
 fn show(context: &Context, records: &[JobRecord]) -> Outcome {
-    let rows = RowStream::few(sql_pg_catalog::meridian_jobs(relation(), context, records));
+    let rows = RowStream::few(sql_pg_catalog::pg_jobs(relation(), context, records));
     Outcome::Rows { columns: shown_columns(), rows, tag: RowsTag::Fixed("SHOW") }
 }
 
@@ -108,5 +108,5 @@ fn shown_columns() -> Arc<[Column]> {
 }
 
 fn relation() -> &'static SystemTable {
-    pg_catalog::table("pg_catalog", "meridian_jobs").expect("layout.tsv defines it")
+    pg_catalog::table("pg_catalog", "pg_jobs").expect("layout.tsv defines it")
 }
