@@ -34,7 +34,10 @@ static ROWS: LazyLock<BTreeMap<&'static str, Vec<Row>>> = LazyLock::new(|| {
     let _suspended = sql_error::checkpoint::suspend();
     let read = |(name, file): (&'static str, &'static str)| {
         let table = layout::table("pg_catalog", name).expect("the files are of tables of pg_catalog");
-        (name, file.lines().map(|line| parse(table, line)).collect())
+        let mut rows: Vec<Row> = file.lines().map(|line| parse(table, line)).collect();
+        // `row_of` searches by OID.
+        rows.sort_by_key(|row| row[0].as_i64());
+        (name, rows)
     };
     FILES.into_iter().map(read).collect()
 });
