@@ -196,8 +196,8 @@ fn make_rarer(options: &RunOptions, settings: &mut SimSettings) {
 fn close_timestamps(options: &RunOptions, settings: &mut SimSettings) {
     let random = Random::from_seed(options.seed).fork("closed timestamps");
     let one_of = |choices: &[u64]| choices[usize::try_from(random.range(0, choices.len() as u64)).unwrap_or(0)];
-    // Indexes that are being built are not for anybody to read.
-    if !matches!(options.workload.as_str(), "ddl" | "catalog" | online_ddl::NAME) && random.chance(0.4) {
+    // The follower reader scans raw keys, which would include indexes that are being built or cleared.
+    if !matches!(options.workload.as_str(), "ddl" | "catalog" | "temporary" | online_ddl::NAME) && random.chance(0.4) {
         let lag_ms = one_of(&[20, 20, 200, 3_000]);
         settings.follower_reads = true;
         settings.kv.closed_timestamp_lag_ms = lag_ms;
