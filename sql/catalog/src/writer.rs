@@ -154,7 +154,7 @@ impl CatalogWriter {
         id: u32,
         mut new: Option<Descriptor>,
     ) -> Result<(), SqlError> {
-        let ids = private::stored_together(&catalog, id);
+        let ids = if new.is_some() { private::stored_together(&catalog, id) } else { BTreeSet::from([id]) };
         let private = ids.iter().filter(|id| catalog.is_private(**id));
         if private.filter_map(|id| catalog.descriptor(*id)?.schema_id()).any(|schema| !catalog.is_temporary(schema)) {
             return Err(SqlError::new(code::INVALID_SCHEMA_NAME, "the temporary schema was concurrently dropped"));
