@@ -231,6 +231,7 @@ async fn run_all(session: &mut Session, text: &str) -> Result<Rows, SqlError> {
     for (index, statement) in statements.iter().enumerate() {
         let options = ExecuteOptions { end_of_implicit: index == last, ..ExecuteOptions::default() };
         let prepared = session.prepare(statement, &[], &options).await?;
+        prepared.allow_other_columns();
         if let Outcome::Rows { columns, mut rows, .. } = session.execute(&prepared, Vec::new(), options).await? {
             let settings = session.view().types.clone();
             answer.clear();
