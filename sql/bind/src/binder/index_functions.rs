@@ -86,10 +86,10 @@ pub fn settings_to_store(context: FunctionContext<'_>, column: &ColumnDescriptor
 
 /// Renames a schema in the stored search path of an index expression.
 pub fn rename_stored_schema(column: &mut ColumnDescriptor, old: &str, new: &str) {
-for (_, value) in column.function_settings.iter_mut().filter(|(name, _)| name == "search_path") {
-let path = name_list(value).into_iter().flatten().map(|name| if name == old { new.to_owned() } else { name });
-*value = format_path(&Vec::from_iter(path));
-}
+    for (_, value) in column.function_settings.iter_mut().filter(|(name, _)| name == "search_path") {
+        let path = name_list(value).into_iter().flatten().map(|name| if name == old { new.to_owned() } else { name });
+        *value = format_path(&Vec::from_iter(path));
+    }
 }
 
 /// Whether the session's search path leads to the same functions as the index's.
@@ -131,4 +131,6 @@ fn search_path(settings: &[(String, String)]) -> Option<Vec<String>> {
     settings.iter().find(|(name, _)| name == "search_path").and_then(|(_, value)| name_list(value))
 }
 
-fn format_path(path: &[String]) -> String { Vec::from_iter(path.iter().map(|name| quote_identifier(name))).join(", ") }
+fn format_path(path: &[String]) -> String {
+    Vec::from_iter(path.iter().map(|name| quote_identifier(name))).join(", ")
+}

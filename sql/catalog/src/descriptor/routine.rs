@@ -194,10 +194,11 @@ impl RoutineType {
 }
 
 impl RoutineDescriptor {
-/// Whether another version of this routine is certain to return the same results.
-pub fn computes_same_as(&self, other: &RoutineDescriptor) -> bool {
-(self.language, &self.body, &self.parameters, self.is_strict, &self.settings) == (other.language, &other.body, &other.parameters, other.is_strict, &other.settings)
-}
+    /// Whether another version of this routine is certain to return the same results.
+    pub fn computes_same_as(&self, other: &RoutineDescriptor) -> bool {
+        (self.language, &self.body, &self.parameters, self.is_strict, &self.settings)
+            == (other.language, &other.body, &other.parameters, other.is_strict, &other.settings)
+    }
 
     /// The parameters that it is given values for.
     pub fn inputs(&self) -> impl Iterator<Item = &Parameter> {
