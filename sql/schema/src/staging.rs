@@ -1,4 +1,4 @@
-//! A large COPY into an empty table: loaded aside as sorted runs, into new indexes that then take the place of the table's own.
+//! A large COPY into an empty table: loads sorted runs into new indexes, which then replace the table's indexes.
 //!
 //! ```text
 //!   many rows, and the table is empty ─▶ new indexes, filled under no lock ─┬─ it is still empty, and can be locked at once
@@ -25,13 +25,13 @@ use crate::context::Ddl;
 use crate::scan::{Pages, has_rows};
 use crate::state::DdlState;
 
-/// How long it waits for each kind of those in its way, before it does without.
+/// The longest wait for a lock or an open transaction, before the load falls back to inserting its rows.
 const PATIENCE: Duration = Duration::from_millis(500);
 
-/// How long it keeps others waiting for a lock that it has not got yet. Only a node that is lost just then takes so long to hear of it.
+/// How long its pending lock request may block others. Only a node that has just failed takes so long to confirm it.
 const LOCKING_MAX: Duration = Duration::from_millis(1_500);
 
-/// How long it rests between two looks at the sessions of the cluster.
+/// The interval between two checks for open transactions in the cluster.
 const LOOK_AGAIN: Duration = Duration::from_millis(25);
 
 /// Whether a table's rows can be written without a look at the table itself or any other, and one place suits them as well as another.
