@@ -13,12 +13,12 @@
 
 use std::sync::Arc;
 
-use datafusion::arrow::array::{
+use arrow::array::{
     Array, ArrayRef, AsArray, BinaryArray, BinaryBuilder, BooleanBuilder, Int64Builder, MutableArrayData,
     NullBufferBuilder, RecordBatch, RecordBatchOptions, StringBuilder, make_array,
 };
-use datafusion::arrow::buffer::OffsetBuffer;
-use datafusion::arrow::datatypes::{DataType, Field, Int64Type, Schema, SchemaRef};
+use arrow::buffer::OffsetBuffer;
+use arrow::datatypes::{DataType, Field, Int64Type, Schema, SchemaRef};
 use sql_bind::tree::{Expr, Op};
 use sql_error::SqlError;
 use sql_storage::{Decimal, RowCodec, StoredValue, integer_datum, pack, unpack};

@@ -10,7 +10,7 @@ pub(super) use workers::{cuts, is_large, wanted as workers_wanted};
 
 use std::sync::Arc;
 
-use datafusion::arrow::array::{RecordBatch, RecordBatchOptions};
+use arrow::array::{RecordBatch, RecordBatchOptions};
 use futures::future::BoxFuture;
 use sql_bind::tree::{ColumnId, Columns, Expr, Rel, Scan};
 use sql_context::memory::Account;

@@ -1,6 +1,6 @@
 //! An operator of a plan under way.
 
-use datafusion::arrow::array::RecordBatch;
+use arrow::array::RecordBatch;
 use futures::future::BoxFuture;
 use sql_bind::tree::{JoinKind, Node, Rel};
 use sql_error::stack::level_async;

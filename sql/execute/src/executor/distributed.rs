@@ -30,8 +30,8 @@ pub use serve::serve_fragment;
 
 use std::collections::VecDeque;
 
+use arrow::array::RecordBatch;
 use bytes::Bytes;
-use datafusion::arrow::array::RecordBatch;
 use futures::future::BoxFuture;
 use futures::future::try_join_all;
 use sql_bind::tree::{ColumnId, Node, Rel, Scan, Traits};

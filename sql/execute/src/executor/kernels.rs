@@ -6,10 +6,10 @@
 
 use std::sync::Arc;
 
-use datafusion::arrow::array::{ArrayRef, AsArray, BooleanArray, Int64Array};
-use datafusion::arrow::compute::kernels::{cmp, numeric};
-use datafusion::arrow::compute::{and_kleene, is_null, max, min, not, or_kleene};
-use datafusion::arrow::datatypes::DataType;
+use arrow::array::{ArrayRef, AsArray, BooleanArray, Int64Array};
+use arrow::compute::kernels::{cmp, numeric};
+use arrow::compute::{and_kleene, is_null, max, min, not, or_kleene};
+use arrow::datatypes::DataType;
 use sql_bind::tree::{ColumnId, Comparison, EvalContext, Expr, Op};
 use sql_storage::Decimal;
 use sql_types::{BinaryOperator, PgType};

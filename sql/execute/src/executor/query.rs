@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use datafusion::arrow::array::RecordBatch;
+use arrow::array::RecordBatch;
 use futures::{FutureExt, SinkExt, StreamExt, stream};
 use sql_bind::tree::{Expr, Node, Path, Rel, Traits};
 use sql_context::apart::Items;

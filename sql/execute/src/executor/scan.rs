@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use datafusion::arrow::array::RecordBatch;
+use arrow::array::RecordBatch;
 use futures::future::BoxFuture;
 use sql_bind::tree::{ColumnId, Columns, Expr, Node, Rel, Scan, Traits};
 use sql_context::memory::Account;

@@ -31,7 +31,7 @@ pub(super) use lower::{gives_batches, takes};
 
 use std::collections::BTreeMap;
 
-use datafusion::arrow::array::RecordBatch;
+use arrow::array::RecordBatch;
 use datafusion::logical_expr::LogicalPlanBuilder;
 use futures::TryStreamExt;
 use futures::future::BoxFuture;

@@ -4,7 +4,7 @@
 use std::cmp::Ordering::{Equal, Greater, Less};
 use std::sync::Arc;
 
-use datafusion::arrow::array::{Array, AsArray, BooleanArray};
+use arrow::array::{Array, AsArray, BooleanArray};
 use sql_bind::tree::{ColumnId, Comparison, EvalContext, Expr, Op};
 use sql_types::{Datum, PgType};
 

@@ -5,8 +5,8 @@
 
 use std::sync::Arc;
 
+use arrow::array::RecordBatch;
 use async_trait::async_trait;
-use datafusion::arrow::array::RecordBatch;
 use datafusion::common::{internal_datafusion_err, internal_err, not_impl_err};
 use datafusion::error::Result;
 use datafusion::execution::{SessionStateBuilder, TaskContext};

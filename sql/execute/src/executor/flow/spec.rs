@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use datafusion::arrow::datatypes::SchemaRef;
+use arrow::datatypes::SchemaRef;
 use datafusion::logical_expr::ScalarUDF;
 use serde::{Deserialize, Serialize};
 use sql_bind::tree::ColumnId;

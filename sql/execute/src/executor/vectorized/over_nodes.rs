@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use datafusion::arrow::array::RecordBatch;
+use arrow::array::RecordBatch;
 use sql_bind::tree::{Node, Rel};
 use sql_context::apart::Items;
 

@@ -1,5 +1,5 @@
-use datafusion::arrow::array::{ArrayRef, RecordBatchOptions, StringArray};
-use datafusion::arrow::datatypes::Schema;
+use arrow::array::{ArrayRef, RecordBatchOptions, StringArray};
+use arrow::datatypes::Schema;
 use datafusion::execution::memory_pool::{GreedyMemoryPool, MemoryConsumer, MemoryPool};
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 

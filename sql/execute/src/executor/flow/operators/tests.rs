@@ -1,4 +1,4 @@
-use datafusion::arrow::datatypes::Schema;
+use arrow::datatypes::Schema;
 use datafusion::physical_plan::collect;
 use datafusion::physical_plan::streaming::{PartitionStream, StreamingTableExec};
 use datafusion_distributed::BroadcastExec;
