@@ -71,6 +71,15 @@ impl Feature {
     /// Older nodes lock a whole database for DDL, and ignore locks on single objects.
     pub const OBJECT_LOCKS: Feature = Feature { name: "locking single catalog objects", since: ClusterVersion(5) };
 
+    /// Older nodes can read stored `jsonb` values only as text.
+    pub const BINARY_JSONB: Feature = Feature { name: "storing jsonb in binary form", since: ClusterVersion(5) };
+
+    /// Older nodes cannot run the stages of these plans.
+    pub const PLANNED_EXCHANGE: Feature = Feature { name: "a distributed query plan", since: ClusterVersion(5) };
+
+    /// Older nodes expect notifications to be numbered by a counter that each sender locks.
+    pub const CONCURRENT_NOTIFY: Feature = Feature { name: "concurrent notifications", since: ClusterVersion(5) };
+
     /// Older nodes ignore collations, and drop them from the descriptors that they rewrite.
     pub const STORED_COLLATIONS: Feature = Feature { name: "storing a collation or locale", since: ClusterVersion(5) };
 
