@@ -45,6 +45,7 @@ mod source;
 mod spans;
 mod subquery;
 mod sum;
+mod system_scan;
 mod vectorized;
 mod window;
 

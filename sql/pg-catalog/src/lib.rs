@@ -11,7 +11,7 @@
 //! Invariants: a row has exactly its table's columns, each NULL or of the column's type; the same catalog gives the
 //! same OIDs.
 //!
-//! Knows nothing of plans: a table's rows are built whole, and the caller filters them.
+//! Knows nothing of plans: the caller passes a [`Selection`] of relations, and filters the rows.
 //!
 //! Sources: PostgreSQL 15 manual, chapters 53 (system catalogs), 54 (system views), 37 (information schema), 9.26 (system
 //! information functions); the queries that psql 15 sends (`psql -E`).
@@ -23,12 +23,14 @@ pub mod legacy;
 mod object_description;
 mod printer;
 mod rows;
+mod selection;
 
 pub use define::table::create_statement;
 pub use functions::print;
 pub use object_description::describe_object;
 pub use printer::Printer;
 pub use rows::{pg_jobs, pg_locks, pg_stat_activity, pg_stat_progress_create_index, rows};
+pub use selection::Selection;
 
 #[cfg(test)]
 mod tests;

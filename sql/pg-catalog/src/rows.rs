@@ -33,6 +33,8 @@ use sql_catalog::pg_catalog::{Context, SystemTable, builtin, layout, pg_settings
 use sql_context::Row;
 use sql_types::{Datum, PgType};
 
+use crate::Selection;
+
 /// The tables that need legacy text resolved. Drivers often read `pg_type` and `pg_index`, so those resolve only their part.
 const SHOWS_DEFINITIONS: [&str; 18] = [
     "check_constraints",
@@ -56,12 +58,31 @@ const SHOWS_DEFINITIONS: [&str; 18] = [
 ];
 
 /// The rows of a system table. Tables that report on other nodes have their own functions, such as [`pg_stat_activity`].
-pub fn rows(table: &SystemTable, context: &Context) -> Vec<Row> {
-    match maker(table) {
-        Some(make) if SHOWS_DEFINITIONS.contains(&table.name) => make(table, &crate::legacy::resolved_context(context)),
-        Some(make) => make(table, context),
-        None => builtin::rows(table),
+pub fn rows(table: &SystemTable, context: &Context, selection: &Selection) -> Vec<Row> {
+    let resolved = SHOWS_DEFINITIONS.contains(&table.name).then(|| crate::legacy::resolved_context(context));
+    let context = resolved.as_ref().unwrap_or(context);
+
+    match (lookup_maker(table), maker(table)) {
+        (Some(make), _) => make(table, context, selection),
+        (_, Some(make)) => make(table, context),
+        _ => builtin::rows(table),
     }
+}
+
+type LookupMaker = fn(&SystemTable, &Context, &Selection) -> Vec<Row>;
+
+/// The row builder of a table that has lookup columns.
+fn lookup_maker(table: &SystemTable) -> Option<LookupMaker> {
+    Some(match table.name {
+        "pg_class" => relation::pg_class,
+        "pg_attribute" => attribute::pg_attribute,
+        "pg_attrdef" => attribute::pg_attrdef,
+        "pg_index" => index::pg_index,
+        "pg_indexes" => index::pg_indexes,
+        "pg_constraint" => constraint::pg_constraint,
+        "pg_trigger" => routine::pg_trigger,
+        _ => return information::lookup_maker(table),
+    })
 }
 
 type Maker = fn(&SystemTable, &Context) -> Vec<Row>;
@@ -72,19 +93,13 @@ fn maker(table: &SystemTable) -> Option<Maker> {
         return information::maker(table);
     }
     Some(match table.name {
-        "pg_class" => relation::pg_class,
         "pg_tables" => relation::pg_tables,
         "pg_views" => relation::pg_views,
         "pg_matviews" => relation::pg_matviews,
-        "pg_attribute" => attribute::pg_attribute,
-        "pg_attrdef" => attribute::pg_attrdef,
         "pg_type" => user_types::pg_type,
         "pg_enum" => user_types::pg_enum,
-        "pg_index" => index::pg_index,
         "pg_opclass" => operator_class::pg_opclass,
         "pg_opfamily" => operator_class::pg_opfamily,
-        "pg_indexes" => index::pg_indexes,
-        "pg_constraint" => constraint::pg_constraint,
         "pg_depend" => depend::pg_depend,
         "pg_shdepend" => shared_depend::pg_shdepend,
         "pg_description" => comment::pg_description,
@@ -104,7 +119,6 @@ fn maker(table: &SystemTable) -> Option<Maker> {
         "pg_policy" => roles::pg_policy,
         "pg_policies" => roles::pg_policies,
         "pg_proc" => routine::pg_proc,
-        "pg_trigger" => routine::pg_trigger,
         "pg_extension" => routine::pg_extension,
         "pg_available_extensions" => routine::pg_available_extensions,
         "pg_available_extension_versions" => routine::pg_available_extension_versions,

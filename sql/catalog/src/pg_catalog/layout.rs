@@ -34,6 +34,21 @@ pub struct SystemTable {
 }
 
 impl SystemTable {
+    /// Whether rows can be looked up by the column at this position, which then holds a relation's OID or name.
+    pub fn is_lookup_column(&self, position: usize) -> bool {
+        matches!(
+            (self.name, self.columns[position].name),
+            ("pg_class", "oid" | "relname")
+                | ("pg_attribute", "attrelid")
+                | ("pg_attrdef", "adrelid")
+                | ("pg_index", "indrelid" | "indexrelid")
+                | ("pg_indexes", "tablename" | "indexname")
+                | ("pg_constraint", "conrelid")
+                | ("pg_trigger", "tgrelid")
+                | ("tables" | "columns" | "table_constraints" | "key_column_usage", "table_name")
+        )
+    }
+
     /// Whether all may read it, not only superusers.
     pub fn is_public(&self) -> bool {
         !matches!(

@@ -1,12 +1,12 @@
 //! The operators that look at one row at a time and keep none.
 
 use futures::future::BoxFuture;
-use sql_bind::tree::{ColumnId, Expr, Rel, Traits};
+use sql_bind::tree::{ColumnId, Expr, Node, Rel, Traits};
 use sql_error::{SqlError, code};
 
 use super::buffer::key_of;
 use super::cursor::{Cursor, Opened, Operator};
-use super::{Execution, Result};
+use super::{Execution, Result, system_scan};
 
 pub(super) fn filter<'p>(rel: &'p Rel, conditions: &'p [Expr]) -> Opened<'p> {
     Box::new(Filter { input: Cursor::below(rel), conditions, per_row: None })
@@ -39,6 +39,12 @@ impl<'p> Operator<'p> for Filter<'p> {
                     } else if run.eval(condition).await?.as_bool() != Some(true) {
                         return Ok(false);
                     }
+                }
+
+                let input = self.input.rel;
+                if let Node::System(table, first) = &input.node {
+                    self.input =
+                        Cursor::prepared(input, Box::pin(system_scan::open(input, table, *first, per_row, run)).await?);
                 }
             }
 

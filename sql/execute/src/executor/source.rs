@@ -1,15 +1,11 @@
-//! Rows that come from no stored table: VALUES, functions, system tables, WITH queries.
-
-use std::sync::Arc;
+//! Rows that come from no stored table: VALUES, functions, WITH queries.
 
 use futures::future::BoxFuture;
-use sql_bind::tree::{ColumnId, Cte, Expr, Op, Rel};
-use sql_catalog::pg_catalog::SystemTable;
+use sql_bind::tree::{ColumnId, Cte, Expr, Op};
 use sql_functions::Rows;
-use sql_pg_catalog::{pg_jobs, pg_locks, pg_stat_activity, pg_stat_progress_create_index};
 use sql_types::{Datum, row_bytes};
 
-use super::buffer::{RowBuffer, packed, replay};
+use super::buffer::{RowBuffer, packed};
 use super::cursor::{Cursor, Opened, Operator};
 use super::{Execution, Result};
 use crate::step_rows::StepRows;
@@ -35,36 +31,6 @@ impl<'p> Operator<'p> for Values<'p> {
             Ok(true)
         })
     }
-}
-
-pub(super) async fn system<'p>(
-    rel: &'p Rel,
-    table: &SystemTable,
-    first: ColumnId,
-    run: &mut Execution<'p>,
-) -> Result<Opened<'p>> {
-    let (context, peers) = (run.running.with_current_settings().functions().to_owned(), &run.running.resources.peers);
-    let whole = match table.name {
-        "pg_stat_activity" => {
-            let (sessions, locks) = futures::join!(peers.sessions(&context.session.activity), peers.locks(None, true));
-            pg_stat_activity(table, &context, sessions, &locks)
-        }
-        "pg_jobs" => pg_jobs(table, &context, &sql_jobs::list(&run.running.resources.database, true).await?),
-        "pg_stat_progress_create_index" => {
-            let unfinished = sql_jobs::list(&run.running.resources.database, false).await?;
-            pg_stat_progress_create_index(table, &context, &unfinished)
-        }
-        "pg_locks" => {
-            let locks = peers.locks(Some(&context.session.activity), false).await;
-            pg_locks(table, &context, &locks, (run.running.resources.database.now()?.wall_ns / 1_000) as i64)
-        }
-        _ => sql_pg_catalog::rows(table, &context),
-    };
-    let mut rows = RowBuffer::default();
-    for row in whole {
-        rows.push(rel.columns.iter().map(|id| &row[id - first]));
-    }
-    Ok(replay(Arc::new(rows), &rel.columns))
 }
 
 pub(super) async fn functions<'p>(

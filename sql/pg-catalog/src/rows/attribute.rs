@@ -1,14 +1,14 @@
 //! Columns and their defaults.
 
 use sql_catalog::pg_catalog::context::{collation_id, index_columns, shown_columns, shown_indexes};
-use sql_catalog::pg_catalog::{Context, SystemTable, layout};
+use sql_catalog::pg_catalog::{Context, SystemTable};
 use sql_catalog::{Acl, ColumnDescriptor, ColumnTuning, Identity};
 use sql_context::Row;
 use sql_types::{Datum, PgType, Type, to_text};
 
 use super::roles::acl;
 use super::{Rows, TRUE, char, int2, int4, oid, option_list, optional, text, texts};
-use crate::Printer;
+use crate::{Printer, Selection};
 
 /// A sequence's columns, as `SELECT * FROM sequence` shows them.
 const SEQUENCE_COLUMNS: [(&str, PgType); 3] =
@@ -94,9 +94,9 @@ const ATTRIBUTE_COLUMNS: [&str; 22] = [
     "attmissingval",
 ];
 
-pub(super) fn pg_attribute(table: &SystemTable, context: &Context) -> Vec<Row> {
+pub(super) fn pg_attribute(table: &SystemTable, context: &Context, selection: &Selection) -> Vec<Row> {
     let mut rows = Rows::new(table, ATTRIBUTE_COLUMNS);
-    for attribute in attributes(context) {
+    for attribute in attributes(context, selection) {
         let (by_value, align, storage) = physical(attribute.ty.base);
         let declared = attribute.ty.declared();
         let missing = texts(attribute.missing.map(str::to_owned));
@@ -125,16 +125,16 @@ pub(super) fn pg_attribute(table: &SystemTable, context: &Context) -> Vec<Row> {
             optional(missing.natural_type().map(|ty| to_text(&missing, ty, -1, &context.session.types))),
         ]);
     }
-    rows.finish().into_iter().chain(dropped(table, context)).collect()
+    rows.finish().into_iter().chain(dropped(table, context, selection)).collect()
 }
 
 /// A row for each number that a table's columns leave out: pg_dump wants none missing.
-fn dropped(table: &SystemTable, context: &Context) -> Vec<Row> {
+fn dropped(table: &SystemTable, context: &Context, selection: &Selection) -> Vec<Row> {
     let mut rows = Rows::new(
         table,
         ["attrelid", "attname", "attnum", "atttypmod", "attalign", "attstorage", "attisdropped", "attislocal"],
     );
-    for user in context.tables() {
+    for user in selection.tables(context) {
         let last = shown_columns(user).map(|column| column.id).max().unwrap_or(0);
         for id in (1..last).filter(|id| user.column_by_id(*id).is_none_or(|column| column.hidden)) {
             let name = text(format!("........pg.dropped.{id}........"));
@@ -144,13 +144,13 @@ fn dropped(table: &SystemTable, context: &Context) -> Vec<Row> {
     rows.finish()
 }
 
-fn attributes(context: &Context) -> Vec<Attribute<'_>> {
+fn attributes<'c>(context: &'c Context, selection: &Selection) -> Vec<Attribute<'c>> {
     let mut all = Vec::new();
-    for system in layout::tables() {
+    for system in selection.system_tables() {
         let columns = system.columns.iter().enumerate();
         all.extend(columns.map(|(at, column)| Attribute::plain(system.oid, at + 1, column.name, column.ty)));
     }
-    for table in context.tables() {
+    for table in selection.tables(context) {
         all.extend(shown_columns(table).map(|column| Attribute::of(table.id, column)));
         for index in shown_indexes(table) {
             let columns = index_columns(table, index).into_iter().enumerate();
@@ -166,7 +166,7 @@ fn attributes(context: &Context) -> Vec<Attribute<'_>> {
             fields.map(|(number, field)| Attribute::plain(ty.relation_id(), number, &field.name, field.ty.clone())),
         );
     }
-    for sequence in context.sequences() {
+    for sequence in context.sequences().filter(|sequence| selection.includes(sequence.id, &sequence.name)) {
         let columns = SEQUENCE_COLUMNS.iter().enumerate();
         all.extend(
             columns.map(|(at, (name, ty))| Attribute {
@@ -203,9 +203,9 @@ pub(super) fn physical(ty: PgType) -> (bool, char, char) {
     }
 }
 
-pub(super) fn pg_attrdef(table: &SystemTable, context: &Context) -> Vec<Row> {
+pub(super) fn pg_attrdef(table: &SystemTable, context: &Context, selection: &Selection) -> Vec<Row> {
     let mut rows = Rows::new(table, ["oid", "adrelid", "adnum", "adbin"]);
-    for user in context.tables() {
+    for user in selection.tables(context) {
         for column in shown_columns(user) {
             let default = column.default.as_ref().filter(|_| has_default(column));
             let Some(default) = default.or(column.generated.as_ref()) else { continue };

@@ -9,7 +9,7 @@ use sql_types::{Datum, PgType};
 
 use super::builtin::operators;
 use super::{Rows, TRUE, char, int2, oid, optional, text};
-use crate::Printer;
+use crate::{Printer, Selection};
 
 /// The columns of `pg_constraint` that there is something to say in.
 const TOLD: [&str; 23] = [
@@ -38,11 +38,11 @@ const TOLD: [&str; 23] = [
     "conexclop",
 ];
 
-pub(super) fn pg_constraint(table: &SystemTable, context: &Context) -> Vec<Row> {
+pub(super) fn pg_constraint(table: &SystemTable, context: &Context, selection: &Selection) -> Vec<Row> {
     let numbers = |ids: Vec<usize>| Datum::array(PgType::Int2, ids.into_iter().map(int2).collect());
     let of_ids = |ids: &[u32]| numbers(ids.iter().map(|id| *id as usize).collect());
     let mut rows = Rows::new(table, TOLD);
-    for user in context.tables() {
+    for user in selection.tables(context) {
         for (id, name, when) in user.constraints() {
             let index = shown_indexes(user).find(|index| index.id == id);
             let check = user.checks.iter().find(|check| check.id == id);

@@ -8,16 +8,17 @@ use sql_context::Row;
 use sql_types::{Datum, PgType};
 
 use super::{Rows, TRUE, int2, oid, optional, text};
-use crate::Printer;
 use crate::define::index::{definition, expressions, predicate};
 use crate::deparse::Style;
+use crate::{Printer, Selection};
 
 /// The bits of `pg_index.indoption`.
 const DESCENDING: usize = 1;
 const NULLS_FIRST: usize = 2;
 
-pub(super) fn pg_index(table: &SystemTable, context: &Context) -> Vec<Row> {
-    let with_expressions = context.tables().filter(|user| user.columns.iter().any(ColumnDescriptor::is_virtual));
+pub(super) fn pg_index(table: &SystemTable, context: &Context, selection: &Selection) -> Vec<Row> {
+    let with_expressions =
+        selection.tables(context).filter(|user| user.columns.iter().any(ColumnDescriptor::is_virtual));
     let context = &crate::legacy::with_resolved(context, with_expressions.map(|user| user.id));
 
     let mut rows = Rows::new(
@@ -43,7 +44,7 @@ pub(super) fn pg_index(table: &SystemTable, context: &Context) -> Vec<Row> {
             "indpred",
         ],
     );
-    for user in context.tables() {
+    for user in selection.tables(context) {
         for index in shown_indexes(user) {
             let columns = index_columns(user, index);
             let keys = &columns[..index.columns.len().min(columns.len())];
@@ -79,9 +80,9 @@ pub(super) fn pg_index(table: &SystemTable, context: &Context) -> Vec<Row> {
     rows.finish()
 }
 
-pub(super) fn pg_indexes(table: &SystemTable, context: &Context) -> Vec<Row> {
+pub(super) fn pg_indexes(table: &SystemTable, context: &Context, selection: &Selection) -> Vec<Row> {
     let mut rows = Rows::new(table, ["schemaname", "tablename", "indexname", "indexdef"]);
-    for user in context.tables() {
+    for user in selection.tables(context) {
         for index in shown_indexes(user) {
             rows.push([
                 optional(context.schema_name_of(user.schema_id)),

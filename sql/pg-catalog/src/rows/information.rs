@@ -17,15 +17,24 @@ use sql_catalog::{Command, ObjectKind, SUPERUSER_OID, Table, WritePath};
 use sql_context::Row;
 use sql_types::{Datum, format_type};
 
-use super::{Maker, Rows, optional, text};
-use crate::Printer;
+use super::{LookupMaker, Maker, Rows, optional, text};
 use crate::deparse::Style;
+use crate::{Printer, Selection};
 
-/// What makes the rows of an `information_schema` table.
-pub(super) fn maker(table: &SystemTable) -> Option<Maker> {
+/// The row builder of an `information_schema` table that has lookup columns.
+pub(super) fn lookup_maker(table: &SystemTable) -> Option<LookupMaker> {
     Some(match table.name {
         "tables" => tables,
         "columns" => columns::columns,
+        "table_constraints" => constraints::table_constraints,
+        "key_column_usage" => constraints::key_column_usage,
+        _ => return None,
+    })
+}
+
+/// What makes the rows of any other `information_schema` table.
+pub(super) fn maker(table: &SystemTable) -> Option<Maker> {
+    Some(match table.name {
         "domains" => user_types::domains,
         "domain_constraints" => user_types::domain_constraints,
         "column_domain_usage" => user_types::column_domain_usage,
@@ -44,8 +53,6 @@ pub(super) fn maker(table: &SystemTable) -> Option<Maker> {
         "usage_privileges" | "role_usage_grants" => privileges::usage_privileges,
         "schemata" => schemata,
         "sequences" => sequences,
-        "table_constraints" => constraints::table_constraints,
-        "key_column_usage" => constraints::key_column_usage,
         "constraint_column_usage" => constraints::constraint_column_usage,
         "constraint_table_usage" => constraints::constraint_table_usage,
         "referential_constraints" => constraints::referential_constraints,
@@ -87,17 +94,17 @@ fn yes_or_no(value: bool) -> Datum {
     text(if value { "YES" } else { "NO" })
 }
 
-fn tables(table: &SystemTable, context: &Context) -> Vec<Row> {
+fn tables(table: &SystemTable, context: &Context, selection: &Selection) -> Vec<Row> {
     let mut rows = Rows::new(
         table,
         ["table_catalog", "table_schema", "table_name", "table_type", "is_insertable_into", "is_typed"],
     );
-    for system in layout::tables() {
+    for system in selection.system_tables() {
         let kind = if system.kind == 'v' { "VIEW" } else { "BASE TABLE" };
         let no = yes_or_no(false);
         rows.push([catalog(context), text(system.schema), text(system.name), text(kind), no.clone(), no]);
     }
-    for user in standard_tables(context) {
+    for user in standard_tables(context).filter(|user| selection.includes(user.id, &user.name)) {
         rows.push([
             catalog(context),
             schema(context, user.schema_id),
@@ -242,7 +249,10 @@ fn collation_character_sets(table: &SystemTable, context: &Context) -> Vec<Row> 
 /// A row for each collation, with one more column that is the same for all.
 fn collation_rows(table: &SystemTable, context: &Context, column: &'static str, value: &str) -> Vec<Row> {
     let mut rows = Rows::new(table, ["collation_catalog", "collation_schema", "collation_name", column]);
-    for collation in layout::table("pg_catalog", "pg_collation").into_iter().flat_map(|all| super::rows(all, context)) {
+    for collation in layout::table("pg_catalog", "pg_collation")
+        .into_iter()
+        .flat_map(|all| super::rows(all, context, &Selection::All))
+    {
         rows.push([catalog(context), text("pg_catalog"), collation[1].clone(), text(value)]);
     }
     rows.finish()

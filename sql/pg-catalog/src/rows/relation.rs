@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use sql_catalog::pg_catalog::context::{index_columns, shown_columns, shown_indexes, system_schema_id};
-use sql_catalog::pg_catalog::{Context, SystemTable, layout};
+use sql_catalog::pg_catalog::{Context, SystemTable};
 use sql_catalog::{ColumnDescriptor, FIRST_INDEX_ID, IndexMethod, SUPERUSER_OID, Table};
 use sql_context::Row;
 use sql_types::Datum;
 
 use super::roles::acl;
 use super::{FALSE, Rows, TRUE, char, int2, int4, oid, option_list, optional, text};
-use crate::Printer;
 use crate::deparse::Style;
+use crate::{Printer, Selection};
 
 /// The access method of tables.
 const HEAP: u32 = 2;
@@ -59,12 +59,12 @@ const CLASS_COLUMNS: [&str; 22] = [
     "relpages",
 ];
 
-pub(super) fn pg_class(table: &SystemTable, context: &Context) -> Vec<Row> {
+pub(super) fn pg_class(table: &SystemTable, context: &Context, selection: &Selection) -> Vec<Row> {
     let mut rows = Rows::new(table, CLASS_COLUMNS);
     let row_types: BTreeMap<u32, u32> =
         context.composites().chain(context.row_types()).map(|ty| (ty.relation_id(), ty.id)).collect();
-    let (sizes, unlogged) = (analyzed_sizes(context), unlogged_relations(context));
-    for class in classes(context) {
+    let (sizes, unlogged) = (analyzed_sizes(context, selection), unlogged_relations(context));
+    for class in classes(context, selection) {
         let (tuples, pages) =
             sizes.get(&class.id).copied().unwrap_or(if class.kind == 'S' { (1.0, 1) } else { (-1.0, 0) });
         let user = context.catalog.table(class.id);
@@ -106,9 +106,9 @@ pub(super) fn pg_class(table: &SystemTable, context: &Context) -> Vec<Row> {
 }
 
 /// The rows and the pages of data that ANALYZE found, by the OID of a table or of an index that has all its rows.
-fn analyzed_sizes(context: &Context) -> BTreeMap<u32, (f32, usize)> {
+fn analyzed_sizes(context: &Context, selection: &Selection) -> BTreeMap<u32, (f32, usize)> {
     let mut sizes = BTreeMap::new();
-    for table in context.tables() {
+    for table in selection.tables(context) {
         let Some(statistics) = context.catalog.statistics.of(table) else { continue };
         let size = |columns: Vec<&ColumnDescriptor>| {
             let found = columns.into_iter().filter_map(|column| statistics.column(column));
@@ -144,9 +144,9 @@ fn has_triggers(context: &Context, id: u32) -> bool {
     })
 }
 
-fn classes(context: &Context) -> Vec<Class<'_>> {
-    let mut classes: Vec<Class<'_>> = layout::tables().map(system).collect();
-    for table in context.tables() {
+fn classes<'c>(context: &'c Context, selection: &Selection) -> Vec<Class<'c>> {
+    let mut classes: Vec<Class<'_>> = selection.system_tables().map(system).collect();
+    for table in selection.tables(context) {
         classes.push(user_table(table));
         classes.extend(shown_indexes(table).map(|index| Class {
             id: index.id,
@@ -166,19 +166,21 @@ fn classes(context: &Context) -> Vec<Class<'_>> {
             options: option_list(&index.options),
         }));
     }
-    classes.extend(context.sequences().map(|sequence| Class {
-        id: sequence.id,
-        place: sequence.id,
-        name: &sequence.name,
-        schema_id: sequence.schema_id,
-        owner: sequence.owner,
-        access_method: 0,
-        kind: 'S',
-        columns: 3,
-        checks: 0,
-        has_indexes: false,
-        options: Datum::Null,
-    }));
+    classes.extend(context.sequences().filter(|sequence| selection.includes(sequence.id, &sequence.name)).map(
+        |sequence| Class {
+            id: sequence.id,
+            place: sequence.id,
+            name: &sequence.name,
+            schema_id: sequence.schema_id,
+            owner: sequence.owner,
+            access_method: 0,
+            kind: 'S',
+            columns: 3,
+            checks: 0,
+            has_indexes: false,
+            options: Datum::Null,
+        },
+    ));
     classes.extend(context.composites().map(|ty| Class {
         id: ty.relation_id(),
         place: 0,
@@ -236,7 +238,7 @@ pub(super) fn pg_tables(table: &SystemTable, context: &Context) -> Vec<Row> {
         table,
         ["schemaname", "tablename", "tableowner", "hasindexes", "hasrules", "hastriggers", "rowsecurity"],
     );
-    for class in classes(context).into_iter().filter(|class| class.kind == 'r') {
+    for class in classes(context, &Selection::All).into_iter().filter(|class| class.kind == 'r') {
         rows.push([
             optional(context.schema_name_of(class.schema_id)),
             text(class.name),

@@ -8,9 +8,9 @@ use sql_types::{Datum, PgType};
 
 use super::roles::acl;
 use super::{FALSE, Rows, TRUE, builtin, char, int2, oid, optional, text, texts};
-use crate::Printer;
 use crate::define::routine::parameter_default;
 use crate::deparse::Style;
+use crate::{Printer, Selection};
 
 const PROC_COLUMNS: [&str; 26] = [
     "oid",
@@ -87,7 +87,7 @@ fn proc_row(context: &Context, routine: &RoutineDescriptor) -> [Datum; PROC_COLU
     ]
 }
 
-pub(super) fn pg_trigger(table: &SystemTable, context: &Context) -> Vec<Row> {
+pub(super) fn pg_trigger(table: &SystemTable, context: &Context, selection: &Selection) -> Vec<Row> {
     let names = [
         "oid",
         "tgrelid",
@@ -103,7 +103,7 @@ pub(super) fn pg_trigger(table: &SystemTable, context: &Context) -> Vec<Row> {
         "tgnewtable",
     ];
     let mut rows = Rows::new(table, names);
-    for user in context.tables() {
+    for user in selection.tables(context) {
         for trigger in &user.triggers {
             let events: usize = trigger.events.iter().map(|event| 2 << *event as usize).sum();
             rows.push([

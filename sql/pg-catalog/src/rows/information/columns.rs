@@ -6,11 +6,9 @@ use sql_types::numeric::precision_and_scale;
 use sql_types::{Collation, PgType, Type, format_type};
 
 use super::visibility::sees_column;
-use super::{
-    Context, Datum, Row, Rows, SystemTable, catalog, layout, schema, shown_columns, standard_tables, text, yes_or_no,
-};
-use crate::Printer;
+use super::{Context, Datum, Row, Rows, SystemTable, catalog, schema, shown_columns, standard_tables, text, yes_or_no};
 use crate::rows::{has_default, optional};
+use crate::{Printer, Selection};
 
 const NAMES: [&str; 36] = [
     "table_catalog",
@@ -60,9 +58,9 @@ struct Place<'a> {
     updatable: bool,
 }
 
-pub(super) fn columns(table: &SystemTable, context: &Context) -> Vec<Row> {
+pub(super) fn columns(table: &SystemTable, context: &Context, selection: &Selection) -> Vec<Row> {
     let mut rows = Rows::new(table, NAMES);
-    for system in layout::tables() {
+    for system in selection.system_tables() {
         let place = Place { schema: text(system.schema), table: system.name, owner: None, updatable: false };
         for (at, column) in system.columns.iter().enumerate() {
             let plain = ColumnDescriptor::new(at as u32 + 1, column.name, &column.ty.into());
@@ -70,7 +68,7 @@ pub(super) fn columns(table: &SystemTable, context: &Context) -> Vec<Row> {
         }
     }
     let roles = context.roles();
-    for user in standard_tables(context) {
+    for user in standard_tables(context).filter(|user| selection.includes(user.id, &user.name)) {
         let mut place =
             Place { schema: schema(context, user.schema_id), table: &user.name, owner: Some(user), updatable: false };
         let path = WritePath::of(&context.catalog, user, Command::Update, false).ok();

@@ -7,8 +7,8 @@ use sql_context::names::quote_identifier;
 use super::visibility::{modifiable_tables, sees_column};
 use super::{Context, Datum, Row, Rows, SystemTable, catalog, schema, shown_columns, text, yes_or_no};
 
-use crate::Printer;
 use crate::rows::{int4, optional};
+use crate::{Printer, Selection};
 
 /// The indexes that stand for PRIMARY KEY and UNIQUE.
 fn keys(table: &Table) -> impl Iterator<Item = &IndexDescriptor> {
@@ -31,7 +31,7 @@ fn not_null_name(table: &Table, column_id: u32) -> String {
     format!("{}_{}_{column_id}_not_null", table.schema_id, table.id)
 }
 
-pub(super) fn table_constraints(table: &SystemTable, context: &Context) -> Vec<Row> {
+pub(super) fn table_constraints(table: &SystemTable, context: &Context, selection: &Selection) -> Vec<Row> {
     let mut rows = Rows::new(
         table,
         [
@@ -48,7 +48,7 @@ pub(super) fn table_constraints(table: &SystemTable, context: &Context) -> Vec<R
             "nulls_distinct",
         ],
     );
-    for user in modifiable_tables(context) {
+    for user in modifiable_tables(context).filter(|user| selection.includes(user.id, &user.name)) {
         let mut push = |name: &str, kind: &str, when: Deferrability, nulls_distinct: Option<bool>| {
             let place = schema(context, user.schema_id);
             rows.push([
@@ -84,7 +84,7 @@ pub(super) fn table_constraints(table: &SystemTable, context: &Context) -> Vec<R
     rows.finish()
 }
 
-pub(super) fn key_column_usage(table: &SystemTable, context: &Context) -> Vec<Row> {
+pub(super) fn key_column_usage(table: &SystemTable, context: &Context, selection: &Selection) -> Vec<Row> {
     let mut rows = Rows::new(
         table,
         [
@@ -100,7 +100,7 @@ pub(super) fn key_column_usage(table: &SystemTable, context: &Context) -> Vec<Ro
         ],
     );
     let roles = context.roles();
-    for user in context.tables() {
+    for user in selection.tables(context) {
         let place = schema(context, user.schema_id);
         let mut push = |constraint: &str, at: usize, column_id: u32, in_unique: Option<usize>| {
             if !user.column_by_id(column_id).is_some_and(|column| sees_column(&roles, user, column)) {
