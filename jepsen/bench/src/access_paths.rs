@@ -2,6 +2,7 @@
 
 use anyhow::Result;
 use jepsen_harness::cluster::connect;
+use tokio_postgres::Client;
 
 use super::queries::{Answer, ask, copy};
 
@@ -35,7 +36,15 @@ const QUERIES: [(&str, &str); 12] = [
 ];
 
 /// Makes the tables, and asks each query.
-pub(super) async fn measure(port: u16) -> Result<Vec<Answer>> {
+pub(super) async fn measure(ports: &[u16], runs: u16) -> Result<Vec<Vec<Answer>>> {
+    let mut clients = Vec::new();
+    for port in ports {
+        clients.push(load(*port).await?);
+    }
+    ask(&clients, &QUERIES, runs).await
+}
+
+async fn load(port: u16) -> Result<Client> {
     let client = connect(port).await?;
     client.batch_execute(TABLES).await?;
     let row = |id: u64| {
@@ -46,9 +55,5 @@ pub(super) async fn measure(port: u16) -> Result<Vec<Answer>> {
         client.batch_execute(&format!("CREATE INDEX ON big ({columns})")).await?;
     }
     client.batch_execute("VACUUM ANALYZE").await?;
-    let mut answers = Vec::new();
-    for (name, query) in QUERIES {
-        answers.push(ask(&client, name, query).await?);
-    }
-    Ok(answers)
+    Ok(client)
 }

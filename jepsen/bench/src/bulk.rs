@@ -1,16 +1,18 @@
 //! Work on many rows at once: queries over pgbench's million accounts, an index on them, a large COPY, and statements that write all of its rows.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use bytes::Bytes;
 use futures::SinkExt;
 use jepsen_harness::cluster::connect;
-use jepsen_harness::cluster::usage::processor_time;
 use tokio_postgres::Client;
 
+use super::pgbench;
 use super::queries::ask;
-use super::report::{Report, System};
+use super::report::Report;
+use super::samples::alternate;
+use super::subject::{IDLE_WINDOW, Subject};
 
 const TITLE: &str = "Queries over pgbench's 1,000,000 accounts";
 
@@ -23,10 +25,6 @@ const QUERIES: [(&str, &str); 7] = [
     ("sort by three keys", "SELECT aid FROM pgbench_accounts ORDER BY abalance, bid DESC, aid OFFSET 999999"),
     ("self-join", "SELECT count(*) FROM pgbench_accounts a JOIN pgbench_accounts b USING (aid)"),
 ];
-
-/// Servers are at rest when they have used less than a quarter of a processor for so long; and they may take so long to get there.
-const REST: Duration = Duration::from_millis(500);
-const BUSY_MAX: Duration = Duration::from_secs(1_800);
 
 /// Odd, so that no two of its multiples are the same modulo 2³²; and each is far from the one before.
 const SCATTER: u32 = 0x9e37_79b1;
@@ -43,36 +41,47 @@ const WRITES: [(&str, &str, &str); 4] = [
     ("copied", "UPDATE", "UPDATE copied SET amount = amount + 1"),
 ];
 
-/// Asks the queries at the leaseholder and at another gateway, and then makes an index. REQUIRES: pgbench has made its tables.
-pub(super) async fn on_accounts([port, other_port]: [u16; 2], system: System, report: &mut Report) -> Result<()> {
-    let (client, mut answers) = (connect(port).await?, Vec::new());
-    client.batch_execute("VACUUM ANALYZE pgbench_accounts").await?;
-    for (name, query) in QUERIES {
-        answers.push(ask(&client, name, query).await?);
+/// Loads pgbench's tables, queries them at the leaseholder and at another gateway, and builds an index.
+pub(super) async fn pgbench_accounts(subjects: &[&Subject], runs: u16, report: &mut Report) -> Result<()> {
+    for (_, subject) in alternate(subjects, runs) {
+        if !pgbench::initialize(subject.port(), subject.system(), report).await? {
+            return Ok(());
+        }
+        subject.print_resident("after pgbench -i -s 10");
+        subject.wait_until_idle().await?;
     }
-    let other = connect(other_port).await?;
-    // It would hear of the statistics only after some seconds.
-    other.batch_execute("ANALYZE pgbench_accounts").await?;
-    for (name, query) in QUERIES {
-        answers.push(ask(&other, &format!("{name}, then at another gateway"), query).await?);
+
+    for (route, suffix) in ["", ", then at another gateway"].into_iter().enumerate() {
+        let mut clients = Vec::new();
+        for subject in subjects {
+            let routes = subject.routes("pgbench_accounts").await?;
+            let client = connect(routes[route % routes.len()].1.ports[0]).await?;
+            // Another gateway would hear of the statistics only after some seconds.
+            client.batch_execute("VACUUM ANALYZE pgbench_accounts").await?;
+            clients.push(client);
+        }
+        let queries = QUERIES.map(|(name, query)| (format!("{name}{suffix}"), query));
+        report.add_answers(
+            TITLE,
+            subjects.iter().map(|subject| subject.system()),
+            ask(&clients, &queries, runs).await?,
+        );
     }
-    report.add_answers(TITLE, system, answers);
-    let begun = Instant::now();
-    client.batch_execute("CREATE INDEX ON pgbench_accounts (bid)").await?;
-    report.add_time("CREATE INDEX on 1,000,000 rows", system, begun);
+
+    for (_, subject) in alternate(subjects, runs) {
+        let (client, begun) = (connect(subject.port()).await?, Instant::now());
+        client.batch_execute("CREATE INDEX by_branch ON pgbench_accounts (bid)").await?;
+        report.add_time("CREATE INDEX on 1,000,000 rows", subject.system(), begun);
+        client.batch_execute("DROP INDEX by_branch").await?;
+        subject.wait_until_idle().await?;
+    }
     Ok(())
 }
 
 /// Copies so much CSV, in one statement, into an empty table that exists and has a primary key; then into one that has a row, with
 /// keys in order and in none; then has the server copy and change those rows.
-pub(super) async fn copy_csv(
-    port: u16,
-    servers: &[u32],
-    mebibytes: usize,
-    system: System,
-    report: &mut Report,
-) -> Result<()> {
-    let client = connect(port).await?;
+pub(super) async fn copy_csv(subject: &Subject, mebibytes: usize, report: &mut Report) -> Result<()> {
+    let (client, system) = (connect(subject.port()).await?, subject.system());
     for table in ["copied", "appended", "added", "selected"] {
         let columns = "id bigint PRIMARY KEY, amount numeric(9, 2), day date, note text";
         client.batch_execute(&format!("CREATE TABLE {table} ({columns})")).await?;
@@ -84,15 +93,16 @@ pub(super) async fn copy_csv(
         let begun = Instant::now();
         let rows = send_csv(&client, table, mebibytes, factor).await?;
         report.add_time(&format!("{verb} of {mebibytes} MiB of CSV, {rows} rows"), system, begun);
-        afterwards(&client, servers, (table, verb), system, report).await?;
+        afterwards(&client, subject, (table, verb), report).await?;
     }
     for (table, verb, statement) in WRITES {
         let begun = Instant::now();
         client.batch_execute(statement).await?;
         report.add_time(statement, system, begun);
-        afterwards(&client, servers, (table, verb), system, report).await?;
+        afterwards(&client, subject, (table, verb), report).await?;
     }
-    Ok(())
+    client.batch_execute("DROP TABLE copied, appended, added, selected, made, keyed").await?;
+    subject.wait_until_idle().await
 }
 
 /// The keys are the multiples of `factor`, modulo 2³². Answers how many rows there were.
@@ -114,22 +124,14 @@ async fn send_csv(client: &Client, table: &str, mebibytes: usize, factor: u32) -
 /// What a writer has left to be done is paid for by the first reader, and by the servers: not by the next writer, who waits for them.
 async fn afterwards(
     client: &Client,
-    servers: &[u32],
+    subject: &Subject,
     (table, verb): (&str, &str),
-    system: System,
     report: &mut Report,
 ) -> Result<()> {
     let begun = Instant::now();
     client.batch_execute(&format!("SELECT count(*) FROM {table}")).await?;
-    report.add_time(&format!("to count the rows right after {verb}"), system, begun);
-    let used = || servers.iter().filter_map(|id| processor_time(*id)).sum::<Duration>();
-    loop {
-        let before = used();
-        tokio::time::sleep(REST).await;
-        if used().saturating_sub(before) < REST / 4 {
-            report.add_time(&format!("until the servers rest after {verb}"), system, begun + REST);
-            return Ok(());
-        }
-        ensure!(begun.elapsed() < BUSY_MAX, "the servers do not come to rest after {verb}");
-    }
+    report.add_time(&format!("to count the rows right after {verb}"), subject.system(), begun);
+    subject.wait_until_idle().await?;
+    report.add_time(&format!("until the servers rest after {verb}"), subject.system(), begun + IDLE_WINDOW);
+    Ok(())
 }

@@ -22,8 +22,8 @@ pub(super) const PERCENTILES: [f64; 4] = [50.0, 90.0, 99.0, 99.9];
 /// A system under load.
 #[derive(Clone, Debug)]
 pub(super) struct Target {
-    /// Where clients connect.
-    pub port: u16,
+    /// Clients are spread evenly over these SQL ports.
+    pub ports: Vec<u16>,
     /// All of its processes are these, or were started by them.
     pub processes: Vec<u32>,
     /// Where its nodes tell their metrics; none for PostgreSQL.
@@ -79,8 +79,8 @@ pub(super) async fn run<O: Operation>(
     counts_calls: bool,
 ) -> Result<Figures> {
     let mut clients = Vec::new();
-    for operation in operations {
-        let client = connect(target.port).await?;
+    for (operation, port) in operations.into_iter().zip(target.ports.iter().cycle()) {
+        let client = connect(*port).await?;
         client.batch_execute(prelude).await?;
         clients.push((operation, Connection { client, prepared: BTreeMap::new() }));
     }

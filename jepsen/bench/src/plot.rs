@@ -9,13 +9,15 @@ use plotters::prelude::*;
 use super::closed_loop::{Figures, PERCENTILES};
 
 /// Told apart with any kind of colour blindness (Okabe and Ito).
-const COLOURS: [RGBColor; 6] = [
+const COLOURS: [RGBColor; 8] = [
     RGBColor(0, 114, 178),
     RGBColor(86, 180, 233),
     RGBColor(230, 159, 0),
     RGBColor(213, 94, 0),
     RGBColor(0, 158, 115),
     RGBColor(204, 121, 167),
+    RGBColor(240, 228, 66),
+    RGBColor(0, 0, 0),
 ];
 
 /// Each system has its name, and its figures for each of the numbers of clients.

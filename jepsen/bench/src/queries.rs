@@ -9,11 +9,10 @@ use futures::SinkExt;
 use serde_json::Value;
 use tokio_postgres::{Client, SimpleQueryMessage};
 
-/// Of how many executions the fastest is taken.
-const RUNS: usize = 3;
+use super::samples::{Summary, alternate};
 
 /// What a query came to.
-#[derive(Debug, serde::Serialize)]
+#[derive(Clone, Debug, serde::Serialize)]
 pub(super) struct Answer {
     name: String,
     /// In their text forms, sorted.
@@ -21,23 +20,41 @@ pub(super) struct Answer {
     rows: Vec<String>,
     /// The first execution finds in the column cache only what other queries have left there.
     first_ms: f64,
+    later_ms: Vec<f64>,
     fastest_ms: f64,
     rows_read: f64,
 }
 
-/// Executes a query several times, and once more to learn what it reads.
-pub(super) async fn ask(client: &Client, name: &str, query: &str) -> Result<Answer> {
-    let (mut rows, mut took) = (Vec::new(), Vec::new());
-    for _ in 0..RUNS {
-        let begun = Instant::now();
-        rows = texts(client, query).await.with_context(|| name.to_owned())?;
-        took.push(begun.elapsed().as_secs_f64() * 1e3);
+/// Times each named query once and then `runs` more times, on the clients in turn. Returns the answers of each client.
+pub(super) async fn ask(
+    clients: &[Client],
+    queries: &[(impl AsRef<str>, impl AsRef<str>)],
+    runs: u16,
+) -> Result<Vec<Vec<Answer>>> {
+    let clients = Vec::from_iter(clients.iter().enumerate());
+    let mut answers = vec![Vec::new(); clients.len()];
+    for (name, query) in queries.iter().map(|(name, query)| (name.as_ref(), query.as_ref())) {
+        let mut results = vec![(Vec::new(), Vec::new()); clients.len()];
+        for (_, &(at, client)) in alternate(&clients, runs.saturating_add(1)) {
+            let ((rows, times), begun) = (&mut results[at], Instant::now());
+            *rows = texts(client, query).await.with_context(|| name.to_owned())?;
+            times.push(begun.elapsed().as_secs_f64() * 1e3);
+        }
+
+        for (&(at, client), (mut rows, times)) in clients.iter().zip(results) {
+            rows.sort();
+            let plan = texts(client, &format!("EXPLAIN (ANALYZE, FORMAT JSON) {query}")).await?.concat();
+            answers[at].push(Answer {
+                name: name.to_owned(),
+                rows,
+                first_ms: times[0],
+                later_ms: times[1..].to_vec(),
+                fastest_ms: times.into_iter().fold(f64::MAX, f64::min),
+                rows_read: rows_read(&serde_json::from_str::<Value>(&plan)?[0]["Plan"]),
+            });
+        }
     }
-    rows.sort();
-    let plan: Value =
-        serde_json::from_str(&texts(client, &format!("EXPLAIN (ANALYZE, FORMAT JSON) {query}")).await?.concat())?;
-    let (first_ms, fastest_ms) = (took[0], took.into_iter().fold(f64::MAX, f64::min));
-    Ok(Answer { name: name.to_owned(), rows, first_ms, fastest_ms, rows_read: rows_read(&plan[0]["Plan"]) })
+    Ok(answers)
 }
 
 async fn texts(client: &Client, query: &str) -> Result<Vec<String>> {
@@ -95,20 +112,30 @@ pub(super) fn compare(title: &str, ours: &[Answer], other: &str, theirs: &[Answe
     if ours.is_empty() {
         return Ok(());
     }
-    let cells =
-        |answer: &Answer| format!("{:.1} | {:.1} | {:.0}", answer.first_ms, answer.fastest_ms, answer.rows_read);
-    println!("\n{title}; one client, the first and the fastest of {RUNS} executions in ms, planning included.\n");
-    println!("| query | Meridian, first | fastest | rows read | {other}, first | fastest | rows read |");
+    let shown = |summary: Option<Summary>| summary.map(|summary| summary.to_string()).unwrap_or_default();
+    let cells = |answer: &Answer| {
+        format!("{:.1} | {} | {:.0}", answer.first_ms, shown(Summary::of(&answer.later_ms)), answer.rows_read)
+    };
+    println!(
+        "\n{title}; one client, in ms with planning: the first execution, and the median and range of later ones.\n"
+    );
+    println!("| query | Meridian, first | later | rows read | {other}, first | later | rows read |");
     println!("|{}", "---|".repeat(7));
     for (at, answer) in ours.iter().enumerate() {
         println!("| {} | {} | {} |", answer.name, cells(answer), theirs.get(at).map_or("| |".to_owned(), cells));
     }
-    let totals = |answers: &[Answer]| {
-        let (first, fastest) =
-            answers.iter().fold((0.0, 0.0), |sum, one| (sum.0 + one.first_ms, sum.1 + one.fastest_ms));
-        format!("{first:.1} | {fastest:.1} |")
+
+    let first = |answers: &[Answer]| answers.iter().map(|answer| answer.first_ms).sum::<f64>();
+    let later = |answers: &[Answer]| -> Vec<f64> {
+        (0..ours[0].later_ms.len()).map(|run| answers.iter().map(|answer| answer.later_ms[run]).sum()).collect()
     };
+    let totals = |answers: &[Answer]| format!("{:.1} | {} |", first(answers), shown(Summary::of(&later(answers))));
     println!("| all | {} | {} |", totals(ours), totals(theirs));
+    if !theirs.is_empty() {
+        let ratios = shown(Summary::of_ratios(&later(ours), &later(theirs)));
+        println!("| ratio | {:.2} | {ratios} | | | | |", first(ours) / first(theirs));
+    }
+
     let differ: Vec<_> = ours.iter().zip(theirs).filter(|(one, other)| one.rows != other.rows).collect();
     ensure!(differ.is_empty(), "answers differ: {:?}", differ.iter().map(|(one, _)| &one.name).collect::<Vec<_>>());
     println!("\n{} answers were compared, and are equal.", theirs.len());

@@ -12,6 +12,7 @@ use serde_json::json;
 use super::closed_loop::{Figures, PERCENTILES};
 use super::plot;
 use super::queries::{self, Answer};
+use super::samples::Summary;
 
 /// What was measured: a system, and the way to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -21,26 +22,32 @@ pub(super) enum System {
     LeaseholderGateway,
     /// Meridian, through another node.
     OtherGateway,
+    /// Meridian, with clients spread over all nodes.
+    AllGateways,
     PostgresAlone,
     PostgresStandbys,
-    /// Another build of Meridian, by the same two ways.
+    /// Another build of Meridian, by the same routes.
     BaselineLeaseholderGateway,
     BaselineOtherGateway,
+    BaselineAllGateways,
 }
 
 impl System {
-    /// The two ways to the build that is measured, and to the one that it is held against.
-    pub const MERIDIAN: [System; 2] = [System::LeaseholderGateway, System::OtherGateway];
-    pub const BASELINE: [System; 2] = [System::BaselineLeaseholderGateway, System::BaselineOtherGateway];
+    /// The routes to the build that is measured, and to the one that it is held against.
+    pub const MERIDIAN: [System; 3] = [System::LeaseholderGateway, System::OtherGateway, System::AllGateways];
+    pub const BASELINE: [System; 3] =
+        [System::BaselineLeaseholderGateway, System::BaselineOtherGateway, System::BaselineAllGateways];
 
     pub fn name(self) -> &'static str {
         match self {
             System::LeaseholderGateway => "Meridian, leaseholder's gateway",
             System::OtherGateway => "Meridian, another gateway",
+            System::AllGateways => "Meridian, all gateways",
             System::PostgresAlone => "PostgreSQL alone",
             System::PostgresStandbys => "PostgreSQL + 2 standbys",
             System::BaselineLeaseholderGateway => "Baseline, leaseholder's gateway",
             System::BaselineOtherGateway => "Baseline, another gateway",
+            System::BaselineAllGateways => "Baseline, all gateways",
         }
     }
 
@@ -54,37 +61,49 @@ impl System {
     }
 }
 
+/// The result of each run on each system.
+pub(super) type Samples = BTreeMap<System, Vec<f64>>;
+
 /// All of it.
 #[derive(Debug, Default)]
 pub(super) struct Report {
-    /// By workload and number of clients.
-    lines: BTreeMap<String, BTreeMap<usize, BTreeMap<System, Figures>>>,
+    /// The bursts, by workload and number of clients.
+    lines: BTreeMap<String, BTreeMap<usize, BTreeMap<System, Vec<Figures>>>>,
     /// Single queries, by the title of their table.
     answers: BTreeMap<String, BTreeMap<System, Vec<Answer>>>,
     /// What is one number, by a name that ends with its unit; in the order of measuring.
-    singles: Vec<(String, BTreeMap<System, f64>)>,
+    singles: Vec<(String, Samples)>,
 }
 
 impl Report {
     pub fn add(&mut self, workload: &str, clients: usize, system: System, figures: Figures) {
-        self.lines.entry(workload.to_owned()).or_default().entry(clients).or_default().insert(system, figures);
+        self.lines
+            .entry(workload.to_owned())
+            .or_default()
+            .entry(clients)
+            .or_default()
+            .entry(system)
+            .or_default()
+            .push(figures);
     }
 
-    pub fn add_answers(&mut self, title: &str, system: System, answers: Vec<Answer>) {
-        self.answers.entry(title.to_owned()).or_default().insert(system, answers);
+    pub fn add_answers(&mut self, title: &str, systems: impl Iterator<Item = System>, answers: Vec<Vec<Answer>>) {
+        for (system, answers) in systems.zip(answers) {
+            self.answers.entry(title.to_owned()).or_default().entry(system).or_default().extend(answers);
+        }
     }
 
     pub fn add_single(&mut self, name: String, system: System, figure: f64) {
         match self.singles.iter_mut().find(|(known, _)| *known == name) {
-            Some((_, figures)) => drop(figures.insert(system, figure)),
-            None => self.singles.push((name, [(system, figure)].into())),
+            Some((_, figures)) => figures.entry(system).or_default().push(figure),
+            None => self.singles.push((name, [(system, vec![figure])].into())),
         }
     }
 
     /// Something that began then has ended. Prints that, too.
     pub fn add_time(&mut self, what: &str, system: System, begun: Instant) {
         let took = begun.elapsed();
-        println!("  {what} took {took:.2?}");
+        println!("  {}: {what} took {took:.2?}", system.name());
         self.add_single(format!("{what}, s"), system, took.as_secs_f64());
     }
 
@@ -111,18 +130,23 @@ impl Report {
     /// Writes `figures.json`, and a plot for each workload.
     pub fn write(&self, directory: &Path, conditions: &str) -> Result<()> {
         std::fs::create_dir_all(directory)?;
+        let loads =
+            map_values(&self.lines, |lines| map_values(lines, |line| map_values(line, |bursts| median_burst(bursts))));
+        let medians = |samples| map_values(samples, |runs: &Vec<f64>| Summary::of(runs).map(|runs| runs.median));
         let all = json!({
             "conditions": conditions,
             "durability": BTreeMap::from_iter(self.systems().into_iter().map(|system| (system, system.durability()))),
             "percentiles": PERCENTILES,
-            "loads": self.lines,
+            "loads": loads,
+            "load_runs": self.lines,
             "queries": self.answers,
-            "singles": self.singles,
+            "singles": Vec::from_iter(self.singles.iter().map(|(name, samples)| (name, medians(samples)))),
+            "single_runs": self.singles,
         });
         std::fs::write(directory.join("figures.json"), serde_json::to_string_pretty(&all)?)?;
-        for (workload, lines) in &self.lines {
+        for (workload, lines) in &loads {
             let of = |system: System| {
-                Some((system.name(), lines.values().map(|line| line.get(&system)).collect::<Option<_>>()?))
+                Some((system.name(), lines.values().map(|line| line.get(&system).copied()).collect::<Option<_>>()?))
             };
             let (clients, systems) =
                 (Vec::from_iter(lines.keys().copied()), Vec::from_iter(self.systems().into_iter().filter_map(of)));
@@ -143,57 +167,66 @@ impl fmt::Display for Report {
         }
         writeln!(
             f,
-            "\nEach cell of a load: per second (p50/p99 in µs; processor time of all servers for each, in µs)."
+            "\nCells show the median and range of the runs. Loads are per second [p50/p99; CPU time of all servers per operation; in µs]."
         )?;
         let systems = self.systems();
         for system in &systems {
             writeln!(f, "- {}: {}", system.name(), system.durability())?;
         }
-        let ratios = ratios(&systems).map(|(_, heading)| heading);
+        let ratios = ratios(&systems).map(|(.., heading)| heading);
         let headings = Vec::from_iter(systems.iter().map(|system| system.name()).chain(ratios));
         writeln!(f, "\n| workload | {} |", headings.join(" | "))?;
         writeln!(f, "|---|{}", "---|".repeat(headings.len()))?;
         for (workload, (clients, cells)) in
             self.lines.iter().flat_map(|(name, lines)| std::iter::repeat(name).zip(lines))
         {
-            write_row(f, &systems, &format!("{workload}, {clients} clients"), |system| {
-                let Figures { per_second, latency_us: [p50, _, p99, _], each, .. } = cells.get(&system)?;
-                Some((*per_second, format!("{per_second:.0} ({p50}/{p99}; {:.0})", each.processor_us)))
+            let rates = map_values(cells, |bursts| bursts.iter().map(|burst| burst.per_second).collect());
+            write_row(f, &systems, &format!("{workload}, {clients} clients"), &rates, |system| {
+                let Figures { latency_us: [p50, _, p99, _], each, .. } = median_burst(&cells[&system]);
+                format!(" [{p50}/{p99}; {:.0}]", each.processor_us)
             })?;
         }
-        for (name, cells) in &self.singles {
-            write_row(f, &systems, name, |system| cells.get(&system).map(|figure| (*figure, format!("{figure:.2}"))))?;
+        for (name, samples) in &self.singles {
+            write_row(f, &systems, name, samples, |_| String::new())?;
         }
         Ok(())
     }
 }
 
-/// Those of the systems that Meridian is held against, each with the heading of that ratio.
-fn ratios(systems: &BTreeSet<System>) -> impl Iterator<Item = (System, &'static str)> {
-    let all = [
-        (System::PostgresAlone, "of alone"),
-        (System::PostgresStandbys, "of + 2"),
-        (System::BaselineLeaseholderGateway, "of baseline"),
-    ];
-    all.into_iter().filter(|(system, _)| systems.contains(system))
+fn map_values<'a, K: Clone + Ord, V, W>(map: &'a BTreeMap<K, V>, convert: impl Fn(&'a V) -> W) -> BTreeMap<K, W> {
+    map.iter().map(|(key, value)| (key.clone(), convert(value))).collect()
 }
 
-/// `cell` gives the figure of a system, and how it is shown.
+/// The burst with the median throughput.
+fn median_burst(bursts: &[Figures]) -> &Figures {
+    let mut sorted = Vec::from_iter(bursts);
+    sorted.sort_by(|one, other| one.per_second.total_cmp(&other.per_second));
+    sorted[sorted.len() / 2]
+}
+
+/// The numerator, denominator and heading of each ratio between these systems.
+fn ratios(systems: &BTreeSet<System>) -> impl Iterator<Item = (System, System, &'static str)> {
+    let all = [
+        (System::LeaseholderGateway, System::PostgresAlone, "of alone"),
+        (System::LeaseholderGateway, System::PostgresStandbys, "of + 2"),
+        (System::LeaseholderGateway, System::BaselineLeaseholderGateway, "of baseline"),
+        (System::AllGateways, System::PostgresStandbys, "all gateways, of + 2"),
+    ];
+    all.into_iter().filter(|(ours, theirs, _)| systems.contains(ours) && systems.contains(theirs))
+}
+
+/// `details` gives the text after the summary of a system that has samples.
 fn write_row(
     f: &mut fmt::Formatter<'_>,
     systems: &BTreeSet<System>,
     name: &str,
-    cell: impl Fn(System) -> Option<(f64, String)>,
+    samples: &Samples,
+    details: impl Fn(System) -> String,
 ) -> fmt::Result {
-    write!(f, "| {name} |")?;
-    for &system in systems {
-        write!(f, " {} |", cell(system).unwrap_or_default().1)?;
-    }
-    for (other, _) in ratios(systems) {
-        match (cell(System::LeaseholderGateway), cell(other)) {
-            (Some((ours, _)), Some((theirs, _))) if theirs > 0.0 => write!(f, " {:.0} % |", 100.0 * ours / theirs)?,
-            _ => write!(f, " |")?,
-        }
-    }
-    writeln!(f)
+    let of = |system| samples.get(&system).map_or(&[][..], Vec::as_slice);
+    let figures =
+        systems.iter().map(|&system| Summary::of(of(system)).map(|runs| format!("{runs}{}", details(system))));
+    let ratios =
+        ratios(systems).map(|(ours, theirs, _)| Summary::of_ratios(of(ours), of(theirs)).map(|runs| runs.to_string()));
+    writeln!(f, "| {name} | {} |", Vec::from_iter(figures.chain(ratios).map(Option::unwrap_or_default)).join(" | "))
 }

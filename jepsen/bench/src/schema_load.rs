@@ -4,75 +4,43 @@
 //! new schema of the same database, first with no other tables and then beside 5,000.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use jepsen_harness::cluster::connect;
 use jepsen_harness::cluster::usage::Usage;
-use jepsen_harness::cluster::{Cluster, ClusterConfig, connect, find_binary};
-use jepsen_harness::postgres::{self, Server};
 
-use super::BenchArguments;
 use super::closed_loop::Target;
 use super::counters::log_writes;
 use super::definitions::{MANY_TABLES, create_many_tables};
-use super::report::System;
+use super::report::Report;
+use super::samples::alternate;
+use super::subject::Subject;
 
 /// 30 statements.
 const MODULE: &str = include_str!("schema_load.sql");
 const MODULES: usize = 20;
 
-/// Starts the systems, and prints each run and the medians.
-pub(super) async fn compare(arguments: &BenchArguments, directory: &Path) -> Result<()> {
-    let mut targets = Vec::new();
-    let mut clusters = Vec::new();
-    let baseline = arguments.baseline.clone().map(|binary| ("Baseline", binary));
-    for (name, binary) in [("Meridian", find_binary()?)].into_iter().chain(baseline) {
-        let config = ClusterConfig::in_directory(directory.join(format!("schema-{name}")))?;
-        let cluster = Cluster::start(ClusterConfig { binary, fault_hooks: false, ..config }).await?;
-        let processes = (0..cluster.len()).filter_map(|index| cluster.node(index).id()).collect();
-        let http_ports = (0..cluster.len()).map(|index| cluster.node(index).ports().http).collect();
-        targets.push((name, Target { port: cluster.node(0).ports().sql, processes, http_ports }));
-        clusters.push(cluster);
-    }
-
-    let mut server = None;
-    if let Some(binaries) = postgres::find().filter(|_| !arguments.no_postgres) {
-        let server = server.insert(Server::start(&binaries, &directory.join("schema-pg"), 2).await?);
-        let target = Target { port: server.port(), processes: server.processes(), http_ports: Vec::new() };
-        targets.push((System::PostgresStandbys.name(), target));
-    }
-
+/// Prints each run and the medians.
+pub(super) async fn compare(subjects: &[&Subject], runs: u16) -> Result<()> {
     println!("Schema load into an empty database");
-    alternate(&targets, arguments.runs).await?;
+    let mut report = Report::default();
+    load_in_turns("schema load, s", subjects, runs, &mut report).await?;
 
-    for (_, target) in &targets {
-        create_many_tables(&connect(target.port).await?).await?;
+    for subject in subjects {
+        create_many_tables(&connect(subject.port()).await?).await?;
     }
     println!("Schema load beside {MANY_TABLES} tables");
-    alternate(&targets, arguments.runs).await?;
-
-    if let Some(server) = server {
-        server.stop().await;
-    }
-    drop(clusters);
+    load_in_turns(&format!("schema load beside {MANY_TABLES} tables, s"), subjects, runs, &mut report).await?;
+    println!("{report}");
     Ok(())
 }
 
-/// Loads the schema on each system in turn, and compares the medians with that of the last system.
-async fn alternate(targets: &[(&str, Target)], runs: u16) -> Result<()> {
-    let mut times = vec![Vec::new(); targets.len()];
-    for _ in 0..runs {
-        for ((name, target), times) in targets.iter().zip(&mut times) {
-            times.push(load(name, target).await?);
-        }
-    }
-
-    let medians: Vec<Duration> = times.iter_mut().map(|times| median(times)).collect();
-    let last = targets.len() - 1;
-    for ((name, _), time) in targets.iter().zip(&medians) {
-        let ratio = time.div_duration_f64(medians[last]);
-        println!("  {name}: median {time:.2?}, {ratio:.2} times that of {}", targets[last].0);
+async fn load_in_turns(name: &str, subjects: &[&Subject], runs: u16, report: &mut Report) -> Result<()> {
+    for (_, subject) in alternate(subjects, runs) {
+        let time = load(subject.system().name(), &subject.target()).await?;
+        report.add_single(name.to_owned(), subject.system(), time.as_secs_f64());
+        subject.wait_until_idle().await?;
     }
     Ok(())
 }
@@ -82,7 +50,7 @@ async fn load(name: &str, target: &Target) -> Result<Duration> {
     let lines = || MODULE.lines().filter(|line| !line.starts_with("--"));
     let module = |number: usize| lines().map(move |line| line.replace('@', &format!("m{number}_")));
     let statements: Vec<String> = (0..MODULES).flat_map(module).collect();
-    let client = connect(target.port).await?;
+    let client = connect(target.ports[0]).await?;
     client.batch_execute("CREATE SCHEMA application; SET search_path = application").await?;
 
     let log_before = log_writes(&target.http_ports).await;

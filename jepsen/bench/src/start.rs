@@ -1,4 +1,4 @@
-//! What a newcomer waits for: the demo's first row, and pgbench's tables.
+//! What a newcomer waits for: the demo's first row.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -8,7 +8,6 @@ use anyhow::{Context, Result, bail};
 use jepsen_harness::cluster::{connect, find_binary, free_port_run, usage};
 
 use super::counters::metrics;
-use super::report::{Report, System};
 
 /// How long the demo may take to get there.
 const DEMO_TIMEOUT: Duration = Duration::from_secs(60);
@@ -75,31 +74,4 @@ async fn is_replicated(http_port: u16) -> bool {
         replicas.push(held);
     }
     replicas[0] > 0 && replicas.iter().all(|count| *count == replicas[0])
-}
-
-/// Runs `pgbench -i -s 10` without vacuuming, and prints how long it took. Answers whether pgbench is installed.
-pub(super) async fn pgbench_init(port: u16, system: System, report: &mut Report) -> Result<bool> {
-    let begun = Instant::now();
-    let output = tokio::process::Command::new("pgbench")
-        .args(["-h", "127.0.0.1", "-U", "postgres", "-p", &port.to_string()])
-        .args(["-i", "-q", "-I", "dtgp", "-s", "10", "postgres"])
-        .kill_on_drop(true)
-        .output()
-        .await;
-    let Ok(output) = output else {
-        println!("pgbench is not installed here: its initialisation is not measured");
-        return Ok(false);
-    };
-    if !output.status.success() {
-        bail!("pgbench -i: {}", String::from_utf8_lossy(&output.stderr));
-    }
-    let said = String::from_utf8_lossy(&output.stderr);
-    let parts = said
-        .lines()
-        .rev()
-        .find_map(|line| line.split_once('('))
-        .map_or("", |(_, parts)| parts.trim_end_matches([')', '.']));
-    report.add_time("pgbench -i -s 10 -I dtgp", system, begun);
-    println!("    {parts}");
-    Ok(true)
 }

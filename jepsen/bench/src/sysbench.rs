@@ -6,8 +6,11 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use jepsen_harness::cluster::usage::Usage;
 
+use super::arguments::BenchArguments;
 use super::closed_loop::Target;
 use super::report::{Report, System};
+use super::samples::alternate;
+use super::subject::{Subject, all_routes};
 
 const LOADS: [&str; 2] = ["oltp_read_only", "oltp_read_write"];
 /// Meridian's default, and PostgreSQL's.
@@ -16,10 +19,30 @@ const THREADS: usize = 4;
 const ROWS: usize = 10_000;
 
 /// The table that it reads.
-pub(super) const TABLE: &str = "sbtest1";
+const TABLE: &str = "sbtest1";
+
+/// Runs both workloads at both isolation levels, in alternating bursts.
+pub(super) async fn measure(subjects: &[&Subject], arguments: &BenchArguments, report: &mut Report) -> Result<()> {
+    for subject in subjects {
+        if !prepare(subject.port()).await? {
+            return Ok(());
+        }
+    }
+
+    // sysbench connects to a single port.
+    let mut routes = all_routes(subjects, TABLE).await?;
+    routes.retain(|(_, _, target)| target.ports.len() == 1);
+    for workload in LOADS.into_iter().flat_map(|load| LEVELS.map(|level| (load, level))) {
+        for (_, (subject, system, target)) in alternate(&routes, arguments.runs) {
+            burst(workload, target, arguments.burst(), *system, report).await?;
+            subjects[*subject].wait_until_idle().await?;
+        }
+    }
+    Ok(())
+}
 
 /// Makes its table. Answers whether sysbench is installed.
-pub(super) async fn prepare(port: u16) -> Result<bool> {
+async fn prepare(port: u16) -> Result<bool> {
     match sysbench(port, LOADS[0], LEVELS[0], &["prepare"]).await {
         Err(error)
             if error.downcast_ref::<io::Error>().is_some_and(|error| error.kind() == io::ErrorKind::NotFound) =>
@@ -31,24 +54,25 @@ pub(super) async fn prepare(port: u16) -> Result<bool> {
     }
 }
 
-/// Runs both at each level of isolation, and prints what came of that.
-pub(super) async fn run(target: &Target, time: Duration, system: System, report: &mut Report) -> Result<()> {
-    for (load, level) in LOADS.into_iter().flat_map(|load| LEVELS.map(|level| (load, level))) {
-        let before = Usage::of(&target.processes);
-        let said = sysbench(target.port, load, level, &[&format!("--time={}", time.as_secs().max(1)), "run"]).await?;
-        let told = |what: &str| -> Result<(u64, f64)> {
-            let line = said.lines().find_map(|line| line.trim().strip_prefix(what)?.split_once('('));
-            let (count, rate) = line.with_context(|| format!("sysbench does not tell of {what}"))?;
-            Ok((count.trim().parse()?, rate.trim_end_matches(" per sec.)").parse()?))
-        };
-        let ((count, rate), (errors, _)) = (told("transactions:")?, told("ignored errors:")?);
-        let each = Usage::of(&target.processes).each_since(&before, count).processor_us;
-        let (who, name) = (system.name(), format!("sysbench {load}, {level}, {THREADS} threads, {ROWS} rows"));
-        println!(
-            "  {who}: {name}: {rate}/s, {errors} errors beside {count} commits, {each:.0} µs of processor time each"
-        );
-        report.add_single(format!("{name}, per second"), system, rate);
-    }
+async fn burst(
+    (load, level): (&str, &str),
+    target: &Target,
+    time: Duration,
+    system: System,
+    report: &mut Report,
+) -> Result<()> {
+    let before = Usage::of(&target.processes);
+    let said = sysbench(target.ports[0], load, level, &[&format!("--time={}", time.as_secs().max(1)), "run"]).await?;
+    let told = |what: &str| -> Result<(u64, f64)> {
+        let line = said.lines().find_map(|line| line.trim().strip_prefix(what)?.split_once('('));
+        let (count, rate) = line.with_context(|| format!("sysbench does not tell of {what}"))?;
+        Ok((count.trim().parse()?, rate.trim_end_matches(" per sec.)").parse()?))
+    };
+    let ((count, rate), (errors, _)) = (told("transactions:")?, told("ignored errors:")?);
+    let each = Usage::of(&target.processes).each_since(&before, count).processor_us;
+    let (who, name) = (system.name(), format!("sysbench {load}, {level}, {THREADS} threads, {ROWS} rows"));
+    println!("  {who}: {name}: {rate}/s, {errors} errors beside {count} commits, {each:.0} µs of processor time each");
+    report.add_single(format!("{name}, per second"), system, rate);
     Ok(())
 }
 

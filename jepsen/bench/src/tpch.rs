@@ -13,6 +13,7 @@ use tpchgen::generators::{
 
 use super::load::with_values;
 use super::queries::{Answer, ask, compare, copy_at_once};
+use super::subject::Subject;
 
 const TABLES: &str = "
     CREATE TABLE region (r_regionkey int PRIMARY KEY, r_name char(25), r_comment varchar(152));
@@ -62,7 +63,16 @@ const VALUES: [&str; 22] = [
 ];
 
 /// Makes the tables, and asks each query.
-pub(super) async fn measure(port: u16, scale: f64) -> Result<Vec<Answer>> {
+pub(super) async fn measure(subjects: &[&Subject], scale: f64, runs: u16) -> Result<Vec<Vec<Answer>>> {
+    let mut clients = Vec::new();
+    for subject in subjects {
+        clients.push(load(subject.port(), scale).await?);
+        subject.wait_until_idle().await?;
+    }
+    ask(&clients, &queries(scale)?, runs).await
+}
+
+async fn load(port: u16, scale: f64) -> Result<Client> {
     let client = connect(port).await?;
     let begun = Instant::now();
     client.batch_execute(&format!("BEGIN; {TABLES}")).await?;
@@ -82,12 +92,12 @@ pub(super) async fn measure(port: u16, scale: f64) -> Result<Vec<Answer>> {
         begun.elapsed() - loaded
     );
     client.batch_execute("VACUUM ANALYZE").await?;
-    ask_all(&client, scale).await
+    Ok(client)
 }
 
 /// Gives each of three regions the leases of a third of the two large tables, and asks each query with `distsql` and without.
 /// REQUIRES: the tables are there.
-pub(super) async fn over_nodes(port: u16, scale: f64, regions: [&str; 3]) -> Result<()> {
+pub(super) async fn over_nodes(port: u16, scale: f64, regions: [&str; 3], runs: u16) -> Result<()> {
     const ORDER_KEYS_A_SCALE: f64 = 6e6;
     let client = connect(port).await?;
     let [one, two] = [1.0, 2.0].map(|thirds| (scale * ORDER_KEYS_A_SCALE * thirds / 3.0).round());
@@ -103,10 +113,11 @@ pub(super) async fn over_nodes(port: u16, scale: f64, regions: [&str; 3]) -> Res
         }
         wait_for_three_leaseholders(&client, table).await?;
     }
-    let spread = ask_all(&client, scale).await?;
-    client.batch_execute("SET distsql = off").await?;
+    let undistributed = connect(port).await?;
+    undistributed.batch_execute("SET distsql = off").await?;
+    let answers = ask(&[client, undistributed], &queries(scale)?, runs).await?;
     let title = format!("TPC-H at scale factor {scale}, the leases of orders and lineitem on three nodes");
-    compare(&title, &spread, "with distsql = off", &ask_all(&client, scale).await?)
+    compare(&title, &answers[0], "with distsql = off", &answers[1])
 }
 
 /// And until no lease has moved for a while.
@@ -131,15 +142,16 @@ async fn wait_for_three_leaseholders(client: &Client, table: &str) -> Result<()>
     }
 }
 
-async fn ask_all(client: &Client, scale: f64) -> Result<Vec<Answer>> {
-    let mut answers = Vec::new();
+/// The name and text of each query.
+fn queries(scale: f64) -> Result<Vec<(String, String)>> {
+    let mut queries = Vec::new();
     for (number, values) in (1..).zip(VALUES) {
         let template = tpchgen::q_and_a::queries::query(number).context("TPC-H has 22 queries")?;
         let values = values.replace("SF", &scale.to_string());
         let query = with_values(&as_one_query(template), ':', &values.split(',').collect::<Vec<_>>());
-        answers.push(ask(client, &format!("Q{number}"), &query).await?);
+        queries.push((format!("Q{number}"), query));
     }
-    Ok(answers)
+    Ok(queries)
 }
 
 /// Q15's view becomes a WITH query, as in the specification's variant; Q1's interval loses a precision that PostgreSQL does not read.
