@@ -1,7 +1,7 @@
 //! Prints constants, in the reader's time zone and styles.
 
 use sql_catalog::definition::Constant;
-use sql_types::{PgType, Type, to_text};
+use sql_types::{Datum, PgType, Special, Type, to_text};
 
 use super::scope::Scope;
 
@@ -25,7 +25,12 @@ pub(super) fn typed(scope: Scope<'_>, constant: &Constant, declared: &Type) -> S
 pub(super) fn literal(scope: Scope<'_>, constant: &Constant, ty: PgType) -> String {
     let text = match (constant, scope.context.catalog.constant_value(constant, ty)) {
         (Constant::Null, _) => return "NULL".to_owned(),
-        (_, Ok(value)) => to_text(&value, ty, -1, &scope.context.session.types),
+        (_, Ok(mut value)) => {
+            if scope.is_source() {
+                keep_xml_declarations(&mut value);
+            }
+            to_text(&value, ty, -1, &scope.context.session.types)
+        }
         (Constant::Text(text), Err(_)) => text.clone(),
         (_, Err(_)) => return super::names::MISSING.to_owned(),
     };
@@ -42,4 +47,36 @@ pub(super) fn literal(scope: Scope<'_>, constant: &Constant, ty: PgType) -> Stri
 
 pub(super) fn quoted(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
+}
+
+/// Replaces XML values with their text, because the type's output omits a redundant `<?xml …?>` declaration.
+fn keep_xml_declarations(value: &mut Datum) {
+    match value {
+        Datum::Array(array) => array.values.iter_mut().for_each(keep_xml_declarations),
+        Datum::Record(record) => record.values.iter_mut().for_each(keep_xml_declarations),
+        _ => {
+            if let Some(Special::Xml(text)) = value.as_special() {
+                *value = Datum::Text(text.clone());
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use sql_types::{TypeSettings, parse_text};
+
+    use super::*;
+
+    #[test]
+    fn xml_literals_keep_their_declarations() {
+        let settings = TypeSettings::default();
+        for (ty, text) in
+            [(PgType::Xml, "<?xml version='1.0'?><a/>"), (PgType::XmlArray, "{\"<?xml version='1.0'?><a/>\"}")]
+        {
+            let mut value = parse_text(text, ty, -1, &settings).expect("well-formed XML");
+            keep_xml_declarations(&mut value);
+            assert_eq!(to_text(&value, ty, -1, &settings), text);
+        }
+    }
 }
