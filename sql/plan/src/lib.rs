@@ -16,6 +16,7 @@
 //! - `plan_holds_no_transaction`: a plan may be executed any number of times, side by side.
 //! - `conditions_only_narrow`: what an access path leaves out could not have satisfied the conditions.
 
+pub mod arrow_type;
 mod planner;
 mod write;
 
