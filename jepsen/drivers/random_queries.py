@@ -1,9 +1,10 @@
 """Runs random statements on Meridian and on PostgreSQL, and prints those whose answers differ, cut down to what it takes.
 
-usage: random_queries.py MERIDIAN_PORT POSTGRESQL_PORT SEED COUNT
+usage: random_queries.py MERIDIAN_PORT[,PORT...] POSTGRESQL_PORT SEED COUNT [vectorized | distributed]
 
 The tables have NULLs, duplicates, equal values that are written differently, and indexes of several kinds; one is empty. Each statement
-runs on Meridian twice, row by row and through DataFusion. Compared are the types of the columns and the rows: in order where the statement
+runs on Meridian in every execution mode, or only in the forced one, whose plans are then counted. Odd seeds analyze the tables.
+Compared are the types of the columns and the rows: in order where the statement
 has one, and numbers by value, since of `1.0` and `1.00` either may stand for their group. No statement can fail on its data, and none
 depends on an order that it does not say. It ends with status 1 if answers differ.
 """
@@ -12,15 +13,17 @@ import random
 import sys
 
 import psycopg
+from execution_modes import SETTINGS, PlanCounts, remote_gateway
 
 VALUES = {
     "int": ["0", "1", "2", "3", "5", "(-1)"],
     "numeric": ["1.0", "1.00", "2.5", "0.0", "3::numeric", "(-0.5)"],
+    "numeric(12,2)": ["1::numeric(12,2)", "2.5::numeric(12,2)", "0::numeric(12,2)", "(-0.07)::numeric(12,2)", "'NaN'::numeric(12,2)"],
     "text": ["'a'::text", "'ab'::text", "'b'::text", "''::text", "'abc'::text"],
     "bool": ["true", "false"],
     "date": ["date '2020-01-01'", "date '2020-01-02'", "date '1969-12-31'"],
     "interval": ["interval '1 day'", "interval '24 hours'", "interval '1 hour'"],
-    "float8": ["0::float8", "'-0'::float8", "1.5::float8", "2::float8"],
+    "float8": ["0::float8", "'-0'::float8", "1.5::float8", "2::float8", "'NaN'::float8", "'Infinity'::float8", "'-Infinity'::float8"],
     "int8": ["1::int8", "2::int8", "4294967297", "(-4294967295)"],
     "float4": ["0.1::float4", "1.5::float4", "2::float4", "'-0'::float4"],
     "timestamp": ["timestamp '2020-01-01'", "timestamp '2020-01-01 12:00'", "timestamp '1969-12-31 23:59:59.5'"],
@@ -34,7 +37,7 @@ OPERATORS = {"text": ["||"], "bytea": ["||"], "int[]": ["||"], "date": [], "time
 AGGREGATES = {"int": ["count", "sum", "min", "max"], "bool": ["bool_and", "bool_or"], "bytea": [], "jsonb": []}
 AGGREGATES |= {ty: ["min", "max"] for ty in ("text", "date", "timestamp", "char(3)", "int[]", "float4")}
 COLUMNS = {"id": "int", "a": "int", "b": "int", "n": "numeric", "s": "text", "f": "bool", "d": "date", "i": "interval", "x": "float8"}
-COLUMNS |= {"l": "int8", "r": "float4", "ts": "timestamp", "c": "char(3)", "y": "bytea", "j": "jsonb", "v": "int[]"}
+COLUMNS |= {"l": "int8", "r": "float4", "ts": "timestamp", "c": "char(3)", "y": "bytea", "j": "jsonb", "v": "int[]", "m": "numeric(12,2)"}
 # Rows, primary key, indexes.
 TABLES = {
     "t1": (9, "id", ["a, b", "s", "d DESC", "l", "c"]),
@@ -86,6 +89,10 @@ class Generator(random.Random):
             lambda: f"({self.body([ty], scope, depth - 1)} {self.order(1)} LIMIT 1)",
             lambda: f"({self.select([ty], scope, depth - 1, 'total')})",
         ]
+        if ty == "numeric":
+            # Mixes the fixed-scale and the general representation.
+            fixed = lambda: self.value("numeric(12,2)", scope, depth - 1)
+            forms += [lambda: f"({one()} * {fixed()})", lambda: f"coalesce({fixed()}, {one()})"]
         if operators := OPERATORS.get(ty, ["+", "-"]):
             forms += [lambda: f"({one()} {self.choice(operators)} {one()})"] * 2
         return self.choice(forms)()
@@ -99,6 +106,7 @@ class Generator(random.Random):
             lambda: f"{one()} {by} {self.literal(ty)}",
             lambda: f"{one('int')} {by} {self.literal(self.choice(['int', 'int8', 'numeric', 'float8']))}",
             lambda: f"{one('float4')} {by} {self.choice(['0.1', '1.5', '0.1::float8', '2'])}",
+            lambda: f"{one('numeric(12,2)')} {by} {one(self.choice(['numeric', 'int', 'float8']))}",
             lambda: f"{one('char(3)')} {by} {one('text')}",
             lambda: f"{one('date')} {by} timestamp '2020-01-01 {self.choice(['00', '12'])}:00'",
             lambda: f"{one()} IS {maybe}NULL",
@@ -158,6 +166,9 @@ class Generator(random.Random):
         argument = self.leaf(self.type() if name == "count" else ty, scope)
         distinct = "DISTINCT " if not over and self.chance(0.15) else ""
         only = f" FILTER (WHERE {self.condition(scope, 0)})" if self.chance(0.15) else ""
+        if ty == "numeric" and self.chance(0.3):
+            argument = self.leaf(self.choice(["int", "int8", "numeric", "numeric(12,2)"]), scope)
+            return f"round(avg({distinct}{argument}){only}{over}, 4)"
         return f"({name}({distinct}{argument}){only}{over})::{ty}"
 
     def direction(self):
@@ -172,6 +183,41 @@ class Generator(random.Random):
         frame = self.choice(["", *(f" {units} BETWEEN {bounds[start]} AND {bounds[end]}" for units in ("RANGE", "GROUPS"))])
         return self.aggregate(ty, scope, f" OVER ({window}{frame})")
 
+    def positional(self, ty: str, scope: list[tuple[str, str]]) -> str:
+        """A window function that depends on the row's position. Rows that tie have the same argument, so the results are a fixed set."""
+        column = self.leaf(ty, scope)
+        window = self.choice(["", f"PARTITION BY {self.choice(scope)[0]} "]) + f"ORDER BY {column}{self.direction()}"
+        frame = self.choice(["", " ROWS 1 PRECEDING", " ROWS BETWEEN 1 FOLLOWING AND 3 FOLLOWING", " ROWS 2 PRECEDING EXCLUDE CURRENT ROW"])
+        calls = [f"lag({column})", f"lead({column}, 2, {self.literal(ty)})", f"first_value({column})", f"last_value({column})"]
+        calls += [f"nth_value({column}, 2)", *(f"{name}({column})" for name in AGGREGATES.get(ty, ["sum", "min", "max"]))]
+        if ty == "int":
+            calls += ["row_number()", "ntile(3)"]
+        return f"({self.choice(calls)} OVER ({window}{frame}))::{ty}"
+
+    def correlated(self, outer: list[tuple[str, str]], levels: int) -> str:
+        """A condition with nested subqueries, each of which may refer to any level above it."""
+        table, own = self.item([], [], 0)
+        inner = self.correlated(outer + own, levels - 1) if levels > 1 else self.condition(own + outer, 0)
+        rest = f"FROM {table} WHERE {self.link(own, outer)} {self.choice(['AND', 'AND', 'OR'])} {inner}"
+        maybe, tested = self.choice(["", "NOT "]), self.leaf("int", outer)
+        forms = [
+            f"{maybe}EXISTS (SELECT {rest})",
+            f"{tested} {maybe}IN (SELECT {self.leaf('int', own)} {rest})",
+            f"{tested} {self.choice(COMPARISONS)} (SELECT {self.aggregate('int', own)} {rest})",
+        ]
+        return f"({self.choice(forms)})"
+
+    def indexed(self) -> str:
+        """A query that indexes can answer without reading every row: minima and maxima, or a page of an order."""
+        table, scope = self.item([], [], 0)
+        columns = [name for name, ty in scope if "min" in AGGREGATES.get(ty, ["min"])]
+        rest = f"FROM {table}" + self.choice(["", f" WHERE {self.condition(scope, 0)}"])
+        if self.chance(0.5):
+            calls = [f"{self.choice(['min', 'max'])}({column})" for column in self.sample(columns, self.randint(1, 3))]
+            return f"SELECT {', '.join(calls)} {rest}"
+        page = f"LIMIT {self.randint(1, 4)} OFFSET {self.randint(0, 9)}"
+        return f"SELECT {self.choice(columns)}, id, {self.choice(columns)} {rest} {self.order(2)} {page}"
+
     def select(self, types, outer, depth, kind=None):
         kind = kind or self.choice(["plain"] * 5 + ["distinct", "total", "grouped", "grouped", "window"])
         source, own = self.source(outer, depth)
@@ -179,7 +225,9 @@ class Generator(random.Random):
         if outer and self.chance(0.6):
             conditions.append(self.link(own, outer))
         tail = f" WHERE {' AND '.join(conditions)}" if conditions else ""
-        if kind == "total":
+        if kind == "window" and self.chance(0.4):
+            items = [self.positional(types[0], own), *map(self.literal, types[1:])]
+        elif kind == "total":
             items = [self.aggregate(ty, own) for ty in types]
         elif kind == "grouped":
             keys = self.sample(own, min(len(own), self.randint(1, 2)))
@@ -218,6 +266,12 @@ class Generator(random.Random):
             table, scope = self.item([], [], 0)
             change = self.choice([f"DELETE FROM {table}", f"UPDATE {table} SET a = {self.value('int', scope, depth)}"])
             return f"{change} WHERE {self.condition(scope, depth)} RETURNING id, a, {self.value(types[0], scope, depth)}", False
+        if self.chance(0.08):
+            return self.indexed(), True
+        if self.chance(0.08):
+            table, scope = self.item([], [], 0)
+            test = self.correlated(scope, self.randint(1, 3))
+            return self.choice([f"SELECT id FROM {table} WHERE {test}", f"SELECT id, {test} FROM {table}"]), False
         if self.chance(0.4):
             return f"{self.body(types, [], depth)} {self.order(len(types))}{self.choice(['', ' LIMIT 3', ' OFFSET 2'])}", True
         return self.body(types, [], depth), False
@@ -239,6 +293,8 @@ def comparable(value):
     if isinstance(value, str):
         # The padding of character(n) says nothing.
         return 3, value.rstrip(" ")
+    if str(value).lower() == "nan":
+        return (4,)
     return (0,) if value is None else (1, value)
 
 
@@ -271,19 +327,27 @@ def reductions(statement):
                 yield statement[:start] + shorter + statement[end:]
 
 
-ENGINES = ["SET vectorize = on", "SET vectorize = always", "SET vectorize = always; SET distsql = always"]
-
-
 def main():
-    ours, theirs, seed, count = map(int, sys.argv[1:])
+    ports, (theirs, seed, count) = sys.argv[1].split(","), map(int, sys.argv[2:5])
+    forced = sys.argv[5] if len(sys.argv) > 5 else None
     connect = lambda port: psycopg.connect(host="127.0.0.1", port=port, user="postgres", autocommit=True)
-    postgresql, engines, generator = connect(theirs), {settings: connect(ours) for settings in ENGINES}, Generator(seed)
+    postgresql, meridian, generator = connect(theirs), connect(ports[0]), Generator(seed)
     for statement in generator.tables():
         postgresql.execute(statement)
-        engines[ENGINES[0]].execute(statement)
+        meridian.execute(statement)
     postgresql.execute("SET jit = off")
-    for setting, connection in engines.items():
-        connection.execute(f"SET search_path = random; {setting}")
+    if seed % 2:
+        meridian.execute(f"ANALYZE {', '.join(TABLES)}")
+    if forced == "distributed":
+        meridian.execute("ALTER TABLE t1 SPLIT AT VALUES (3), (6)")
+        meridian.execute("ALTER TABLE t3 SPLIT AT VALUES (2)")
+
+    def session(port: str, mode: str) -> psycopg.Connection:
+        return connect(port).execute(f"SET search_path = random; {SETTINGS[mode]}").connection
+
+    engines = {mode: session(ports[0], mode) for mode in ([forced] if forced else SETTINGS)}
+    gateways = [session(port, "distributed") for port in ports if "distributed" in engines]
+    plans = PlanCounts()
 
     def difference(statement, is_ordered, expected):
         """In words; None if there is none, or PostgreSQL refuses the statement."""
@@ -292,20 +356,29 @@ def main():
                 return f"{setting}: {str(found)[:200]}\n    PostgreSQL: {str(expected)[:200]}"
 
     differing, refused, with_rows = [], 0, 0
-    for _ in range(count):
+    for number in range(count):
+        # Leases follow their readers.
+        if gateways and number % 100 == 0:
+            engines["distributed"] = remote_gateway(gateways, list(TABLES))
         statement, is_ordered = generator.statement()
         expected = outcome(postgresql, statement, is_ordered)
         refused += isinstance(expected, str)
         with_rows += not isinstance(expected, str) and bool(expected[1])
         if difference(statement, is_ordered, expected):
             differing.append((statement, is_ordered))
+        elif forced and not isinstance(expected, str) and not statement.startswith(("UPDATE", "DELETE")):
+            plans.add(engines[forced], statement)
     for statement, is_ordered in sorted(differing, key=lambda found: len(found[0]))[:5]:
         differs = lambda text: difference(text, is_ordered, outcome(postgresql, text, is_ordered))
         while shorter := next(filter(differs, reductions(statement)), None):
             statement = shorter
         print(f"{statement}\n    {differs(statement)}")
-    print(f"seed {seed}: {count} statements, {refused} refused by PostgreSQL, {with_rows} with rows, {len(differing)} differ")
-    sys.exit(1 if differing or refused > count // 10 else 0)
+    problems = plans.problems(forced) if forced else []
+    for problem in problems:
+        print(problem)
+    ran = f"; {plans}" if forced else ""
+    print(f"seed {seed}: {count} statements, {refused} refused by PostgreSQL, {with_rows} with rows, {len(differing)} differ{ran}")
+    sys.exit(1 if differing or problems or refused > count // 10 else 0)
 
 
 main()

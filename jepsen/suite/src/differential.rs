@@ -40,6 +40,9 @@ pub struct DifferentialArguments {
     /// Generate only this kind of test. By default, each seed generates both.
     #[arg(long, value_enum)]
     only: Option<Kind>,
+    /// Run every eligible plan in this mode, and report how many random queries did.
+    #[arg(long, value_enum)]
+    force: Option<Mode>,
     /// Continue with the next seed after a difference.
     #[arg(long)]
     keep_going: bool,
@@ -65,6 +68,31 @@ enum Kind {
     Programs,
 }
 
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Mode {
+    /// In DataFusion, on the gateway.
+    Vectorized,
+    /// On the leaseholders.
+    Distributed,
+}
+
+impl Mode {
+    fn name(self) -> &'static str {
+        match self {
+            Mode::Vectorized => "vectorized",
+            Mode::Distributed => "distributed",
+        }
+    }
+
+    /// The session settings that force the mode.
+    fn settings(self) -> &'static [&'static str] {
+        match self {
+            Mode::Vectorized => &["vectorize = always", "distsql = off"],
+            Mode::Distributed => &["vectorize = always", "distsql = always"],
+        }
+    }
+}
+
 /// Compares random queries and programs on Meridian and PostgreSQL, seed after seed, and prints the differences.
 ///
 /// # Errors
@@ -75,20 +103,26 @@ pub async fn run(arguments: &DifferentialArguments) -> Result<()> {
         print!("{}", programs::script(first)?);
         return Ok(());
     }
-    if let Some(ports) = arguments.port.zip(arguments.postgres_port) {
-        return compare_seeds(arguments, first, ports.into()).await;
+    if let Some((port, postgres_port)) = arguments.port.zip(arguments.postgres_port) {
+        return compare_seeds(arguments, first, &[port], postgres_port).await;
     }
 
     on_own_cluster("differential", Cluster::start, async |cluster| {
         let postgres = start_postgres(cluster, "random").await?;
-        compare_seeds(arguments, first, port_numbers(cluster, &postgres)).await
+        compare_seeds(arguments, first, &gateways(cluster), postgres.port()).await
     })
     .await
 }
 
-async fn compare_seeds(arguments: &DifferentialArguments, first: u64, ports: [u16; 2]) -> Result<()> {
+async fn compare_seeds(
+    arguments: &DifferentialArguments,
+    first: u64,
+    gateways: &[u16],
+    postgres_port: u16,
+) -> Result<()> {
     let includes = |kind| arguments.only.is_none_or(|only| only == kind);
-    let mut programs = Programs::new(ports, arguments.shrink_replays)?;
+    let mut programs = Programs::new([gateways[0], postgres_port], arguments.shrink_replays)?;
+    programs.settings = arguments.force.map(Mode::settings).unwrap_or_default();
     let mut differing = Vec::new();
 
     let begun = Instant::now();
@@ -98,7 +132,7 @@ async fn compare_seeds(arguments: &DifferentialArguments, first: u64, ports: [u1
             differing.push(seed);
         };
         if includes(Kind::Queries) {
-            match compare_random(ports, seed).await {
+            match compare_random(gateways, postgres_port, seed, arguments.force).await {
                 Ok(summary) => println!("{summary}"),
                 Err(error) => record(format!("{error:#}")),
             }
@@ -140,7 +174,7 @@ pub(super) async fn check(cluster: &mut Cluster) -> Result<String> {
     let postgres = start_postgres(cluster, "differential").await?;
     let scripts = files_in("differential")?.into_iter().map(|path| path.to_string_lossy().into_owned());
     let said = drivers::run("differential.py", ports(cluster, &postgres).into_iter().chain(scripts), BOUND).await?;
-    Ok(format!("{said}; {}", compare_random(port_numbers(cluster, &postgres), 1).await?))
+    Ok(format!("{said}; {}", compare_random(&gateways(cluster), postgres.port(), 1, None).await?))
 }
 
 /// Sessions that take turns, at each isolation level.
@@ -159,9 +193,16 @@ pub(super) async fn isolation(cluster: &mut Cluster) -> Result<String> {
     said
 }
 
-async fn compare_random(ports: [u16; 2], seed: u64) -> Result<String> {
-    let which = [seed, STATEMENTS_A_SEED].map(|number| number.to_string());
-    drivers::run("random_queries.py", ports.map(|port| port.to_string()).into_iter().chain(which), BOUND).await
+async fn compare_random(gateways: &[u16], postgres_port: u16, seed: u64, forced: Option<Mode>) -> Result<String> {
+    let mut arguments = vec![Vec::from_iter(gateways.iter().map(u16::to_string)).join(",")];
+    arguments.extend([postgres_port.into(), seed, STATEMENTS_A_SEED].map(|number| number.to_string()));
+    arguments.extend(forced.map(|mode| mode.name().to_owned()));
+    drivers::run("random_queries.py", arguments, BOUND).await
+}
+
+/// The SQL ports of all nodes. The founder, which starts with all leases, comes last.
+fn gateways(cluster: &Cluster) -> Vec<u16> {
+    (1..cluster.len()).chain([0]).map(|index| cluster.node(index).ports().sql).collect()
 }
 
 /// Those of the first node and of PostgreSQL.

@@ -33,6 +33,8 @@ pub(super) struct Programs {
     meridian_port: u16,
     postgres_port: u16,
     max_replays: usize,
+    /// Defaults for Meridian's sessions, each as `name = value`.
+    pub(super) settings: &'static [&'static str],
     pub(super) totals: Totals,
 }
 
@@ -53,7 +55,14 @@ pub(super) fn script(seed: u64) -> Result<String> {
 impl Programs {
     /// `max_replays` bounds the effort of shrinking one difference.
     pub(super) fn new([meridian_port, postgres_port]: [u16; 2], max_replays: usize) -> Result<Self> {
-        Ok(Self { grammar: load_grammar()?, meridian_port, postgres_port, max_replays, totals: Totals::default() })
+        Ok(Self {
+            grammar: load_grammar()?,
+            meridian_port,
+            postgres_port,
+            max_replays,
+            settings: &[],
+            totals: Totals::default(),
+        })
     }
 
     /// Runs the program of a seed. If the servers differ, returns a report with a shrunk script.
@@ -83,7 +92,7 @@ impl Programs {
 
     async fn first_difference(&mut self, steps: &[Step], order: RowOrder) -> Result<Option<(usize, Difference)>> {
         let (meridian, postgres) =
-            tokio::try_join!(Session::open(self.meridian_port), Session::open(self.postgres_port))?;
+            tokio::try_join!(Session::open(self.meridian_port, self.settings), Session::open(self.postgres_port, &[]))?;
         self.totals.programs += 1;
 
         let mut previous_rows = Vec::new();
@@ -108,12 +117,12 @@ impl Programs {
     /// The difference after the last step, if it resembles `original`.
     async fn replay(&self, steps: &[Step], order: RowOrder, original: &Difference) -> Result<Option<Difference>> {
         // Most candidates lack an object that the last step needs, which one server is enough to show.
-        let expected = Session::open(self.postgres_port).await?.observe_last(steps).await?;
+        let expected = Session::open(self.postgres_port, &[]).await?.observe_last(steps).await?;
         if expected.states() != original.expected.states() {
             return Ok(None);
         }
 
-        let actual = Session::open(self.meridian_port).await?.observe_last(steps).await?;
+        let actual = Session::open(self.meridian_port, self.settings).await?.observe_last(steps).await?;
         Ok(Difference::between(expected, actual, order)
             .filter(|found| found.actual.states() == original.actual.states()))
     }

@@ -30,9 +30,14 @@ pub(super) async fn clean_up(port: u16) -> Result<()> {
 }
 
 impl Session {
-    pub async fn open(port: u16) -> Result<Self> {
+    /// The settings become the database's defaults, so that they survive `RESET ALL`.
+    pub async fn open(port: u16, settings: &[&str]) -> Result<Self> {
         clean_up(port).await?;
-        execute(&connect(port).await?, &format!("CREATE DATABASE {DATABASE}")).await?;
+        let admin = connect(port).await?;
+        execute(&admin, &format!("CREATE DATABASE {DATABASE}")).await?;
+        for setting in settings {
+            execute(&admin, &format!("ALTER DATABASE {DATABASE} SET {setting}")).await?;
+        }
 
         let client = connect_to_database(([127, 0, 0, 1], port).into(), DATABASE).await?;
         execute(&client, include_str!("observer.sql")).await?;
