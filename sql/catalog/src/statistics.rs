@@ -171,12 +171,12 @@ impl Statistics {
 mod packed {
     use serde::de::Error;
     use serde::{Deserialize, Deserializer, Serializer};
-    use sql_storage::{pack, unpack};
+    use sql_storage::{pack_portable, unpack};
     use sql_types::Datum;
 
     pub(super) fn serialize<S: Serializer>(values: &[Datum], serializer: S) -> Result<S::Ok, S::Error> {
         let mut bytes = Vec::new();
-        values.iter().for_each(|value| pack(&mut bytes, value));
+        values.iter().for_each(|value| pack_portable(&mut bytes, value));
         serializer.serialize_bytes(&bytes)
     }
 

@@ -15,7 +15,7 @@ use sql_catalog::{IndexColumn, IndexDescriptor, Table};
 use sql_context::interrupt::guarded;
 use sql_error::{SqlError, checkpoint, code};
 use sql_storage::{KeyColumn, encode_key, terms_of};
-use sql_types::{Datum, Numeric, PgType, format_type};
+use sql_types::{Datum, JsonbForm, Numeric, PgType, format_type};
 
 /// What a key may take in the engine, whose keys end at 65,535 bytes: the rest is for what else is kept by key, such as a range's place in
 /// the directory, the record of a transaction, a version's timestamp.
@@ -144,17 +144,31 @@ pub fn index_entries(
     index: &IndexDescriptor,
     row: &[Datum],
 ) -> Result<impl Iterator<Item = Entry> + use<>, SqlError> {
+    index_entries_as(table, index, row, JsonbForm::Text)
+}
+
+/// Like [`index_entries`], with the form of jsonb for an entry of the primary index. Other entries do not depend on it.
+pub fn index_entries_as(
+    table: &Table,
+    index: &IndexDescriptor,
+    row: &[Datum],
+    form: JsonbForm,
+) -> Result<impl Iterator<Item = Entry> + use<>, SqlError> {
     let (only, several) = match index.is_inverted() {
         true => (None, guarded(|| inverted_entries(table, index, row))?),
-        false if index.index_id == table.primary.index_id => (Some(row_entry(table, row)?), Vec::new()),
+        false if index.index_id == table.primary.index_id => (Some(row_entry(table, row, form)?), Vec::new()),
         false => (index_entry(table, index, row)?, Vec::new()),
     };
     Ok(only.into_iter().chain(several))
 }
 
 /// A row's entry in the primary index. Fails as [`index_entries`].
-pub(crate) fn row_entry(table: &Table, row: &[Datum]) -> Result<Entry, SqlError> {
-    Ok(Entry { key: row_key(table, row)?, value: row_value(table, row), is_exclusive: table.has_primary_key })
+pub(crate) fn row_entry(table: &Table, row: &[Datum], form: JsonbForm) -> Result<Entry, SqlError> {
+    Ok(Entry {
+        key: row_key(table, row)?,
+        value: table.codec.encode_as(row, form).into(),
+        is_exclusive: table.has_primary_key,
+    })
 }
 
 /// What the keys of an inverted index begin with whose rows have a term in the index's column at this place.
@@ -173,10 +187,10 @@ fn inverted_entries(table: &Table, index: &IndexDescriptor, row: &[Datum]) -> Re
     put_key_columns(&mut value, table, &table.primary, row)?;
     let value = Bytes::from(value);
     for (column, position) in table.index_positions(index).into_iter().enumerate() {
+        let prefix = term_prefix(table, index, column, &[]);
         for term in terms_of(&row[position]) {
-            let mut key = term_prefix(table, index, column, &term);
             checkpoint::allocate(value.len());
-            key.extend_from_slice(&value);
+            let key = [&prefix[..], &term, &value].concat();
             check_size(&key, table, index)?;
             entries.push(Entry { key: key.into(), value: value.clone(), is_exclusive: false });
         }
@@ -235,7 +249,7 @@ pub fn put_key(out: &mut Vec<u8>, datum: &Datum, ty: PgType, part: &IndexColumn)
     Ok(())
 }
 
-/// [`encode_key`] under the statement's limits: a jsonb value, alone or nested, is parsed for its key.
+/// [`encode_key`] under the statement's limits: a jsonb value, alone or nested, can have a far larger key.
 #[inline]
 pub(crate) fn encode_guarded(out: &mut Vec<u8>, datum: &Datum, column: &KeyColumn) -> Result<(), SqlError> {
     let mut encode = || {
@@ -245,7 +259,7 @@ pub(crate) fn encode_guarded(out: &mut Vec<u8>, datum: &Datum, column: &KeyColum
     if matches!(datum, Datum::Jsonb(_) | Datum::Array(_) | Datum::Record(_)) { guarded(encode) } else { encode() }
 }
 
-/// The value of a row.
+/// An encoding of a row. Its stored value may differ, because jsonb has two forms.
 pub(crate) fn row_value(table: &Table, row: &[Datum]) -> Bytes {
     Bytes::from(table.codec.encode(row))
 }

@@ -3,14 +3,15 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use kv_types::version::Feature;
 use sql_bind::tree::{EvalContext, Expr};
-use sql_catalog::{Catalog, SequenceDescriptor};
+use sql_catalog::{Catalog, SequenceDescriptor, Table};
 use sql_context::SessionView;
 use sql_context::apart::Apart;
 use sql_context::memory::{ClientMemory, Pool};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
-use sql_types::Datum;
+use sql_types::{Datum, JsonbForm, PgType};
 use tokio::sync::{Notify, Semaphore};
 use txn::Transaction;
 
@@ -133,6 +134,14 @@ impl Running {
     /// What functions know of where they are called.
     pub fn functions(&self) -> FunctionContext<'_> {
         FunctionContext { catalog: &self.catalog, session: &self.view }
+    }
+
+    /// The form in which a table's rows store jsonb.
+    pub fn jsonb_form(&self, table: &Table) -> JsonbForm {
+        let may_hold_jsonb = |ty: PgType| matches!(ty, PgType::Jsonb | PgType::JsonbArray) || ty.user_oid().is_some();
+        let is_binary = table.columns.iter().any(|column| may_hold_jsonb(column.ty))
+            && self.resources.peers.network.require(Feature::BINARY_JSONB).is_ok();
+        if is_binary { JsonbForm::Binary } else { JsonbForm::Text }
     }
 
     /// Whether the statement and its data-modifying WITH queries take turns, one row at a time.

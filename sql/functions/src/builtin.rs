@@ -6,9 +6,9 @@ use sql_types::PgType;
 
 use super::registry::{Arg, Registry};
 use super::{
-    arrays, bits, conversions, degrees, digest, enums, extract, format, geometry, json, json_build, json_parts,
-    json_path, json_records, like, make, math, moments, networks, notations, ordered_set, ranges, regexp, series,
-    specials, strings, system, system_columns, template, text_search, trigrams, uuids,
+    arrays, bits, conversions, degrees, digest, enums, extract, format, geometry, json_build, json_parts, json_path,
+    json_records, jsonb, like, make, math, moments, networks, notations, ordered_set, ranges, regexp, series, specials,
+    strings, system, system_columns, template, text_search, trigrams, uuids,
 };
 
 pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
@@ -39,7 +39,7 @@ pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
         notations::register,
     ];
     let of_json =
-        [json::register, json_build::register, json_parts::register, json_path::register, json_records::register];
+        [jsonb::register, json_build::register, json_parts::register, json_path::register, json_records::register];
     let others = [
         degrees::register,
         math::register,

@@ -1,11 +1,11 @@
 //! JSON made of values.
 
-use PgType::{Json, Jsonb};
-use serde_json::Value;
-use sql_error::{SqlError, checkpoint};
-use sql_types::{ArrayValue, Datum, PgType, TypeSettings, json};
+use std::borrow::Cow;
 
-use super::json::{give, to_json};
+use PgType::{Json, Jsonb};
+use sql_error::{SqlError, checkpoint};
+use sql_types::{ArrayValue, Datum, PgType, TypeSettings, format_text, json, to_text};
+
 use super::registry::{Arg, Call, Registry, Ret};
 
 pub(super) fn register(r: &mut Registry) {
@@ -13,10 +13,6 @@ pub(super) fn register(r: &mut Registry) {
         r.strict(name, &[PgType::TextArray], ty, of_texts);
         r.strict(name, &[PgType::TextArray; 2], ty, of_texts);
     }
-    r.polymorphic("to_jsonb", &[Arg::Any], Ret::Is(Jsonb), |call, a| {
-        give(&to_json(&a[0], call.types[0], call.settings())?)
-    })
-    .stable();
     for (name, arg) in
         [("to_json", Arg::Any), ("row_to_json", Arg::Is(PgType::Record)), ("array_to_json", Arg::AnyArray)]
     {
@@ -30,13 +26,6 @@ pub(super) fn register(r: &mut Registry) {
         written_array(array, if a[1] == Datum::Bool(true) { ",\n " } else { "," }, call.settings()).map(Datum::Json)
     })
     .stable();
-    r.polymorphic("jsonb_build_array", &[Arg::Any], Ret::Is(Jsonb), |call, a| {
-        let values = a.iter().zip(call.types).map(|(value, ty)| to_json(value, *ty, call.settings()));
-        give(&Value::Array(values.collect::<Result<_, _>>()?))
-    })
-    .variadic()
-    .called_on_null()
-    .stable();
     r.polymorphic("json_build_array", &[Arg::Any], Ret::Is(Json), |call, a| {
         let values = a.iter().zip(call.types).map(|(value, ty)| written(value, *ty, call.settings()));
         Ok(Datum::Json(format!("[{}]", values.collect::<Result<Vec<_>, _>>()?.join(", "))))
@@ -44,27 +33,15 @@ pub(super) fn register(r: &mut Registry) {
     .variadic()
     .called_on_null()
     .stable();
-    r.polymorphic("jsonb_build_object", &[Arg::Any], Ret::Is(Jsonb), |call, a| {
-        let mut members = serde_json::Map::new();
-        for place in keys(a)? {
-            members.insert(
-                key(&a[place], call.types[place], call.settings())?,
-                to_json(&a[place + 1], call.types[place + 1], call.settings())?,
-            );
-        }
-        give(&Value::Object(members))
-    })
-    .variadic()
-    .called_on_null()
-    .stable();
     r.polymorphic("json_build_object", &[Arg::Any], Ret::Is(Json), |call, a| {
-        let mut members = Vec::new();
+        let mut out = String::from("{");
         for place in keys(a)? {
-            let mut member = String::new();
-            json::write_string(&key(&a[place], call.types[place], call.settings())?, &mut member);
-            members.push(format!("{member} : {}", written(&a[place + 1], call.types[place + 1], call.settings())?));
+            out.push_str(if place > 0 { ", " } else { "" });
+            json::write_string(&key(&a[place], call.types[place], call.settings())?, &mut out);
+            out.push_str(" : ");
+            write(&mut out, &a[place + 1], call.types[place + 1], call.settings())?;
         }
-        Ok(Datum::Json(format!("{{{}}}", members.join(", "))))
+        Ok(Datum::Json(out + "}"))
     })
     .variadic()
     .called_on_null()
@@ -94,11 +71,11 @@ fn of_texts(call: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
         members.push(format!("{} : {}", key?, value?));
     }
     let object = format!("{{{}}}", members.join(", "));
-    if call.result == Json { Ok(Datum::Json(object)) } else { json::canonical(&object).map(Datum::Jsonb) }
+    if call.result == Json { Ok(Datum::Json(object)) } else { object.parse().map(Datum::Jsonb) }
 }
 
 /// The places of the keys among the arguments.
-fn keys(a: &[Datum]) -> Result<impl Iterator<Item = usize>, SqlError> {
+pub(super) fn keys(a: &[Datum]) -> Result<impl Iterator<Item = usize>, SqlError> {
     if !a.len().is_multiple_of(2) {
         return Err(SqlError::new("22023", "argument list must have even number of elements"));
     }
@@ -109,43 +86,71 @@ fn keys(a: &[Datum]) -> Result<impl Iterator<Item = usize>, SqlError> {
 }
 
 /// A value as the key of an object: a scalar as JSON writes it, without quotes.
-pub(super) fn key(datum: &Datum, ty: PgType, settings: &TypeSettings) -> Result<String, SqlError> {
-    match (datum, to_json(datum, ty, settings)?) {
-        (Datum::Array(_) | Datum::Record(_) | Datum::Json(_) | Datum::Jsonb(_), _) => {
+pub(super) fn key<'a>(datum: &'a Datum, ty: PgType, settings: &TypeSettings) -> Result<Cow<'a, str>, SqlError> {
+    match datum {
+        Datum::Null => Err(SqlError::new("22023", "field name must not be null")),
+        Datum::Array(_) | Datum::Record(_) | Datum::Json(_) | Datum::Jsonb(_) => {
             Err(SqlError::new("22023", "key value must be scalar, not array, composite, or json"))
         }
-        (_, Value::String(text)) => Ok(text),
-        _ => written(datum, ty, settings),
+        _ => Ok(scalar_text(datum, ty, settings)),
     }
 }
 
-/// A value as json is written: json as it stands, all else without blanks.
-pub(super) fn written(datum: &Datum, ty: PgType, settings: &TypeSettings) -> Result<String, SqlError> {
-    checkpoint::allocate(datum.as_str().map_or(0, str::len));
+/// Whether a value is a number in JSON. NaN and the infinities are strings.
+pub(super) fn is_number(datum: &Datum) -> bool {
     match datum {
-        Datum::Json(text) => Ok(text.clone()),
-        Datum::Jsonb(text) => json::canonical(text),
-        Datum::Array(array) => written_array(array, ",", settings),
-        Datum::Record(record) => {
-            let mut out = String::from("{");
-            for (field, value) in record.fields.iter().zip(&record.values) {
-                out.extend((out.len() > 1).then_some(','));
-                json::write_string(&field.name, &mut out);
-                out.extend([":", &written(value, field.ty.base, settings)?]);
-            }
-            Ok(out + "}")
-        }
-        other => match to_json(other, ty, settings)? {
-            Value::String(text) => {
-                let mut out = String::new();
-                json::write_string(&text, &mut out);
-                Ok(out)
-            }
-            // As the number is written, digits behind the point and all.
-            Value::Number(_) => Ok(sql_types::to_text(other, ty, -1, settings)),
-            value => Ok(value.to_string()),
-        },
+        Datum::Numeric(value) => value.is_finite(),
+        Datum::Float4(value) => value.is_finite(),
+        Datum::Float8(value) => value.is_finite(),
+        _ => matches!(datum, Datum::Int2(_) | Datum::Int4(_) | Datum::Int8(_)),
     }
+}
+
+/// The text of a scalar in JSON, without quotes.
+pub(super) fn scalar_text<'a>(datum: &'a Datum, ty: PgType, settings: &TypeSettings) -> Cow<'a, str> {
+    match datum {
+        Datum::Null => "null".into(),
+        Datum::Bool(value) => Cow::Borrowed(if *value { "true" } else { "false" }),
+        Datum::Text(text) | Datum::Padded(text) => text.into(),
+        Datum::Timestamp(_) | Datum::TimestampTz(_) => {
+            // ISO 8601, with a T and minutes in the offset.
+            let text = to_text(datum, ty, -1, &settings.in_default_style()).replacen(' ', "T", 1);
+            let (moment, era) = text.split_at(text.find(' ').unwrap_or(text.len()));
+            let is_short = matches!((datum, moment.as_bytes()), (Datum::TimestampTz(_), [.., b'+' | b'-', _, _]));
+            [moment, if is_short { ":00" } else { "" }, era].concat().into()
+        }
+        Datum::Date(_) => to_text(datum, ty, -1, &settings.in_default_style()).into(),
+        _ => to_text(datum, ty, -1, settings).into(),
+    }
+}
+
+fn written(datum: &Datum, ty: PgType, settings: &TypeSettings) -> Result<String, SqlError> {
+    let mut out = String::new();
+    write(&mut out, datum, ty, settings).map(|()| out)
+}
+
+/// Appends a value as json: json and jsonb in their text format, all else without blanks.
+pub(super) fn write(out: &mut String, datum: &Datum, ty: PgType, settings: &TypeSettings) -> Result<(), SqlError> {
+    checkpoint::step();
+    match datum {
+        Datum::Null | Datum::Bool(_) => out.push_str(&scalar_text(datum, ty, settings)),
+        Datum::Array(array) => out.push_str(&written_array(array, ",", settings)?),
+        Datum::Record(record) => {
+            out.push('{');
+            for (index, (field, value)) in record.fields.iter().zip(&record.values).enumerate() {
+                out.extend((index > 0).then_some(','));
+                json::write_string(&field.name, out);
+                out.push(':');
+                write(out, value, field.ty.base, settings)?;
+            }
+            out.push('}');
+        }
+        _ if is_number(datum) || matches!(datum, Datum::Json(_) | Datum::Jsonb(_)) => {
+            format_text(datum, ty, -1, settings, out)
+        }
+        _ => json::write_string(&scalar_text(datum, ty, settings), out),
+    }
+    Ok(())
 }
 
 /// With this between the items of its outermost dimension.

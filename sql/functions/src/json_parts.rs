@@ -1,9 +1,11 @@
-//! The members and elements of json and jsonb, as slices of their text.
+//! The members and elements of json, as slices of its text.
 //!
-//! A part of json keeps its blanks, its order and its repeated keys; a part of jsonb's canonical text is canonical itself. So nothing is
-//! parsed but what is asked for. The text is valid JSON, as that of every value is.
+//! A part keeps its blanks, its order and its repeated keys, so nothing is parsed but what is asked for. The text is
+//! valid JSON, as that of every value is.
 
-use PgType::{Int4, Json, Jsonb, Text, TextArray};
+use std::borrow::Cow;
+
+use PgType::{Int4, Json, Text, TextArray};
 use sql_error::{SqlError, checkpoint, code};
 use sql_types::json::parts;
 use sql_types::{Datum, PgType, json};
@@ -11,51 +13,44 @@ use sql_types::{Datum, PgType, json};
 use super::registry::{Arg, Call, Registry, Ret, Rows, fields_of, text};
 
 const JSON_MEMBER: &[(&str, PgType)] = &[("key", Text), ("value", Json)];
-const JSONB_MEMBER: &[(&str, PgType)] = &[("key", Text), ("value", Jsonb)];
-const TEXT_MEMBER: &[(&str, PgType)] = &[("key", Text), ("value", Text)];
+pub(super) const TEXT_MEMBER: &[(&str, PgType)] = &[("key", Text), ("value", Text)];
 
 pub(super) fn register(r: &mut Registry) {
     r.strict("json_strip_nulls", &[Json], Json, |_, a| Ok(Datum::Json(without_nulls(document(a)))));
-    for (ty, by_path) in [
-        (Json, ["json_extract_path", "json_extract_path_text"]),
-        (Jsonb, ["jsonb_extract_path", "jsonb_extract_path_text"]),
-    ] {
-        for (result, one, many, function) in [(ty, "->", "#>", by_path[0]), (Text, "->>", "#>>", by_path[1])] {
-            r.strict(one, &[ty, Text], result, |call, a| give(member(document(a), text(&a[1]))?, call.result));
-            r.strict(one, &[ty, Int4], result, by_index);
-            r.strict(many, &[ty, TextArray], result, |call, a| give(follow(&a[0], a[1].elements())?, call.result));
-            r.strict(function, &[ty, Text], result, |call, a| give(follow(&a[0], &a[1..])?, call.result)).variadic();
-        }
+    for (result, one, many, function) in
+        [(Json, "->", "#>", "json_extract_path"), (Text, "->>", "#>>", "json_extract_path_text")]
+    {
+        r.strict(one, &[Json, Text], result, |call, a| give(member(document(a), text(&a[1]))?, call.result));
+        r.strict(one, &[Json, Int4], result, by_index);
+        r.strict(many, &[Json, TextArray], result, |call, a| give(follow(&a[0], a[1].elements())?, call.result));
+        r.strict(function, &[Json, Text], result, |call, a| give(follow(&a[0], &a[1..])?, call.result)).variadic();
     }
-    for (ty, kind, length, keys) in [
-        (Json, "json_typeof", "json_array_length", "json_object_keys"),
-        (Jsonb, "jsonb_typeof", "jsonb_array_length", "jsonb_object_keys"),
-    ] {
-        r.strict(kind, &[ty], Text, |_, a| Ok(kind_of(document(a)).into()));
-        r.strict(length, &[ty], Int4, |_, a| match kind_of(document(a)) {
-            "array" => Ok(Datum::Int4(parts(document(a)).count() as i32)),
-            "object" => Err(wrong_kind("cannot get array length of a non-array")),
-            _ => Err(wrong_kind("cannot get array length of a scalar")),
-        });
-        r.set(keys, &[Arg::Is(ty)], Ret::Is(Text), |_, a| rows(object(a)?.map(|(key, _)| give(Some(key), Text))));
-    }
-    for (ty, elements, each, columns) in [
-        (Json, "json_array_elements", "json_each", JSON_MEMBER),
-        (Json, "json_array_elements_text", "json_each_text", TEXT_MEMBER),
-        (Jsonb, "jsonb_array_elements", "jsonb_each", JSONB_MEMBER),
-        (Jsonb, "jsonb_array_elements_text", "jsonb_each_text", TEXT_MEMBER),
-    ] {
-        r.set(elements, &[Arg::Is(ty)], Ret::Columns(&columns[1..]), |call, a| match kind_of(document(a)) {
+
+    r.strict("json_typeof", &[Json], Text, |_, a| Ok(kind_of(document(a)).into()));
+    r.strict("json_array_length", &[Json], Int4, |_, a| match kind_of(document(a)) {
+        "array" => Ok(Datum::Int4(parts(document(a)).count() as i32)),
+        "object" => Err(wrong_kind("cannot get array length of a non-array")),
+        _ => Err(wrong_kind("cannot get array length of a scalar")),
+    });
+
+    let args = &[Arg::Is(Json)];
+    r.set("json_object_keys", args, Ret::Is(Text), |_, a| rows(object(a)?.map(|(key, _)| give(Some(key), Text))));
+    r.set("json_each", args, Ret::Columns(JSON_MEMBER), |_, a| each_member(a, JSON_MEMBER));
+    r.set("json_each_text", args, Ret::Columns(TEXT_MEMBER), |_, a| each_member(a, TEXT_MEMBER));
+    for (name, columns) in [("json_array_elements", JSON_MEMBER), ("json_array_elements_text", TEXT_MEMBER)] {
+        r.set(name, args, Ret::Columns(&columns[1..]), |call, a| match kind_of(document(a)) {
             "array" => rows(parts(document(a)).map(|part| give(Some(part), call.result))),
             "object" => Err(wrong_kind("cannot extract elements from an object")),
             _ => Err(wrong_kind("cannot extract elements from a scalar")),
         });
-        let body = match columns[1].1 {
-            Json => |_: &Call<'_>, a: &[Datum]| each_member(a, JSON_MEMBER),
-            Jsonb => |_: &Call<'_>, a: &[Datum]| each_member(a, JSONB_MEMBER),
-            _ => |_: &Call<'_>, a: &[Datum]| each_member(a, TEXT_MEMBER),
-        };
-        r.set(each, &[Arg::Is(ty)], Ret::Columns(columns), body);
+    }
+}
+
+/// The text of a json or jsonb argument, without the blanks around it; `None` for NULL.
+pub(super) fn json_text(argument: &Datum) -> Option<Cow<'_, str>> {
+    match argument {
+        Datum::Jsonb(value) => Some(value.root().to_text().into()),
+        other => other.as_str().map(|text| text.trim_ascii().into()),
     }
 }
 
@@ -126,13 +121,11 @@ fn object(a: &[Datum]) -> Result<impl Iterator<Item = (&str, &str)>, SqlError> {
 }
 
 /// The text of a string.
-pub(super) fn unquoted(string: &str) -> Result<std::borrow::Cow<'_, str>, SqlError> {
+pub(super) fn unquoted(string: &str) -> Result<Cow<'_, str>, SqlError> {
     if !string.contains('\\') {
         return Ok(string.trim_matches('"').into());
     }
-    // What jsonb refuses cannot be text either.
-    let value = json::parse(string)?;
-    json::to_canonical(&value).map(|_| value.as_str().unwrap_or_default().to_owned().into())
+    json::unescape(string).map(Cow::Owned)
 }
 
 /// The value of the last member with this key.
@@ -148,12 +141,7 @@ fn element(array: &str, place: i64) -> Option<&str> {
 
 fn by_index(call: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
     let (value, place) = (document(a), a[1].as_i64().unwrap_or(0));
-    let found = match kind_of(value) {
-        "array" => element(value, place),
-        "object" => None,
-        // A scalar of jsonb is an array of itself.
-        _ => (call.types[0] == Jsonb && matches!(place, 0 | -1)).then_some(value),
-    };
+    let found = if kind_of(value) == "array" { element(value, place) } else { None };
     give(found, call.result)
 }
 
@@ -168,11 +156,10 @@ fn follow<'a>(value: &'a Datum, path: &[Datum]) -> Result<Option<&'a str>, SqlEr
     })
 }
 
-/// A part as json, as jsonb, or as text: then a string is bare and null is NULL.
+/// A part as json, or as text: then a string is bare and null is NULL.
 fn give(part: Option<&str>, ty: PgType) -> Result<Datum, SqlError> {
     Ok(match (part, ty) {
         (Some(part), Json) => Datum::Json(part.to_owned()),
-        (Some(part), Jsonb) => Datum::Jsonb(part.to_owned()),
         (None | Some("null"), _) => Datum::Null,
         (Some(string), _) if string.starts_with('"') => Datum::Text(unquoted(string)?.into_owned()),
         (Some(part), _) => part.into(),

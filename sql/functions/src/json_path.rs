@@ -10,11 +10,14 @@
 
 mod evaluate;
 
-use PgType::{Bool, JsonPath, Jsonb};
-use serde_json::Value;
-use sql_error::{SqlError, code};
-use sql_types::{Datum, PgType, Special, json, json_path};
+use std::cell::RefCell;
+use std::rc::Rc;
 
+use PgType::{Bool, JsonPath, Jsonb};
+use sql_error::{SqlError, code};
+use sql_types::{Datum, JsonKind, JsonbBuilder, PgType, Special, json_path};
+
+use super::jsonb::document;
 use super::registry::{Arg, Registry, Ret, elements};
 use evaluate::{Evaluator, is_suppressible};
 
@@ -30,7 +33,10 @@ pub(super) fn register(r: &mut Registry) {
             Ok(Query::run(a, false)?.items()?.first().cloned().map_or(Datum::Null, Datum::Jsonb))
         });
         r.strict("jsonb_path_query_array", args, Jsonb, |_, a| {
-            Ok(Datum::Jsonb(format!("[{}]", Query::run(a, false)?.items()?.join(", "))))
+            let mut out = JsonbBuilder::default();
+            out.begin_array();
+            Query::run(a, false)?.items()?.iter().for_each(|item| out.value(item.root()));
+            out.finish().map(Datum::Jsonb)
         });
         r.set("jsonb_path_query", &args.iter().copied().map(Arg::Is).collect::<Vec<_>>(), Ret::Is(Jsonb), |_, a| {
             Ok(elements(Datum::array(
@@ -43,7 +49,7 @@ pub(super) fn register(r: &mut Registry) {
 
 /// What a path found, as jsonb, up to the error that ended it if one did.
 struct Query {
-    found: Vec<String>,
+    found: Vec<sql_types::Jsonb>,
     error: Option<SqlError>,
     is_lax: bool,
     is_silent: bool,
@@ -51,28 +57,48 @@ struct Query {
 
 impl Query {
     fn run(a: &[Datum], is_operator: bool) -> Result<Query, SqlError> {
-        let text = |place: usize| a.get(place).and_then(Datum::as_str);
         let Some(Special::JsonPath(path)) = a[1].as_special() else {
             return Err(SqlError::internal("a path is expected"));
         };
-        let path = json_path::parse(path)?;
-        let Value::Object(variables) = json::parse(text(2).unwrap_or("{}"))? else {
+        let path = parsed(path)?;
+        if a.get(2).is_some_and(|variables| document(variables).kind() != JsonKind::Object) {
             return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, "\"vars\" argument is not an object"));
-        };
-        let root = json::parse(text(0).unwrap_or_default())?;
-        let evaluator = Evaluator { root: &root, variables: (!is_operator).then_some(&variables), is_lax: path.is_lax };
+        }
+        let variables = (!is_operator).then(|| document(a.get(2).unwrap_or(&Datum::Null)));
+        let evaluator = Evaluator { root: document(&a[0]), variables, is_lax: path.is_lax };
         let (items, error) = evaluator.run(&path.expression);
-        let found = items.iter().map(|item| sql_context::interrupt::check().and_then(|()| json::to_canonical(item)));
+        let found = items.iter().map(|item| item.value().into()).collect();
         let is_silent = is_operator || a.get(3) == Some(&Datum::Bool(true));
-        Ok(Query { found: found.collect::<Result<_, _>>()?, error, is_lax: path.is_lax, is_silent })
+        Ok(Query { found, error, is_lax: path.is_lax, is_silent })
     }
 
-    fn items(&self) -> Result<&[String], SqlError> {
+    fn items(&self) -> Result<&[sql_types::Jsonb], SqlError> {
         match &self.error {
             Some(error) if !self.is_silent || !is_suppressible(error) => Err(error.clone()),
             _ => Ok(&self.found),
         }
     }
+}
+
+/// Parses a path. Each thread caches a few short ones, since a query applies the same paths to every row.
+fn parsed(text: &str) -> Result<Rc<json_path::Path>, SqlError> {
+    const CACHED_PATHS: usize = 8;
+    const CACHED_BYTES_MAX: usize = 512;
+    thread_local! {
+        static RECENT: RefCell<Vec<(String, Rc<json_path::Path>)>> = const { RefCell::new(Vec::new()) };
+    }
+
+    RECENT.with_borrow_mut(|recent| {
+        if let Some((_, path)) = recent.iter().find(|(known, _)| known == text) {
+            return Ok(path.clone());
+        }
+        let path = Rc::new(json_path::parse(text)?);
+        if text.len() <= CACHED_BYTES_MAX {
+            recent.truncate(CACHED_PATHS - 1);
+            recent.insert(0, (text.to_owned(), path.clone()));
+        }
+        Ok(path)
+    })
 }
 
 fn exists(query: &Query) -> Result<Datum, SqlError> {
@@ -85,8 +111,8 @@ fn exists(query: &Query) -> Result<Datum, SqlError> {
 
 fn matches(query: &Query) -> Result<Datum, SqlError> {
     match query.items()? {
-        [only] if only == "true" || only == "false" => Ok(Datum::Bool(only == "true")),
-        [only] if only == "null" => Ok(Datum::Null),
+        [only] if let Some(truth) = only.root().as_bool() => Ok(Datum::Bool(truth)),
+        [only] if only.root().kind() == JsonKind::Null => Ok(Datum::Null),
         _ if query.is_silent => Ok(Datum::Null),
         _ => Err(SqlError::new("22038", "single boolean result is expected")),
     }

@@ -11,7 +11,7 @@ use sql_error::{SqlError, checkpoint, code};
 use sql_types::json::parts;
 use sql_types::{Datum, Dimension, Field, PgType, Type, TypeSettings, parse_text};
 
-use super::json_parts::{kind_of, member, rows, unquoted, wrong_kind};
+use super::json_parts::{json_text, kind_of, member, rows, unquoted, wrong_kind};
 use super::registry::{Arg, Call, Registry, Ret, elements};
 
 type Result<T> = std::result::Result<T, SqlError>;
@@ -23,14 +23,14 @@ pub(super) fn register(r: &mut Registry) {
     ] {
         r.polymorphic(one, &[Arg::Any, Arg::Is(ty)], Ret::Same(0), |call, a| {
             let fields = result_fields(call, &a[0], call.result != PgType::Record)?;
-            let Some(object) = a[1].as_str() else { return Ok(a[0].clone()) };
-            record(object.trim_ascii(), &fields, &a[0], call.settings())
+            let Some(object) = json_text(&a[1]) else { return Ok(a[0].clone()) };
+            record(&object, &fields, &a[0], call.settings())
         })
         .called_on_null()
         .stable();
         r.set(many, &[Arg::Any, Arg::Is(ty)], Ret::Same(0), |call, a| {
             let fields = result_fields(call, &a[0], false)?;
-            match a[1].as_str().map(str::trim_ascii) {
+            match json_text(&a[1]).as_deref() {
                 None => Ok(elements(Datum::Null)),
                 Some(array) if kind_of(array) == "array" => {
                     rows(parts(array).map(|object| record(object, &fields, &a[0], call.settings())))

@@ -22,6 +22,7 @@ use sql_types::PgType::{self, Bool, Float4, Float4Array, Int4, Json, Jsonb, Regc
 use sql_types::tsquery::{Configuration, Node, Operator, Term, TsQuery};
 use sql_types::{Datum, Special, TsVector};
 
+use super::json_parts::json_text;
 use super::registry::{Body, Call, Registry, text};
 
 const VECTOR: PgType = PgType::TsVector;
@@ -44,10 +45,10 @@ pub(super) fn register(r: &mut Registry) {
 
 /// Each takes a configuration before its text, or else has the session's.
 fn from_text(r: &mut Registry) {
-    let of_json: Body = |call, a| documents::to_vector(configured(call, a)?, "\"string\"").map(Datum::TsVector);
+    let of_json: Body = |call, a| json_to_vector(call, a, "\"string\"");
     let of_parts: Body = |call, a| {
         let (document, parts) = a.split_at(a.len() - 1);
-        documents::to_vector(configured(call, document)?, text(&parts[0])).map(Datum::TsVector)
+        json_to_vector(call, document, &json_text(&parts[0]).unwrap_or_default())
     };
     for (name, from) in [("json_to_tsvector", Json), ("jsonb_to_tsvector", Jsonb)] {
         r.strict(name, &[Regconfig, from, Jsonb], VECTOR, of_parts);
@@ -118,6 +119,11 @@ fn configured<'a>(call: &Call<'_>, arguments: &'a [Datum]) -> Result<(Configurat
 fn to_vector(call: &Call<'_>, arguments: &[Datum]) -> Result<TsVector, SqlError> {
     configured(call, arguments)
         .and_then(|(configuration, document)| dictionary::to_vector(configuration, vec![document]))
+}
+
+fn json_to_vector(call: &Call<'_>, arguments: &[Datum], kinds: &str) -> Result<Datum, SqlError> {
+    let document = arguments.last().and_then(json_text).unwrap_or_default();
+    documents::to_vector((configured(call, arguments)?.0, &document), kinds).map(Datum::TsVector)
 }
 
 fn to_query(

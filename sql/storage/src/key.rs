@@ -24,7 +24,7 @@ mod inverted;
 mod jsonb;
 mod range;
 
-pub use inverted::{Term, terms_of, terms_of_key, terms_of_pattern, terms_of_query};
+pub use inverted::{Term, terms_of, terms_of_contained, terms_of_key, terms_of_pattern, terms_of_query};
 
 const ARRAY_SHAPE: u8 = 0;
 const ARRAY_END: u8 = 1;
@@ -112,7 +112,7 @@ fn put_value(out: &mut Vec<u8>, datum: &Datum) {
         Datum::Numeric(value) => encoding::put_decimal(out, &to_decimal(value)),
         Datum::Text(value) | Datum::Json(value) => encoding::put_str(out, value),
         Datum::Padded(value) => encoding::put_str(out, value.trim_end_matches(' ')),
-        Datum::Jsonb(value) => jsonb::put(out, value),
+        Datum::Jsonb(value) => jsonb::put(out, value.root()),
         Datum::Bytea(value) => encoding::put_bytes(out, value),
         Datum::Uuid(value) => encoding::put_bytes(out, value),
         Datum::Network(value) => encoding::put_bytes(out, &value.to_key()),

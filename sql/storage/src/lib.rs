@@ -18,11 +18,11 @@ mod key;
 mod value;
 
 pub use key::{
-    KeyColumn, Term, decode_key, encode_key, is_key_type, key_keeps_value, terms_of, terms_of_key, terms_of_pattern,
-    terms_of_query,
+    KeyColumn, Term, decode_key, encode_key, is_key_type, key_keeps_value, terms_of, terms_of_contained, terms_of_key,
+    terms_of_pattern, terms_of_query,
 };
 pub use value::{Decimal, Encoded, RowCodec, StoredColumn, StoredValue};
-pub use value::{integer_datum, pack, unpack, unpack_into};
+pub use value::{integer_datum, pack, pack_portable, unpack, unpack_into};
 
 #[cfg(test)]
 mod tests;

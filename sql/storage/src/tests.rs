@@ -87,7 +87,7 @@ fn datum(ty: PgType) -> BoxedStrategy<Datum> {
         PgType::Lsn => written("[01F]{1,8}/[01F]{1,8}", ty),
         PgType::Uuid => any::<[u8; 16]>().prop_map(Datum::Uuid).boxed(),
         PgType::Json => Just(Datum::Json("{\"a\": 1}".into())).boxed(),
-        PgType::Jsonb => Just(Datum::Jsonb("[1, 2]".into())).boxed(),
+        PgType::Jsonb => Just(Datum::Jsonb("[1, 2]".parse().unwrap())).boxed(),
         PgType::Oid => any::<u32>().prop_map(Datum::Oid).boxed(),
         ty if let Some(subtype) = ty.subtype() => ranges(ty, subtype).boxed(),
         ty => match ty.element() {
@@ -240,7 +240,7 @@ fn keys_of_jsonb_sort_as_its_values_do() {
         r#"{"a": 2}"#,
         r#"{"a": 1, "b": 2}"#,
     ];
-    let value = |text: &str| Datum::Jsonb(text.to_owned());
+    let value = |text: &str| Datum::Jsonb(text.parse().unwrap());
     let key = |text: &str| {
         let mut out = Vec::new();
         encode_key(&mut out, &value(text), &KeyColumn::ascending(PgType::Jsonb));

@@ -26,8 +26,8 @@ use std::sync::Arc;
 use sql_error::SqlError;
 use sql_types::numeric::BigInt;
 use sql_types::{
-    ArrayValue, Cut, Datum, Dimension, Domain, EnumValue, Field, Interval, Network, Numeric, PgType, Span, Special,
-    TsVector, Type, UserKind, UserTypes, bits,
+    ArrayValue, Cut, Datum, Dimension, Domain, EnumValue, Field, Interval, Jsonb, JsonbForm, Network, Numeric, PgType,
+    Span, Special, TsVector, Type, UserKind, UserTypes, bits,
 };
 
 use decimal::{SCALE_OFFSET, small_integer};
@@ -90,14 +90,19 @@ impl RowCodec {
         self.columns.iter()
     }
 
-    /// The bytes of a row.
+    /// The bytes of a row, as every release can read them.
     pub fn encode(&self, row: &[Datum]) -> Vec<u8> {
+        self.encode_as(row, JsonbForm::Text)
+    }
+
+    /// The bytes of a row, with its jsonb values in this form.
+    pub fn encode_as(&self, row: &[Datum], form: JsonbForm) -> Vec<u8> {
         let mut out = Vec::with_capacity(8 + row.len() * 6);
         let mut previous = 0;
         for (column, place) in &self.columns {
             let header = u64::from(column.id - previous) << 3;
             previous = column.id;
-            user::put_stored(&mut out, header, &row[*place], column.ty, column.typmod, &self.user_types);
+            user::put_stored(&mut out, header, &row[*place], column.ty, column.typmod, &self.user_types, form);
         }
         out
     }
@@ -239,7 +244,16 @@ impl Encoded<'_> {
 
 /// Appends a value with its type, for as long as a statement keeps it.
 pub fn pack(out: &mut Vec<u8>, datum: &Datum) {
-    put_datum(out, datum.natural_type().map_or(0, PgType::code) << 3, datum);
+    pack_as(out, datum, JsonbForm::Binary);
+}
+
+/// Like [`pack`], for values that a node of cluster version 4 may read.
+pub fn pack_portable(out: &mut Vec<u8>, datum: &Datum) {
+    pack_as(out, datum, JsonbForm::Text);
+}
+
+fn pack_as(out: &mut Vec<u8>, datum: &Datum, form: JsonbForm) {
+    put_datum(out, datum.natural_type().map_or(0, PgType::code) << 3, datum, form);
 }
 
 /// Takes what [`pack`] has put.
@@ -332,7 +346,7 @@ fn take_text<'a>(input: &mut &'a [u8]) -> Result<&'a str, SqlError> {
     std::str::from_utf8(take(input, length)?).map_err(|_| corrupt())
 }
 
-fn put_datum(out: &mut Vec<u8>, header: u64, datum: &Datum) {
+fn put_datum(out: &mut Vec<u8>, header: u64, datum: &Datum, form: JsonbForm) {
     let integer = |out: &mut Vec<u8>, value: i64| {
         put_varint(out, header | VARINT);
         put_varint(out, zigzag(value));
@@ -359,9 +373,8 @@ fn put_datum(out: &mut Vec<u8>, header: u64, datum: &Datum) {
             put_varint(out, header | EIGHT);
             out.extend_from_slice(&value.to_le_bytes());
         }
-        Datum::Text(value) | Datum::Padded(value) | Datum::Json(value) | Datum::Jsonb(value) => {
-            bytes(out, value.as_bytes())
-        }
+        Datum::Text(value) | Datum::Padded(value) | Datum::Json(value) => bytes(out, value.as_bytes()),
+        Datum::Jsonb(value) => bytes(out, &value.to_stored(form)),
         Datum::Bytea(value) => bytes(out, value),
         Datum::Uuid(value) => {
             put_varint(out, header | SIXTEEN);
@@ -387,19 +400,19 @@ fn put_datum(out: &mut Vec<u8>, header: u64, datum: &Datum) {
                 put_type(&mut inner, ty);
                 put_varint(&mut inner, name.len() as u64);
                 inner.extend_from_slice(name.as_bytes());
-                pack(&mut inner, value);
+                pack_as(&mut inner, value, form);
             }
             bytes(out, &inner);
         }
-        Datum::Array(array) => bytes(out, &array_bytes(array)),
+        Datum::Array(array) => bytes(out, &array_bytes(array, form)),
         Datum::Range(range) => bytes(out, &range_bytes(&range.spans)),
     }
 }
 
-fn array_bytes(array: &ArrayValue) -> Vec<u8> {
+fn array_bytes(array: &ArrayValue, form: JsonbForm) -> Vec<u8> {
     let mut out = Vec::with_capacity(2 + array.values.len() * 4);
     put_varint(&mut out, array.values.len() as u64);
-    array.values.iter().for_each(|value| put_datum(&mut out, 0, value));
+    array.values.iter().for_each(|value| put_datum(&mut out, 0, value, form));
     for number in array.shape().iter().flat_map(|dimension| [dimension.lower, dimension.length]) {
         put_varint(&mut out, zigzag(number.into()));
     }
@@ -410,7 +423,7 @@ fn range_bytes(spans: &[Span]) -> Vec<u8> {
     let mut out = Vec::new();
     for span in spans {
         for (cut, is_inclusive) in [(&span.lower, span.includes_lower()), (&span.upper, span.includes_upper())] {
-            put_datum(&mut out, u64::from(is_inclusive) << 3, cut.value().unwrap_or(&Datum::Null));
+            put_datum(&mut out, u64::from(is_inclusive) << 3, cut.value().unwrap_or(&Datum::Null), JsonbForm::Text);
         }
     }
     out
@@ -523,7 +536,7 @@ fn bytes_datum(bytes: &[u8], ty: PgType) -> Result<Datum, SqlError> {
         PgType::TsVector => Datum::TsVector(TsVector::from_bytes(bytes).map_err(|_| corrupt())?),
         ty if ty.is_special() => Special::from_bytes(bytes, ty).map_err(|_| corrupt())?.into(),
         PgType::Json => Datum::Json(text()?),
-        PgType::Jsonb => Datum::Jsonb(text()?),
+        PgType::Jsonb => Datum::Jsonb(Jsonb::from_stored(bytes).ok_or_else(corrupt)?),
         PgType::Interval => {
             let mut input = bytes;
             let mut field = || Ok::<i64, SqlError>(unzigzag(take_varint(&mut input)?));

@@ -116,12 +116,21 @@ pub fn arithmetic_in_zone(
 /// intervals combine as PostgreSQL's operators do. Days and months added to a timestamptz are UTC's here; the functions
 /// that know the session's zone use [`add_interval_in_zone`].
 pub fn arithmetic(operator: BinaryOperator, left: &Datum, right: &Datum) -> Result<Datum, SqlError> {
+    match (left, right) {
+        (Datum::Int4(a), Datum::Int4(b)) => return int4(operator, *a, *b),
+        (Datum::Int4(_) | Datum::Int8(_), Datum::Int4(_) | Datum::Int8(_)) if operator != Power => {
+            return integer(operator, left, right, i64::MIN..=i64::MAX, "bigint").map(Datum::Int8);
+        }
+        (Datum::Float8(a), Datum::Float8(b)) if operator != Modulo => {
+            return float(operator, *a, *b).map(Datum::Float8);
+        }
+        (Datum::Numeric(a), Datum::Numeric(b)) => return numeric(operator, a, b).map(Datum::Numeric),
+        _ => {}
+    }
+
     let (Some(left_type), Some(right_type)) = (left.natural_type(), right.natural_type()) else {
         return Ok(Datum::Null);
     };
-    if let (Datum::Int4(a), Datum::Int4(b)) = (left, right) {
-        return int4(operator, *a, *b);
-    }
     let ty =
         result_type(operator, left_type, right_type).ok_or_else(|| no_operator(operator, left_type, right_type))?;
     match ty {

@@ -59,7 +59,7 @@ pub fn decode_binary(bytes: &[u8], ty: PgType, typmod: i32, settings: &TypeSetti
             Datum::Json(text.to_owned())
         }
         PgType::Jsonb => match bytes.split_first() {
-            Some((1, text)) => Datum::Jsonb(json::canonical(&encoding.decode(text)?)?),
+            Some((1, text)) => Datum::Jsonb(encoding.decode(text)?.parse()?),
             Some((version, _)) => {
                 return Err(SqlError::new("XX000", format!("unsupported jsonb version number {version}")));
             }
@@ -162,7 +162,7 @@ pub fn encode_binary(
         Datum::Special(value) => out.extend(value.send(encoding)?),
         Datum::Jsonb(value) => {
             out.push(1);
-            out.extend_from_slice(&encoding.encode(value)?);
+            out.extend_from_slice(&encoding.encode(&value.root().to_text())?);
         }
         Datum::Oid(oid) => out.extend_from_slice(&oid.to_be_bytes()),
         Datum::Array(array) => encode_array(array, ty, typmod, encoding, out)?,

@@ -31,7 +31,8 @@ use super::float::{parse_f32, parse_f64};
 use super::interval::Qualifier;
 use super::text::{char_byte, char_text, fit_string, truncate_name};
 use super::{
-    Datum, Interval, Numeric, PgType, Special, TypeSettings, UserKind, bits, format_type, json, parse_text, to_text,
+    Datum, Interval, JsonKind, Jsonb, Numeric, PgType, Special, TypeSettings, UserKind, bits, format_type, parse_text,
+    to_text,
 };
 
 /// Where a cast is applied without being asked for; each level includes those before.
@@ -181,13 +182,11 @@ fn convert(
             Ok(Datum::Bits(bits::of_integer(number.as_i64().unwrap_or(0), typmod.max(1) as usize).collect()))
         }
         (Datum::Int4(value), PgType::Bool) => Ok(Datum::Bool(*value != 0)),
-        (Datum::Jsonb(text), PgType::Bool) => match text.as_str() {
-            "true" => Ok(Datum::Bool(true)),
-            "false" => Ok(Datum::Bool(false)),
-            _ => Err(cannot_cast_jsonb(text, "boolean")),
-        },
-        (Datum::Json(text), PgType::Jsonb) => json::canonical(text).map(Datum::Jsonb),
-        (Datum::Jsonb(text), PgType::Json) => Ok(Datum::Json(text.clone())),
+        (Datum::Jsonb(value), PgType::Bool) => {
+            value.root().as_bool().map(Datum::Bool).ok_or_else(|| cannot_cast_jsonb(value, "boolean"))
+        }
+        (Datum::Json(text), PgType::Jsonb) => text.parse().map(Datum::Jsonb),
+        (Datum::Jsonb(value), PgType::Json) => Ok(Datum::Json(value.root().to_text())),
         (Datum::Range(range), to) => Ok(Datum::range(to, range.spans.clone())),
         (Datum::Oid(_), to) if to.is_oid() => Ok(datum),
         (number, to) if to.is_oid() => {
@@ -230,14 +229,10 @@ fn to_string(
     })
 }
 
-fn cannot_cast_jsonb(text: &str, to: &str) -> SqlError {
-    let kind = match text.as_bytes().first() {
-        Some(b'{') => "object",
-        Some(b'[') => "array",
-        Some(b'"') => "string",
-        Some(b'n') => "null",
-        Some(b't' | b'f') => "boolean",
-        _ => "numeric",
+fn cannot_cast_jsonb(value: &Jsonb, to: &str) -> SqlError {
+    let kind = match value.root().kind() {
+        JsonKind::Number => "numeric",
+        other => other.name(),
     };
     SqlError::new("22023", format!("cannot cast jsonb {kind} to type {to}"))
 }
@@ -246,8 +241,9 @@ fn to_number(datum: &Datum, from: PgType, to: PgType, typmod: i32) -> Result<Dat
     let out_of_range = || SqlError::new("22003", format!("{} out of range", format_type(to, -1)));
     let parsed;
     let datum = match datum {
-        Datum::Jsonb(text) => {
-            parsed = Datum::Numeric(text.parse().map_err(|_| cannot_cast_jsonb(text, &format_type(to, -1)))?);
+        Datum::Jsonb(value) => {
+            parsed =
+                Datum::Numeric(value.root().as_number().ok_or_else(|| cannot_cast_jsonb(value, &format_type(to, -1)))?);
             &parsed
         }
         Datum::Bool(value) => return Ok(Datum::Int4(i32::from(*value))),

@@ -9,8 +9,6 @@ use sql_error::checkpoint;
 
 use super::{ArrayValue, Cut, Datum, Interval, Numeric};
 
-mod jsonb;
-
 /// The total order of ORDER BY and of index keys; NULL equals NULL and comes last.
 ///
 /// Values of different numeric types compare by value; otherwise both must be of one type, and values of unlike types
@@ -36,7 +34,7 @@ pub fn compare(left: &Datum, right: &Datum) -> Ordering {
         (Datum::Interval(a), Datum::Interval(b)) => a.cmp(b),
         (Datum::Uuid(a), Datum::Uuid(b)) => a.cmp(b),
         (Datum::Numeric(a), Datum::Numeric(b)) => a.cmp(b),
-        (Datum::Jsonb(a), Datum::Jsonb(b)) => jsonb::compare(a, b),
+        (Datum::Jsonb(a), Datum::Jsonb(b)) => a.root().compare(b.root()),
         (Datum::Array(a), Datum::Array(b)) => compare_lists(&a.values, &b.values).then_with(|| compare_shapes(a, b)),
         (Datum::Range(a), Datum::Range(b)) => {
             let differing = a.cuts().zip(b.cuts()).map(|(a, b)| compare_cuts(a, b)).find(|order| order.is_ne());

@@ -15,7 +15,7 @@ pub use special::{Special, TimeTz};
 
 use sql_error::checkpoint;
 
-use super::{Field, Network, Numeric, PgType, TsVector, UserKind};
+use super::{Field, Jsonb, Network, Numeric, PgType, TsVector, UserKind};
 
 /// One SQL value. Its meaning where variants are shared (text and varchar, oid and regclass) is its [`PgType`]'s.
 ///
@@ -60,8 +60,8 @@ pub enum Datum {
     Uuid([u8; 16]),
     /// json: the text as given.
     Json(String),
-    /// jsonb: the canonical text (keys ordered and unique, one space after `:` and `,`).
-    Jsonb(String),
+    /// jsonb.
+    Jsonb(Jsonb),
     /// An array.
     Array(Box<ArrayValue>),
     /// A range or a multirange.
@@ -125,7 +125,8 @@ impl Datum {
     /// Apart, so that the common cases cost no call.
     fn rarer_heap_bytes(&self) -> usize {
         match self {
-            Datum::Padded(text) | Datum::Json(text) | Datum::Jsonb(text) => text.len(),
+            Datum::Padded(text) | Datum::Json(text) => text.len(),
+            Datum::Jsonb(value) => value.size_bytes(),
             Datum::Bytea(bytes) => bytes.len(),
             Datum::Bits(bits) => bits.len(),
             Datum::Special(value) => value.bytes(),
@@ -211,7 +212,7 @@ impl Datum {
     /// The string of a text-like value.
     pub fn as_str(&self) -> Option<&str> {
         match self {
-            Datum::Text(value) | Datum::Padded(value) | Datum::Json(value) | Datum::Jsonb(value) => Some(value),
+            Datum::Text(value) | Datum::Padded(value) | Datum::Json(value) => Some(value),
             _ => None,
         }
     }

@@ -1,15 +1,9 @@
-//! json and jsonb text.
-//!
-//! jsonb is held as canonical text: keys unique (the last wins) and ordered by length, then bytes; numbers as numeric prints them; one space after `:`
-//! and `,`. Two jsonb values are equal if their texts are, numbers of unlike scale aside.
+//! JSON text. See [`crate::Jsonb`] for the binary form.
 
-use std::collections::BTreeMap;
 use std::io::{BufReader, Read};
 
 use serde_json::Value;
 use sql_error::{SqlError, checkpoint, code};
-
-use super::Numeric;
 
 /// How deep serde_json reads.
 const NESTING_MAX: usize = 127;
@@ -74,50 +68,15 @@ pub fn validate(text: &str) -> Result<(), SqlError> {
     serde_json::from_str::<serde::de::IgnoredAny>(text).map(drop).map_err(|error| invalid(&error))
 }
 
-/// The canonical text of jsonb.
-pub fn canonical(text: &str) -> Result<String, SqlError> {
-    if text.len() <= SMALL_BYTES {
-        return to_canonical(&parse(text)?);
+/// The text of a JSON string literal; 22P05 if it has a zero byte.
+pub fn unescape(literal: &str) -> Result<String, SqlError> {
+    checkpoint::allocate(literal.len());
+    let text: String = serde_json::from_str(literal).map_err(|error| invalid(&error))?;
+    if text.contains('\0') {
+        return Err(SqlError::new("22P05", "unsupported Unicode escape sequence")
+            .detail("\\u0000 cannot be converted to text."));
     }
-
-    validate(text)?;
-    check_depth(depth(text))?;
-    let mut out = String::new();
-    write_in_parts(text.trim_ascii(), &mut out)?;
-    Ok(out)
-}
-
-/// Writes valid JSON in canonical form. Only small parts become trees, so the memory is proportional to the text.
-fn write_in_parts(text: &str, out: &mut String) -> Result<(), SqlError> {
-    if text.len() <= SMALL_BYTES || !text.starts_with(['[', '{']) {
-        return write_value(&parse(text)?, out);
-    }
-    if text.starts_with('[') {
-        out.push('[');
-        for (index, element) in parts(text).enumerate() {
-            out.push_str(if index > 0 { ", " } else { "" });
-            write_in_parts(element, out)?;
-        }
-        out.push(']');
-        return Ok(());
-    }
-
-    // Sorted as by `key_order`. The last of equal keys wins.
-    let mut members = BTreeMap::new();
-    let mut rest = parts(text);
-    while let Some((key, value)) = rest.next().zip(rest.next()) {
-        let key: String = serde_json::from_str(key).map_err(|error| invalid(&error))?;
-        members.insert((key.len(), key), value);
-    }
-    out.push('{');
-    for (index, ((_, key), value)) in members.into_iter().enumerate() {
-        out.push_str(if index > 0 { ", " } else { "" });
-        write_string(&key, out);
-        out.push_str(": ");
-        write_in_parts(value, out)?;
-    }
-    out.push('}');
-    Ok(())
+    Ok(text)
 }
 
 /// The elements of an array, or the keys and values of an object in turn.
@@ -144,64 +103,13 @@ pub fn parts(value: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// The canonical text of a parsed value.
-pub fn to_canonical(value: &Value) -> Result<String, SqlError> {
-    let mut out = String::new();
-    write_value(value, &mut out)?;
-    Ok(out)
-}
-
-fn write_value(value: &Value, out: &mut String) -> Result<(), SqlError> {
-    checkpoint::step();
-    match value {
-        Value::Null => out.push_str("null"),
-        Value::Bool(value) => out.push_str(if *value { "true" } else { "false" }),
-        Value::Number(number) => out.push_str(&number.to_string().parse::<Numeric>()?.to_string()),
-        Value::String(text) => {
-            if text.contains('\0') {
-                return Err(SqlError::new("22P05", "unsupported Unicode escape sequence")
-                    .detail("\\u0000 cannot be converted to text."));
-            }
-            write_string(text, out);
-        }
-        Value::Array(values) => {
-            out.push('[');
-            for (index, value) in values.iter().enumerate() {
-                if index > 0 {
-                    out.push_str(", ");
-                }
-                write_value(value, out)?;
-            }
-            out.push(']');
-        }
-        Value::Object(members) => {
-            let mut members: Vec<(&String, &Value)> = members.iter().collect();
-            members.sort_by(|(a, _), (b, _)| key_order(a, b));
-            out.push('{');
-            for (index, (key, value)) in members.into_iter().enumerate() {
-                if index > 0 {
-                    out.push_str(", ");
-                }
-                write_string(key, out);
-                out.push_str(": ");
-                write_value(value, out)?;
-            }
-            out.push('}');
-        }
-    }
-    Ok(())
-}
-
-/// jsonb's order of keys: the shorter first, then by bytes.
-pub fn key_order(left: &str, right: &str) -> std::cmp::Ordering {
-    left.len().cmp(&right.len()).then_with(|| left.cmp(right))
-}
-
 /// Appends a JSON string literal, escaped as PostgreSQL does.
 pub fn write_string(text: &str, out: &mut String) {
     checkpoint::allocate(text.len());
     out.push('"');
-    for character in text.chars() {
+    let plain = text.bytes().take_while(|byte| !matches!(byte, b'"' | b'\\' | ..0x20)).count();
+    out.push_str(&text[..plain]);
+    for character in text[plain..].chars() {
         match character {
             '"' => out.push_str("\\\""),
             '\\' => out.push_str("\\\\"),

@@ -7,10 +7,9 @@ mod format;
 
 use std::cmp::Ordering;
 
-use serde_json::Value;
 use sql_error::{SqlError, checkpoint, code};
 
-use crate::{BinaryOperator, Numeric, json};
+use crate::{BinaryOperator, Jsonb, JsonbRef, Numeric, json};
 
 /// How deep the tree may be, since it is walked on the stack.
 const DEPTH_MAX: usize = 64;
@@ -22,7 +21,7 @@ pub struct Path {
 
 /// What gives a sequence of items.
 pub enum Expression {
-    Literal(Value),
+    Literal(Jsonb),
     Root,
     /// `@`.
     Current,
@@ -33,6 +32,15 @@ pub enum Expression {
     Signed(bool, Box<Expression>),
     Arithmetic(BinaryOperator, Box<[Expression; 2]>),
     Predicate(Box<Predicate>),
+}
+
+impl Expression {
+    fn is_string_or_variable(&self) -> bool {
+        match self {
+            Expression::Literal(value) => value.root().as_str().is_some(),
+            other => matches!(other, Expression::Variable(_)),
+        }
+    }
 }
 
 pub enum Step {
@@ -178,9 +186,7 @@ impl<'a> Parser<'a> {
         } else if self.eat("starts") {
             self.expect("with")?;
             match self.primary()? {
-                start @ (Expression::Literal(Value::String(_)) | Expression::Variable(_)) => {
-                    Predicate::StartsWith(self.value(left)?, start)
-                }
+                start if start.is_string_or_variable() => Predicate::StartsWith(self.value(left)?, start),
                 _ => return Err(self.unexpected()),
             }
         } else if self.eat("like_regex") {
@@ -269,18 +275,18 @@ impl<'a> Parser<'a> {
                 misplaced("LAST is allowed only in array subscripts")
             };
         } else if self.rest.starts_with('"') {
-            Expression::Literal(Value::String(self.string()?))
+            Expression::Literal(Jsonb::string(&self.string()?))
         } else if self.rest.starts_with(|c: char| c.is_ascii_digit() || c == '.') {
             Expression::Literal(self.number()?)
         } else {
             Expression::Literal(match self.take_while(is_of_name) {
-                "null" => Value::Null,
-                word => Value::Bool(word.parse().map_err(|_| self.unexpected())?),
+                "null" => JsonbRef::NULL.into(),
+                word => JsonbRef::boolean(word.parse().map_err(|_| self.unexpected())?).into(),
             })
         })
     }
 
-    fn number(&mut self) -> Result<Value, SqlError> {
+    fn number(&mut self) -> Result<Jsonb, SqlError> {
         let before = self.rest;
         let has_leading_zero = self.take_while(|c| c.is_ascii_digit()).len() > 1 && before.starts_with('0');
         for marks in [&['.'][..], &['e', 'E']] {
@@ -290,7 +296,7 @@ impl<'a> Parser<'a> {
             }
         }
         match before[..before.len() - self.rest.len()].parse::<Numeric>() {
-            Ok(number) if !has_leading_zero && !self.rest.starts_with(is_of_name) => json::parse(&number.to_string()),
+            Ok(number) if !has_leading_zero && !self.rest.starts_with(is_of_name) => Ok(Jsonb::number(&number)),
             _ => Err(self.unexpected()),
         }
     }
@@ -315,9 +321,10 @@ impl<'a> Parser<'a> {
                 other => quoted.push(other),
             }
         }
-        let value = json::parse(&(quoted + "\"")).map_err(|_| self.unexpected())?;
+        let value = json::unescape(&(quoted + "\""))
+            .map_err(|error| if error.code == code::INVALID_TEXT_REPRESENTATION { self.unexpected() } else { error })?;
         self.rest = chars.as_str();
-        json::to_canonical(&value).map(|_| value.as_str().unwrap_or_default().to_owned())
+        Ok(value)
     }
 
     fn step(&mut self) -> Result<Option<Step>, SqlError> {

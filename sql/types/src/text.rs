@@ -45,7 +45,7 @@ pub fn parse_text(text: &str, ty: PgType, typmod: i32, settings: &TypeSettings) 
         PgType::TsVector => text.parse().map(Datum::TsVector),
         ty if ty.is_special() => Special::parse(text, ty, typmod, settings).map(Datum::from),
         PgType::Json => json::validate(text).map(|()| Datum::Json(text.to_owned())),
-        PgType::Jsonb => json::canonical(text).map(Datum::Jsonb),
+        PgType::Jsonb => text.parse().map(Datum::Jsonb),
         PgType::Int2Vector | PgType::OidVector => array::parse_vector(text, ty, settings),
         PgType::Void => Ok(Datum::Text(String::new())),
         ty if ty.has_no_values() => Err(SqlError::unsupported(format!("a value of type {ty}"))),
@@ -104,7 +104,11 @@ pub fn format_text(datum: &Datum, ty: PgType, typmod: i32, settings: &TypeSettin
         }
         Datum::TsVector(value) => write!(out, "{value}"),
         Datum::Special(value) => out.write_str(&value.to_text(style)),
-        Datum::Json(value) | Datum::Jsonb(value) => out.write_str(value),
+        Datum::Json(value) => out.write_str(value),
+        Datum::Jsonb(value) => {
+            value.root().write(out);
+            Ok(())
+        }
         Datum::Array(value) => {
             array::format(value, user::without_domain(ty, datum), typmod, settings, out);
             Ok(())

@@ -76,7 +76,7 @@ impl Binder<'_> {
         if ty.base == PgType::Jsonb {
             let steps = chain.iter().map(|access| self.jsonb_subscript(access)).collect::<Result<Vec<_>>>()?;
             let empty = if steps.first().is_some_and(|first| first.ty.base == PgType::Int4) { "[]" } else { "{}" };
-            let before = vec![before, Expr::constant(Datum::Jsonb(empty.to_owned()), PgType::Jsonb)];
+            let before = vec![before, Expr::constant(Datum::Jsonb(empty.parse()?), PgType::Jsonb)];
             let (path, value) = (self.jsonb_path(steps)?, self.assigned_part(value, &PgType::Jsonb.into(), column)?);
             let after = self.call("jsonb[]=", vec![Expr::new(Op::Coalesce, before, PgType::Jsonb), path, value])?;
             return self.assign(after, column);

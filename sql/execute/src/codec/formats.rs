@@ -30,7 +30,7 @@ fn table(primary: Value) -> Table {
 #[test]
 fn index_entries_of_every_kind() {
     let mut golden = golden::open!("index_entries");
-    let row = [Datum::Int4(7), Datum::Text("a".to_owned()), Datum::Null, Datum::Jsonb(r#"{"k": 1}"#.to_owned())];
+    let row = [Datum::Int4(7), Datum::Text("a".to_owned()), Datum::Null, Datum::Jsonb(r#"{"k": 1}"#.parse().unwrap())];
     let secondary = [
         ("non-unique", index(2, &[2, 3], json!({}))),
         ("covering", index(2, &[2], json!({"included": [4]}))),
@@ -44,7 +44,7 @@ fn index_entries_of_every_kind() {
 
     for (layout, buckets) in [("plain table", None), ("hash-sharded table", Some(2048))] {
         let table = table(index(1, &[1], json!({"unique": true, "bucket_count": buckets})));
-        let primary = row_entry(&table, &row).unwrap();
+        let primary = row_entry(&table, &row, sql_types::JsonbForm::Text).unwrap();
         golden.bytes(&format!("{layout}, row key"), &primary.key);
         golden.bytes(&format!("{layout}, row value"), &primary.value);
         assert_eq!(decode_row(&table, &primary.value).unwrap(), row);

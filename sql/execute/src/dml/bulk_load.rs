@@ -11,7 +11,7 @@ use txn::{GetOptions, ReadKind, ScanRequest, Transaction};
 
 use super::exclusion::unique_violation;
 use super::rules::Rules;
-use crate::codec::{decode_row, index_entries, row_key_of_entry};
+use crate::codec::{decode_row, index_entries_as, row_key_of_entry};
 use crate::{Duplicate, IndexLoad, Running};
 
 /// A query whose first batch is smaller has mostly no second, and its rows go with the commit.
@@ -57,7 +57,7 @@ impl BulkLoad {
     pub(super) async fn put(&mut self, running: &Running, rules: &Rules, row: &Row) -> Result<(), SqlError> {
         let table = &*rules.table;
         for (at, index) in table.all_indexes().enumerate() {
-            for entry in index_entries(table, index, row)? {
+            for entry in index_entries_as(table, index, row, running.jsonb_form(table))? {
                 if let Some(duplicate) = self.indexes[at].put(running, &entry).await? {
                     return Err(Box::pin(self.violation(running, rules, at, duplicate)).await?);
                 }

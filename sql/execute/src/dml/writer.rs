@@ -206,7 +206,7 @@ impl<'a> Writer<'a> {
     where
         'a: 'r,
     {
-        let (table, mut entry) = (self.table, row_entry(self.table, row)?);
+        let (table, mut entry) = (self.table, row_entry(self.table, row, self.running.jsonb_form(self.table))?);
         for index in table.indexes.iter().filter(|index| index.is_checked_afterwards()) {
             let subject = Subject { table: table.id, constraint: index.id, check: Check::Exclusion };
             self.pending.check_later(subject, vec![Datum::Bytea(entry.key.to_vec())])?;

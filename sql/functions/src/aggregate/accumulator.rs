@@ -3,14 +3,14 @@
 use sql_context::interrupt::guarded;
 use sql_error::{SqlError, code};
 use sql_storage::integer_datum;
-use sql_types::{BinaryOperator, Datum, Numeric, PgType, TypeSettings, arithmetic, compare, json, range};
+use sql_types::{BinaryOperator, Datum, JsonbBuilder, Numeric, PgType, TypeSettings, arithmetic, compare, json, range};
 
 use super::statistics::Statistics;
 use super::{AggregateFunction, Kind};
-use crate::json_build::{self, written};
 use crate::ranges::union_of;
 use crate::specials::add_money;
 use crate::strings::bounded;
+use crate::{json_build, jsonb};
 
 /// An aggregate at work.
 #[derive(Clone, Default)]
@@ -22,6 +22,8 @@ pub struct Accumulator {
     /// The result so far; NULL before the first row.
     value: Datum,
     statistics: Option<Box<Statistics>>,
+    /// The open array or object of a jsonb aggregate.
+    document: Option<Box<JsonbBuilder>>,
 }
 
 impl Accumulator {
@@ -54,6 +56,9 @@ impl Accumulator {
             (Kind::Count, _) => {}
             _ if function.sums_integers() => self.integers += i128::from(args[0].as_i64().unwrap_or(0)),
             (Kind::Spread | Kind::Regression, _) => self.statistics.get_or_insert_default().add(args, self.count)?,
+            (Kind::JsonArray | Kind::JsonObject, _) if function.result.base == PgType::Jsonb => {
+                self.add_jsonb(function, args, settings)?
+            }
             (Kind::JsonArray | Kind::JsonObject, Datum::Text(all)) => add_json(all, function, args, settings)?,
             (Kind::JsonArray | Kind::JsonObject, value) => {
                 let mut all = String::new();
@@ -98,6 +103,27 @@ impl Accumulator {
         Ok(())
     }
 
+    fn add_jsonb(
+        &mut self,
+        function: &AggregateFunction,
+        args: &[Datum],
+        settings: &TypeSettings,
+    ) -> Result<(), SqlError> {
+        let out = self.document.get_or_insert_with(|| {
+            let mut out = Box::<JsonbBuilder>::default();
+            if args.len() == 2 {
+                out.begin_object()
+            } else {
+                out.begin_array()
+            }
+            out
+        });
+        if let [key, _] = args {
+            out.string(&json_build::key(key, function.args[0].base, settings)?);
+        }
+        jsonb::build::add(out, &args[args.len() - 1], function.args[args.len() - 1].base, settings)
+    }
+
     /// Takes a row back. REQUIRES: [`AggregateFunction::can_remove`].
     pub fn remove(&mut self, args: &[Datum]) {
         self.count -= i64::from(!args.iter().any(Datum::is_null));
@@ -110,15 +136,11 @@ impl Accumulator {
     }
 
     fn result(self, function: &AggregateFunction) -> Result<Datum, SqlError> {
-        let Accumulator { count, integers, value, statistics } = self;
+        let Accumulator { count, integers, value, statistics, document } = self;
         let sum = |value| if function.sums_integers() { Datum::Numeric(Numeric::new(integers, 0)) } else { value };
-        let as_json = |text: String| {
-            if function.result.base == PgType::Json {
-                Ok(Datum::Json(text))
-            } else {
-                json::canonical(&text).map(Datum::Jsonb)
-            }
-        };
+        if let Some(document) = document {
+            return document.finish().map(Datum::Jsonb);
+        }
         match (function.kind, function.result.base) {
             (Kind::Count | Kind::Regression, PgType::Int8) => Ok(Datum::Int8(count)),
             _ if count == 0 => Ok(Datum::Null),
@@ -129,8 +151,8 @@ impl Accumulator {
             (Kind::Average, _) => arithmetic(BinaryOperator::Divide, &sum(value), &Datum::Int8(count)),
             (Kind::Spread | Kind::Regression, _) => statistics.unwrap_or_default().finish(function.name, count),
             (Kind::RangeUnion, ty) => Ok(Datum::range(ty, union_of(value.elements()))),
-            (Kind::JsonArray, _) => as_json(format!("[{}]", value.as_str().unwrap_or_default())),
-            (Kind::JsonObject, _) => as_json(format!("{{ {} }}", value.as_str().unwrap_or_default())),
+            (Kind::JsonArray, _) => Ok(Datum::Json(format!("[{}]", value.as_str().unwrap_or_default()))),
+            (Kind::JsonObject, _) => Ok(Datum::Json(format!("{{ {} }}", value.as_str().unwrap_or_default()))),
             (Kind::Strings, _) => bounded(value.heap_bytes()).map(|_| value),
             _ => Ok(value),
         }
@@ -148,12 +170,8 @@ fn add_json(
         all.push_str(if matches!(args, [Datum::Array(_) | Datum::Record(_)]) { ", \n " } else { ", " });
     }
     if let [key, _] = args {
-        if key.is_null() {
-            return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, "field name must not be null"));
-        }
         json::write_string(&json_build::key(key, function.args[0].base, settings)?, all);
         all.push_str(" : ");
     }
-    all.push_str(&written(&args[args.len() - 1], function.args[args.len() - 1].base, settings)?);
-    Ok(())
+    json_build::write(all, &args[args.len() - 1], function.args[args.len() - 1].base, settings)
 }

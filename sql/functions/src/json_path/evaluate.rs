@@ -3,17 +3,41 @@
 //! A lax path takes an array for its elements where it wants something else, anything else for an array of itself, and what is missing
 //! for nothing. Within a predicate, what goes wrong makes it unknown.
 
-use std::borrow::Cow;
 use std::cmp::Ordering;
 
-use serde_json::{Map, Value};
 use sql_context::interrupt;
 use sql_error::{SqlError, checkpoint, code};
 use sql_types::json_path::{Expression, Predicate, Step, regexp_flags};
-use sql_types::{Datum, Numeric, PgType, TypeSettings, arithmetic, json, parse_text};
+use sql_types::{Datum, JsonKind, Jsonb, JsonbRef, Numeric, PgType, TypeSettings, arithmetic, parse_text};
 
 /// A part of the document, or a scalar that was computed.
-type Item<'a> = Cow<'a, Value>;
+#[derive(Clone)]
+pub enum Item<'a> {
+    Part(JsonbRef<'a>),
+    Computed(Jsonb),
+}
+
+impl Item<'_> {
+    pub fn value(&self) -> JsonbRef<'_> {
+        match self {
+            Item::Part(part) => *part,
+            Item::Computed(scalar) => scalar.root(),
+        }
+    }
+
+    fn is_array(&self) -> bool {
+        self.value().kind() == JsonKind::Array
+    }
+
+    fn is_object(&self) -> bool {
+        self.value().kind() == JsonKind::Object
+    }
+
+    fn as_str(&self) -> Option<&str> {
+        self.value().as_str()
+    }
+}
+
 /// Unknown is none.
 type Truth = Option<bool>;
 
@@ -23,9 +47,9 @@ pub fn is_suppressible(error: &SqlError) -> bool {
 }
 
 pub struct Evaluator<'a> {
-    pub root: &'a Value,
+    pub root: JsonbRef<'a>,
     /// None where there is no way to give any, and each is null.
-    pub variables: Option<&'a Map<String, Value>>,
+    pub variables: Option<JsonbRef<'a>>,
     pub is_lax: bool,
 }
 
@@ -39,29 +63,25 @@ struct Place<'a, 'b> {
     is_lenient: bool,
 }
 
-fn number_of(value: &Value) -> Option<Numeric> {
-    value.as_number()?.to_string().parse().ok()
+fn number_of(item: &Item<'_>) -> Option<Numeric> {
+    item.value().as_number()
 }
 
-fn of_number(number: &Numeric) -> Result<Item<'static>, SqlError> {
-    json::parse(&number.to_string()).map(Cow::Owned)
+fn of_number(number: &Numeric) -> Item<'static> {
+    Item::Computed(Jsonb::number(number))
 }
 
 /// The elements or the members' values.
 fn children<'a>(item: &Item<'a>) -> Vec<Item<'a>> {
-    let count = item.as_array().map(Vec::len).or(item.as_object().map(Map::len));
-    checkpoint::allocate(count.unwrap_or(0) * size_of::<Item<'_>>());
-    match item {
-        Cow::Borrowed(Value::Array(elements)) => elements.iter().map(Cow::Borrowed).collect(),
-        Cow::Borrowed(Value::Object(members)) => members.values().map(Cow::Borrowed).collect(),
-        _ => Vec::new(),
-    }
+    let Item::Part(part) = item else { return Vec::new() };
+    checkpoint::allocate(part.count() * size_of::<Item<'_>>());
+    part.elements().chain(part.members().map(|(_, value)| value)).map(Item::Part).collect()
 }
 
 impl<'a> Evaluator<'a> {
     /// The items that are found before an error, and that error.
     pub fn run(&self, expression: &'a Expression) -> (Vec<Item<'a>>, Option<SqlError>) {
-        let (mut items, root) = (Vec::new(), Cow::Borrowed(self.root));
+        let (mut items, root) = (Vec::new(), Item::Part(self.root));
         let error =
             self.collect(expression, Place { current: &root, last: 0, is_lenient: self.is_lax }, &mut items).err();
         (items, error)
@@ -75,21 +95,23 @@ impl<'a> Evaluator<'a> {
     ) -> Result<(), SqlError> {
         interrupt::check()?;
         let only = match expression {
-            Expression::Literal(value) => Cow::Borrowed(value),
-            Expression::Root => Cow::Borrowed(self.root),
+            Expression::Literal(value) => Item::Part(value.root()),
+            Expression::Root => Item::Part(self.root),
             Expression::Current => place.current.clone(),
-            Expression::Last => Cow::Owned(place.last.into()),
-            Expression::Variable(name) => match self.variables.map(|variables| variables.get(name)) {
-                Some(Some(value)) => Cow::Borrowed(value),
+            Expression::Last => of_number(&place.last.into()),
+            Expression::Variable(name) => match self.variables.map(|variables| variables.member(name)) {
+                Some(Some(value)) => Item::Part(value),
                 Some(None) => {
                     return Err(SqlError::new(
                         code::UNDEFINED_OBJECT,
                         format!("could not find jsonpath variable \"{name}\""),
                     ));
                 }
-                None => Cow::Owned(Value::Null),
+                None => Item::Part(JsonbRef::NULL),
             },
-            Expression::Predicate(predicate) => Cow::Owned(self.test(predicate, place)?.into()),
+            Expression::Predicate(predicate) => {
+                Item::Part(self.test(predicate, place)?.map_or(JsonbRef::NULL, JsonbRef::boolean))
+            }
             Expression::Steps(start, steps) => return self.follow(start, steps, place, out),
             Expression::Signed(is_minus, operand) => {
                 for item in self.operands(operand, place)? {
@@ -98,7 +120,7 @@ impl<'a> Evaluator<'a> {
                         if *is_minus { '-' } else { '+' }
                     );
                     let number = number_of(&item).ok_or_else(|| SqlError::new("2203B", message))?;
-                    out.push(of_number(&if *is_minus { number.negate() } else { number })?);
+                    out.push(of_number(&if *is_minus { number.negate() } else { number }));
                 }
                 return Ok(());
             }
@@ -111,11 +133,11 @@ impl<'a> Evaluator<'a> {
                             operator.symbol()
                         )
                     };
-                    let number = items.first().filter(|_| items.len() == 1).and_then(|item| number_of(item));
+                    let number = items.first().filter(|_| items.len() == 1).and_then(number_of);
                     number.map(Datum::Numeric).ok_or_else(|| SqlError::new("22038", message()))
                 };
                 match arithmetic(*operator, &single(&left, "left")?, &single(&right, "right")?)? {
-                    Datum::Numeric(number) => of_number(&number)?,
+                    Datum::Numeric(number) => of_number(&number),
                     _ => return Err(SqlError::internal("arithmetic on numerics gives another type")),
                 }
             }
@@ -172,8 +194,8 @@ impl<'a> Evaluator<'a> {
             |code, what: &str, kind: &str| misfit(code, format!("jsonpath {what} can only be applied to an {kind}"));
         let is_array = item.is_array() || self.is_lax;
         match (step, &item) {
-            (Step::Member(key), Cow::Borrowed(Value::Object(members))) => match members.get(key) {
-                Some(value) => out.push(Cow::Borrowed(value)),
+            (Step::Member(key), Item::Part(object)) if item.is_object() => match object.member(key) {
+                Some(value) => out.push(Item::Part(value)),
                 None => return misfit("2203A", format!("JSON object does not contain key \"{key}\"")),
             },
             (Step::Member(_), _) => return only_for("2203A", "member accessor", "object"),
@@ -186,15 +208,22 @@ impl<'a> Evaluator<'a> {
             (Step::AllElements, _) if !item.is_array() => out.push(item),
             (Step::AllMembers | Step::AllElements, _) => out.extend(children(&item)),
             (Step::Elements(subscripts), _) => {
-                let elements = if item.is_array() { children(&item) } else { vec![item] };
-                let place = Place { last: elements.len() as i64 - 1, ..place };
+                let array = if let Item::Part(part) = item
+                    && item.is_array()
+                {
+                    Some(part)
+                } else {
+                    None
+                };
+                let element = |at| array.and_then(|array| array.element(at)).map_or_else(|| item.clone(), Item::Part);
+                let place = Place { last: array.map_or(1, JsonbRef::count) as i64 - 1, ..place };
                 for (from, to) in subscripts {
                     let from = self.subscript(from, place)?;
                     let to = to.as_ref().map_or(Ok(from), |to| self.subscript(to, place))?;
                     if from < 0 || from > to || to > place.last {
                         misfit("22033", "jsonpath array subscript is out of bounds".into())?;
                     }
-                    out.extend((from.max(0)..=to.min(place.last)).map(|at| elements[at as usize].clone()));
+                    out.extend(checkpoint::each(from.max(0)..=to.min(place.last)).map(element));
                 }
             }
             (&Step::Descendants(first, last), _) => {
@@ -221,7 +250,7 @@ impl<'a> Evaluator<'a> {
         let (mut items, wrong) =
             (Vec::new(), |what: &str| SqlError::new("22033", format!("jsonpath array subscript is {what}")));
         self.collect(expression, place, &mut items)?;
-        let number = items.first().filter(|_| items.len() == 1).and_then(|item| number_of(item));
+        let number = items.first().filter(|_| items.len() == 1).and_then(number_of);
         let whole = number.ok_or_else(|| wrong("not a single numeric value"))?.trunc(0).to_i64();
         whole.filter(|whole| i32::try_from(*whole).is_ok()).ok_or_else(|| wrong("out of integer range"))
     }
@@ -251,7 +280,11 @@ impl<'a> Evaluator<'a> {
             },
             Predicate::Compare(orders, left, right) => {
                 let (left, right) = (self.operands(left, place)?, self.operands(right, place)?);
-                self.any(left.iter().flat_map(|left| right.iter().map(move |right| Ok(compare(orders, left, right)))))
+                self.any(
+                    left.iter().flat_map(|left| {
+                        right.iter().map(move |right| Ok(compare(orders, left.value(), right.value())))
+                    }),
+                )
             }
             Predicate::StartsWith(whole, start) => {
                 let wholes = self.operands(whole, place)?;
@@ -283,43 +316,28 @@ impl<'a> Evaluator<'a> {
 }
 
 /// Scalars of one kind compare; null is unequal to all else, and neither less nor greater.
-fn compare(orders: &[Ordering], left: &Value, right: &Value) -> Truth {
-    let order = match (left, right) {
-        (Value::Null, Value::Null) => Ordering::Equal,
-        (Value::Null, _) | (_, Value::Null) => return Some(orders == [Ordering::Less, Ordering::Greater]),
-        (Value::Bool(left), Value::Bool(right)) => left.cmp(right),
-        (Value::String(left), Value::String(right)) => {
-            checkpoint::work(left.len());
-            left.cmp(right)
-        }
-        _ => number_of(left)?.cmp(&number_of(right)?),
-    };
-    Some(orders.contains(&order))
+fn compare(orders: &[Ordering], left: JsonbRef<'_>, right: JsonbRef<'_>) -> Truth {
+    match (left.kind(), right.kind()) {
+        (one, other) if one == other => left.is_scalar().then(|| orders.contains(&left.compare(right))),
+        (JsonKind::Null, _) | (_, JsonKind::Null) => Some(orders == [Ordering::Less, Ordering::Greater]),
+        _ => None,
+    }
 }
 
-fn method(name: &str, value: &Value) -> Result<Item<'static>, SqlError> {
+fn method(name: &str, item: &Item<'_>) -> Result<Item<'static>, SqlError> {
     let wrong =
         || SqlError::new("22036", format!("jsonpath item method .{name}() can only be applied to a numeric value"));
-    let number = || number_of(value).ok_or_else(wrong);
-    of_number(&match (name, value) {
-        ("type", _) => {
-            return Ok(Cow::Owned(Value::from(match value {
-                Value::Null => "null",
-                Value::Bool(_) => "boolean",
-                Value::Number(_) => "number",
-                Value::String(_) => "string",
-                Value::Array(_) => "array",
-                Value::Object(_) => "object",
-            })));
-        }
-        ("size", _) => Numeric::from(value.as_array().map_or(1, Vec::len) as i64),
+    let number = || number_of(item).ok_or_else(wrong);
+    Ok(of_number(&match (name, item.as_str()) {
+        ("type", _) => return Ok(Item::Computed(Jsonb::string(item.value().kind().name()))),
+        ("size", _) => Numeric::from(if item.is_array() { item.value().count() as i64 } else { 1 }),
         ("abs", _) => number()?.abs(),
         ("floor", _) => number()?.floor(),
         ("ceiling", _) => number()?.ceil(),
-        (_, Value::String(text)) => match parse_text(text, PgType::Float8, -1, &TypeSettings::default()) {
+        (_, Some(text)) => match parse_text(text, PgType::Float8, -1, &TypeSettings::default()) {
             Ok(Datum::Float8(double)) if double.is_finite() => Numeric::from_f64(double),
             _ => return Err(wrong()),
         },
         _ => Some(number()?).filter(|number| number.to_f64().is_finite()).ok_or_else(wrong)?,
-    })
+    }))
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use sql_catalog::{IndexDescriptor, Table};
 use sql_error::SqlError;
-use sql_execute::codec::index_entries;
+use sql_execute::codec::index_entries_as;
 use sql_execute::{IndexLoad, Running};
 use sql_types::Datum;
 
@@ -92,7 +92,7 @@ impl<'a> Loader<'a> {
 
     async fn put(&mut self, row: &[Datum]) -> Result<(), SqlError> {
         for (index, load) in &mut self.loads {
-            for entry in index_entries(self.table, index, row)? {
+            for entry in index_entries_as(self.table, index, row, self.running.jsonb_form(self.table))? {
                 if load.put(self.running, &entry).await?.is_some() {
                     return Err(duplicate_error(index));
                 }

@@ -6,12 +6,12 @@
 
 use sql_catalog::IndexDescriptor;
 use sql_error::SqlError;
-use sql_execute::codec::{decode_row, index_entries};
+use sql_execute::codec::{decode_row, index_entries_as};
 use sql_execute::{IndexBackfill, Running};
 use txn::{KeyValue, Span, Timestamp};
 
 use super::checksum;
-use super::context::JobContext;
+use super::context::{JSONB_FORM, JobContext};
 use crate::plan::RowMapper;
 use crate::scan::{IndexedRows, Pages};
 
@@ -93,7 +93,7 @@ impl Producer<'_> {
                     let rows =
                         batch.iter().map(|row| decode_row(&context.source, &row.value)).collect::<Result<_, _>>()?;
                     for (old, new) in batch.iter().zip(mapper.map(running, rows).await?) {
-                        output.put(&context.row_index_key(&old.key), &table.codec.encode(&new)).await?;
+                        output.put(&context.row_index_key(&old.key), &table.codec.encode_as(&new, JSONB_FORM)).await?;
                     }
                     tokio::task::yield_now().await;
                 }
@@ -102,7 +102,7 @@ impl Producer<'_> {
                 for stored in page {
                     let row = rows.decode(&stored.value).await?;
                     for index in &*indexes {
-                        for entry in index_entries(table, index, row)? {
+                        for entry in index_entries_as(table, index, row, JSONB_FORM)? {
                             output.put(&entry.key, &entry.value).await?;
                         }
                     }

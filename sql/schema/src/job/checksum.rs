@@ -4,9 +4,9 @@ use std::sync::atomic::AtomicU64;
 
 use sql_error::SqlError;
 use sql_execute::Running;
-use sql_execute::codec::index_entries;
+use sql_execute::codec::index_entries_as;
 
-use super::context::JobContext;
+use super::context::{JSONB_FORM, JobContext};
 use crate::scan::{IndexedRows, Pages};
 use crate::verify::duplicate_error;
 
@@ -38,7 +38,8 @@ pub(super) async fn verify_indexes(
         for stored in page {
             let row = rows.decode(&stored.value).await?;
             for (index, checksum) in indexes.iter().zip(&mut expected) {
-                index_entries(table, index, row)?.for_each(|entry| checksum.add(&entry.key, &entry.value));
+                index_entries_as(table, index, row, JSONB_FORM)?
+                    .for_each(|entry| checksum.add(&entry.key, &entry.value));
             }
         }
     }

@@ -10,11 +10,15 @@ use sql_error::{SqlError, code};
 use sql_execute::detached::{DetachedOptions, DetachedSession, DetachedSessions};
 use sql_execute::{NodeSequences, Running};
 use sql_jobs::Job;
+use sql_types::JsonbForm;
 use tokio::sync::Semaphore;
 use txn::{Span, Timestamp, TxnOptions};
 
 use super::payload::{Checkpoint, Payload};
 use crate::scan::{Pages, span_of};
+
+/// Jobs exist only at cluster versions that read binary jsonb. A fixed form lets any node repeat or verify a chunk.
+pub(super) const JSONB_FORM: JsonbForm = JsonbForm::Binary;
 
 /// The node's services.
 pub(super) struct Services {

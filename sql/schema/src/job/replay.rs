@@ -13,10 +13,10 @@ use bytes::Bytes;
 use sql_context::Row;
 use sql_error::{RetryScope, SqlError, code};
 use sql_execute::Running;
-use sql_execute::codec::{Entry, decode_row, index_entries, moved_key, row_key};
+use sql_execute::codec::{Entry, decode_row, index_entries_as, moved_key, row_key};
 use txn::{GetOptions, LockStrength, Transaction, TxnOptions};
 
-use super::context::JobContext;
+use super::context::{JSONB_FORM, JobContext};
 use crate::plan::RowMapper;
 use crate::scan::Pages;
 use crate::verify::{duplicate_error, verify_exclusions_of};
@@ -167,10 +167,12 @@ impl Replay<'_> {
         let mut entries = BTreeMap::new();
 
         for (key, row) in rows {
-            let value = table.codec.encode(row).into();
+            let value = table.codec.encode_as(row, JSONB_FORM).into();
             entries.insert(key.clone(), Entry { key: key.clone(), value, is_exclusive: false });
             for index in &indexes {
-                if index_entries(table, index, row)?.any(|entry| entries.insert(entry.key.clone(), entry).is_some()) {
+                if index_entries_as(table, index, row, JSONB_FORM)?
+                    .any(|entry| entries.insert(entry.key.clone(), entry).is_some())
+                {
                     return Err(duplicate_error(index));
                 }
             }

@@ -14,11 +14,10 @@
 use std::collections::BTreeSet;
 
 use kv_types::encoding;
-use serde_json::Value;
 use sql_error::checkpoint;
 use sql_types::trigram::{self, Trigrams};
 use sql_types::tsquery::{Kind, Node, Operator};
-use sql_types::{Datum, Special};
+use sql_types::{Datum, JsonKind, Jsonb, JsonbRef, Special};
 
 use super::{jsonb, put_value};
 
@@ -34,20 +33,38 @@ pub type Term = Vec<u8>;
 
 /// The terms of an array, a jsonb, a tsvector or a text; NULL has none.
 pub fn terms_of(value: &Datum) -> BTreeSet<Term> {
-    let text = match value {
-        Datum::Jsonb(text) => text,
+    let document = match value {
+        Datum::Jsonb(value) if jsonb::is_too_deep(value.root()) => return BTreeSet::new(),
+        Datum::Jsonb(value) => value.root(),
         Datum::Text(text) | Datum::Padded(text) => return of_trigrams(&trigram::of_text(text)),
         Datum::TsVector(vector) => return vector.words().map(|word| term(word.as_bytes())).collect(),
         array => return array.elements().iter().filter_map(of_element).collect(),
     };
-    let value = sql_types::json::parse(text).unwrap_or(Value::Array(Vec::new()));
-    let keys = value.as_object().into_iter().flat_map(|object| object.keys());
-    keys.map(|key| of_top_key(key)).chain(of_scalars(&value)).collect()
+    let mut terms = document.members().map(|(key, _)| of_top_key(key)).collect();
+    add_scalars(&mut Vec::with_capacity(64), document, &mut terms);
+    terms
+}
+
+/// Terms of every value that contains this one. A key is left out where a scalar under it implies it.
+pub fn terms_of_contained(value: &Datum) -> BTreeSet<Term> {
+    fn has_scalar(value: JsonbRef<'_>) -> bool {
+        value.is_scalar() || value.elements().chain(value.members().map(|(_, member)| member)).any(has_scalar)
+    }
+
+    let mut terms = terms_of(value);
+    if let Datum::Jsonb(document) = value
+        && !terms.is_empty()
+    {
+        for (key, _) in document.root().members().filter(|(_, member)| has_scalar(*member)) {
+            terms.remove(&of_top_key(key));
+        }
+    }
+    terms
 }
 
 /// The terms of which a jsonb has one if the operator `?` finds this key in it.
 pub fn terms_of_key(key: &str) -> [Term; 2] {
-    [of_top_key(key), of_scalar(Vec::new(), &Value::from(key))]
+    [of_top_key(key), of_scalar(&mut Vec::new(), Jsonb::string(key).root())]
 }
 
 /// Terms that every text has which is LIKE or ILIKE a pattern.
@@ -100,33 +117,32 @@ fn of_top_key(key: &str) -> Term {
     term(&[&[TOP_KEY], key.as_bytes()].concat())
 }
 
-fn of_scalars(value: &Value) -> Vec<Term> {
-    let (mut terms, mut open) = (Vec::new(), vec![(Vec::new(), value)]);
-    while let Some((path, value)) = open.pop() {
-        match value {
-            Value::Array(elements) => {
-                open.extend(checkpoint::each(elements.iter()).map(|element| (path.clone(), element)))
+/// Adds the terms of the scalars in a value at `path`, which it leaves as it was.
+fn add_scalars(path: &mut Vec<u8>, value: JsonbRef<'_>, terms: &mut BTreeSet<Term>) {
+    let length = path.len();
+    match value.kind() {
+        JsonKind::Array => value.elements().for_each(|element| add_scalars(path, element, terms)),
+        JsonKind::Object => {
+            for (key, member) in value.members() {
+                path.push(PATH_KEY);
+                encoding::put_str(path, key);
+                add_scalars(path, member, terms);
+                path.truncate(length);
             }
-            Value::Object(members) => open.extend(checkpoint::each(members.iter()).map(|(key, member)| {
-                let mut path = [&path[..], &[PATH_KEY]].concat();
-                encoding::put_str(&mut path, key);
-                path.truncate(TERM_BYTES);
-                (path, member)
-            })),
-            scalar => terms.push(of_scalar(path, scalar)),
         }
+        _ => _ = terms.insert(of_scalar(path, value)),
     }
-    terms
+    path.truncate(length);
 }
 
-fn of_scalar(mut path: Vec<u8>, scalar: &Value) -> Term {
-    jsonb::put_part(&mut path, scalar);
-    term(&path)
+fn of_scalar(path: &mut Vec<u8>, scalar: JsonbRef<'_>) -> Term {
+    jsonb::put_part(path, scalar);
+    term(path)
 }
 
 fn term(bytes: &[u8]) -> Term {
     checkpoint::step();
-    let mut term = Vec::new();
+    let mut term = Vec::with_capacity(bytes.len().min(TERM_BYTES) + 8);
     encoding::put_bytes(&mut term, &bytes[..bytes.len().min(TERM_BYTES)]);
     term
 }

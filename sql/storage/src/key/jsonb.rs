@@ -5,8 +5,7 @@
 //! ```
 
 use kv_types::encoding;
-use serde_json::Value;
-use sql_types::Numeric;
+use sql_types::{JsonKind, JsonbRef, Numeric, json};
 
 use super::to_decimal;
 
@@ -18,48 +17,52 @@ const NUMBER: u8 = 4;
 const BOOL: u8 = 5;
 const ARRAY: u8 = 6;
 const OBJECT: u8 = 7;
-/// What does not parse, as its text.
+/// A value that [`is_too_deep`], as its text.
 const OTHER: u8 = 8;
 
-/// Appends a canonical text.
-pub(super) fn put(out: &mut Vec<u8>, text: &str) {
-    match sql_types::json::parse(text) {
-        Ok(Value::Array(elements)) if elements.is_empty() => out.push(EMPTY),
-        Ok(value) => put_part(out, &value),
-        Err(_) => {
-            out.push(OTHER);
-            encoding::put_str(out, text);
-        }
+/// Earlier releases could build and store values that they could not parse again. Their index entries must not change.
+pub(super) fn is_too_deep(value: JsonbRef<'_>) -> bool {
+    json::check_depth(value.depth().into()).is_err()
+}
+
+/// Appends a whole value.
+pub(super) fn put(out: &mut Vec<u8>, value: JsonbRef<'_>) {
+    if is_too_deep(value) {
+        out.push(OTHER);
+        encoding::put_str(out, &value.to_text());
+    } else if value.kind() == JsonKind::Array && value.count() == 0 {
+        out.push(EMPTY);
+    } else {
+        put_part(out, value);
     }
 }
 
-pub(super) fn put_part(out: &mut Vec<u8>, value: &Value) {
-    match value {
-        Value::Null => out.push(NULL),
-        Value::String(text) => {
+pub(super) fn put_part(out: &mut Vec<u8>, value: JsonbRef<'_>) {
+    match value.kind() {
+        JsonKind::Null => out.push(NULL),
+        JsonKind::String => {
             out.push(STRING);
-            encoding::put_str(out, text);
+            encoding::put_str(out, value.as_str().unwrap_or_default());
         }
-        Value::Number(number) => {
+        JsonKind::Number => {
             out.push(NUMBER);
-            let number = number.to_string().parse().unwrap_or(Numeric::NaN);
-            encoding::put_decimal(out, &to_decimal(&number));
+            encoding::put_decimal(out, &to_decimal(&value.as_number().unwrap_or(Numeric::NaN)));
         }
-        Value::Bool(value) => {
+        JsonKind::Bool => {
             out.push(BOOL);
-            encoding::put_bool(out, *value);
+            encoding::put_bool(out, value.as_bool() == Some(true));
         }
-        Value::Array(elements) => {
+        JsonKind::Array => {
             out.push(ARRAY);
-            encoding::put_i64(out, elements.len() as i64);
-            elements.iter().for_each(|element| put_part(out, element));
+            encoding::put_i64(out, value.count() as i64);
+            value.elements().for_each(|element| put_part(out, element));
         }
-        Value::Object(pairs) => {
+        JsonKind::Object => {
             out.push(OBJECT);
-            encoding::put_i64(out, pairs.len() as i64);
-            for (key, value) in pairs {
+            encoding::put_i64(out, value.count() as i64);
+            for (key, member) in value.members() {
                 encoding::put_str(out, key);
-                put_part(out, value);
+                put_part(out, member);
             }
         }
     }

@@ -9,21 +9,29 @@
 //! A dropped field keeps its slot: it is skipped in old values and NULL in new ones.
 
 use sql_error::SqlError;
-use sql_types::{Datum, PgType, UserTypes};
+use sql_types::{Datum, JsonbForm, PgType, UserTypes};
 
 use super::{corrupt, put_datum, skip, take_datum, take_varint};
 
 /// Appends the value of a column or a field of this type.
 #[inline]
-pub(super) fn put_stored(out: &mut Vec<u8>, header: u64, datum: &Datum, ty: PgType, typmod: i32, types: &UserTypes) {
+pub(super) fn put_stored(
+    out: &mut Vec<u8>,
+    header: u64,
+    datum: &Datum,
+    ty: PgType,
+    typmod: i32,
+    types: &UserTypes,
+    form: JsonbForm,
+) {
     match ty.user_oid() {
         None if ty.is_blank_padded() && typmod >= 0 => {
             let mut unpadded = datum.clone();
             unpadded.unpad();
-            put_datum(out, header, &unpadded);
+            put_datum(out, header, &unpadded, form);
         }
-        None => put_datum(out, header, datum),
-        Some(_) => put_datum(out, header, &stored(datum, ty, types)),
+        None => put_datum(out, header, datum, form),
+        Some(_) => put_datum(out, header, &stored(datum, ty, types, form), form),
     }
 }
 
@@ -48,21 +56,21 @@ pub(super) fn take_stored(
     }
 }
 
-fn stored(datum: &Datum, ty: PgType, types: &UserTypes) -> Datum {
+fn stored(datum: &Datum, ty: PgType, types: &UserTypes, form: JsonbForm) -> Datum {
     match datum {
         Datum::Enum(value) => Datum::Bytea(value.key.clone()),
         Datum::Record(record) => {
             let mut bytes = Vec::new();
             for ((field, value), gap) in record.fields.iter().zip(&record.values).zip(gaps(types.dropped_slots(ty))) {
-                (0..gap).for_each(|_| put_datum(&mut bytes, 0, &Datum::Null));
-                put_stored(&mut bytes, 0, value, field.ty.base, field.ty.typmod, types);
+                (0..gap).for_each(|_| put_datum(&mut bytes, 0, &Datum::Null, form));
+                put_stored(&mut bytes, 0, value, field.ty.base, field.ty.typmod, types, form);
             }
             Datum::Bytea(bytes)
         }
         Datum::Array(array) => {
             let mut array = array.clone();
             array.element = PgType::Bytea;
-            array.values.iter_mut().for_each(|value| *value = stored(value, ty.element().unwrap_or(ty), types));
+            array.values.iter_mut().for_each(|value| *value = stored(value, ty.element().unwrap_or(ty), types, form));
             Datum::Array(array)
         }
         other => other.clone(),

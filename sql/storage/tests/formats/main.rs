@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use samples::Sample;
 use sql_storage::{
-    KeyColumn, RowCodec, StoredColumn, decode_key, encode_key, is_key_type, key_keeps_value, pack, terms_of, unpack,
+    KeyColumn, RowCodec, StoredColumn, decode_key, encode_key, is_key_type, key_keeps_value, pack_portable, terms_of,
+    unpack,
 };
 use sql_types::{Datum, Field, PgType, Type, UserKind, UserType, UserTypes, compare};
 
@@ -47,7 +48,7 @@ fn packed_values() {
 
     for Sample { label, value, .. } in samples::all() {
         let mut bytes = Vec::new();
-        pack(&mut bytes, &value);
+        pack_portable(&mut bytes, &value);
         golden.bytes(&label, &bytes);
         assert_identical(&unpack(&mut &bytes[..]).unwrap(), &value, &label);
     }

@@ -28,7 +28,7 @@ impl Clone for Datum {
             Datum::Padded(value) => Datum::Padded(counted(value, value.len())),
             Datum::Bytea(value) => Datum::Bytea(counted(value, value.len())),
             Datum::Json(value) => Datum::Json(counted(value, value.len())),
-            Datum::Jsonb(value) => Datum::Jsonb(counted(value, value.len())),
+            Datum::Jsonb(value) => Datum::Jsonb(counted(value, value.size_bytes())),
             Datum::Bits(value) => Datum::Bits(counted(value, value.len())),
             Datum::Array(value) => Datum::Array(counted(value, size_of_val(&value.values[..]))),
             Datum::Record(value) => Datum::Record(counted(value, size_of_val(&value.values[..]))),

@@ -3,7 +3,6 @@
 use std::cmp::Ordering::{Equal, Greater, Less};
 use std::fmt;
 
-use serde_json::Value;
 use sql_error::checkpoint;
 
 use super::{Expression, Path, Predicate, Step};
@@ -52,7 +51,7 @@ fn binary(left: Written, symbol: &str, right: Written, binding: Binding) -> Writ
 /// The number that something is, with the signs before it.
 fn number(of: &Expression) -> Option<Numeric> {
     match of {
-        Expression::Literal(Value::Number(number)) => number.to_string().parse().ok(),
+        Expression::Literal(value) => value.root().as_number(),
         Expression::Signed(is_minus, operand) => number(operand).map(|it| if *is_minus { it.negate() } else { it }),
         _ => None,
     }
@@ -62,8 +61,7 @@ fn expression(of: &Expression) -> Written {
     checkpoint::step();
     let operand = match of {
         _ if let Some(number) = number(of) => number.to_string(),
-        Expression::Literal(Value::String(text)) => quoted(text),
-        Expression::Literal(other) => other.to_string(),
+        Expression::Literal(value) => value.root().to_text(),
         Expression::Root => "$".to_owned(),
         Expression::Current => "@".to_owned(),
         Expression::Last => "last".to_owned(),
