@@ -20,6 +20,7 @@ mod cleanup;
 mod counts;
 mod database;
 mod error;
+mod footprints;
 mod gateway;
 mod granted_locks;
 mod heartbeat;
@@ -42,9 +43,9 @@ pub use error::{Conflict, Error};
 pub use local_tables::LocalTables;
 pub use settings::Settings;
 pub use transaction::{
-    COMMIT_WINDOW, CommitOutcome, Expiration, GetOptions, HeldLocks, LeafInput, LeafOutput, LeasedReads,
-    NestedStatement, OwnWrites, Page, ReadKind, ReadOn, Revalidated, Savepoint, ScanRequest, StatementMark,
-    StatementView, StillHeld, Transaction, TxnOptions, WaitPolicy,
+    COMMIT_WINDOW, CommitOutcome, ConcurrentStatements, Expiration, GetOptions, HeldLocks, LeafInput, LeafOutput,
+    LeasedReads, NestedStatement, OwnWrites, Page, ReadKind, ReadOn, Revalidated, Savepoint, ScanRequest,
+    StatementMark, StatementView, StillHeld, Transaction, TxnOptions, WaitPolicy,
 };
 
 // Of the crates below, only what this one's own signatures name.

@@ -29,9 +29,10 @@ impl LockSpans {
         self.layers.last_mut().unwrap_or(&mut self.first).insert(span, cap_bytes);
     }
 
-    /// A savepoint is set.
-    pub fn set_savepoint(&mut self) {
+    /// A savepoint is set. Returns its depth.
+    pub fn set_savepoint(&mut self) -> usize {
         self.layers.push(SpanSet::default());
+        self.layers.len() - 1
     }
 
     /// A savepoint is rolled back to, which stays: what was asked for since, and not before.

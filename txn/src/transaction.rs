@@ -25,6 +25,7 @@
 
 mod bulk;
 mod commit;
+mod concurrent;
 mod fence;
 mod insert;
 mod isolation;
@@ -51,6 +52,7 @@ use kv_types::api::{
 use parking_lot::Mutex;
 
 pub use commit::CommitOutcome;
+pub use concurrent::ConcurrentStatements;
 pub use leaf::{LeafInput, LeafOutput};
 pub use leased::{COMMIT_WINDOW, Expiration, LeasedReads};
 pub use lock::{HeldLocks, WaitPolicy};
@@ -101,6 +103,8 @@ pub struct Transaction {
     /// See [`Transaction::rounds`].
     rounds: AtomicU32,
     cost: Mutex<Cost>,
+    /// Present during [`ConcurrentStatements`].
+    footprints: Mutex<Option<Box<crate::footprints::Footprints>>>,
 }
 
 struct State {
@@ -264,6 +268,7 @@ impl Transaction {
             local: OnceLock::new(),
             rounds: AtomicU32::new(0),
             cost: Mutex::default(),
+            footprints: Mutex::default(),
         })
     }
 
@@ -310,9 +315,10 @@ impl Transaction {
 
     fn send(
         &self,
-        header: BatchHeader,
+        mut header: BatchHeader,
         requests: Vec<Request>,
     ) -> impl Future<Output = Result<BatchResponse, KvError>> {
+        header.no_wait |= self.is_concurrent();
         // Outside of the future, which would else hold the header twice, and have each of its callers copy that.
         let sent = self.gateway.send(header, requests);
         async move {

@@ -85,6 +85,7 @@ impl Transaction {
     /// Whether a leaf can read a span for it. Buffered writes are known to the root alone, and the past is read at the nearest replica.
     pub fn may_delegate(&self, span: &Span) -> bool {
         !self.historical
+            && !self.is_concurrent()
             && self.local_table_of(&span.start).is_none()
             && !self.state.lock().buffer.has_any((&span.start, &span.end))
     }

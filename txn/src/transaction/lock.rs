@@ -47,6 +47,7 @@ impl Transaction {
     /// As [`Transaction::get`] with a lock. After [`Error::LockTimeout`], which names the key, and after
     /// [`Error::Deadlock`] the transaction can go on.
     pub async fn lock(&self, keys: &[Bytes], strength: LockStrength, policy: WaitPolicy) -> Result<HeldLocks, Error> {
+        self.require_sequential()?;
         if self.historical {
             return Err(Error::ReadOnly);
         }

@@ -103,6 +103,8 @@ impl Transaction {
     }
 
     fn enter(self: &Arc<Self>, state: &mut State, snapshot: Option<Snapshot>) -> NestedStatement {
+        // Concurrent statements would share the nested view. They are undone when they end.
+        let _ = self.require_sequential();
         state.buffer.nest();
         let sequence = std::mem::replace(&mut state.statement_sequence, state.meta.sequence);
         state.enclosing.push(StatementView { sequence, snapshot, frozen_writes: state.frozen_writes.take() });

@@ -11,6 +11,7 @@ use kv_types::api::{
 
 use super::Transaction;
 use crate::Error;
+use crate::footprints::Access;
 use crate::spans::{point, successor};
 
 /// As many keys are read at first, of which it is not known how much they hold.
@@ -111,6 +112,7 @@ impl Transaction {
     /// # Errors
     /// Any [`Error`]; [`Error::StatementRetry`] asks for the statement to be executed again.
     pub async fn get(&self, key: Bytes, lock: LockStrength) -> Result<Option<Bytes>, Error> {
+        self.track(&key, Access::Get)?;
         self.flush_bulk_before_reading(&key, None).await?;
         let own = {
             let state = self.state.lock();
@@ -150,6 +152,7 @@ impl Transaction {
         max_bytes: usize,
     ) -> Result<Vec<Option<Bytes>>, Error> {
         for key in keys {
+            self.track(key, Access::Get)?;
             self.flush_bulk_before_reading(key, None).await?;
         }
         let before_statement = own_writes == OwnWrites::BeforeStatement;
@@ -219,6 +222,23 @@ impl Transaction {
         Ok(values)
     }
 
+    /// Takes unreplicated locks of several strengths in one request. The keys do not count as read.
+    ///
+    /// # Errors
+    /// As [`Transaction::get`].
+    pub async fn lock_unreplicated(&self, locks: &[(Bytes, LockStrength)]) -> Result<(), Error> {
+        let Some(strongest) = locks.iter().map(|(_, lock)| *lock).max() else { return Ok(()) };
+        let spans = || locks.iter().map(|(key, _)| point(key.clone())).collect();
+        let build = || {
+            let gets = locks.iter().map(|(key, lock)| Get { key: key.clone(), lock: *lock as i32 });
+            gets.map(|get| RequestKind::Get(get).into()).collect()
+        };
+
+        self.read((strongest, ReadKind::Unverified), spans, build, |_| (), |_| None).await?;
+        locks.iter().for_each(|(key, lock)| self.note_granted(*lock, [key]));
+        Ok(())
+    }
+
     /// Reads a page of a span.
     ///
     /// # Errors
@@ -248,6 +268,7 @@ impl Transaction {
         if request.start >= request.end {
             return Ok(Revalidated::Read(Page::default(), None));
         }
+        self.track(&request.start, Access::Scan(&request.end))?;
         self.flush_bulk_before_reading(&request.start, Some(&request.end)).await?;
         let before_statement = request.own_writes == OwnWrites::BeforeStatement;
         let statement_sequence = before_statement.then(|| self.state.lock().statement_sequence);

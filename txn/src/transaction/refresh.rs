@@ -51,7 +51,7 @@ impl Transaction {
     ///
     /// `moves` tells at which snapshot the request was sent.
     pub(super) async fn recover(&self, error: KvError, moves: u64, attempts: &mut Attempts) -> Result<(), Error> {
-        if matches!(error, KvError::LockUnavailable(_)) && self.waits_on(attempts) {
+        if matches!(error, KvError::LockUnavailable(_)) && !self.is_concurrent() && self.waits_on(attempts) {
             return Ok(());
         }
         let may_go_on = attempts.count();

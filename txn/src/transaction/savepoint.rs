@@ -33,7 +33,7 @@ pub struct Savepoint {
 /// What a transaction holds, though it has gone back to before it came to hold it.
 #[derive(Debug)]
 #[must_use = "others wait for it"]
-pub struct StillHeld(Vec<Request>);
+pub struct StillHeld(pub(super) Vec<Request>);
 
 impl Transaction {
     /// Sets a savepoint, above those that stand.

@@ -8,6 +8,7 @@ use super::Transaction;
 use super::refresh::Attempts;
 use crate::Error;
 use crate::buffer::Condition;
+use crate::footprints::Access;
 use crate::spans::point;
 
 impl Transaction {
@@ -17,6 +18,15 @@ impl Transaction {
     /// [`Error::TooLarge`], [`Error::ReadOnly`], and any [`Error`] when it spills.
     pub async fn put(&self, key: Bytes, value: Bytes) -> Result<(), Error> {
         self.write(key, Some(value), Condition::default()).await
+    }
+
+    /// Writes a key, and fails the commit if another transaction has written it after `read_at`. Unlike a verified read,
+    /// this lets the range move the commit above concurrent readers without another round trip.
+    ///
+    /// # Errors
+    /// As [`Transaction::put`].
+    pub async fn replace(&self, key: Bytes, value: Bytes, read_at: clock::Timestamp) -> Result<(), Error> {
+        self.write(key, Some(value), Condition { read_at: Some(read_at), ..Condition::default() }).await
     }
 
     /// Deletes a key, whether it exists or not.
@@ -32,6 +42,7 @@ impl Transaction {
     /// # Errors
     /// As [`Transaction::put`] when it spills.
     pub async fn spill(&self) -> Result<(), Error> {
+        self.require_sequential()?;
         {
             let mut state = self.state.lock();
             state.check_active()?;
@@ -60,6 +71,7 @@ impl Transaction {
     /// Answers how many bytes are buffered with it.
     pub(super) fn buffer(&self, key: Bytes, value: Option<Bytes>, condition: Condition) -> Result<usize, Error> {
         self.check_size(&key, value.as_deref())?;
+        self.track(&key, Access::Write)?;
         let mut state = self.state.lock();
         state.check_active()?;
         let (condition, sequence) = (state.complete(condition), state.next_sequence());
