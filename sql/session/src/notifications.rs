@@ -1,17 +1,19 @@
 //! LISTEN and NOTIFY over all nodes: one queue in the keyspace, which every node that has listeners reads.
 //!
 //! ```text
-//!   NOTIFY ─▶ outbox ─ COMMIT ─▶ queue:  … 41 │ 42 │ 43 │ head        appended by the transaction itself, under a lock on the head
-//!                        │                      ▲ cursor
-//!                        └─ nudge, to all ─▶ a node's reader ─▶ inbox of each listener ─▶ its client, between transactions
-//!                           or a slow poll
+//!   NOTIFY ─▶ outbox ─ COMMIT ─▶ pending ─ moved in batches ─▶ queue:  … 41 │ 42 │ 43 │ head
+//!                                               │                             ▲ cursor
+//!                                               └─ nudge, or a slow poll ─▶ a node's reader ─▶ inboxes ─▶ clients
 //! ```
 //!
+//! Before cluster version 5, or if its messages need several entries, a transaction appends to the queue itself. It first moves
+//! the [`pending`] entries, so the order holds while nodes learn of the version at different moments.
+//!
 //! Invariants:
-//! - An entry is in the queue exactly if its transaction has committed, since it is one of its writes. Nudges only hasten: a notifier
-//!   that dies behind its commit delays its listeners by one poll.
-//! - Positions rise in the order of commits, without gaps, since each notifier holds the head from taking one to its end. Without the
-//!   lock: T1 takes 42, T2 takes 43 and commits, a reader passes 43, T1 commits, and nobody hears of 42.
+//! - An entry exists exactly if its transaction has committed, since it is one of its writes. If the notifier's node dies
+//!   after the commit, a reader moves the entry at one of its next polls.
+//! - Positions rise without gaps, since a transaction that appends holds the head until it ends. Without the lock: T1 takes
+//!   42, T2 takes 43 and commits, a reader passes 43, T1 commits, and nobody hears of 42.
 //! - A listener is given every entry from the position at which its LISTEN committed, once and in order, or its session ends with the
 //!   reason: it fell too far behind, or its node did.
 //!
@@ -20,6 +22,7 @@
 //! Source: PostgreSQL's `async.c`, for the one queue and the lock that orders notifiers.
 
 mod listener;
+mod pending;
 mod queue;
 
 use std::collections::BTreeMap;
@@ -28,17 +31,39 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use sql_context::activity::Activity;
+use sql_error::SqlError;
+use sql_execute::outbox::Message;
 use sql_execute::peers::Peers;
 use tokio::sync::watch;
-use txn::Database;
+use txn::{Database, Timestamp, Transaction};
 
-use listener::Inbox;
 pub(crate) use listener::Listener;
+use listener::{Inbox, listens_for};
 pub use queue::Notification;
-pub(crate) use queue::{append, head};
 
-/// How long a notifier waits for the listeners of its own node to be given what it has sent.
-const DELIVERY_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a notifier waits to hear its own notifications.
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long it waits for other listeners of its node. That is enough unless the queue is in another region.
+const NEIGHBOR_TIMEOUT: Duration = Duration::from_millis(20);
+
+/// Where a transaction has written its messages.
+#[derive(Clone, Copy)]
+pub(crate) enum Sent {
+    /// To the queue, up to this position.
+    Queued(u64),
+    /// To a pending entry of this time.
+    Pending(Timestamp),
+}
+
+/// Requests to move pending entries. A task runs while some are not completed.
+#[derive(Clone, Copy, Default)]
+struct Moves {
+    requested: u64,
+    completed: u64,
+    /// The latest time that was requested.
+    through: Timestamp,
+}
 
 /// A node's part in notifications.
 pub(crate) struct Notifications {
@@ -52,25 +77,126 @@ pub(crate) struct Notifications {
     cursor: watch::Sender<Option<u64>>,
     /// The highest position that this node has written, while a task sees to it that those below are deleted.
     untrimmed: Mutex<Option<u64>>,
+    moves: watch::Sender<Moves>,
 }
 
 impl Notifications {
     /// Starts nothing. A reader looks at the queue every `poll_interval` unless it is nudged; entries stay for at least `retention`.
     pub fn new(database: Database, peers: Arc<Peers>, poll_interval: Duration, retention: Duration) -> Arc<Self> {
         let (inboxes, cursor, untrimmed) = (Mutex::default(), watch::Sender::new(None), Mutex::default());
-        Arc::new(Notifications { database, peers, poll_interval, retention, inboxes, cursor, untrimmed })
+        Arc::new(Notifications {
+            database,
+            peers,
+            poll_interval,
+            retention,
+            inboxes,
+            cursor,
+            untrimmed,
+            moves: watch::Sender::default(),
+        })
     }
 
-    /// A transaction of this node has committed entries up to `position`, inclusive. Returns once the node's own listeners have them:
-    /// clients count on hearing their own notifications before they are told that they may go on.
-    pub async fn announce(self: &Arc<Self>, position: u64) {
+    /// Writes a transaction's messages, of which there must be some, just before its commit.
+    pub async fn send(
+        self: &Arc<Self>,
+        transaction: &Transaction,
+        sender: &Activity,
+        messages: &[&Message],
+        is_concurrent: bool,
+    ) -> Result<Sent, SqlError> {
+        let entries = queue::entries_of(sender.database_id, sender.backend_pid, messages);
+        let now = self.database.now()?;
+        if is_concurrent && let [entry] = &entries[..] {
+            return pending::put(transaction, now, entry.clone()).await.map(|()| Sent::Pending(now));
+        }
+
+        self.move_pending(now).await?;
+        queue::append(transaction, entries).await.map(Sent::Queued)
+    }
+
+    /// The position from which a new listener hears: above all notifications whose commit was acknowledged.
+    pub async fn listening_position(self: &Arc<Self>) -> Result<u64, SqlError> {
+        self.move_pending(self.database.now()?).await?;
+        queue::head(&self.database).await
+    }
+
+    /// Starts to deliver committed messages. A sender that listens for them has them when this returns, as clients expect.
+    pub async fn announce(self: &Arc<Self>, sent: Sent, sender: &Activity, messages: &[&Message]) {
+        match sent {
+            Sent::Queued(position) => self.appended(position),
+            Sent::Pending(sent_at) => self.move_later(sent_at),
+        }
+
+        let patience = if listens_for(sender, messages) {
+            DELIVERY_TIMEOUT
+        } else if self.inboxes.lock().values().any(|inbox| listens_for(&inbox.session, messages)) {
+            NEIGHBOR_TIMEOUT
+        } else {
+            return;
+        };
+
+        // It has committed whether or not the queue can be read just now.
+        let _ = tokio::time::timeout(patience, self.delivered(sent)).await;
+    }
+
+    async fn delivered(&self, sent: Sent) -> Result<(), SqlError> {
+        let head = match sent {
+            Sent::Queued(position) => position + 1,
+            Sent::Pending(_) => {
+                let request = self.moves.borrow().requested;
+                let _ = self.moves.subscribe().wait_for(|moves| moves.completed >= request).await;
+                queue::head(&self.database).await?
+            }
+        };
+        let _ = self.cursor.subscribe().wait_for(|next| next.is_none_or(|next| next >= head)).await;
+        Ok(())
+    }
+
+    /// This node has appended entries up to `position`, inclusive.
+    fn appended(self: &Arc<Self>, position: u64) {
         let peers = self.peers.clone();
         self.database.tasks().spawn("nudge listeners", async move { peers.nudge().await });
         self.trim_later(position);
-        let mut cursor = self.cursor.subscribe();
-        let delivered = cursor.wait_for(|next| next.is_none_or(|next| next > position));
-        // It has committed whether or not the queue can be read just now.
-        let _ = tokio::time::timeout(DELIVERY_TIMEOUT, delivered).await;
+    }
+
+    /// Moves the committed entries that were sent up to a time to the queue.
+    async fn move_pending(self: &Arc<Self>, through: Timestamp) -> Result<(), SqlError> {
+        loop {
+            let (head, has_more) = pending::move_batch(&self.database, through).await?;
+            if let Some(position) = head.and_then(|head| head.checked_sub(1)) {
+                self.appended(position);
+            }
+            if !has_more {
+                return Ok(());
+            }
+        }
+    }
+
+    /// The same in the background. One task serves all requests that arrive while it is busy.
+    fn move_later(self: &Arc<Self>, through: Timestamp) {
+        let mut was_idle = false;
+        self.moves.send_modify(|moves| {
+            was_idle = moves.completed == moves.requested;
+            moves.requested += 1;
+            moves.through = moves.through.max(through);
+        });
+        if was_idle {
+            self.database.tasks().spawn("queue notifications", self.clone().serve_moves());
+        }
+    }
+
+    async fn serve_moves(self: Arc<Self>) {
+        let mut is_idle = false;
+        while !is_idle {
+            let Moves { requested, through, .. } = *self.moves.borrow();
+            if let Err(error) = self.move_pending(through).await {
+                tracing::info!(%error, "failed to queue notifications; nodes with listeners will retry");
+            }
+            self.moves.send_modify(|moves| {
+                moves.completed = requested;
+                is_idle = moves.requested == requested;
+            });
+        }
     }
 
     /// Has an inbox filled from now on. A reader that is beyond `position` already has passed only what committed before this call.
@@ -85,7 +211,13 @@ impl Notifications {
 
     /// The reader, which ends once nobody listens.
     async fn read_from(self: Arc<Self>, mut next: u64) {
+        let mut polled_at = self.database.now().unwrap_or_default();
         while self.reads_on(next) {
+            // An entry that has been pending since the last poll may have lost its node.
+            if let Some(now) = self.database.now().ok().filter(|now| *now >= polled_at.plus(self.poll_interval)) {
+                self.move_later(std::mem::replace(&mut polled_at, now));
+            }
+
             match queue::read(&self.database, next).await {
                 Ok((entries, has_more)) => {
                     for (position, entry) in entries {

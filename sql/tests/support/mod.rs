@@ -33,7 +33,10 @@ impl PeerNetwork for OneRange {
     fn believed_leaseholder(&self, _: &[u8]) -> Option<(u64, Bytes)> {
         Some((1, kv::keys::MAX.into()))
     }
-    fn require(&self, _: kv::version::Feature) -> Result<(), SqlError> {
+    fn require(&self, feature: kv::version::Feature) -> Result<(), SqlError> {
+        if CLOSED_GATE.get() == Some((self.node_id, feature.name)) {
+            return Err(SqlError::unsupported(feature.name));
+        }
         Ok(())
     }
     async fn range_sizes(&self, _: txn::Span) -> Result<Vec<(txn::Span, u64)>, SqlError> {
@@ -43,6 +46,9 @@ impl PeerNetwork for OneRange {
         self.handlers[&self.node_id].get_or_init(|| handler);
     }
     async fn ask_peer(&self, node_id: u64, question: Bytes, _: Duration) -> Result<Bytes, String> {
+        if ARE_PEERS_DISTANT.get() && node_id != self.node_id {
+            tokio::time::sleep(ROUND_TRIP).await;
+        }
         if UNREACHABLE_PEER.get() == Some(node_id) {
             return Err("it is unreachable".to_owned());
         }
@@ -119,6 +125,42 @@ pub async fn remote_node(seed: u64) -> SqlNode {
     nodes_behind(1, seed, SqlSettings::default(), tasks.clone(), tasks.clone(), remote).await.remove(0)
 }
 
+/// The simulated time of a round trip between regions.
+pub const ROUND_TRIP: Duration = Duration::from_millis(60);
+
+/// A range in another region.
+struct Distant(Arc<dyn Sender>);
+
+#[async_trait]
+impl Sender for Distant {
+    async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
+        tokio::time::sleep(ROUND_TRIP / 2).await;
+        let mut answer = self.0.send(batch).await;
+        tokio::time::sleep(ROUND_TRIP / 2).await;
+
+        answer.iter_mut().for_each(|response| response.cost.network_rounds += 1);
+        answer
+    }
+}
+
+/// A node beside the range and one in another region. Pauses the runtime's clock, so that only waiting takes time.
+pub async fn near_and_far() -> [SqlNode; 2] {
+    tokio::time::pause();
+    ARE_PEERS_DISTANT.set(true);
+
+    let tasks = Tasks::deterministic(tokio::runtime::Handle::current());
+    let between = |node_id, range| if node_id == 1 { range } else { Arc::new(Distant(range)) as Arc<dyn Sender> };
+    let mut nodes = nodes_behind(2, 5, SqlSettings::default(), tasks.clone(), tasks, between).await;
+    [nodes.remove(0), nodes.remove(0)]
+}
+
+/// The result of some work on [`near_and_far`], and its sequential round trips. The range needs none for a quorum.
+pub async fn counting_trips<T>(work: impl Future<Output = T>) -> (T, u128) {
+    let begun = tokio::time::Instant::now();
+    let result = work.await;
+    (result, begun.elapsed().as_millis() / ROUND_TRIP.as_millis())
+}
+
 /// Two nodes that soon hear of each other's definitions.
 pub async fn two_nodes() -> [SqlNode; 2] {
     let settings =
@@ -168,6 +210,9 @@ pub async fn nodes_behind(
 }
 
 thread_local! {
+    /// A node, and the name of a feature that it may not use yet.
+    pub static CLOSED_GATE: std::cell::Cell<Option<(u64, &'static str)>> = const { std::cell::Cell::new(None) };
+    static ARE_PEERS_DISTANT: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
     /// The node that does not answer the other SQL nodes in this thread's test.
     pub static UNREACHABLE_PEER: std::cell::Cell<Option<u64>> = const { std::cell::Cell::new(None) };
     /// The node that becomes unreachable after its next answer.

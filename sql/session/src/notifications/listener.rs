@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use sql_context::activity::Activity;
 use sql_context::memory::{ClientMemory, Hold};
 use sql_error::{SqlError, code};
-use sql_execute::outbox::OUTBOX_BYTES_MAX;
+use sql_execute::outbox::{Message, OUTBOX_BYTES_MAX};
 use tokio::sync::Notify;
 
 use super::Notifications;
@@ -30,7 +30,7 @@ pub(crate) struct Listener {
 
 /// The reader's end of it.
 pub(super) struct Inbox {
-    session: Arc<Activity>,
+    pub session: Arc<Activity>,
     /// In order, with what they take.
     waiting: Mutex<(VecDeque<Arc<Notification>>, Hold)>,
     arrival: Notify,
@@ -129,6 +129,12 @@ impl Inbox {
             self.session.terminate(error);
         }
     }
+}
+
+/// Whether a session listens on the channel of one of the messages.
+pub(super) fn listens_for(session: &Activity, messages: &[&Message]) -> bool {
+    let channels = session.channels.lock();
+    messages.iter().any(|message| channels.contains_key(&message.channel))
 }
 
 const START_OVER: &str = "Connect and LISTEN again, then read what has changed meanwhile.";

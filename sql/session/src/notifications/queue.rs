@@ -3,6 +3,7 @@
 //! ```text
 //!   \x03q~ e <position>   an entry: database, process ID, then for each message the lengths and bytes of its channel and payload
 //!          h              the head: the position that is written next
+//!          p <time> <txn> a pending entry, which has no position yet
 //!          t              the tail: entries below it are deleted
 //! ```
 //!
@@ -16,10 +17,11 @@ use bytes::{Buf, BufMut, Bytes};
 use sql_catalog::notifications_key;
 use sql_error::SqlError;
 use sql_execute::outbox::Message;
-use txn::{Database, Isolation, LockStrength, ScanRequest, Transaction, TxnOptions};
+use txn::{Database, Isolation, LockStrength, ScanRequest, Timestamp, Transaction, TxnOptions};
 
 const ENTRIES: &[u8] = b"e";
 const HEAD: &[u8] = b"h";
+const PENDING: &[u8] = b"p";
 const TAIL: &[u8] = b"t";
 
 /// Bytes behind which a transaction's messages go on in another entry.
@@ -46,13 +48,8 @@ pub(super) struct Entry {
     pub notifications: Vec<Arc<Notification>>,
 }
 
-/// Appends messages, of which there must be some, as the last thing that a transaction does. Returns the position of the last one.
-pub(crate) async fn append(
-    transaction: &Transaction,
-    database_id: u32,
-    backend_pid: u32,
-    messages: &[&Message],
-) -> Result<u64, SqlError> {
+/// Appends entries, of which there must be some, as the last thing that a transaction does. Returns the position of the last one.
+pub(super) async fn append(transaction: &Transaction, entries: Vec<Bytes>) -> Result<u64, SqlError> {
     // A statement of its own: the client's last one is not to be executed again for what this meets.
     transaction.statement();
     // Its other writes first: were it to wait for a row while it holds the head, all notifiers would wait with it, and the row's holder
@@ -63,24 +60,62 @@ pub(crate) async fn append(
         transaction.set_isolation(Isolation::ReadCommitted);
         transaction.statement();
     }
-    let mut next = read_position(transaction, HEAD, LockStrength::Exclusive).await?;
-    let mut messages = messages.iter().peekable();
-    while messages.peek().is_some() {
-        transaction.put(entry_key(next), encode(database_id, backend_pid, &mut messages)).await?;
-        next += 1;
-    }
-    write_position(transaction, HEAD, next).await?;
-    Ok(next - 1)
+    let head = read_position(transaction, HEAD, LockStrength::Exclusive).await?;
+    Ok(write_entries(transaction, head, entries).await? - 1)
 }
 
-/// A position above all whose commit was acknowledged, and not above any that is still to be taken.
-pub(crate) async fn head(database: &Database) -> Result<u64, SqlError> {
+/// Moves the entries that are still stored under `keys` to the queue, in this order. Returns the new head.
+pub(super) async fn append_from(database: &Database, keys: &[Bytes]) -> Result<u64, SqlError> {
+    // All that it reads is locked and written. The entries' own commit waits are over.
+    let options = TxnOptions { relaxed: true, isolation: Isolation::ReadCommitted, ..TxnOptions::default() };
+    let transaction = database.begin(options)?;
+    let mut values = transaction.get_many([keys, &[notifications_key(HEAD)]].concat(), LockStrength::Exclusive).await?;
+    let head = values.pop().flatten().map_or(Ok(0), |value| decode_position(&value))?;
+
+    let mut entries = Vec::new();
+    for (key, entry) in keys.iter().zip(values) {
+        if let Some(entry) = entry {
+            transaction.delete(key.clone()).await?;
+            entries.push(entry);
+        }
+    }
+    if entries.is_empty() {
+        return Ok(head);
+    }
+
+    let head = write_entries(&transaction, head, entries).await?;
+    transaction.commit().await?;
+    Ok(head)
+}
+
+/// Returns the new head. REQUIRES: the transaction has locked the head.
+async fn write_entries(transaction: &Transaction, mut head: u64, entries: Vec<Bytes>) -> Result<u64, SqlError> {
+    for entry in entries {
+        transaction.put(entry_key(head), entry).await?;
+        head += 1;
+    }
+    write_position(transaction, HEAD, head).await.map(|()| head)
+}
+
+/// The entries for the messages of one transaction.
+pub(super) fn entries_of(database_id: u32, backend_pid: u32, messages: &[&Message]) -> Vec<Bytes> {
+    let mut messages = messages.iter().peekable();
+    std::iter::from_fn(|| messages.peek().is_some().then(|| encode(database_id, backend_pid, &mut messages))).collect()
+}
+
+/// The key of an entry that has no position yet. Without a transaction ID, it is the first key of that time.
+pub(super) fn pending_key(sent_at: Timestamp, transaction: &[u8]) -> Bytes {
+    notifications_key(&[PENDING, &sent_at.wall_ns.to_be_bytes(), &sent_at.logical.to_be_bytes(), transaction].concat())
+}
+
+/// The position of the next entry that is appended.
+pub(super) async fn head(database: &Database) -> Result<u64, SqlError> {
     read_position(&*database.begin(TxnOptions::default())?, HEAD, LockStrength::None).await
 }
 
 /// The first entries from a position on, with theirs, and whether there may be more.
 pub(super) async fn read(database: &Database, from: u64) -> Result<(Vec<(u64, Bytes)>, bool), SqlError> {
-    let transaction = database.begin(TxnOptions::default())?;
+    let transaction = database.begin(TxnOptions { relaxed: true, ..TxnOptions::default() })?;
     let mut request = ScanRequest { max_bytes: PAGE_BYTES, ..ScanRequest::over(entry_key(from), entry_key(u64::MAX)) };
     let mut page = transaction.scan(&request).await?;
     while let Some(rest) = page.resume.take_if(|_| page.rows.is_empty()) {

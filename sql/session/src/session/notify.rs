@@ -10,6 +10,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use kv_types::version::Feature;
 use sql_bind::normalize;
 use sql_error::SqlError;
 use sql_error::stack::contained_async;
@@ -19,7 +20,7 @@ use txn::CommitOutcome;
 
 use super::constraints::of_whole_transaction;
 use super::{Outcome, Session, done};
-use crate::notifications::{self, Listener, Notification};
+use crate::notifications::{Listener, Notification, Sent};
 
 /// What the requests of a transaction come to.
 #[derive(Default)]
@@ -100,27 +101,27 @@ impl Session {
             summary.named.keys().copied().filter(is_new).collect()
         };
         let committed = match contained_async(0, Box::pin(self.listen_and_append(&new, &summary.messages))).await {
-            Ok(position) => self.commit_checked().await.map(|outcome| (outcome, position)),
+            Ok(sent) => self.commit_checked().await.map(|outcome| (outcome, sent)),
             Err(error) => {
                 self.roll_back().await;
                 Err(of_whole_transaction(error))
             }
         };
-        let (outcome, position) =
+        let (outcome, sent) =
             committed.inspect_err(|_| self.retain_channels(|channel| new.binary_search(&channel).is_err()))?;
         if summary.gives_up_others || summary.named.values().any(|listens| !listens) {
             self.retain_channels(|channel| summary.named.get(channel).copied().unwrap_or(!summary.gives_up_others));
         }
-        if let Some(position) = position {
-            self.shared.notifications.announce(position).await;
+        if let Some(sent) = sent {
+            self.shared.notifications.announce(sent, &self.activity, &summary.messages).await;
         }
         Ok(outcome)
     }
 
-    /// What precedes the commit. Gives the position of the last message, if there is one.
-    async fn listen_and_append(&mut self, channels: &[&str], messages: &[&Message]) -> Result<Option<u64>, SqlError> {
+    /// What precedes the commit. Tells where the messages are, if there are any.
+    async fn listen_and_append(&mut self, channels: &[&str], messages: &[&Message]) -> Result<Option<Sent>, SqlError> {
         if !channels.is_empty() {
-            let position = notifications::head(&self.shared.database).await?;
+            let position = self.shared.notifications.listening_position().await?;
             let new = || Listener::new(&self.shared.notifications, &self.activity, &self.memory);
             self.listener.get_or_insert_with(new).add(channels, position)?;
         }
@@ -128,8 +129,16 @@ impl Session {
             return Ok(None);
         }
         let transaction = self.open_handle().transaction.clone();
-        let (database_id, backend_pid) = (self.activity.database_id, self.activity.backend_pid);
-        notifications::append(&transaction, database_id, backend_pid, messages).await.map(Some)
+        let is_concurrent = self.shared.cluster.require(Feature::CONCURRENT_NOTIFY).is_ok();
+        let sent = self.shared.notifications.send(&transaction, &self.activity, messages, is_concurrent).await?;
+
+        // Commit wait covers the entry's time, so that a later notifier takes a later one on any node.
+        if let Sent::Pending(sent_at) = sent
+            && !self.settings.frequent().is_relaxed
+        {
+            transaction.observe(sent_at);
+        }
+        Ok(Some(sent))
     }
 
     fn retain_channels(&mut self, is_kept: impl Fn(&str) -> bool) {

@@ -84,7 +84,7 @@ fn listening_begins_and_ends_with_commits_and_nothing_is_heard_within_a_transact
 }
 
 #[test]
-fn notifiers_take_turns_and_all_hear_the_order_of_their_commits() {
+fn all_listeners_hear_the_order_of_the_commits() {
     const NOTIFIERS: usize = 12;
     const ROUNDS: usize = 10;
     in_runtime(async {
@@ -166,5 +166,38 @@ fn a_notifier_at_repeatable_read_conflicts_over_rows_and_not_over_the_queue() {
         }
         run(&mut a, "NOTIFY c, 'end'").await.expect("sent");
         assert_eq!(heard(&far).await, ["other", "2", "other"]);
+    });
+}
+
+#[test]
+fn pending_entries_come_before_later_listeners_and_direct_appends() {
+    in_runtime(async {
+        let [near, far] = support::near_and_far().await;
+        let (mut a, mut b) = (session(&near).await, session(&far).await);
+        run(&mut b, "NOTIFY c, 'before'").await.expect("sent");
+        let listener = listener(&near).await;
+
+        // The near node has not heard of the finalization yet.
+        support::CLOSED_GATE.set(Some((1, kv::version::Feature::CONCURRENT_NOTIFY.name)));
+        run(&mut b, "NOTIFY c, '1'").await.expect("sent");
+        run(&mut a, "NOTIFY c, '2'").await.expect("sent");
+
+        support::CLOSED_GATE.set(None);
+        run(&mut b, "NOTIFY c, '3'").await.expect("sent");
+        run(&mut a, "NOTIFY c, 'end'").await.expect("sent");
+        assert_eq!(heard(&listener).await, ["1", "2", "3"]);
+    });
+}
+
+#[test]
+fn an_entry_is_delivered_though_its_sender_stops_after_the_commit() {
+    in_runtime(async {
+        let [near, far] = support::near_and_far().await;
+        let (listener, mut sender) = (listener(&near).await, session(&far).await);
+
+        let commit =
+            tokio::time::timeout(support::ROUND_TRIP * 3 / 4, run(&mut sender, "NOTIFY c, '1'; NOTIFY c, 'end'"));
+        commit.await.expect_err("the commit's answer is still on its way");
+        assert_eq!(heard(&listener).await, ["1"]);
     });
 }

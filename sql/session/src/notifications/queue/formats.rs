@@ -8,6 +8,7 @@ fn notifications() {
 
     golden.bytes("head key", notifications_key(HEAD));
     golden.bytes("tail key", notifications_key(TAIL));
+    golden.bytes("pending key", pending_key(Timestamp::new(300, 2), &[7; 16]));
     let key = golden.bytes("entry key", entry_key(300));
     assert_eq!(decode_position(&key[notifications_key(ENTRIES).len()..]).unwrap(), 300);
 
