@@ -119,7 +119,7 @@ impl Locker<'_> {
             }
         }
         if mode > LockMode::Share {
-            writer.touch(self.transaction, tables).await?;
+            writer.touch(self.transaction, tables, mode).await?;
         }
 
         // The wait may have outlasted the privileges that the statement was checked with.

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use sql_error::SqlError;
-use txn::{LockStrength, ReadKind, ScanRequest, Transaction};
+use txn::{GetOptions, LockStrength, ReadKind, ScanRequest, Timestamp, Transaction};
 
 use super::{Catalog, DatabaseDescriptor, Descriptor, ExplicitLock, FIRST_USER_ID, SUPERUSER_OID, keys};
 use crate::peer_message::CatalogUpdate;
@@ -57,7 +57,25 @@ pub(super) fn replace_objects(catalog: &mut Catalog, objects: Vec<(u32, Option<D
     objects.into_iter().filter_map(|(_, new)| new).for_each(|new| catalog.insert(new));
 }
 
-/// Writes the version after `newest`. REQUIRES: the transaction has locked the version key.
+/// Locks and reads the version. The read is not verified: [`claim_next_version`] must follow.
+pub(super) async fn lock_version(transaction: &Transaction) -> Result<Option<u64>, SqlError> {
+    let options = GetOptions { lock: LockStrength::Exclusive, kind: ReadKind::Unverified, ..GetOptions::default() };
+    let value = transaction.get_within(&[keys::version_key()], options, usize::MAX).await?.pop().flatten();
+    value.map(|value| decode_counter(&value)).transpose()
+}
+
+/// Increments the version, on condition that it is unchanged since `read_at`. Every node polls this key, so a distant
+/// gateway that had to refresh its read would be pushed again and again.
+pub(super) async fn claim_next_version(
+    transaction: &Transaction,
+    version: u64,
+    read_at: Timestamp,
+) -> Result<(), SqlError> {
+    let next = Bytes::copy_from_slice(&(version + 1).to_be_bytes());
+    Ok(transaction.replace(keys::version_key(), next, read_at).await?)
+}
+
+/// Writes the version after `newest`. REQUIRES: [`claim_next_version`].
 pub(super) async fn write_update(
     transaction: &Transaction,
     newest: &Catalog,
@@ -83,7 +101,6 @@ pub(super) async fn write_update(
         }
     }
 
-    write_counter(transaction, keys::version_key(), newest.version + 1).await?;
     load::log_changes(transaction, newest.version + 1, &changed).await
 }
 

@@ -18,10 +18,10 @@ use std::sync::Arc;
 
 use sql_context::SessionBase;
 use sql_error::{RetryScope, SqlError, code};
-use txn::{GetOptions, LockStrength, ReadKind, Transaction};
+use txn::{LockStrength, Transaction};
 
 use crate::peer_message::{CatalogUpdate, SyncRequest};
-use crate::{Catalog, CatalogManager, CatalogPart, Descriptor, TableLocks, keys, private, store, zones};
+use crate::{Catalog, CatalogManager, CatalogPart, Descriptor, LockMode, TableLocks, keys, private, store, zones};
 use claims::{Claims, Resource};
 
 /// Changes the catalog within a transaction. Nothing is stored before the commit, so a clone serves as a savepoint.
@@ -201,8 +201,19 @@ impl CatalogWriter {
 
     /// Locks tables and gives them new versions, which outdates their plans. A new foreign key does not change the
     /// descriptor of the table that it references, for example.
-    pub(crate) async fn touch(&mut self, transaction: &Transaction, tables: &[u32]) -> Result<(), SqlError> {
-        self.lock_objects(transaction, tables).await?;
+    pub(crate) async fn touch(
+        &mut self,
+        transaction: &Transaction,
+        tables: &[u32],
+        mode: LockMode,
+    ) -> Result<(), SqlError> {
+        // ACCESS EXCLUSIVE already excludes new references, so the strongest lock costs nothing and saves an upgrade.
+        let strength =
+            if mode == LockMode::AccessExclusive { LockStrength::Exclusive } else { LockStrength::NoKeyUpdate };
+        let mut wanted = Claims::default();
+        tables.iter().for_each(|id| wanted.add(Resource::Object(*id), strength));
+
+        self.acquire(transaction, wanted).await?;
         self.touched.extend(tables.iter().copied());
         Ok(())
     }
@@ -223,11 +234,7 @@ impl CatalogWriter {
             return Ok(());
         }
 
-        for (lock, keys) in wanted.keys_by_strength() {
-            let options = GetOptions { lock, kind: ReadKind::Unverified, ..GetOptions::default() };
-            transaction.get_within(&keys, options, usize::MAX).await?;
-        }
-
+        transaction.lock_unreplicated(&wanted.keys()).await?;
         self.manager.refresh().await?;
         if let Some(what) = wanted.conflict(&self.base, &self.manager.current()) {
             return Err(concurrent_change(&what).retrying(RetryScope::Statement));

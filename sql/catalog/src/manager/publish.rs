@@ -13,10 +13,11 @@ use std::pin::pin;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use futures::future::{BoxFuture, join_all};
+use futures::FutureExt;
+use futures::future::{BoxFuture, Either, Shared, join_all, select};
 use sql_error::{SqlError, code};
 use tokio::time::{Instant, sleep, timeout};
-use txn::{COMMIT_WINDOW, LockStrength, Timestamp, Transaction, TxnId, TxnOptions};
+use txn::{COMMIT_WINDOW, Timestamp, Transaction, TxnId, TxnOptions};
 
 use super::CatalogManager;
 use crate::lease::Lease;
@@ -37,6 +38,9 @@ const LONG_POLL: Duration = Duration::from_millis(250);
 /// Bounds of the pause between two reads of the lease of a node that does not answer.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 const PAUSE_MAX: Duration = Duration::from_millis(20);
+
+/// A node's answer to a request that has been sent.
+type PendingAnswer<'a> = Shared<BoxFuture<'a, Option<Synced>>>;
 
 /// The other nodes, as the catalog needs them.
 pub trait CatalogPeers: Send + Sync {
@@ -74,16 +78,19 @@ impl CatalogManager {
         self.peers().is_some_and(|peers| peers.has_object_locks())
     }
 
-    /// Returns the newest catalog, which stays so until the transaction ends.
+    /// Returns the newest catalog, which stays so until the transaction ends. Its commit creates the next version.
     pub(crate) async fn lock_version(&self, transaction: &Transaction) -> Result<Arc<Catalog>, SqlError> {
-        let version = store::read_counter(transaction, keys::version_key(), LockStrength::Exclusive).await?;
-        let known = self.current();
-        if version == Some(known.version) {
-            return Ok(known);
+        let version = store::lock_version(transaction).await?;
+        let read_at = transaction.read_timestamp();
+
+        let mut newest = self.current();
+        if version != Some(newest.version) {
+            let loaded = store::load(transaction, &newest).await?;
+            newest = loaded.map(Arc::new).ok_or_else(|| SqlError::internal("the catalog has disappeared"))?;
         }
 
-        let loaded = store::load(transaction, &known).await?;
-        loaded.map(Arc::new).ok_or_else(|| SqlError::internal("the catalog has disappeared"))
+        store::claim_next_version(transaction, newest.version, read_at).await?;
+        Ok(newest)
     }
 
     /// Commits an update of `newest`, the result of [`CatalogManager::lock_version`]. Returns the news for other nodes.
@@ -194,12 +201,29 @@ impl CatalogManager {
         let begun = Instant::now();
         let mut blocked_since = None;
         let mut done = BTreeSet::new();
+
+        // The leases say who must answer. The live nodes are asked while those are read, which saves a round trip.
+        let peers = self.peers().filter(|peers| peers.has_object_locks());
+        let mut sent = BTreeMap::new();
+        if let Some(peers) = &peers {
+            for node in peers.live_nodes() {
+                sent.insert(node, peers.sync_node(node, request.clone(), ANSWER_TIMEOUT).shared());
+            }
+        }
+
         loop {
-            let (leases, now) = self.leases().await?;
+            let early_answers = join_all(Vec::from_iter(sent.values().cloned()));
+            let (leases, now) = match select(Box::pin(self.leases()), early_answers).await {
+                Either::Left((leases, _)) => leases?,
+                Either::Right((_, leases)) => leases.await?,
+            };
             let awaited = Vec::from_iter(leases.iter().filter(|(node, lease)| {
                 !done.contains(&(**node, lease.incarnation)) && (**node == self.node || !self.has_run_out(lease, now))
             }));
-            let asked = Vec::from_iter(awaited.iter().map(|(node, lease)| self.ask(**node, lease, &request, own_pin)));
+            let asked = Vec::from_iter(
+                awaited.iter().map(|(node, lease)| self.ask(**node, lease, &request, own_pin, sent.remove(*node))),
+            );
+            sent.clear();
             let answers = join_all(asked).await;
             let finished = awaited.iter().zip(&answers).filter(|(_, is_blocked)| **is_blocked == Some(false));
             done.extend(finished.map(|((node, lease), _)| (**node, lease.incarnation)));
@@ -229,7 +253,14 @@ impl CatalogManager {
     }
 
     /// Whether a node's transactions block the request; `None` unless it is known to have reached the version.
-    async fn ask(&self, node: u64, lease: &Lease, request: &SyncRequest, own_pin: Option<u64>) -> Option<bool> {
+    async fn ask(
+        &self,
+        node: u64,
+        lease: &Lease,
+        request: &SyncRequest,
+        own_pin: Option<u64>,
+        sent: Option<PendingAnswer<'_>>,
+    ) -> Option<bool> {
         if node == self.node {
             return Some(self.sync(request, own_pin).await?.is_blocked);
         }
@@ -241,7 +272,10 @@ impl CatalogManager {
         };
 
         let patience = ANSWER_TIMEOUT + Duration::from_millis(request.wait_ms);
-        let answer = peers.sync_node(node, request.clone(), patience).await;
+        let answer = match sent {
+            Some(sent) => sent.await,
+            None => peers.sync_node(node, request.clone(), patience).await,
+        };
         answer.filter(|answer| answer.incarnation == lease.incarnation).map(|answer| answer.is_blocked).or(by_lease)
     }
 

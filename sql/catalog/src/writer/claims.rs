@@ -8,7 +8,7 @@
 //! | `Exclusive` | an object that is dropped, or changed so that references break | change or reference it |
 //! | `Exclusive` | a new name | take it |
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use txn::LockStrength;
@@ -79,15 +79,12 @@ impl Claims {
     }
 
     /// The keys to lock.
-    pub fn keys_by_strength(&self) -> BTreeMap<LockStrength, Vec<Bytes>> {
-        let mut keys = BTreeMap::<_, Vec<_>>::new();
-        for (resource, strength) in &self.0 {
-            keys.entry(*strength).or_default().push(match resource {
-                Resource::Object(id) => keys::object_lock_key(*id),
-                Resource::Name(key) => key.clone(),
-            });
-        }
-        keys
+    pub fn keys(&self) -> Vec<(Bytes, LockStrength)> {
+        let key_of = |resource: &Resource| match resource {
+            Resource::Object(id) => keys::object_lock_key(*id),
+            Resource::Name(key) => key.clone(),
+        };
+        self.0.iter().map(|(resource, strength)| (key_of(resource), *strength)).collect()
     }
 
     /// Describes an object whose change between two committed catalogs conflicts with these claims.
