@@ -128,6 +128,8 @@ struct Connection<S> {
     dismissals: FuturesUnordered<BoxFuture<'static, ()>>,
     portals: Portals<Portal>,
     scratch: Scratch,
+    /// The parameter types that the unnamed statement was parsed with.
+    unnamed_types: Vec<u32>,
     /// The admission slot of the open transaction, if it started on a congested node.
     ticket: Option<Ticket>,
     /// Absent unless the connection is over TCP.
@@ -171,6 +173,7 @@ pub async fn serve(
         shutdown_listener,
         portals: Portals::new(),
         scratch: Scratch::default(),
+        unnamed_types: Vec::new(),
         ticket: None,
         keepalive,
         begun: tokio::time::Instant::now(),

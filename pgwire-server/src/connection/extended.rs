@@ -1,6 +1,7 @@
 //! The extended query protocol: prepared statements and portals.
 
 mod cursors;
+mod pipeline;
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -89,6 +90,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         if parse.name.is_empty() {
             // Each Parse replaces the unnamed statement; a named one must be closed first.
             self.session.close_prepared("");
+            self.unnamed_types = parse.types;
         }
         self.session.store_prepared(&parse.name, prepared)?;
         self.framed.send(&ParseComplete::new());
@@ -204,7 +206,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         }
         self.drop_closed_portals();
         result?;
-        Ok(self.framed.flush_if_full().await?)
+        self.framed.flush_if_full().await?;
+
+        if name.is_empty()
+            && self.framed.peek_kind().is_some_and(|kind| kind != b'S')
+            && let count @ 1.. = self.session.lookahead()
+        {
+            Box::pin(self.execute_ahead(count)).await?;
+        }
+        Ok(())
     }
 
     async fn run_portal(

@@ -14,12 +14,16 @@ use crate::metrics::Metrics;
 #[path = "../../../sql/tests/support/mod.rs"]
 mod support;
 
-pub use support::in_runtime;
+pub use support::{counting_trips, in_runtime, near_and_far};
 
 /// What the connections of a node share whose statements and sessions may hold so much together.
 pub async fn node(query_memory_bytes: usize) -> Arc<Shared> {
     let settings = SqlSettings { query_memory_bytes, ..SqlSettings::default() };
-    let sql = support::nodes(1, 7, settings).await.remove(0);
+    serving(support::nodes(1, 7, settings).await.remove(0))
+}
+
+/// What the connections of this node share.
+pub fn serving(sql: sql::SqlNode) -> Arc<Shared> {
     let tasks = Tasks::deterministic(tokio::runtime::Handle::current());
     let load = Arc::new(kv::admission::NodeLoad::new(&tasks, &tasks));
     Arc::new(Shared {
@@ -63,6 +67,17 @@ impl Client {
         self.0.write_u8(kind).await.expect("sent");
         self.0.write_i32(body.len() as i32 + 4).await.expect("sent");
         self.0.write_all(body).await.expect("sent");
+    }
+
+    /// Sends messages in one piece.
+    pub async fn send_all(&mut self, messages: &[(u8, Vec<u8>)]) {
+        let mut all = BytesMut::new();
+        for (kind, body) in messages {
+            all.put_u8(*kind);
+            all.put_i32(body.len() as i32 + 4);
+            all.put_slice(body);
+        }
+        self.0.write_all(&all).await.expect("sent");
     }
 
     /// Sends a simple query.

@@ -3,6 +3,7 @@
 mod admission;
 mod copy;
 mod cursors;
+mod pipelines;
 mod portals;
 mod signals;
 mod timeouts;

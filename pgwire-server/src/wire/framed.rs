@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use bytes::{Buf, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use pgwire::messages::Message;
 use sql::types::Encoding;
 use sql::{CancelToken, ClientMemory, Column, Hold, SqlError};
@@ -203,6 +203,18 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Framed<S> {
             Err(WireError::Encoding(error)) => Ok(Some(Frontend::PassedOver { kind, error })),
             decoded => decoded.map(Some),
         }
+    }
+
+    /// The small messages that have arrived, up to the first that is invalid. They stay in the buffer.
+    pub fn peek_messages(&self) -> impl Iterator<Item = Frontend> {
+        let mut rest = if self.passed_over.is_none() { &self.incoming[..] } else { &[] };
+        let encoding = self.encoding;
+        std::iter::from_fn(move || {
+            let kind = rest.try_get_u8().ok()?;
+            let length = (rest.try_get_u32().ok()? as usize).checked_sub(4).filter(|length| *length < LARGE_BYTES)?;
+            let body = Bytes::copy_from_slice(rest.split_off(..length)?);
+            Frontend::decode(kind, body, encoding).ok()
+        })
     }
 
     /// Whether any part of another message has arrived.

@@ -14,7 +14,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use txn::{Expiration, Timestamp};
@@ -87,6 +87,16 @@ struct Slot {
     generation: u64,
     block: Option<Block>,
     refill: Arc<tokio::sync::Mutex<()>>,
+    /// The calls that the next increment will serve, oldest first.
+    requests: Vec<Weak<BlockRequest>>,
+}
+
+/// A call that waits for values. Only an increment that is sent later serves it, which keeps the order of `CACHE 1`.
+pub struct BlockRequest {
+    /// The number of values.
+    pub count: i64,
+    /// The values, once another call has reserved them.
+    pub granted: Mutex<Option<Block>>,
 }
 
 impl SequenceCache {
@@ -107,6 +117,28 @@ impl SequenceCache {
         {
             slot.block = Some(block);
         }
+    }
+
+    /// Asks the next increment of a counter to reserve values for this call too. Dropping the result withdraws it.
+    pub fn request(&self, counter: u32, count: i64) -> Arc<BlockRequest> {
+        let request = Arc::new(BlockRequest { count, granted: Mutex::default() });
+        let mut slots = self.slots.lock();
+        let requests = &mut slots.entry(counter).or_default().requests;
+        requests.retain(|other| other.strong_count() > 0);
+        requests.push(Arc::downgrade(&request));
+        request
+    }
+
+    /// Takes the requests that an increment is about to serve.
+    pub fn take_requests(&self, counter: u32) -> Vec<Arc<BlockRequest>> {
+        self.slots
+            .lock()
+            .entry(counter)
+            .or_default()
+            .requests
+            .drain(..)
+            .filter_map(|request| request.upgrade())
+            .collect()
     }
 
     /// Makes sessions take turns to refill one counter's block. Revocations do not wait for it.

@@ -47,9 +47,23 @@ impl CounterRecord {
     /// Locks and reads a counter; `None` if it is retired. A read without a lock could miss the latest increment, which
     /// has no commit wait.
     pub async fn lock(transaction: &Transaction, counter: u32) -> Result<Option<Self>, SqlError> {
+        Self::read_locked(transaction, counter, LockStrength::Exclusive).await
+    }
+
+    /// Reads a counter in one round trip. Its lock is released in the background.
+    pub async fn read(database: &txn::Database, counter: u32) -> Result<Option<Self>, SqlError> {
+        let transaction = database.begin(txn::TxnOptions::default())?;
+        Self::read_locked(&transaction, counter, LockStrength::Share).await
+    }
+
+    async fn read_locked(
+        transaction: &Transaction,
+        counter: u32,
+        lock: LockStrength,
+    ) -> Result<Option<Self>, SqlError> {
         let keys =
             vec![keys::sequence_key(counter), keys::sequence_offset_key(counter), keys::sequence_set_key(counter)];
-        let values = transaction.get_many(keys, LockStrength::Exclusive).await?;
+        let values = transaction.get_many(keys, lock).await?;
         if values[0].as_ref().is_some_and(|value| value == RETIRED) {
             return Ok(None);
         }

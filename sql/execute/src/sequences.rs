@@ -52,7 +52,11 @@ impl NodeSequences {
         }
         loop {
             let (sequence, _) = self.manager.lease_sequence(catalog, pinned).await?;
-            match self.swap_record(&sequence, None).await? {
+            let record = match CounterRecord::read(&self.database, sequence.counter().id).await {
+                Err(error) if error.retry != RetryScope::None => self.swap_record(&sequence, None).await?,
+                read => read?,
+            };
+            match record {
                 Some(record) => return Ok(self.state_of(&sequence, record, false).await),
                 None => self.find_successor(catalog, pinned, &sequence).await?,
             }
@@ -114,26 +118,39 @@ impl NodeSequences {
         Ok(())
     }
 
-    /// Takes at least one value and at most `count`, and refills the node's block if need be.
+    /// Takes at least one value and at most `count`, and refills the node's block if need be. Calls that wait for
+    /// the same counter share one increment.
     async fn take(&self, catalog: &Catalog, pinned: &Arc<SequenceDescriptor>, count: i64) -> Result<Block, SqlError> {
         let cache = &self.manager.sequence_cache;
+        let request = cache.request(pinned.counter().id, count);
         let _turn = cache.lock_refill(pinned.counter().id).await;
+        let mut granted = request.granted.lock().take();
+        drop(request);
 
         // Lowered when the counter is about to overflow.
         let mut room = i64::MAX;
         loop {
             let (sequence, lease) = self.manager.lease_sequence(catalog, pinned).await?;
-            if let Some(block) = cache.take(&sequence, count, &lease) {
+            let usable = granted.take().filter(|block| block.is_usable(&sequence, &lease));
+            if let Some(block) = usable.or_else(|| cache.take(&sequence, count, &lease)) {
                 return Ok(block);
             }
 
-            let positions = count.max(self.block_size(&sequence)).min(room / sequence.stride()) * sequence.stride();
+            // Lets calls that are ready to run join this increment.
+            tokio::task::yield_now().await;
+            let others = cache.take_requests(sequence.counter().id);
+            let wanted = others.iter().fold(count, |sum, other| sum.saturating_add(other.count));
+
+            let positions = wanted.max(self.block_size(&sequence)).min(room / sequence.stride()) * sequence.stride();
             if positions == 0 {
                 return Err(exhausted(&sequence));
             }
             match self.reserve(&sequence, positions, lease).await {
                 Ok(mut block) => {
                     let taken = block.split_off(count);
+                    for other in others {
+                        *other.granted.lock() = Some(block.split_off(other.count));
+                    }
                     cache.put(block);
                     return Ok(taken);
                 }

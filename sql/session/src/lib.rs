@@ -18,6 +18,7 @@
 
 mod connection_limits;
 mod contention_queue;
+mod lookahead;
 mod notifications;
 mod session;
 mod shared;

@@ -16,6 +16,7 @@ mod modes;
 mod nested;
 mod notify;
 mod outcome;
+mod pipeline;
 mod plan;
 mod planning;
 mod prepared;

@@ -9,6 +9,7 @@ mod access;
 mod jobs;
 mod notifications;
 mod priorities;
+mod round_trips;
 mod sessions;
 mod table_locks;
 

@@ -175,6 +175,19 @@ fn request_reload(running: &crate::Running) -> Result<Datum> {
     Ok(Datum::Bool(true))
 }
 
+/// Among concurrent pipelined statements, refuses every effect but a `nextval` that can be given back.
+fn require_undoable(running: &crate::Running, effect: Effect, args: &[Datum]) -> Result<()> {
+    if !running.sequences.is_tentative() {
+        return Ok(running.transaction.require_sequential()?);
+    }
+    if let (Effect::NextVal | Effect::NextIdentity, Some(id)) = (effect, args.first().and_then(Datum::as_i64))
+        && !running.catalog.is_temporary(running.sequence(id as u32)?.schema_id)
+    {
+        return Ok(());
+    }
+    Err(sql_error::SqlError::internal("a statement with side effects cannot run concurrently with others"))
+}
+
 async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> Result<Datum> {
     let number = |place: usize| args[place].as_i64().unwrap_or_default();
     let (sequences, sequence) = (&running.sequences, |function| running.sequence_to_move(number(0) as u32, function));
@@ -184,6 +197,7 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
             .enabled_in(&running.view)
             .require(running.sequence(number(0) as u32)?.securable(), privileges)?;
     }
+    require_undoable(running, effect, args)?;
     Ok(Datum::Int8(match effect {
         Effect::NextVal | Effect::NextIdentity => sequences.next(&running.catalog, sequence("nextval")?).await?,
         Effect::CurrVal => sequences.current(running.sequence(number(0) as u32)?)?,

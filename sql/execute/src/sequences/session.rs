@@ -14,7 +14,9 @@ use super::{NodeSequences, exhausted};
 /// The node's sequences, as one of its sessions uses them.
 pub struct SessionSequences {
     pub(crate) node: Arc<NodeSequences>,
-    state: Mutex<Drawn>,
+    state: Arc<Mutex<Drawn>>,
+    /// Of a [fork](SessionSequences::fork): each value that it has returned, as a block.
+    tentative: Option<Mutex<Vec<Block>>>,
 }
 
 #[derive(Default)]
@@ -25,9 +27,16 @@ struct Drawn {
     current: BTreeMap<u32, i64>,
     /// The sequence of the last `nextval`.
     last: Option<u32>,
+    /// How often the session has drawn from a `CACHE 1` sequence.
+    uncached_draws: u32,
 }
 
 impl Drawn {
+    fn returned(&mut self, sequence: u32, value: i64) {
+        self.last = Some(sequence);
+        self.current.insert(sequence, value);
+    }
+
     fn usable(&mut self, sequence: &SequenceDescriptor, lease: &BlockLease) -> Option<&mut VecDeque<Block>> {
         let blocks = self.ready.get_mut(&sequence.id)?;
         blocks.retain(|block| block.is_usable(sequence, lease));
@@ -38,7 +47,51 @@ impl Drawn {
 impl SessionSequences {
     /// Nothing drawn.
     pub fn new(node: &Arc<NodeSequences>) -> Arc<Self> {
-        Arc::new(SessionSequences { node: node.clone(), state: Mutex::default() })
+        Arc::new(SessionSequences { node: node.clone(), state: Arc::default(), tentative: None })
+    }
+
+    /// A handle for one of several concurrent statements. Its values count only once they are [kept](Self::keep).
+    pub fn fork(&self) -> Arc<Self> {
+        Arc::new(SessionSequences {
+            node: self.node.clone(),
+            state: self.state.clone(),
+            tentative: Some(Mutex::default()),
+        })
+    }
+
+    /// Whether each fork has drawn its values after those of the forks before it.
+    pub fn are_in_order(forks: &[Arc<Self>]) -> bool {
+        let mut previous = BTreeMap::new();
+        values_of(forks)
+            .all(|value| previous.insert(value.sequence.id, value.positions.start) < Some(value.positions.start))
+    }
+
+    /// Sets `currval` and `lastval` as if the forks had run one after the other.
+    pub fn keep(&self, forks: &[Arc<Self>]) {
+        for mut block in values_of(forks) {
+            if let Some(value) = block.pop() {
+                self.state.lock().returned(block.sequence.id, value);
+            }
+        }
+    }
+
+    /// Reserves the values of undone statements for their next execution, so that undoing leaves no gap.
+    pub fn give_back(&self, forks: &[Arc<Self>]) {
+        let ready = &mut self.state.lock().ready;
+        for block in values_of(forks) {
+            let blocks = ready.entry(block.sequence.id).or_default();
+            blocks.insert(blocks.partition_point(|other| other.positions.start < block.positions.start), block);
+        }
+    }
+
+    /// Drops the unused values of `CACHE 1` sequences, which would be out of order in a later statement.
+    pub fn release_uncached(&self) {
+        self.state.lock().ready.retain(|_, blocks| blocks.front().is_some_and(|block| block.sequence.cache != 1));
+    }
+
+    /// A counter that changes whenever the session draws from a `CACHE 1` sequence.
+    pub fn uncached_draws(&self) -> u32 {
+        self.state.lock().uncached_draws
     }
 
     /// DISCARD SEQUENCES.
@@ -75,19 +128,34 @@ impl SessionSequences {
         let manager = &self.node.manager;
         let (sequence, lease) = manager.lease_sequence(catalog, pinned).await?;
 
-        let ready = self.state.lock().usable(&sequence, &lease).and_then(VecDeque::front_mut).map(Block::pop);
-        let cached = ready.or_else(|| manager.sequence_cache.take(&sequence, 1, &lease).as_mut().map(Block::pop));
-        let value = match cached {
-            Some(value) => value,
-            None if catalog.is_temporary(sequence.schema_id) => self.node.temporary.next(&sequence),
-            None => Box::pin(self.node.take(catalog, pinned, 1)).await?.pop(),
+        let ready =
+            self.state.lock().usable(&sequence, &lease).and_then(|blocks| Some(blocks.front_mut()?.split_off(1)));
+        let mut block = match ready.or_else(|| manager.sequence_cache.take(&sequence, 1, &lease)) {
+            Some(block) => block,
+            None if catalog.is_temporary(sequence.schema_id) => {
+                let value = self.node.temporary.next(&sequence).ok_or_else(|| exhausted(&sequence))?;
+                self.state.lock().returned(sequence.id, value);
+                return Ok(value);
+            }
+            None => Box::pin(self.node.take(catalog, pinned, 1)).await?,
         };
-        let value = value.ok_or_else(|| exhausted(&sequence))?;
+
+        if let Some(tentative) = &self.tentative {
+            tentative.lock().push(block.clone());
+        }
+        let value = block.pop().ok_or_else(|| exhausted(&sequence))?;
 
         let mut state = self.state.lock();
-        state.last = Some(sequence.id);
-        state.current.insert(sequence.id, value);
+        state.uncached_draws = state.uncached_draws.wrapping_add(u32::from(sequence.cache == 1));
+        if self.tentative.is_none() {
+            state.returned(sequence.id, value);
+        }
         Ok(value)
+    }
+
+    /// Whether the values that it returns can be [given back](Self::give_back).
+    pub(crate) fn is_tentative(&self) -> bool {
+        self.tentative.is_some()
     }
 
     /// `currval`; 55000 before the first `nextval`.
@@ -118,6 +186,10 @@ impl SessionSequences {
         }
         Ok(())
     }
+}
+
+fn values_of(forks: &[Arc<SessionSequences>]) -> impl Iterator<Item = Block> {
+    forks.iter().flat_map(|fork| &fork.tentative).flat_map(|values| values.lock().clone())
 }
 
 fn undefined(what: &str) -> SqlError {

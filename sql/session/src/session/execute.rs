@@ -89,6 +89,11 @@ impl Session {
         params: Vec<Datum>,
         options: &ExecuteOptions,
     ) -> Result<Outcome, SqlError> {
+        if let Some((sql, executed)) = self.open.executed_ahead.pop_front() {
+            assert!(sql == prepared.statement.sql, "another statement was executed ahead in this place");
+            return Ok(executed.into());
+        }
+
         match &**prepared.statement.kind {
             StatementKind::Empty => return Ok(Outcome::Empty),
             StatementKind::Begin { tag, modes } => return self.begin_block(tag, modes),
@@ -140,6 +145,7 @@ impl Session {
             Box::pin(self.roll_back()).await;
             return Err(reason);
         }
+        self.sequences.release_uncached();
         let committed = match &self.open {
             Open { explicit: true, .. } => Ok(None),
             // Mostly the last statement has committed by itself.
@@ -157,9 +163,9 @@ impl Session {
 
     /// Something of the conversation failed: ends the implicit transaction, or marks the explicit one as failed.
     pub async fn fail(&mut self) {
-        self.calls.abandon();
-        self.activity.state.lock().trigger_depth = 0;
-        self.settings.base().asked_settings.take();
+        self.abandon_routines();
+        self.open.executed_ahead.clear();
+        self.sequences.release_uncached();
         if self.open.explicit {
             if self.open.savepoints.is_empty() {
                 // A transaction that cannot go on holds nothing while its client makes up its mind.
@@ -176,6 +182,13 @@ impl Session {
             self.roll_back().await;
         }
         self.rest();
+    }
+
+    /// Forgets the routines that were running when their statement was stopped.
+    pub(super) fn abandon_routines(&mut self) {
+        self.calls.abandon();
+        self.activity.state.lock().trigger_depth = 0;
+        self.settings.base().asked_settings.take();
     }
 
     /// The client is gone: rolls back whatever is open. Its temporary tables go in the background.
@@ -524,7 +537,11 @@ impl Session {
 }
 
 /// Executes a query, CALL, or a statement that changes rows.
-async fn read_or_write(planned: &Planned, mut running: Running, limit: RowLimit) -> Result<Outcome, SqlError> {
+pub(super) async fn read_or_write(
+    planned: &Planned,
+    mut running: Running,
+    limit: RowLimit,
+) -> Result<Outcome, SqlError> {
     let source = match &planned.plan {
         Plan::Rows(source) => source,
         Plan::Modify(modification) => {

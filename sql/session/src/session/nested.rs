@@ -115,6 +115,7 @@ impl Host for Session {
         variables: &Variables,
         cached: Option<Arc<StatementPlan<NestedPlan>>>,
     ) -> Result<Arc<StatementPlan<NestedPlan>>, SqlError> {
+        self.handle().await?.transaction.require_sequential()?;
         self.settings.check_restrictions(statement)?;
         self.adopt_catalog()?;
         loop {
@@ -145,7 +146,7 @@ impl Host for Session {
         fetch: Fetch,
     ) -> Result<StatementResult, SqlError> {
         let planned = &plan.executable.planned;
-        self.handle().await?;
+        self.handle().await?.transaction.require_sequential()?;
         if planned.tables.is_empty() && planned.resolves_names_late(statement) {
             self.shared.manager.refresh().await?;
             self.adopt_catalog()?;
@@ -174,6 +175,7 @@ impl Host for Session {
 
     async fn begin_subtransaction(&mut self) -> Result<(Arc<Transaction>, Subtransaction), SqlError> {
         let transaction = self.handle().await?.transaction.clone();
+        transaction.require_sequential()?;
         Ok((transaction, Subtransaction(self.mark())))
     }
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use sql_context::{Column, Deadline};
-use sql_execute::RowStream;
 use sql_execute::copy::{CopyIn, CopyStream};
+use sql_execute::{KeptRows, RowStream};
 
 /// What executing a statement comes to.
 #[derive(Debug)]
@@ -56,6 +56,21 @@ impl Outcome {
             Outcome::Empty | Outcome::Command { .. } => true,
             Outcome::Rows { rows, .. } => rows.is_ready(),
             Outcome::CopyIn(_) | Outcome::CopyOut { .. } => false,
+        }
+    }
+}
+
+/// The outcome of a statement that has run to its end.
+pub(crate) enum Executed {
+    Command(String),
+    Rows(Arc<[Column]>, KeptRows, RowsTag),
+}
+
+impl From<Executed> for Outcome {
+    fn from(executed: Executed) -> Self {
+        match executed {
+            Executed::Command(tag) => Outcome::Command { tag },
+            Executed::Rows(columns, rows, tag) => Outcome::Rows { columns, rows: RowStream::kept(rows), tag },
         }
     }
 }

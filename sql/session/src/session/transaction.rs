@@ -7,7 +7,7 @@
 //!
 //! The transaction proper begins with the first statement that needs one: BEGIN alone takes no snapshot.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,6 +29,7 @@ use super::Session;
 use super::access::HistoricalAccess;
 use super::as_of::AsOf;
 use super::cursor::Cursors;
+use super::outcome::Executed;
 use super::savepoint::Savepoint;
 use crate::contention_queue::Ticket;
 
@@ -59,6 +60,10 @@ pub(crate) struct Open {
     pub cursors: Cursors,
     /// What the contention queue knows it by; with its turn, if it has one.
     pub ticket: Option<Ticket>,
+    /// Sizes the groups of pipelined statements.
+    pub lookahead: crate::lookahead::Lookahead,
+    /// The text and outcome of each pipelined statement that was executed before its turn.
+    pub executed_ahead: VecDeque<(Arc<str>, Executed)>,
     /// The transaction proper.
     pub handle: Option<Handle>,
 }

@@ -1,0 +1,139 @@
+//! Pipelined statements from a distant gateway: few round trips, and the answers of sequential execution.
+
+use bytes::Bytes;
+use clock::Random;
+
+use super::{Client, bind, execute, in_runtime, parse};
+use crate::connection::testing::{counting_trips, near_and_far, serving};
+
+const SCHEMA: &str = "DROP TABLE IF EXISTS item, child, stamped, logged;
+    CREATE TABLE item (id int PRIMARY KEY, v int CHECK (v < 1000));
+    INSERT INTO item SELECT g, 0 FROM generate_series(1, 100) g;
+    CREATE TABLE child (id int GENERATED ALWAYS AS IDENTITY (CACHE 1) PRIMARY KEY, item int UNIQUE REFERENCES item ON DELETE CASCADE);
+    CREATE TABLE stamped (id int PRIMARY KEY, v int);
+    CREATE TABLE logged (id serial PRIMARY KEY, v int);
+    CREATE OR REPLACE FUNCTION stamp() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+        IF NEW.id = 101 THEN RAISE NOTICE 'seen'; ELSIF NEW.id > 101 THEN INSERT INTO logged (v) VALUES (NEW.id); END IF;
+        NEW.v = NEW.id * 2; RETURN NEW; END $$;
+    CREATE TRIGGER stamp BEFORE INSERT ON stamped FOR EACH ROW EXECUTE FUNCTION stamp()";
+
+/// Statements, with the most round trips for the parameters 1 to 100 and a commit.
+const STATEMENTS: [(&str, u128); 10] = [
+    ("UPDATE item SET v = v + 1 WHERE id = $1 RETURNING v", 3),
+    ("INSERT INTO item VALUES ($1 + 50, 0) ON CONFLICT (id) DO UPDATE SET v = item.v + 7 RETURNING v", 5),
+    ("SELECT v FROM item WHERE id = $1", 2),
+    ("SELECT sum(v) FROM item WHERE id BETWEEN $1 AND $1 + 2", 2),
+    ("INSERT INTO stamped VALUES ($1) ON CONFLICT DO NOTHING RETURNING v", 5),
+    ("INSERT INTO logged (v) VALUES ($1) RETURNING id", 5),
+    ("INSERT INTO child (item) VALUES ($1 % 100 + 1) ON CONFLICT DO NOTHING RETURNING id", 10),
+    ("INSERT INTO item VALUES ($1 + 1000, 0)", 3),
+    ("DELETE FROM item WHERE id = $1", 10),
+    ("UPDATE item SET v = lastval() WHERE id = $1 RETURNING v", u128::MAX),
+];
+
+const LEVELS: [&str; 3] = ["SERIALIZABLE", "REPEATABLE READ", "READ COMMITTED"];
+
+/// A client beside the range, whose statements run one at a time, and a distant one.
+async fn clients() -> [Client; 2] {
+    let [near, far] = near_and_far().await.map(serving);
+    let mut clients = [Client::connect(&near).await, Client::connect(&far).await];
+    reset(&mut clients[0]).await;
+
+    for client in &mut clients {
+        for (at, (text, _)) in STATEMENTS.iter().enumerate() {
+            client.send(b'P', &parse(&at.to_string(), text)).await;
+        }
+        assert_eq!(client.ask("").await.len(), STATEMENTS.len() + 2);
+    }
+    clients
+}
+
+async fn reset(client: &mut Client) {
+    client.query(SCHEMA).await;
+    client.values().await;
+}
+
+/// Sends statements by their index, each with its parameter, and then Sync.
+async fn send(client: &mut Client, statements: &[(usize, u64)]) {
+    let mut messages = Vec::new();
+    for (at, param) in statements {
+        messages.push((b'B', bind("", &at.to_string(), &param.to_string())));
+        messages.push((b'E', execute("", 0)));
+    }
+    messages.push((b'S', Vec::new()));
+    client.send_all(&messages).await;
+}
+
+async fn answers(client: &mut Client) -> Vec<(u8, Bytes)> {
+    let mut answers = Vec::new();
+    while let Some(message) = client.message().await.filter(|(kind, _)| *kind != b'Z') {
+        answers.push(message);
+    }
+    answers
+}
+
+#[test]
+fn a_hundred_statements_take_a_few_trips() {
+    in_runtime(async {
+        let [mut near, mut far] = clients().await;
+        for level in LEVELS {
+            reset(&mut near).await;
+            far.ask(&format!("SET default_transaction_isolation = '{level}'")).await;
+
+            for (at, (text, most)) in STATEMENTS.into_iter().enumerate() {
+                send(&mut far, &Vec::from_iter((1..=100).map(|param| (at, param)))).await;
+                let (answers, trips) = counting_trips(answers(&mut far)).await;
+                assert_eq!(answers.iter().filter(|(kind, _)| *kind == b'C').count(), 100, "{:?}", answers.last());
+                assert!(trips <= most, "{trips} round trips at {level}: {text}");
+            }
+        }
+    });
+}
+
+#[test]
+fn results_and_errors_are_those_of_sequential_execution() {
+    in_runtime(async {
+        let [mut near, mut far] = clients().await;
+        for seed in 0..30 {
+            let random = Random::from_seed(seed);
+            let kinds = [0; 3].map(|_| random.range(0, STATEMENTS.len() as u64) as usize);
+            let least = [1, 80][seed as usize % 2];
+            let statements =
+                Vec::from_iter((0..50).map(|_| (kinds[random.range(0, 3) as usize], random.range(least, 104))));
+
+            let mut heard = [Vec::new(), Vec::new()];
+            for (heard, size) in heard.iter_mut().zip([1, statements.len()]) {
+                reset(&mut near).await;
+                let level = LEVELS[seed as usize % 3];
+                far.ask(&format!("BEGIN ISOLATION LEVEL {level}; INSERT INTO logged (v) VALUES (0); SAVEPOINT s"))
+                    .await;
+
+                for pipeline in statements.chunks(size) {
+                    send(&mut far, pipeline).await;
+                    heard.extend(answers(&mut far).await);
+                    if heard.last().is_some_and(|(kind, _)| *kind == b'E') {
+                        far.ask("ROLLBACK TO s").await;
+                        break;
+                    }
+                }
+
+                far.query("COMMIT; SELECT lastval(); TABLE item; TABLE child; TABLE stamped; TABLE logged").await;
+                heard.extend(answers(&mut far).await.into_iter().filter(|(kind, _)| *kind != b'T'));
+            }
+            assert_eq!(heard[0], heard[1], "seed {seed}");
+        }
+    });
+}
+
+#[test]
+fn a_waiting_statement_holds_no_locks_of_later_ones() {
+    in_runtime(async {
+        let [mut near, mut far] = clients().await;
+        near.ask("BEGIN; UPDATE item SET v = 10 WHERE id = 5").await;
+        send(&mut far, &Vec::from_iter((1..=8).map(|id| (0, id)))).await;
+
+        let heard = near.ask("SELECT pg_sleep(1); UPDATE item SET v = 20 WHERE id = 7; COMMIT").await;
+        assert_eq!(heard[3..], ["UPDATE 1", "COMMIT", "Z"]);
+        assert_eq!(far.values().await, ["1", "1", "1", "1", "11", "1", "21", "1"]);
+    });
+}
