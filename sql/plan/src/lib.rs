@@ -17,8 +17,12 @@
 //! - `conditions_only_narrow`: what an access path leaves out could not have satisfied the conditions.
 
 pub mod arrow_type;
+pub mod logical;
+mod optimizer;
+mod physical;
 mod planner;
 mod write;
 
+pub use optimizer::explain_logical;
 pub use planner::{QueryPlan, estimate};
 pub use write::{StepPlan, WritePlan};

@@ -6,8 +6,6 @@ mod index_only;
 mod joins;
 mod leakproof;
 mod order;
-mod postpone;
-mod prune;
 mod pushdown;
 mod selectivity;
 mod unnest;
@@ -21,6 +19,10 @@ use std::sync::Arc;
 use sql_bind::ColumnInfo;
 use sql_bind::tree::{ColumnId, Columns, Cte, Expr, Node, Op, Rel, SetKind, Subquery, SubqueryKind, Traits};
 use sql_error::stack::level;
+
+use crate::logical::{Context, Output, inline_ctes};
+use crate::optimizer::{is_simple, optimize};
+use crate::physical::{postpone, prune};
 
 /// A planned query.
 #[derive(Debug)]
@@ -46,8 +48,14 @@ impl QueryPlan {
         Self::plan(rel, outputs, columns, true)
     }
 
-    fn plan(rel: Rel, mut outputs: Vec<Expr>, columns: Vec<ColumnInfo>, locks_rows: bool) -> Arc<QueryPlan> {
-        let mut planner = Planner { columns: &columns, subqueries: BTreeMap::new(), ctes: BTreeMap::new() };
+    fn plan(mut rel: Rel, mut outputs: Vec<Expr>, columns: Vec<ColumnInfo>, locks_rows: bool) -> Arc<QueryPlan> {
+        inline_ctes(&mut rel, &mut outputs, &columns);
+        let is_simple = is_simple(&rel, &outputs);
+        let mut planner =
+            Planner { context: Context::new(columns), subqueries: BTreeMap::new(), ctes: BTreeMap::new() };
+        if !is_simple {
+            rel = planner.rewrite(rel, &outputs);
+        }
         let mut rel = planner.plan(rel, &mut outputs, false);
         outputs.iter_mut().for_each(|output| planner.plan_subqueries(output));
         if unnest::join_scalars(&mut rel, &mut outputs) {
@@ -56,21 +64,26 @@ impl QueryPlan {
         }
         index_only::mark(&mut rel, locks_rows);
         let traits = outputs.iter().fold(rel.traits(), |traits, output| traits | output.traits);
-        Arc::new(QueryPlan { rel, outputs, columns, traits })
+        Arc::new(QueryPlan { rel, outputs, columns: planner.context.take_columns(), traits })
     }
 }
 
-struct Planner<'a> {
-    columns: &'a [ColumnInfo],
+struct Planner {
+    context: Arc<Context>,
     /// Those that are planned, by ID.
     subqueries: BTreeMap<usize, Arc<Subquery>>,
     /// Likewise, as bound and as planned. The former is kept so that its last reader is not taken for its only one.
     ctes: BTreeMap<usize, [Arc<Cte>; 2]>,
 }
 
-impl Planner<'_> {
+impl Planner {
+    /// Applies DataFusion's rules.
+    fn rewrite(&self, rel: Rel, outputs: &[Expr]) -> Rel {
+        let optimized = optimize(&self.context, rel, outputs.to_vec(), Vec::new());
+        optimized.and_then(|plan| self.context.lift(Output::take(plan)?.1)).expect("a bound query can be optimized")
+    }
+
     fn plan(&mut self, mut rel: Rel, outputs: &mut [Expr], is_correlated: bool) -> Rel {
-        self.inline(&mut rel);
         prune::prune(&mut rel, &columns_of(outputs));
         self.plan_nested(&mut rel);
         let mut rel = pushdown::push(rel, Vec::new());
@@ -88,32 +101,14 @@ impl Planner<'_> {
 
     /// Plans a subquery or a WITH query that selects these columns.
     fn plan_inner(&mut self, rel: Rel, selected: &[ColumnId], is_correlated: bool) -> Rel {
-        let mut outputs = Vec::from_iter(selected.iter().map(|id| Expr::column(*id, self.columns[*id].ty.clone())));
-        level(|| self.plan(rel, &mut outputs, is_correlated))
-    }
-
-    /// Puts a WITH query in the place of its only reader.
-    fn inline(&self, rel: &mut Rel) {
-        let is_wanted = |cte: &Arc<Cte>| {
-            Arc::strong_count(cte) == 1
-                && !cte.is_fenced
-                && !cte.traits.has(Traits::VOLATILE)
-                && !locks_without_limit(&cte.rel)
-        };
-        if matches!(&rel.node, Node::Cte(cte, _) if is_wanted(cte))
-            && let Node::Cte(cte, ids) = std::mem::take(&mut rel.node)
-        {
-            let Cte { rel: inner, columns, .. } = Arc::unwrap_or_clone(cte);
-            let sources = columns.into_iter().map(|id| Expr::column(id, self.columns[id].ty.clone()));
-            *rel = inner.then(Node::Map(ids.into_iter().zip(sources).collect()));
-        }
-        rel.inputs.iter_mut().for_each(|input| level(|| self.inline(input)));
+        let mut outputs = Vec::from_iter(selected.iter().map(|id| Expr::column(*id, self.context.ty(*id))));
+        level(|| self.plan(self.rewrite(rel, &outputs), &mut outputs, is_correlated))
     }
 
     fn plan_nested(&mut self, rel: &mut Rel) {
         rel.inputs.iter_mut().for_each(|input| level(|| self.plan_nested(input)));
         if let Node::Filter(conditions) = &mut rel.node {
-            conditions.iter_mut().for_each(|condition| unnest::to_existence(condition, self.columns));
+            conditions.iter_mut().for_each(|condition| unnest::to_existence(condition, &self.context));
         }
         rel.node.for_each_expr_mut(|expr| self.plan_subqueries(expr));
         let Node::Cte(cte, _) = &mut rel.node else { return };
@@ -151,15 +146,6 @@ fn columns_of(outputs: &[Expr]) -> Columns {
     let mut columns = Columns::new();
     outputs.iter().for_each(|output| output.for_each_column(|id| _ = columns.insert(id)));
     columns
-}
-
-/// Whether conditions from above could change which rows are locked. Those of a WITH query's reader must not, as in PostgreSQL.
-fn locks_without_limit(rel: &Rel) -> bool {
-    match &rel.node {
-        Node::Limit(..) => false,
-        Node::Lock(..) => !matches!(rel.inputs[0].node, Node::Limit(..)),
-        _ => rel.inputs.iter().any(|input| level(|| locks_without_limit(input))),
-    }
 }
 
 /// DataFusion takes sorts, aggregates and hash joins that run once and may be large. Answers whether this may be.

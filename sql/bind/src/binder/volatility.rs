@@ -43,7 +43,7 @@ const ZONE_INDEPENDENT: [&str; 12] = [
 ];
 
 /// Whether the result for the same arguments may differ in another session, or later.
-pub(super) fn depends_on_session(expr: &Expr) -> bool {
+pub fn depends_on_session(expr: &Expr) -> bool {
     // DateStyle, IntervalStyle and xmloption affect text formats.
     let is_styled = |ty: PgType| matches!(ty.category(), 'D' | 'T') || ty == PgType::Regconfig;
     let parses_xml = matches!(expr.op, Op::Cast(_)) && scalar(expr.ty.base) == PgType::Xml;

@@ -12,8 +12,9 @@ use sql_error::stack::level;
 use super::access;
 use super::estimate::{EQUAL_ROWS, INDEXED_ROWS, LOOKUP_COST, estimate, is_one_row_with_effects, rows_read};
 use super::leakproof::implied;
-use super::pushdown::{conjuncts, filtered, hashed, probe, push, scan_below};
+use super::pushdown::{filtered, hashed, probe, push, scan_below};
 use super::selectivity::{Analyzed, OTHER};
+use crate::logical::conditions::conjuncts;
 
 /// For up to so many rows, an index is likely to be faster than reading all of a table whose size is not known.
 const LOOKUP_ROWS_MAX: f64 = 1_000.0;
@@ -75,10 +76,6 @@ pub(super) fn plan(rel: Rel, mut above: Vec<Expr>) -> Rel {
     let (mut items, mut written) = (Vec::new(), Vec::new());
     gather(rel, &mut items, &mut written);
     written.append(&mut above);
-    for item in items.iter_mut().rev() {
-        let on = item.on.take_if(|_| written.iter().any(|condition| rejects_nulls(condition, &item.defined)));
-        written.extend(on.into_iter().flatten());
-    }
     let all: Columns = items.iter().flat_map(|item| &item.defined).copied().collect();
     let (volatile, mut conditions) = conjuncts(written);
     let inner = items.iter().take(CANDIDATES_MAX).filter(|item| item.on.is_none());
@@ -307,18 +304,4 @@ pub(super) fn is_lookup(right: &Rel) -> bool {
         waits |= value.traits.has(Traits::WAITS);
     });
     is_correlated && !waits
-}
-
-/// Whether a condition cannot hold where these columns are NULL.
-fn rejects_nulls(condition: &Expr, columns: &Columns) -> bool {
-    let rejects = |part| level(|| rejects_nulls(part, columns));
-    let is_null_with =
-        |expr: &Expr| expr.is_null_with(&|part| part.as_column().is_some_and(|id| columns.contains(&id)));
-    match (&condition.op, &condition.args[..]) {
-        (Op::And, parts) => parts.iter().any(rejects),
-        (Op::Or, parts) => parts.iter().all(rejects),
-        (Op::In { .. }, [value, _]) => is_null_with(value),
-        (Op::Not, [test]) if test.op == Op::IsNull => is_null_with(&test.args[0]),
-        _ => is_null_with(condition),
-    }
 }

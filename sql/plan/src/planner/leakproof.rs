@@ -1,37 +1,18 @@
 //! Conditions that may be tested on rows which their query would never have shown them.
 
 use sql_bind::tree::{Columns, Expr, Op, Traits};
-use sql_error::stack::level;
-use sql_types::PgType;
 
-/// Whether nothing but its value tells of these columns: it has no effect, and does not fail for some of their values.
-pub(super) fn is_leakproof(expr: &Expr, columns: &Columns) -> bool {
-    let is_harmless = match &expr.op {
-        Op::Column(_)
-        | Op::Compare(_)
-        | Op::Distinct
-        | Op::And
-        | Op::Or
-        | Op::Not
-        | Op::IsNull
-        | Op::Is(_)
-        | Op::In { .. } => true,
-        Op::Cast(_) => {
-            let (from, to) = (expr.args[0].ty.base, expr.ty.base);
-            expr.ty.typmod < 0
-                && ((from.is_integer() && to == PgType::Int8) || (from == PgType::Varchar && to == PgType::Text))
-        }
-        _ => false,
-    };
-    !expr.uses(|id| columns.contains(&id))
-        || (is_harmless && expr.args.iter().all(|arg| level(|| is_leakproof(arg, columns))))
-}
+use crate::logical::conditions::is_leakproof;
 
 /// What a disjunction over several tables demands of the columns of one: `(a AND x) OR (b AND y)` implies `a OR b`. It is tested before
 /// the rest, and so takes only parts that cannot fail for a row.
 pub(super) fn implied(condition: &Expr, columns: &Columns) -> Option<Expr> {
     let is_foreign = |expr: &Expr| expr.uses(|id| !columns.contains(&id));
-    if condition.op != Op::Or || condition.traits.has(Traits::SUBQUERY) || !is_foreign(condition) {
+    if condition.op != Op::Or
+        || condition.traits.has(Traits::SUBQUERY)
+        || !is_foreign(condition)
+        || is_leakproof(condition, &condition.columns())
+    {
         return None;
     }
     let of_arm = |arm: &Expr| {

@@ -1,11 +1,11 @@
 //! Conditions move down to where their columns come from. A volatile one stays where it is written.
 
-use sql_bind::tree::{ColumnId, Columns, Comparison, Expr, JoinKind, Node, Op, Probe, Rel, Scan, SetKind, Traits};
+use sql_bind::tree::{Columns, Comparison, Expr, JoinKind, Node, Op, Probe, Rel, Scan, SetKind, Traits};
 use sql_error::stack::level;
 use sql_types::{Datum, PgType};
 
-use super::leakproof::is_leakproof;
 use super::{access, joins};
+use crate::logical::conditions::{conjuncts, rename, take};
 
 /// Plans the rows of `rel` that satisfy the conditions, none of which is volatile.
 pub(super) fn push(rel: Rel, conditions: Vec<Expr>) -> Rel {
@@ -53,34 +53,13 @@ fn push_into(mut rel: Rel, mut conditions: Vec<Expr>) -> Rel {
 
 /// Takes the conditions that may as well be applied to the first input of an operator.
 fn take_passing(rel: &Rel, conditions: &mut Vec<Expr>) -> Vec<Expr> {
-    let mut only_on = |keys: &[ColumnId]| take(conditions, |condition| !condition.uses(|id| !keys.contains(&id)));
-    match &rel.node {
-        Node::Aggregate(aggregate) if aggregate.sets.is_none() && !aggregate.keys.is_empty() => {
-            only_on(&aggregate.keys)
-        }
-        Node::Window(window) => only_on(&window.partition),
-        Node::Unique(keys) => only_on(keys),
-        Node::Sort(..) => std::mem::take(conditions),
-        Node::Barrier => {
-            let defined = rel.defined();
-            take(conditions, |condition| is_leakproof(condition, &defined))
-        }
-        // What a condition leaves out is not locked, unless a LIMIT has counted it. Conditions on outer columns stay above, so that
-        // the rows are read and locked once.
-        Node::Lock(..) if !matches!(rel.inputs[0].node, Node::Limit(..)) => {
-            let defined = rel.defined();
-            take(conditions, |condition| !condition.uses(|id| !defined.contains(&id)))
-        }
-        Node::Map(list) => {
-            let computed = |id| list.iter().find(|(own, _)| *own == id);
-            rename(conditions, |id| computed(id)?.1.as_column());
-            take(conditions, |condition| !condition.uses(|id| computed(id).is_some()))
-        }
+    match rel.node {
+        Node::Lock(..) if matches!(rel.inputs[0].node, Node::Limit(..)) => Vec::new(),
         Node::Join(JoinKind::Expand, _) => {
             let added = rel.inputs[1].defined();
             take(conditions, |condition| !condition.uses(|id| added.contains(&id)))
         }
-        _ => Vec::new(),
+        _ => crate::logical::conditions::take_passing(&rel.node, || rel.defined(), conditions),
     }
 }
 
@@ -187,38 +166,4 @@ fn direct(mut rel: Rel, mut conditions: Vec<Expr>) -> Rel {
 pub(super) fn filtered(rel: Rel, mut conditions: Vec<Expr>) -> Rel {
     conditions.sort_by_key(|condition| (condition.traits.has(Traits::SUBQUERY), condition.uses(|_| true)));
     rel.filter(conditions)
-}
-
-/// What must all hold, in as many parts as can be: those that are volatile, and the others.
-pub(super) fn conjuncts(conditions: Vec<Expr>) -> (Vec<Expr>, Vec<Expr>) {
-    let parts = conditions.into_iter().flat_map(|condition| condition.split(&Op::And)).flat_map(factored);
-    parts.filter(|part| part.as_const() != Some(&Datum::Bool(true))).partition(Expr::is_volatile)
-}
-
-/// `(a AND b) OR (a AND c)` is `a AND (b OR c)`.
-fn factored(condition: Expr) -> Vec<Expr> {
-    if condition.op != Op::Or || condition.is_volatile() {
-        return vec![condition];
-    }
-    let mut arms: Vec<Vec<Expr>> = condition.split(&Op::Or).into_iter().map(|arm| arm.split(&Op::And)).collect();
-    let mut common: Vec<Expr> =
-        arms[0].iter().filter(|part| arms[1..].iter().all(|arm| arm.contains(part))).cloned().collect();
-    arms.iter_mut().for_each(|arm| arm.retain(|part| !common.contains(part)));
-    common.push(Expr::connect(Op::Or, arms.into_iter().map(|arm| Expr::connect(Op::And, arm)).collect()));
-    common
-}
-
-fn take(conditions: &mut Vec<Expr>, is_wanted: impl Fn(&Expr) -> bool) -> Vec<Expr> {
-    conditions.extract_if(.., |condition| is_wanted(condition)).collect()
-}
-
-/// Replaces columns by others of the same value, outside subqueries.
-fn rename(conditions: &mut [Expr], other: impl Fn(ColumnId) -> Option<ColumnId>) {
-    for condition in conditions {
-        condition.walk_mut(&mut |part| {
-            if let Op::Column(id) = &mut part.op {
-                *id = other(*id).unwrap_or(*id);
-            }
-        });
-    }
 }

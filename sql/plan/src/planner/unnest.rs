@@ -15,7 +15,6 @@
 
 use std::sync::Arc;
 
-use sql_bind::ColumnInfo;
 use sql_bind::tree::{ColumnId, Comparison, Expr, JoinKind, Node, Op, Rel, Subquery, SubqueryKind, Traits};
 use sql_catalog::IndexColumn;
 use sql_error::stack::level;
@@ -25,7 +24,7 @@ use super::estimate::{TABLE_ROWS, estimate};
 use super::joins::is_lookup;
 
 /// Turns the correlated INs that a condition demands, or demands not to hold, into tests of existence. They are not planned yet.
-pub(super) fn to_existence(condition: &mut Expr, columns: &[ColumnInfo]) {
+pub(super) fn to_existence(condition: &mut Expr, columns: &crate::logical::Context) {
     let is_negated = condition.op == Op::Not;
     let test = match &condition.op {
         Op::And => return condition.args.iter_mut().for_each(|part| level(|| to_existence(part, columns))),
@@ -43,7 +42,7 @@ pub(super) fn to_existence(condition: &mut Expr, columns: &[ColumnInfo]) {
     let tests = pairs.map(|(column, value)| {
         subquery.traits = subquery.traits | value.traits;
         let is_equal =
-            Expr::test(Op::Compare(Comparison::Equal), vec![Expr::column(column, columns[column].ty.clone()), value]);
+            Expr::test(Op::Compare(Comparison::Equal), vec![Expr::column(column, columns.ty(column)), value]);
         if is_negated { Expr::test(Op::Not, vec![Expr::test(Op::Is(false), vec![is_equal])]) } else { is_equal }
     });
     let tests = tests.collect();

@@ -14,7 +14,7 @@
 use sql_bind::tree::{ColumnId, Columns, Expr, JoinKind, Node, Op, Rel, Traits};
 use sql_error::stack::level;
 
-use super::leakproof::is_leakproof;
+use crate::logical::conditions::is_leakproof;
 
 /// Larger expressions stay in place: nested views could double their size at each level.
 const EXPRESSION_NODES_MAX: usize = 256;
@@ -48,7 +48,7 @@ impl Allowed<'_> {
 }
 
 /// Rewrites a query and its outputs. All its columns stay available, so it must be pruned afterwards.
-pub(super) fn postpone_columns(rel: &mut Rel, outputs: &mut [Expr]) {
+pub(crate) fn postpone_columns(rel: &mut Rel, outputs: &mut [Expr]) {
     let postponed = lift(rel, Allowed::All);
     for output in outputs.iter_mut().filter(|output| !output.is_leaf()) {
         substitute(output, &postponed);

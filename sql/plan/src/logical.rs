@@ -1,0 +1,33 @@
+//! Bound queries as DataFusion logical plans, and back.
+//!
+//! ```text
+//!   bound Rel ─ lower ─▶ LogicalPlan ─ rules ─▶ LogicalPlan ─ lift ─▶ Rel
+//! ```
+//!
+//! A node or expression is DataFusion's own where it means the same as in PostgreSQL. Other nodes are [`Operator`] extensions, and
+//! other expressions are UDFs. A field's name ends in its column ID. Each subquery and materialized CTE is a plan of its own, in
+//! which the columns of enclosing queries are outer references.
+//!
+//! DataFusion's rules reorder, copy and drop expressions freely. That is safe because lowering guarantees two things:
+//! - A native expression cannot fail.
+//! - A native node has no volatile expression.
+
+mod calls;
+pub(crate) mod conditions;
+mod context;
+mod expression;
+mod function;
+mod inline;
+mod lift;
+mod lower;
+mod native;
+mod operator;
+mod table;
+
+pub(crate) use context::{Context, Scope};
+pub(crate) use function::{has_subquery, tested_value};
+pub(crate) use inline::inline_ctes;
+pub(crate) use lower::{Features, filter, lower, native_join};
+pub use native::{is_native, native};
+pub(crate) use operator::{Operator, Output};
+pub use table::{ScanExecutor, ScanRequest, StoredTable};

@@ -1,0 +1,48 @@
+//! Inlines the CTEs that PostgreSQL inlines: those that are read once, are not MATERIALIZED and have no side effects.
+
+use std::sync::Arc;
+
+use sql_bind::ColumnInfo;
+use sql_bind::tree::{Cte, Expr, Node, Op, Rel, Traits};
+use sql_error::stack::level;
+
+/// Inlines throughout a statement. REQUIRES: no part of it has been copied, because readers are counted by their references.
+pub(crate) fn inline_ctes(rel: &mut Rel, outputs: &mut [Expr], columns: &[ColumnInfo]) {
+    if matches!(&rel.node, Node::Cte(cte, _) if is_inlined(cte))
+        && let Node::Cte(cte, ids) = std::mem::take(&mut rel.node)
+    {
+        let cte = Arc::unwrap_or_clone(cte);
+        let sources = cte.columns.into_iter().map(|id| Expr::column(id, columns[id].ty.clone()));
+        *rel = cte.rel.then(Node::Map(ids.into_iter().zip(sources).collect()));
+    }
+
+    outputs.iter_mut().for_each(|output| inline_in_subqueries(output, columns));
+    rel.node.for_each_expr_mut(|expr| inline_in_subqueries(expr, columns));
+    rel.inputs.iter_mut().for_each(|input| level(|| inline_ctes(input, &mut [], columns)));
+}
+
+fn inline_in_subqueries(expr: &mut Expr, columns: &[ColumnInfo]) {
+    if !expr.traits.has(Traits::SUBQUERY) {
+        return;
+    }
+    expr.walk_mut(&mut |part| {
+        if let Op::Subquery(shared) = &mut part.op
+            && let Some(subquery) = Arc::get_mut(shared)
+        {
+            level(|| inline_ctes(&mut subquery.rel, &mut [], columns));
+        }
+    });
+}
+
+fn is_inlined(cte: &Arc<Cte>) -> bool {
+    Arc::strong_count(cte) == 1 && !cte.is_fenced && !cte.traits.has(Traits::VOLATILE) && !locks_without_limit(&cte.rel)
+}
+
+/// Whether conditions from above could change which rows are locked. Those of a CTE's reader must not, as in PostgreSQL.
+fn locks_without_limit(rel: &Rel) -> bool {
+    match &rel.node {
+        Node::Limit(..) => false,
+        Node::Lock(..) => !matches!(rel.inputs[0].node, Node::Limit(..)),
+        _ => rel.inputs.iter().any(|input| level(|| locks_without_limit(input))),
+    }
+}
