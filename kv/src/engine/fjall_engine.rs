@@ -348,7 +348,7 @@ impl Engine for FjallEngine {
     fn snapshot(&self) -> Box<dyn Reader> {
         let before_write = self.before_write.lock();
         let snapshot = before_write.clone().unwrap_or_else(|| self.database.snapshot());
-        Box::new(FjallReader { snapshot, trees: self.trees.clone() })
+        Box::new(FjallReader::new(snapshot, self.trees.clone()))
     }
 
     fn write(&self, batch: WriteBatch) -> Result<(), EngineError> {

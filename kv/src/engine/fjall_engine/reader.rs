@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use fjall::{Keyspace, Readable, Snapshot, UserKey, UserValue};
+use fjall::{AbstractTree, Keyspace, Readable, Snapshot, UserKey, UserValue};
+use lsm_tree::{BoxedIterator, Tree, ValueType};
 
 use super::error::Fault;
 use crate::engine::{Cursor, EngineError, Reader};
@@ -54,14 +55,42 @@ impl Trees {
     }
 }
 
+/// Opens iterators on one tree as of a snapshot. It is a closure because lsm-tree does not export the type of the version that it holds.
+type RangeOpener = Box<dyn Fn(Bound<UserKey>, Bound<UserKey>) -> BoxedIterator<'static> + Send + Sync>;
+
 pub(super) struct FjallReader {
-    pub snapshot: Snapshot,
-    pub trees: Arc<Trees>,
+    /// For the system tree and for the rows.
+    openers: [OnceLock<RangeOpener>; 2],
+    snapshot: Snapshot,
+    trees: Arc<Trees>,
 }
 
 impl FjallReader {
+    pub fn new(snapshot: Snapshot, trees: Arc<Trees>) -> Self {
+        FjallReader { openers: Default::default(), snapshot, trees }
+    }
+
+    /// fjall's own iterators register with its snapshot tracker, and clone three shared pointers for every entry in case its value is in
+    /// a blob file. These yield the tree's entries as they are.
+    fn opener(&self, key: &[u8]) -> &RangeOpener {
+        self.openers[usize::from(is_row(key))].get_or_init(|| {
+            let seqno = self.snapshot.seqno();
+            let version = self.trees.of(key).tree.get_version_history_lock().get_version_for_snapshot(seqno);
+            Box::new(move |from, to| {
+                Box::new(Tree::create_internal_range::<UserKey, _>(version.clone(), &(from, to), seqno, None))
+            })
+        })
+    }
+
+    /// Reads a value that is stored apart from its key.
+    #[cold]
+    fn blob(&self, key: &[u8]) -> Result<UserValue, EngineError> {
+        let value = self.snapshot.get(self.trees.of(key), key).map_err(|error| self.trees.error(error))?;
+        value.ok_or_else(|| self.trees.error(Fault::Damage("a key that a scan finds cannot be looked up".to_owned())))
+    }
+
     /// REQUIRES: the span lies in one tree.
-    fn range(&self, start: &[u8], end: &[u8]) -> Option<fjall::Iter> {
+    fn range(&self, start: &[u8], end: &[u8]) -> Option<BoxedIterator<'static>> {
         // fjall panics on a bound that is longer than any key. These shorter bounds select the same keys.
         let from = truncated(start).map_or(Bound::Included(start), Bound::Excluded);
         let to = match end.is_empty() {
@@ -70,7 +99,7 @@ impl FjallReader {
         };
 
         let is_empty = !end.is_empty() && start >= end || truncated(start).is_some_and(|cut| end.starts_with(cut));
-        (!is_empty).then(|| self.snapshot.range::<&[u8], _>(self.trees.of(start), (from, to)))
+        (!is_empty).then(|| self.opener(start)(from.map(UserKey::from), to.map(UserKey::from)))
     }
 }
 
@@ -100,15 +129,15 @@ impl Reader for FjallReader {
         if reverse && rest.is_some() {
             std::mem::swap(&mut entries, &mut rest);
         }
-        Box::new(FjallCursor { trees: &self.trees, entries, rest, reverse, entry: None })
+        Box::new(FjallCursor { reader: self, entries, rest, reverse, entry: None })
     }
 }
 
 struct FjallCursor<'a> {
-    trees: &'a Trees,
-    entries: Option<fjall::Iter>,
+    reader: &'a FjallReader,
+    entries: Option<BoxedIterator<'static>>,
     /// What follows in the other tree.
-    rest: Option<fjall::Iter>,
+    rest: Option<BoxedIterator<'static>>,
     reverse: bool,
     entry: Option<(UserKey, UserValue)>,
 }
@@ -123,7 +152,10 @@ impl Cursor for FjallCursor<'_> {
     fn advance(&mut self) -> Result<bool, EngineError> {
         while let Some(entries) = &mut self.entries {
             if let Some(next) = if self.reverse { entries.next_back() } else { entries.next() } {
-                self.entry = Some(next.into_inner().map_err(|error| self.trees.error(error))?);
+                let next = next.map_err(|error| self.reader.trees.error(error))?;
+                let is_apart = next.key.value_type == ValueType::Indirection;
+                let value = if is_apart { self.reader.blob(&next.key.user_key)? } else { next.value };
+                self.entry = Some((next.key.user_key, value));
                 return Ok(true);
             }
             self.entries = self.rest.take();
