@@ -23,12 +23,15 @@ mod fjall_engine;
 mod memory;
 mod merged;
 mod overlay;
+mod pending;
 mod run;
 #[cfg(test)]
 mod tests;
 mod writer;
 
 use bytes::Bytes;
+
+use crate::live_index::LiveView;
 
 pub use batch::{WriteBatch, WriteOp};
 pub use buffered::BufferedEngine;
@@ -150,6 +153,16 @@ pub trait Reader: Send + Sync {
     /// [`EngineError`] when the store cannot be read.
     fn head(&self, prefix: &[u8]) -> Result<Head, EngineError> {
         Head::read(self, prefix)
+    }
+
+    /// The store's live-key index, if it has one.
+    fn live_index(&self) -> Option<LiveView<'_>> {
+        None
+    }
+
+    /// The keys in `[start, end)` for which it shows writes that the engine does not have. REQUIRES: `start < end`.
+    fn pending_keys(&self, _start: &[u8], _end: &[u8]) -> Vec<Bytes> {
+        Vec::new()
     }
 }
 

@@ -52,6 +52,7 @@ mod extent;
 pub mod gates;
 pub mod lease;
 pub mod lineage;
+mod live_index;
 pub mod liveness;
 pub mod message;
 pub mod mutation;

@@ -84,6 +84,10 @@ clock::mutants! {
     ReceiptForgotten = "receipt-forgotten",
     /// The row cache does not learn of intents.
     CacheMissesIntents = "cache-misses-intents",
+    /// The live-key index does not list the keys that are written.
+    LiveIndexMissesWrites = "live-index-misses-writes",
+    /// A read skips keys that were deleted above its timestamp.
+    LiveIndexHidesPast = "live-index-hides-past",
     /// A page that a gateway has kept is said to hold although its span was written to.
     ValidatorMissesWrites = "validator-misses-writes",
     /// FOR UPDATE's locks live in the leaseholder's memory alone.

@@ -31,6 +31,7 @@ mod gc;
 mod get;
 mod ingest;
 pub mod key;
+mod key_walk;
 mod lock;
 mod refresh;
 mod resolve;
@@ -53,6 +54,7 @@ pub use clear::clear_span;
 pub use gc::{Garbage, GarbageLimits, find_garbage, remove_garbage};
 pub use get::{GetOutcome, get, newest_version};
 pub use ingest::{Ingested, first_key, is_vacant};
+pub(crate) use key_walk::index_history;
 pub use lock::{ReplicatedLock, acquire_lock, find_locked_keys, locks_on, resolve_locks};
 pub use refresh::{Changes, RefreshOutcome, refresh};
 pub use resolve::{

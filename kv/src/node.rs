@@ -69,6 +69,7 @@ use crate::Settings;
 use crate::api::Sender;
 use crate::engine::{Engine, EngineError};
 use crate::lineage::{GuardedTransport, LineageError};
+use crate::live_index::Tuning;
 use crate::liveness::{NodeDescriptor, Registry};
 use crate::locality::Locality;
 use crate::mvcc::CachedEngine;
@@ -258,7 +259,10 @@ impl Node {
         config.transport = relay.clone();
         stalls::install(&mut config);
         let (bytes, seed) = (config.settings.row_cache_bytes, config.random.fork("row cache").next_u64());
-        config.engine = Arc::new(CachedEngine::new(config.engine, bytes, seed));
+        config.engine = Arc::new(match config.tasks.is_deterministic() {
+            true => CachedEngine::tuned(config.engine, bytes, seed, Tuning::simulated(seed)),
+            false => CachedEngine::new(config.engine, bytes, seed),
+        });
         // Every frame bears a timestamp, Raft's too: before true time has reached the former life's ceiling, peers would refuse
         // them all (`timestamp_bound`).
         until_clock_serves(&config.hlc).await?;

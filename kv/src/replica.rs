@@ -46,6 +46,7 @@ mod runs;
 mod send;
 mod size_limits;
 pub mod state;
+mod sweep;
 mod touched;
 
 use std::sync::{Arc, OnceLock, Weak};
@@ -171,6 +172,7 @@ pub struct Replica {
 
     concurrency: ConcurrencyManager,
     upkeep: gc::Upkeep,
+    swept: sweep::SweptKeys,
     touched: touched::Touched,
     history: WriteHistory,
     load: load::LoadMeter,
@@ -246,6 +248,7 @@ impl Replica {
             closed: Mutex::default(),
             concurrency: ConcurrencyManager::new(low_water),
             upkeep: gc::Upkeep::default(),
+            swept: sweep::SweptKeys::default(),
             touched: touched::Touched::default(),
             history,
             load: load::LoadMeter::default(),
@@ -408,6 +411,7 @@ impl Replica {
         *self.applied.lock() = state.clone();
         self.concurrency.clear_locks();
         self.upkeep.start_over();
+        self.swept.reset();
         self.lose_sight_of_proposals();
         let mut view = self.view.write();
         *view = Arc::new(RangeView {

@@ -8,24 +8,35 @@
 //! While nothing is pending, reads go straight to the reader. Many keys that lie close together can be prefetched by one cursor: to
 //! seek in a log-structured merge tree costs more than all else about a row that is loaded.
 
-use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::collections::HashMap;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 
-use super::merged::merged;
-use super::{Cursor, EngineError, Head, Reader, Run, WriteBatch, WriteOp};
+use super::pending::PendingWrites;
+use super::{Cursor, EngineError, Head, Reader, Run, WriteBatch, WriteOp, longer_keys};
+use crate::live_index::LiveView;
 
-const PREFETCHED_BYTES_MAX: usize = 4 << 20;
+const PREFETCHED_BYTES_MAX: usize = 8 << 20;
+
+/// Prefetched heads share buffers of this size.
+const BUFFER_BYTES: usize = 8 << 10;
+
+/// Cursor steps that each prefetched key may cost on average, which is less than a seek costs.
+const STEPS_PER_KEY: usize = 12;
+
+/// The most steps that can be saved up for one gap between keys.
+const SAVED_STEPS_MAX: usize = 256;
 
 /// A reader with writes on top of it.
 pub struct Overlay<'a> {
     reader: &'a dyn Reader,
-    writes: BTreeMap<Bytes, Option<Bytes>>,
+    writes: PendingWrites,
     /// Bytes of all values that were put, those that were replaced among them.
     put_bytes: usize,
     /// In the order of their starts.
     prefetched: Vec<Prefetched>,
+    /// The reader's heads, by prefix.
+    heads: HashMap<Bytes, Head, foldhash::fast::RandomState>,
     prefetched_bytes: usize,
 }
 
@@ -39,35 +50,82 @@ struct Prefetched {
 impl<'a> Overlay<'a> {
     /// The reader with no writes yet.
     pub fn new(reader: &'a dyn Reader) -> Self {
-        Overlay { reader, writes: BTreeMap::new(), put_bytes: 0, prefetched: Vec::new(), prefetched_bytes: 0 }
+        Overlay {
+            reader,
+            writes: PendingWrites::default(),
+            heads: HashMap::default(),
+            put_bytes: 0,
+            prefetched: Vec::new(),
+            prefetched_bytes: 0,
+        }
     }
 
-    /// Reads `[start, end)` ahead, up to the first key that it is not worth going on to after so many entries. Gets and heads there cost
-    /// no seek afterwards. Answers whether it has come to the end.
+    /// Reads the heads of ascending prefixes with one cursor, for as long as they lie close together. Returns how many it has read.
+    /// REQUIRES: no prefix begins with another.
     ///
     /// # Errors
     /// [`EngineError`] when the store cannot be read.
-    pub fn prefetch(
-        &mut self,
-        start: Bytes,
-        end: Bytes,
-        is_worth: impl Fn(&[u8], usize) -> bool,
-    ) -> Result<bool, EngineError> {
+    pub fn prefetch_heads(&mut self, prefixes: &[Bytes]) -> Result<usize, EngineError> {
+        let (Some(first), Some(last)) = (prefixes.first(), prefixes.last()) else { return Ok(0) };
+        let mut buffer = BytesMut::new();
+        let mut copy = |part: &[u8]| {
+            if buffer.capacity() < part.len() {
+                buffer = BytesMut::with_capacity(part.len().max(BUFFER_BYTES));
+            }
+            buffer.extend_from_slice(part);
+            buffer.split().freeze()
+        };
+
+        let mut cursor = self.reader.cursor(first, &longer_keys(last).1, false);
+        let mut has_entry = cursor.advance()?;
+        let mut steps_left = 0;
+        for (done, prefix) in prefixes.iter().enumerate() {
+            steps_left = SAVED_STEPS_MAX.min(steps_left + STEPS_PER_KEY);
+            while has_entry && cursor.key() < &prefix[..] {
+                if steps_left == 0 {
+                    return Ok(done);
+                }
+                steps_left -= 1;
+                has_entry = cursor.advance()?;
+            }
+            if self.prefetched_bytes > PREFETCHED_BYTES_MAX {
+                return Ok(done);
+            }
+
+            let mut head = Head::default();
+            if has_entry && cursor.key() == &prefix[..] {
+                self.prefetched_bytes += cursor.value().len();
+                head.own = Some(copy(cursor.value()));
+                has_entry = cursor.advance()?;
+            }
+            if has_entry && let Some(suffix) = cursor.key().strip_prefix(&prefix[..]) {
+                self.prefetched_bytes += cursor.value().len();
+                head.first = Some((copy(suffix), copy(cursor.value())));
+            }
+            self.heads.insert(prefix.clone(), head);
+        }
+        Ok(prefixes.len())
+    }
+
+    /// Reads up to `max_entries` of `[start, end)` ahead, so that gets there cost no lookup.
+    ///
+    /// # Errors
+    /// [`EngineError`] when the store cannot be read.
+    pub fn prefetch(&mut self, start: Bytes, end: Bytes, max_entries: usize) -> Result<(), EngineError> {
         let (mut cursor, mut entries) = (self.reader.cursor(&start, &end, false), Vec::new());
         let mut stopped_at = None;
         while cursor.advance()? {
             let key = Bytes::copy_from_slice(cursor.key());
             self.prefetched_bytes += key.len() + cursor.value().len();
-            if self.prefetched_bytes > PREFETCHED_BYTES_MAX || !is_worth(&key, entries.len()) {
+            if self.prefetched_bytes > PREFETCHED_BYTES_MAX || entries.len() == max_entries {
                 stopped_at = Some(key);
                 break;
             }
             entries.push((key, cursor.value_bytes()));
         }
-        let is_whole = stopped_at.is_none();
         let at = self.prefetched.partition_point(|span| span.start <= start);
         self.prefetched.insert(at, Prefetched { start, end: stopped_at.unwrap_or(end), entries });
-        Ok(is_whole)
+        Ok(())
     }
 
     /// The reader's entries from a key on, if all that begin with it were prefetched.
@@ -78,10 +136,7 @@ impl<'a> Overlay<'a> {
     }
 
     fn head_below(&self, prefix: &[u8]) -> Result<Head, EngineError> {
-        let Some(entries) = self.prefetched_from(prefix) else { return self.reader.head(prefix) };
-        let mut entries = entries.iter().take_while(|(key, _)| key.starts_with(prefix)).peekable();
-        let own = entries.next_if(|(key, _)| key == prefix).map(|(_, value)| value.clone());
-        Ok(Head { own, first: entries.next().map(|(key, value)| (key.slice(prefix.len()..), value.clone())) })
+        self.heads.get(prefix).map_or_else(|| self.reader.head(prefix), |head| Ok(head.clone()))
     }
 
     /// Sets a key.
@@ -123,13 +178,12 @@ impl<'a> Overlay<'a> {
 
     /// Forgets the writes.
     pub fn clear(&mut self) {
-        self.writes.clear();
+        self.writes = PendingWrites::default();
     }
 
     /// The writes in key order, one a key.
     pub fn into_batch(self) -> WriteBatch {
-        let ops = self.writes.into_iter().map(|(key, value)| WriteOp { key, value }).collect();
-        WriteBatch { ops }
+        WriteBatch { ops: self.writes.into_sorted() }
     }
 }
 
@@ -146,11 +200,10 @@ impl Reader for Overlay<'_> {
 
     fn head(&self, prefix: &[u8]) -> Result<Head, EngineError> {
         // The keys of a large batch ascend.
-        if self.writes.last_key_value().is_none_or(|(last, _)| last < prefix) {
+        if self.writes.are_below(prefix) {
             return self.head_below(prefix);
         }
-        let longer = self.writes.range::<[u8], _>((Bound::Excluded(prefix), Bound::Unbounded)).next();
-        let longer = longer.filter(|(key, _)| key.starts_with(prefix));
+        let longer = self.writes.first_after(prefix).filter(|(key, _)| key.starts_with(prefix));
         // What follows a deletion takes a cursor to find.
         if matches!(longer, Some((_, None))) {
             return Head::read(self, prefix);
@@ -168,13 +221,16 @@ impl Reader for Overlay<'_> {
     }
 
     fn cursor(&self, start: &[u8], end: &[u8], reverse: bool) -> Box<dyn Cursor + '_> {
-        let below = self.reader.cursor(start, end, reverse);
-        if self.writes.is_empty() || (!end.is_empty() && start >= end) {
-            return below;
-        }
-        let upper = if end.is_empty() { Bound::Unbounded } else { Bound::Excluded(end) };
-        let range = self.writes.range::<[u8], _>((Bound::Included(start), upper));
-        let above = range.map(|(key, value)| WriteOp { key: key.clone(), value: value.clone() });
-        if reverse { merged(below, above.rev(), reverse) } else { merged(below, above, reverse) }
+        self.writes.over(self.reader.cursor(start, end, reverse), start, end, reverse)
+    }
+
+    fn live_index(&self) -> Option<LiveView<'_>> {
+        self.reader.live_index()
+    }
+
+    fn pending_keys(&self, start: &[u8], end: &[u8]) -> Vec<Bytes> {
+        let mut keys = self.reader.pending_keys(start, end);
+        self.writes.collect_keys(start, end, &mut keys);
+        keys
     }
 }

@@ -60,7 +60,7 @@ fn conforms(engine: &dyn Engine, batches: &[WriteBatch], start: &[u8], end: &[u8
     for batch in batches {
         let reader = engine.snapshot();
         let mut overlay = Overlay::new(&*reader);
-        overlay.prefetch(start.to_vec().into(), end.to_vec().into(), |_, read| read < 3).expect("reads");
+        overlay.prefetch(start.to_vec().into(), end.to_vec().into(), 3).expect("reads");
         for op in batch.ops.iter().cloned() {
             match op.value {
                 Some(value) => overlay.put(op.key, value),

@@ -1,7 +1,10 @@
 //! A batch of many keys that lie close together, as those of a load or of a large UPDATE do, is served by one pass over their span instead of a seek for each.
 
+use bytes::Bytes;
+
 use super::{Evaluation, Refusal};
 use crate::api::*;
+use crate::engine::Reader;
 use crate::{keys, mvcc};
 
 /// From how many requests on it is tried: of writes, which often go to where nothing is yet, and their resolution; and of others, whose keys are more often
@@ -12,8 +15,8 @@ const OTHERS_MIN: usize = 512;
 /// The same of keys that are known to lie side by side: for the rows that a scan locks, and for replicated locks.
 const NEIGHBOURS_MIN: usize = 128;
 
-/// The pass is given up once it has read more entries than these for each of the batch's keys that it has come to.
-const ENTRIES_A_KEY: usize = 4;
+/// A cursor that serves fewer keys was not worth opening.
+const USEFUL_KEYS_MIN: usize = 8;
 
 /// Keys of one pass. A larger batch may have parts that lie far apart, such as rows and their index entries.
 const KEYS_A_PASS: usize = 1_024;
@@ -40,25 +43,53 @@ impl Evaluation<'_> {
 
     fn prefetch_keys(&mut self, mut wanted: Vec<&[u8]>) -> Result<(), Refusal> {
         wanted.sort_unstable();
-        wanted.chunks(KEYS_A_PASS).try_for_each(|wanted| self.prefetch_pass(wanted))
+        wanted.dedup();
+        let heeds_locks = !self.input.batch.only_reads();
+        wanted.chunks(KEYS_A_PASS).try_for_each(|wanted| self.prefetch_pass(wanted, heeds_locks))
     }
 
-    fn prefetch_pass(&mut self, wanted: &[&[u8]]) -> Result<(), Refusal> {
+    fn prefetch_pass(&mut self, wanted: &[&[u8]], heeds_locks: bool) -> Result<(), Refusal> {
         let (Some(first), Some(end)) = (wanted.first(), wanted.last().map(|last| keys::next(last))) else {
             return Ok(());
         };
-        let is_dense = |engine_key: &[u8], read: usize| {
-            wanted.get(read / ENTRIES_A_KEY).is_some_and(|due| mvcc::key::prefix(due)[..] <= *engine_key)
-        };
-        let (from, to) = mvcc::key::span(first, &end);
-        let are_neighbours = self.overlay.prefetch(from.into(), to.into(), is_dense)?;
+        let prefixes = prefixes_of(wanted);
+        let (low, high) = (&prefixes[0], &prefixes[prefixes.len() - 1]);
+        // One step of a cursor through history can cost more than all lookups of a small batch.
+        if wanted.len() < NEIGHBOURS_MIN && self.overlay.live_index().is_some_and(|index| index.overlaps(low, high)) {
+            return Ok(());
+        }
+
+        // Among scattered keys, ever more are left to lookups before the next attempt.
+        let (mut at, mut skip, mut prefetched) = (0, 0, 0);
+        while at + USEFUL_KEYS_MIN <= prefixes.len() {
+            let count = self.overlay.prefetch_heads(&prefixes[at..])?;
+            skip = if count < USEFUL_KEYS_MIN { 4 * skip.max(USEFUL_KEYS_MIN) } else { 0 };
+            at += count + skip;
+            prefetched += count;
+        }
+
+        let are_neighbours = prefetched > wanted.len() / 2;
         // Their locks, of which there are mostly none.
-        if wanted.len() >= if are_neighbours { NEIGHBOURS_MIN } else { OTHERS_MIN } {
+        if heeds_locks && wanted.len() >= if are_neighbours { NEIGHBOURS_MIN } else { OTHERS_MIN } {
             let (from, to) = keys::key_local_span(first, &end);
-            self.overlay.prefetch(from, to, |_, read| read < wanted.len())?;
+            self.overlay.prefetch(from, to, wanted.len())?;
         }
         Ok(())
     }
+}
+
+/// The engine prefixes of keys, in one buffer.
+fn prefixes_of(keys: &[&[u8]]) -> Vec<Bytes> {
+    let mut buffer = Vec::new();
+    let mut places = Vec::with_capacity(keys.len());
+    for key in keys {
+        let start = buffer.len();
+        mvcc::key::put_prefix(&mut buffer, key);
+        places.push(start..buffer.len());
+    }
+
+    let buffer = Bytes::from(buffer);
+    places.into_iter().map(|place| buffer.slice(place)).collect()
 }
 
 fn key_of(request: &Request) -> Option<&[u8]> {

@@ -12,7 +12,8 @@
 //!   snapshot ─▶ the key is written, and has no entry to change ─▶ the reader enters what it saw ─▶ all who follow read the past
 //! ```
 //!
-//! Only readers add keys, so followers keep next to nothing. Scans go past it.
+//! Only readers add keys, so followers keep next to nothing. Scans use it only for the keys that the live-key index lists, which
+//! this engine also tells of every write.
 //!
 //! Invariant: `cache_is_coherent` (a reader gets what its snapshot holds). Source: RocksDB's row cache; S3-FIFO decides what stays.
 
@@ -31,6 +32,7 @@ use quick_cache::unsync::{Cache, DefaultLifecycle};
 use super::key;
 use crate::engine::{Cursor, Engine, EngineError, Head, Reader, Run, WriteBatch, WriteOp};
 use crate::keys;
+use crate::live_index::{LiveIndex, LiveView, PendingWrite, Tuning};
 use crate::mutation::{self, Mutant};
 
 /// As many as a word has bits, so that a set of them is one.
@@ -57,6 +59,7 @@ struct RowCache {
     /// How many writes have begun, and how many have ended.
     begun: AtomicU64,
     ended: AtomicU64,
+    live: LiveIndex,
 }
 
 struct Shard {
@@ -101,8 +104,14 @@ struct Write {
 }
 
 impl CachedEngine {
-    /// Keeps about so many bytes. The seed is that of its hashes.
+    /// Keeps about so many bytes of rows, and half as many for the live-key index. The seed is that of its hashes.
     pub fn new(engine: Arc<dyn Engine>, bytes: u64, seed: u64) -> Self {
+        CachedEngine::tuned(engine, bytes, seed, Tuning::DEFAULT)
+    }
+
+    /// The same with other thresholds for the live-key index.
+    pub(crate) fn tuned(engine: Arc<dyn Engine>, bytes: u64, seed: u64, tuning: Tuning) -> Self {
+        let live = LiveIndex::new(bytes as usize / 2, tuning);
         let shard = |_| {
             let (bytes, hasher) = (bytes / SHARDS as u64, FixedState::with_seed(!seed));
             let items = bytes as usize / (2 * ENTRY_BYTES);
@@ -110,7 +119,27 @@ impl CachedEngine {
             Mutex::new(Shard { entries, writers: 0, written: 0 })
         };
         let (shards, hasher) = (std::array::from_fn(shard), FixedState::with_seed(seed));
-        CachedEngine { engine, cache: Arc::new(RowCache { shards, hasher, begun: 0.into(), ended: 0.into() }) }
+        CachedEngine { engine, cache: Arc::new(RowCache { shards, hasher, begun: 0.into(), ended: 0.into(), live }) }
+    }
+
+    #[cfg(test)]
+    pub(super) fn live_index_bytes(&self) -> usize {
+        self.cache.live.span_bytes()
+    }
+
+    fn list_batch(&self, batch: &WriteBatch) -> Option<PendingWrite<'_>> {
+        self.cache.live.begin_write(batch.ops.iter().filter_map(|op| versioned_prefix(&op.key)))
+    }
+
+    fn list_run(&self, run: &dyn Run, start: &[u8], end: &[u8]) -> Result<PendingWrite<'_>, EngineError> {
+        let (write, is_indexed) = self.cache.live.begin_span_write(start, bounded(end));
+        if is_indexed {
+            run.try_for_each(&mut |engine_key, _| {
+                versioned_prefix(engine_key).into_iter().for_each(|prefix| write.list(prefix));
+                Ok(())
+            })?;
+        }
+        Ok(write)
     }
 }
 
@@ -201,6 +230,16 @@ fn entry_len(engine_key: &[u8]) -> Option<usize> {
     }
 }
 
+fn versioned_prefix(engine_key: &[u8]) -> Option<&[u8]> {
+    let length = is_versioned(engine_key).then(|| key::prefix_len(engine_key).ok())??;
+    Some(&engine_key[..length])
+}
+
+/// Replaces the empty end of a span by one above all indexed keys.
+fn bounded(end: &[u8]) -> &[u8] {
+    if end.is_empty() { keys::MAX } else { end }
+}
+
 fn is_versioned(engine_key: &[u8]) -> bool {
     engine_key.first().is_some_and(|first| *first > keys::LOCAL)
 }
@@ -209,24 +248,30 @@ fn is_versioned(engine_key: &[u8]) -> bool {
 impl Engine for CachedEngine {
     fn snapshot(&self) -> Box<dyn Reader> {
         let after = self.cache.ended.load(Ordering::SeqCst);
-        Box::new(CachedReader { reader: self.engine.snapshot(), cache: self.cache.clone(), after })
+        let live_position = self.cache.live.position();
+        Box::new(CachedReader { reader: self.engine.snapshot(), cache: self.cache.clone(), after, live_position })
     }
 
     fn write(&self, batch: WriteBatch) -> Result<(), EngineError> {
+        let _listed = self.list_batch(&batch);
         let begun = self.cache.begin(&batch);
         self.cache.end(begun, self.engine.write(batch))
     }
 
     fn ingest(&self, run: &dyn Run) -> Result<(), EngineError> {
         let Some((start, end)) = run.span() else { return Ok(()) };
-        let begun = match run.size_bytes_up_to(SMALL_RUN_BYTES) < SMALL_RUN_BYTES {
-            true => self.cache.begin(&run.to_batch()),
-            false => self.cache.begin_over(&start, &end),
+        let (_listed, begun) = if run.size_bytes_up_to(SMALL_RUN_BYTES) < SMALL_RUN_BYTES {
+            let batch = run.to_batch();
+            (self.list_batch(&batch), self.cache.begin(&batch))
+        } else {
+            (Some(self.list_run(run, &start, &end)?), self.cache.begin_over(&start, &end))
         };
         self.cache.end(begun, self.engine.ingest(run))
     }
 
     fn drop_tables(&self, start: &[u8], end: &[u8]) -> Result<(), EngineError> {
+        let (write, _) = self.cache.live.begin_span_write(start, bounded(end));
+        write.forget(start, bounded(end));
         let begun = self.cache.begin_over(start, end);
         self.cache.end(begun, self.engine.drop_tables(start, end))
     }
@@ -265,6 +310,8 @@ struct CachedReader {
     cache: Arc<RowCache>,
     /// So many writes had ended before its snapshot was taken.
     after: u64,
+    /// The position of its snapshot in the live-key index.
+    live_position: u64,
 }
 
 impl Reader for CachedReader {
@@ -277,6 +324,10 @@ impl Reader for CachedReader {
 
     fn cursor(&self, start: &[u8], end: &[u8], reverse: bool) -> Box<dyn Cursor + '_> {
         self.reader.cursor(start, end, reverse)
+    }
+
+    fn live_index(&self) -> Option<LiveView<'_>> {
+        Some(self.cache.live.view(self.live_position))
     }
 
     /// REQUIRES: the prefix is that of a versioned key's versions, or no versioned key begins with it.

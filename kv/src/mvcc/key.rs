@@ -72,6 +72,11 @@ pub(super) fn span_end_of_prefix(prefix: &[u8]) -> Vec<u8> {
     end
 }
 
+/// The prefix of the smallest key above the one with this prefix.
+pub(super) fn next_prefix(prefix: &[u8]) -> Vec<u8> {
+    [&prefix[..prefix.len() - TERMINATOR.len()], &ESCAPED_ZERO, &TERMINATOR].concat()
+}
+
 /// The length of the prefix at the front of an engine key.
 pub(super) fn prefix_len(engine_key: &[u8]) -> Result<usize, EngineError> {
     let mut from = 0;

@@ -3,11 +3,11 @@
 use bytes::Bytes;
 use clock::Timestamp;
 
-use super::stats::walk;
+use super::key_walk::{Next, walk_keys};
 use super::value::{Intent, VersionRef};
 use super::{FoundIntent, MAX_BLOCKED, ReadAt, key};
 use crate::api::TxnStatus;
-use crate::engine::{EngineError, Reader};
+use crate::engine::{EngineError, Head, Reader};
 
 /// Whether a span is as it was.
 #[derive(Clone, Debug, PartialEq)]
@@ -58,21 +58,20 @@ pub fn refresh(
     }
     let mut blocked = Vec::new();
     let mut changed = None;
-    walk(reader, start, end, |entry| {
-        match entry.timestamp {
-            None => match refresh_intent(entry.prefix, entry.value, from, to, changes)? {
+    walk_keys(reader, (start, end), false, from, &mut |prefix, timestamp, value| {
+        match timestamp {
+            None => match refresh_intent(prefix, value, from, to, changes)? {
                 RefreshOutcome::Unchanged => {}
                 RefreshOutcome::Blocked(intents) => blocked.extend(intents),
                 found => changed = Some(found),
             },
-            Some(timestamp)
-                if timestamp > from && timestamp <= to.read_timestamp && changes.include(entry.value)? =>
-            {
-                changed = Some(RefreshOutcome::Changed { key: key::unescaped(entry.prefix), timestamp });
+            Some(timestamp) if timestamp <= from => return Ok(Next::Key),
+            Some(timestamp) if timestamp <= to.read_timestamp && changes.include(value)? => {
+                changed = Some(RefreshOutcome::Changed { key: key::unescaped(prefix), timestamp });
             }
             Some(_) => {}
         }
-        Ok(changed.is_none() && blocked.len() < MAX_BLOCKED)
+        Ok(if changed.is_none() && blocked.len() < MAX_BLOCKED { Next::Version } else { Next::Stop })
     })?;
     Ok(match changed {
         Some(changed) => changed,
@@ -90,18 +89,21 @@ fn refresh_key(
     changes: Changes,
 ) -> Result<RefreshOutcome, EngineError> {
     let prefix = key::prefix(key);
-    let (start, end) = key::versions_of_prefix(&prefix, to.read_timestamp);
-    let mut cursor = reader.cursor(&start, &end, false);
-    while cursor.advance()? {
-        let timestamp = key::version_timestamp(cursor.key(), prefix.len())?;
-        if timestamp <= from {
-            break;
-        }
-        if changes.include(cursor.value())? {
-            return Ok(RefreshOutcome::Changed { key: Bytes::copy_from_slice(key), timestamp });
+    let Head { own: intent, first: newest } = reader.head(&prefix)?;
+    if newest.map(|(suffix, _)| key::timestamp_of(&suffix)).transpose()? > Some(from) {
+        let (start, end) = key::versions_of_prefix(&prefix, to.read_timestamp);
+        let mut cursor = reader.cursor(&start, &end, false);
+        while cursor.advance()? {
+            let timestamp = key::version_timestamp(cursor.key(), prefix.len())?;
+            if timestamp <= from {
+                break;
+            }
+            if changes.include(cursor.value())? {
+                return Ok(RefreshOutcome::Changed { key: Bytes::copy_from_slice(key), timestamp });
+            }
         }
     }
-    match reader.get(&prefix)? {
+    match intent {
         Some(encoded) => refresh_intent(&prefix, &encoded, from, to, changes),
         None => Ok(RefreshOutcome::Unchanged),
     }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use clock::Timestamp;
 
 use super::key;
-use super::stats::walk;
+use super::key_walk::{Next, walk_keys};
 use super::value::Intent;
 use super::write::KeyState;
 use super::{FoundIntent, Ingested, MvccStats};
@@ -69,11 +69,11 @@ pub fn find_intent(reader: &dyn Reader, key: &[u8]) -> Result<Option<Intent>, En
 /// [`EngineError`] when the store cannot be read.
 pub fn first_intents(reader: &dyn Reader, start: &[u8], end: &[u8]) -> Result<Vec<FoundIntent>, EngineError> {
     let mut found = Vec::new();
-    walk(reader, start, end, |entry| {
-        if entry.timestamp.is_none() {
-            found.push(FoundIntent { key: key::unescaped(entry.prefix), txn: Intent::decode_from(entry.value)?.txn });
+    walk_keys(reader, (start, end), false, Timestamp::MAX, &mut |prefix, timestamp, value| {
+        if timestamp.is_none() {
+            found.push(FoundIntent { key: key::unescaped(prefix), txn: Intent::decode_from(value)?.txn });
         }
-        Ok(found.len() < super::MAX_BLOCKED)
+        Ok(if found.len() < super::MAX_BLOCKED { Next::Key } else { Next::Stop })
     })?;
     Ok(found)
 }
@@ -148,7 +148,7 @@ const SPAN_FACTOR: usize = 10;
 pub struct Search {
     /// Bytes of the intents that it finds, with their keys; those of a span count for less. The first is found whatever its size.
     pub bytes: usize,
-    /// Entries that it looks at.
+    /// Keys that it looks at.
     pub entries: usize,
     /// From so many intents on that have no other key between them, they are told as one span.
     pub neighbours_min: usize,
@@ -179,25 +179,25 @@ pub fn find_intents(
             found.last_mut().expect("the first of them is left").end = keys::next(&key::unescaped(last));
         }
     };
-    walk(reader, start, end, |entry| {
-        let is_own = entry.timestamp.is_none() && Intent::owner_of(entry.value)? == txn;
+    walk_keys(reader, (start, end), false, Timestamp::MAX, &mut |prefix, timestamp, value| {
+        let is_own = timestamp.is_none() && Intent::owner_of(value)? == txn;
         let share = if neighbours < search.neighbours_min { 1 } else { SPAN_FACTOR };
-        let bytes = if is_own { (entry.prefix.len() + entry.value.len()) / share } else { 0 };
-        if entry.first_of_key && (search.entries == 0 || (bytes > search.bytes && !found.is_empty())) {
-            resume = Some(key::unescaped(entry.prefix));
-            return Ok(false);
+        let bytes = if is_own { (prefix.len() + value.len()) / share } else { 0 };
+        if search.entries == 0 || (bytes > search.bytes && !found.is_empty()) {
+            resume = Some(key::unescaped(prefix));
+            return Ok(Next::Stop);
         }
         (search.entries, search.bytes) = (search.entries.saturating_sub(1), search.bytes.saturating_sub(bytes));
         if is_own {
             if neighbours < search.neighbours_min {
-                found.push(Span { start: key::unescaped(entry.prefix), end: Bytes::new() });
+                found.push(Span { start: key::unescaped(prefix), end: Bytes::new() });
             }
             neighbours += 1;
-            entry.prefix.clone_into(&mut last);
-        } else if entry.first_of_key {
+            prefix.clone_into(&mut last);
+        } else {
             end_neighbours(found, &mut neighbours, &last);
         }
-        Ok(true)
+        Ok(Next::Key)
     })?;
     end_neighbours(found, &mut neighbours, &last);
     Ok(resume)
@@ -222,30 +222,29 @@ pub fn resolve_span(
     };
     let mut found: Vec<KeyState> = Vec::new();
     let (mut outcome, mut bytes) = (ResolveOutcome::default(), overlay.put_bytes());
-    walk(overlay, start, end, |entry| {
-        match entry.timestamp {
+    walk_keys(overlay, (start, end), false, Timestamp::MAX, &mut |prefix, timestamp, value| {
+        match timestamp {
             None => {
-                let intent = Intent::decode_from(entry.value)?;
+                let intent = Intent::decode_from(value)?;
                 if intent.txn.id != resolution.txn {
-                    return Ok(true);
+                    return Ok(Next::Key);
                 }
                 if !found.is_empty() && bytes >= max_bytes {
-                    outcome.resume = rest_from(key::unescaped(entry.prefix));
-                    return Ok(false);
+                    outcome.resume = rest_from(key::unescaped(prefix));
+                    return Ok(Next::Stop);
                 }
-                bytes += entry.value.len();
-                let (prefix, key_len) = (entry.prefix.to_vec(), key::unescaped_len(entry.prefix));
-                found.push(KeyState { prefix, key_len, intent: Some((intent, entry.value.len())), newest: None });
+                bytes += value.len();
+                let (prefix, key_len) = (prefix.to_vec(), key::unescaped_len(prefix));
+                found.push(KeyState { prefix, key_len, intent: Some((intent, value.len())), newest: None });
+                return Ok(Next::Version);
             }
             Some(timestamp) => {
-                if let Some(state) =
-                    found.last_mut().filter(|state| state.newest.is_none() && state.prefix == entry.prefix)
-                {
-                    state.note_newest(timestamp, entry.value)?;
+                if let Some(state) = found.last_mut().filter(|state| state.newest.is_none() && state.prefix == prefix) {
+                    state.note_newest(timestamp, value)?;
                 }
             }
         }
-        Ok(true)
+        Ok(Next::Key)
     })?;
     outcome.resolved = found.len() as u64;
     let mut rows = Vec::new();

@@ -1,23 +1,16 @@
-//! The scan: one cursor over the span, rows gathered in one buffer that they then share.
-//!
-//! ```text
-//!   forward   intent, newest … oldest     the first version that is visible decides the key
-//!   reverse   oldest … newest, intent     each visible version replaces the one before; the next key decides
-//! ```
+//! The scan: a [walk over the keys](super::key_walk) of a span, with the rows gathered in one buffer that they then share.
 
 use bytes::Bytes;
 use clock::Timestamp;
 
 use super::get::{Verdict, judge};
+use super::key_walk::{Next, walk_keys};
 use super::value::VersionRef;
 use super::{FoundIntent, ReadAt, key};
 use crate::api::{KeyValue, Span};
 use crate::engine::{EngineError, Reader};
 use crate::keys;
 use crate::mutation::{self, Mutant};
-
-/// Entries of a decided key that are stepped over before the rest of the key is skipped by a new seek.
-const STEPS_BEFORE_SEEK: usize = 16;
 
 /// Up to this size a scan's buffer may be three quarters empty.
 const SMALL_BUFFER_BYTES: usize = 32 << 10;
@@ -40,7 +33,8 @@ pub struct ScanOutcome {
     pub bytes: u64,
     /// What is left of the span when a limit stopped the scan; never empty.
     pub resume: Option<Span>,
-    /// The newest version that was seen, tombstones included; `MIN` for none.
+    /// The newest version that was seen, tombstones included; `MIN` for none. A skipped tombstone near the span may raise it, but not
+    /// above the read timestamp.
     pub observed: Timestamp,
     /// The newest of those that a strict transaction wrote.
     pub observed_strict: Timestamp,
@@ -65,16 +59,12 @@ pub fn scan(
     limits: ScanLimits,
 ) -> Result<ScanOutcome, EngineError> {
     let mut gatherer = Gatherer::new(at, limits);
-    let stopped = if reverse {
-        scan_reverse(reader, start, end, &mut gatherer)?
-    } else {
-        scan_forward(reader, start, end, &mut gatherer)?
-    };
+    let stopped = gather(reader, start, end, reverse, &mut gatherer)?;
     let mut outcome = gatherer.into_outcome();
     if let Some(mut last) = stopped {
         if mutation::is(Mutant::PageSkipsRow) && !reverse {
             let one = ScanLimits { max_rows: 1, max_bytes: 0 };
-            let skipped = scan_forward(reader, &keys::next(&last), end, &mut Gatherer::new(at, one))?;
+            let skipped = gather(reader, &keys::next(&last), end, false, &mut Gatherer::new(at, one))?;
             last = skipped.unwrap_or(last);
         }
         let end = if end.is_empty() { keys::MAX } else { end };
@@ -89,73 +79,35 @@ pub fn scan(
 }
 
 /// Returns the last key that was dealt with, if a limit stopped the scan.
-fn scan_forward(
+fn gather(
     reader: &dyn Reader,
     start: &[u8],
     end: &[u8],
+    reverse: bool,
     gatherer: &mut Gatherer<'_>,
 ) -> Result<Option<Bytes>, EngineError> {
-    let (from, to) = key::span(start, end);
-    let mut cursor = reader.cursor(&from, &to, false);
-    let mut prefix: Vec<u8> = Vec::new();
-    let mut decided = false;
-    let mut steps = 0;
-    while cursor.advance()? {
-        let engine_key = cursor.key();
-        if prefix.is_empty() || !engine_key.starts_with(&prefix) {
-            let length = key::prefix_len(engine_key)?;
-            prefix.clear();
-            prefix.extend_from_slice(&engine_key[..length]);
-            steps = 0;
-        } else if decided {
-            steps += 1;
-            if steps == STEPS_BEFORE_SEEK {
-                drop(cursor);
-                cursor = reader.cursor(&key::span_end_of_prefix(&prefix), &to, false);
-                prefix.clear();
+    let mut last = None;
+    let skipped =
+        walk_keys(reader, (start, end), reverse, gatherer.at.read_timestamp, &mut |prefix, timestamp, value| {
+            let is_decided = match timestamp {
+                None => gatherer.intent(prefix, value)?,
+                Some(timestamp) => gatherer.version(prefix, timestamp, value)?,
+            };
+            if !is_decided {
+                return Ok(Next::Version);
             }
-            continue;
-        }
-        decided = match key::suffix_timestamp(engine_key, prefix.len())? {
-            None => gatherer.intent(&prefix, cursor.value())?,
-            Some(timestamp) => gatherer.version(&prefix, timestamp, cursor.value())?,
-        };
-        if decided && gatherer.finish_key() {
-            return Ok(Some(key::unescaped(&prefix)));
-        }
-    }
-    Ok(None)
-}
+            if !gatherer.finish_key() {
+                return Ok(Next::Key);
+            }
+            last = Some(key::unescaped(prefix));
+            Ok(Next::Stop)
+        })?;
 
-/// Returns the last key that was dealt with, if a limit stopped the scan.
-fn scan_reverse(
-    reader: &dyn Reader,
-    start: &[u8],
-    end: &[u8],
-    gatherer: &mut Gatherer<'_>,
-) -> Result<Option<Bytes>, EngineError> {
-    let (from, to) = key::span(start, end);
-    let mut cursor = reader.cursor(&from, &to, true);
-    let mut prefix: Vec<u8> = Vec::new();
-    while cursor.advance()? {
-        let engine_key = cursor.key();
-        if prefix.is_empty() || !engine_key.starts_with(&prefix) {
-            if !prefix.is_empty() && gatherer.finish_key() {
-                return Ok(Some(key::unescaped(&prefix)));
-            }
-            let length = key::prefix_len(engine_key)?;
-            prefix.clear();
-            prefix.extend_from_slice(&engine_key[..length]);
-        }
-        match key::suffix_timestamp(engine_key, prefix.len())? {
-            None => gatherer.intent(&prefix, cursor.value())?,
-            Some(timestamp) => gatherer.version(&prefix, timestamp, cursor.value())?,
-        };
-    }
-    if !prefix.is_empty() && gatherer.finish_key() {
-        return Ok(Some(key::unescaped(&prefix)));
-    }
-    Ok(None)
+    // The reader has seen the effect of those deletions, and inherits their commit wait.
+    let outcome = &mut gatherer.outcome;
+    outcome.observed = outcome.observed.max(skipped.newest);
+    outcome.observed_strict = outcome.observed_strict.max(skipped.newest_strict);
+    Ok(last)
 }
 
 /// Gathers rows. The bytes of the present key's candidate stand at the end of the buffer until the key is finished.
@@ -188,14 +140,7 @@ impl<'a> Gatherer<'a> {
         }
     }
 
-    fn row_start(&self) -> usize {
-        self.ends.last().map_or(0, |(_, end)| *end)
-    }
-
     fn set_candidate(&mut self, prefix: &[u8], value: Option<&[u8]>) {
-        let row_start = self.row_start();
-        self.buffer.truncate(row_start);
-        self.candidate = None;
         if let Some(value) = value {
             self.make_room(prefix.len() + value.len());
             key::put_unescaped(&mut self.buffer, prefix);
@@ -249,7 +194,6 @@ impl<'a> Gatherer<'a> {
                 (self.observed_here, self.is_relaxed_here) = (observed, is_relaxed);
             }
             Verdict::Blocked(txn) => {
-                self.set_candidate(prefix, None);
                 self.blocked_here = true;
                 self.outcome.blocked.push(FoundIntent { key: key::unescaped(prefix), txn });
             }

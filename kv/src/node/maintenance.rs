@@ -44,12 +44,16 @@ const READS_KEPT_NS: u64 = 10_000_000_000;
 #[derive(Default)]
 pub(super) struct Maintenance {
     state: Mutex<State>,
+    /// Held by the one sweep that runs at a time.
+    sweep_turn: tokio::sync::Mutex<()>,
 }
 
 #[derive(Default)]
 struct State {
     /// Ranges that a task is at.
     in_process: BTreeSet<u64>,
+    /// Ranges whose sweep is running or waiting for its turn.
+    sweeping: BTreeSet<u64>,
     /// The generation of each range's descriptor that the directory was seen to have, and when.
     entered: BTreeMap<u64, (u64, Timestamp)>,
     /// When each range was last looked through for garbage.
@@ -208,6 +212,7 @@ impl Shared {
         let openings = self.openings(&cluster);
         for (range_id, held) in self.store.awake() {
             self.age_replica(&held);
+            self.sweep_if_due(&held);
             if held.log.leader_term().is_none() {
                 self.maintenance.with_learners(|learners| learners.forget(range_id));
                 let lease = held.replica.lease();
@@ -232,6 +237,22 @@ impl Shared {
         if let Some(zones) = self.zones.get() {
             held.replica.set_max_bytes(zones.at(&held.replica.descriptor().start).range_max_bytes);
         }
+    }
+
+    /// Has a replica index its deleted keys, if it has many new ones.
+    fn sweep_if_due(self: &Arc<Self>, held: &Held) {
+        let range_id = held.replica.range_id();
+        if !held.replica.is_sweep_due() || !self.maintenance.state.lock().sweeping.insert(range_id) {
+            return;
+        }
+        let (shared, replica) = (self.clone(), held.replica.clone());
+        self.tasks.spawn("sweep", async move {
+            let _turn = shared.maintenance.sweep_turn.lock().await;
+            if let Err(error) = replica.sweep().await {
+                tracing::debug!(range_id, %error, "failed to index deleted keys");
+            }
+            shared.maintenance.state.lock().sweeping.remove(&range_id);
+        });
     }
 
     /// Starts a task for a range, unless one is at it.

@@ -71,7 +71,8 @@ proptest! {
             for reader in [which.get(&readers), &readers[readers.len() - 1]] {
                 let (prefix, mut overlay) = (engine_key(row, 0), Overlay::new(&**reader));
                 prop_assert_eq!(reader.head(&prefix).unwrap(), walked(&**reader, &prefix));
-                overlay.prefetch(engine_key(0, 0), engine_key(2, 2), |_, read| read < which.index(9)).unwrap();
+                overlay.prefetch(engine_key(0, 0), engine_key(2, 2), which.index(9)).unwrap();
+                overlay.prefetch_heads(&[0, 1, 2].map(|row| engine_key(row, 0))[which.index(4)..]).unwrap();
                 for WriteOp { key, value } in batch(&pending).ops {
                     match value {
                         Some(value) => overlay.put(key, value),
