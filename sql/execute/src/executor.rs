@@ -100,8 +100,8 @@ pub struct Execution<'p> {
     spools: BTreeMap<usize, source::Spool<'p>>,
     probes: BTreeMap<usize, join::ProbeState<'p>>,
     work_tables: BTreeMap<ColumnId, Arc<RowBuffer>>,
-    /// A scan that a look-up join has begun ahead, until its operator is opened.
-    looked_up: Option<(usize, Box<scan::TableScan<'p>>)>,
+    /// Prefetched index lookups, by scan operator.
+    lookups: BTreeMap<usize, lookup::LookupCache<'p>>,
     /// Columns of the tables whose rows are locked with SKIP LOCKED.
     skipping: Columns,
     /// Of a fragment of a distributed query: what its one scan is to read.
@@ -130,7 +130,7 @@ impl<'p> Execution<'p> {
             spools: BTreeMap::new(),
             probes: BTreeMap::new(),
             work_tables: BTreeMap::new(),
-            looked_up: None,
+            lookups: BTreeMap::new(),
             skipping: Columns::new(),
             assignment: None,
             flow_failure: None,

@@ -8,6 +8,10 @@
 //!
 //! The buckets of a hash-sharded index are read side by side and merged, so that no plan needs to know of them. Other indexes have one.
 
+mod batch;
+
+pub(crate) use batch::{BatchLimits, fill_together};
+
 use std::collections::VecDeque;
 
 use bytes::Bytes;
@@ -19,6 +23,7 @@ use txn::{KeyValue, LockStrength, ScanRequest, Transaction};
 const BUCKETS_AT_ONCE: usize = 32;
 
 /// A scan under way.
+#[derive(Clone)]
 pub struct IndexScan {
     /// Those that have more.
     buckets: Vec<Bucket>,
@@ -26,6 +31,7 @@ pub struct IndexScan {
     locks: bool,
 }
 
+#[derive(Clone)]
 struct Bucket {
     /// Bytes of each key before its columns.
     prefix_len: usize,

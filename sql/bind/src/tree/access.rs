@@ -2,7 +2,7 @@
 
 use sql_catalog::{IndexDescriptor, Table};
 
-use super::{Comparison, Expr};
+use super::{Comparison, Expr, Traits};
 
 /// How the rows of a table are found.
 #[derive(Clone, Debug)]
@@ -142,6 +142,16 @@ impl Access {
                 }
             }
         }
+    }
+
+    /// Whether its keys depend on outer columns, and can be computed ahead for many outer rows.
+    pub fn is_lookup(&self) -> bool {
+        let (mut is_correlated, mut waits) = (false, false);
+        self.for_each_expr(&mut |value| {
+            is_correlated |= value.uses(|_| true);
+            waits |= value.traits.has(Traits::WAITS);
+        });
+        is_correlated && !waits
     }
 
     /// Whether it finds one row at most.

@@ -21,7 +21,7 @@ pub struct Rel {
     pub columns: Vec<ColumnId>,
     /// Whether DataFusion may execute it; known once it is planned.
     pub is_vectorized: bool,
-    /// Of a look-up join: how many rows of its first input are looked up together at first; 0 for each by itself.
+    /// Of an operator that makes index lookups for each row of its first input: the rows in the first batch; 0 for no batching.
     pub lookahead_rows: usize,
 }
 

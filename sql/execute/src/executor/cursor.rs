@@ -6,6 +6,7 @@ use sql_bind::tree::{JoinKind, Node, Rel};
 use sql_error::stack::level_async;
 use tokio::time::Instant;
 
+use super::lookup::LookupCache;
 use super::{
     Execution, Result, aggregate, buffer, identity, join, lock, pipeline, scan, set_operation, sort, source,
     vectorized, window,
@@ -114,6 +115,7 @@ impl<'p> Cursor<'p> {
     async fn start(&mut self, run: &mut Execution<'p>) -> Result<()> {
         self.state = State::Open(match std::mem::replace(&mut self.state, State::New) {
             State::Prepared(operator) => operator,
+            _ if let Some(prefetched) = LookupCache::open(self.rel, run) => Box::new(prefetched),
             _ => level_async(open(self.rel, run)).await?,
         });
         Ok(())

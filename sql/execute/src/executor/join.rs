@@ -2,7 +2,8 @@
 //!
 //! A probe does not know how often it will be asked, nor how large its table is. With an index it begins by looking each key up; from
 //! [`LOOKUPS_ALONE`] on it also reads as many rows into a hash table each time as the look-up costs, and uses that once it is
-//! whole. Whichever way would have been the better one, it takes a small multiple of that.
+//! whole. Whichever way would have been the better one, it takes a small multiple of that. A unique key that is found in the
+//! partial table needs no lookup.
 //!
 //! Source: the ski-rental problem (Karlin et al., "Competitive Snoopy Caching", 1988).
 
@@ -17,7 +18,12 @@ use super::cursor::{Cursor, Opened, Operator};
 use super::lookup::ReadAhead;
 use super::{Execution, Result, identity};
 
+/// The lookups before a hash table is started: single ones, and batched ones.
 const LOOKUPS_ALONE: usize = 32;
+const BATCHED_LOOKUPS_ALONE: usize = 640;
+
+/// Reading, returning, storing and hashing a row are a step each.
+const STEPS_A_ROW: usize = 4;
 
 /// How many rows a scan reads in the time of a look-up: of one by itself, and of one in a batch.
 const ROWS_A_LOOKUP: usize = 128;
@@ -30,24 +36,14 @@ const OPTIONAL_BYTES_MAX: usize = 32 << 20;
 const ENTRY_BYTES: usize = 80;
 
 pub(super) fn nested_loop(rel: &Rel, kind: JoinKind) -> Opened<'_> {
-    Box::new(NestedLoop { rel, kind, left: Cursor::below(rel), ahead: ReadAhead::of(rel), right: None })
+    Box::new(NestedLoop { rel, kind, left: ReadAhead::below(rel), right: None })
 }
 
 struct NestedLoop<'p> {
     rel: &'p Rel,
     kind: JoinKind,
-    left: Cursor<'p>,
-    ahead: Option<ReadAhead<'p>>,
+    left: ReadAhead<'p>,
     right: Option<Cursor<'p>>,
-}
-
-impl<'p> NestedLoop<'p> {
-    async fn next_left(&mut self, run: &mut Execution<'p>) -> Result<bool> {
-        match &mut self.ahead {
-            Some(ahead) => ahead.next(&mut self.left, run).await,
-            None => self.left.next(run).await,
-        }
-    }
 }
 
 impl<'p> Operator<'p> for NestedLoop<'p> {
@@ -58,11 +54,9 @@ impl<'p> Operator<'p> for NestedLoop<'p> {
             {
                 return Ok(true);
             }
-            while self.next_left(run).await? {
+            while self.left.next(run).await? {
                 let right = self.right.insert(Cursor::new(&self.rel.inputs[1]));
                 let has_row = right.next(run).await?;
-                // A scan that was begun for this row is of no use for another.
-                run.looked_up = None;
                 match (self.kind, has_row) {
                     (JoinKind::Semi, true) | (JoinKind::Anti, false) => self.right = None,
                     (JoinKind::Left, false) => run.set_null(&right.rel.columns),
@@ -137,73 +131,161 @@ pub(super) struct ProbeState<'p> {
     /// The values of the outer columns that its table is for.
     outer: Vec<u8>,
     asked: usize,
+    /// How many of the next lookups were prefetched.
+    prefetched: usize,
     /// How much work may go into its table, and how much has.
     allowed: usize,
     steps: usize,
+    /// The estimated work for the whole table; 0 without statistics.
+    expected_steps: Option<usize>,
     building: Option<Box<(HashTable, Cursor<'p>)>>,
     built: Option<Arc<HashTable>>,
 }
 
-impl Execution<'_> {
+impl<'p> ProbeState<'p> {
+    fn new(rel: &'p Rel, outer: Vec<u8>) -> Self {
+        let building = Some(Box::new((HashTable::default(), Cursor::below(rel))));
+        ProbeState { outer, asked: 0, prefetched: 0, allowed: 0, steps: 0, expected_steps: None, building, built: None }
+    }
+
+    /// Counts a lookup. Returns how many steps to spend on the hash table now.
+    fn count_lookup(&mut self, rel: &Rel, probe: &Probe) -> usize {
+        self.asked += 1;
+        if !probe.is_indexed {
+            // The first time may be the only one.
+            return if rel.inputs.len() == 2 && self.asked == 1 { 0 } else { usize::MAX };
+        }
+
+        let source = source_of(&rel.inputs[0]);
+        let Node::Scan(scan) = &source.node else {
+            // A system table builds all its rows at once.
+            return if self.asked <= LOOKUPS_ALONE { 0 } else { usize::MAX };
+        };
+
+        if self.prefetched > 0 {
+            self.prefetched -= 1;
+            self.allowed += STEPS_A_ROW * ROWS_A_BATCHED_LOOKUP;
+            // A partial table saves no batched lookups, so it is started only once it is likely to be finished.
+            let expected = || scan.statistics.as_ref().map_or(0, |_| STEPS_A_ROW * sql_plan::estimate(source) as usize);
+            if self.asked < BATCHED_LOOKUPS_ALONE || self.allowed < *self.expected_steps.get_or_insert_with(expected) {
+                return 0;
+            }
+        } else if self.asked <= LOOKUPS_ALONE {
+            return 0;
+        } else {
+            self.allowed += STEPS_A_ROW * ROWS_A_LOOKUP;
+        }
+        self.allowed.saturating_sub(self.steps)
+    }
+
+    async fn build(&mut self, rel: &'p Rel, probe: &'p Probe, steps: usize, run: &mut Execution<'p>) -> Result<()> {
+        /// The size of an optional table is checked after this much work.
+        const CHECK_STEPS: usize = 4096;
+
+        let end = self.steps.saturating_add(steps);
+        while self.steps < end
+            && let Some(mut building) = self.building.take()
+        {
+            let ((table, input), before) = (&mut *building, run.steps);
+            if table.fill(input, rel, &probe.keys, CHECK_STEPS.min(end - self.steps), run).await? {
+                self.built = Some(Arc::new(building.0));
+            } else if steps == usize::MAX || table.rows.bytes() + ENTRY_BYTES * table.rows.len() < OPTIONAL_BYTES_MAX {
+                self.building = Some(building);
+            }
+            self.steps += run.steps - before;
+        }
+        Ok(())
+    }
+
+    async fn open(&mut self, rel: &'p Rel, probe: &'p Probe, run: &mut Execution<'p>) -> Result<Opened<'p>> {
+        if let Some((partial, _)) = self.building.as_deref_mut() {
+            if self.prefetched == 0
+                && partial.rows.len() > 0
+                && has_unique_keys(rel)
+                && let Some(at) = partial.first(&probe.values, run).await?
+            {
+                partial.rows.load(at, &rel.columns, &mut run.row)?;
+                return Ok(super::source::unit());
+            }
+            if let steps @ 1.. = self.count_lookup(rel, probe) {
+                Box::pin(self.build(rel, probe, steps, run)).await?;
+            }
+        }
+
+        Ok(match self.built.clone() {
+            Some(table) => Box::new(Matches { at: table.first(&probe.values, run).await?, table, ids: &rel.columns }),
+            None => Box::new(Cursor::new(&rel.inputs[1])),
+        })
+    }
+}
+
+/// The leaf that an input of an indexed probe starts from.
+fn source_of(mut rel: &Rel) -> &Rel {
+    while let Some(input) = rel.inputs.first() {
+        rel = input;
+    }
+    rel
+}
+
+/// Whether no two rows of a probe's hash table have the same key.
+fn has_unique_keys(probe: &Rel) -> bool {
+    let Some(Node::Scan(scan)) = probe.inputs.get(1).map(|lookup| &lookup.unfiltered().1.node) else { return false };
+    scan.access.is_point(&scan.table) && scan.access.paths[0].index_in(&scan.table).predicate.is_none()
+}
+
+impl<'p> Execution<'p> {
     /// Whether a probe has its hash table.
     pub(super) fn is_hashed(&self, probe: &Rel) -> bool {
         self.probes.get(&identity(probe)).is_some_and(|state| state.built.is_some())
+    }
+
+    /// The rows with this key, if the probe has its hash table.
+    pub(super) fn hashed_matches(&self, probe: &'p Rel, key: &[Datum]) -> Option<Matches<'p>> {
+        let table = self.probes.get(&identity(probe))?.built.clone()?;
+        let at = table.chains.get(&key_of(key).ok()?).map(|[first, _]| *first);
+        Some(Matches { table, at, ids: &probe.columns })
+    }
+
+    /// Records that the next lookups of a probe are prefetched, and therefore cheap.
+    pub(super) fn expect_batch(&mut self, rel: &'p Rel, probe: &Probe, lookups: usize) {
+        let outer = packed(self.values(&probe.outer));
+        let state = self.probes.entry(identity(rel)).or_insert_with(|| ProbeState::new(rel, outer));
+        state.prefetched = state.prefetched.max(lookups);
     }
 }
 
 pub(super) async fn probe<'p>(rel: &'p Rel, probe: &'p Probe, run: &mut Execution<'p>) -> Result<Opened<'p>> {
     let outer = packed(run.values(&probe.outer));
-    let mut state =
-        run.probes.remove(&identity(rel)).filter(|state| state.outer == outer).unwrap_or_else(|| ProbeState {
-            outer,
-            asked: 0,
-            allowed: 0,
-            steps: 0,
-            building: Some(Box::new((HashTable::default(), Cursor::below(rel)))),
-            built: None,
-        });
-    state.asked += 1;
-    if let Some(mut building) = state.building.take() {
-        let allowed = match (probe.is_indexed, rel.inputs.len(), state.asked) {
-            (true, _, ..=LOOKUPS_ALONE) => 0,
-            (true, ..) => {
-                // Reading, giving, keeping and hashing a row are a step each.
-                state.allowed += 4 * if run.looked_up.is_some() { ROWS_A_BATCHED_LOOKUP } else { ROWS_A_LOOKUP };
-                state.allowed.saturating_sub(state.steps)
-            }
-            // It may be the only time.
-            (false, 2, 1) => 0,
-            _ => usize::MAX,
-        };
-        let ((table, input), before) = (&mut *building, run.steps);
-        if table.fill(input, rel, &probe.keys, allowed, run).await? {
-            state.built = Some(Arc::new(building.0));
-        } else if table.rows.bytes() + ENTRY_BYTES * table.rows.len() < OPTIONAL_BYTES_MAX {
-            state.building = Some(building);
-        }
-        state.steps += run.steps - before;
-    }
-    let built = state.built.clone();
+    let kept = run.probes.remove(&identity(rel)).filter(|state| state.outer == outer);
+    let mut state = kept.unwrap_or_else(|| ProbeState::new(rel, outer));
+    let opened = state.open(rel, probe, run).await?;
     run.probes.insert(identity(rel), state);
-    Ok(match built {
-        Some(table) => Box::new(Matches { at: table.first(&probe.values, run).await?, table, ids: &rel.columns }),
-        None => Box::new(Cursor::new(&rel.inputs[1])),
-    })
+    Ok(opened)
 }
 
-struct Matches<'p> {
+/// The rows of a hash table that have one key.
+pub(super) struct Matches<'p> {
     table: Arc<HashTable>,
     at: Option<usize>,
     ids: &'p [ColumnId],
 }
 
+impl Matches<'_> {
+    /// Writes the next match into `row`; `false` if there is none.
+    pub fn load_next(&mut self, row: &mut [Datum]) -> Result<bool> {
+        let Some(at) = self.at else { return Ok(false) };
+        self.at = self.table.after(at);
+        self.table.rows.load(at, self.ids, row).map(|()| true)
+    }
+}
+
 impl<'p> Operator<'p> for Matches<'p> {
     fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
-        Box::pin(async move {
-            let Some(at) = self.at else { return Ok(false) };
-            self.at = self.table.after(at);
-            self.table.rows.load(at, self.ids, &mut run.row).map(|()| true)
-        })
+        Box::pin(std::future::ready(self.load_next(&mut run.row)))
+    }
+
+    fn next_now(&mut self, run: &mut Execution<'p>) -> Result<Option<bool>> {
+        self.load_next(&mut run.row).map(Some)
     }
 }
 

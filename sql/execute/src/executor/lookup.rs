@@ -1,103 +1,135 @@
-//! The left side of a look-up join, read ahead so that the look-ups of many rows share their requests.
+//! Reads an operator's input ahead, so that the index lookups of many rows share their requests.
 //!
 //! ```text
-//!   left    1 2 3 … 32 │ 33 … 160 │ …         each row is kept, with a scan of what it leads to
-//!   right   one round  │ one round             or two, through a secondary index
+//!   input     1 2 3 … 128 │ 129 … 640 │ …      buffered, then returned one by one
+//!   lookups   prefetch    │ prefetch  │        of a join's right side, or of correlated subqueries
 //! ```
 //!
-//! The right side then runs for one row after the other as it would have, and finds its scan begun.
+//! The operator still processes one row at a time. Its scans find their first pages in the [`LookupCache`].
 //!
 //! Source: the batched key access of MySQL, and CockroachDB's lookup joiner.
 
+mod cache;
+mod prefetch;
+
+pub(super) use cache::LookupCache;
+
 use std::collections::VecDeque;
 
-use sql_bind::tree::{Node, Rel, Scan};
+use sql_bind::tree::{ColumnId, Columns, Expr, Rel};
 use sql_context::memory::PIECE_BYTES;
 use sql_error::SqlError;
-use sql_types::{Datum, row_bytes};
+use sql_types::Datum;
 
 use super::cursor::Cursor;
-use super::scan::{self, TableScan};
-use super::{Execution, Result, identity, is_row_error};
+use super::{Execution, Result, demand, is_row_error};
+use prefetch::{Binding, Prefetch};
 
-/// A range evaluates no more requests than these at once where they arrive.
-const BATCH_ROWS_MAX: usize = 128;
+const BATCH_ROWS_MAX: usize = 1024;
 
-/// By how much each batch is larger than the one before.
+/// Batches are sized so that their lookups return about this much.
+const BATCH_BYTES: usize = 2 * PIECE_BYTES;
+
+/// The largest factor between the sizes of consecutive batches.
 const GROWTH: usize = 4;
 
+/// The first input of a join, filter or projection. It reads ahead only if the planner has set [`Rel::lookahead_rows`].
 pub(super) struct ReadAhead<'p> {
-    /// The operator of the right side that reads its table, and the probe that may come to stand in for it.
-    table: (&'p Rel, &'p Scan),
-    probe: Option<&'p Rel>,
-    /// Of the next batch.
-    rows: usize,
-    waiting: VecDeque<(Vec<Datum>, Box<TableScan<'p>>)>,
-    /// The error of the row after those, which may never be asked for.
+    consumer: &'p Rel,
+    pub cursor: Cursor<'p>,
+    /// The size of the next batch.
+    batch_rows: usize,
+    has_started: bool,
+    buffered: VecDeque<Vec<Datum>>,
+    /// The error of the row after the buffered ones, which may never be requested.
     error: Option<SqlError>,
 }
 
 impl<'p> ReadAhead<'p> {
-    /// For a join that the planner has chosen it for.
-    pub fn of(join: &'p Rel) -> Option<Self> {
-        let path = || join.inputs[1].lookup_path();
-        let rows = Some(join.lookahead_rows).filter(|rows| *rows > 0)?;
-        Some(ReadAhead {
-            table: path().find_map(|rel| Some((rel, scan::of(rel)?)))?,
-            probe: path().find(|rel| matches!(rel.node, Node::Probe(_))),
-            rows,
-            waiting: VecDeque::new(),
+    pub fn below(consumer: &'p Rel) -> Self {
+        let cursor = Cursor::below(consumer);
+        ReadAhead {
+            consumer,
+            cursor,
+            batch_rows: consumer.lookahead_rows,
+            has_started: false,
+            buffered: VecDeque::new(),
             error: None,
-        })
+        }
     }
 
-    /// As [`Cursor::next`] of the left side.
-    pub async fn next(&mut self, left: &mut Cursor<'p>, run: &mut Execution<'p>) -> Result<bool> {
-        if self.waiting.is_empty() && self.error.is_none() {
-            if self.probe.is_some_and(|probe| run.is_hashed(probe)) {
-                return left.next(run).await;
+    /// As [`Cursor::next`].
+    pub async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
+        if self.buffered.is_empty() && self.error.is_none() {
+            if self.batch_rows == 0 || self.consumer.inputs.get(1).is_some_and(|right| is_in_memory(right, run)) {
+                return self.cursor.next(run).await;
             }
-            Box::pin(self.read_batch(left, run)).await?;
+            self.read_batch(run).await?;
         }
-        let Some((values, scan)) = self.waiting.pop_front() else { return self.error.take().map_or(Ok(false), Err) };
-        // After the last row of a batch, the left side finds its columns as it left them.
-        left.rel.columns.iter().zip(values).for_each(|(id, value)| run.row[*id] = value);
-        run.looked_up = Some((identity(self.table.0), scan));
+
+        let Some(values) = self.buffered.pop_front() else { return self.error.take().map_or(Ok(false), Err) };
+        // After the last row of a batch, the input finds its columns as it left them.
+        self.cursor.rel.columns.iter().zip(values).for_each(|(id, value)| run.row[*id] = value);
         Ok(true)
     }
 
-    /// Advances the left side, and prepares the scan for its row.
-    async fn next_scan(
-        &mut self,
-        left: &mut Cursor<'p>,
-        run: &mut Execution<'p>,
-    ) -> Result<Option<Box<TableScan<'p>>>> {
-        if !left.next(run).await? {
-            return Ok(None);
+    async fn read_batch(&mut self, run: &mut Execution<'p>) -> Result<()> {
+        let is_first = !std::mem::replace(&mut self.has_started, true);
+        if is_first && run.rows_left < self.batch_rows && demand::feeds_result(self.consumer, run.plan) {
+            self.batch_rows = run.rows_left.max(1);
         }
-        Ok(Some(Box::new(TableScan::new(self.table.0, self.table.1, run).await?)))
-    }
 
-    async fn read_batch(&mut self, left: &mut Cursor<'p>, run: &mut Execution<'p>) -> Result<()> {
-        let (mut rows, mut scans, mut bytes) = (Vec::new(), Vec::new(), 0);
-        while rows.len() < self.rows && bytes < PIECE_BYTES {
-            match self.next_scan(left, run).await {
-                Ok(Some(scan)) => scans.push(scan),
-                Ok(None) => break,
+        let mut bytes = 0;
+        while self.buffered.len() < self.batch_rows && bytes < PIECE_BYTES {
+            match self.cursor.next(run).await {
+                Ok(true) => {}
+                Ok(false) => break,
                 Err(error) if is_row_error(&error) => {
                     self.error = Some(error);
                     break;
                 }
                 Err(error) => return Err(error),
             }
-            let values: Vec<Datum> = run.values(&left.rel.columns).cloned().collect();
-            bytes += row_bytes(&values);
-            rows.push(values);
+            let values: Vec<Datum> = run.values(&self.cursor.rel.columns).cloned().collect();
+            bytes += sql_types::row_bytes(&values);
+            self.buffered.push_back(values);
         }
-        let read = TableScan::begin_all(&mut scans, run.account.as_deref()).await?;
-        self.rows =
-            if read > PIECE_BYTES { self.rows.div_ceil(GROWTH) } else { BATCH_ROWS_MAX.min(self.rows * GROWTH) };
-        self.waiting.extend(rows.into_iter().zip(scans));
+
+        let fetched = if self.buffered.len() > 1 { Box::pin(self.prefetch(run)).await? } else { 0 };
+        let fitting = (self.buffered.len() * BATCH_BYTES).div_ceil(fetched.max(1));
+        self.batch_rows = fitting.clamp(1, BATCH_ROWS_MAX).min(self.batch_rows * GROWTH);
         Ok(())
     }
+
+    /// Returns the number of bytes fetched.
+    async fn prefetch(&mut self, run: &mut Execution<'p>) -> Result<usize> {
+        let mut used = Columns::new();
+        self.consumer.node.add_used(&mut used);
+        used.extend(self.consumer.inputs.get(1).into_iter().flat_map(Rel::outer));
+        let rows = Binding::of_rows(&self.cursor.rel.columns, &used, self.buffered.make_contiguous());
+
+        let mut prefetch = Prefetch::new(run);
+        prefetch.consume(self.consumer, rows, false).await?;
+        Ok(prefetch.fetched_bytes)
+    }
+}
+
+/// Whether the right side of a join needs no more lookups, because its hash table is complete.
+fn is_in_memory(right: &Rel, run: &Execution<'_>) -> bool {
+    right.lookahead_rows == 0 && run.is_hashed(right.unfiltered().1)
+}
+
+/// Prefetches the lookups that the subqueries in `exprs` will make for these rows, whose columns are `ids`.
+pub(super) async fn prefetch_subqueries<'p>(
+    exprs: &'p [Expr],
+    ids: &[ColumnId],
+    rows: &[Vec<Datum>],
+    run: &mut Execution<'p>,
+) -> Result<()> {
+    let rows = Binding::of_rows(ids, &exprs.iter().flat_map(Expr::columns).collect(), rows);
+    let mut prefetch = Prefetch::new(run);
+    for expr in exprs {
+        prefetch.expression(expr, &rows).await?;
+    }
+    Ok(())
 }

@@ -6,26 +6,32 @@ use sql_error::{SqlError, code};
 
 use super::buffer::key_of;
 use super::cursor::{Cursor, Opened, Operator};
+use super::lookup::ReadAhead;
+use super::scan::TableScan;
 use super::{Execution, Result, system_scan};
 
 pub(super) fn filter<'p>(rel: &'p Rel, conditions: &'p [Expr]) -> Opened<'p> {
-    Box::new(Filter { input: Cursor::below(rel), conditions, per_row: None })
+    Box::new(Filter { input: ReadAhead::below(rel), conditions, per_row: None, reached: 0 })
 }
 
 struct Filter<'p> {
-    input: Cursor<'p>,
+    input: ReadAhead<'p>,
     conditions: &'p [Expr],
     /// Those left after the one-time conditions have been tested.
     per_row: Option<Vec<&'p Expr>>,
+    /// How many of those have been tested for some row.
+    reached: usize,
 }
 
 /// Whether a condition is tested once, before the input starts: PostgreSQL's one-time filter. A condition on outer columns may be
 /// part of a join, and fail for rows that have no partner. So it is tested early only to prevent effects.
 fn is_one_time(condition: &Expr, input: &Rel) -> bool {
-    if condition.is_volatile_per_row() || condition.uses(|id| input.columns.contains(&id)) {
-        return false;
-    }
-    !condition.uses(|_| true) || input.traits().has(Traits::EFFECTS)
+    is_invariant(condition, input) && (!condition.uses(|_| true) || input.traits().has(Traits::EFFECTS))
+}
+
+/// Whether a condition has the same value for all rows of the input.
+fn is_invariant(condition: &Expr, input: &Rel) -> bool {
+    !condition.is_volatile_per_row() && !condition.uses(|id| input.columns.contains(&id))
 }
 
 impl<'p> Operator<'p> for Filter<'p> {
@@ -34,23 +40,37 @@ impl<'p> Operator<'p> for Filter<'p> {
             if self.per_row.is_none() {
                 let per_row = self.per_row.insert(Vec::new());
                 for condition in self.conditions {
-                    if !is_one_time(condition, self.input.rel) {
+                    if !is_one_time(condition, self.input.cursor.rel) {
                         per_row.push(condition);
                     } else if run.eval(condition).await?.as_bool() != Some(true) {
                         return Ok(false);
                     }
                 }
 
-                let input = self.input.rel;
+                let input = self.input.cursor.rel;
                 if let Node::System(table, first) = &input.node {
-                    self.input =
+                    self.input.cursor =
                         Cursor::prepared(input, Box::pin(system_scan::open(input, table, *first, per_row, run)).await?);
                 }
             }
 
+            let per_row = self.per_row.get_or_insert_default();
             'rows: while self.input.next(run).await? {
-                for &condition in self.per_row.as_deref().unwrap_or_default() {
-                    if run.eval(condition).await?.as_bool() != Some(true) {
+                let mut position = 0;
+                while let Some(&condition) = per_row.get(position) {
+                    let holds = run.eval(condition).await?.as_bool() == Some(true);
+                    // The first row that reaches a condition on outer columns decides it for all rows.
+                    if position == self.reached && is_invariant(condition, self.input.cursor.rel) {
+                        if !holds {
+                            return Ok(false);
+                        }
+                        per_row.remove(position);
+                        continue;
+                    }
+
+                    position += 1;
+                    self.reached = self.reached.max(position);
+                    if !holds {
                         continue 'rows;
                     }
                 }
@@ -62,10 +82,10 @@ impl<'p> Operator<'p> for Filter<'p> {
 }
 
 pub(super) fn map<'p>(rel: &'p Rel, columns: &'p [(ColumnId, Expr)]) -> Opened<'p> {
-    Box::new(Map(Cursor::below(rel), columns))
+    Box::new(Map(ReadAhead::below(rel), columns))
 }
 
-struct Map<'p>(Cursor<'p>, &'p [(ColumnId, Expr)]);
+struct Map<'p>(ReadAhead<'p>, &'p [(ColumnId, Expr)]);
 
 impl<'p> Operator<'p> for Map<'p> {
     fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
@@ -118,7 +138,18 @@ pub(super) async fn limit<'p>(
     if left < 0 {
         return Err(SqlError::new(code::INVALID_ROW_COUNT_IN_LIMIT, "LIMIT must not be negative"));
     }
-    let mut input = Cursor::below(rel);
+
+    let (mut input, mut skipped) = (Cursor::below(rel), skipped as usize);
+    if let Node::Scan(scan) = &input.rel.node
+        && left > 0
+        && skipped > 0
+        && !scan.access.is_lookup()
+        && scan.access.paths.iter().all(|path| path.index.is_some() || !scan.access.wanted.is_empty())
+    {
+        let mut rows = Box::new(Box::pin(TableScan::new(input.rel, scan, run)).await?);
+        skipped = rows.skip(skipped, run).await?;
+        input = Cursor::prepared(input.rel, rows);
+    }
     for _ in 0..skipped {
         if left == 0 || !input.next(run).await? {
             break;

@@ -11,8 +11,12 @@ use sql_plan::QueryPlan;
 use sql_types::Datum;
 
 use super::expression::values_of;
+use super::lookup::prefetch_subqueries;
 use super::{Execution, Result};
 use crate::Running;
+
+/// The number of rows whose subqueries share a batch of lookups.
+const PREFETCHED_ROWS: usize = 256;
 
 /// Makes one row of each.
 #[derive(Clone, Debug)]
@@ -78,7 +82,14 @@ impl Projection {
     }
 
     async fn apply_in<'p>(&'p self, mut run: Execution<'p>, mut rows: Vec<Row>) -> Result<Vec<Row>> {
-        for row in &mut rows {
+        let prefetches = rows.len() > 1 && self.plan.traits.has(Traits::SUBQUERY);
+        for position in 0..rows.len() {
+            if prefetches && position % PREFETCHED_ROWS == 0 {
+                let batch = &rows[position..rows.len().min(position + PREFETCHED_ROWS)];
+                Box::pin(prefetch_subqueries(&self.plan.outputs, &self.inputs, batch, &mut run)).await?;
+            }
+
+            let row = &mut rows[position];
             self.inputs.iter().zip(row.drain(..)).for_each(|(id, value)| run.row[*id] = value);
             let (computed, outputs) = self.plan.outputs.split_at(self.computed.len());
             for (id, value) in self.computed.iter().zip(computed) {

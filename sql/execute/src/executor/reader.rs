@@ -22,7 +22,7 @@ use txn::{GetOptions, KeyValue, LockStrength, OwnWrites, ReadKind, ScanRequest, 
 use super::spans::Span;
 use super::{Execution, Result};
 use crate::codec::{possible_span, row_key_of_entry};
-use crate::index_scan::IndexScan;
+use crate::index_scan::{BatchLimits, IndexScan, fill_together};
 
 /// Bytes of a scan's first page, and of its largest.
 const FIRST_PAGE_BYTES: u64 = 32 << 10;
@@ -35,10 +35,15 @@ const KEYS_MAX: u64 = 1024;
 const FIRST_SPANS: usize = 8;
 const SPANS_AT_ONCE_MAX: usize = 128;
 
+/// Bytes of the first page of a batched lookup, and of all pages of its batch.
+const LOOKUP_PAGE_BYTES: u64 = 8 << 10;
+const LOOKUP_BATCH_BYTES: usize = 4 * PIECE_BYTES;
+
 /// By how much each page is larger than the one before.
 const GROWTH: u64 = 4;
 
 /// The stored rows of a scan, page by page. What its statement writes meanwhile does not show.
+#[derive(Clone)]
 pub struct Reader<'p> {
     table: &'p Table,
     transaction: &'p Transaction,
@@ -143,28 +148,53 @@ impl<'p> Reader<'p> {
         Ok(self.finish_page(rows))
     }
 
-    /// The first page of each of several readers that lock nothing, in two rounds at most: their spans are scanned side by side, and all
-    /// rows that are wanted by key are fetched in one batch.
-    pub(super) async fn first_pages(mut readers: Vec<&mut Self>) -> Result<Vec<Vec<KeyValue>>> {
-        let Some((transaction, options)) = readers.first().map(|reader| (reader.transaction, reader.options())) else {
-            return Ok(Vec::new());
-        };
-        let share = (PIECE_BYTES / readers.len()) as u64;
-        let spans_at_once = SPANS_AT_ONCE_MAX.div_ceil(readers.len());
-        for reader in &mut readers {
-            reader.page_bytes = reader.page_bytes.min(share);
-            reader.spans_at_once = reader.spans_at_once.min(spans_at_once);
+    /// The first pages of new readers of one scan, which lock nothing. Their spans are scanned concurrently, and then all
+    /// rows are fetched by key in one batch. Readers beyond [`LOOKUP_BATCH_BYTES`] get an empty page.
+    ///
+    /// With `shares_scans`, adjacent spans are read by one scan. It is cleared if that serves few of them.
+    pub(super) async fn first_pages(readers: &mut [Self], shares_scans: &mut bool) -> Result<Vec<Vec<KeyValue>>> {
+        let Some(first) = readers.first() else { return Ok(Vec::new()) };
+        let (transaction, options, page_rows) = (first.transaction, first.options(), first.page_rows);
+        for reader in readers.iter_mut() {
+            reader.spans_at_once = FIRST_SPANS;
+            reader.begin_spans();
         }
-        let scans: Vec<_> = readers.iter_mut().map(|reader| reader.advance()).collect();
-        let pages = try_join_all(scans).await?;
+
+        let scans = readers.iter_mut().flat_map(|reader| &mut reader.scans).collect();
+        let limits = BatchLimits {
+            span_rows: page_rows.min(KEYS_MAX),
+            span_bytes: LOOKUP_PAGE_BYTES,
+            total_bytes: LOOKUP_BATCH_BYTES as u64,
+        };
+        fill_together(scans, transaction, limits, shares_scans).await?;
+        let pages: Vec<_> = readers.iter_mut().map(Self::take_page).collect::<Result<_>>()?;
+
         let keys: Vec<Bytes> = readers.iter().flat_map(|reader| reader.keys.iter().cloned()).collect();
-        let values = transaction.get_within(&keys, options, PIECE_BYTES).await?;
-        let mut values = values.into_iter();
+        let mut values = transaction.get_within(&keys, options, LOOKUP_BATCH_BYTES).await?.into_iter();
         let finish = |(reader, scanned): (&mut Self, Vec<KeyValue>)| {
             let rows = if reader.keys.is_empty() { scanned } else { reader.rows_of(&mut values) };
             reader.finish_page(rows)
         };
-        Ok(readers.into_iter().zip(pages).map(finish).collect())
+        Ok(readers.iter_mut().zip(pages).map(finish).collect())
+    }
+
+    /// Whether the next rows come from one span in which each entry stands for a different row.
+    pub(super) fn can_skip(&self) -> bool {
+        let is_one_span = self.scans.len() + self.spans.len() == 1 && !self.spans.iter().any(Span::is_row);
+        is_one_span && self.seen.is_none() && self.keys.is_empty()
+    }
+
+    /// Discards one page of up to `count` entries, and returns their number. REQUIRES: [`Reader::can_skip`].
+    pub(super) async fn skip(&mut self, count: usize) -> Result<usize> {
+        if self.scans.is_empty() {
+            self.begin_spans();
+        }
+        let most = self.page_rows.max(count as u64).min(u32::MAX.into());
+        self.scans[0].fill(self.transaction, most, PIECE_BYTES as u64).await?;
+
+        let skipped = self.take_rows(count).len();
+        self.page_rows = self.page_rows.saturating_sub(skipped as u64).max(1);
+        Ok(skipped)
     }
 
     /// Unless keys are left to be fetched, scans on: that gives either rows or keys.
@@ -214,9 +244,7 @@ impl<'p> Reader<'p> {
 
     /// Has the first scans read on side by side, and takes from all the rows that nothing unread comes before.
     async fn read_on(&mut self, count: usize) -> Result<Vec<KeyValue>> {
-        let (transaction, is_secondary) = (self.transaction, self.is_secondary);
-        let fetches = is_secondary && self.covering_index.is_none();
-        let most = self.page_rows.min(if fetches { KEYS_MAX } else { u64::from(u32::MAX) });
+        let (transaction, most) = (self.transaction, self.entries_per_page());
         let share = self.page_bytes.div_ceil(count as u64);
         let fills: Vec<_> = self.scans.iter_mut().take(count).map(|scan| scan.fill(transaction, most, share)).collect();
         try_join_all(fills).await?;
@@ -226,10 +254,24 @@ impl<'p> Reader<'p> {
             let next = if is_large { count.div_ceil(GROWTH as usize) } else { self.spans_at_once * GROWTH as usize };
             self.spans_at_once = next.min(SPANS_AT_ONCE_MAX);
         }
-        let mut page = self.take_rows(most as usize);
-        if fetches {
+        self.take_page()
+    }
+
+    /// Whether the scanned entries lead to rows that must be fetched.
+    fn fetches(&self) -> bool {
+        self.is_secondary && self.covering_index.is_none()
+    }
+
+    fn entries_per_page(&self) -> u64 {
+        self.page_rows.min(if self.fetches() { KEYS_MAX } else { u64::from(u32::MAX) })
+    }
+
+    /// Turns the scanned entries into rows, or into keys to fetch.
+    fn take_page(&mut self) -> Result<Vec<KeyValue>> {
+        let mut page = self.take_rows(self.entries_per_page() as usize);
+        if self.fetches() {
             self.keys.extend(page.drain(..).map(|entry| row_key_of_entry(self.table, &entry.value)));
-        } else if let Some(index) = self.covering_index.filter(|_| is_secondary) {
+        } else if let Some(index) = self.covering_index.filter(|_| self.is_secondary && !page.is_empty()) {
             self.entries_to_rows(index, &mut page)?;
         }
         Ok(page)

@@ -26,9 +26,6 @@ pub(super) fn of(rel: &Rel) -> Option<&Scan> {
 }
 
 pub(super) async fn open<'p>(rel: &'p Rel, scan: &'p Scan, run: &mut Execution<'p>) -> Result<Opened<'p>> {
-    if let Some((_, begun)) = run.looked_up.take_if(|(operator, _)| *operator == identity(rel)) {
-        return Ok(begun);
-    }
     if let Some(assignment) = &run.assignment {
         return Ok(Box::new(ColumnScan::over(rel, scan, assignment.rest.clone(), run)?));
     }
@@ -51,39 +48,62 @@ pub(super) struct TableScan<'p> {
     scan: &'p Scan,
     reader: Reader<'p>,
     conditions: &'p [Expr],
-    /// Of the columns that the conditions use, and of the others that are wanted.
-    tested: Option<RowCodec>,
-    rest: RowCodec,
+    decoders: Arc<Decoders>,
     /// The storage engine's, which is not counted as the query's when it is made, nor when it is dropped.
     page: Vec<KeyValue>,
     at: usize,
     account: Option<Arc<Account>>,
 }
 
-impl<'p> TableScan<'p> {
-    pub async fn new(rel: &'p Rel, scan: &'p Scan, run: &mut Execution<'p>) -> Result<Self> {
+/// Decodes the columns that a scan's conditions use, and the other columns that it returns.
+pub(super) struct Decoders {
+    tested: Option<RowCodec>,
+    rest: RowCodec,
+}
+
+impl Decoders {
+    pub fn new(rel: &Rel, scan: &Scan) -> Self {
         let (conditions, mut used) = (rel.unfiltered().0, Columns::new());
         conditions.iter().for_each(|condition| condition.for_each_column(|id| _ = used.insert(id)));
-        Ok(TableScan {
-            rel,
-            scan,
-            reader: Reader::new(scan, LockStrength::None, run).await?,
-            conditions,
+        Decoders {
             tested: (!conditions.is_empty()).then(|| codec_of(scan, |id| used.contains(id))),
             rest: codec_of(scan, |id| rel.columns.contains(id) && !used.contains(id)),
-            page: Vec::new(),
-            at: 0,
-            account: run.account.clone(),
-        })
+        }
+    }
+}
+
+impl<'p> TableScan<'p> {
+    pub async fn new(rel: &'p Rel, scan: &'p Scan, run: &mut Execution<'p>) -> Result<Self> {
+        let reader = Reader::new(scan, LockStrength::None, run).await?;
+        Ok(Self::resume(rel, scan, Arc::new(Decoders::new(rel, scan)), reader, Vec::new(), run))
     }
 
-    /// Reads the first pages of several scans together. Returns how many bytes these have.
-    pub async fn begin_all(scans: &mut [Box<Self>], account: Option<&Account>) -> Result<usize> {
-        let readers = scans.iter_mut().map(|scan| &mut scan.reader).collect();
-        let pages = aside_async(account, Reader::first_pages(readers)).await?;
-        let bytes = pages.iter().flatten().map(|row| row.value.len()).sum();
-        aside(account, || scans.iter_mut().zip(pages).for_each(|(scan, page)| scan.page = page));
-        Ok(bytes)
+    /// A scan that returns the rows of `page`, and then those of `reader`.
+    pub fn resume(
+        rel: &'p Rel,
+        scan: &'p Scan,
+        decoders: Arc<Decoders>,
+        reader: Reader<'p>,
+        page: Vec<KeyValue>,
+        run: &Execution<'p>,
+    ) -> Self {
+        let conditions = rel.unfiltered().0;
+        TableScan { rel, scan, reader, conditions, decoders, page, at: 0, account: run.account.clone() }
+    }
+
+    /// Skips up to `count` rows without fetching or decoding them. Returns how many are left for the caller to skip.
+    pub async fn skip(&mut self, count: usize, run: &mut Execution<'p>) -> Result<usize> {
+        let mut left = count;
+        while left > 0 && self.reader.can_skip() {
+            let skipped = aside_async(self.account.as_deref(), self.reader.skip(left)).await?;
+            left -= skipped;
+            if let Some(statistics) = &mut run.statistics {
+                statistics.entry(identity(self.rel)).or_default().rows_read += skipped as u64;
+            }
+            sql_context::interrupt::check()?;
+            tokio::task::coop::consume_budget().await;
+        }
+        Ok(left)
     }
 
     /// Reads the next page; `false` when there is none.
@@ -108,7 +128,7 @@ impl<'p> TableScan<'p> {
             if let Some(statistics) = &mut run.statistics {
                 statistics.entry(identity(self.rel.unfiltered().1)).or_default().rows_read += 1;
             }
-            if let Some(tested) = &self.tested {
+            if let Some(tested) = &self.decoders.tested {
                 tested.decode_into(value, &mut run.row[self.scan.first..])?;
             }
             if run.all_hold_now(self.conditions)? {
@@ -137,7 +157,7 @@ impl<'p> Operator<'p> for TableScan<'p> {
 
     fn next_now(&mut self, run: &mut Execution<'p>) -> Result<Option<bool>> {
         let Some(at) = self.next_in_page(run)? else { return Ok(self.reader.is_done().then_some(false)) };
-        self.rest.decode_into(&self.page[at].value, &mut run.row[self.scan.first..]).map(|()| Some(true))
+        self.decoders.rest.decode_into(&self.page[at].value, &mut run.row[self.scan.first..]).map(|()| Some(true))
     }
 
     fn batches(&mut self) -> Option<&mut dyn Batches<'p>> {

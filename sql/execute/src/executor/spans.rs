@@ -17,7 +17,7 @@ const SPANS_MAX: usize = 512;
 const ROWS_A_SPAN: u64 = 50;
 
 /// A part of an index, as if that had no buckets.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Span {
     /// As [`Path::index`].
     pub index: Option<usize>,

@@ -61,6 +61,12 @@ impl<'p> Execution<'p> {
         }
     }
 
+    /// Whether the result for the current outer values is cached.
+    pub(super) fn is_answered(&self, subquery: &Subquery) -> bool {
+        let cache = self.subqueries.get(&subquery.id);
+        cache.is_some_and(|cache| cache.answers.contains_key(&packed(self.values(&subquery.outer))))
+    }
+
     pub(super) async fn answer(&mut self, subquery: &'p Subquery) -> Result<Arc<Answer>> {
         let outer = packed(self.values(&subquery.outer));
         if let Some(known) = self.subqueries.get(&subquery.id).and_then(|cache| cache.answers.get(&outer)) {

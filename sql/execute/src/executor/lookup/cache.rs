@@ -1,0 +1,109 @@
+//! The first pages of prefetched index lookups.
+//!
+//! An entry is keyed by the values that its spans were computed from. A wrong prediction therefore wastes a read, and
+//! cannot change a result.
+
+use std::sync::Arc;
+
+use sql_bind::tree::{Rel, Scan};
+use sql_context::memory::{Account, PIECE_BYTES};
+use sql_storage::pack;
+use txn::KeyValue;
+
+use crate::executor::buffer::KeyMap;
+use crate::executor::scan::{self, Decoders, TableScan};
+use crate::executor::{Execution, Reader, Result, aside, aside_async, identity};
+
+/// A cache that has reached this size is emptied before the next batch is added.
+const CACHE_BYTES_MAX: usize = 2 * PIECE_BYTES;
+
+/// The lookups of one scan operator.
+pub(in crate::executor) struct LookupCache<'p> {
+    decoders: Arc<Decoders>,
+    /// Indexes into `readers` and `pages`.
+    positions: KeyMap<usize>,
+    /// Each continues after its page. Those without a page have not started.
+    readers: Vec<Reader<'p>>,
+    /// Allocated by the storage engine, so not charged to `account`.
+    pages: Vec<Vec<KeyValue>>,
+    bytes: usize,
+    /// Whether one scan has been serving most lookups with adjacent spans.
+    shares_scans: bool,
+    account: Option<Arc<Account>>,
+}
+
+impl<'p> LookupCache<'p> {
+    pub(super) fn new(rel: &Rel, scan: &Scan, run: &Execution<'p>) -> Self {
+        LookupCache {
+            decoders: Arc::new(Decoders::new(rel, scan)),
+            positions: KeyMap::default(),
+            readers: Vec::new(),
+            pages: Vec::new(),
+            bytes: 0,
+            shares_scans: true,
+            account: run.account.clone(),
+        }
+    }
+
+    /// The key of the lookup for the current row; `None` if computing it fails.
+    pub(super) fn key(scan: &Scan, run: &Execution<'_>) -> Option<Vec<u8>> {
+        let context = run.context(&[]);
+        let mut key = Some(Vec::new());
+        scan.access.for_each_expr(&mut |expr| match (&mut key, expr.eval_ref(&context)) {
+            (Some(key), Ok(value)) => pack(key, &value),
+            _ => key = None,
+        });
+        key
+    }
+
+    /// The scan for the current row, if its first page was prefetched.
+    pub fn open(rel: &'p Rel, run: &Execution<'p>) -> Option<TableScan<'p>> {
+        let cache = run.lookups.get(&identity(rel))?;
+        let scan = scan::of(rel)?;
+        let position = *cache.positions.get(&Self::key(scan, run)?)?;
+        let page = aside(cache.account.as_deref(), || cache.pages.get(position).cloned())?;
+        Some(TableScan::resume(rel, scan, cache.decoders.clone(), cache.readers[position].clone(), page, run))
+    }
+
+    pub(super) fn contains(&self, key: &[u8]) -> bool {
+        self.positions.contains_key(key)
+    }
+
+    pub(super) fn page(&self, key: &[u8]) -> &[KeyValue] {
+        self.positions.get(key).and_then(|position| self.pages.get(*position)).map_or(&[], Vec::as_slice)
+    }
+
+    pub(super) fn clear_if_full(&mut self) {
+        if self.bytes >= CACHE_BYTES_MAX {
+            self.positions.clear();
+            self.readers.clear();
+            aside(self.account.as_deref(), || self.pages.clear());
+            self.bytes = 0;
+        }
+    }
+
+    /// Adds a lookup to the next [`LookupCache::fetch`].
+    pub(super) fn add(&mut self, key: Vec<u8>, reader: Reader<'p>) {
+        self.bytes += key.len() + size_of::<Reader<'_>>();
+        self.positions.insert(key, self.readers.len());
+        self.readers.push(reader);
+    }
+
+    /// Reads the first pages of the added lookups. Returns their size.
+    pub(super) async fn fetch(&mut self) -> Result<usize> {
+        let account = self.account.as_deref();
+        let added = &mut self.readers[self.pages.len()..];
+        let pages = aside_async(account, Reader::first_pages(added, &mut self.shares_scans)).await?;
+
+        let bytes = pages.iter().flatten().map(|row| size_of::<KeyValue>() + row.value.len()).sum();
+        aside(account, || self.pages.extend(pages));
+        self.bytes += bytes;
+        Ok(bytes)
+    }
+}
+
+impl Drop for LookupCache<'_> {
+    fn drop(&mut self) {
+        aside(self.account.as_deref(), || self.pages = Vec::new());
+    }
+}

@@ -1,0 +1,146 @@
+//! Reads the first pages of many index scans together.
+//!
+//! ```text
+//!   spans      [──)[──)[────)      [──)      [───────────)
+//!                                               [────────)
+//!   requests   [────────────)      [──)      [───────────)
+//! ```
+//!
+//! Spans that touch or overlap share a scan. A gap is never read, because that would conflict with its writers.
+
+use futures::future::try_join_all;
+use sql_error::SqlError;
+use txn::{KeyValue, Page, ScanRequest, Transaction};
+
+use super::{Bucket, IndexScan};
+
+/// The most concurrent requests.
+const REQUESTS_MAX: usize = 128;
+
+/// Fewer spans than this are read separately: a shared scan that ends early costs another round.
+const SHARED_SPANS_MIN: usize = 16;
+
+/// A shared scan may read this multiple of the rows that its spans need.
+const SHARED_ROWS_FACTOR: u64 = 2;
+
+/// How much a batch reads. No limit is zero.
+#[derive(Clone, Copy)]
+pub(crate) struct BatchLimits {
+    pub span_rows: u64,
+    pub span_bytes: u64,
+    /// No further requests start after this much was read.
+    pub total_bytes: u64,
+}
+
+/// One request, and the buckets that it serves.
+struct Group<'a, 'b> {
+    request: ScanRequest,
+    members: &'a mut [&'b mut Bucket],
+}
+
+/// Fills new scans that lock nothing and differ only in their spans. Clears `shares` if sharing served few of them.
+pub(crate) async fn fill_together(
+    scans: Vec<&mut IndexScan>,
+    transaction: &Transaction,
+    limits: BatchLimits,
+    shares: &mut bool,
+) -> Result<(), SqlError> {
+    let mut buckets: Vec<&mut Bucket> = scans.into_iter().flat_map(|scan| &mut scan.buckets).collect();
+    let count = buckets.len();
+    let mut bytes = 0;
+
+    for is_shared in [*shares, false] {
+        if is_shared {
+            buckets.sort_by(|one, other| one.start().cmp(other.start()));
+        }
+        for groups in group(&mut buckets, is_shared).chunks_mut(REQUESTS_MAX) {
+            if bytes >= limits.total_bytes {
+                return Ok(());
+            }
+            let reads: Vec<_> = groups.iter_mut().map(|group| group.read(transaction, limits)).collect();
+            bytes += try_join_all(reads).await?.into_iter().sum::<u64>();
+        }
+
+        buckets.retain(|bucket| bucket.rows.is_empty() && bucket.rest.is_some());
+        *shares &= buckets.len() <= count / 2;
+    }
+    Ok(())
+}
+
+/// REQUIRES: with `is_shared`, the buckets are sorted by their start keys.
+fn group<'a, 'b>(mut buckets: &'a mut [&'b mut Bucket], is_shared: bool) -> Vec<Group<'a, 'b>> {
+    let mut groups = Vec::new();
+    while let Some(mut request) = buckets.first().and_then(|bucket| bucket.rest.clone()) {
+        let (mut end, mut count) = (&request.end, 1);
+        while let Some(next) = buckets.get(count).and_then(|bucket| bucket.rest.as_ref())
+            && is_shared
+            && next.start <= *end
+        {
+            end = end.max(&next.end);
+            count += 1;
+        }
+        if count >= SHARED_SPANS_MIN {
+            request.end = end.clone();
+        } else {
+            count = 1;
+        }
+
+        let (members, rest) = std::mem::take(&mut buckets).split_at_mut(count);
+        groups.push(Group { request, members });
+        buckets = rest;
+    }
+    groups
+}
+
+impl Group<'_, '_> {
+    /// Returns the number of bytes read.
+    async fn read(&mut self, transaction: &Transaction, limits: BatchLimits) -> Result<u64, SqlError> {
+        if let [only] = &mut *self.members {
+            only.fill(transaction, limits.span_rows, limits.span_bytes).await?;
+            return Ok(only.rows.iter().map(size).sum());
+        }
+
+        let count = self.members.len() as u64;
+        self.request.max_rows = count * limits.span_rows * SHARED_ROWS_FACTOR;
+        self.request.max_bytes = limits.total_bytes.min(count * limits.span_bytes);
+        let page = transaction.scan(&self.request).await?;
+
+        // Overlapping spans each get a copy of their rows.
+        let mut bytes = 0;
+        for member in self.members.iter_mut() {
+            if bytes < limits.total_bytes {
+                member.fill_from(&page, limits.span_rows as usize);
+                bytes += member.rows.iter().map(size).sum::<u64>();
+            }
+        }
+        Ok(bytes)
+    }
+}
+
+fn size(row: &KeyValue) -> u64 {
+    (size_of::<KeyValue>() + row.key.len() + row.value.len()) as u64
+}
+
+impl Bucket {
+    fn start(&self) -> &[u8] {
+        self.rest.as_ref().map_or(&[], |rest| &rest.start[..])
+    }
+
+    /// Takes its first rows from a page of a span that contains its own.
+    fn fill_from(&mut self, page: &Page, max_rows: usize) {
+        let Some(mut rest) = self.rest.take() else { return };
+        let position = |bound: &[u8]| page.rows.partition_point(|row| (row.key[..] < *bound) != rest.reverse);
+        let (start, end) = (position(&rest.start), position(&rest.end));
+        let own = page.rows.get(if rest.reverse { end..start } else { start..end }).unwrap_or_default();
+        self.rows.extend(own.iter().take(max_rows).cloned());
+
+        match (own.get(max_rows), &page.resume) {
+            (Some(_), _) if rest.reverse => rest.end = own[max_rows - 1].key.clone(),
+            (Some(next), _) => rest.start = next.key.clone(),
+            (None, Some(unread)) if rest.reverse => rest.end = rest.end.min(unread.end.clone()),
+            (None, Some(unread)) => rest.start = rest.start.max(unread.start.clone()),
+            (None, None) => return,
+        }
+        self.rest = (rest.start < rest.end).then_some(rest);
+    }
+}
