@@ -33,7 +33,7 @@ mod subject;
 mod sysbench;
 mod throughput;
 mod tpcc;
-mod tpch;
+pub mod tpch;
 mod ycsb;
 
 use anyhow::Result;

@@ -15,7 +15,8 @@ use super::load::with_values;
 use super::queries::{Answer, ask, compare, copy_at_once};
 use super::subject::Subject;
 
-const TABLES: &str = "
+/// Creates the eight tables.
+pub const TABLES: &str = "
     CREATE TABLE region (r_regionkey int PRIMARY KEY, r_name char(25), r_comment varchar(152));
     CREATE TABLE nation (n_nationkey int PRIMARY KEY, n_name char(25), n_regionkey int, n_comment varchar(152));
     CREATE TABLE part (p_partkey int PRIMARY KEY, p_name varchar(55), p_mfgr char(25), p_brand char(10), p_type varchar(25),
@@ -143,7 +144,8 @@ async fn wait_for_three_leaseholders(client: &Client, table: &str) -> Result<()>
 }
 
 /// The name and text of each query.
-fn queries(scale: f64) -> Result<Vec<(String, String)>> {
+/// The name and text of each query at this scale factor.
+pub fn queries(scale: f64) -> Result<Vec<(String, String)>> {
     let mut queries = Vec::new();
     for (number, values) in (1..).zip(VALUES) {
         let template = tpchgen::q_and_a::queries::query(number).context("TPC-H has 22 queries")?;

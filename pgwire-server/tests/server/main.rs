@@ -12,6 +12,7 @@ mod health;
 mod long_keys;
 mod manual;
 mod operator_errors;
+mod optimizer;
 mod privacy;
 mod reference;
 mod reload;

@@ -41,6 +41,8 @@ pub struct ReportOptions {
     pub summary: bool,
     /// Changed planner settings are listed.
     pub settings: bool,
+    /// The logical plan is shown instead of the physical one.
+    pub logical: bool,
 }
 
 /// A plan, and what is told of the statement as a whole.

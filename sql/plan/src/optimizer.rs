@@ -3,6 +3,8 @@
 mod builtin;
 mod filters;
 mod outer_joins;
+#[cfg(test)]
+mod tests;
 mod trace;
 
 use std::sync::{Arc, LazyLock};

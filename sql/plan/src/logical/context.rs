@@ -7,9 +7,13 @@ use arrow::datatypes::{Field, FieldRef};
 use datafusion::common::{Column, DFSchema, Result, TableReference, internal_datafusion_err};
 use sql_bind::ColumnInfo;
 use sql_bind::tree::{ColumnId, Columns};
+use sql_error::checkpoint;
 use sql_types::Type;
 
 use crate::arrow_type::data_type;
+
+/// The time that DataFusion spends on one field of one node, in the unit of [`checkpoint::work`].
+const FIELD_WORK_BYTES: usize = 1024;
 
 /// State shared by the plans of one statement and the rules that rewrite them.
 #[derive(Debug)]
@@ -69,6 +73,9 @@ pub(crate) struct Scope<'a>(BTreeMap<ColumnId, (Option<&'a TableReference>, &'a 
 
 impl<'a> Scope<'a> {
     pub fn new(schemas: &[&'a DFSchema]) -> Result<Self> {
+        // Most work on a node starts here and grows with its width, so planning can be cancelled here.
+        checkpoint::work(schemas.iter().map(|schema| schema.fields().len() * FIELD_WORK_BYTES).sum());
+
         let fields = schemas.iter().flat_map(|schema| schema.iter());
         fields.map(|field| Ok((column_id(field.1.name())?, field))).collect::<Result<_>>().map(Scope)
     }

@@ -13,6 +13,7 @@ use datafusion::logical_expr::{BinaryExpr, Expr as LogicalExpr, Join, LogicalPla
 use datafusion::optimizer::push_down_filter::PushDownFilter;
 use datafusion::optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule};
 use sql_bind::tree::{Expr, JoinKind, Node, Op, Traits};
+use sql_error::checkpoint;
 
 use crate::logical::conditions::{is_leakproof, take, take_passing};
 use crate::logical::{Context, Operator, Scope, filter, has_subquery};
@@ -30,6 +31,7 @@ impl OptimizerRule for PushFilters {
     }
 
     fn rewrite(&self, mut plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
+        checkpoint::step();
         let mut conditions = Vec::new();
         while let LogicalPlan::Filter(lower) = plan {
             let upper = std::mem::replace(&mut conditions, split_conjunction_owned(lower.predicate));

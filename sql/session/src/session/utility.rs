@@ -2,6 +2,7 @@
 
 mod cluster;
 pub(super) mod explain;
+mod explain_logical;
 mod jobs;
 mod maintenance;
 mod rights;

@@ -23,7 +23,7 @@ const ROUNDS: &str = "Rounds";
 pub(in crate::session) fn options(explain: &Explain) -> Result<ReportOptions, SqlError> {
     let (mut analyze, mut verbose, mut costs, mut timing, mut summary, mut format) =
         (false, false, true, None, None, Format::Text);
-    let (mut settings, mut wal) = (false, false);
+    let (mut settings, mut wal, mut logical) = (false, false, false);
     for option in &explain.options {
         let name = sql_bind::normalize(&option.name);
         let value = option.arg.as_ref().map(|value| value.to_string().trim_matches('\'').to_lowercase());
@@ -38,6 +38,7 @@ pub(in crate::session) fn options(explain: &Explain) -> Result<ReportOptions, Sq
             ("timing", _) => timing = Some(is_on()?),
             ("summary", _) => summary = Some(is_on()?),
             ("settings", _) => settings = is_on()?,
+            ("logical", _) => logical = is_on()?,
             ("wal", _) => wal = is_on()?,
             ("buffers", _) => _ = is_on()?,
             ("format", Some("text")) => format = Format::Text,
@@ -58,7 +59,12 @@ pub(in crate::session) fn options(explain: &Explain) -> Result<ReportOptions, Sq
     if wal && !analyze {
         return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, "EXPLAIN option WAL requires ANALYZE"));
     }
+    if logical && explain.options.len() > 1 {
+        let message = "EXPLAIN option LOGICAL cannot be combined with other options";
+        return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, message));
+    }
     Ok(ReportOptions {
+        logical,
         settings,
         format,
         analyze,
@@ -99,6 +105,9 @@ impl Session {
         self.handle().await?;
         let begun = self.shared.database.now()?;
         let planned = self.plan(&statement, &given).await?;
+        if options.logical {
+            return Ok(outcome(options, Box::pin(self.logical_plan(statement, given)).await?));
+        }
         let settings = listed_settings(options, &self.settings.base().settings);
         let summary = vec![("Planning Time", Property::Time(self.since(begun)))];
         let mut report = Report { options, nodes: Vec::new(), settings, summary };
@@ -173,9 +182,13 @@ fn listed_settings(options: ReportOptions, settings: &Settings) -> Vec<(&'static
 }
 
 fn told(report: &Report) -> Result<Outcome, SqlError> {
-    let value = if report.options.format == Format::Json { Datum::Json } else { Datum::Text };
-    let rows = RowStream::few(report.rows()?.into_iter().map(|text| vec![value(text)]).collect());
-    Ok(Outcome::Rows { columns: columns(report.options), rows, tag: RowsTag::Fixed("EXPLAIN") })
+    Ok(outcome(report.options, report.rows()?))
+}
+
+fn outcome(options: ReportOptions, lines: Vec<String>) -> Outcome {
+    let value = if options.format == Format::Json { Datum::Json } else { Datum::Text };
+    let rows = RowStream::few(lines.into_iter().map(|text| vec![value(text)]).collect());
+    Outcome::Rows { columns: columns(options), rows, tag: RowsTag::Fixed("EXPLAIN") }
 }
 
 /// Ends the summary with what was waited for, and which ranges answered.

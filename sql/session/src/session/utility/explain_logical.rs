@@ -1,0 +1,37 @@
+//! `EXPLAIN (LOGICAL)`: a statement's plans after DataFusion's optimizer rules.
+
+use sql_context::interrupt;
+use sql_error::SqlError;
+use sql_functions::FunctionContext;
+use sql_parser::Statement;
+use sql_types::PgType;
+
+use crate::session::Session;
+use crate::session::plan::Planned;
+
+/// Shown for a statement that has no logical plan.
+const BYPASSED: &str = "Simple statement: the optimizer is bypassed";
+
+impl Session {
+    /// Plans the statement again, because a finished plan does not keep its logical form.
+    pub(super) async fn logical_plan(
+        &mut self,
+        statement: Statement,
+        given: Vec<Option<PgType>>,
+    ) -> Result<Vec<String>, SqlError> {
+        let (catalog, view) = (self.catalog(), self.view());
+        let variables = self.calls.variables_of(&statement);
+        let settings_version = self.settings.version();
+        let hold = self.memory.nothing();
+        let resources = self.shared.resources.clone();
+
+        let explain = async move {
+            let _entered = interrupt::enter(&resources.apart.work(interrupt::current(), &resources.memory));
+            let context = FunctionContext { catalog: &catalog, session: &view };
+            let plan = || Planned::new(&statement, (&given, variables.as_deref()), context, settings_version, hold);
+            let (planned, lines) = sql_plan::explain_logical(plan);
+            planned.map(|_| if lines.is_empty() { vec![BYPASSED.to_owned()] } else { lines })
+        };
+        self.shared.resources.apart.run(explain).await
+    }
+}
