@@ -53,8 +53,11 @@ fn hmac(data: &[u8], key: &[u8], (hash, block): (Hash, usize)) -> Vec<u8> {
 pub(super) fn register(r: &mut Registry) {
     for ty in [Text, Bytea] {
         r.strict("md5", &[ty], Text, |_, a| {
-            let bits = digest::<Md5>(bytes(&a[0])).into_iter().fold(0_u128, |bits, byte| bits << 8 | u128::from(byte));
-            Ok(Datum::Text(format!("{bits:032x}")))
+            let mut hex = String::with_capacity(32);
+            for byte in digest::<Md5>(bytes(&a[0])) {
+                hex.extend([byte >> 4, byte & 0xf].map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])));
+            }
+            Ok(Datum::Text(hex))
         });
         r.strict("digest", &[ty, Text], Bytea, |_, a| Ok(Datum::Bytea(algorithm(&a[1])?.0(bytes(&a[0])))));
         r.strict("hmac", &[ty, ty, Text], Bytea, |_, a| {

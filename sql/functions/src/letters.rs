@@ -28,7 +28,11 @@ impl Letters {
     }
 
     pub(crate) fn lowercase(self, text: &str) -> String {
-        text.chars().map(|c| self.lower(c)).collect()
+        if text.is_ascii() { text.to_ascii_lowercase() } else { text.chars().map(|c| self.lower(c)).collect() }
+    }
+
+    pub(crate) fn uppercase(self, text: &str) -> String {
+        if text.is_ascii() { text.to_ascii_uppercase() } else { text.chars().map(|c| self.upper(c)).collect() }
     }
 
     pub(crate) fn is_alphanumeric(self, c: char) -> bool {

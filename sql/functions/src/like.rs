@@ -40,6 +40,16 @@ pub(super) fn escape_of(escape: &Datum) -> Result<Option<char>, SqlError> {
 
 /// Greedy matching that goes back to the last `%` only: quadratic in time at worst.
 fn matches(text: &str, pattern: &str) -> Result<bool, SqlError> {
+    let literal = pattern.trim_matches('%');
+    if !literal.bytes().any(|byte| matches!(byte, b'%' | b'_' | b'\\')) {
+        return Ok(match (pattern.starts_with('%'), pattern.ends_with('%')) {
+            (true, true) => text.contains(literal),
+            (true, false) => text.ends_with(literal),
+            (false, true) => text.starts_with(literal),
+            (false, false) => text == literal,
+        });
+    }
+
     let (mut text, mut pattern, mut retry) = (text.chars(), pattern.chars(), None);
     loop {
         let fits = match pattern.next() {
@@ -62,6 +72,10 @@ fn matches(text: &str, pattern: &str) -> Result<bool, SqlError> {
         if !fits {
             let Some((from, rest)) = &mut retry else { return Ok(false) };
             from.next();
+            if let Some(next) = rest.clone().next().filter(|next| !matches!(next, '%' | '_' | '\\')) {
+                let Some(at) = from.as_str().find(next) else { return Ok(false) };
+                *from = from.as_str()[at..].chars();
+            }
             checkpoint::work(1 + rest.as_str().len() - pattern.as_str().len());
             (text, pattern) = (from.clone(), rest.clone());
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use sql_catalog::{Catalog, pg_catalog};
 use sql_context::{SessionView, interrupt};
-use sql_error::SqlError;
+use sql_error::{SqlError, checkpoint};
 use sql_types::{Datum, Field, PgType, Type, TypeSettings};
 
 use super::letters::Letters;
@@ -224,7 +224,20 @@ impl Overload {
 /// The functions that may run on a thread that serves clients, besides those of dates, of ranges, of addresses and of the session.
 const CHEAP: &str = "|| ~~ ~~* like_escape ^@ starts_with lower upper length char_length character_length octet_length substr left \
     right abs sign ceil ceiling floor round trunc mod random greatest least & | # << >> [] [:] cardinality array_length array_append unnest \
-    generate_series";
+    generate_series array_lower array_upper md5 btrim ltrim rtrim split_part -> ->> #> #>> ? ?| ?& @> <@ jsonb_typeof \
+    jsonb_array_length jsonb_build_array jsonb_build_object";
+
+/// The work that a call of any other function counts as, besides reading its arguments.
+const COSTLY_CALL_BYTES: usize = 4 << 10;
+
+/// The work of reading an argument, estimated in constant time.
+#[inline]
+fn cost_of(argument: &Datum) -> usize {
+    match argument {
+        Datum::Array(_) | Datum::Record(_) | Datum::Range(_) | Datum::TsVector(_) => COSTLY_CALL_BYTES,
+        other => other.heap_bytes(),
+    }
+}
 
 /// The fields of the rows that [`Ret::Columns`] declares.
 pub(super) fn fields_of(columns: &[(&str, PgType)]) -> Arc<[Field]> {
@@ -336,7 +349,11 @@ impl Resolved {
 
     /// `None` where a NULL makes the call needless.
     fn begin<'a>(&'a self, context: FunctionContext<'a>, arguments: &[Datum]) -> Result<Option<Call<'a>>, SqlError> {
-        if !self.is_cheap() {
+        if checkpoint::is_active() {
+            checkpoint::work(
+                arguments.iter().map(cost_of).sum::<usize>() + if self.is_cheap() { 0 } else { COSTLY_CALL_BYTES },
+            );
+        } else if !self.is_cheap() {
             interrupt::check()?;
         }
         let call = Call {

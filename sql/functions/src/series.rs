@@ -32,6 +32,16 @@ fn series(call: &Call<'_>, a: &[Datum]) -> Result<Rows, SqlError> {
     if beyond == Ordering::Equal {
         return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, "step size cannot equal zero"));
     }
+    match (&a[0], &stop, step.as_i64()) {
+        (Datum::Int4(first), Datum::Int4(last), Some(1)) => {
+            return Ok(Box::new((*first..=*last).map(Datum::Int4).map(Ok)));
+        }
+        (Datum::Int8(first), Datum::Int8(last), Some(1)) => {
+            return Ok(Box::new((*first..=*last).map(Datum::Int8).map(Ok)));
+        }
+        _ => {}
+    }
+
     // What overflows is beyond the last value.
     let values = std::iter::successors(Some(a[0].clone()), move |value| {
         arithmetic_in_zone(BinaryOperator::Add, value, &step, &zone).ok()

@@ -20,6 +20,8 @@ fn bytes(datum: &Datum) -> &[u8] {
 
 /// The longest a value can be: PostgreSQL's 1 GB less one byte, and less its header.
 const LONGEST_BYTES: usize = 0x3fff_ffff - 4;
+/// Shorter values are checked against the memory budget only at the next checkpoint.
+const SHORT_BYTES: usize = 16 << 10;
 
 fn too_long() -> SqlError {
     SqlError::new("54000", "requested length too large")
@@ -29,6 +31,10 @@ fn too_long() -> SqlError {
 pub(super) fn bounded(bytes: usize) -> Result<(), SqlError> {
     if bytes > LONGEST_BYTES {
         return Err(SqlError::new("XX000", format!("invalid memory alloc request size {}", bytes.saturating_add(4))));
+    }
+    if bytes < SHORT_BYTES {
+        sql_error::checkpoint::allocate(bytes);
+        return Ok(());
     }
     interrupt::room_for(bytes)
 }
@@ -66,9 +72,7 @@ fn measures(r: &mut Registry) {
 }
 
 fn cases(r: &mut Registry) {
-    r.strict("upper", &[Text], Text, |call, a| {
-        string(text(&a[0]).chars().map(|c| call.letters.upper(c)).collect::<String>())
-    });
+    r.strict("upper", &[Text], Text, |call, a| string(call.letters.uppercase(text(&a[0]))));
     r.strict("lower", &[Text], Text, |call, a| string(call.letters.lowercase(text(&a[0]))));
     r.strict("initcap", &[Text], Text, |call, a| {
         let mut within = false;
@@ -152,7 +156,16 @@ fn substring(value: &str, start: i64, length: Option<i64>) -> Result<Datum, SqlE
     };
     let first = start.max(1);
     let taken = (end - first).max(0) as usize;
-    string(value.chars().skip(first as usize - 1).take(taken).collect::<String>())
+    let rest = skip_characters(value, first as usize - 1);
+    string(&rest[..rest.len() - skip_characters(rest, taken).len()])
+}
+
+fn skip_characters(text: &str, count: usize) -> &str {
+    let mut characters = text.chars();
+    if let Some(last) = count.checked_sub(1) {
+        characters.nth(last);
+    }
+    characters.as_str()
 }
 
 /// Likewise of bytes.
@@ -246,7 +259,7 @@ fn searches(r: &mut Registry) {
 fn joins(r: &mut Registry) {
     r.strict("||", &[Text, Text], Text, |_, a| {
         bounded(text(&a[0]).len() + text(&a[1]).len())?;
-        string(text(&a[0]).to_owned() + text(&a[1]))
+        string([text(&a[0]), text(&a[1])].concat())
     });
     r.strict("||", &[Bytea, Bytea], Bytea, |_, a| {
         bounded(bytes(&a[0]).len() + bytes(&a[1]).len())?;

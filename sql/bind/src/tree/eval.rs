@@ -2,13 +2,14 @@
 
 use std::borrow::{Borrow, Cow};
 use std::cmp::Ordering;
+use std::mem::MaybeUninit;
 
 use sql_context::ChangedView;
 use sql_context::interrupt::guarded;
 use sql_error::stack::level;
 use sql_error::{SqlError, checkpoint, code};
 use sql_functions::FunctionContext;
-use sql_types::{Datum, PgType, arithmetic_in_zone, cast, compare, compare_sql, negate};
+use sql_types::{Datum, PgType, arithmetic, arithmetic_in_zone, cast, compare, compare_sql, negate};
 
 use super::{Expr, Op};
 
@@ -44,24 +45,58 @@ impl<'a> EvalContext<'a> {
 
 impl Expr {
     /// Its value. REQUIRES: it has nothing that [`super::Traits::WAITS`].
+    #[inline]
     pub fn eval(&self, context: &EvalContext<'_>) -> Result<Datum, SqlError> {
-        self.eval_ref(context).map(Cow::into_owned)
+        match self.in_place(context) {
+            Some(value) => Ok(value.clone()),
+            None => guarded(|| level(|| self.compute(context))),
+        }
     }
 
     /// The value, borrowed where it lies somewhere already.
+    #[inline]
     pub fn eval_ref<'a>(&'a self, context: &EvalContext<'a>) -> Result<Cow<'a, Datum>, SqlError> {
-        Ok(Cow::Borrowed(match &self.op {
-            Op::Const(value) => value,
-            Op::Column(id) => &context.row[*id],
-            Op::Operand(place) => &context.operands[*place],
-            Op::Param(number) => context.params.get(*number).ok_or_else(|| {
-                SqlError::new(code::UNDEFINED_PARAMETER, format!("there is no parameter ${}", number + 1))
-            })?,
-            _ => return guarded(|| level(|| self.compute(context))).map(Cow::Owned),
-        }))
+        match self.in_place(context) {
+            Some(value) => Ok(Cow::Borrowed(value)),
+            None => self.eval(context).map(Cow::Owned),
+        }
+    }
+
+    /// The value, if it needs no computation.
+    #[inline]
+    fn in_place<'a>(&'a self, context: &EvalContext<'a>) -> Option<&'a Datum> {
+        let leaf = |expr: &'a Expr| match &expr.op {
+            Op::Const(value) => Some(value),
+            Op::Column(id) => Some(&context.row[*id]),
+            Op::Operand(place) => Some(&context.operands[*place]),
+            Op::Param(number) => context.params.get(*number),
+            _ => None,
+        };
+        match self.op {
+            Op::Field(place) if let Some(Datum::Record(row)) = leaf(&self.args[0]) => row.values.get(place),
+            _ => leaf(self),
+        }
     }
 
     fn compute(&self, context: &EvalContext<'_>) -> Result<Datum, SqlError> {
+        // The most frequent operations, none of which depends on the session.
+        match (&self.op, &self.args[..]) {
+            (Op::Compare(by), [left, right]) => {
+                let order = compare_sql(&*left.eval_ref(context)?, &*right.eval_ref(context)?);
+                Ok(truth(order.map(|order| by.holds(order))))
+            }
+            (Op::Arithmetic(operator), [left, right]) if self.ty.base.is_number() => {
+                arithmetic(*operator, &*left.eval_ref(context)?, &*right.eval_ref(context)?)
+            }
+            (Op::Cast(_), [value]) if (value.ty.base, self.ty.base) == (PgType::Int4, PgType::Int8) => {
+                Ok(value.eval_ref(context)?.as_i64().map_or(Datum::Null, Datum::Int8))
+            }
+            _ => self.compute_any(context),
+        }
+    }
+
+    #[inline(never)]
+    fn compute_any(&self, context: &EvalContext<'_>) -> Result<Datum, SqlError> {
         if self.is_conditional() {
             let (mut at, mut met_null) = (0, false);
             loop {
@@ -74,6 +109,7 @@ impl Expr {
         match self.operands() {
             [only] => self.apply(&mut [only.eval_ref(context)?], context),
             [left, right] => self.apply(&mut [left.eval_ref(context)?, right.eval_ref(context)?], context),
+            [a, b, c] => self.apply(&mut [a.eval_ref(context)?, b.eval_ref(context)?, c.eval_ref(context)?], context),
             args => {
                 let mut values = args.iter().map(|arg| arg.eval_ref(context)).collect::<Result<Vec<_>, _>>()?;
                 self.apply(&mut values, context)
@@ -143,7 +179,7 @@ impl Expr {
             }
             (Op::Constrain(constraints), [value]) => constraints.verify(value, context).map(|()| take(value))?,
             (Op::Call(function), values) => {
-                let result = function.call(context.functions, &take_all(values))?;
+                let result = side_by_side(values, |arguments| function.call(context.functions, arguments))?;
                 checkpoint::work(result.heap_bytes());
                 result
             }
@@ -170,6 +206,9 @@ impl Expr {
             },
             (Op::WithField(path), [row, value]) => {
                 settings.user_types.with_field(take(row), self.ty.base, path, take(value))?
+            }
+            (Op::Param(number), _) => {
+                return Err(SqlError::new(code::UNDEFINED_PARAMETER, format!("there is no parameter ${}", number + 1)));
             }
             (Op::Routine(_), _) => return Err(SqlError::unsupported("a function that a user has made in this place")),
             (Op::Effect(_), _) => {
@@ -199,6 +238,25 @@ impl Expr {
         }
         Ok(otherwise)
     }
+}
+
+/// Lends scattered values as one slice without cloning them, so that `array[i]` or `document -> key` costs no copy of
+/// its whole argument.
+fn side_by_side<T>(values: &mut [Cow<'_, Datum>], call: impl FnOnce(&[Datum]) -> T) -> T {
+    let mut copies = [const { MaybeUninit::<Datum>::uninit() }; 8];
+    if values.len() > copies.len() {
+        return call(&Vec::from_iter(values.iter_mut().map(|value| std::mem::take(value).into_owned())));
+    }
+
+    // SAFETY: the first `values.len()` slots are initialized with bitwise copies of values that stay borrowed until
+    // `call` returns. The copies are only read, since a `Datum` has no interior mutability, and are never dropped.
+    let arguments = unsafe {
+        for (copy, value) in copies.iter_mut().zip(&*values) {
+            std::ptr::copy_nonoverlapping::<Datum>(&**value, copy.as_mut_ptr(), 1);
+        }
+        std::slice::from_raw_parts(copies.as_ptr().cast::<Datum>(), values.len())
+    };
+    call(arguments)
 }
 
 fn truth(value: Option<bool>) -> Datum {
