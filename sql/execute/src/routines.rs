@@ -51,11 +51,19 @@ pub struct TriggerCall {
 /// Where the values go, each as a row of one column.
 pub type Reply = oneshot::Sender<Result<KeptRows, SqlError>>;
 
+/// Executes functions on the caller's thread, as long as they only compute.
+#[async_trait::async_trait]
+pub trait LocalCalls: Send {
+    /// The values of a call; `None`, without any effect, if it needs the session.
+    async fn try_call(&mut self, call: &Arc<RoutineCall>, args: &[Datum]) -> Result<Option<KeptRows>, SqlError>;
+}
+
 /// Between one statement and its session.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Routines {
     waiting: Mutex<VecDeque<(Invocation, Option<User>, Reply)>>,
     arrived: Notify,
+    local: Mutex<Option<Box<dyn LocalCalls>>>,
     /// The settings, once an invocation has changed them.
     pub changed_view: sql_context::ChangedView,
     has_written: AtomicBool,
@@ -72,8 +80,26 @@ impl Routines {
         }
     }
 
+    /// Replaces the executor of calls that need no session. REQUIRES: the statement is waiting or suspended.
+    pub fn set_local(&self, local: Option<Box<dyn LocalCalls>>) {
+        *self.local.lock() = local;
+    }
+
     /// The values of a routine: one, unless it returns a set.
     pub(crate) async fn invoke(&self, invocation: Invocation, owner: Option<User>) -> Result<KeptRows, SqlError> {
+        if let (Invocation::Routine(call, args), None) = (&invocation, &owner)
+            && call.index_owner.is_none()
+        {
+            let local = self.local.lock().take();
+            if let Some(mut local) = local {
+                let values = local.try_call(call, args).await?;
+                self.set_local(Some(local));
+                if let Some(values) = values {
+                    return Ok(values);
+                }
+            }
+        }
+
         let (reply, values) = oneshot::channel();
         self.waiting.lock().push_back((invocation, owner, reply));
         self.arrived.notify_one();

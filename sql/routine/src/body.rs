@@ -1,15 +1,18 @@
 //! A routine's parsed body, and the cached plans of its statements.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use sql_catalog::Language;
+use sql_catalog::pg_catalog::Context;
 use sql_context::Column;
 use sql_context::memory::{ClientMemory, Hold};
 use sql_error::SqlError;
 use sql_parser::plpgsql::Program;
 use sql_parser::{Statement, parse, parse_plpgsql};
 use sql_types::Type;
+
+use crate::expression::{Bindings, Evaluator};
 
 /// Estimated size of syntax trees and plans, per byte of source text.
 pub(crate) const BYTES_PER_SOURCE_BYTE: usize = 100;
@@ -38,6 +41,9 @@ pub(crate) struct Body<P> {
     pub statements: Vec<Statement>,
     /// One slot per statement, filled when the statement is first reached.
     pub plans: Mutex<Vec<Option<Arc<StatementPlan<P>>>>>,
+    /// For the value of each assignment: the target's variable, and the number of name parts that lead to it.
+    pub targets: Vec<OnceLock<(usize, usize)>>,
+    bindings: Mutex<Arc<Bindings>>,
     _hold: Hold,
 }
 
@@ -49,7 +55,18 @@ impl<P> Body<P> {
             Language::Plpgsql => parse_plpgsql(text).map(|(program, statements)| (Some(program), statements))?,
         };
 
-        Ok(Body { program, plans: Mutex::new(vec![None; statements.len()]), statements, _hold: hold })
+        Ok(Body {
+            program,
+            plans: Mutex::new(vec![None; statements.len()]),
+            targets: vec![OnceLock::new(); statements.len()],
+            bindings: Mutex::default(),
+            statements,
+            _hold: hold,
+        })
+    }
+
+    pub fn evaluator(&self, context: Context, settings_version: u64) -> Evaluator<'_> {
+        Evaluator::new(&self.statements, &self.bindings, context, settings_version)
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use sql_bind::Variables;
 use sql_catalog::{RoutineDescriptor, Table};
 use sql_context::memory::ClientMemory;
@@ -13,6 +14,8 @@ use crate::body::Body;
 
 /// Limit on nested routine calls.
 const DEPTH_MAX: usize = 128;
+/// Calls and loop iterations between yields.
+const STEPS_PER_YIELD: u64 = 512;
 /// Limit on the cached bodies of a session.
 const BODIES_MAX: usize = 256;
 
@@ -37,16 +40,24 @@ pub struct CallStack<P> {
     pub(crate) computes_index_entry: bool,
     /// The number of writing statements that routines have executed.
     pub(crate) writes: u64,
-    /// The number of PL/pgSQL statement lists executed.
+    /// The number of calls and loop iterations so far.
     pub(crate) steps: u64,
     /// The text of the statement that was planned last, and the variables in its scope.
     variables: Option<(Arc<str>, Arc<Variables>)>,
     /// Keyed by the routine's OID and its use.
-    bodies: BTreeMap<(u32, Usage), (Arc<RoutineDescriptor>, Arc<Body<P>>)>,
+    bodies: Arc<Bodies<P>>,
 }
+
+type Bodies<P> = Mutex<BTreeMap<(u32, Usage), (Arc<RoutineDescriptor>, Arc<Body<P>>)>>;
 
 impl<P> Default for CallStack<P> {
     fn default() -> Self {
+        CallStack::new(Arc::default())
+    }
+}
+
+impl<P> CallStack<P> {
+    fn new(bodies: Arc<Bodies<P>>) -> Self {
         CallStack {
             depth: 0,
             tables_in_use: Vec::new(),
@@ -55,12 +66,22 @@ impl<P> Default for CallStack<P> {
             writes: 0,
             steps: 0,
             variables: None,
-            bodies: BTreeMap::new(),
+            bodies,
         }
     }
-}
 
-impl<P> CallStack<P> {
+    /// A stack for calls within the current one that use no tables.
+    pub(crate) fn fork(&self) -> Self {
+        CallStack { depth: self.depth, steps: self.steps, ..CallStack::new(self.bodies.clone()) }
+    }
+
+    /// Counts a call or a loop iteration. Returns whether to yield, so that other tasks run and cancellation takes effect.
+    #[inline]
+    pub(crate) fn is_time_to_yield(&mut self) -> bool {
+        self.steps += 1;
+        self.steps.is_multiple_of(STEPS_PER_YIELD)
+    }
+
     /// Whether the current statement is within a routine.
     pub fn is_within(&self) -> bool {
         self.depth > 0
@@ -122,17 +143,18 @@ impl<P> CallStack<P> {
         memory: &ClientMemory,
     ) -> Result<Arc<Body<P>>, SqlError> {
         let key = (routine.id, usage);
-        if let Some((cached, body)) = self.bodies.get(&key)
+        let mut bodies = self.bodies.lock();
+        if let Some((cached, body)) = bodies.get(&key)
             && (Arc::ptr_eq(cached, routine) || cached == routine)
         {
             return Ok(body.clone());
         }
 
-        if self.bodies.len() >= BODIES_MAX {
-            self.bodies.clear();
+        if bodies.len() >= BODIES_MAX {
+            bodies.clear();
         }
         let body = Arc::new(Body::parse(routine.language, &routine.body, memory)?);
-        self.bodies.insert(key, (routine.clone(), body.clone()));
+        bodies.insert(key, (routine.clone(), body.clone()));
         Ok(body)
     }
 }

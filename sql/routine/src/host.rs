@@ -22,11 +22,14 @@ use crate::result::{Fetch, StatementResult};
 #[async_trait]
 pub trait Host: Send + Sync + 'static {
     /// An executable statement.
-    type Plan: Send + Sync;
+    type Plan: Send + Sync + 'static;
     /// The session state that an exception handler restores.
     type Mark: Send + Sync;
     /// The role and settings that [`Host::leave`] restores.
     type SavedSettings: Send;
+
+    /// Whether its calls may be abandoned and repeated in another host.
+    const IS_TENTATIVE: bool = false;
 
     /// The running routines.
     fn call_stack(&mut self) -> &mut CallStack<Self::Plan>;
@@ -36,6 +39,9 @@ pub trait Host: Send + Sync + 'static {
 
     /// The current catalog and settings, for resolving names and converting values.
     fn context(&self) -> Context;
+
+    /// Adopts the DDL that has committed meanwhile, as planning a statement does.
+    fn follow_catalog(&mut self) -> Result<(), SqlError>;
 
     /// Queues a message for the client, subject to `client_min_messages`. Fails with 53200 if too many are queued.
     fn send_notice(&mut self, severity: &'static str, notice: SqlError) -> Result<(), SqlError>;
@@ -53,7 +59,7 @@ pub trait Host: Send + Sync + 'static {
     async fn plan_nested(
         &mut self,
         statement: &Statement,
-        variables: &Variables,
+        variables: &(dyn Fn() -> Variables + Sync),
         cached: Option<Arc<StatementPlan<Self::Plan>>>,
     ) -> Result<Arc<StatementPlan<Self::Plan>>, SqlError>;
 

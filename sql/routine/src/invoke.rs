@@ -14,6 +14,7 @@ use sql_execute::{KeptRows, Running};
 use crate::body::Body;
 use crate::call_stack::Usage;
 use crate::host::{Host, Scope};
+use crate::local::LocalHost;
 use crate::validate::check_strings;
 use crate::{plpgsql, sql_function};
 
@@ -28,6 +29,10 @@ pub async fn serve<H: Host, T>(
     mut work: impl Future<Output = Result<T, SqlError>> + Unpin,
 ) -> Result<T, SqlError> {
     let Some(routines) = routines else { return work.await };
+
+    // The catalog and settings of the local host. They may have changed while a query was suspended.
+    let mut local_state = None;
+    routines.set_local(None);
     loop {
         let (invocation, owner, reply) = tokio::select! {
             biased;
@@ -36,6 +41,7 @@ pub async fn serve<H: Host, T>(
         };
 
         let settings_version = host.state().settings_version;
+        let is_function = matches!(invocation, Invocation::Routine(..));
         let writes = host.call_stack().writes;
         let outer_tables = host.call_stack().tables_in_use.len();
 
@@ -48,6 +54,14 @@ pub async fn serve<H: Host, T>(
         }
         if host.state().settings_version != settings_version {
             routines.changed_view.publish(host.context().session);
+        }
+
+        if is_function || local_state.is_some() {
+            let context = host.context();
+            let state = Some((Arc::as_ptr(&context.catalog).addr(), host.state().settings_version));
+            if std::mem::replace(&mut local_state, state) != state {
+                routines.set_local(Some(Box::new(LocalHost::new(host, context, invoke))));
+            }
         }
 
         // The statement may no longer be waiting.
@@ -78,7 +92,7 @@ pub fn run_do<'a, H: Host>(host: &'a mut H, text: &'a str) -> BoxFuture<'a, Resu
         let body = Body::parse(Language::Plpgsql, text, host.state().memory)?;
 
         host.call_stack().push()?;
-        let result = plpgsql::run_inline(host, &body).await;
+        let result = plpgsql::run_inline(host, invoke, &body).await;
         host.call_stack().pop();
         result
     })
@@ -108,6 +122,10 @@ async fn invoke_as<H: Host>(host: &mut H, invocation: Invocation, owner: Option<
 
 fn invoke<H: Host>(host: &mut H, invocation: Invocation) -> BoxFuture<'_, Result<KeptRows, SqlError>> {
     Box::pin(level_async(Box::pin(async move {
+        if host.call_stack().is_time_to_yield() {
+            tokio::task::yield_now().await;
+        }
+
         let memory = host.state().memory.clone();
         let catalog = host.context().catalog;
         let (routine, usage) = match &invocation {
@@ -148,12 +166,12 @@ async fn run_body<H: Host>(
 
     let values = match invocation {
         Invocation::Routine(call, args) => match routine.language {
-            Language::Sql => sql_function::run(host, body, &call, args).await,
-            Language::Plpgsql => plpgsql::run_routine(host, body, &call, args).await,
+            Language::Sql => sql_function::run(host, invoke, body, &call, args).await,
+            Language::Plpgsql => plpgsql::run_routine(host, invoke, body, &call, args).await,
         },
         Invocation::Trigger(call) => {
             host.state().session.activity.state.lock().trigger_depth += 1;
-            let values = plpgsql::run_trigger(host, body, routine, call).await;
+            let values = plpgsql::run_trigger(host, invoke, body, routine, call).await;
             host.state().session.activity.state.lock().trigger_depth -= 1;
             values
         }

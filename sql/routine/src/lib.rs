@@ -6,6 +6,8 @@
 //!       └──────────── the `Host` plans and executes each statement, nested in the calling one ◀─┘
 //! ```
 //!
+//! Simple expressions need no statement (`expression`), and calls that only compute need no session (`local`).
+//!
 //! Invariants:
 //! - Each statement of a VOLATILE routine sees all earlier writes, and at READ COMMITTED has its own snapshot
 //!   (`nested_snapshot_is_fresh`). The statements of other routines see what the calling statement sees.
@@ -18,9 +20,11 @@
 
 mod body;
 mod call_stack;
+mod expression;
 mod frame;
 mod host;
 mod invoke;
+mod local;
 mod plpgsql;
 mod result;
 mod sql_function;

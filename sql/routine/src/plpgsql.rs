@@ -1,5 +1,6 @@
 //! The PL/pgSQL interpreter: entry, return and control flow.
 
+mod assignment;
 mod checks;
 mod errors;
 mod rows;
@@ -19,21 +20,24 @@ use sql_parser::plpgsql::{Action, Block, CASE_OPERAND, Declaration, Iteration, P
 use sql_types::{Datum, Dimension, PgType, Type};
 
 use crate::body::Body;
+use crate::expression::Evaluator;
 use crate::frame::Frame;
 use crate::host::Host;
-use crate::values::{check_structure, convert, fields_of_type, variable_type, void};
-
-/// Statement lists between yields, which let other tasks run and cancellation take effect.
-const STEPS_PER_YIELD: u64 = 128;
+use crate::local::Invoke;
+use crate::values::{check_structure, convert, fields_of_type, void};
 
 /// One call of a routine.
 struct Interpreter<'a, H: Host> {
     host: &'a mut H,
+    invoke: Invoke<H::Plan>,
     body: &'a Body<H::Plan>,
     program: &'a Program,
     /// None for DO.
     routine: Option<&'a RoutineDescriptor>,
-    frame: Frame,
+    frame: Frame<'a>,
+    evaluator: Evaluator<'a>,
+    /// The catalog or the settings may have changed since the evaluator was made.
+    is_stale: bool,
     /// The result type, or the element type of a set.
     result: Type,
     /// The variables of the output parameters.
@@ -59,24 +63,29 @@ enum Flow<'a> {
 }
 
 /// Executes a DO block.
-pub(crate) async fn run_inline<H: Host>(host: &mut H, body: &Body<H::Plan>) -> Result<(), SqlError> {
-    Interpreter::new(host, body, None, PgType::Void.into())?.run().await.map(drop)
+pub(crate) async fn run_inline<H: Host>(
+    host: &mut H,
+    invoke: Invoke<H::Plan>,
+    body: &Body<H::Plan>,
+) -> Result<(), SqlError> {
+    Interpreter::new(host, invoke, body, None, PgType::Void.into())?.run().await.map(drop)
 }
 
 /// Executes a function or a procedure.
 pub(crate) async fn run_routine<H: Host>(
     host: &mut H,
+    invoke: Invoke<H::Plan>,
     body: &Body<H::Plan>,
     call: &RoutineCall,
     args: Vec<Datum>,
 ) -> Result<KeptRows, SqlError> {
     let routine = &*call.routine;
     let mut args = args.into_iter();
-    let mut interpreter = Interpreter::new(host, body, Some(routine), call.result.clone())?;
+    let mut interpreter = Interpreter::new(host, invoke, body, Some(routine), call.result.clone())?;
     for (number, (parameter, ty)) in (1..).zip(routine.parameters.iter().zip(&call.types)) {
         let value = if parameter.mode.is_input() { args.next().unwrap_or_default() } else { Datum::Null };
         let variable = interpreter.frame.declare(Some(&routine.name), &parameter.name, ty.clone(), value);
-        interpreter.frame.name(variable, None, &format!("${number}"));
+        interpreter.frame.number(variable, number);
         interpreter.outputs.extend(parameter.mode.is_output().then_some(variable));
     }
     interpreter.run().await
@@ -85,6 +94,7 @@ pub(crate) async fn run_routine<H: Host>(
 /// Executes a trigger function.
 pub(crate) async fn run_trigger<H: Host>(
     host: &mut H,
+    invoke: Invoke<H::Plan>,
     body: &Body<H::Plan>,
     routine: &RoutineDescriptor,
     call: TriggerCall,
@@ -112,7 +122,7 @@ pub(crate) async fn run_trigger<H: Host>(
         ("tg_argv", PgType::TextArray.into(), trigger_arguments(arguments)?),
     ];
 
-    let mut interpreter = Interpreter::new(host, body, Some(routine), result)?;
+    let mut interpreter = Interpreter::new(host, invoke, body, Some(routine), result)?;
     for (name, ty, value) in variables {
         interpreter.frame.declare(Some(&routine.name), name, ty, value);
     }
@@ -132,6 +142,7 @@ fn trigger_arguments(texts: Vec<Datum>) -> Result<Datum, SqlError> {
 impl<'a, H: Host> Interpreter<'a, H> {
     fn new(
         host: &'a mut H,
+        invoke: Invoke<H::Plan>,
         body: &'a Body<H::Plan>,
         routine: Option<&'a RoutineDescriptor>,
         result: Type,
@@ -141,7 +152,11 @@ impl<'a, H: Host> Interpreter<'a, H> {
         let returned = KeptRows::new(host.state().memory);
         let found = frame.declare(routine.map(|routine| &*routine.name), "found", PgType::Bool, Datum::Bool(false));
 
+        host.follow_catalog()?;
         Ok(Interpreter {
+            evaluator: body.evaluator(host.context(), host.state().settings_version),
+            is_stale: false,
+            invoke,
             host,
             body,
             program,
@@ -155,6 +170,17 @@ impl<'a, H: Host> Interpreter<'a, H> {
             handled: Vec::new(),
             at: None,
         })
+    }
+
+    /// Brings the evaluator up to date.
+    #[inline]
+    fn refresh(&mut self) -> Result<(), SqlError> {
+        if self.is_stale {
+            self.host.follow_catalog()?;
+            self.evaluator = self.body.evaluator(self.host.context(), self.host.state().settings_version);
+            self.is_stale = false;
+        }
+        Ok(())
     }
 
     fn is_volatile(&self) -> bool {
@@ -228,14 +254,18 @@ impl<'a, H: Host> Interpreter<'a, H> {
         Ok(if block.label.is_some() && flow == Flow::Leave(true, block.label.as_ref()) { Flow::Next } else { flow })
     }
 
-    async fn declare(&mut self, label: Option<&str>, name: &str, declaration: &Declaration) -> Result<(), SqlError> {
+    async fn declare(
+        &mut self,
+        label: Option<&'a str>,
+        name: &'a str,
+        declaration: &'a Declaration,
+    ) -> Result<(), SqlError> {
         let (ty, is_constant, is_not_null, default) = match declaration {
             Declaration::Variable { ty, is_constant, is_not_null, default } => {
                 (self.declared_type(ty)?, *is_constant, *is_not_null, *default)
             }
             Declaration::Alias(other) => {
-                let known =
-                    self.frame.variables.names.iter().rfind(|known| known.name == *other).map(|known| known.variable);
+                let known = self.frame.resolve(std::slice::from_ref(other)).ok().map(|(variable, _)| variable);
                 let missing = || SqlError::new(code::UNDEFINED_OBJECT, format!("variable \"{other}\" does not exist"));
                 self.frame.name(known.ok_or_else(missing)?, label, name);
                 return Ok(());
@@ -260,34 +290,47 @@ impl<'a, H: Host> Interpreter<'a, H> {
         Ok(())
     }
 
-    fn declared_type(&self, syntax: &TypeSyntax) -> Result<Type, SqlError> {
-        let context = self.host.context();
+    fn declared_type(&mut self, syntax: &'a TypeSyntax) -> Result<Type, SqlError> {
+        self.refresh()?;
         if let TypeSyntax::TypeOf(name) = syntax
-            && let Ok(place) = self.frame.find(&context, &name_parts(name)?)
+            && let Ok(place) = self.place(&name_parts(name)?)
         {
             return Ok(place.ty);
         }
-
-        let (ty, typmod) = variable_type(&context, syntax)?;
-        context.catalog.type_of(ty).map(|ty| Type { typmod: if typmod < 0 { ty.typmod } else { typmod }, ..ty })
+        self.evaluator.declared_type(syntax)
     }
 
-    fn steps<'s>(&'s mut self, steps: &'a [Step]) -> BoxFuture<'s, Result<Flow<'a>, SqlError>> {
-        Box::pin(level_async(Box::pin(async move {
-            self.host.call_stack().steps += 1;
-            if self.host.call_stack().steps.is_multiple_of(STEPS_PER_YIELD) {
-                tokio::task::yield_now().await;
+    /// Executes a list of steps. Only those that may wait cost a future.
+    async fn steps(&mut self, steps: &'a [Step]) -> Result<Flow<'a>, SqlError> {
+        for step in steps {
+            let outer_step = self.at.replace(step);
+            let flow = match self.step_now(&step.action)? {
+                Some(flow) => flow,
+                None => level_async(self.boxed_step(&step.action)).await?,
+            };
+            self.at = outer_step;
+            if !matches!(flow, Flow::Next) {
+                return Ok(flow);
             }
-            for step in steps {
-                let outer_step = self.at.replace(step);
-                let flow = self.step(&step.action).await?;
-                self.at = outer_step;
-                if flow != Flow::Next {
-                    return Ok(flow);
-                }
+        }
+        Ok(Flow::Next)
+    }
+
+    /// Executes a step that needs only one simple expression. Otherwise returns `None`, having done nothing.
+    fn step_now(&mut self, action: &'a Action) -> Result<Option<Flow<'a>>, SqlError> {
+        Ok(match action {
+            Action::Assign { target, subscripts, value } if subscripts.is_empty() => {
+                self.assign_now(target, *value)?.then_some(Flow::Next)
             }
-            Ok(Flow::Next)
-        })))
+            Action::Leave { is_exit, label, condition } => self
+                .is_true_now(*condition)?
+                .map(|holds| if holds { Flow::Leave(*is_exit, label.as_ref()) } else { Flow::Next }),
+            _ => None,
+        })
+    }
+
+    fn boxed_step<'s>(&'s mut self, action: &'a Action) -> BoxFuture<'s, Result<Flow<'a>, SqlError>> {
+        Box::pin(self.step(action))
     }
 
     async fn step(&mut self, action: &'a Action) -> Result<Flow<'a>, SqlError> {
@@ -312,10 +355,10 @@ impl<'a, H: Host> Interpreter<'a, H> {
             Action::Return(None) => return Ok(Flow::Return),
             Action::Return(Some(value)) => return self.return_value(Some(*value), false).await.map(|()| Flow::Return),
             Action::ReturnNext(value) => self.return_value(*value, true).await?,
-            Action::ReturnQuery(source) => self.return_query(source).await?,
+            Action::ReturnQuery(source) => Box::pin(self.return_query(source)).await?,
             Action::Assign { target, subscripts, value } => self.assignment(target, subscripts, *value).await?,
-            Action::Perform(query) => self.perform(*query).await?,
-            Action::Run { source, into, is_strict } => self.run_sql(source, into, *is_strict).await?,
+            Action::Perform(query) => Box::pin(self.perform(*query)).await?,
+            Action::Run { source, into, is_strict } => Box::pin(self.run_sql(source, into, *is_strict)).await?,
             Action::Raise(raise) => Box::pin(self.raise(raise)).await?,
             Action::Assert { condition, message } => Box::pin(self.assert(*condition, *message)).await?,
             Action::Diagnostics { is_stacked, items } => self.diagnostics(*is_stacked, items)?,
@@ -342,7 +385,7 @@ impl<'a, H: Host> Interpreter<'a, H> {
             None => self.value_of_outputs()?,
             Some(value) => {
                 let (value, ty) = self.value(value).await?;
-                let context = self.host.context();
+                let context = self.context();
                 if fields_of_type(&context, &self.result).is_some() && !matches!(value, Datum::Null | Datum::Record(_))
                 {
                     return refuse("cannot return non-composite value from function returning composite type");
@@ -396,6 +439,10 @@ impl<'a, H: Host> Interpreter<'a, H> {
                 break Flow::Next;
             }
             has_run = true;
+            if self.host.call_stack().is_time_to_yield() {
+                tokio::task::yield_now().await;
+                self.is_stale = true;
+            }
             match self.steps(steps).await? {
                 Flow::Leave(is_exit, target) if target.is_none() || target == label => {
                     if is_exit {

@@ -1,6 +1,5 @@
 //! Routines in LANGUAGE SQL.
 
-use sql_bind::VariableName;
 use sql_bind::tree::RoutineCall;
 use sql_catalog::RoutineVolatility;
 use sql_catalog::pg_catalog::Context;
@@ -12,6 +11,7 @@ use sql_types::{Datum, PgType};
 use crate::body::Body;
 use crate::frame::Frame;
 use crate::host::Host;
+use crate::local::{self, Invoke};
 use crate::result::Fetch;
 use crate::{statements, values};
 
@@ -20,6 +20,7 @@ pub(crate) const NO_ROWS: &str = "Function's final statement must be SELECT or I
 /// Executes the statements in order. The last one supplies the result.
 pub(crate) async fn run<H: Host>(
     host: &mut H,
+    invoke: Invoke<H::Plan>,
     body: &Body<H::Plan>,
     call: &RoutineCall,
     args: Vec<Datum>,
@@ -38,7 +39,20 @@ pub(crate) async fn run<H: Host>(
         };
         let locate =
             |error: SqlError| error.context(format!("SQL function \"{}\" statement {}", routine.name, index + 1));
-        let mut result = statements::run_static(host, body, index, &frame, is_volatile, fetch).await.map_err(locate)?;
+        if fetch != Fetch::Count && !call.result.base.is_row() {
+            host.follow_catalog()?;
+            let mut evaluator = body.evaluator(host.context(), host.state().settings_version);
+            if let Some((simple, context)) = evaluator.simple(index, &frame)
+                && let Some(value) =
+                    local::evaluate(host, invoke, (simple, &simple.expr), context, &frame).await.map_err(locate)?
+            {
+                returned.push(vec![values::convert(context, value, &simple.ty, &call.result).map_err(locate)?])?;
+                continue;
+            }
+        }
+
+        let mut result =
+            Box::pin(statements::run_static(host, body, index, &frame, is_volatile, fetch)).await.map_err(locate)?;
         if fetch == Fetch::Count {
             continue;
         }
@@ -57,16 +71,16 @@ pub(crate) async fn run<H: Host>(
 }
 
 /// A frame with one variable per input parameter. Missing arguments are NULL.
-pub(crate) fn input_frame(call: &RoutineCall, args: Vec<Datum>) -> Frame {
+pub(crate) fn input_frame(call: &RoutineCall, args: Vec<Datum>) -> Frame<'_> {
     let mut frame = Frame::new(NameConflict::UseColumn);
     let mut args = args.into_iter();
     for (parameter, ty) in call.routine.parameters.iter().zip(&call.types) {
         if parameter.mode.is_input() {
-            frame.add(ty.clone(), args.next().unwrap_or_default());
+            let variable =
+                frame.declare(Some(&call.routine.name), &parameter.name, ty.clone(), args.next().unwrap_or_default());
+            frame.number(variable, variable + 1);
         }
     }
-
-    frame.variables.names = VariableName::of_inputs(&call.routine);
     frame
 }
 

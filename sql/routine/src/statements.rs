@@ -19,16 +19,12 @@ pub(crate) async fn plan_static<H: Host>(
     host: &mut H,
     body: &Body<H::Plan>,
     index: Sql,
-    frame: &Frame,
+    frame: &Frame<'_>,
 ) -> Result<Arc<StatementPlan<H::Plan>>, SqlError> {
     // Records and polymorphic parameters can change their types between executions.
-    let is_unchanged = |(variable, planned): &(usize, Type)| {
-        let current = &frame.variables.types[*variable];
-        planned == current && planned.collation == current.collation
-    };
-    let cached = body.plans.lock()[index].clone().filter(|plan| plan.variables.iter().all(is_unchanged));
+    let cached = body.plans.lock()[index].clone().filter(|plan| frame.has_types(&plan.variables));
 
-    let plan = host.plan_nested(&body.statements[index], &frame.variables, cached).await?;
+    let plan = host.plan_nested(&body.statements[index], &|| frame.variables(), cached).await?;
     body.plans.lock()[index] = Some(plan.clone());
     Ok(plan)
 }
@@ -38,7 +34,7 @@ pub(crate) async fn run_static<H: Host>(
     host: &mut H,
     body: &Body<H::Plan>,
     index: Sql,
-    frame: &Frame,
+    frame: &Frame<'_>,
     is_volatile: bool,
     fetch: Fetch,
 ) -> Result<StatementResult, SqlError> {
@@ -57,12 +53,13 @@ pub(crate) async fn run_dynamic<H: Host>(
     let _hold = host.state().memory.hold(text.len() * BYTES_PER_SOURCE_BYTE)?;
     let mut frame = Frame::new(NameConflict::UseColumn);
     for (number, (value, ty)) in (1..).zip(params) {
-        frame.declare(None, &format!("${number}"), ty, value);
+        let variable = frame.add(ty, value);
+        frame.number(variable, number);
     }
 
     let mut result = StatementResult::default();
     for statement in parse_statements(text)? {
-        let plan = host.plan_nested(&statement, &frame.variables, None).await?;
+        let plan = host.plan_nested(&statement, &|| frame.variables(), None).await?;
         result = run_plan(host, &plan, &statement, &frame, is_volatile, fetch).await?;
     }
     Ok(result)
@@ -72,7 +69,7 @@ async fn run_plan<H: Host>(
     host: &mut H,
     plan: &StatementPlan<H::Plan>,
     statement: &Statement,
-    frame: &Frame,
+    frame: &Frame<'_>,
     is_volatile: bool,
     fetch: Fetch,
 ) -> Result<StatementResult, SqlError> {

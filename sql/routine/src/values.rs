@@ -11,7 +11,7 @@ use sql_context::interrupt::guarded;
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use sql_parser::TypeSyntax;
-use sql_types::{CastContext, Datum, Field, PgType, Type, cast_context, to_text};
+use sql_types::{CastContext, Datum, Field, PgType, Type, cast, cast_context, to_text};
 
 /// Resolves a variable's type. Earlier releases ignored invalid modifiers, as in `text(3)`, so stored bodies may have them.
 pub(crate) fn variable_type(context: &Context, syntax: &TypeSyntax) -> Result<(RoutineType, i32), SqlError> {
@@ -39,7 +39,7 @@ pub(crate) fn fields_of(context: &Context, columns: &[Column]) -> Result<Arc<[Fi
 
 /// The fields of a row type, if they are known.
 pub(crate) fn fields_of_type(context: &Context, ty: &Type) -> Option<Arc<[Field]>> {
-    context.catalog.user_types().fields(ty.base).or(ty.fields.as_ref()).filter(|_| ty.base.is_row()).cloned()
+    ty.base.is_row().then(|| context.catalog.user_types().fields(ty.base).or(ty.fields.as_ref()).cloned())?
 }
 
 /// Whether a result row converts to `to` as the value of its only column, rather than as a row.
@@ -71,6 +71,7 @@ pub(crate) fn check_structure(context: &Context, fields: &[Field], row: &[Datum]
     let declared = fields_of_type(context, to);
     let expected = match &declared {
         _ if !to.base.is_row() => vec![to],
+        Some(expected) if std::ptr::eq(&**expected, fields) => return Ok(()),
         Some(expected) if !is_one_value(context, fields, to) => expected.iter().map(|field| &field.ty).collect(),
         _ => return Ok(()),
     };
@@ -111,6 +112,34 @@ fn keeps_value(context: &Context, value: &Datum, from: &Type, to: &Type) -> bool
     }
 }
 
+/// Whether [`with_current_fields`] would leave a value unchanged. The rows of an array all have the same fields.
+#[inline]
+pub(crate) fn has_current_fields(context: &Context, value: &Datum, ty: PgType) -> bool {
+    match value {
+        Datum::Record(row) => {
+            context.catalog.user_types().fields(ty).is_none_or(|current| same_fields(current, &row.fields))
+                && row
+                    .fields
+                    .iter()
+                    .zip(&row.values)
+                    .all(|(field, value)| has_current_fields(context, value, field.ty.base))
+        }
+        Datum::Array(array) if array.element.is_row() => {
+            let nests = |field: &Field| field.ty.base.element().unwrap_or(field.ty.base).is_row();
+            // A nested row may be NULL in the first element and outdated in another.
+            let is_flat =
+                context.catalog.user_types().fields(array.element).is_some_and(|fields| !fields.iter().any(nests));
+            let mut rows = array.values.iter().filter(|row| !row.is_null()).take(if is_flat { 1 } else { usize::MAX });
+            rows.all(|row| has_current_fields(context, row, array.element))
+        }
+        _ => true,
+    }
+}
+
+pub(crate) fn same_fields(left: &Arc<[Field]>, right: &Arc<[Field]>) -> bool {
+    Arc::ptr_eq(left, right) || left == right
+}
+
 /// Gives a variable's rows the fields that their types have now, since DDL may commit while a routine runs.
 pub(crate) fn with_current_fields(context: &Context, value: Datum, ty: PgType) -> Result<Datum, SqlError> {
     let mut row = match value {
@@ -148,13 +177,26 @@ pub(crate) fn with_current_fields(context: &Context, value: Datum, ty: PgType) -
 }
 
 /// Converts a value by an assignment cast if there is one, and otherwise through its text form.
+#[inline]
 pub(crate) fn convert(context: &Context, value: Datum, from: &Type, to: &Type) -> Result<Datum, SqlError> {
+    let is_plain = |ty: PgType| ty.is_number() || ty.is_string() || ty.category() == 'D';
+    match cast_context(from.base, to.base) {
+        _ if to.domain.is_some() || to.base.is_row() => convert_any(context, value, from, to),
+        _ if from.base == to.base && (to.typmod < 0 || to.typmod == from.typmod) => Ok(value),
+        Some(least) if least <= CastContext::Assignment && is_plain(from.base) && is_plain(to.base) => {
+            guarded(|| cast(value, from.base, to.base, to.typmod, CastContext::Assignment, &context.session.types))
+        }
+        _ => convert_any(context, value, from, to),
+    }
+}
+
+fn convert_any(context: &Context, value: Datum, from: &Type, to: &Type) -> Result<Datum, SqlError> {
     let value = match (value, fields_of_type(context, to)) {
         (Datum::Record(row), Some(expected)) if row.fields.len() != expected.len() => {
             return Err(column_count_mismatch(row.fields.len(), expected.len()));
         }
         (Datum::Record(row), Some(expected))
-            if to.base != from.base || to.base == PgType::Record || row.fields != expected =>
+            if to.base != from.base || to.base == PgType::Record || !same_fields(&row.fields, &expected) =>
         {
             let pairs = row.values.into_iter().zip(row.fields.iter().zip(expected.iter()));
             let field = |(value, (actual, expected)): (Datum, (&Field, &Field))| {

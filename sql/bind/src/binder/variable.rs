@@ -1,12 +1,18 @@
 //! The parameters and variables of the routine that a statement is part of.
 
+use std::sync::Arc;
+
+use sql_context::Column;
 use sql_error::{SqlError, code};
+use sql_parser::Statement;
 use sql_parser::plpgsql::NameConflict;
 use sql_types::Type;
+use sqlparser::ast;
 
 use super::expression::field_named;
+use super::query::only_expression;
 use super::{Binder, Result, fail};
-use crate::tree::{Expr, Op};
+use crate::tree::{Expr, Node, Op, Traits};
 
 /// The variables that a statement can name.
 #[derive(Clone, Debug)]
@@ -58,6 +64,26 @@ impl<'a> Binder<'a> {
     #[must_use]
     pub fn with_variables(self, variables: Option<&'a Variables>) -> Self {
         Binder { variables: variables.map_or(Known::None, Known::Parameters), ..self }
+    }
+
+    /// Binds `SELECT expression`, and describes its column. `None` if the statement is anything else, or needs the executor
+    /// for more than calls of routines.
+    pub fn simple_expression(&mut self, statement: &Statement) -> Result<Option<(Expr, Arc<[Column]>)>> {
+        let (Some(ast::Statement::Query(query)), Some(_), None) =
+            (statement.ast(), only_expression(statement), &statement.as_of)
+        else {
+            return Ok(None);
+        };
+        let query = self.query(query)?;
+        let mut outputs = self.resolve_outputs(query.outputs)?;
+        let columns = self.describe(&outputs);
+        let Some(output) = outputs.pop().filter(|_| outputs.is_empty()) else { return Ok(None) };
+
+        let mut is_simple = matches!(query.rel.node, Node::Unit) && self.tables.is_empty();
+        output
+            .expr
+            .walk(&mut |part| is_simple &= matches!(part.op, Op::Routine(_)) || !part.op.traits().has(Traits::WAITS));
+        Ok(is_simple.then_some((output.expr, columns)))
     }
 
     /// What a name stands for, given what it does among the columns.

@@ -325,7 +325,7 @@ impl PartialEq for Subquery {
 }
 
 impl Op {
-    fn traits(&self) -> Traits {
+    pub(crate) fn traits(&self) -> Traits {
         match self {
             Op::Call(function) => {
                 Traits::COSTLY.when(!function.is_cheap())

@@ -179,5 +179,5 @@ pub(super) async fn fire(running: &Running, call: TriggerCall) -> Result<Option<
     if let Some(function) = BuiltInTrigger::of_oid(call.table.triggers[call.place].function) {
         return Err(built_in_trigger::wrong_event(function));
     }
-    Ok(running.invoke(Invocation::Trigger(call)).await?.into_parts().0.concat().pop())
+    Ok(running.invoke(Invocation::Trigger(call)).await?.into_parts().0.into_iter().flatten().next())
 }

@@ -34,6 +34,7 @@ impl<'a, H: Host> Interpreter<'a, H> {
         }
 
         let error = error.context(self.error_context());
+        self.is_stale = true;
         let error = self.host.abort_subtransaction(&mark, error).await?;
 
         self.frame.truncate(extent);

@@ -1,18 +1,16 @@
-//! SQL within PL/pgSQL: expressions, statements, INTO targets and loops over rows.
+//! SQL within PL/pgSQL: statements, INTO targets and loops over rows.
 
 use std::sync::Arc;
 
-use sql_bind::tree::Expr;
 use sql_error::{SqlError, code};
 use sql_parser::plpgsql::{Iteration, Source, Sql, Target};
 use sql_types::{Datum, Field, PgType, Type};
 
 use super::Interpreter;
-use crate::frame::Place;
 use crate::host::Host;
 use crate::result::{Fetch, StatementResult};
 use crate::statements;
-use crate::values::{check_structure, convert, evaluate, fields_of_type, is_one_value, row_to_value};
+use crate::values::{check_structure, fields_of_type, is_one_value, row_to_value};
 
 /// PostgreSQL's batch sizes for a FOR loop. They are observable if the query has side effects.
 const FIRST_BATCH_ROWS: usize = 10;
@@ -32,11 +30,12 @@ pub(super) enum LoopState<'a> {
 impl<'a, H: Host> Interpreter<'a, H> {
     async fn run_static(&mut self, sql: Sql, fetch: Fetch) -> Result<StatementResult, SqlError> {
         let is_volatile = self.is_volatile();
+        self.is_stale = true;
         Box::pin(statements::run_static(self.host, self.body, sql, &self.frame, is_volatile, fetch)).await
     }
 
-    /// The value of an expression, and its type.
-    pub(super) async fn value(&mut self, sql: Sql) -> Result<(Datum, Type), SqlError> {
+    /// Runs an expression as a statement, and returns its value and type.
+    pub(super) async fn value_of_query(&mut self, sql: Sql) -> Result<(Datum, Type), SqlError> {
         let mut result = self.run_static(sql, Fetch::First(2)).await?;
         match (result.fields.as_deref().unwrap_or_default(), result.rows.len()) {
             ([only], 0 | 1) => {
@@ -45,45 +44,6 @@ impl<'a, H: Host> Interpreter<'a, H> {
             ([_], _) => Err(SqlError::new(code::CARDINALITY_VIOLATION, "query returned more than one row")),
             (fields, _) => Err(SqlError::syntax(format!("query returned {} columns", fields.len()))),
         }
-    }
-
-    /// The value of an expression, converted to a type.
-    pub(super) async fn value_as(&mut self, sql: Sql, to: PgType) -> Result<Datum, SqlError> {
-        let (value, ty) = self.value(sql).await?;
-        convert(&self.host.context(), value, &ty, &to.into())
-    }
-
-    /// Evaluates a condition. A missing condition is true.
-    pub(super) async fn is_true(&mut self, condition: Option<Sql>) -> Result<bool, SqlError> {
-        let Some(condition) = condition else { return Ok(true) };
-        Ok(self.value_as(condition, PgType::Bool).await? == Datum::Bool(true))
-    }
-
-    pub(super) fn assign(&mut self, place: &Place, (value, ty): (Datum, Type)) -> Result<(), SqlError> {
-        self.frame.assign(&self.host.context(), self.host.state().memory, place, (value, &ty))
-    }
-
-    pub(super) fn place(&self, target: &Target) -> Result<Place, SqlError> {
-        self.frame.find(&self.host.context(), target)
-    }
-
-    pub(super) async fn assignment(&mut self, target: &Target, subscripts: &[Sql], value: Sql) -> Result<(), SqlError> {
-        let value = self.value(value).await?;
-        let place = self.place(target)?;
-        if subscripts.is_empty() {
-            return self.assign(&place, value);
-        }
-
-        let no_array =
-            || SqlError::unsupported(format!("assigning by a subscript to a variable of type {}", place.ty.base));
-        let element = Type::new(place.ty.base.element().ok_or_else(no_array)?, place.ty.typmod);
-        let context = self.host.context();
-        let value = Expr::constant(convert(&context, value.0, &value.1, &element)?, element);
-        let mut args = vec![Expr::constant(self.frame.read(&context, &place)?, place.ty.base), value];
-        for subscript in subscripts {
-            args.push(Expr::constant(self.value_as(*subscript, PgType::Int4).await?, PgType::Int4));
-        }
-        self.assign(&place, (evaluate(&context, |binder| binder.call("[]=", args))?, place.ty.base.into()))
     }
 
     async fn run_source(&mut self, source: &Source, fetch: Fetch) -> Result<StatementResult, SqlError> {
@@ -103,6 +63,7 @@ impl<'a, H: Host> Interpreter<'a, H> {
         for value in using {
             params.push(self.value(*value).await?);
         }
+        self.is_stale = true;
         Box::pin(statements::run_dynamic(self.host, text, params, is_volatile, fetch))
             .await
             .map_err(|error| in_statement(error, text))
@@ -120,6 +81,7 @@ impl<'a, H: Host> Interpreter<'a, H> {
             && let Some(query) = result.suspended.take()
         {
             let count = self.batch_rows(LATER_BATCH_ROWS);
+            self.is_stale = true;
             let rows = self.host.fetch_more(*query, count).await?;
             let columns = result.columns.take().unwrap_or_default();
             *result = StatementResult::from_rows(columns, rows, Fetch::All, self.host.state().memory).await?;
@@ -186,13 +148,13 @@ impl<'a, H: Host> Interpreter<'a, H> {
         }
 
         let changes_rows =
-            statement.is_some_and(|statement| matches!(&*statement.verb(), "INSERT" | "UPDATE" | "DELETE"));
+            || statement.is_some_and(|statement| matches!(&*statement.verb(), "INSERT" | "UPDATE" | "DELETE"));
         match (result.fields, into.is_empty()) {
             (Some(_), true) if statement.is_some() => Err(SqlError::syntax("query has no destination for result data")
                 .hint("If you want to discard the results of a SELECT, use PERFORM instead.")),
             (_, true) => Ok(()),
             (None, false) => Err(SqlError::syntax("INTO used with a command that cannot return data")),
-            (Some(_), false) if (is_strict && count != 1) || (changes_rows && count > 1) => {
+            (Some(_), false) if (is_strict && count != 1) || (count > 1 && changes_rows()) => {
                 Err(self.not_one_row(count, &result.parameters))
             }
             (Some(fields), false) => {
@@ -234,8 +196,8 @@ impl<'a, H: Host> Interpreter<'a, H> {
             let count = fields_of_type(&context, &only.ty).map_or(fields.len(), |expected| expected.len());
             self.check_field_counts(fields.len(), count)?;
             row.resize(count, Datum::Null);
-            return self
-                .assign(only, (Datum::record(padded.take(count).cloned().collect(), row)?, PgType::Record.into()));
+            let fields = if count == fields.len() { fields.clone() } else { padded.take(count).cloned().collect() };
+            return self.assign(only, (Datum::record(fields, row)?, PgType::Record.into()));
         }
         if !fields.is_empty() {
             self.check_field_counts(fields.len(), places.len())?;
@@ -252,7 +214,7 @@ impl<'a, H: Host> Interpreter<'a, H> {
     /// Evaluates the bounds, query or array of a loop.
     pub(super) async fn start_loop(
         &mut self,
-        label: Option<&String>,
+        label: Option<&'a String>,
         iteration: &'a Iteration,
     ) -> Result<LoopState<'a>, SqlError> {
         Ok(match iteration {

@@ -67,6 +67,10 @@ impl Host for Session {
         Context { catalog: self.catalog(), session: self.view() }
     }
 
+    fn follow_catalog(&mut self) -> Result<(), SqlError> {
+        self.adopt_catalog()
+    }
+
     fn send_notice(&mut self, severity: &'static str, error: SqlError) -> Result<(), SqlError> {
         let level = match severity {
             "DEBUG" => Some(Severity::Debug),
@@ -112,7 +116,7 @@ impl Host for Session {
     async fn plan_nested(
         &mut self,
         statement: &Statement,
-        variables: &Variables,
+        variables: &(dyn Fn() -> Variables + Sync),
         cached: Option<Arc<StatementPlan<NestedPlan>>>,
     ) -> Result<Arc<StatementPlan<NestedPlan>>, SqlError> {
         self.handle().await?.transaction.require_sequential()?;
@@ -122,7 +126,7 @@ impl Host for Session {
             let catalog = Arc::downgrade(self.handle().await?.catalog());
             let plan = match cached.as_ref().filter(|cached| cached.executable.is_valid(self, &catalog)) {
                 Some(cached) => cached.clone(),
-                None => NestedPlan::make(self, statement, variables, catalog).await?,
+                None => NestedPlan::make(self, statement, &variables(), catalog).await?,
             };
             if plan.tables.is_empty() || self.open.as_of.is_some() {
                 return Ok(plan);

@@ -1,0 +1,172 @@
+//! Evaluating expressions and assigning variables.
+//!
+//! The methods that end in `_now` handle simple expressions that call no routines, and do nothing for others.
+
+use std::borrow::Cow;
+
+use sql_bind::tree::Expr;
+use sql_catalog::pg_catalog::Context;
+use sql_error::SqlError;
+use sql_parser::plpgsql::{Sql, Target};
+use sql_types::{Datum, PgType, Type};
+
+use super::Interpreter;
+use crate::expression::SimpleExpr;
+use crate::frame::Place;
+use crate::host::Host;
+use crate::local;
+use crate::values::{convert, evaluate};
+
+fn is_immediate<H: Host>(simple: &SimpleExpr) -> bool {
+    !(simple.calls_routines() || (H::IS_TENTATIVE && simple.draws_random))
+}
+
+impl<H: Host> Interpreter<'_, H> {
+    /// The catalog and settings in which the last value was computed.
+    pub(super) fn context(&self) -> Cow<'_, Context> {
+        if self.is_stale { Cow::Owned(self.host.context()) } else { Cow::Borrowed(&self.evaluator.context) }
+    }
+
+    fn value_now(&mut self, sql: Sql) -> Result<Option<(Datum, Type)>, SqlError> {
+        self.refresh()?;
+        match self.evaluator.simple(sql, &self.frame) {
+            Some((simple, context)) if is_immediate::<H>(simple) => {
+                Ok(Some((simple.eval(context, &self.frame)?, simple.ty.clone())))
+            }
+            _ => Ok(None),
+        }
+    }
+
+    /// The value of an expression, and its type.
+    pub(super) async fn value(&mut self, sql: Sql) -> Result<(Datum, Type), SqlError> {
+        match self.value_now(sql)? {
+            Some(value) => Ok(value),
+            None => Box::pin(self.value_with_calls(sql)).await,
+        }
+    }
+
+    async fn value_with_calls(&mut self, sql: Sql) -> Result<(Datum, Type), SqlError> {
+        if let Some((simple, context)) = self.evaluator.simple(sql, &self.frame)
+            && let Some(value) =
+                local::evaluate(self.host, self.invoke, (simple, &simple.expr), context, &self.frame).await?
+        {
+            return Ok((value, simple.ty.clone()));
+        }
+        self.value_of_query(sql).await
+    }
+
+    /// The value of an expression, converted to a type.
+    pub(super) async fn value_as(&mut self, sql: Sql, to: PgType) -> Result<Datum, SqlError> {
+        let (value, ty) = self.value(sql).await?;
+        convert(&self.context(), value, &ty, &to.into())
+    }
+
+    pub(super) fn is_true_now(&mut self, condition: Option<Sql>) -> Result<Option<bool>, SqlError> {
+        let Some(condition) = condition else { return Ok(Some(true)) };
+        Ok(match self.value_now(condition)? {
+            Some((Datum::Bool(holds), _)) => Some(holds),
+            Some((value, ty)) => Some(convert(&self.context(), value, &ty, &PgType::Bool.into())? == Datum::Bool(true)),
+            None => None,
+        })
+    }
+
+    /// Evaluates a condition. A missing condition is true.
+    pub(super) async fn is_true(&mut self, condition: Option<Sql>) -> Result<bool, SqlError> {
+        match (self.is_true_now(condition)?, condition) {
+            (None, Some(condition)) => Ok(self.value_as(condition, PgType::Bool).await? == Datum::Bool(true)),
+            (holds, _) => Ok(holds == Some(true)),
+        }
+    }
+
+    pub(super) fn place(&self, target: &Target) -> Result<Place, SqlError> {
+        self.frame.find(&self.context(), target)
+    }
+
+    /// The target of the assignment of `value`. Its variable is looked up once.
+    #[inline]
+    fn target(&self, target: &Target, value: Sql) -> Result<Place, SqlError> {
+        let cached = &self.body.targets[value];
+        let resolved = match cached.get() {
+            Some(resolved) => *resolved,
+            None => self.frame.resolve(target).inspect(|resolved| _ = cached.set(*resolved))?,
+        };
+        self.frame.place(&self.context(), target, resolved)
+    }
+
+    pub(super) fn assign(&mut self, place: &Place, (value, ty): (Datum, Type)) -> Result<(), SqlError> {
+        let context = if self.is_stale { &self.host.context() } else { &self.evaluator.context };
+        self.frame.assign(context, self.host.state().memory, place, (value, &ty))
+    }
+
+    /// Returns whether it has assigned.
+    pub(super) fn assign_now(&mut self, target: &Target, value: Sql) -> Result<bool, SqlError> {
+        self.refresh()?;
+        let place = self.target(target, value)?;
+        match self.evaluator.simple(value, &self.frame) {
+            Some((simple, context)) if is_immediate::<H>(simple) && simple.appended_to(place.variable).is_none() => {
+                let value = simple.eval(context, &self.frame)?;
+                self.frame.assign(context, self.host.state().memory, &place, (value, &simple.ty)).map(|()| true)
+            }
+            _ => Ok(false),
+        }
+    }
+
+    pub(super) async fn assignment(&mut self, target: &Target, subscripts: &[Sql], sql: Sql) -> Result<(), SqlError> {
+        if subscripts.is_empty() && Box::pin(self.append_in_place(target, sql)).await? {
+            return Ok(());
+        }
+
+        let value = self.value(sql).await?;
+        let place = self.target(target, sql)?;
+        if subscripts.is_empty() {
+            return self.assign(&place, value);
+        }
+
+        let mut indexes = Vec::with_capacity(subscripts.len());
+        for subscript in subscripts {
+            indexes.push(self.value_as(*subscript, PgType::Int4).await?);
+        }
+        self.assign_element(&place, &indexes, value)
+    }
+
+    /// Executes `array := array || element` without copying the array. Returns false for other assignments.
+    async fn append_in_place(&mut self, target: &Target, sql: Sql) -> Result<bool, SqlError> {
+        let place = self.target(target, sql)?;
+        let Some((simple, context)) = self.evaluator.simple(sql, &self.frame) else { return Ok(false) };
+        let Some(element) = simple.appended_to(place.variable) else { return Ok(false) };
+        let next = match self.frame.value(place.variable).dimensions()[..] {
+            [only] => Datum::Int4(only.lower + only.length),
+            _ => return Ok(false),
+        };
+
+        let ty = element.ty.clone();
+        match local::evaluate(self.host, self.invoke, (simple, element), context, &self.frame).await? {
+            Some(value) => self.assign_element(&place, &[next], (value, ty)).map(|()| true),
+            None => Ok(false),
+        }
+    }
+
+    fn assign_element(
+        &mut self,
+        place: &Place,
+        subscripts: &[Datum],
+        (value, ty): (Datum, Type),
+    ) -> Result<(), SqlError> {
+        let no_array =
+            || SqlError::unsupported(format!("assigning by a subscript to a variable of type {}", place.ty.base));
+        let element = Type::new(place.ty.base.element().ok_or_else(no_array)?, place.ty.typmod);
+        let mut value = convert(&self.context(), value, &ty, &element)?;
+        if self.frame.is_plain_array(&self.context(), place) {
+            match self.frame.set_element(self.host.state().memory, place.variable, subscripts, value)? {
+                Some(unused) => value = unused,
+                None => return Ok(()),
+            }
+        }
+
+        let context = self.host.context();
+        let mut args =
+            vec![Expr::constant(self.frame.read(&context, place)?, place.ty.base), Expr::constant(value, element)];
+        args.extend(subscripts.iter().map(|subscript| Expr::constant(subscript.clone(), PgType::Int4)));
+        self.assign(place, (evaluate(&context, |binder| binder.call("[]=", args))?, place.ty.base.into()))
+    }
+}
