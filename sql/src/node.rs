@@ -21,7 +21,7 @@ impl SqlNode {
     pub async fn start(config: SqlNodeConfig) -> Result<SqlNode, SqlError> {
         let shared = Shared::start(config).await?;
         Session::sweep_temporary_schemas(&shared);
-        Session::serve_fragments(&shared);
+        Session::serve_flows(&shared);
         Ok(SqlNode { shared })
     }
 

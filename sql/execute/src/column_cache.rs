@@ -65,7 +65,7 @@ impl ColumnKey {
         let mut missing = Vec::new();
         pack(&mut missing, &column.missing);
         if column.ty.is_blank_padded() {
-            // Decoding depends on the length. Nodes of cluster version 4 do not pad, and refuse a fragment with this key.
+            // Decoding depends on the length.
             missing.extend(column.typmod.to_be_bytes());
         }
         column.ty.user_oid().is_none().then(|| ColumnKey(column.id, column.ty.code(), missing))

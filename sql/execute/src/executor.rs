@@ -1,12 +1,10 @@
 //! The executor: runs a [`QueryPlan`] in a transaction.
 //!
 //! ```text
-//!   plan ─▶ row by row, on the session's thread, within a budget ─ done ─▶ rows
-//!              ├ one row by its key: without operators
-//!              └ budget spent, or costly ─▶ anew on a thread of its own ─▶ rows as they come
-//!                                              └ large sorts, aggregates and hash joins ─▶ DataFusion
-//!                                              └ large scans, with what makes their rows fewer ─▶ their leaseholders
-//!                                              └ large joins and aggregates of such scans ─▶ flows on all those nodes
+//!   plan ─▶ physical ─┬ one row by its key, without operators
+//!                     ├ row operators
+//!                     ├ vectorized operators ─▶ DataFusion
+//!                     └ distributed subtrees ─▶ flows at the leaseholders
 //! ```
 //!
 //! An execution has one row with a place for every column of its statement. An operator's `next` writes its columns there, so that an
@@ -23,16 +21,18 @@ mod buffer;
 mod column_scan;
 mod cursor;
 mod demand;
-mod distributed;
 mod explain;
 mod expression;
 mod flow;
 mod function;
+mod handoff;
 mod inverted;
 mod join;
 mod kernels;
 mod lock;
 mod lookup;
+mod overflow;
+mod physical;
 mod pipeline;
 mod point;
 mod projection;
@@ -50,7 +50,7 @@ mod vectorized;
 mod window;
 
 pub use demand::{Demand, has_effects, has_effects_after_first_row};
-pub use distributed::serve_fragment;
+pub(crate) use explain::explain_rows;
 pub use explain::{analyze, explain};
 pub(crate) use expression::all_hold;
 pub use flow::set_up_flow;
@@ -83,14 +83,22 @@ pub struct Execution<'p> {
     plan: &'p QueryPlan,
     /// The value of each column, by ID.
     row: Vec<Datum>,
-    /// The work done so far, when it was last looked whether to go on, and how much it may be.
+    /// The work done so far, when it was last looked whether to go on, and from how much on the query counts as large.
     steps: usize,
     looked_at: usize,
     budget: usize,
     /// How many more rows of the result may be needed.
     rows_left: usize,
-    /// Whether DataFusion takes what it may.
+    /// Whether the settings allow batches.
     vectorizes: bool,
+    /// The mode of each operator.
+    physical: physical::PhysicalPlan<'p>,
+    /// Present while it runs on its session's thread and can leave it.
+    handoff: Option<&'p handoff::Handoff>,
+    /// It is large, so its scans go through the column cache.
+    uses_column_cache: bool,
+    /// Operators whose first rows have been read ahead, until they are opened.
+    started: BTreeMap<usize, cursor::Opened<'p>>,
     /// Its statement has not written anything yet, and will not before this is over.
     is_before_writes: bool,
     /// Where its memory is counted.
@@ -104,10 +112,10 @@ pub struct Execution<'p> {
     lookups: BTreeMap<usize, lookup::LookupCache<'p>>,
     /// Columns of the tables whose rows are locked with SKIP LOCKED.
     skipping: Columns,
-    /// Of a fragment of a distributed query: what its one scan is to read.
+    /// In a flow: what its one scan is to read.
     assignment: Option<column_scan::Assignment>,
-    /// The operator whose flows have failed, and why. No others are tried then.
-    flow_failure: Option<(usize, String)>,
+    /// Why distributed operators have run at the gateway instead. After one failure no others are tried.
+    flow_failures: BTreeMap<usize, String>,
     /// For EXPLAIN ANALYZE, by operator.
     statistics: Option<BTreeMap<usize, explain::Statistics>>,
 }
@@ -124,6 +132,10 @@ impl<'p> Execution<'p> {
             budget: usize::MAX,
             rows_left: usize::MAX,
             vectorizes: false,
+            physical: physical::PhysicalPlan::default(),
+            handoff: None,
+            uses_column_cache: false,
+            started: BTreeMap::new(),
             is_before_writes: false,
             account: None,
             subqueries: BTreeMap::new(),
@@ -133,7 +145,7 @@ impl<'p> Execution<'p> {
             lookups: BTreeMap::new(),
             skipping: Columns::new(),
             assignment: None,
-            flow_failure: None,
+            flow_failures: BTreeMap::new(),
             statistics: None,
         }
     }
@@ -146,14 +158,29 @@ impl<'p> Execution<'p> {
             return Ok(());
         }
         self.looked_at = self.steps;
-        if self.is_over_budget() {
-            return Err(SqlError::new(code::PROGRAM_LIMIT_EXCEEDED, "the query is too large for its session's thread"));
+        if self.handoff.is_some() && self.is_over_budget() {
+            // A loop that never waits cannot move. This applies the session's limits and frees the thread's other tasks.
+            return interrupt::guarded(interrupt::check);
         }
         interrupt::check()
     }
 
     fn is_over_budget(&self) -> bool {
-        self.looked_at > self.budget
+        self.steps > self.budget
+    }
+
+    /// Prepares for large inputs: a thread of its own, a memory account and the column cache.
+    async fn scale_up(&mut self) {
+        self.leave_session_thread().await;
+        self.budget = usize::MAX;
+        self.uses_column_cache = self.vectorizes;
+    }
+
+    async fn leave_session_thread(&mut self) {
+        if let Some(handoff) = self.handoff.take() {
+            self.is_before_writes = false;
+            self.account = handoff.leave().await;
+        }
     }
 
     fn values<'a>(&'a self, ids: &'a [ColumnId]) -> impl Iterator<Item = &'a Datum> {

@@ -6,7 +6,7 @@
 //!   an error about a conflict       ─▶ all that live, until one runs the transaction
 //!   a commit that has notified      ─▶ all that live, whose answers do not matter
 //!   a new catalog version           ─▶ all that have a catalog lease
-//!   a fragment or a flow of a query ─▶ the leaseholder of its keys
+//!   a flow of a query ─▶ the leaseholder of its keys
 //! ```
 //!
 //! A node that is not known to live is asked too, with less patience: where no range has a quorum none is known to live, and that is

@@ -87,6 +87,8 @@ pub struct PlanNode {
     /// `None` where nothing was counted.
     pub(crate) actual: Option<Actual>,
     pub(crate) output: Vec<String>,
+    /// Shown only by VERBOSE, so that the plan otherwise reads as PostgreSQL's does.
+    pub(crate) is_point_read: bool,
     pub(crate) details: Vec<(&'static str, Property)>,
 }
 
@@ -158,7 +160,9 @@ impl PlanNode {
     fn told(&self, options: &ReportOptions) -> impl Iterator<Item = (&'static str, Property)> {
         let output =
             (options.verbose && !self.output.is_empty()).then(|| ("Output", Property::List(self.output.clone())));
-        output.into_iter().chain(self.details.iter().cloned())
+        let engine =
+            (options.verbose && self.is_point_read).then(|| ("Engine", Property::Text("Point Read".to_owned())));
+        output.into_iter().chain(self.details.iter().cloned()).chain(engine)
     }
 }
 

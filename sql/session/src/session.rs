@@ -9,7 +9,7 @@ mod copy;
 mod cursor;
 mod detached;
 mod execute;
-mod fragments;
+mod flows;
 mod limits;
 mod log_in;
 mod modes;

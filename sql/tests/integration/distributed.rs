@@ -140,3 +140,35 @@ fn leaf_reads_count_and_the_root_waits_for_locks() {
         assert_eq!(Vec::from_iter(rows.expect("read")[0].iter().flat_map(|value| value.as_i64())), [777, 17_000]);
     });
 }
+
+#[test]
+fn explain_shows_the_exchange_that_runs() {
+    with_sessions(async |mut far, _| {
+        run(&mut far, "RESET vectorize").await.expect("reset");
+        for (query, exchange) in [
+            ("SELECT sum(k) FROM t", "Distributed: Gather"),
+            ("SELECT id FROM t WHERE k = 3", "Distributed: Ordered Gather"),
+            ("SELECT count(*) FROM t a JOIN t b ON a.id + 0 = b.id + 0", "Distributed: Shuffle"),
+        ] {
+            assert_plan_has(&mut far, &format!("EXPLAIN {query}"), &[exchange, "Nodes Planned: 2"]).await;
+            assert_plan_has(&mut far, &format!("EXPLAIN ANALYZE {query}"), &[exchange, "Nodes: 2"]).await;
+        }
+    });
+}
+
+#[test]
+fn a_large_result_spills_instead_of_running_again() {
+    with_sessions(async |mut far, _| {
+        let query = format!("SELECT s::text || '{}', id FROM t ORDER BY 1, 2", "x".repeat(1200));
+        let expected = run(&mut far, &format!("SET distsql = off; {query}")).await.expect("it runs");
+        assert!(run(&mut far, &format!("SET distsql = always; {query}")).await.expect("it runs") == expected);
+        assert_plan_has(&mut far, &format!("EXPLAIN ANALYZE {query}"), &["Nodes: 2"]).await;
+    });
+}
+
+async fn assert_plan_has(session: &mut Session, statement: &str, lines: &[&str]) {
+    let plan = run(session, statement).await.expect(statement);
+    for line in lines {
+        assert!(plan.iter().any(|row| row[0].as_str().map(str::trim) == Some(line)), "no {line} in {plan:?}");
+    }
+}

@@ -8,6 +8,7 @@ mod contention_queue;
 mod definitions;
 mod depth;
 mod distributed;
+mod execution_modes;
 mod flows;
 mod index_only;
 mod interrupts;

@@ -24,7 +24,7 @@ use super::pending::Pending;
 use super::returning::Changed;
 use super::row_change::RowChange;
 use super::upsert::OnConflict;
-use crate::executor::{Demand, Projection, execute, execute_for, explain, has_effects};
+use crate::executor::{Demand, Projection, execute, execute_for, explain, explain_rows, has_effects};
 use crate::report::{PlanNode, modifying};
 use crate::step_rows::{StepProducer, StepRows};
 use crate::{KeptRows, RowStream, Running};
@@ -80,6 +80,14 @@ impl Modification {
             Modification::Insert(InsertPlan { table, source, .. })
             | Modification::Change(ChangePlan { table, source, .. })
             | Modification::Merge(MergePlan { table, source, .. }) => (table, source),
+        }
+    }
+
+    /// The operators that find its rows.
+    pub fn explain_source(&self, running: &Running) -> Vec<PlanNode> {
+        match self {
+            Modification::Change(ChangePlan { source, direct: Some(_), .. }) => explain_rows(source, running),
+            _ => explain(self.parts().1, running),
         }
     }
 
@@ -287,8 +295,7 @@ impl WithSteps {
             let mut nodes = match step {
                 Step::Query(plan) => explain(plan, running),
                 Step::Change(change) => {
-                    let (table, source) = change.parts();
-                    modifying(explain(source, running), change.verb(), &table.name, None)
+                    modifying(change.explain_source(running), change.verb(), &change.parts().0.name, None)
                 }
             };
             nodes.iter_mut().for_each(|node| node.depth += 1);

@@ -79,7 +79,7 @@ impl<'p> ColumnScan<'p> {
 
     /// Takes up the next page; `false` when there is none.
     async fn turn_page(&mut self, run: &mut Execution<'p>) -> Result<bool> {
-        if run.assignment.as_ref().is_some_and(|assignment| assignment.is_over(run.running)) {
+        if run.assignment.as_ref().is_some_and(Assignment::is_over) {
             return Ok(false);
         }
         let account = self.account.as_deref();

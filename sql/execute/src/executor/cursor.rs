@@ -7,8 +7,9 @@ use sql_error::stack::level_async;
 use tokio::time::Instant;
 
 use super::lookup::LookupCache;
+use super::physical::Mode;
 use super::{
-    Execution, Result, aggregate, buffer, identity, join, lock, pipeline, scan, set_operation, sort, source,
+    Execution, Result, aggregate, buffer, identity, join, lock, overflow, pipeline, scan, set_operation, sort, source,
     vectorized, window,
 };
 use crate::columns::BatchBuilder;
@@ -67,6 +68,16 @@ impl<'p> Cursor<'p> {
         Cursor { rel, state: State::Prepared(operator) }
     }
 
+    /// The operator, if it has started and not ended.
+    pub fn into_operator(self) -> Option<Opened<'p>> {
+        if let State::Open(operator) = self.state { Some(operator) } else { None }
+    }
+
+    /// Whether it has started, and can give its next rows without converting them to values.
+    pub fn has_batches(&mut self) -> bool {
+        if let State::Open(operator) = &mut self.state { operator.batches().is_some() } else { false }
+    }
+
     /// The rows of the first input of an operator.
     pub fn below(rel: &'p Rel) -> Self {
         Cursor::new(&rel.inputs[0])
@@ -75,6 +86,9 @@ impl<'p> Cursor<'p> {
     /// As [`Operator::next`], but it may be called again at the end.
     pub async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
         run.spend(0)?;
+        if run.is_over_budget() {
+            run.scale_up().await;
+        }
         if run.steps == run.looked_at {
             tokio::task::coop::consume_budget().await;
         }
@@ -115,6 +129,7 @@ impl<'p> Cursor<'p> {
     async fn start(&mut self, run: &mut Execution<'p>) -> Result<()> {
         self.state = State::Open(match std::mem::replace(&mut self.state, State::New) {
             State::Prepared(operator) => operator,
+            _ if let Some(started) = run.started.remove(&identity(self.rel)) => started,
             _ if let Some(prefetched) = LookupCache::open(self.rel, run) => Box::new(prefetched),
             _ => level_async(open(self.rel, run)).await?,
         });
@@ -137,8 +152,9 @@ impl<'p> Cursor<'p> {
 }
 
 /// Whether an operator is opened as one that has [`Operator::batches`].
-pub(super) fn opens_with_batches(rel: &Rel, run: &Execution<'_>) -> bool {
-    run.vectorizes && (scan::of(rel).is_some() || vectorized::takes(rel, run.plan))
+fn opens_with_batches(rel: &Rel, run: &Execution<'_>) -> bool {
+    let has_batches = || scan::of(rel).is_some() || run.physical.mode(rel) != Mode::Rows;
+    run.vectorizes && has_batches() && !run.started.contains_key(&identity(rel))
 }
 
 impl<'p> Operator<'p> for Cursor<'p> {
@@ -148,15 +164,26 @@ impl<'p> Operator<'p> for Cursor<'p> {
 }
 
 fn open<'a, 'p>(rel: &'p Rel, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<Opened<'p>>> {
+    match run.physical.mode(rel) {
+        Mode::Rows if overflow::applies(rel, run) => Box::pin(overflow::open(rel, run)),
+        Mode::Rows => open_rows(rel, run),
+        Mode::Vectorized => open_vectorized(rel, run),
+        Mode::Distributed => Box::pin(vectorized::over_nodes::open(rel, run)),
+    }
+}
+
+/// Opens an operator for a large input, at the gateway.
+pub(super) fn open_vectorized<'a, 'p>(rel: &'p Rel, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<Opened<'p>>> {
+    Box::pin(async move {
+        run.scale_up().await;
+        if vectorized::takes(rel, run.plan) { vectorized::open(rel, run).await } else { open_rows(rel, run).await }
+    })
+}
+
+pub(super) fn open_rows<'a, 'p>(rel: &'p Rel, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<Opened<'p>>> {
     let opened = match &rel.node {
-        _ if run.vectorizes && vectorized::takes(rel, run.plan) => return Box::pin(vectorized::open(rel, run)),
         Node::Scan(table) => return Box::pin(scan::open(rel, table, run)),
         Node::Filter(_) if let Some(table) = scan::of(rel) => return Box::pin(scan::open(rel, table, run)),
-        Node::Filter(conditions) if run.vectorizes && vectorized::gives_batches(rel, run.plan) => {
-            return Box::pin(async move {
-                Ok(vectorized::open_over_nodes(rel, run).await?.unwrap_or_else(|| pipeline::filter(rel, conditions)))
-            });
-        }
         Node::Functions(calls, number) => return Box::pin(source::functions(calls, *number, run)),
         Node::Join(JoinKind::Full, on) => return Box::pin(join::full(rel, on, run)),
         Node::Probe(probe) => return Box::pin(join::probe(rel, probe, run)),

@@ -5,18 +5,22 @@
 
 mod describe;
 mod expression;
+mod modes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use sql_bind::tree::{ColumnId, Expr, Node, Op, Rel, SetKind};
 use sql_context::interrupt;
 use sql_error::stack::{contained_async, level};
 use sql_plan::{QueryPlan, estimate};
 
 use super::cursor::Cursor;
-use super::{Execution, Result, identity, query, vectorized};
+use super::handoff::Handoff;
+use super::physical::Start;
+use super::{Demand, Execution, Result, identity, query};
 use crate::Running;
 use crate::report::{Actual, Guess, PlanNode, Property};
 
@@ -37,12 +41,14 @@ pub(super) struct Statistics {
     pub rows_cached: u64,
     /// How many threads a parallel scan had; at the top of what DataFusion executes, how many its joins and aggregates had.
     pub workers: usize,
-    /// Of a distributed scan: what was done at the leaseholders, how often by another node, and how much that has sent.
-    pub pushed_down: Option<&'static str>,
-    pub remote_fragments: u64,
+    /// Of a distributed scan: how many flows ran on other nodes, and how much they sent.
+    pub remote_flows: usize,
     pub bytes_received: u64,
-    /// At the top of what flows have executed: how many. The bytes are then those that have passed between them.
+    /// At the top of a distributed plan: the most nodes that ran it at once, and the bytes that passed between them.
     pub nodes: usize,
+    pub bytes_exchanged: u64,
+    /// Of a row operator that continued in DataFusion: after how many input rows.
+    pub overflowed_after: Option<usize>,
     until_first: Duration,
     total: Duration,
 }
@@ -54,6 +60,12 @@ impl Statistics {
         self.until_first += took * u32::from(is_first);
         self.total += took;
     }
+
+    /// Takes back one loop and its rows, but not its time.
+    pub fn uncount(&mut self, rows: usize) {
+        self.loops = self.loops.saturating_sub(1);
+        self.rows -= rows as u64;
+    }
 }
 
 #[allow(clippy::disallowed_methods, reason = "shown to the user, decides nothing")]
@@ -63,6 +75,11 @@ pub(super) fn now() -> tokio::time::Instant {
 
 /// The operators of a plan, each before its inputs.
 pub fn explain(plan: &QueryPlan, running: &Running) -> Vec<PlanNode> {
+    Execution::planned(running, plan, Demand::All).nodes()
+}
+
+/// The same for a plan whose rows an UPDATE or DELETE reads directly.
+pub(crate) fn explain_rows(plan: &QueryPlan, running: &Running) -> Vec<PlanNode> {
     Execution::new(running, plan).nodes()
 }
 
@@ -71,17 +88,26 @@ pub fn explain(plan: &QueryPlan, running: &Running) -> Vec<PlanNode> {
 /// # Errors
 /// Whatever executing it meets.
 pub async fn analyze(plan: &Arc<QueryPlan>, running: &Running) -> Result<Vec<PlanNode>> {
-    if let Some(mut run) = query::here(plan, running) {
-        match run.analyze().await {
-            Err(_) if run.is_over_budget() => {}
-            analyzed => return analyzed,
+    let starts_here = !matches!(Start::of(plan, running, Demand::All), Start::QueryThread);
+    let handoff = Arc::new(Handoff::default());
+    let (plan, owned, shared) = (plan.clone(), running.clone(), handoff.clone());
+    let mut analysis = async move {
+        let mut run = query::movable(&plan, &owned, Demand::All, &shared);
+        if !starts_here {
+            run.leave_session_thread().await;
         }
+        run.analyze().await
     }
-    let (plan, owned) = (plan.clone(), running.clone());
+    .boxed();
+    if starts_here && let Some(nodes) = handoff.poll_here(&mut analysis).await {
+        return nodes;
+    }
+
+    let (resources, levels) = (running.resources.clone(), running.levels);
     let apart = async move {
-        let work = owned.resources.apart.work(interrupt::current(), &owned.resources.memory);
-        let mut run = query::apart(&plan, &owned, &work);
-        interrupt::scope(work, contained_async(owned.levels, Box::pin(run.analyze()))).await
+        let work = resources.apart.work(interrupt::current(), &resources.memory);
+        handoff.arrive(&work);
+        interrupt::scope(work, contained_async(levels, analysis)).await
     };
     running.resources.apart.run(apart).await
 }
@@ -125,16 +151,16 @@ impl Printer<'_, '_> {
             rel = &rel.inputs[0];
         }
         rel.node.for_each_expr(|expr| exprs.push(expr));
-        let is_vectorized = self.run.vectorizes && vectorized::takes(rel, self.run.plan);
+        let is_vectorized = self.is_vectorized(rel, is_within_batches);
         let mut node = self.describe(rel, is_vectorized);
         node.depth = depth;
         node.output = top.columns.iter().map(|id| self.column(*id)).collect();
         node.detail("Filter", self.list(conditions, " AND "));
         node.actual = match self.statistics(top) {
             Some(Statistics { loops, rows, until_first, total, .. }) => Some(Actual {
-                startup: until_first / loops,
-                total: total / loops,
-                rows: rows as f64 / f64::from(loops),
+                startup: until_first / loops.max(1),
+                total: total / loops.max(1),
+                rows: rows as f64 / f64::from(loops.max(1)),
                 loops,
             }),
             // DataFusion's operators and the probes that they stand in for are not counted one by one.
@@ -147,25 +173,11 @@ impl Printer<'_, '_> {
             if read.rows_cached > 0 {
                 node.details.push(("Rows From Column Cache", Property::Number(read.rows_cached.to_string())));
             }
-            if let Some(what) = read.pushed_down {
-                node.detail("Pushed Down", what.to_owned());
-                node.details.push(("Remote Fragments", Property::Number(read.remote_fragments.to_string())));
-                node.details.push(("Bytes Received", Property::Number(read.bytes_received.to_string())));
-            }
         }
         if let Some(Statistics { workers: workers @ 1.., .. }) = self.statistics(rel) {
             node.details.push(("Workers Launched", Property::Number(workers.to_string())));
         }
-        if let Some(Statistics { nodes: nodes @ 1.., bytes_received, .. }) = self.statistics(rel) {
-            node.details.push(("Nodes", Property::Number(nodes.to_string())));
-            node.details.push(("Bytes Exchanged", Property::Number(bytes_received.to_string())));
-        }
-        if let Some((_, why)) = self.run.flow_failure.as_ref().filter(|(failed, _)| *failed == identity(rel)) {
-            node.detail("Run Again Locally", why.clone());
-        }
-        if is_vectorized {
-            node.detail("Engine", "DataFusion".to_owned());
-        }
+        self.describe_mode(&mut node, top, rel, is_vectorized);
         let at = self.nodes.len();
         self.nodes.push(node);
         let inputs = self.inputs(rel, depth + 1, is_vectorized, is_within_batches);

@@ -1,4 +1,4 @@
-//! Large joins and aggregates over several nodes. `datafusion-distributed` cuts DataFusion's plan into stages, between which rows are
+//! Distributed execution. `datafusion-distributed` cuts DataFusion's plan into stages, between which rows are
 //! shuffled, broadcast or gathered; a flow is what one node does for one such query.
 //!
 //! ```text
@@ -14,8 +14,13 @@
 //! A flow reads in a [leaf transaction](txn::Transaction::delegate), and computes on threads that end with it: when it is told to, or
 //! has not heard of its gateway for a while.
 //!
-//! Whatever fails, on whichever node, fails all flows, and they have had no effect. The gateway then runs the plan by itself. That is where
-//! locks are waited for, the snapshot moves, and errors come from; and a query outlives the death of a node.
+//! A plan without shuffles has a single stage. Its setup carries the plan, and its last piece carries the report, so a
+//! small result takes one round trip.
+//!
+//! A flow reads through its node's router, so a split or a lease transfer affects only its speed.
+//!
+//! A failure on any node fails all flows, and they have had no effect. If a read met a lock or an uncertain row, the gateway
+//! resolves that and runs them again. Otherwise it runs the plan alone, so errors come from there and a query outlives a node.
 //!
 //! Invariant: `flows_are_whole` (no row leaves the gateway before every stream that it was made of has reached its end, with each piece
 //! once and in order, and every flow has reported its reads).
@@ -24,15 +29,20 @@
 
 mod channel;
 mod exchange;
+mod expression;
 mod gateway;
 mod host;
 mod operators;
+mod parts;
+mod pipeline;
 mod placement;
 mod repeatable;
+mod result;
 mod shared;
 mod spec;
 mod stages;
 
-pub(super) use gateway::{Outcome, execute};
+pub(super) use gateway::{Failure, Outcome, execute};
 pub use host::set_up_flow;
-pub(super) use placement::Placement;
+pub(super) use parts::relearn;
+pub(super) use placement::{Placement, table_scan_below};

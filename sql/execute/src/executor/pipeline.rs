@@ -143,6 +143,7 @@ pub(super) async fn limit<'p>(
     if let Node::Scan(scan) = &input.rel.node
         && left > 0
         && skipped > 0
+        && run.physical.placement(input.rel).is_none()
         && !scan.access.is_lookup()
         && scan.access.paths.iter().all(|path| path.index.is_some() || !scan.access.wanted.is_empty())
     {

@@ -106,8 +106,6 @@ impl<'p> Reader<'p> {
             page_rows: run.row_count(&access.wanted)?.map_or(u64::MAX, |rows| rows.max(1) as u64),
             page_bytes: FIRST_PAGE_BYTES,
             largest_page_bytes: match lock {
-                // Most of a large page would be read in vain, when the query begins anew on a thread of its own.
-                LockStrength::None if run.budget < usize::MAX => GROWTH * FIRST_PAGE_BYTES,
                 LockStrength::None => LARGEST_PAGE_BYTES,
                 // Rows that are locked are about to be changed, for which they are held several times.
                 _ => PIECE_BYTES as u64,

@@ -3,15 +3,16 @@
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
+use futures::FutureExt;
 use futures::future::BoxFuture;
 use sql_bind::tree::{ColumnId, Columns, Expr, Node, Rel, Scan, Traits};
 use sql_context::memory::Account;
 use sql_storage::RowCodec;
-use txn::{KeyValue, LockStrength};
+use txn::{KeyValue, LockStrength, ScanRequest};
 
 use super::column_scan::ColumnScan;
 use super::cursor::{Batches, Opened, Operator};
-use super::distributed::DistributedScan;
+use super::physical::LARGE_ROWS;
 use super::{Execution, Reader, Result, aside, aside_async, identity};
 use crate::columns::BatchBuilder;
 
@@ -29,13 +30,8 @@ pub(super) async fn open<'p>(rel: &'p Rel, scan: &'p Scan, run: &mut Execution<'
     if let Some(assignment) = &run.assignment {
         return Ok(Box::new(ColumnScan::over(rel, scan, assignment.rest.clone(), run)?));
     }
-    if run.vectorizes
-        && let Some(distributed) = Box::pin(DistributedScan::plan(rel, run)).await
-    {
-        return Ok(Box::new(distributed));
-    }
     let rows = TableScan::new(rel, scan, run).await?;
-    let columns = (run.vectorizes && scan.access.wanted.is_empty())
+    let columns = (run.uses_column_cache && scan.access.wanted.is_empty())
         .then(|| ColumnScan::new(rel, scan, rows.reader.as_one_scan()?, run));
     Ok(match columns.flatten() {
         Some(columns) => Box::new(columns),
@@ -53,6 +49,10 @@ pub(super) struct TableScan<'p> {
     page: Vec<KeyValue>,
     at: usize,
     account: Option<Arc<Account>>,
+    /// The number of rows in earlier pages.
+    rows_passed: usize,
+    /// Reads the rest, once the scan has proved large.
+    columns: Option<Box<ColumnScan<'p>>>,
 }
 
 /// Decodes the columns that a scan's conditions use, and the other columns that it returns.
@@ -88,11 +88,16 @@ impl<'p> TableScan<'p> {
         run: &Execution<'p>,
     ) -> Self {
         let conditions = rel.unfiltered().0;
-        TableScan { rel, scan, reader, conditions, decoders, page, at: 0, account: run.account.clone() }
+        TableScan { rel, scan, reader, conditions, decoders, page, at: 0, account: run.account.clone(), rows_passed: 0, columns: None }
     }
 
     /// Skips up to `count` rows without fetching or decoding them. Returns how many are left for the caller to skip.
     pub async fn skip(&mut self, count: usize, run: &mut Execution<'p>) -> Result<usize> {
+        if count > run.budget {
+            run.scale_up().await;
+            self.account.clone_from(&run.account);
+        }
+
         let mut left = count;
         while left > 0 && self.reader.can_skip() {
             let skipped = aside_async(self.account.as_deref(), self.reader.skip(left)).await?;
@@ -114,10 +119,30 @@ impl<'p> TableScan<'p> {
         if self.at > 0 {
             tokio::task::coop::consume_budget().await;
         }
+        let becomes_large = self.rows_passed < LARGE_ROWS && self.rows_passed + self.page.len() >= LARGE_ROWS;
+        self.rows_passed += self.page.len();
+        if becomes_large || run.is_over_budget() {
+            run.scale_up().await;
+        }
+        self.account.clone_from(&run.account);
+        if becomes_large && let Some(columns) = self.rest_as_columns(run) {
+            self.columns = Some(Box::new(columns));
+            return Ok(true);
+        }
+
         let account = self.account.as_deref();
         let page = aside_async(account, self.reader.next()).await?;
         aside(account, || (self.page, self.at) = (page, 0));
         run.spend(0).map(|()| true)
+    }
+
+    /// The rows after this page through the column cache, if it can serve them.
+    fn rest_as_columns(&self, run: &mut Execution<'p>) -> Option<ColumnScan<'p>> {
+        if !run.uses_column_cache || !self.scan.access.wanted.is_empty() || run.plan.traits.has(Traits::SEES_WRITES) {
+            return None;
+        }
+        let start = [&self.page.last()?.key[..], &[0]].concat().into();
+        ColumnScan::new(self.rel, self.scan, ScanRequest { start, ..fixed_request(self.scan, run)? }, run)
     }
 
     /// The page's next row for which the conditions hold, by its place.
@@ -139,6 +164,16 @@ impl<'p> TableScan<'p> {
     }
 }
 
+/// The request for all of a scan, if that is one span of the primary index whose keys depend on no row. Reads nothing.
+pub(super) fn fixed_request<'p>(scan: &'p Scan, run: &mut Execution<'p>) -> Option<ScanRequest> {
+    let mut is_fixed = scan.access.paths.iter().all(|path| path.index.is_none());
+    scan.access.for_each_expr(&mut |value| is_fixed &= value.traits == Traits::default() && !value.uses(|_| true));
+    if !is_fixed {
+        return None;
+    }
+    Reader::new(scan, LockStrength::None, run).now_or_never()?.ok()?.as_one_scan()
+}
+
 pub(super) fn codec_of(scan: &Scan, is_wanted: impl Fn(&ColumnId) -> bool) -> RowCodec {
     scan.table.codec.only(|position| is_wanted(&(scan.first + position)))
 }
@@ -147,6 +182,9 @@ impl<'p> Operator<'p> for TableScan<'p> {
     fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
             loop {
+                if let Some(columns) = &mut self.columns {
+                    return columns.next(run).await;
+                }
                 if let Some(has_row) = self.next_now(run)? {
                     return Ok(has_row);
                 }
@@ -156,6 +194,9 @@ impl<'p> Operator<'p> for TableScan<'p> {
     }
 
     fn next_now(&mut self, run: &mut Execution<'p>) -> Result<Option<bool>> {
+        if let Some(columns) = &mut self.columns {
+            return columns.next_now(run);
+        }
         let Some(at) = self.next_in_page(run)? else { return Ok(self.reader.is_done().then_some(false)) };
         self.decoders.rest.decode_into(&self.page[at].value, &mut run.row[self.scan.first..]).map(|()| Some(true))
     }
@@ -175,14 +216,17 @@ impl<'p> Batches<'p> for TableScan<'p> {
             let codec = codec_of(self.scan, |id| self.rel.columns.contains(id));
             let mut column_of = vec![0; codec.width()];
             self.rel.columns.iter().enumerate().for_each(|(column, id)| column_of[id - self.scan.first] = column);
-            while !builder.is_full() {
+            while !builder.is_full() && self.columns.is_none() {
                 match self.next_in_page(run)? {
                     Some(at) => builder.push_stored(&codec, &self.page[at].value, &column_of)?,
                     None if self.turn_page(run).await? => {}
                     None => break,
                 }
             }
-            builder.finish()
+            match (builder.finish()?, &mut self.columns) {
+                (batch, Some(columns)) if batch.num_rows() == 0 => columns.next_batch(builder, run).await,
+                (batch, _) => Ok(batch),
+            }
         })
     }
 }

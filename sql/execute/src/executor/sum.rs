@@ -31,11 +31,6 @@ pub(super) fn exact_average(values: Expr) -> Expr {
     aggregate(true).call(vec![values])
 }
 
-/// The average of all values, of which parts were summed and counted.
-pub(super) fn average_of_sums(sums: Expr, counts: Expr) -> Expr {
-    aggregate(true).call(vec![sums, counts])
-}
-
 /// All aggregates that a plan may name.
 pub(super) fn all_aggregates() -> Vec<Arc<AggregateUDF>> {
     vec![count_udaf(), sum_udaf(), min_udaf(), max_udaf(), aggregate(false).into(), aggregate(true).into()]

@@ -25,50 +25,28 @@
 
 mod leaves;
 mod lower;
-mod over_nodes;
+pub(super) mod over_nodes;
 
-pub(super) use lower::{gives_batches, takes};
-
-use std::collections::BTreeMap;
+pub(super) use lower::{gives_batches, outline, takes};
 
 use arrow::array::RecordBatch;
 use datafusion::logical_expr::LogicalPlanBuilder;
 use futures::TryStreamExt;
 use futures::future::BoxFuture;
-use sql_bind::tree::{ColumnId, Node, Rel};
+use sql_bind::tree::{ColumnId, Rel};
 use sql_context::apart::Items;
 use sql_context::memory::Account;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::cursor::{Batches, Cursor, Opened, Operator};
-use super::distributed::{DistributedScan, needs_all_rows};
 use super::{Execution, Result, aside, identity};
 use crate::columns::{BatchBuilder, load_datum};
 use crate::engine::{Threads, from_datafusion};
 use leaves::{Leaves, pass};
-use lower::{Elsewhere, Lowering};
+use lower::Lowering;
 
 pub(super) async fn open<'p>(rel: &'p Rel, run: &mut Execution<'p>) -> Result<Opened<'p>> {
-    if let Some(opened) = open_over_nodes(rel, run).await? {
-        return Ok(opened);
-    }
-    let (mut elsewhere, (operators, _)) = (BTreeMap::new(), lower::outline(rel, run.plan));
-    for (place, operator) in operators.into_iter().enumerate() {
-        if place > 0 && !matches!(operator.node, Node::Map(_)) && over_nodes::place(operator, run).await.is_some() {
-            elsewhere.insert(identity(operator), Elsewhere::Whole);
-        } else if needs_all_rows(operator)
-            && let Some(scan) = DistributedScan::plan(operator, run).await
-        {
-            elsewhere.insert(identity(operator), Elsewhere::Input(Box::new(scan)));
-        }
-    }
-    start(rel, run, |lowering| lowering.whole(rel, elsewhere)).await
-}
-
-/// An operator that [gives batches](gives_batches), if several nodes have computed it. That may pay for a HAVING where it does not for its aggregate.
-pub(super) async fn open_over_nodes<'p>(rel: &'p Rel, run: &mut Execution<'p>) -> Result<Option<Opened<'p>>> {
-    let Some(batches) = Box::pin(over_nodes::execute(rel, run)).await? else { return Ok(None) };
-    Ok(Some(Box::new(Vectorized { is_apart: true, ..Vectorized::new(rel, batches, Leaves::new()) })))
+    start(rel, run, |lowering| lowering.whole(rel)).await
 }
 
 /// The rows that a cursor has left, sorted by these columns; those that are alike stay in their order.
@@ -164,6 +142,9 @@ impl<'p> Batches<'p> for Vectorized<'p> {
         run: &'a mut Execution<'p>,
     ) -> BoxFuture<'a, Result<RecordBatch>> {
         Box::pin(async move {
+            if let Some(batch) = self.batch.take().filter(|batch| self.at < batch.num_rows()) {
+                return builder.adopt(batch.slice(self.at, batch.num_rows() - self.at));
+            }
             while let Some(batch) = self.compute(run).await? {
                 if batch.num_rows() > 0 {
                     return builder.adopt(batch);

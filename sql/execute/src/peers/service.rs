@@ -18,8 +18,9 @@ pub struct FlowId([u8; 24]);
 /// Whom a message is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Service {
-    /// Runs fragments of distributed scans.
-    Fragments,
+    /// The fragments and flows of cluster version 4, whose batches have other types. They are refused, after which
+    /// their gateway reads the rows itself.
+    Retired,
     /// Sets flows up.
     FlowSetup,
     /// A flow that is under way.
@@ -29,8 +30,8 @@ pub enum Service {
 impl Service {
     fn address(self, request: &[u8]) -> Bytes {
         match self {
-            Service::Fragments => [&[0], request].concat(),
-            Service::FlowSetup => [&[1], request].concat(),
+            Service::Retired => [&[0], request].concat(),
+            Service::FlowSetup => [&[3], request].concat(),
             Service::Flow(FlowId(id)) => [&[2], &id[..], request].concat(),
         }
         .into()
@@ -39,8 +40,8 @@ impl Service {
     /// The service that a message is for, and the request.
     pub(super) fn of(message: &Bytes) -> Option<(Service, Bytes)> {
         let (service, request) = match message.split_first()? {
-            (0, request) => (Service::Fragments, request),
-            (1, request) => (Service::FlowSetup, request),
+            (0 | 1, request) => (Service::Retired, request),
+            (3, request) => (Service::FlowSetup, request),
             (2, rest) => rest.split_first_chunk().map(|(id, request)| (Service::Flow(FlowId(*id)), request))?,
             _ => return None,
         };
@@ -100,7 +101,11 @@ impl Peers {
 
     pub(super) async fn answer_call(&self, service: Service, request: Bytes) -> Result<Bytes, String> {
         let handler = self.services.lock().handlers.get(&service).cloned();
-        let absence = if matches!(service, Service::Flow(_)) { "its flow has ended" } else { "it runs no queries yet" };
+        let absence = match service {
+            Service::Retired => "it runs a newer version",
+            Service::FlowSetup => "it runs no queries yet",
+            Service::Flow(_) => "its flow has ended",
+        };
         handler.ok_or(absence)?(request).await
     }
 }

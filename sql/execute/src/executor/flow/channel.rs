@@ -10,6 +10,7 @@ use async_trait::async_trait;
 use datafusion::common::{internal_datafusion_err, internal_err, not_impl_err};
 use datafusion::error::Result;
 use datafusion::execution::{SessionStateBuilder, TaskContext};
+use datafusion::physical_plan::coalesce_partitions::CoalescePartitionsExec;
 use datafusion::physical_plan::metrics::ExecutionPlanMetricsSet;
 use datafusion::prelude::SessionConfig;
 use datafusion_distributed::{
@@ -61,6 +62,9 @@ impl Flow {
             MaybeEncoded::Encoded(plan) => physical_plan_from_bytes_with_extension_codec(&plan, &context, &codec)?,
         };
         let plan = if self.pool.is_deterministic() { with_inline_shuffles(plan)? } else { plan };
+        // All partitions share the one stream to the gateway.
+        let is_merged = self.spec.is_single_stage && task_index > 0;
+        let plan = if is_merged { Arc::new(CoalescePartitionsExec::new(plan)) } else { plan };
         self.add_task(stage, (plan, context));
         Ok(())
     }
@@ -89,6 +93,11 @@ impl Channel {
             return self.flow.set_plan(stage, request.task_count, request.plan);
         }
         let plan = with_room(LEVELS, || request.plan.encode(context))?.into();
+        if self.flow.spec.is_single_stage {
+            self.flow.unsent_tasks.lock().insert(self.node, SetPlan { stage, plan });
+            self.flow.tasks_changed.notify_waiters();
+            return Ok(());
+        }
         self.flow.call(self.node, Request::SetPlan(SetPlan { stage, plan })).await.map_err(to_datafusion)
     }
 }
@@ -126,6 +135,7 @@ impl WorkerChannel for Channel {
                     .try_flatten()
                     .boxed()
             }
+            flow if flow.spec.is_single_stage && partition > 0 => stream::empty().boxed(),
             flow => receive(flow, self.node, stage, partition as u64).map_err(to_datafusion).boxed(),
         };
         Ok((request.target_partition_start..request.target_partition_end).map(batches).collect())

@@ -15,7 +15,7 @@ use arrow::array::RecordBatch;
 use arrow::buffer::Buffer;
 use arrow::ipc::reader::StreamDecoder;
 use arrow::ipc::writer::StreamWriter;
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::execution::memory_pool::MemoryReservation;
 use futures::{Stream, TryStreamExt, stream};
@@ -24,24 +24,20 @@ use prost::Message;
 use sql_error::SqlError;
 use tokio::sync::Notify;
 
-use super::shared::{Flow, Pull, Request};
+use super::shared::{Flow, Piece, Pull, Request, Setup};
 use crate::columns::copy_batch;
 use crate::engine::from_datafusion;
 use crate::executor::Result;
 use crate::mutation::{self, Mutant};
+use crate::peers::Service;
 
 const PIECE_BYTES_MAX: usize = 1 << 20;
 
-/// A pull that has waited so long gets an empty piece, by which its sender knows that the node lives.
-const PULL_WAIT: Duration = Duration::from_secs(1);
+/// A pull waits for so much, or for the end, so that a short stream takes one round trip.
+const PIECE_BYTES_MIN: usize = PIECE_BYTES_MAX / 2;
 
-#[derive(Message)]
-pub(super) struct Piece {
-    #[prost(bytes = "bytes", tag = "1")]
-    bytes: Bytes,
-    #[prost(bool, tag = "2")]
-    is_last: bool,
-}
+/// A pull that has waited so long gets a short or empty piece, by which its sender knows that the node lives.
+const PULL_WAIT: Duration = Duration::from_secs(1);
 
 /// The producer's end.
 #[derive(Default)]
@@ -88,8 +84,11 @@ impl Outbox {
 
     /// Answers a pull.
     pub async fn take(&self, sequence: u64) -> Result<Piece> {
-        let has_news =
-            || Some(self.state.lock()).filter(|state| state.end.is_some() || !state.bytes.is_empty()).map(drop);
+        let has_news = || {
+            Some(self.state.lock())
+                .filter(|state| state.end.is_some() || state.bytes.len() >= PIECE_BYTES_MIN)
+                .map(drop)
+        };
         _ = tokio::time::timeout(PULL_WAIT, clock::wait_for(&self.changed, has_news)).await;
         let mut state = self.state.lock();
         if sequence != state.pulls {
@@ -100,7 +99,7 @@ impl Outbox {
         let count = state.bytes.len().min(PIECE_BYTES_MAX);
         let bytes = state.bytes.split_to(count).freeze();
         self.changed.notify_waiters();
-        Ok(Piece { bytes, is_last: is_closed && state.bytes.is_empty() })
+        Ok(Piece { bytes, is_last: is_closed && state.bytes.is_empty(), ..Piece::default() })
     }
 }
 
@@ -111,14 +110,29 @@ pub(super) fn receive(
     stage: u64,
     partition: u64,
 ) -> impl Stream<Item = Result<RecordBatch>> {
-    decode(move |sequence| {
-        let flow = flow.clone();
-        async move {
-            let piece: Piece = flow.call(node, Request::Pull(Pull { stage, partition, sequence })).await?;
-            flow.bytes_received.fetch_add(piece.bytes.len() as u64, Ordering::Relaxed);
-            Ok(piece)
+    decode(move |sequence| pull(flow.clone(), node, Pull { stage, partition, sequence }))
+}
+
+async fn pull(flow: Arc<Flow>, node: u64, pull: Pull) -> Result<Piece> {
+    let rounds = pull.sequence as u32 + 1;
+    let mut piece: Piece = match flow.setup.get().filter(|_| pull.sequence == 0) {
+        Some(setup) => {
+            let task = clock::wait_for(&flow.tasks_changed, || flow.unsent_tasks.lock().remove(&node)).await;
+            let setup = Setup { task: Some(task), ..setup.clone() };
+            flow.ask(node, Service::FlowSetup, setup.encode_to_vec().into()).await?
         }
-    })
+        None => flow.call(node, Request::Pull(pull)).await?,
+    };
+
+    if let Some(span) = piece.conflict.take() {
+        flow.conflict.get_or_init(|| span);
+        return Err(SqlError::internal(format!("node {node}: a scan met a lock or an uncertain row")));
+    }
+    if let Some(report) = piece.report.take() {
+        flow.reports.lock().insert(node, (report, rounds));
+    }
+    flow.bytes_received.fetch_add(piece.bytes.len() as u64, Ordering::Relaxed);
+    Ok(piece)
 }
 
 /// The batches of the pieces that `pull` brings by their numbers.
@@ -126,13 +140,16 @@ fn decode<P>(pull: impl FnMut(u64) -> P) -> impl Stream<Item = Result<RecordBatc
 where
     P: Future<Output = Result<Piece>>,
 {
-    let inbox = Inbox { pull, pulls: 0, decoder: StreamDecoder::new(), bytes: Buffer::default(), is_last: false };
+    let inbox =
+        Inbox { pull, pulls: 0, number: None, decoder: StreamDecoder::new(), bytes: Buffer::default(), is_last: false };
     stream::try_unfold(inbox, |mut inbox| async move { Ok(inbox.next().await?.map(|batch| (batch, inbox))) })
 }
 
 struct Inbox<F> {
     pull: F,
     pulls: u64,
+    /// Of the flow that sent the first piece.
+    number: Option<u64>,
     decoder: StreamDecoder,
     /// What is left of the piece at hand.
     bytes: Buffer,
@@ -153,6 +170,9 @@ impl<F: FnMut(u64) -> P, P: Future<Output = Result<Piece>>> Inbox<F> {
                 Err(_) if mutation::is(Mutant::FailedStreamEnds) => return Ok(None),
                 piece => piece?,
             };
+            if *self.number.get_or_insert(piece.number) != piece.number {
+                return Err(SqlError::internal("a piece came from a flow that a duplicate setup started"));
+            }
             (self.pulls, self.bytes, self.is_last) = (self.pulls + 1, piece.bytes.into(), piece.is_last);
         }
     }

@@ -5,10 +5,8 @@ use std::time::Duration;
 
 use arrow::array::RecordBatch;
 use bytes::Bytes;
-use datafusion::execution::memory_pool::MemoryConsumer;
 use datafusion::logical_expr::LogicalPlan;
 use futures::future::{join_all, try_join_all};
-use futures::{TryStreamExt, stream};
 use prost::Message;
 use sql_catalog::peer_message;
 use sql_context::apart::Items;
@@ -16,12 +14,10 @@ use sql_error::SqlError;
 use txn::{LeafInput, Span};
 
 use super::host::{EXPIRY, Host};
-use super::placement::RESULT_BYTES_MAX;
 use super::shared::{CALL_TIMEOUT, Flow, Report, Request, Setup};
-use super::spec::{FlowSpec, ScanSpec};
-use super::stages;
+use super::spec::FlowSpec;
+use super::{result, stages};
 use crate::Running;
-use crate::columns::copy_batch;
 use crate::engine::from_datafusion;
 use crate::executor::Result;
 use crate::peers::Service;
@@ -34,72 +30,110 @@ const ROUNDS_MIN: u32 = 3;
 
 /// What the flows of a query came to.
 pub(in crate::executor) struct Outcome {
-    /// They are all there, and reserved until they are taken.
+    /// They are all there, in reserved memory or on disk.
     pub batches: Items<RecordBatch>,
-    /// Of each flow.
+    /// Of each flow. The gateway's is the last.
     pub reports: Vec<Report>,
     /// Spans of nodes that had to ask others for rows.
     pub misplaced: Vec<Span>,
 }
 
+/// Why the flows of a query gave no result. It is not for the client.
+pub(in crate::executor) struct Failure {
+    pub reason: String,
+    /// A span whose first page has a lock or an uncertain row.
+    pub conflict: Option<Span>,
+}
+
+impl Failure {
+    pub fn new(reason: impl ToString) -> Self {
+        Failure { reason: reason.to_string(), conflict: None }
+    }
+}
+
 /// Runs a plan over the nodes of its spec, in leaves of the transaction of `root`. Dropping the future ends all flows.
 ///
 /// # Errors
-/// The first failure of any. It is not for the client: the plan is to be run again without them.
+/// The first failure of any.
 pub(in crate::executor) async fn execute(
     spec: FlowSpec,
     plan: LogicalPlan,
     transaction: LeafInput,
     root: Running,
-) -> Result<Outcome> {
+) -> Result<Outcome, Failure> {
     let id = root.resources.peers.new_flow_id(root.transaction.id());
-    let setup = Setup { spec: peer_message::encode(&(id, &spec)), transaction: transaction.clone() }.encode_to_vec();
-    let host =
-        Host::start(id, spec, Running { transaction: root.resources.database.begin_leaf(transaction), ..root }).await?;
-    let outcome = coordinate(host.flow(), setup.into(), plan).await;
+    let setup = Setup { spec: peer_message::encode(&(id, &spec)), transaction: transaction.clone(), task: None };
+    let running = Running { transaction: root.resources.database.begin_leaf(transaction), ..root };
+    let host = Host::start(id, spec, running).await.map_err(Failure::new)?;
+
+    let outcome = coordinate(host.flow(), setup, plan).await;
+    let conflict = host.flow().conflict.get().cloned();
     // What the gateway does next may need as much.
     host.stop().await;
-    outcome
+    outcome.map_err(|error| Failure { conflict, ..Failure::new(error) })
 }
 
-async fn coordinate(flow: &Arc<Flow>, setup: Bytes, plan: LogicalPlan) -> Result<Outcome> {
-    let nodes = &flow.spec.nodes[1..];
-    let mut others = Others { flow, nodes };
+async fn coordinate(flow: &Arc<Flow>, setup: Setup, plan: LogicalPlan) -> Result<Outcome> {
+    let mut others = Others { flow, nodes: &flow.spec.nodes[1..] };
+    let batches = if flow.spec.is_single_stage {
+        flow.setup.get_or_init(|| setup);
+        flow.spawn(collect(flow.clone(), plan)).await?
+    } else {
+        run_stages(flow, &others, setup.encode_to_vec().into(), plan).await?
+    };
+
+    let (mut reports, mut misplaced) = (Vec::new(), Vec::new());
+    for node in others.nodes {
+        let report = flow.reports.lock().remove(node);
+        let (mut report, rounds) = report.ok_or_else(|| SqlError::internal(format!("node {node} has not reported")))?;
+        if report.transaction.cost.network_rounds > 0 {
+            misplaced.extend(spans_read_by(*node, &flow.spec, &report));
+        }
+        report.transaction.cost.network_rounds += rounds;
+        reports.push(report);
+    }
+    others.nodes = &[];
+
+    reports.push(flow.report());
+    Ok(Outcome { batches, reports, misplaced })
+}
+
+fn spans_read_by(node: u64, spec: &FlowSpec, report: &Report) -> Vec<Span> {
+    let mut spans = Vec::new();
+    for (scan, read) in spec.scans.iter().zip(&report.scans) {
+        for (_, span) in scan.parts().filter(|(own, _)| *own == node) {
+            spans.push(if scan.pages < u32::MAX { Span { end: read.resume.clone(), ..span } } else { span });
+        }
+    }
+    spans
+}
+
+/// Runs a plan whose nodes pull from one another, and so must all be set up first and ended together.
+async fn run_stages(
+    flow: &Arc<Flow>,
+    others: &Others<'_>,
+    setup: Bytes,
+    plan: LogicalPlan,
+) -> Result<Items<RecordBatch>> {
     // All are waited for, so that none is set up after it was told to end.
-    let numbers = join_all(nodes.iter().map(|node| flow.ask(*node, Service::FlowSetup, setup.clone()))).await;
+    let numbers = join_all(others.nodes.iter().map(|node| flow.ask(*node, Service::FlowSetup, setup.clone()))).await;
     let numbers = numbers.into_iter().collect::<Result<Vec<u64>>>()?;
+
     let batches = tokio::select! {
         biased;
         batches = flow.spawn(collect(flow.clone(), plan)) => batches?,
         error = others.renew() => return Err(error),
     };
-    others.nodes = &[];
+
     let finish = |(node, number): (&u64, u64)| flow.call::<Report>(*node, Request::Finish(number));
-    let mut reports = try_join_all(nodes.iter().zip(numbers).map(finish)).await?;
-    let has_asked = |node| {
-        nodes.iter().zip(&reports).any(|(own, report)| *own == node && report.transaction.cost.network_rounds > 0)
-    };
-    let parts = flow.spec.scans.iter().flat_map(ScanSpec::parts);
-    let misplaced = parts.filter(|(node, _)| has_asked(*node)).map(|(_, span)| span).collect();
-    reports.iter_mut().for_each(|report| report.transaction.cost.network_rounds += ROUNDS_MIN);
-    reports.push(flow.report());
-    Ok(Outcome { batches, reports, misplaced })
+    let reports = try_join_all(others.nodes.iter().zip(numbers).map(finish)).await?;
+    flow.reports.lock().extend(others.nodes.iter().zip(reports).map(|(node, report)| (*node, (report, ROUNDS_MIN))));
+    Ok(batches)
 }
 
 async fn collect(flow: Arc<Flow>, plan: LogicalPlan) -> Result<Items<RecordBatch>> {
-    let (mut all, reservation) = (Vec::new(), MemoryConsumer::new("result").register(&flow.runtime.memory_pool));
-    let mut batches = stages::start(&flow, &plan).await.map_err(from_datafusion)?;
-    while let Some(batch) = batches.try_next().await.map_err(from_datafusion)? {
-        // It may be a slice of a far larger one.
-        let batch = copy_batch(&batch)?;
-        reservation.try_grow(batch.get_array_memory_size()).map_err(from_datafusion)?;
-        if reservation.size() > RESULT_BYTES_MAX {
-            return Err(SqlError::internal("the result is too large to be kept"));
-        }
-        all.push(batch);
-    }
-    let release = move |batch: &RecordBatch| reservation.shrink(batch.get_array_memory_size());
-    Ok(Box::pin(stream::iter(all.into_iter().inspect(release).map(Ok))))
+    let batches = stages::start(&flow, &plan).await.map_err(from_datafusion)?;
+    result::collect(batches, &flow.runtime).await.map_err(from_datafusion)
 }
 
 /// The flows of other nodes. They are told to end when this is dropped; one that does not hear it expires.

@@ -20,7 +20,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit};
 use txn::Transaction;
 
 use super::exchange::Outbox;
-use super::shared::{Call, Flow, LEVELS, Pull, Request, SetPlan, Setup};
+use super::shared::{Call, Flow, LEVELS, Piece, Pull, Request, SetPlan, Setup};
 use super::spec::{FlowSpec, ScanSpec};
 use crate::engine::from_datafusion;
 use crate::executor::Result;
@@ -42,11 +42,11 @@ pub async fn set_up_flow(
     resources: &Resources,
     running: impl FnOnce(Arc<Transaction>) -> Running,
 ) -> Result<Bytes, String> {
-    let Setup { spec, transaction } = Setup::decode(request).map_err(|error| error.to_string())?;
+    let Setup { spec, transaction, task } = Setup::decode(request).map_err(|error| error.to_string())?;
     let (id, spec) = peer_message::decode(&spec)?;
     let host = Host::start(id, spec, running(resources.database.begin_leaf(transaction))).await;
     let host = host.map_err(|error| error.to_string())?;
-    let answer = host.server.number.encode_to_vec();
+    let server = host.server.clone();
     resources.apart.tasks().spawn("keep a flow", async move {
         let Server { flow, renewed, .. } = &*host.server;
         let expired = async { while tokio::time::timeout(EXPIRY, renewed.notified()).await.is_ok() {} };
@@ -57,7 +57,11 @@ pub async fn set_up_flow(
         }
         drop(host);
     });
-    Ok(answer.into())
+
+    let Some(task) = task else { return Ok(server.number.encode_to_vec().into()) };
+    let first = Pull { stage: task.stage, partition: 0, sequence: 0 };
+    server.set_plan(task).await.map_err(|error| error.to_string())?;
+    Ok(server.pull(first).await.map_err(|error| error.to_string())?.encode_to_vec().into())
 }
 
 /// A flow, which ends when this is dropped.
@@ -87,7 +91,7 @@ impl Host {
             u32::try_from(spec.partitions).ok().filter(|count| *count > 0).map(|count| count.saturating_mul(2));
         let workers = wanted.and_then(|count| resources.workers.clone().try_acquire_many_owned(count).ok());
         let workers = workers.ok_or_else(|| SqlError::internal("it has no workers to spare"))?;
-        let plan = |scan: &ScanSpec| Ok((scan.fragment.plan_in(&running.catalog)?, Mutex::default()));
+        let plan = |scan: &ScanSpec| Ok((scan.pipeline.plan_in(&running.catalog)?, Mutex::default()));
         let (scans, functions) = (spec.scans.iter().map(plan).collect::<Result<_>>()?, spec.functions(&running)?);
         let ended = CancelToken::new();
         let work = resources.apart.worker(ended.clone());
@@ -103,6 +107,10 @@ impl Host {
             bytes_received: 0.into(),
             ended,
             failure: OnceLock::new(),
+            conflict: OnceLock::new(),
+            setup: OnceLock::new(),
+            reports: Mutex::default(),
+            unsent_tasks: Mutex::default(),
             pool: pool.tasks.clone(),
             tasks: Mutex::new(Some(BTreeMap::new())),
             tasks_changed: Notify::new(),
@@ -151,23 +159,51 @@ impl Server {
             return Err(flow.why_ended());
         }
         match Call::decode(request).map_err(SqlError::internal)?.request {
-            Some(Request::SetPlan(SetPlan { stage, plan })) => {
-                let (tasks, plan) = (flow.spec.node_count(), MaybeEncoded::Encoded(plan.into()));
-                self.flow.spawn(async move { flow.set_plan(stage, tasks, plan).map_err(from_datafusion) }).await?;
-            }
-            Some(Request::Pull(Pull { stage, partition, sequence })) => {
-                return Ok(self.outbox(stage, partition).take(sequence).await?.encode_to_vec());
-            }
+            Some(Request::SetPlan(task)) => self.set_plan(task).await?,
+            Some(Request::Pull(pull)) => return Ok(self.pull(pull).await?.encode_to_vec()),
             Some(Request::Renew(())) => self.renewed.notify_one(),
             Some(Request::Finish(number)) => {
-                flow.ended.cancel();
-                self.workers.lock().take();
+                self.finish();
                 let report = (number == self.number).then(|| flow.report().encode_to_vec());
                 return report.ok_or_else(|| SqlError::internal("it is not the flow that was set up"));
             }
             None => return Err(SqlError::internal("a message of another version")),
         }
         Ok(Vec::new())
+    }
+
+    async fn set_plan(&self, SetPlan { stage, plan }: SetPlan) -> Result<()> {
+        let flow = self.flow.clone();
+        let plan = MaybeEncoded::Encoded(plan.into());
+        self.flow
+            .spawn(async move { flow.set_plan(stage, flow.spec.node_count(), plan).map_err(from_datafusion) })
+            .await
+    }
+
+    async fn pull(&self, Pull { stage, partition, sequence }: Pull) -> Result<Piece> {
+        let mut piece = self.outbox(stage, partition).take(sequence).await;
+
+        // A single-stage flow lives as long as the gateway pulls its one stream.
+        if self.flow.spec.is_single_stage {
+            match &mut piece {
+                Ok(piece) if !piece.is_last => self.renewed.notify_one(),
+                Ok(last) => {
+                    last.report = Some(self.flow.report());
+                    self.finish();
+                }
+                Err(_) => self.finish(),
+            }
+        }
+
+        match (piece, self.flow.conflict.get()) {
+            (Err(_), Some(span)) => Ok(Piece { conflict: Some(span.clone()), ..Piece::default() }),
+            (piece, _) => Ok(Piece { number: self.number, ..piece? }),
+        }
+    }
+
+    fn finish(&self) {
+        self.flow.ended.cancel();
+        self.workers.lock().take();
     }
 
     /// A partition is executed from the first time that it is asked for.

@@ -109,10 +109,13 @@ fn read(flow: Arc<Flow>, place: usize, spans: Vec<Span>) -> Items<RecordBatch> {
     let reader = async move {
         let ((plan, report), mut builder) = (&flow.scans[place], flow.spec.scans[place].builder());
         for span in spans {
-            let assignment = Some(Assignment::new(span, u32::MAX, false));
+            let assignment = Some(Assignment::new(span, flow.spec.scans[place].pages));
             let mut run = Execution { vectorizes: true, assignment, ..Execution::new(&flow.running, plan) };
             let mut cursor = Cursor::new(&plan.rel);
-            while let batch = cursor.next_batch(&mut builder, &mut run).await?
+            while let batch = cursor
+                .next_batch(&mut builder, &mut run)
+                .await
+                .inspect_err(|error| note_conflict(error, &run, &flow))?
                 && batch.num_rows() > 0
             {
                 report.lock().rows_given += batch.num_rows() as u64;
@@ -121,10 +124,18 @@ fn read(flow: Arc<Flow>, place: usize, spans: Vec<Span>) -> Items<RecordBatch> {
             let (mut report, done) = (report.lock(), run.assignment.take().unwrap_or_default());
             report.rows_read += done.rows_read;
             report.rows_cached += done.rows_cached;
+            report.resume = done.rest.start;
         }
         Ok(())
     };
     Box::pin(stream::select(batches, reader.boxed().into_stream().try_filter_map(|()| future::ready(Ok(None)))))
+}
+
+/// Remembers where a scan met a lock or an uncertain row.
+fn note_conflict(error: &SqlError, run: &Execution<'_>, flow: &Flow) {
+    if let Some(assignment) = run.assignment.as_ref().filter(|_| error.conflict.is_some()) {
+        flow.conflict.get_or_init(|| assignment.rest.clone());
+    }
 }
 
 /// Makes an error of a panic below it. The library's broadcast would take a panic for the end of its input.

@@ -1,91 +1,188 @@
-//! Whether a plan is worth running over several nodes, and which node reads what.
+//! Whether a subtree of a plan can be distributed, and which node reads what.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use datafusion::catalog::TableProvider;
-use sql_bind::tree::{Node, Rel, Traits};
+use kv_types::version::Feature;
+use sql_bind::tree::{AggregateCall, Node, Rel, Scan, Traits};
 use sql_error::stack::level;
 use sql_plan::estimate;
+use sql_types::PgType;
+use txn::{ReadKind, Span};
 
+use super::expression::{EXPRESSION_LEVELS_MAX, WireExpr};
 use super::operators::ScanExec;
+use super::parts::Part;
+use super::pipeline::Pipeline;
 use super::spec::{FlowSpec, ScanSpec};
-use crate::executor::distributed::{self, Fragment, GIVEN_SHARE_MAX, GROUPS_MAX, Mode, Part};
-use crate::executor::{Execution, column_scan};
+use crate::Resources;
+use crate::executor::{Execution, column_scan, scan};
 
-/// The gateway keeps all of the result before it gives a row, and gives up on one that is larger. It tries where it expects half of that.
-pub(super) const RESULT_BYTES_MAX: usize = 64 << 20;
-
-/// What a value of the result is expected to take.
-const VALUE_BYTES: usize = 16;
+/// An aggregate with more groups is finished on all nodes, after a shuffle, instead of at the gateway.
+const GATHERED_GROUPS_MAX: f64 = 20_000.0;
 
 /// How large a plan may be. Each scan has threads of its own on every node.
 const OPERATORS_MAX: usize = 48;
 const SCANS_MAX: usize = 8;
+const PIPELINE_STEPS_MAX: usize = 8;
+const PIPELINE_BYTES_MAX: usize = 256 << 10;
 
-/// Where a plan runs.
+/// Lowering adds a few levels to an expression: conjunctions and casts.
+const PLANNED_LEVELS_MAX: usize = EXPRESSION_LEVELS_MAX - 4;
+
+/// Where a distributed plan runs.
+#[derive(Clone)]
 pub(in crate::executor) struct Placement<'p> {
     /// Without functions so far.
     pub spec: FlowSpec,
     /// The leaves that are its scans, in their order. The gateway reads the others.
     pub scans: Vec<&'p Rel>,
+    /// The keys of a plan that is a single scan, if it must be read in order and on demand.
+    pub ordered_span: Option<Span>,
+    /// What the leaseholders compute, in the words of EXPLAIN.
+    pub pushed_down: &'static str,
 }
 
 impl<'p> Placement<'p> {
-    /// For operators that DataFusion takes, the first of which is above all others, and the leaves below them. `None` where the gateway
-    /// should, or must, run them by itself.
-    pub async fn of(operators: &[&'p Rel], leaves: &[&'p Rel], run: &mut Execution<'p>) -> Option<Self> {
-        let (mode, resources) = (Mode::of(run), &run.running.resources);
-        // After a failure it is all begun again.
-        let may_try = run.flow_failure.is_none() && !run.plan.traits.has(Traits::EFFECTS);
-        if mode == Mode::Off || !may_try || !is_suitable(operators) || !reads_all(operators[0]) {
+    /// For the vectorized `operators` from `top` down, or none if `top` is a scan. The leaseholders read those of `leaves`
+    /// that they can. `None` if the gateway must run the subtree.
+    pub fn of(top: &'p Rel, operators: &[&'p Rel], leaves: &[&'p Rel], run: &mut Execution<'p>) -> Option<Self> {
+        if leaves.is_empty() || !can_distribute(top, operators, run) {
             return None;
         }
-        let top = operators[0];
+        let resources = &run.running.resources;
         let wanted = run.running.view.settings.integer("max_parallel_workers_per_gather")?;
         let partitions = wanted.min(resources.workers.available_permits() / 2).max(1);
-        let (mut scans, mut specs, mut rows_read) = (Vec::new(), Vec::new(), 0.0);
-        let mut rows_at_gateway = result_rows(top, run);
-        let is_small = rows_at_gateway * (VALUE_BYTES * top.columns.len()) as f64 <= (RESULT_BYTES_MAX / 2) as f64;
+
+        let (mut scans, mut specs, mut ordered_span) = (Vec::new(), Vec::new(), None);
         for leaf in leaves {
-            match place_scan(leaf, partitions, run).await.filter(|_| scans.len() < SCANS_MAX) {
-                Some((spec, rows)) => {
-                    scans.push(*leaf);
-                    specs.push(spec);
-                    rows_read += rows;
-                }
-                None => rows_at_gateway += estimate(leaf),
-            }
+            let Some((spec, span)) = place_scan(leaf, partitions, run).filter(|_| scans.len() < SCANS_MAX) else {
+                continue;
+            };
+            scans.push(*leaf);
+            specs.push(spec);
+            ordered_span = (operators.is_empty() && !is_drained(top)).then_some(span);
         }
-        let gateway = resources.database.gateway();
-        let holders = specs.iter().flat_map(ScanSpec::parts).map(|(node, _)| node);
-        let others = BTreeSet::from_iter(holders.filter(|node| *node != gateway));
-        let pays = mode == Mode::Always || (is_small && rows_at_gateway <= GIVEN_SHARE_MAX * rows_read);
-        let spec = FlowSpec::new([gateway].into_iter().chain(others).collect(), partitions, specs);
-        (pays && spec.node_count() > 1).then_some(Placement { spec, scans })
+
+        let shuffles = |rel: &&Rel| match rel.node {
+            Node::Aggregate(_) => estimate(rel) > GATHERED_GROUPS_MAX,
+            _ => matches!(rel.node, Node::Join(..)),
+        };
+        let spec = FlowSpec::new(resources.database.gateway(), partitions, !operators.iter().any(shuffles), specs);
+        let pushed_down = pushed_down(operators, scans.first()?);
+        Some(Placement { spec, scans, ordered_span, pushed_down })
+    }
+
+    /// One round of an ordered scan: so many pages from the start of `rest`, as far as one node serves it.
+    pub fn round(&self, rest: Span, pages: u32, resources: &Resources) -> Self {
+        let mut parts = Part::divide(rest, resources);
+        let first = parts.next().map(|Part { span, node }| {
+            let last = parts.take(pages as usize).take_while(|part| part.node == node).last();
+            Part { node, span: Span { start: span.start, end: last.map_or(span.end, |last| last.span.end) } }
+        });
+        let scan = ScanSpec::new(self.spec.scans[0].pipeline.clone(), first, pages);
+        Placement { spec: FlowSpec::new(resources.database.gateway(), 1, true, vec![scan]), ..self.clone() }
+    }
+
+    /// The place of a leaf among its scans.
+    pub fn place_of(&self, leaf: &Rel) -> Option<usize> {
+        self.scans.iter().position(|scan| std::ptr::eq(*scan, leaf))
+    }
+
+    /// Whether the leaseholders run this table scan.
+    pub fn reads(&self, table_scan: &Rel) -> bool {
+        self.scans.iter().filter_map(|leaf| table_scan_below(leaf)).any(|(rel, _)| std::ptr::eq(rel, table_scan))
     }
 
     /// What stands in a logical plan for a leaf that is one of its scans.
     pub fn table(&self, leaf: &Rel) -> Option<Arc<dyn TableProvider>> {
-        let place = self.scans.iter().position(|scan| std::ptr::eq(*scan, leaf))?;
-        Some(Arc::new(ScanExec::new(&self.spec, place)))
+        Some(Arc::new(ScanExec::new(&self.spec, self.place_of(leaf)?)))
+    }
+
+    /// How rows move between the nodes, in the words of EXPLAIN.
+    pub fn exchange_name(&self) -> &'static str {
+        match (&self.ordered_span, self.spec.is_single_stage) {
+            (Some(_), _) => "Ordered Gather",
+            (None, true) => "Gather",
+            (None, false) => "Shuffle",
+        }
     }
 }
 
-/// Whether operators have no order to keep, and more to do than a [distributed scan](distributed) can.
-fn is_suitable(operators: &[&Rel]) -> bool {
-    let shuffles = |rel: &&Rel| match rel.node {
-        Node::Aggregate(_) => estimate(rel) > GROUPS_MAX,
-        _ => matches!(rel.node, Node::Join(..)),
-    };
-    !operators.iter().skip(1).any(|rel| matches!(rel.node, Node::Sort(..)))
+/// The table scan of a leaf that has only filters and computed columns above it.
+pub(in crate::executor) fn table_scan_below(leaf: &Rel) -> Option<(&Rel, &Scan)> {
+    let rel = pipeline_steps(leaf).last()?;
+    if let Node::Scan(scan) = &rel.node { Some((rel, scan)) } else { None }
+}
+
+fn pipeline_steps(leaf: &Rel) -> impl Iterator<Item = &Rel> {
+    let is_step = |rel: &Rel| matches!(rel.node, Node::Filter(_) | Node::Map(_));
+    std::iter::successors(Some(leaf), move |rel| rel.inputs.first().filter(|_| is_step(rel))).take(PIPELINE_STEPS_MAX)
+}
+
+fn pushed_down(operators: &[&Rel], leaf: &Rel) -> &'static str {
+    let lowest = operators.iter().rev().find_map(|rel| match &rel.node {
+        Node::Join(..) => Some("Join"),
+        Node::Aggregate(_) => Some("Partial Aggregate"),
+        Node::Sort(_, needed) if !needed.is_empty() => Some("Top-N Sort"),
+        _ => None,
+    });
+    let is_filtered = pipeline_steps(leaf).any(|rel| matches!(rel.node, Node::Filter(_)));
+    lowest.unwrap_or(if is_filtered { "Filter" } else { "Projection" })
+}
+
+fn can_distribute(top: &Rel, operators: &[&Rel], run: &Execution<'_>) -> bool {
+    run.running.resources.peers.network.require(Feature::PLANNED_EXCHANGE).is_ok()
+        // Keys and constants are computed once, before the query starts.
+        && !run.plan.traits.has(Traits::SEES_WRITES)
+        && !run.running.interleaves_steps()
         && operators.len() <= OPERATORS_MAX
-        && operators.iter().any(shuffles)
+        // A failure starts the gateway's own inputs again.
+        && !top.traits().has(Traits::EFFECTS)
+        && (operators.is_empty() || reads_all(top))
+        && operators.iter().all(|rel| can_send(rel, std::ptr::eq(*rel, top), run))
+}
+
+/// Whether another node can run a vectorized operator.
+fn can_send(rel: &Rel, is_top: bool, run: &Execution<'_>) -> bool {
+    let mut nodes = vec![rel];
+    let mut is_sendable = match &rel.node {
+        Node::Filter(_) | Node::Map(_) => true,
+        // An exchange above a sort would lose its order.
+        Node::Sort(..) => is_top,
+        Node::Aggregate(aggregate) => {
+            aggregate.sets.is_none() && aggregate.calls.iter().all(|(_, call)| has_partial_state(call))
+        }
+        Node::Join(..) => {
+            nodes.extend([&rel.inputs[1], rel.inputs[1].unfiltered().1]);
+            true
+        }
+        _ => false,
+    };
+
+    let context = run.running.eval_context();
+    for node in nodes {
+        let mut columns = node.inputs.iter().flat_map(|input| &input.columns);
+        is_sendable &= columns.all(|id| run.plan.columns[*id].ty.base.user_oid().is_none());
+        node.node.for_each_expr(|expr| is_sendable &= WireExpr::of(expr, &context, PLANNED_LEVELS_MAX).is_some());
+    }
+    is_sendable
+}
+
+/// Whether an aggregate can be computed in parts, with the same result in any order.
+fn has_partial_state(call: &AggregateCall) -> bool {
+    let is_exact = |ty: PgType| ty.is_integer() || ty == PgType::Numeric;
+    let is_splittable = match call.function.name {
+        "count" | "min" | "max" => true,
+        "sum" | "avg" => call.args.iter().all(|arg| is_exact(arg.ty.base)),
+        _ => false,
+    };
+    is_splittable && !call.is_distinct && call.order.is_empty()
 }
 
 /// Whether the gateway alone would read all its leaves to their ends, as a flow does. Below a LIMIT, a join may never come to most of their rows.
 fn reads_all(rel: &Rel) -> bool {
-    distributed::needs_all_rows(rel)
+    matches!(rel.node, Node::Sort(..) | Node::Aggregate(_))
         || is_drained(rel)
         || (passes_rows_on(rel) && rel.inputs.iter().all(|input| level(|| reads_all(input))))
 }
@@ -102,19 +199,30 @@ fn passes_rows_on(rel: &Rel) -> bool {
     matches!(rel.node, Node::Filter(_) | Node::Map(_) | Node::Join(..))
 }
 
-fn result_rows(top: &Rel, run: &Execution<'_>) -> f64 {
-    let needed = if let Node::Sort(_, needed) = &top.node { run.row_count(needed).ok().flatten() } else { None };
-    needed.map_or(f64::INFINITY, |rows| rows as f64).min(estimate(top))
-}
-
-/// A leaf as its leaseholders would read it, and how many rows that is expected to be.
-async fn place_scan<'p>(leaf: &'p Rel, partitions: usize, run: &mut Execution<'p>) -> Option<(ScanSpec, f64)> {
-    let (operators, scan) =
-        distributed::pipeline(leaf).filter(|_| matches!(leaf.node, Node::Scan(_) | Node::Filter(_) | Node::Map(_)))?;
-    if Mode::of(run) == Mode::Auto && !column_scan::is_large(operators[0], scan, run)? {
+/// A leaf as its leaseholders would read it, and its keys.
+fn place_scan<'p>(leaf: &'p Rel, partitions: usize, run: &mut Execution<'p>) -> Option<(ScanSpec, Span)> {
+    let (_, scan) = table_scan_below(leaf)?;
+    let request = scan::fixed_request(scan, run)
+        .filter(|request| request.kind == ReadKind::Snapshot && request.start < request.end)?;
+    let span = Span { start: request.start, end: request.end };
+    if !run.running.transaction.may_delegate(&span) {
         return None;
     }
-    let span = distributed::span_to_delegate(scan, run).await?;
-    let parts = distributed::share_out(Part::divide(span, 0, &run.running.resources), partitions, scan, run);
-    Some((ScanSpec::new(Fragment::of(&operators, scan, run)?, parts), estimate(operators[0])))
+
+    let mut steps = Vec::from_iter(pipeline_steps(leaf));
+    steps.reverse();
+    let pipeline = Pipeline::of(&steps, scan, run)?;
+    if sql_catalog::peer_message::encode(&pipeline).len() > PIPELINE_BYTES_MAX {
+        return None;
+    }
+
+    // A node with fewer ranges than partitions has its ranges cut.
+    let resources = &run.running.resources;
+    let ranges = Vec::from_iter(Part::divide(span.clone(), resources));
+    let cut = |range: &Part| {
+        let pieces = partitions / ranges.iter().filter(|other| other.node == range.node).take(partitions).count();
+        let cuts = (pieces > 1).then(|| column_scan::cuts(scan, &range.span, pieces, &resources.columns));
+        range.clone().cut(cuts.flatten().unwrap_or_default())
+    };
+    Some((ScanSpec::new(pipeline, ranges.iter().flat_map(cut), u32::MAX), span))
 }

@@ -18,7 +18,7 @@ use sql_error::SqlError;
 use sql_error::stack::contained_async;
 use sql_plan::QueryPlan;
 use tokio::sync::Notify;
-use txn::{LeafInput, LeafOutput};
+use txn::{LeafInput, LeafOutput, Span};
 
 use super::spec::FlowSpec;
 use crate::Running;
@@ -33,13 +33,34 @@ pub(super) const LEVELS: usize = 64;
 pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What a flow begins with.
-#[derive(Message)]
+#[derive(Clone, Message)]
 pub(super) struct Setup {
     /// Its [`FlowId`] and its [`FlowSpec`], as JSON.
     #[prost(bytes = "bytes", tag = "1")]
     pub spec: Bytes,
     #[prost(message, required, tag = "2")]
     pub transaction: LeafInput,
+    /// The task of a single-stage plan. The answer is then its first [`Piece`], and otherwise the flow's number.
+    #[prost(message, optional, tag = "3")]
+    pub task: Option<SetPlan>,
+}
+
+/// A part of a task's output, which is a stream of Arrow IPC.
+#[derive(Message)]
+pub(super) struct Piece {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub bytes: Bytes,
+    #[prost(bool, tag = "2")]
+    pub is_last: bool,
+    /// The number of the flow that sent it.
+    #[prost(uint64, tag = "3")]
+    pub number: u64,
+    /// In the last piece of a single-stage plan, whose flow has ended.
+    #[prost(message, optional, tag = "4")]
+    pub report: Option<Report>,
+    /// The stream has failed, because the first page of this span has a lock or an uncertain row.
+    #[prost(message, optional, tag = "5")]
+    pub conflict: Option<Span>,
 }
 
 /// What a flow is asked.
@@ -65,7 +86,7 @@ pub(super) enum Request {
     Finish(u64),
 }
 
-#[derive(Message)]
+#[derive(Clone, Message)]
 pub(super) struct SetPlan {
     #[prost(uint64, tag = "1")]
     pub stage: u64,
@@ -96,7 +117,7 @@ pub(in crate::executor) struct Report {
     pub scans: Vec<ScanReport>,
 }
 
-#[derive(Clone, Copy, Message)]
+#[derive(Clone, Message)]
 pub(in crate::executor) struct ScanReport {
     #[prost(uint64, tag = "1")]
     pub rows_read: u64,
@@ -104,6 +125,9 @@ pub(in crate::executor) struct ScanReport {
     pub rows_cached: u64,
     #[prost(uint64, tag = "3")]
     pub rows_given: u64,
+    /// The first key that was not read, if the scan has a single span.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub resume: Bytes,
 }
 
 /// This node's task of a stage.
@@ -122,6 +146,13 @@ pub(super) struct Flow {
     /// Set when it ends, before any of its tasks is dropped.
     pub ended: CancelToken,
     pub failure: OnceLock<SqlError>,
+    /// Where a scan of any node first met a lock or an uncertain row.
+    pub conflict: OnceLock<Span>,
+    /// At the gateway of a single-stage plan: the setup for the other nodes, and their reports with the round trips taken.
+    pub setup: OnceLock<Setup>,
+    pub reports: Mutex<BTreeMap<u64, (Report, u32)>>,
+    /// The tasks that are sent with that setup, by node.
+    pub unsent_tasks: Mutex<BTreeMap<u64, SetPlan>>,
     pub pool: clock::Tasks,
     /// By stage; `None` once it has ended. They refer to the flow.
     pub tasks: Mutex<Option<BTreeMap<u64, Task>>>,
@@ -205,7 +236,7 @@ impl Flow {
         Report {
             transaction: self.running.transaction.leaf_output(),
             bytes_received: self.bytes_received.load(Ordering::Relaxed),
-            scans: self.scans.iter().map(|(_, report)| *report.lock()).collect(),
+            scans: self.scans.iter().map(|(_, report)| report.lock().clone()).collect(),
         }
     }
 }

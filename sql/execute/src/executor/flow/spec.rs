@@ -1,5 +1,6 @@
 //! What every flow of a query is told before any plan: the plans of its stages name scans by their places here, and functions by name.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use arrow::datatypes::SchemaRef;
@@ -10,13 +11,15 @@ use sql_error::SqlError;
 use sql_types::PgType;
 use txn::Span;
 
+use super::expression::{EXPRESSION_LEVELS_MAX, WireExpr};
+use super::parts::Part;
+use super::pipeline::Pipeline;
 use crate::Running;
 use crate::columns::BatchBuilder;
 use crate::executor::Result;
-use crate::executor::distributed::{EXPRESSION_LEVELS_MAX, Fragment, Part, WireExpr};
 use crate::executor::function::{Function, column_name};
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(in crate::executor) struct FlowSpec {
     /// In the order of a stage's tasks. The gateway is the first.
     #[serde(rename = "nodes")]
@@ -24,23 +27,29 @@ pub(in crate::executor) struct FlowSpec {
     /// How many each task has, and how many threads each flow.
     #[serde(rename = "partitions")]
     pub partitions: usize,
+    /// The nodes exchange no rows among themselves: each sends one stream to the gateway.
+    #[serde(rename = "is_single_stage")]
+    pub(super) is_single_stage: bool,
     #[serde(rename = "scans")]
     pub(super) scans: Vec<ScanSpec>,
     #[serde(rename = "functions")]
     functions: Vec<FunctionSpec>,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(super) struct ScanSpec {
-    #[serde(rename = "fragment")]
-    pub fragment: Fragment,
+    #[serde(rename = "pipeline")]
+    pub pipeline: Pipeline,
     /// Its spans, each with the node that is to read it.
     #[serde(rename = "parts")]
     parts: Vec<(u64, Vec<u8>, Vec<u8>)>,
+    /// The most pages to read of each span.
+    #[serde(rename = "pages")]
+    pub pages: u32,
 }
 
 /// See [`Function`].
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 struct FunctionSpec {
     #[serde(rename = "name")]
     name: String,
@@ -53,8 +62,11 @@ struct FunctionSpec {
 }
 
 impl FlowSpec {
-    pub(super) fn new(nodes: Vec<u64>, partitions: usize, scans: Vec<ScanSpec>) -> Self {
-        FlowSpec { nodes, partitions, scans, functions: Vec::new() }
+    pub(super) fn new(gateway: u64, partitions: usize, is_single_stage: bool, scans: Vec<ScanSpec>) -> Self {
+        let holders = scans.iter().flat_map(|scan| &scan.parts).map(|(node, ..)| *node);
+        let others = BTreeSet::from_iter(holders.filter(|node| *node != gateway));
+        let nodes = [gateway].into_iter().chain(others).collect();
+        FlowSpec { nodes, partitions, is_single_stage, scans, functions: Vec::new() }
     }
 
     pub fn node_count(&self) -> usize {
@@ -86,9 +98,9 @@ impl FlowSpec {
 }
 
 impl ScanSpec {
-    pub fn new(fragment: Fragment, parts: impl IntoIterator<Item = Part>) -> Self {
-        let part = |Part { node, span, .. }| (node, span.start.into(), span.end.into());
-        ScanSpec { fragment, parts: parts.into_iter().map(part).collect() }
+    pub fn new(pipeline: Pipeline, parts: impl IntoIterator<Item = Part>, pages: u32) -> Self {
+        let part = |Part { node, span }| (node, span.start.into(), span.end.into());
+        ScanSpec { pipeline, parts: parts.into_iter().map(part).collect(), pages }
     }
 
     pub fn parts(&self) -> impl Iterator<Item = (u64, Span)> {
@@ -98,7 +110,7 @@ impl ScanSpec {
     }
 
     pub fn builder(&self) -> BatchBuilder {
-        BatchBuilder::new(self.fragment.columns().map(|(id, ty)| (column_name(id), ty)))
+        BatchBuilder::new(self.pipeline.columns().map(|(id, ty)| (column_name(id), ty.base)))
     }
 
     pub fn schema(&self) -> SchemaRef {

@@ -42,6 +42,7 @@ pub(super) async fn start(flow: &Arc<Flow>, plan: &LogicalPlan) -> Result<Sendab
     };
     // With one partition DataFusion would plan all groups to meet in one place.
     let config = engine::config().with_target_partitions(partitions.max(2)).with_repartition_joins(false);
+    let config = config.with_repartition_aggregations(!flow.spec.is_single_stage);
     let session = (flow.session(config).with_query_planner(Arc::new(Exchanges { partitions })))
         .with_distributed_planner()
         .with_distributed_desired_task_count_handler(task_count)

@@ -1,6 +1,5 @@
 //! From our operators to DataFusion's logical plan, through its builder. Column 7 is called `c7` there.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use datafusion::common::{Column, JoinType};
@@ -18,10 +17,9 @@ use super::leaves::{Leaf, Leaves};
 use crate::columns::{BatchBuilder, has_plain_equality, is_plain, unpadded};
 use crate::engine::to_datafusion;
 use crate::executor::cursor::Cursor;
-use crate::executor::distributed::DistributedScan;
 use crate::executor::flow::Placement;
 use crate::executor::function::{Function, column_name as name};
-use crate::executor::sum::{average_of_sums, exact_average, exact_sum};
+use crate::executor::sum::{exact_average, exact_sum};
 use crate::executor::{Execution, column_scan, identity, scan};
 
 /// A sort for more rows than these is a whole one, which can spill.
@@ -72,7 +70,7 @@ fn is_lowered(rel: &Rel, plan: &QueryPlan) -> bool {
 }
 
 /// The operators of DataFusion's plan for one that it takes, each before those below it; and the leaves of that plan.
-pub(super) fn outline<'p>(rel: &'p Rel, plan: &QueryPlan) -> (Vec<&'p Rel>, Vec<&'p Rel>) {
+pub(in crate::executor) fn outline<'p>(rel: &'p Rel, plan: &QueryPlan) -> (Vec<&'p Rel>, Vec<&'p Rel>) {
     let (mut operators, mut leaves, mut todo) = (Vec::new(), Vec::new(), vec![rel]);
     while let Some(rel) = todo.pop() {
         if !gives_batches(rel, plan) {
@@ -133,15 +131,6 @@ fn native(call: &AggregateCall) -> Option<fn(logical::Expr) -> logical::Expr> {
     }
 }
 
-/// What makes the value of such an aggregate of its partial ones, which are the next of these columns.
-fn combining(call: &AggregateCall, partials: &mut impl Iterator<Item = logical::Expr>) -> Option<logical::Expr> {
-    Some(match call.function.name {
-        "count" => sum(partials.next()?),
-        "avg" => average_of_sums(partials.next()?, partials.next()?),
-        _ => native(call)?(partials.next()?),
-    })
-}
-
 fn columns(ids: &[ColumnId]) -> Vec<logical::Expr> {
     ids.iter().map(|id| ident(name(*id))).collect()
 }
@@ -154,21 +143,13 @@ fn shuffled((plan, keys): Keyed, partitions: usize) -> Result<Keyed> {
     Ok((plan.repartition(by)?, keys))
 }
 
-/// What other nodes do for an operator of a plan that the gateway runs.
-pub(super) enum Elsewhere<'p> {
-    /// They make the input of a sort or an aggregate smaller.
-    Input(Box<DistributedScan<'p>>),
-    /// It has a plan of its own, which they may run, and is a leaf of this one.
-    Whole,
-}
-
 pub(super) struct Lowering<'a, 'p> {
     run: &'a Execution<'p>,
     pub leaves: Leaves<'p>,
     pub workers: Vec<OwnedSemaphorePermit>,
     is_parallel_safe: bool,
-    /// By operator.
-    elsewhere: BTreeMap<usize, Elsewhere<'p>>,
+    /// The identity of the plan's first operator.
+    top: usize,
     /// Of a plan for several nodes.
     placement: Option<&'a mut Placement<'p>>,
     /// How many names were given out.
@@ -182,15 +163,15 @@ impl<'a, 'p> Lowering<'a, 'p> {
             leaves: Leaves::new(),
             workers: Vec::new(),
             is_parallel_safe: false,
-            elsewhere: BTreeMap::new(),
+            top: 0,
             placement: None,
             names: 0,
         }
     }
 
     /// A plan that gives the columns of an operator, in their order.
-    pub fn whole(&mut self, rel: &'p Rel, elsewhere: BTreeMap<usize, Elsewhere<'p>>) -> Result<LogicalPlanBuilder> {
-        self.elsewhere = elsewhere;
+    pub fn whole(&mut self, rel: &'p Rel) -> Result<LogicalPlanBuilder> {
+        self.top = identity(rel);
         self.is_parallel_safe = is_parallel_safe(rel, self.run.plan);
         self.lower(rel, Parallelism::Useless)
     }
@@ -198,6 +179,7 @@ impl<'a, 'p> Lowering<'a, 'p> {
     /// The same for several nodes, with the leaves that the gateway reads. The placement learns of its functions; it fails if one of them
     /// does not travel.
     pub fn over_nodes(mut self, rel: &'p Rel, placement: &'a mut Placement<'p>) -> Result<(LogicalPlan, Leaves<'p>)> {
+        self.top = identity(rel);
         self.placement = Some(placement);
         Ok((self.lower(rel, Parallelism::Useless)?.build()?, self.leaves))
     }
@@ -206,15 +188,10 @@ impl<'a, 'p> Lowering<'a, 'p> {
         if let Some(table) = self.placement.as_ref().and_then(|placement| placement.table(rel)) {
             return LogicalPlanBuilder::scan(self.new_name(), provider_as_source(table), None);
         }
-        if !gives_batches(rel, self.run.plan) {
+        if !gives_batches(rel, self.run.plan) || (identity(rel) != self.top && self.run.is_batch_source(rel)) {
             let workers = if parallelism == Parallelism::Useful { self.take_workers(rel) } else { None };
             return self.leaf(Cursor::new(rel), false, workers.unwrap_or(1));
         }
-        let partial = match self.elsewhere.remove(&identity(rel)) {
-            Some(Elsewhere::Whole) => return self.leaf(Cursor::new(rel), false, 1),
-            Some(Elsewhere::Input(scan)) => Some(self.partial(rel, scan)?),
-            None => None,
-        };
         let mut below = |parallelism| level(|| self.lower(&rel.inputs[0], parallelism));
         let lowered = match &rel.node {
             Node::Filter(conditions) => {
@@ -227,16 +204,10 @@ impl<'a, 'p> Lowering<'a, 'p> {
                     .project(computed.collect::<Result<Vec<_>>>()?.into_iter().chain(columns(&rel.inputs[0].columns)))?
             }
             Node::Sort(keys, needed) => {
-                let input = partial.map_or_else(|| below(Parallelism::Useless), Ok)?;
+                let input = below(Parallelism::Useless)?;
                 let needed = self.run.row_count(needed).map_err(to_datafusion)?;
                 let needed = needed.filter(|rows| (1..TOP_ROWS_MAX).contains(rows));
                 self.sort(input, keys, needed, None)?
-            }
-            Node::Aggregate(aggregate) if let Some(input) = partial => {
-                let mut partials = input.schema().columns().into_iter().map(logical::Expr::Column);
-                let call =
-                    |(id, call): &(ColumnId, AggregateCall)| Some(combining(call, &mut partials)?.alias(name(*id)));
-                input.aggregate(columns(&aggregate.keys), Vec::from_iter(aggregate.calls.iter().filter_map(call)))?
             }
             Node::Aggregate(aggregate) => {
                 let input = below(Parallelism::of(rel, aggregate))?;
@@ -291,13 +262,6 @@ impl<'a, 'p> Lowering<'a, 'p> {
         let fields = cursor.rel.columns.iter().map(|id| (name(*id), self.type_of(*id)));
         let builder = BatchBuilder::new(fields.chain(is_numbered.then(|| (NUMBER.to_owned(), PgType::Int8))));
         self.add_leaf(Leaf { cursor, row: self.run.row.clone(), builder, is_numbered }, partitions)
-    }
-
-    /// The input of a sort or an aggregate, as the leaseholders have reduced it.
-    fn partial(&mut self, rel: &'p Rel, scan: Box<DistributedScan<'p>>) -> Result<LogicalPlanBuilder> {
-        let builder = BatchBuilder::new(scan.columns().map(|(id, ty)| (name(id), ty)));
-        let cursor = Cursor::prepared(&rel.inputs[0], scan);
-        self.add_leaf(Leaf { cursor, row: self.run.row.clone(), builder, is_numbered: false }, 1)
     }
 
     fn add_leaf(&mut self, leaf: Leaf<'p>, partitions: usize) -> Result<LogicalPlanBuilder> {

@@ -128,13 +128,15 @@ impl Session {
             }
             Plan::Rows(plan) => guarded(|| Ok(executor::explain(plan, &running)))?,
             Plan::Modify(modification) => {
-                let ((table, source), mut done) = (modification.parts(), None);
+                let ((table, _), mut done) = (modification.parts(), None);
+                // The statement's own writes would change the choice of modes.
+                let source = guarded(|| Ok(modification.explain_source(&running)))?;
                 if options.analyze {
                     let changed = Box::pin(planned.with.modify(running.clone(), modification));
                     let changed = sql_routine::serve(self, running.routines.clone(), &planned.tables, changed).await?;
                     done = Some((self.since(begun), changed.rows));
                 }
-                modifying(guarded(|| Ok(executor::explain(source, &running)))?, modification.verb(), &table.name, done)
+                modifying(source, modification.verb(), &table.name, done)
             }
             Plan::Empty | Plan::Utility | Plan::Cursor(_) => {
                 let message = "only SELECT, VALUES, INSERT, UPDATE, DELETE, MERGE and EXECUTE can be explained";

@@ -9,12 +9,12 @@ fn flow_rpcs() {
     let mut golden = golden::open!("flow_rpcs");
 
     golden::fields! { golden:
-        Setup { spec: blob(), transaction: input() }
+        Setup { spec: blob(), transaction: input(), task: Some(SetPlan::default()) }
         Call { request: Some(Request::SetPlan(SetPlan::default())) }
         SetPlan { stage: U64, plan: blob() }
         Pull { stage: U64, partition: U64, sequence: U64 }
         Report { transaction: output(), bytes_received: U64, scans: vec![ScanReport::default()] }
-        ScanReport { rows_read: U64, rows_cached: U64, rows_given: U64 }
+        ScanReport { rows_read: U64, rows_cached: U64, rows_given: U64, resume: blob() }
     }
 
     let variants = golden::variants! { Request:

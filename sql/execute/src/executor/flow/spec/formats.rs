@@ -6,7 +6,7 @@ use super::*;
 fn flow_specs() {
     let mut golden = golden::open!("flow_specs");
 
-    let scan = ScanSpec { fragment: Fragment::sample(), parts: vec![(3, vec![4, 1], vec![4, 2])] };
+    let scan = ScanSpec { pipeline: Pipeline::sample(), parts: vec![(3, vec![4, 1], vec![4, 2])], pages: 4 };
     let function = FunctionSpec {
         name: "f1".to_owned(),
         expr: WireExpr::sample(),
@@ -16,5 +16,5 @@ fn flow_specs() {
 
     let scans = vec![golden.json("ScanSpec", scan)];
     let functions = vec![golden.json("FunctionSpec", function)];
-    golden.json("FlowSpec", FlowSpec { nodes: vec![1, 3], partitions: 2, scans, functions });
+    golden.json("FlowSpec", FlowSpec { nodes: vec![1, 3], partitions: 2, is_single_stage: true, scans, functions });
 }

@@ -1,10 +1,10 @@
-//! What the fragments and flows of distributed queries run in: no client's session, but the settings that one begins with, and the node's catalog as it is.
+//! What the flows of distributed queries run in: no client's session, but the settings that one begins with, and the node's catalog as it is.
 //! Their gateway has checked the privileges, and holds the table's definition in place.
 
 use std::sync::Arc;
 
 use sql_context::memory::ClientMemory;
-use sql_execute::executor::{serve_fragment, set_up_flow};
+use sql_execute::executor::set_up_flow;
 use sql_execute::peers::{PeerHandler, Service};
 use sql_execute::{Running, SessionSequences};
 use txn::Transaction;
@@ -14,23 +14,17 @@ use super::settings::Settings;
 use crate::shared::Shared;
 
 impl Session {
-    /// Runs the fragments and flows that the node is sent, for as long as it lives.
-    pub fn serve_fragments(shared: &Arc<Shared>) {
-        for service in [Service::Fragments, Service::FlowSetup] {
-            let node = Arc::downgrade(shared);
-            let handler: PeerHandler = Box::new(move |request| {
-                let shared = node.upgrade();
-                Box::pin(async move {
-                    let shared = shared.ok_or("it has stopped")?;
-                    let running = |leaf| running(leaf, &shared);
-                    match service {
-                        Service::Fragments => serve_fragment(request, &shared.resources, running).await,
-                        _ => set_up_flow(request, &shared.resources, running).await,
-                    }
-                })
-            });
-            shared.resources.peers.serve(service, handler);
-        }
+    /// Runs the flows that the node is sent, for as long as it lives.
+    pub fn serve_flows(shared: &Arc<Shared>) {
+        let node = Arc::downgrade(shared);
+        let handler: PeerHandler = Box::new(move |request| {
+            let shared = node.upgrade();
+            Box::pin(async move {
+                let shared = shared.ok_or("it has stopped")?;
+                set_up_flow(request, &shared.resources, |leaf| running(leaf, &shared)).await
+            })
+        });
+        shared.resources.peers.serve(Service::FlowSetup, handler);
     }
 }
 

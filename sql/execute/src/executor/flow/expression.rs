@@ -153,7 +153,7 @@ impl WireOp {
     }
 }
 
-pub(super) fn types_of(args: &[Expr]) -> Vec<Type> {
+fn types_of(args: &[Expr]) -> Vec<Type> {
     args.iter().map(|arg| arg.ty.clone()).collect()
 }
 
