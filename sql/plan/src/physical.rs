@@ -1,4 +1,64 @@
 //! Builds the executor's tree from an optimized logical plan.
 
-pub(crate) mod postpone;
-pub(crate) mod prune;
+mod batching;
+mod index_only;
+mod postpone;
+mod prune;
+
+pub(crate) use index_only::covering_index;
+
+use sql_bind::tree::{Columns, Expr, Node, Rel, SetKind};
+use sql_error::stack::level;
+
+use crate::logical::Context;
+
+/// How the rows of a query are used.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Usage {
+    /// It runs for each row of an enclosing query.
+    pub is_repeated: bool,
+    /// It is a test of existence.
+    pub needs_one_row: bool,
+    /// Its statement locks and changes the rows.
+    pub locks_rows: bool,
+}
+
+/// Decides where columns are computed, which scans read only an index, and what may run in batches.
+pub(crate) fn build(rel: &mut Rel, outputs: &mut [Expr], usage: Usage, context: &Context) {
+    postpone::postpone_columns(rel, outputs);
+    prune(rel, outputs);
+    if batching::isolate_subqueries(rel, outputs, context) {
+        prune(rel, outputs);
+    }
+
+    index_only::mark(rel, usage.locks_rows);
+    choose_engine(rel, usage.is_repeated);
+    batching::mark(rel, usage.needs_one_row.then_some(1));
+}
+
+/// Removes unused columns, and sets [`Rel::columns`].
+pub(crate) fn prune(rel: &mut Rel, outputs: &[Expr]) {
+    let mut needed = Columns::new();
+    outputs.iter().for_each(|output| output.for_each_column(|id| _ = needed.insert(id)));
+    prune::prune(rel, &needed);
+}
+
+/// DataFusion takes sorts, aggregates and hash joins that run once and may be large. Answers whether this may be.
+fn choose_engine(rel: &mut Rel, is_repeated: bool) -> bool {
+    let mut is_large = match &rel.node {
+        Node::Scan(scan) => !scan.access.is_point(&scan.table),
+        node => matches!(node, Node::Functions(..) | Node::Cte(..) | Node::Step(..) | Node::WorkTable(..)),
+    };
+    for (place, input) in rel.inputs.iter_mut().enumerate() {
+        let is_repeated = match (&rel.node, place) {
+            (Node::Probe(probe), 0) => !probe.outer.is_empty(),
+            (Node::Probe(_) | Node::Join(..), 1) => true,
+            (Node::SetOperation(set), 1) if matches!(set.kind, SetKind::Recursive(_)) => true,
+            _ => is_repeated,
+        };
+        is_large |= level(|| choose_engine(input, is_repeated));
+    }
+    rel.is_vectorized |= matches!(rel.node, Node::Sort(..) | Node::Aggregate(_));
+    rel.is_vectorized &= is_large && !is_repeated;
+    is_large
+}

@@ -1,28 +1,16 @@
-//! The passes of the planner, in their order.
-
-mod access;
-mod estimate;
-mod index_only;
-mod joins;
-mod leakproof;
-mod order;
-mod pushdown;
-mod selectivity;
-mod unnest;
-mod unordered;
-
-pub use estimate::estimate;
+//! Plans a statement's query, and each of its subqueries and materialized CTEs once.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use sql_bind::ColumnInfo;
-use sql_bind::tree::{ColumnId, Columns, Cte, Expr, Node, Op, Rel, SetKind, Subquery, SubqueryKind, Traits};
+use sql_bind::tree::{ColumnId, Cte, Expr, Node, Op, Rel, Subquery, SubqueryKind, Traits};
 use sql_error::stack::level;
 
 use crate::logical::{Context, Output, inline_ctes};
 use crate::optimizer::{is_simple, optimize};
-use crate::physical::{postpone, prune};
+use crate::physical::{self, Usage};
+use crate::rules::{self, Query, TreeRule};
 
 /// A planned query.
 #[derive(Debug)]
@@ -50,19 +38,19 @@ impl QueryPlan {
 
     fn plan(mut rel: Rel, mut outputs: Vec<Expr>, columns: Vec<ColumnInfo>, locks_rows: bool) -> Arc<QueryPlan> {
         inline_ctes(&mut rel, &mut outputs, &columns);
-        let is_simple = is_simple(&rel, &outputs);
-        let mut planner =
-            Planner { context: Context::new(columns), subqueries: BTreeMap::new(), ctes: BTreeMap::new() };
-        if !is_simple {
-            rel = planner.rewrite(rel, &outputs);
+        let planner = Arc::new(Planner { context: Context::new(columns), planned: Mutex::default() });
+        let usage = Usage { locks_rows, ..Usage::default() };
+        let mut query = Query { rel, outputs, context: &planner.context, usage };
+
+        if is_simple(&query.rel, &query.outputs) {
+            planner.plan_subqueries(&mut query);
+            rules::apply_directly(&mut query);
+        } else {
+            query = planner.optimize(query);
         }
-        let mut rel = planner.plan(rel, &mut outputs, false);
-        outputs.iter_mut().for_each(|output| planner.plan_subqueries(output));
-        if unnest::join_scalars(&mut rel, &mut outputs) {
-            prune::prune(&mut rel, &columns_of(&outputs));
-            joins::batch_lookups(&mut rel);
-        }
-        index_only::mark(&mut rel, locks_rows);
+
+        let Query { mut rel, mut outputs, .. } = query;
+        physical::build(&mut rel, &mut outputs, usage, &planner.context);
         let traits = outputs.iter().fold(rel.traits(), |traits, output| traits | output.traits);
         Arc::new(QueryPlan { rel, outputs, columns: planner.context.take_columns(), traits })
     }
@@ -70,100 +58,87 @@ impl QueryPlan {
 
 struct Planner {
     context: Arc<Context>,
-    /// Those that are planned, by ID.
+    planned: Mutex<Planned>,
+}
+
+/// The nested queries that have been planned, by ID.
+#[derive(Default)]
+struct Planned {
     subqueries: BTreeMap<usize, Arc<Subquery>>,
-    /// Likewise, as bound and as planned. The former is kept so that its last reader is not taken for its only one.
-    ctes: BTreeMap<usize, [Arc<Cte>; 2]>,
+    ctes: BTreeMap<usize, Arc<Cte>>,
 }
 
 impl Planner {
-    /// Applies DataFusion's rules.
-    fn rewrite(&self, rel: Rel, outputs: &[Expr]) -> Rel {
-        let optimized = optimize(&self.context, rel, outputs.to_vec(), Vec::new());
-        optimized.and_then(|plan| self.context.lift(Output::take(plan)?.1)).expect("a bound query can be optimized")
+    /// Runs DataFusion's optimizer with its rules and ours.
+    fn optimize<'a>(self: &Arc<Self>, query: Query<'a>) -> Query<'a> {
+        let planner = self.clone();
+        let mut own = vec![TreeRule::of("plan_subqueries", &query, move |query| planner.plan_subqueries(query))];
+        own.extend(rules::for_optimizer(&query));
+
+        let Query { rel, outputs, context, usage } = query;
+        let optimized = optimize(context, rel, outputs, own).and_then(Output::take);
+        let lifted =
+            optimized.and_then(|(outputs, input)| Ok(Query { rel: context.lift(input)?, outputs, context, usage }));
+        lifted.expect("a bound query can be optimized")
     }
 
-    fn plan(&mut self, mut rel: Rel, outputs: &mut [Expr], is_correlated: bool) -> Rel {
-        prune::prune(&mut rel, &columns_of(outputs));
-        self.plan_nested(&mut rel);
-        let mut rel = pushdown::push(rel, Vec::new());
-        pushdown::remove_barriers(&mut rel);
-        order::use_indexes(&mut rel);
-        unnest::join_tests(&mut rel);
-        unordered::prefer_bulk(&mut rel, false);
-        postpone::postpone_columns(&mut rel, outputs);
-        prune::prune(&mut rel, &columns_of(outputs));
-        index_only::mark(&mut rel, false);
-        choose_engine(&mut rel, is_correlated);
-        joins::batch_lookups(&mut rel);
-        rel
+    fn planned(&self) -> MutexGuard<'_, Planned> {
+        self.planned.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Plans a subquery or a WITH query that selects these columns.
-    fn plan_inner(&mut self, rel: Rel, selected: &[ColumnId], is_correlated: bool) -> Rel {
-        let mut outputs = Vec::from_iter(selected.iter().map(|id| Expr::column(*id, self.context.ty(*id))));
-        level(|| self.plan(self.rewrite(rel, &outputs), &mut outputs, is_correlated))
+    /// Plans the subqueries and CTEs whose results are used.
+    fn plan_subqueries(self: &Arc<Self>, query: &mut Query<'_>) {
+        physical::prune(&mut query.rel, &query.outputs);
+        self.plan_in_operators(&mut query.rel);
+        query.outputs.iter_mut().for_each(|output| self.plan_in_expr(output));
     }
 
-    fn plan_nested(&mut self, rel: &mut Rel) {
-        rel.inputs.iter_mut().for_each(|input| level(|| self.plan_nested(input)));
-        if let Node::Filter(conditions) = &mut rel.node {
-            conditions.iter_mut().for_each(|condition| unnest::to_existence(condition, &self.context));
+    /// Plans a subquery or CTE that selects these columns.
+    fn plan_nested(self: &Arc<Self>, rel: Rel, selected: &[ColumnId], usage: Usage) -> Rel {
+        let context = &self.context;
+        let outputs = selected.iter().map(|id| Expr::column(*id, context.ty(*id))).collect();
+        let mut query = level(|| self.optimize(Query { rel, outputs, context, usage }));
+        physical::build(&mut query.rel, &mut query.outputs, usage, context);
+        query.rel
+    }
+
+    fn plan_in_operators(self: &Arc<Self>, rel: &mut Rel) {
+        rel.inputs.iter_mut().for_each(|input| level(|| self.plan_in_operators(input)));
+        if let Node::Filter(conditions) | Node::Join(_, conditions) = &mut rel.node {
+            conditions.iter_mut().for_each(|condition| rules::to_existence(condition, &self.context));
         }
-        rel.node.for_each_expr_mut(|expr| self.plan_subqueries(expr));
-        let Node::Cte(cte, _) = &mut rel.node else { return };
-        if !self.ctes.contains_key(&cte.id) {
-            let mut planned = Cte::clone(cte);
-            planned.rel = self.plan_inner(planned.rel, &cte.columns, !cte.outer.is_empty());
-            self.ctes.insert(cte.id, [cte.clone(), Arc::new(planned)]);
+        rel.node.for_each_expr_mut(|expr| self.plan_in_expr(expr));
+
+        let Node::Cte(shared, _) = &mut rel.node else { return };
+        if let Some(planned) = self.planned().ctes.get(&shared.id) {
+            *shared = planned.clone();
+            return;
         }
-        *cte = self.ctes[&cte.id][1].clone();
+        let cte = Arc::make_mut(shared);
+        let usage = Usage { is_repeated: !cte.outer.is_empty(), ..Usage::default() };
+        cte.rel = self.plan_nested(std::mem::take(&mut cte.rel), &cte.columns, usage);
+        self.planned().ctes.insert(shared.id, shared.clone());
     }
 
-    fn plan_subqueries(&mut self, expr: &mut Expr) {
+    fn plan_in_expr(self: &Arc<Self>, expr: &mut Expr) {
         if !expr.traits.has(Traits::SUBQUERY) {
             return;
         }
         expr.walk_mut(&mut |part| {
             let Op::Subquery(shared) = &mut part.op else { return };
-            if let Some(planned) = self.subqueries.get(&shared.id) {
+            if let Some(planned) = self.planned().subqueries.get(&shared.id) {
                 *shared = planned.clone();
                 return;
             }
+
             let subquery = Arc::make_mut(shared);
-            let rel = std::mem::take(&mut subquery.rel);
-            subquery.rel = self.plan_inner(rel, &subquery.columns, !subquery.outer.is_empty());
-            if subquery.kind == SubqueryKind::Exists {
-                order::expect_few(&mut subquery.rel, &[order::count(1)]);
-                joins::batch_lookups(&mut subquery.rel);
-            }
-            self.subqueries.insert(shared.id, shared.clone());
+            let usage = Usage {
+                is_repeated: !subquery.outer.is_empty(),
+                needs_one_row: subquery.kind == SubqueryKind::Exists,
+                locks_rows: false,
+            };
+            subquery.rel = self.plan_nested(std::mem::take(&mut subquery.rel), &subquery.columns, usage);
+            self.planned().subqueries.insert(shared.id, shared.clone());
         });
     }
-}
-
-fn columns_of(outputs: &[Expr]) -> Columns {
-    let mut columns = Columns::new();
-    outputs.iter().for_each(|output| output.for_each_column(|id| _ = columns.insert(id)));
-    columns
-}
-
-/// DataFusion takes sorts, aggregates and hash joins that run once and may be large. Answers whether this may be.
-fn choose_engine(rel: &mut Rel, is_repeated: bool) -> bool {
-    let mut is_large = match &rel.node {
-        Node::Scan(scan) => !scan.access.is_point(&scan.table),
-        node => matches!(node, Node::Functions(..) | Node::Cte(..) | Node::Step(..) | Node::WorkTable(..)),
-    };
-    for (place, input) in rel.inputs.iter_mut().enumerate() {
-        let is_repeated = match (&rel.node, place) {
-            (Node::Probe(probe), 0) => !probe.outer.is_empty(),
-            (Node::Probe(_) | Node::Join(..), 1) => true,
-            (Node::SetOperation(set), 1) if matches!(set.kind, SetKind::Recursive(_)) => true,
-            _ => is_repeated,
-        };
-        is_large |= level(|| choose_engine(input, is_repeated));
-    }
-    rel.is_vectorized |= matches!(rel.node, Node::Sort(..) | Node::Aggregate(_));
-    rel.is_vectorized &= is_large && !is_repeated;
-    is_large
 }

@@ -1,6 +1,6 @@
 //! Splits conditions into conjuncts, and decides which may move below an extension node.
 
-use sql_bind::tree::{ColumnId, Columns, Expr, Node, Op};
+use sql_bind::tree::{ColumnId, Columns, Expr, Node, Op, Traits};
 use sql_error::stack::level;
 use sql_types::{Datum, PgType};
 
@@ -52,6 +52,21 @@ pub(crate) fn is_leakproof(expr: &Expr, columns: &Columns) -> bool {
     };
     !expr.uses(|id| columns.contains(&id))
         || (is_harmless && expr.args.iter().all(|arg| level(|| is_leakproof(arg, columns))))
+}
+
+/// What a disjunction over several tables demands of the columns of one: `(a AND x) OR (b AND y)` implies `a OR b`. It is tested before
+/// the rest, and so takes only parts that cannot fail for a row.
+pub(crate) fn implied(condition: &Expr, columns: &Columns) -> Option<Expr> {
+    let is_foreign = |expr: &Expr| expr.uses(|id| !columns.contains(&id));
+    if condition.op != Op::Or || condition.traits.has(Traits::SUBQUERY) || !is_foreign(condition) {
+        return None;
+    }
+    let of_arm = |arm: &Expr| {
+        let mut parts = arm.clone().split(&Op::And);
+        parts.retain(|part| part.uses(|_| true) && !is_foreign(part) && is_leakproof(part, columns));
+        (!parts.is_empty()).then(|| Expr::connect(Op::And, parts))
+    };
+    Some(Expr::connect(Op::Or, condition.args.iter().map(of_arm).collect::<Option<_>>()?))
 }
 
 /// Splits conditions into conjuncts. Returns the volatile ones, and the others.

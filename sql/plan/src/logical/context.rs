@@ -36,6 +36,14 @@ impl Context {
         columns.len() - 1
     }
 
+    /// Adds a copy of consecutive columns, and returns the first.
+    pub fn copy_columns(&self, ids: std::ops::Range<ColumnId>) -> ColumnId {
+        let mut columns = self.columns();
+        let first = columns.len();
+        columns.extend_from_within(ids);
+        first
+    }
+
     /// Returns the columns once planning has ended.
     pub fn take_columns(&self) -> Vec<ColumnInfo> {
         std::mem::take(&mut self.columns())

@@ -3,11 +3,12 @@
 use std::cmp::Ordering;
 use std::fmt;
 use std::hash::{Hash, Hasher};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use datafusion::common::{DFSchema, DFSchemaRef, Result, internal_err};
 use datafusion::logical_expr::{Expr as LogicalExpr, Extension, LogicalPlan, UserDefinedLogicalNodeCore};
 use sql_bind::tree::{ColumnId, Columns, Expr, JoinKind, Node, Rel, SetKind};
+use sql_error::stack::level;
 
 use super::context::{Context, Scope, column_id, column_ids};
 
@@ -19,7 +20,8 @@ pub(crate) struct Operator {
     pub inputs: Vec<Arc<LogicalPlan>>,
     /// The outer columns of a dependent join's right side.
     lateral: Vec<ColumnId>,
-    schema: DFSchemaRef,
+    /// Computed on demand for embedded trees: the rules that read those use column IDs.
+    schema: OnceLock<DFSchemaRef>,
     context: Arc<Context>,
 }
 
@@ -47,9 +49,10 @@ impl Context {
     }
 
     /// A whole tree as extension nodes.
-    pub(crate) fn embed(self: &Arc<Self>, mut rel: Rel) -> Result<LogicalPlan> {
-        let inputs = std::mem::take(&mut rel.inputs).into_iter();
-        self.operator(rel, inputs.map(|input| sql_error::stack::level(|| self.embed(input))).collect::<Result<_>>()?)
+    pub(crate) fn embed(self: &Arc<Self>, mut rel: Rel) -> LogicalPlan {
+        let inputs = rel.inputs.drain(..).map(|input| Arc::new(level(|| self.embed(input)))).collect();
+        let (rel, context) = (Arc::new(rel), self.clone());
+        extension(Operator { rel, inputs, lateral: Vec::new(), schema: OnceLock::new(), context })
     }
 }
 
@@ -73,7 +76,7 @@ impl Operator {
     }
 
     fn new(context: &Arc<Context>, rel: Arc<Rel>, inputs: Vec<LogicalPlan>, lateral: Vec<ColumnId>) -> Result<Self> {
-        let schema = output_schema(context, &rel.node, &inputs)?;
+        let schema = output_schema(context, &rel.node, &inputs)?.into();
         let inputs = inputs.into_iter().map(Arc::new).collect();
         Ok(Operator { rel, inputs, lateral, schema, context: context.clone() })
     }
@@ -138,7 +141,8 @@ impl UserDefinedLogicalNodeCore for Operator {
     }
 
     fn schema(&self) -> &DFSchemaRef {
-        &self.schema
+        let compute = || output_schema(&self.context, &self.rel.node, &self.cloned_inputs());
+        self.schema.get_or_init(|| level(compute).expect("fields are named after distinct column IDs"))
     }
 
     fn expressions(&self) -> Vec<LogicalExpr> {
@@ -176,7 +180,7 @@ impl UserDefinedLogicalNodeCore for Operator {
     }
 
     fn necessary_children_exprs(&self, outputs: &[usize]) -> Option<Vec<Vec<usize>>> {
-        let ids = column_ids(&self.schema).ok()?;
+        let ids = column_ids(self.schema()).ok()?;
         let mut needed: Columns = outputs.iter().map(|index| ids[*index]).chain(self.lateral.iter().copied()).collect();
         self.rel.node.add_used(&mut needed);
         self.inputs.iter().map(|input| indices(input, &needed)).collect()

@@ -48,7 +48,7 @@ impl Allowed<'_> {
 }
 
 /// Rewrites a query and its outputs. All its columns stay available, so it must be pruned afterwards.
-pub(crate) fn postpone_columns(rel: &mut Rel, outputs: &mut [Expr]) {
+pub(super) fn postpone_columns(rel: &mut Rel, outputs: &mut [Expr]) {
     let postponed = lift(rel, Allowed::All);
     for output in outputs.iter_mut().filter(|output| !output.is_leaf()) {
         substitute(output, &postponed);

@@ -4,7 +4,7 @@ use sql_bind::tree::{Columns, Expr, Node, Rel};
 use sql_error::stack::level;
 
 /// `needed` may name columns of other operators too.
-pub(crate) fn prune(rel: &mut Rel, needed: &Columns) {
+pub(super) fn prune(rel: &mut Rel, needed: &Columns) {
     match &mut rel.node {
         Node::Map(list) => list.retain(|(id, expr)| needed.contains(id) || expr.is_volatile()),
         Node::Aggregate(aggregate) => aggregate

@@ -1,17 +1,21 @@
 //! How many rows an operator gives: by the statistics of its tables, and from its shape where they have none.
 
-use sql_bind::tree::{ColumnId, JoinKind, Node, Path, Rel, Scan, Traits};
+mod selectivity;
+
+pub(crate) use selectivity::{Analyzed, OTHER, rows_of_path};
+
+use sql_bind::tree::{ColumnId, Expr, JoinKind, Node, Op, Path, Rel, Scan, Traits};
 use sql_error::stack::level;
 
-use super::selectivity::{Analyzed, EQUAL, OTHER, rows_of_path};
+use selectivity::EQUAL;
 
 /// The rows of a table without statistics; of those, how many have one value in an indexed column, and in another column.
-pub(super) const TABLE_ROWS: f64 = 10_000.0;
-pub(super) const INDEXED_ROWS: f64 = 10.0;
-pub(super) const EQUAL_ROWS: f64 = TABLE_ROWS * EQUAL;
+pub(crate) const TABLE_ROWS: f64 = 10_000.0;
+pub(crate) const INDEXED_ROWS: f64 = 10.0;
+pub(crate) const EQUAL_ROWS: f64 = TABLE_ROWS * EQUAL;
 
 /// How many rows a scan reads in the time of one look-up: some fifty from the store, over a thousand from the column cache.
-pub(super) const LOOKUP_COST: f64 = 200.0;
+pub(crate) const LOOKUP_COST: f64 = 200.0;
 
 /// No estimate is larger.
 const ROWS_MAX: f64 = 1e15;
@@ -33,7 +37,8 @@ fn rows(rel: &Rel, analyzed: &Analyzed<'_>) -> f64 {
         Node::Scan(scan) => rows_read(scan),
         Node::Values(_, rows) => rows.len() as f64,
         Node::Functions(..) | Node::Cte(..) if is_one_row_with_effects(rel) => 1.0,
-        Node::System(..) | Node::Functions(..) | Node::Cte(..) | Node::Step(..) => TABLE_ROWS * OTHER,
+        Node::Functions(calls, _) => calls.iter().map(|(_, call)| rows_of_call(call)).fold(0.0, f64::max),
+        Node::System(..) | Node::Cte(..) | Node::Step(..) => TABLE_ROWS * OTHER,
         Node::Filter(conditions) => match &rel.inputs[0].node {
             // Its paths say nothing that the conditions do not.
             Node::Scan(scan) if let Some(table) = scan.statistics.as_ref().filter(|_| scan.access.is_rechecked) => {
@@ -63,8 +68,24 @@ fn rows(rel: &Rel, analyzed: &Analyzed<'_>) -> f64 {
     if analyzed.is_empty() { rows.clamp(1.0, TABLE_ROWS) } else { rows.clamp(0.0, ROWS_MAX) }
 }
 
+/// How many rows a function in FROM returns.
+fn rows_of_call(call: &Expr) -> f64 {
+    let number = |arg: &Expr| Some(arg.as_const()?.as_i64()? as f64);
+    let name = if let Op::Call(function) = &call.op { function.name } else { "" };
+    match (name, &call.args[..]) {
+        ("generate_series", [start, stop, step @ ..])
+            if let (Some(start), Some(stop)) = (number(start), number(stop))
+                && let Some(step) = step.first().map_or(Some(1.0), number).filter(|step| step.is_normal()) =>
+        {
+            ((stop - start) / step).floor() + 1.0
+        }
+        ("unnest", [array]) => array.as_const().map_or(EQUAL_ROWS, |array| array.elements().len() as f64),
+        _ => TABLE_ROWS * OTHER,
+    }
+}
+
 /// How many rows the paths of a scan lead to.
-pub(super) fn rows_read(scan: &Scan) -> f64 {
+pub(crate) fn rows_read(scan: &Scan) -> f64 {
     let guess = |path: &Path| {
         let rows = match path.equal.is_empty() && !path.is_search() {
             true => TABLE_ROWS,
@@ -78,11 +99,12 @@ pub(super) fn rows_read(scan: &Scan) -> f64 {
 }
 
 /// Whether an operator has side effects and gives at most one row, like `SELECT set_config(…)`.
-pub(super) fn is_one_row_with_effects(rel: &Rel) -> bool {
+pub(crate) fn is_one_row_with_effects(rel: &Rel) -> bool {
     is_one_row(rel) && [Traits::VOLATILE, Traits::EFFECTS].into_iter().all(|wanted| rel.traits().has(wanted))
 }
 
-fn is_one_row(rel: &Rel) -> bool {
+/// Whether an operator is certain to return at most one row.
+pub(crate) fn is_one_row(rel: &Rel) -> bool {
     match &rel.node {
         Node::Unit => true,
         Node::Values(_, rows) => rows.len() == 1,

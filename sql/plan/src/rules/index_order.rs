@@ -1,15 +1,16 @@
-//! What the order of an index saves: a sort, all rows but the first ones of a LIMIT, all but one for `min` and `max`.
+//! `use_index_order`: replaces a sort with the order of an index, and tells scans how many rows a LIMIT needs.
 
-use sql_bind::tree::{Bound, Equal, Expr, JoinKind, Node, Op, Path, Rel, Scan, SortKey, Traits};
+use sql_bind::tree::{Bound, Equal, Expr, JoinKind, Node, Path, Rel, Scan, SortKey, Traits};
 use sql_catalog::{IndexColumn, Table};
 use sql_error::stack::level;
 use sql_types::{Datum, PgType};
 
-use super::pushdown::scan_below;
+use super::Query;
+use super::indexes::scan_below;
 
 /// Why rows are wanted in an order.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Need {
+pub(super) enum Need {
     All,
     /// Only the first ones, for which a secondary index is worth its lookups.
     First,
@@ -21,7 +22,14 @@ pub(super) fn count(rows: i64) -> Expr {
     Expr::constant(Datum::Int8(rows), PgType::Int8)
 }
 
-pub(super) fn use_indexes(rel: &mut Rel) {
+pub(super) fn rewrite(query: &mut Query<'_>) {
+    use_indexes(&mut query.rel);
+    if query.usage.needs_one_row {
+        expect_few(&mut query.rel, &[count(1)]);
+    }
+}
+
+fn use_indexes(rel: &mut Rel) {
     match &rel.node {
         Node::Limit(counts, ties) if ties.is_empty() && counts.iter().all(is_known_before) => {
             if let Node::Sort(_, needed) = &mut rel.inputs[0].node {
@@ -43,21 +51,6 @@ pub(super) fn use_indexes(rel: &mut Rel) {
             let need = if needed.is_empty() { Need::All } else { Need::First };
             if provide(&mut rel.inputs[0], keys, need) {
                 *rel = rel.inputs.remove(0);
-            }
-        }
-        Node::Aggregate(aggregate) if aggregate.keys.is_empty() => {
-            if let [(_, call)] = &aggregate.calls[..]
-                && let ("min" | "max", None, [arg]) = (call.function.name, &call.filter, &call.args[..])
-                && let Some(column) = arg.as_column()
-                && provide(
-                    &mut rel.inputs[0],
-                    &[SortKey { descending: call.function.name == "max", ..SortKey::ascending(column) }],
-                    Need::Extreme,
-                )
-            {
-                let is_there = Expr::test(Op::Not, vec![Expr::test(Op::IsNull, vec![arg.clone()])]);
-                let rows = rel.inputs.remove(0).filter(vec![is_there]);
-                rel.inputs.push(rows.then(Node::Limit(vec![count(1), count(0)], Vec::new())));
             }
         }
         _ => {}
@@ -107,7 +100,7 @@ fn streams(right: &Rel) -> bool {
 }
 
 /// Makes the rows come in this order, if an index has them so.
-fn provide(rel: &mut Rel, keys: &[SortKey], need: Need) -> bool {
+pub(super) fn provide(rel: &mut Rel, keys: &[SortKey], need: Need) -> bool {
     let below = |input: &mut Rel, keys: &[SortKey]| level(|| provide(input, keys, need));
     match &mut rel.node {
         Node::Scan(scan) => provide_by_index(scan, keys, need),

@@ -1,48 +1,55 @@
-//! Conditions move down to where their columns come from. A volatile one stays where it is written.
+//! `choose_indexes`: gives each scan its access path, and each join its method.
+//!
+//! Rows that are requested repeatedly by equalities with outer columns become a [`Probe`]. It has a plan for a hash table and,
+//! if an index serves the conditions, a plan for lookups. The executor chooses between them.
 
 use sql_bind::tree::{Columns, Comparison, Expr, JoinKind, Node, Op, Probe, Rel, Scan, SetKind, Traits};
 use sql_error::stack::level;
 use sql_types::{Datum, PgType};
 
-use super::{access, joins};
-use crate::logical::conditions::{conjuncts, rename, take};
+use super::{Query, access};
+use crate::estimate::{LOOKUP_COST, estimate, is_one_row_with_effects, rows_read};
+use crate::logical::conditions::{conjuncts, take};
 
-/// Plans the rows of `rel` that satisfy the conditions, none of which is volatile.
-pub(super) fn push(rel: Rel, conditions: Vec<Expr>) -> Rel {
-    level(|| push_into(rel, conditions))
+/// For up to this many rows, an index is likely to be faster than reading a table of unknown size.
+const LOOKUP_ROWS_MAX: f64 = 1_000.0;
+
+pub(super) fn rewrite(query: &mut Query<'_>) {
+    query.rel = choose(std::mem::take(&mut query.rel));
+    remove_barriers(&mut query.rel);
 }
 
-fn push_into(mut rel: Rel, mut conditions: Vec<Expr>) -> Rel {
-    match &mut rel.node {
-        Node::Filter(own) => {
-            let (volatile, mut all) = conjuncts(std::mem::take(own));
-            all.append(&mut conditions);
-            return push(rel.inputs.remove(0), all).filter(volatile);
+fn choose(mut rel: Rel) -> Rel {
+    level(|| match &mut rel.node {
+        Node::Scan(_) => direct(rel, Vec::new()),
+        Node::Filter(conditions) if !conditions.iter().any(Expr::is_volatile) => {
+            choose_filtered(rel.inputs.remove(0), std::mem::take(conditions))
         }
+        Node::Join(kind @ (JoinKind::Inner | JoinKind::Left | JoinKind::Full), on) => {
+            choose_join(*kind, choose(rel.inputs.remove(0)), rel.inputs.remove(0), std::mem::take(on))
+        }
+        _ => {
+            rel.inputs.iter_mut().for_each(|input| *input = choose(std::mem::take(input)));
+            rel
+        }
+    })
+}
+
+fn choose_filtered(rel: Rel, mut conditions: Vec<Expr>) -> Rel {
+    match &rel.node {
         Node::Scan(scan) if conditions.iter().any(|condition| condition.uses(|id| scan.position(id).is_none())) => {
             return probe(rel, conditions);
         }
         Node::Scan(_) => return direct(rel, conditions),
-        Node::Join(JoinKind::Inner | JoinKind::Left, _) => return joins::plan(rel, conditions),
-        Node::Join(JoinKind::Full, _) => return filtered(joins::plan_full(rel), conditions),
-        Node::SetOperation(set) if set.kind == SetKind::Union => {
-            let passed = take(&mut conditions, |condition| !condition.traits.has(Traits::SUBQUERY));
-            for (input, sources) in rel.inputs.iter_mut().zip(&set.sources) {
-                let mut passed = passed.clone();
-                rename(&mut passed, |id| Some(sources[set.columns.iter().position(|own| *own == id)?]));
-                *input = push(std::mem::take(input), passed);
-            }
-            return filtered(rel, conditions);
+        Node::System(..) if is_system_lookup(&rel, &conditions) => return probe(rel, conditions),
+        Node::Filter(_) | Node::Join(JoinKind::Inner | JoinKind::Left | JoinKind::Full, _) => {
+            return filtered(choose(rel), conditions);
         }
+        Node::SetOperation(set) if set.kind == SetKind::Union => return filtered(choose(rel), conditions),
         _ => {}
     }
-    let mut passed = take_passing(&rel, &mut conditions);
-    for input in &mut rel.inputs {
-        *input = push(std::mem::take(input), std::mem::take(&mut passed));
-    }
-    if conditions.is_empty() {
-        return rel;
-    }
+
+    let rel = choose(rel);
     let defined = rel.defined();
     if !conditions.iter().any(|condition| key_side(condition, &defined).is_some()) || !rel.outer().is_empty() {
         return filtered(rel, conditions);
@@ -51,9 +58,43 @@ fn push_into(mut rel: Rel, mut conditions: Vec<Expr>) -> Rel {
     filtered(hashed(filtered(rel, local), &defined, &mut conditions), conditions)
 }
 
+/// REQUIRES: `left` is planned, and `right` is not.
+fn choose_join(kind: JoinKind, left: Rel, right: Rel, on: Vec<Expr>) -> Rel {
+    let (volatile, mut on) = conjuncts(on);
+    if kind == JoinKind::Full {
+        let defined = right.defined();
+        let right = hashed(choose(right), &defined, &mut on);
+        return left.join(kind, right, [on, volatile].concat());
+    }
+
+    let outer = Columns::from_iter(right.outer());
+    let is_lateral = !outer.is_empty() && !outer.is_disjoint(&left.defined());
+    let right = if is_lateral { filtered(choose(right), on) } else { probe(right, on) }.filter(volatile);
+
+    // A vectorized join reads its right side first.
+    let is_vectorized = !is_one_row_with_effects(&left)
+        && is_hashed(&left, &right).unwrap_or_else(|| estimate(&left) > LOOKUP_ROWS_MAX);
+    Rel { is_vectorized, ..Rel::new(Node::Join(kind, Vec::new()), vec![left, right]) }
+}
+
+/// Whether the right side of a join can be a hash table that is built once, and is better read whole than looked up; `None` where
+/// it would take statistics to tell.
+pub(super) fn is_hashed(left: &Rel, right: &Rel) -> Option<bool> {
+    let Rel { node: Node::Probe(probe), inputs, .. } = right.unfiltered().1 else { return Some(false) };
+    let can_be = !probe.keys.is_empty() && probe.outer.is_empty();
+    if !can_be || !probe.is_indexed {
+        return Some(can_be);
+    }
+    let (whole, lookup) = (scan_below(&inputs[0]).filter(|scan| scan.statistics.is_some())?, scan_below(&inputs[1])?);
+    // Each row that a secondary index leads to is a look-up of its own.
+    let fetched = if lookup.access.paths.iter().any(|path| path.index.is_some()) { rows_read(lookup) } else { 0.0 };
+    Some(estimate(left) * (1.0 + fetched) * LOOKUP_COST > rows_read(whole))
+}
+
 /// Takes the conditions that may as well be applied to the first input of an operator.
-fn take_passing(rel: &Rel, conditions: &mut Vec<Expr>) -> Vec<Expr> {
+pub(super) fn take_passing(rel: &Rel, conditions: &mut Vec<Expr>) -> Vec<Expr> {
     match rel.node {
+        _ if conditions.is_empty() => Vec::new(),
         Node::Lock(..) if matches!(rel.inputs[0].node, Node::Limit(..)) => Vec::new(),
         Node::Join(JoinKind::Expand, _) => {
             let added = rel.inputs[1].defined();
@@ -64,7 +105,7 @@ fn take_passing(rel: &Rel, conditions: &mut Vec<Expr>) -> Vec<Expr> {
 }
 
 /// Once all conditions are in their places.
-pub(super) fn remove_barriers(rel: &mut Rel) {
+fn remove_barriers(rel: &mut Rel) {
     while matches!(rel.node, Node::Barrier) {
         *rel = rel.inputs.remove(0);
     }
@@ -72,24 +113,26 @@ pub(super) fn remove_barriers(rel: &mut Rel) {
 }
 
 /// Plans rows that are asked for again and again, under conditions on outer columns.
-pub(super) fn probe(rel: Rel, mut conditions: Vec<Expr>) -> Rel {
+fn probe(rel: Rel, mut conditions: Vec<Expr>) -> Rel {
     let defined = rel.defined();
     let is_correlated = |expr: &Expr| expr.uses(|id| !defined.contains(&id));
     let local = take(&mut conditions, |condition| !is_correlated(condition));
     guard_keys(&mut conditions, &defined);
-    let lookup = (scan_below(&rel).is_some() && !rel.traits().has(Traits::VOLATILE)).then(|| {
+
+    let mut is_indexed = is_system_lookup(&rel, &conditions);
+    let lookup = ((is_indexed || scan_below(&rel).is_some()) && !rel.traits().has(Traits::VOLATILE)).then(|| {
         let helps =
             |condition: &&Expr| !condition.traits.has(Traits::SUBQUERY) || key_side(condition, &defined).is_some();
         direct(rel.clone(), local.iter().chain(conditions.iter().filter(helps)).cloned().collect())
     });
-    let mut is_indexed = false;
     if let Some(scan) = lookup.as_ref().and_then(scan_below) {
         scan.access.for_each_expr(&mut |value| is_indexed |= is_correlated(value));
     }
     if is_indexed && conditions.iter().all(|condition| key_side(condition, &defined).is_none()) {
         return direct(rel, [local, conditions].concat());
     }
-    let mut probed = hashed(push(rel, local), &defined, &mut conditions);
+
+    let mut probed = hashed(choose(rel.filter(local)), &defined, &mut conditions);
     if let Node::Probe(probe) = &mut probed.node {
         probe.is_indexed = is_indexed;
         probed.inputs.extend(lookup);
@@ -118,7 +161,7 @@ fn guard_keys(conditions: &mut [Expr], defined: &Columns) {
 }
 
 /// A probe of planned rows, by those conditions that are equalities with outer columns. It takes them.
-pub(super) fn hashed(whole: Rel, defined: &Columns, conditions: &mut Vec<Expr>) -> Rel {
+fn hashed(whole: Rel, defined: &Columns, conditions: &mut Vec<Expr>) -> Rel {
     let mut probe = Probe { keys: Vec::new(), values: Vec::new(), is_indexed: false, outer: whole.outer() };
     conditions.retain_mut(|condition| {
         let Some(side) = key_side(condition, defined) else { return true };
@@ -138,6 +181,22 @@ fn key_side(condition: &Expr, defined: &Columns) -> Option<usize> {
     (0..2).find(|side| uses(*side) == [true, false] && uses(1 - side) == [false, true])
 }
 
+/// Whether `rel` is a system table that can build just the rows with one value of `key`.
+pub(super) fn is_system_key(rel: &Rel, key: &Expr) -> bool {
+    let Node::System(table, first) = rel.unfiltered().1.node else { return false };
+    let column = if matches!(key.op, Op::Cast(_)) && key.ty.base.is_oid() { &key.args[0] } else { key };
+    let position = column.as_column().and_then(|id| id.checked_sub(first));
+    position.is_some_and(|position| position < table.columns.len() && table.is_lookup_column(position))
+}
+
+/// Whether a condition equates such a key with outer columns.
+fn is_system_lookup(rel: &Rel, conditions: &[Expr]) -> bool {
+    matches!(rel.unfiltered().1.node, Node::System(..))
+        && conditions.iter().any(|condition| {
+            key_side(condition, &rel.defined()).is_some_and(|side| is_system_key(rel, &condition.args[side]))
+        })
+}
+
 /// The scan that is all there is below filters and computed columns.
 pub(super) fn scan_below(mut rel: &Rel) -> Option<&Scan> {
     while matches!(rel.node, Node::Filter(_) | Node::Barrier | Node::Map(_)) {
@@ -150,6 +209,7 @@ pub(super) fn scan_below(mut rel: &Rel) -> Option<&Scan> {
 fn direct(mut rel: Rel, mut conditions: Vec<Expr>) -> Rel {
     match &mut rel.node {
         Node::Scan(scan) => scan.access = access::choose(scan, &mut conditions),
+        Node::System(..) => {}
         Node::Filter(own) => {
             let all = [conjuncts(std::mem::take(own)).1, conditions].concat();
             return level(|| direct(rel.inputs.remove(0), all));

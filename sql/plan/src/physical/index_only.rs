@@ -13,7 +13,8 @@ pub(super) fn mark(rel: &mut Rel, are_locked: bool) {
     rel.inputs.iter_mut().for_each(|input| level(|| mark(input, are_locked)));
 }
 
-fn covering_index(Scan { table, access, first, .. }: &Scan, columns: &[ColumnId]) -> Option<usize> {
+/// The secondary index that a scan reads, if its entries have all these columns.
+pub(crate) fn covering_index(Scan { table, access, first, .. }: &Scan, columns: &[ColumnId]) -> Option<usize> {
     let place = access.paths.first()?.index?;
     let index = &table.indexes[place];
     if index.is_inverted() || access.paths.iter().any(|path| path.index != Some(place)) {

@@ -14,17 +14,17 @@ use sql_catalog::ColumnStatistics;
 use sql_error::stack::level;
 use sql_types::{Datum, compare};
 
-use super::leakproof::implied;
+use crate::logical::conditions::implied;
 
 /// The fractions that are guessed for an equality, for two bounds of one column, for a pattern, and for any other condition.
-pub(super) const EQUAL: f64 = 0.01;
+pub(crate) const EQUAL: f64 = 0.01;
 const BETWEEN: f64 = 0.005;
 const PATTERN: f64 = 0.05;
-pub(super) const OTHER: f64 = 0.3;
+pub(crate) const OTHER: f64 = 0.3;
 
 /// What statistics tell of the columns of a plan.
 #[derive(Default)]
-pub(super) struct Analyzed<'a> {
+pub(crate) struct Analyzed<'a> {
     /// Those that have statistics, by their first columns.
     scans: BTreeMap<ColumnId, &'a Scan>,
     computed: BTreeMap<ColumnId, &'a Expr>,
@@ -167,7 +167,7 @@ impl<'a> Analyzed<'a> {
 }
 
 /// How many rows a path leads to; `None` where statistics do not tell.
-pub(super) fn rows_of_path(scan: &Scan, path: &Path) -> Option<f64> {
+pub(crate) fn rows_of_path(scan: &Scan, path: &Path) -> Option<f64> {
     let (mut rows, index) = (scan.statistics.as_ref()?.rows as f64, path.index_in(&scan.table));
     if index.predicate.is_some() || path.is_search() {
         return None;
@@ -273,6 +273,10 @@ fn on_scale(value: &Datum) -> Option<f64> {
 }
 
 fn order(one: &Datum, other: &Datum) -> Option<Ordering> {
+    // A `character(n)` column has padded values, and a constant may not.
+    if let (Datum::Padded(one), Datum::Text(other)) | (Datum::Text(one), Datum::Padded(other)) = (one, other) {
+        return Some(one.trim_end_matches(' ').cmp(other.trim_end_matches(' ')));
+    }
     match one.natural_type() == other.natural_type() {
         true => Some(compare(one, other)),
         false => on_scale(one)?.partial_cmp(&on_scale(other)?),

@@ -18,7 +18,7 @@ use sql_bind::tree::{Access, Bound, Comparison, Equal, Expr, Op, Path, Scan, Sea
 use sql_catalog::IndexColumn;
 use sql_types::{Datum, PgType};
 
-use super::selectivity::rows_of_path;
+use crate::estimate::{INDEXED_ROWS, rows_of_path};
 
 /// A path is left for another when it reads so many times as many rows, and so many more.
 const OVERRULED_FACTOR: f64 = 10.0;
@@ -71,7 +71,7 @@ pub(super) fn is_wide(scan: &Scan, path: &Path) -> bool {
 /// How many rows the best index would lead to under these conditions, if one serves them.
 pub(super) fn rows_by_index(scan: &Scan, conditions: &[&Expr]) -> Option<f64> {
     let (path, _) = best_path(scan, conditions);
-    (!path.is_whole()).then(|| rows_of_path(scan, &path).unwrap_or(super::estimate::INDEXED_ROWS))
+    (!path.is_whole()).then(|| rows_of_path(scan, &path).unwrap_or(INDEXED_ROWS))
 }
 
 /// The narrowest path, and the places of the conditions that it says exactly.
