@@ -14,6 +14,7 @@ mod index_only;
 mod interrupts;
 mod large;
 mod locks;
+mod lookups;
 mod memory;
 mod object_locks;
 mod online_changes;

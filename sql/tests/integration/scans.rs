@@ -15,7 +15,7 @@ const TABLES: &str = "
     CREATE TABLE few (id int PRIMARY KEY, big_id int);
     INSERT INTO few SELECT g, g * 100 FROM generate_series(1, 100) g";
 
-async fn rounds(session: &mut Session, query: &str) -> u64 {
+pub(crate) async fn rounds(session: &mut Session, query: &str) -> u64 {
     let rows = run(session, &format!("EXPLAIN (ANALYZE, FORMAT JSON) {query}")).await.expect(query);
     let Datum::Json(text) = &rows[0][0] else { panic!("{rows:?}") };
     sql::types::json::parse(text).expect("JSON")[0]["Rounds"].as_u64().expect("rounds are told")
