@@ -379,7 +379,11 @@ async fn start_sql(
         clients.clone(),
         random.fork("transactions"),
         kv.node_id(),
-        txn::Settings { bulk_batch_bytes: memory.bulk_batch, ..txn::Settings::default() },
+        txn::Settings {
+            bulk_batch_bytes: memory.bulk_batch,
+            shared_buffer_bytes: memory.write_buffers,
+            ..txn::Settings::default()
+        },
     );
     let counts = database.counts();
     let config = || SqlNodeConfig {

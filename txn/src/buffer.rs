@@ -32,10 +32,54 @@ pub(crate) struct WriteBuffer {
     bytes: usize,
     /// What the layers of savepoints hold.
     layer_bytes: usize,
+    /// The sequence number of the newest write.
+    latest: u32,
 }
 
-/// Keys that were written, and what stood in the buffer before.
-type Layer = BTreeMap<Bytes, Option<Write>>;
+/// What is needed to undo the writes since a statement began or a savepoint was set.
+#[derive(Debug, Default)]
+struct Layer {
+    /// The sequence number of the last write before it.
+    since: u32,
+    /// Keys that were not buffered then.
+    added: Vec<Bytes>,
+    /// The writes of that time that have been overwritten.
+    replaced: BTreeMap<Bytes, Write>,
+    bytes: usize,
+}
+
+impl Layer {
+    fn after(since: u32) -> Self {
+        Layer { since, ..Layer::default() }
+    }
+
+    /// Records a write, with the buffered write that it replaces.
+    fn record(&mut self, key: Bytes, former: Option<Write>) {
+        match former {
+            None => {
+                self.bytes += write_cost(&key, 0);
+                self.added.push(key);
+            }
+            Some(former) if former.sequence <= self.since => {
+                self.bytes += cost(&key, &former);
+                self.replaced.insert(key, former);
+            }
+            Some(_) => {}
+        }
+    }
+
+    fn into_records(self) -> impl Iterator<Item = (Bytes, Option<Write>)> {
+        let replaced = self.replaced.into_iter().map(|(key, former)| (key, Some(former)));
+        replaced.chain(self.added.into_iter().map(|key| (key, None)))
+    }
+
+    /// Takes over the next layer, and returns by how many bytes it has grown.
+    fn absorb(&mut self, next: Layer) -> usize {
+        let before = self.bytes;
+        next.into_records().for_each(|(key, former)| self.record(key, former));
+        self.bytes - before
+    }
+}
 
 /// One write: a value, or a deletion.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,15 +108,6 @@ pub(crate) fn write_cost(key: &[u8], value_bytes: usize) -> usize {
 
 fn cost(key: &Bytes, write: &Write) -> usize {
     write_cost(key, write.value.as_ref().map_or(0, Bytes::len))
-}
-
-/// What a layer keeps of a key.
-fn kept_cost(key: &Bytes, former: &Option<Write>) -> usize {
-    former.as_ref().map_or(write_cost(key, 0), |write| cost(key, write))
-}
-
-fn layer_cost(layer: &Layer) -> usize {
-    layer.iter().map(|(key, former)| kept_cost(key, former)).sum()
 }
 
 impl WriteBuffer {
@@ -120,7 +155,16 @@ impl WriteBuffer {
         if let Some(former) = &former {
             self.bytes -= cost(&key, former);
         }
-        self.undo.entry(key).or_insert(former);
+        self.latest = sequence;
+        self.undo.record(key, former);
+    }
+
+    /// Changes the conditions of a key's writes in the current statement and those around it.
+    pub fn change_conditions(&mut self, key: &[u8], change: impl Fn(&mut Condition)) {
+        let layers = self.enclosing.iter_mut().chain([&mut self.undo]);
+        for write in layers.filter_map(|layer| layer.replaced.get_mut(key)).chain(self.entries.get_mut(key)) {
+            change(&mut write.condition);
+        }
     }
 
     /// The buffered write of a key: `None` when there is none, `Some(None)` when it deletes.
@@ -139,6 +183,7 @@ impl WriteBuffer {
         let seen = self.entries.iter().filter_map(|(key, write)| self.as_seen(key, write, true));
         WriteBuffer {
             entries: seen.map(|(key, write)| (key.clone(), write.clone())).collect(),
+            undo: Layer::after(self.latest),
             ..WriteBuffer::default()
         }
     }
@@ -146,14 +191,17 @@ impl WriteBuffer {
     /// Starts a statement: what was written so far will not be undone by a rewind.
     pub fn mark(&mut self) {
         self.unnest(0);
-        let undo = std::mem::take(&mut self.undo);
-        if let Some(layer) = self.savepoints.last_mut() {
-            for (key, former) in undo {
-                if let Entry::Vacant(place) = layer.entry(key) {
-                    self.layer_bytes += kept_cost(place.key(), &former);
-                    place.insert(former);
-                }
-            }
+        let undo = self.take_undo();
+        self.add_to_savepoint(undo);
+    }
+
+    fn take_undo(&mut self) -> Layer {
+        std::mem::replace(&mut self.undo, Layer::after(self.latest))
+    }
+
+    fn add_to_savepoint(&mut self, layer: Layer) {
+        if let Some(savepoint) = self.savepoints.last_mut() {
+            self.layer_bytes += savepoint.absorb(layer);
         }
     }
 
@@ -164,30 +212,30 @@ impl WriteBuffer {
 
     /// Starts a statement within the one in hand.
     pub fn nest(&mut self) {
-        self.enclosing.push(std::mem::take(&mut self.undo));
+        let undo = self.take_undo();
+        self.enclosing.push(undo);
     }
 
     /// Ends nested statements until so many are left. What they have written counts as written by the one around them.
     pub fn unnest(&mut self, depth: usize) {
         while self.enclosing.len() > depth {
             let outer = self.enclosing.pop().expect("there are more than that");
-            for (key, former) in std::mem::replace(&mut self.undo, outer) {
-                self.undo.entry(key).or_insert(former);
-            }
+            let inner = std::mem::replace(&mut self.undo, outer);
+            self.undo.absorb(inner);
         }
     }
 
     /// Undoes what was written since the statement began that is nested so deep, which is the one in hand then.
     pub fn undo_from(&mut self, depth: usize) {
         self.unnest(depth);
-        let undo = std::mem::take(&mut self.undo);
+        let undo = self.take_undo();
         self.restore(undo);
     }
 
     /// Sets a savepoint, and marks. Answers how many there were.
     pub fn set_savepoint(&mut self) -> usize {
         self.mark();
-        self.savepoints.push(Layer::default());
+        self.savepoints.push(Layer::after(self.latest));
         self.savepoints.len() - 1
     }
 
@@ -196,26 +244,23 @@ impl WriteBuffer {
         self.rewind();
         while self.savepoints.len() > savepoint {
             let layer = self.savepoints.pop().expect("there are more than that");
+            self.layer_bytes -= layer.bytes;
             self.restore(layer);
         }
-        self.savepoints.push(Layer::default());
-        self.layer_bytes = self.savepoints.iter().map(layer_cost).sum();
+        self.savepoints.push(Layer::after(self.latest));
     }
 
     /// Forgets a savepoint and all later ones; what was written since stays.
     pub fn release(&mut self, savepoint: usize) {
         self.mark();
         for layer in self.savepoints.split_off(savepoint) {
-            let Some(below) = self.savepoints.last_mut() else { continue };
-            for (key, former) in layer {
-                below.entry(key).or_insert(former);
-            }
+            self.layer_bytes -= layer.bytes;
+            self.add_to_savepoint(layer);
         }
-        self.layer_bytes = self.savepoints.iter().map(layer_cost).sum();
     }
 
     fn restore(&mut self, layer: Layer) {
-        for (key, former) in layer {
+        for (key, former) in layer.into_records() {
             let undone = match former {
                 Some(write) => {
                     self.bytes += cost(&key, &write);
@@ -231,9 +276,8 @@ impl WriteBuffer {
 
     /// All that a rewind or a savepoint may need, as requests in key order, cut into batches of about `batch_bytes`.
     pub fn to_spill(&self, batch_bytes: usize) -> Vec<Vec<Request>> {
-        let kept = self.savepoints.iter().chain(&self.enclosing).chain([&self.undo]).flatten();
-        let mut writes: Vec<(&Bytes, &Write)> =
-            kept.filter_map(|(key, former)| Some((key, former.as_ref()?))).chain(&self.entries).collect();
+        let layers = self.savepoints.iter().chain(&self.enclosing).chain([&self.undo]);
+        let mut writes = Vec::from_iter(layers.flat_map(|layer| &layer.replaced).chain(&self.entries));
         writes.sort_by_key(|(key, write)| (*key, write.sequence));
         batches(writes.into_iter(), batch_bytes)
     }
@@ -252,13 +296,11 @@ impl WriteBuffer {
 
     /// Removes the writes of some keys, and returns the last value of each.
     pub fn extract(&mut self, matches: impl Fn(&[u8]) -> bool) -> Vec<(Bytes, Option<Bytes>)> {
-        for layer in self.savepoints.iter_mut().chain(&mut self.enclosing).chain([&mut self.undo]) {
-            layer.retain(|key, _| !matches(key));
-        }
-        self.layer_bytes = self.savepoints.iter().map(layer_cost).sum();
-
         let extracted: Vec<_> = self.entries.extract_if(.., |key, _| matches(key)).collect();
         self.bytes -= extracted.iter().map(|(key, write)| cost(key, write)).sum::<usize>();
+        if !extracted.is_empty() {
+            self.prune_layers(0);
+        }
         extracted.into_iter().map(|(key, write)| (key, write.value)).collect()
     }
 
@@ -268,22 +310,31 @@ impl WriteBuffer {
         // Mostly nothing is left, and a map is sooner made anew than emptied key by key.
         *entries = std::mem::take(entries).into_iter().filter(|(_, write)| write.sequence > sequence).collect();
         self.bytes = entries.iter().map(|(key, write)| cost(key, write)).sum();
+        self.prune_layers(sequence);
+    }
+
+    /// Removes from the layers the keys that have left the buffer, and the writes at or below a sequence number.
+    fn prune_layers(&mut self, through: u32) {
         for layer in self.savepoints.iter_mut().chain(&mut self.enclosing).chain([&mut self.undo]) {
-            let left = std::mem::take(layer).into_iter().filter(|(key, _)| entries.contains_key(key));
-            *layer = left.map(|(key, former)| (key, former.filter(|write| write.sequence > sequence))).collect();
+            let records = std::mem::replace(layer, Layer::after(layer.since)).into_records();
+            for (key, former) in records.filter(|(key, _)| self.entries.contains_key(key)) {
+                layer.record(key, former.filter(|write| write.sequence > through));
+            }
         }
-        self.layer_bytes = self.savepoints.iter().map(layer_cost).sum();
+        self.layer_bytes = self.savepoints.iter().map(|layer| layer.bytes).sum();
     }
 
     /// Lays the buffered writes of `[start, end)` over rows that a range returned of it, in the direction of the scan.
     ///
-    /// `before_statement` leaves out what the statement in hand has written.
+    /// `before_statement` leaves out what the statement in hand has written. Only the first `max_rows` rows of the result
+    /// are valid; it is longer than that if there are more.
     pub fn overlay(
         &self,
         rows: Vec<KeyValue>,
         (start, end): (&[u8], &[u8]),
         reverse: bool,
         before_statement: bool,
+        max_rows: usize,
     ) -> Vec<KeyValue> {
         if start >= end {
             return rows;
@@ -296,8 +347,18 @@ impl WriteBuffer {
         if own.peek().is_none() {
             return rows;
         }
-        let own: Vec<(&Bytes, &Write)> = own.collect();
-        if reverse { merge(rows, own.into_iter().rev(), true) } else { merge(rows, own.into_iter(), false) }
+
+        let mut values = 0;
+        let is_needed = |(_, write): &(&Bytes, &Write)| {
+            let is_needed = values <= max_rows;
+            values += usize::from(write.value.is_some());
+            is_needed
+        };
+        if reverse {
+            merge(rows, own.rev().take_while(is_needed), true)
+        } else {
+            merge(rows, own.take_while(is_needed), false)
+        }
     }
 
     /// Whether it holds a write in `[start, end)`.
@@ -314,13 +375,10 @@ impl WriteBuffer {
         write: &'a Write,
         before_statement: bool,
     ) -> Option<(&'a Bytes, &'a Write)> {
-        if !before_statement {
+        if !before_statement || write.sequence <= self.undo.since {
             return Some((key, write));
         }
-        match self.undo.get(key) {
-            Some(former) => former.as_ref().map(|write| (key, write)),
-            None => Some((key, write)),
-        }
+        self.undo.replaced.get(key).map(|former| (key, former))
     }
 }
 

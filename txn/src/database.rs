@@ -34,7 +34,9 @@ impl Database {
     ) -> Self {
         let heartbeats = Heartbeats::start(sender.clone(), hlc.clone(), &tasks, settings.heartbeat_interval);
         let (node_id, counts, staged) = (gateway, SharedCounts::default(), Default::default());
-        let gateway = Gateway { sender, hlc, tasks, random, node_id, settings, heartbeats, counts, staged };
+        let shared_buffer = Arc::new(tokio::sync::Semaphore::new(settings.shared_buffer_bytes));
+        let gateway =
+            Gateway { sender, hlc, tasks, random, node_id, settings, heartbeats, counts, shared_buffer, staged };
         Database { gateway: Arc::new(gateway) }
     }
 

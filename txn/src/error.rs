@@ -31,6 +31,9 @@ pub enum Error {
     /// This key, which was to be inserted, exists (23505).
     #[error("key \"{}\" exists", .0.escape_ascii())]
     KeyExists(Bytes),
+    /// An assumption is false; [`Transaction::refuted`](crate::Transaction::refuted) tells which.
+    #[error("a postponed constraint check failed")]
+    Refuted,
     /// It is unknown whether the transaction committed (40003).
     #[error("it is unknown whether the transaction committed: {0}")]
     Ambiguous(String),

@@ -21,6 +21,8 @@ pub(crate) struct Gateway {
     pub settings: Settings,
     pub heartbeats: Arc<Heartbeats>,
     pub counts: SharedCounts,
+    /// A permit for each unused byte of [`Settings::shared_buffer_bytes`].
+    pub shared_buffer: Arc<tokio::sync::Semaphore>,
     /// The parallel commits whose records are STAGING still, and that no task has taken yet.
     pub staged: Mutex<Vec<StagedCommit>>,
 }

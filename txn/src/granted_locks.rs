@@ -14,6 +14,9 @@ use crate::spans::successor;
 /// The most locks that are tracked. Well below what a range keeps, so every tracked lock was really taken.
 const TRACKED_MAX: usize = UNREPLICATED_LOCKS_MAX / 2;
 
+/// The same in a transaction of one statement, which nothing follows that could rely on its locks.
+const TRACKED_FOR_ONE_STATEMENT: usize = 1_024;
+
 #[derive(Debug)]
 struct Grant {
     strength: LockStrength,
@@ -25,15 +28,19 @@ struct Grant {
 #[derive(Debug, Default)]
 pub(crate) struct GrantedLocks {
     grants: BTreeMap<Bytes, Grant>,
-    has_overflowed: bool,
+    /// The transaction's sequence number when it last took a lock that is not tracked.
+    untracked_at: Option<u32>,
+    /// See [`crate::Transaction::set_single_statement`].
+    pub is_single_statement: bool,
 }
 
 impl GrantedLocks {
     /// Records locking reads that were answered while the transaction was at `sequence`.
     pub fn extend<'a>(&mut self, keys: impl IntoIterator<Item = &'a Bytes>, strength: LockStrength, sequence: u32) {
+        let limit = if self.is_single_statement { TRACKED_FOR_ONE_STATEMENT } else { TRACKED_MAX };
         for key in keys {
-            self.has_overflowed |= self.grants.len() >= TRACKED_MAX;
-            if self.has_overflowed {
+            if self.untracked_at.is_some() || self.grants.len() >= limit {
+                self.untracked_at = Some(sequence);
                 return;
             }
 
@@ -44,9 +51,14 @@ impl GrantedLocks {
         }
     }
 
-    /// Whether some locks are not tracked, so that their loss would go unnoticed.
-    pub fn has_overflowed(&self) -> bool {
-        self.has_overflowed
+    /// Whether a lock was taken at or after this sequence number whose loss would matter, and go unnoticed.
+    pub fn has_untracked_since(&self, sequence: u32) -> bool {
+        !self.is_single_statement && self.untracked_at.is_some_and(|at| at >= sequence)
+    }
+
+    /// Whether locks must soon be replaced by intents, for all of them to stay tracked.
+    pub fn is_nearly_full(&self) -> bool {
+        self.untracked_at.is_none() && self.grants.len() >= TRACKED_MAX / 4 * 3
     }
 
     /// Whether the key is locked, but less strongly than this.

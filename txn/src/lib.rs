@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   Database::begin ─▶ Transaction ─┬─ get, get_many, scan ─▶ own writes over what the ranges answer ─▶ read spans
-//!                                   ├─ put, delete ─▶ write buffer ──(over 4 MiB)──▶ intents
+//!                                   ├─ put, delete ─▶ write buffer ──(when full)───▶ intents
 //!                                   ├─ insert ─▶ the same, of keys that must not exist
 //!                                   ├─ lock ─▶ replicated locks
 //!                                   ├─ statement / rewind      re-execute one statement
@@ -12,6 +12,7 @@
 //!
 //! It talks to ranges through [`Sender`] alone, and knows nothing of SQL and nothing of Raft.
 
+mod assumptions;
 mod audit;
 mod buffer;
 mod bulk_batch;
@@ -27,6 +28,7 @@ mod heartbeat;
 mod local_tables;
 mod locks;
 pub mod mutation;
+mod read_cache;
 mod settings;
 mod spans;
 mod transaction;
@@ -36,6 +38,7 @@ mod testing;
 #[cfg(test)]
 mod tests;
 
+pub use assumptions::{AssumptionId, Refuted};
 pub use bulk_batch::BulkBatch;
 pub use counts::{Counts, SharedCounts};
 pub use database::Database;

@@ -38,8 +38,10 @@ impl LockSpans {
     /// A savepoint is rolled back to, which stays: what was asked for since, and not before.
     pub fn roll_back_to(&mut self, savepoint: usize, cap_bytes: usize) -> Vec<Span> {
         let mut since = self.layers.split_off(savepoint);
-        let before = SpanSet::to_sorted_together([&self.first].into_iter().chain(&self.layers));
-        let gone = subtract(SpanSet::to_sorted_together(&since), &before);
+        let mut gone = SpanSet::to_sorted_together(&since);
+        if !gone.is_empty() {
+            gone = subtract(gone, &SpanSet::to_sorted_together([&self.first].into_iter().chain(&self.layers)));
+        }
         since.iter_mut().for_each(|layer| self.released.take_from(layer, cap_bytes));
         self.layers.push(SpanSet::default());
         gone

@@ -25,6 +25,8 @@ clock::mutants! {
     ChecksNotVerified = "checks-not-verified",
     /// At READ COMMITTED, a statement that meets a newer version goes on with what it has read, instead of being executed again.
     StatementNotRepeated = "statement-not-repeated",
+    /// A key that was assumed to be absent is written although it exists.
+    AssumptionNotVerified = "assumption-not-verified",
     /// At READ COMMITTED, the statements of a volatile routine read at their caller's snapshot.
     RoutineKeepsSnapshot = "routine-keeps-snapshot",
 }

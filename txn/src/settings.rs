@@ -7,6 +7,9 @@ use std::time::Duration;
 pub struct Settings {
     /// Bytes of keys and values a transaction buffers at the gateway before it spills them to intents.
     pub write_buffer_bytes: usize,
+    /// Bytes that the transactions of a gateway may buffer beyond that, together. A larger buffer spills longer sorted
+    /// batches, which a range serves by one pass over an index instead of a seek for each key.
+    pub shared_buffer_bytes: usize,
     /// Bytes of one batch of writes, be it spilled or committed.
     pub write_batch_bytes: usize,
     /// Keys up to which a commit over several ranges is a parallel one: its record lists them all.
@@ -41,6 +44,7 @@ impl Default for Settings {
     fn default() -> Self {
         Settings {
             write_buffer_bytes: 4 << 20,
+            shared_buffer_bytes: 0,
             write_batch_bytes: 1 << 20,
             parallel_commit_keys: 256,
             resolve_delay: Duration::from_millis(150),

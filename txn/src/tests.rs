@@ -35,6 +35,7 @@ macro_rules! scripts {
 scripts! {
     ambiguous_commit,
     as_of,
+    assumptions,
     bulk_load,
     commit_wait,
     first_intent_alone,

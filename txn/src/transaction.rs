@@ -23,12 +23,15 @@
 //!
 //! Sources: CockroachDB's `txnSpanRefresher`, `txnWriteBuffer`, `txnCommitter`; Spanner (OSDI '12) for commit wait.
 
+mod assume;
 mod bulk;
+mod cached;
 mod commit;
 mod concurrent;
 mod fence;
 mod insert;
 mod isolation;
+mod kept_alive;
 mod leaf;
 mod leased;
 mod local;
@@ -38,6 +41,7 @@ mod read;
 mod refresh;
 mod rollback;
 mod savepoint;
+mod scan_many;
 mod write;
 
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -60,12 +64,13 @@ pub use nested::{NestedStatement, StatementView};
 pub use read::{GetOptions, OwnWrites, Page, ReadKind, Revalidated, ScanRequest};
 pub use savepoint::{Savepoint, StillHeld};
 
+use crate::assumptions::Assumptions;
 use crate::buffer::WriteBuffer;
 use crate::checks::Checks;
 use crate::gateway::Gateway;
 use crate::granted_locks::GrantedLocks;
-use crate::heartbeat::KeptAlive;
 use crate::locks::LockSpans;
+use crate::read_cache::ReadCache;
 use crate::spans::SpanSet;
 use crate::{Conflict, Error};
 use bulk::Bulk;
@@ -124,6 +129,12 @@ struct State {
     /// How often the snapshot has moved.
     moves: u64,
     buffer: WriteBuffer,
+    /// The part of the gateway's shared buffer that it uses.
+    loans: Vec<tokio::sync::OwnedSemaphorePermit>,
+    assumptions: Assumptions,
+    cache: ReadCache,
+    /// No write above this sequence number is an intent.
+    spilled_through: u32,
     /// How often what was buffered has become intents.
     spills: u64,
     /// What earlier statements read.
@@ -227,6 +238,10 @@ impl Transaction {
             must_rewind: None,
             moves: 0,
             buffer: WriteBuffer::default(),
+            loans: Vec::new(),
+            assumptions: Assumptions::default(),
+            cache: ReadCache::default(),
+            spilled_through: 0,
             spills: 0,
             reads: SpanSet::default(),
             statement_reads: SpanSet::default(),
@@ -414,6 +429,8 @@ impl Transaction {
         }
         state.unnest(0);
         state.buffer.rewind();
+        state.drop_statement_assumptions();
+        state.cache.clear();
         if std::mem::take(&mut state.statement_spilled) {
             let before = state.statement_sequence;
             state.ignore_above(before);
@@ -473,30 +490,6 @@ impl Transaction {
     }
 }
 
-impl KeptAlive for Transaction {
-    fn begin_heartbeat(&self) -> Option<TxnMeta> {
-        let mut state = self.state.lock();
-        let alive = matches!(state.phase, Phase::Active | Phase::Committing) && state.failure.is_none();
-        if !alive || state.meta.anchor.is_empty() {
-            return None;
-        }
-        state.has_record = true;
-        Some(state.meta.clone())
-    }
-
-    fn heartbeat_answered(&self, write_timestamp: Timestamp, heard: Timestamp, aborted: bool) {
-        let mut state = self.state.lock();
-        if aborted && state.phase == Phase::Active {
-            let detail =
-                kv_types::api::error_detail::Ended { message: "another transaction ended it".into(), other: None };
-            state.failure.get_or_insert(Error::Retry(Box::new(Conflict::aborted(detail))));
-        } else if !aborted {
-            state.heard = state.heard.max(heard);
-            state.meta.write_timestamp = state.meta.write_timestamp.max(write_timestamp);
-        }
-    }
-}
-
 impl State {
     /// # Errors
     /// When nothing but a rewind or a rollback is left, or not even that.
@@ -515,6 +508,7 @@ impl State {
         self.statement += 1;
         self.shares_reads = self.reading_on > 0;
         self.enclosing.clear();
+        self.cache.clear();
         self.frozen_writes = None;
         self.statement_sequence = self.meta.sequence;
         self.statement_spilled = false;

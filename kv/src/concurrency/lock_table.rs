@@ -20,6 +20,7 @@
 mod carry;
 mod lock_state;
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
@@ -124,11 +125,10 @@ impl LockTable {
     /// Grants a lock. REQUIRES: a write latch on the key, and that [`LockTable::check`] found nothing.
     pub fn acquire(&self, key: &Bytes, txn: &TxnMeta, holding: Holding, now: Timestamp) {
         let mut inner = self.inner.lock();
-        let rivals = inner.rivals(key, txn.id, holding);
-        assert!(rivals.is_empty(), "lock_exclusive: {} holds the key that {} locks", rivals[0], txn.id);
         if holding.is_replicated() || inner.count_held(txn.id) < UNREPLICATED_LOCKS_MAX || inner.locks.contains_key(key)
         {
-            inner.hold(key, txn, holding, now);
+            let rivals = rivals_in(inner.hold(key, txn, holding, now), txn.id, holding);
+            assert!(rivals.is_empty(), "lock_exclusive: {} holds the key that {} locks", rivals[0], txn.id);
         }
     }
 
@@ -171,6 +171,9 @@ impl LockTable {
     /// stands at a later timestamp there.
     pub fn update_span(&self, start: &[u8], end: &[u8], txn: TxnId, ended: bool, write_timestamp: Timestamp) {
         let mut inner = self.inner.lock();
+        if ended && start.is_empty() && end.is_empty() {
+            return inner.release_all(txn);
+        }
         for key in inner.held_within(start, end, txn) {
             inner.update(&key, txn, ended, write_timestamp);
         }
@@ -231,6 +234,12 @@ impl LockTable {
     }
 }
 
+/// The other holders of a key that a transaction could not have been granted this beside.
+fn rivals_in(state: &LockState, txn: TxnId, holding: Holding) -> Vec<TxnId> {
+    let is_rival = |holder: &&LockHolder| holder.holding.granted().conflicts_with(holding.granted());
+    state.holders.iter().filter(is_rival).map(|holder| holder.txn.id).filter(|other| *other != txn).collect()
+}
+
 impl Inner {
     /// The first key of the span where something is in the request's way.
     fn find_blocked(&self, request: &LockRequest, span: &LockSpan) -> Option<Bytes> {
@@ -257,14 +266,11 @@ impl Inner {
         from_start.take_while(|key| end.is_empty() || &key[..] < end).cloned().collect()
     }
 
-    /// The other holders that a transaction could not have been granted this beside.
     fn rivals(&self, key: &[u8], txn: TxnId, holding: Holding) -> Vec<TxnId> {
-        let holders = self.locks.get(key).into_iter().flat_map(|state| &state.holders);
-        let is_rival = |holder: &&LockHolder| holder.holding.granted().conflicts_with(holding.granted());
-        holders.filter(is_rival).map(|holder| holder.txn.id).filter(|other| *other != txn).collect()
+        self.locks.get(key).map(|state| rivals_in(state, txn, holding)).unwrap_or_default()
     }
 
-    fn hold(&mut self, key: &Bytes, txn: &TxnMeta, more: Holding, now: Timestamp) {
+    fn hold(&mut self, key: &Bytes, txn: &TxnMeta, more: Holding, now: Timestamp) -> &LockState {
         let state = self.locks.entry(key.clone()).or_default();
         match state.holders.iter_mut().find(|holder| holder.txn.id == txn.id) {
             Some(LockHolder { txn: known, holding, locked_at, .. }) => {
@@ -291,6 +297,20 @@ impl Inner {
             }
         }
         self.held.entry(txn.id).or_default().insert(key.clone());
+        state
+    }
+
+    /// Removes a transaction from all keys that it holds, with one lookup for each.
+    fn release_all(&mut self, txn: TxnId) {
+        for key in self.held.remove(&txn).unwrap_or_default() {
+            let Entry::Occupied(mut entry) = self.locks.entry(key) else { continue };
+            let state = entry.get_mut();
+            state.holders.retain(|holder| holder.txn.id != txn);
+            state.wake_changed();
+            if state.holders.is_empty() && state.queue.is_empty() {
+                entry.remove();
+            }
+        }
     }
 
     fn update(&mut self, key: &[u8], txn: TxnId, ended: bool, write_timestamp: Timestamp) {
@@ -316,8 +336,10 @@ impl Inner {
         }
         state.holders.remove(at);
         state.wake_changed();
+        if state.holders.is_empty() && state.queue.is_empty() {
+            self.locks.remove(key);
+        }
         self.forget_held(txn, key);
-        self.drop_if_empty(key);
     }
 
     fn forget_held(&mut self, txn: TxnId, key: &[u8]) {

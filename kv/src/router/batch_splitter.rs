@@ -4,6 +4,7 @@
 //!   without limits   every range gets its pieces as one batch, many ranges at once; resolutions of spans only while ranges have little to do
 //!   with limits      one piece after the other, in the order of the requests and of each scan's direction,
 //!                    until the rows or bytes are used up; what is left is named in `resume`
+//!   many scans       with a limit on bytes only: every range gets its scans and a part of the limit, many ranges at once
 //! ```
 //!
 //! A scan that passes range after range with little in each reads ahead: ever more ranges at once, each with its part of the limits, so that
@@ -48,6 +49,8 @@ pub(super) async fn send(
     }
     if batch.header.max_rows == 0 && batch.header.max_bytes == 0 {
         send_unlimited(router, &batch, spans, state).await
+    } else if are_independent_scans(&batch) {
+        Box::pin(send_scans(router, &batch, spans, state)).await
     } else {
         Box::pin(send_limited(router, &batch, state)).await
     }
@@ -260,6 +263,44 @@ impl Budget {
         self.rows = self.rows.map(|left| left.saturating_sub(rows as u64));
         self.bytes = self.bytes.map(|left| left.saturating_sub(bytes as u64));
     }
+}
+
+/// Whether the batch has several scans, and the order in which they are served does not matter.
+fn are_independent_scans(batch: &BatchRequest) -> bool {
+    let is_plain_scan = |request| spans::scan_of(request).is_some_and(|scan| scan.lock() == LockStrength::None);
+    batch.requests.len() > 1 && batch.header.max_rows == 0 && batch.requests.iter().all(is_plain_scan)
+}
+
+/// Sends the scans of each range as one batch, and a scan that crosses ranges by itself.
+async fn send_scans(
+    router: &Router,
+    batch: &BatchRequest,
+    spans: &[Span],
+    state: &RequestState,
+) -> Result<BatchResponse, KvError> {
+    let mut whole = Merge::new(batch);
+    let mut groups: Vec<(Option<u64>, Vec<usize>)> = Vec::new();
+    for (origin, span) in spans.iter().enumerate() {
+        let range = router.range_of(&span.start, state).await?.descriptor;
+        let range_id = spans::covers(&range, span).then_some(range.range_id);
+        match groups.iter().position(|(known, _)| range_id.is_some() && *known == range_id) {
+            Some(at) => groups[at].1.push(origin),
+            None if groups.len() < RANGES_AT_ONCE => groups.push((range_id, vec![origin])),
+            None => whole.parts[origin].push(ResponseKind::NotBegun(NotBegun {})),
+        }
+    }
+
+    let mut header = batch.header.clone();
+    header.max_bytes = header.max_bytes.div_ceil(groups.len() as u64);
+    let calls = Vec::from_iter(groups.iter().map(|(_, origins)| {
+        let requests = origins.iter().map(|origin| batch.requests[*origin].clone()).collect();
+        route_again(router, BatchRequest { header: header.clone(), requests }, state)
+    }));
+    let answers = futures::future::join_all(calls).await;
+    for ((_, origins), answer) in groups.iter().zip(answers) {
+        whole.add(origins, Cost::default(), answer?)?;
+    }
+    whole.finish()
 }
 
 async fn send_limited(router: &Router, batch: &BatchRequest, state: &RequestState) -> Result<BatchResponse, KvError> {

@@ -35,6 +35,8 @@ pub struct MemoryBudget {
     pub memtable: usize,
     /// One batch of a bulk load.
     pub bulk_batch: usize,
+    /// The write buffers of large transactions, beyond what each may always use.
+    pub write_buffers: usize,
     /// Not bytes: how many Raft groups may run before ranges hibernate sooner.
     pub awake_replicas: usize,
 }
@@ -51,6 +53,7 @@ impl MemoryBudget {
             row_cache: bytes / 128,
             memtable: (bytes / 1024).clamp(16 << 20, 64 << 20).min(bytes / 128),
             bulk_batch: (bytes / 512).min(8 << 20),
+            write_buffers: bytes / 256,
             awake_replicas: (bytes >> 21).min(4_096),
         }
     }

@@ -398,7 +398,7 @@ impl From<txn::Error> for SqlError {
             Error::AsOfFuture { .. } => SqlError::new(code::INVALID_PARAMETER_VALUE, message),
             Error::ReadOnly => SqlError::new(code::READ_ONLY_SQL_TRANSACTION, message),
             Error::Clock(_) => SqlError::new(code::SYSTEM_ERROR, message),
-            Error::Finished | Error::Internal(_) => SqlError::new(code::INTERNAL_ERROR, message),
+            Error::Finished | Error::Refuted | Error::Internal(_) => SqlError::new(code::INTERNAL_ERROR, message),
         }
     }
 }

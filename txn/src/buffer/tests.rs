@@ -140,17 +140,19 @@ proptest! {
             model.iter().filter(|(key, _)| **key >= low && **key < high).map(|(k, v)| (k.clone(), v.clone())).collect()
         };
         let base = rows(&cut(&ranges.read(sequence)), reverse);
-        let seen = buffer.overlay(base, (&low, &high), reverse, false);
+        let first = buffer.overlay(base.clone(), (&low, &high), reverse, false, 2);
+        let seen = buffer.overlay(base, (&low, &high), reverse, false, usize::MAX);
+        prop_assert!(first.iter().take(2).eq(seen.iter().take(2)) && (first.len() > 2) == (seen.len() > 2));
         prop_assert_eq!(seen, rows(&cut(&now), reverse));
         let base = rows(&cut(&ranges.read(marked)), reverse);
-        let before = buffer.overlay(base, (&low, &high), reverse, true);
+        let before = buffer.overlay(base, (&low, &high), reverse, true, usize::MAX);
         prop_assert_eq!(before, rows(&cut(&at_mark), reverse));
         for number in 0u8..8 {
             let merged = buffer.get(&key(number)).unwrap_or_else(|| ranges.read(sequence).get(&key(number)).cloned());
             prop_assert_eq!(merged, now.get(&key(number)).cloned());
         }
         let bytes: usize = buffer.entries.iter().map(|(key, write)| cost(key, write)).sum();
-        let kept: usize = buffer.savepoints.iter().map(layer_cost).sum();
+        let kept: usize = buffer.savepoints.iter().map(|layer| layer.bytes).sum();
         prop_assert_eq!(buffer.bytes(), bytes + kept);
         let batched: usize = buffer.to_batches(300).iter().map(Vec::len).sum();
         prop_assert_eq!(batched, buffer.to_requests().len());

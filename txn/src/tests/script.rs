@@ -70,6 +70,7 @@ impl Runner {
                     (settings.write_buffer_bytes, settings.write_batch_bytes) = (limit, limit);
                     settings.bulk_batch_bytes = limit;
                 }
+                settings.shared_buffer_bytes = parsed(&mut args, "shared_buffer_bytes")?.unwrap_or(0);
                 settings.run_keys_min = parsed(&mut args, "run_keys_min")?.unwrap_or(settings.run_keys_min);
                 if let Some(limit) = parsed(&mut args, "parallel_commit_keys")? {
                     settings.parallel_commit_keys = limit;
@@ -176,6 +177,8 @@ impl Runner {
                 Ok(String::new())
             }
             "insert" => Ok(transaction.insert(writes(command)?, Vec::new()).await.map(|()| String::new())?),
+            "assume" => Ok(format!("{}\n", transaction.assume_absent(&writes(command)?, &[])?.is_some())),
+            "prefetch" => Ok(transaction.prefetch(&Vec::from_iter(keys()), lock).await.map(|_| String::new())?),
             "delete" => {
                 for key in keys() {
                     transaction.delete(key).await?;

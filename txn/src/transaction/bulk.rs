@@ -68,6 +68,7 @@ impl Transaction {
     /// Any [`Error`].
     pub async fn put_invisible<'a>(&self, rows: impl IntoIterator<Item = (&'a [u8], &'a [u8])>) -> Result<(), Error> {
         self.state.lock().statement_loaded = true;
+        self.state.lock().cache.clear();
         let mut load = self.bulk.load.lock().await;
         self.bulk.busy.store(true, Ordering::Release);
         for (key, value) in rows {

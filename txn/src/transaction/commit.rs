@@ -82,10 +82,21 @@ impl Sent {
     fn new(one_phase: bool, header: BatchHeader, requests: Vec<Request>) -> Sent {
         Sent { one_phase, header, requests, at: tokio::time::Instant::now() }
     }
+
+    /// Gives the range more time, which does not count towards the bound on an unknown outcome.
+    fn extend_time(&mut self, more: Duration) {
+        self.header.timeout_ms = self.header.timeout_ms.saturating_add(more.as_millis() as u64);
+        self.at += more;
+    }
 }
 
 /// How often a commit in one phase is tried; readers far nearer to the range than this gateway could push it for ever.
 const PUSHED_COMMITS_MAX: u32 = 3;
+
+/// The largest buffer that commits in one phase. Its range applies no other command meanwhile.
+const ONE_PHASE_BYTES_MAX: usize = 16 << 20;
+/// A commit in one phase may take the time of a request for each so many bytes.
+const BYTES_A_TIMEOUT: usize = 4 << 20;
 
 impl Transaction {
     /// Commits, and returns when the client may be told: after commit wait. When it fails, the transaction is rolled back, and
@@ -125,6 +136,7 @@ impl Transaction {
     }
 
     async fn try_commit(&self) -> Result<CommitOutcome, Error> {
+        self.verify_assumptions().await?;
         self.finish_bulk().await?;
         self.seal_local().await?;
         let (wrote, spilled) = {
@@ -148,7 +160,8 @@ impl Transaction {
     async fn commit_writes(&self, spilled: bool) -> Result<CommitOutcome, Error> {
         self.rise_above_closed();
         self.catch_up().await?;
-        let in_one = if spilled { None } else { self.one_phase().await? };
+        let in_one =
+            if spilled || self.buffered_bytes() > ONE_PHASE_BYTES_MAX { None } else { self.one_phase().await? };
         let committed = match in_one {
             Some(committed) => committed,
             None => Box::pin(self.two_phases()).await?,
@@ -230,7 +243,8 @@ impl Transaction {
                 }
                 (self.header(&state), state.writes_and(end), state.moves)
             };
-            let sent = Sent::new(true, header, requests);
+            let mut sent = Sent::new(true, header, requests);
+            sent.extend_time(self.gateway.settings.request_timeout * (self.buffered_bytes() / BYTES_A_TIMEOUT) as u32);
             match self.send(sent.header.clone(), sent.requests.clone()).await {
                 Err(KvError::NotOnePhase(_)) => return Ok(None),
                 answer => {
@@ -343,6 +357,8 @@ impl Transaction {
             let mut state = self.state.lock();
             state.phase = phase;
             state.buffer = crate::buffer::WriteBuffer::default();
+            state.loans.clear();
+            state.cache.clear();
             state.forget_reads();
             if let Some(Error::Retry(conflict) | Error::Deadlock(conflict)) = &state.failure {
                 *self.gateway.counts.lock().restarts.entry(conflict.reason.word()).or_default() += 1;
@@ -407,6 +423,7 @@ impl super::State {
 
     /// The buffered writes, and the end behind them.
     fn writes_and(&self, end: EndTxn) -> Vec<Request> {
+        self.assumptions.assert_verified();
         let mut requests = self.buffer.to_requests();
         self.granted.mark(&mut requests);
         requests.push(RequestKind::EndTxn(end).into());

@@ -145,9 +145,12 @@ impl State {
         if is_large && bytes >= settings.write_batch_bytes.min(settings.write_buffer_bytes) {
             return Way::Conditional;
         }
-        let span_bytes: usize = unique.iter().map(|(key, _)| point_cost(key)).sum();
-        // Half is left for its other reads.
-        let fits = self.reads.bytes() + self.statement_reads.bytes() + span_bytes <= settings.read_span_bytes / 2;
-        if fits { Way::ReadSpans } else { Way::ReadAt }
+        if self.has_room_for_reads(unique.iter().map(|(key, _)| key), settings) { Way::ReadSpans } else { Way::ReadAt }
+    }
+
+    /// Whether these keys fit among the read spans. Half of the room is left for other reads.
+    pub(super) fn has_room_for_reads<'k>(&self, keys: impl Iterator<Item = &'k Bytes>, settings: &Settings) -> bool {
+        let span_bytes: usize = keys.map(|key| point_cost(key)).sum();
+        self.reads.bytes() + self.statement_reads.bytes() + span_bytes <= settings.read_span_bytes / 2
     }
 }

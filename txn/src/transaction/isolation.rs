@@ -27,7 +27,9 @@ impl Transaction {
 
     /// Changes the level. From `Serializable` on, what the statement in hand has read is verified, and all that comes after it.
     pub fn set_isolation(&self, isolation: Isolation) {
-        self.state.lock().meta.set_isolation(isolation);
+        let mut state = self.state.lock();
+        state.meta.set_isolation(isolation);
+        state.cache.clear();
     }
 
     /// Announces that the client's last statement has ended. Below SERIALIZABLE the snapshot can then move freely.

@@ -115,6 +115,7 @@ impl Transaction {
     /// Those of the range. The lock may then stay until the end.
     pub async fn unlock_unreplicated(&self, key: Bytes) -> Result<(), Error> {
         self.state.lock().granted.forget(&key);
+        self.state.lock().cache.forget(&key);
 
         let release = RequestKind::ReleaseLocks(ReleaseLocks { txn: self.id(), span: point(key) });
         self.send(self.gateway.header(None), vec![release.into()]).await?;

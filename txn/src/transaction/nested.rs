@@ -135,6 +135,7 @@ impl NestedStatement {
         }
         state.unnest(self.depth);
         state.buffer.undo_from(self.depth);
+        state.drop_statement_assumptions();
         if state.statement_spilled {
             let before = state.statement_sequence;
             state.ignore_above(before);

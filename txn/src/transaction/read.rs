@@ -9,13 +9,17 @@ use kv_types::api::{
     Rows, Scan, Span, Validator,
 };
 
-use super::Transaction;
+use super::{State, Transaction};
 use crate::Error;
 use crate::footprints::Access;
+use crate::read_cache::CachedRead;
 use crate::spans::{point, successor};
 
 /// As many keys are read at first, of which it is not known how much they hold.
 const FIRST_KEYS: usize = 128;
+
+/// The most rows that buffered writes add to a page with a limit on its bytes.
+const BUFFERED_ROWS_A_PAGE: usize = 16_384;
 
 /// Which of the transaction's own writes a read sees.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -41,6 +45,14 @@ pub enum ReadKind {
     /// Likewise, of keys that are to exist until the commit. Below SERIALIZABLE they are locked against deletion, and their values may
     /// change.
     Existence,
+    /// It sees what [`ReadKind::Constraint`] sees, and is not refreshed. REQUIRES: as [`ReadKind::Unverified`].
+    Newest,
+}
+
+impl ReadKind {
+    pub(super) fn is_verified(self) -> bool {
+        !matches!(self, ReadKind::Unverified | ReadKind::Newest)
+    }
 }
 
 /// How keys are read.
@@ -124,11 +136,13 @@ impl Transaction {
         if let Some(local) = self.get_local(&key) {
             return Ok(own.unwrap_or(local));
         }
-        let span = || vec![point(key.clone())];
-        let build = || vec![RequestKind::Get(Get { key: key.clone(), lock: lock as i32 }).into()];
-        let response = self.read((lock, ReadKind::Snapshot), span, build, |_| (), |_| [point(key.clone())]).await?;
-        self.note_granted(lock, [&key]);
-        let stored = response.responses.into_iter().next().map_or_else(|| Err(missing()), into_value)?;
+
+        let options = GetOptions { lock, ..GetOptions::default() };
+        let cached = self.state.lock().read_cached(&key, options, self.gateway.settings.read_span_bytes);
+        let stored = match cached {
+            Some(cached) => cached,
+            None => self.get_stored(&[&key], options, false).await?.0.pop().flatten(),
+        };
         Ok(own.unwrap_or(stored))
     }
 
@@ -145,35 +159,44 @@ impl Transaction {
     ///
     /// # Errors
     /// As [`Transaction::get`].
-    pub async fn get_within(
+    pub fn get_within(
         &self,
         keys: &[Bytes],
-        GetOptions { mut lock, own_writes, kind }: GetOptions,
+        options: GetOptions,
         max_bytes: usize,
+    ) -> impl Future<Output = Result<Vec<Option<Bytes>>, Error>> {
+        self.get_keys(keys, options, max_bytes, false)
+    }
+
+    pub(super) async fn get_keys(
+        &self,
+        keys: &[Bytes],
+        mut options: GetOptions,
+        max_bytes: usize,
+        is_prefetch: bool,
     ) -> Result<Vec<Option<Bytes>>, Error> {
         for key in keys {
             self.track(key, Access::Get)?;
             self.flush_bulk_before_reading(key, None).await?;
         }
-        let before_statement = own_writes == OwnWrites::BeforeStatement;
-        let statement_sequence = before_statement.then(|| self.state.lock().statement_sequence);
+        let before_statement = options.own_writes == OwnWrites::BeforeStatement;
+        let cap_bytes = self.gateway.settings.read_span_bytes;
         let mut values: Vec<Option<Bytes>> = vec![None; keys.len()];
         let mut wanted: Vec<usize> = Vec::with_capacity(keys.len());
         let mut upgraded = BTreeMap::new();
         {
-            let state = self.state.lock();
-            if kind == ReadKind::Existence && !state.is_serializable() {
-                lock = lock.max(LockStrength::KeyShare);
-            }
+            let mut state = self.state.lock();
+            options = state.with_implied_lock(options);
             for (index, key) in keys.iter().enumerate() {
                 match state.visible_buffer(before_statement).get_as_seen(key, before_statement) {
                     // A row that was updated and is now deleted needs a stronger lock.
-                    Some(own) if state.granted.is_weaker_than(key, lock) => {
+                    Some(own) if state.granted.is_weaker_than(key, options.lock) => {
                         upgraded.insert(index, own);
                         wanted.push(index);
                     }
                     Some(own) => values[index] = own,
                     None if let Some(local) = self.get_local(key) => values[index] = local,
+                    None if let Some(cached) = state.read_cached(key, options, cap_bytes) => values[index] = cached,
                     None => wanted.push(index),
                 }
             }
@@ -188,19 +211,8 @@ impl Transaction {
                 values.truncate(batch[0]);
                 return Ok(values);
             }
-            let spans = || batch.iter().map(|index| point(keys[*index].clone())).collect::<Vec<_>>();
-            let build = || {
-                let get = |index: &usize| Get { key: keys[*index].clone(), lock: lock as i32 };
-                batch.iter().map(|index| RequestKind::Get(get(index)).into()).collect()
-            };
-            let as_seen = |header: &mut BatchHeader| see_through(header, statement_sequence);
-            // That a key is missing, of those that are to exist, leads to a check of another kind.
-            let covered = |response: &BatchResponse| {
-                let is_kept = kind != ReadKind::Existence || lock == LockStrength::None;
-                let answers = spans().into_iter().zip(&response.responses);
-                answers.filter(|(_, answer)| is_kept || is_found(answer)).map(|(span, _)| span).collect::<Vec<_>>()
-            };
-            let response = match self.read((lock, kind), spans, build, as_seen, covered).await {
+            let batch_keys = Vec::from_iter(batch.iter().map(|index| &keys[*index]));
+            let (stored, _) = match self.get_stored(&batch_keys, options, is_prefetch).await {
                 // Their values are too much for one message.
                 Err(Error::TooLarge { .. }) if batch.len() > 1 => {
                     let (first, second) = batch.split_at(batch.len() / 2);
@@ -209,12 +221,8 @@ impl Transaction {
                 }
                 answer => answer?,
             };
-            if response.responses.len() != batch.len() {
-                return Err(missing());
-            }
-            self.note_granted(lock, batch.iter().map(|index| &keys[*index]));
-            for (index, answer) in batch.iter().zip(response.responses) {
-                values[*index] = upgraded.remove(index).map_or_else(|| into_value(answer), Ok)?;
+            for (index, value) in batch.iter().zip(stored) {
+                values[*index] = upgraded.remove(index).unwrap_or(value);
                 bytes += values[*index].as_ref().map_or(0, Bytes::len);
             }
             read += batch.len();
@@ -273,13 +281,10 @@ impl Transaction {
         let before_statement = request.own_writes == OwnWrites::BeforeStatement;
         let statement_sequence = before_statement.then(|| self.state.lock().statement_sequence);
         let whole = Span { start: request.start.clone(), end: request.end.clone() };
-        if let Some(Page { rows, resume }) = self.scan_local(request) {
-            let read = resume.as_ref().map_or_else(|| whole.clone(), |rest| without(&whole, rest, request.reverse));
+        if let Some(stored) = self.scan_local(request) {
             let state = self.state.lock();
             state.check_active()?;
-            let own = state.visible_buffer(before_statement);
-            let merged = own.overlay(rows, (&read.start, &read.end), request.reverse, before_statement);
-            return Ok(Revalidated::Read(cut(merged, resume, request), None));
+            return Ok(Revalidated::Read(state.with_own_writes(stored, request), None));
         }
         let limit = |header: &mut BatchHeader| {
             header.max_rows = request.max_rows;
@@ -321,10 +326,50 @@ impl Transaction {
                 }
             }
             let validator = rows.validator.filter(|_| !has_own).map(|validator| *validator);
-            let merged =
-                state.visible_buffer(before_statement).overlay(rows.rows, own_span, request.reverse, before_statement);
-            return Ok(Revalidated::Read(cut(merged, rows.resume, request), validator));
+            let page = state.with_own_writes(Page { rows: rows.rows, resume: rows.resume }, request);
+            return Ok(Revalidated::Read(page, validator));
         }
+    }
+
+    /// Reads keys at their ranges in one batch, ignoring the buffer. Also returns the timestamp of the read.
+    pub(super) async fn get_stored(
+        &self,
+        keys: &[&Bytes],
+        options: GetOptions,
+        is_prefetch: bool,
+    ) -> Result<(Vec<Option<Bytes>>, Timestamp), Error> {
+        let GetOptions { lock, own_writes, kind } = options;
+        let (sequence, spills, caches) = {
+            let state = self.state.lock();
+            let caches = (is_prefetch || state.caches_reads_of(keys.len())) && state.may_cache(options);
+            ((own_writes == OwnWrites::BeforeStatement).then_some(state.statement_sequence), state.spills, caches)
+        };
+
+        let spans = || Vec::from_iter(keys.iter().map(|key| point(Bytes::clone(key))));
+        let build = || {
+            keys.iter().map(|key| RequestKind::Get(Get { key: Bytes::clone(key), lock: lock as i32 }).into()).collect()
+        };
+        // That a key is missing, of those that are to exist, leads to a check of another kind.
+        let covered = |response: &BatchResponse| {
+            let is_kept = kind != ReadKind::Existence || lock == LockStrength::None;
+            let answers = keys.iter().zip(&response.responses).filter(|(_, answer)| is_kept || is_found(answer));
+            Vec::from_iter(answers.map(|(key, _)| point(Bytes::clone(key))))
+        };
+        let as_seen = |header: &mut BatchHeader| see_through(header, sequence);
+        let response = self.read((lock, kind), spans, build, as_seen, covered).await?;
+        if response.responses.len() != keys.len() {
+            return Err(missing());
+        }
+        self.note_granted(lock, keys.iter().copied());
+
+        let read_at = response.read_timestamp;
+        let values: Vec<_> = response.responses.into_iter().map(into_value).collect::<Result<_, _>>()?;
+        if let Some(mut state) = caches.then(|| self.state.lock()).filter(|state| state.spills == spills) {
+            for (key, value) in keys.iter().zip(&values) {
+                state.cache.insert(Bytes::clone(key), CachedRead { value: value.clone(), lock, read_at });
+            }
+        }
+        Ok((values, read_at))
     }
 
     fn note_granted<'a>(&self, lock: LockStrength, keys: impl IntoIterator<Item = &'a Bytes>) {
@@ -335,7 +380,7 @@ impl Transaction {
     }
 
     /// Sends a read until it is answered at the snapshot that is current when the answer arrives, and remembers what it covered.
-    async fn read<S: IntoIterator<Item = Span>>(
+    pub(super) async fn read<S: IntoIterator<Item = Span>>(
         &self,
         (lock, kind): (LockStrength, ReadKind),
         lock_spans: impl Fn() -> Vec<Span>,
@@ -366,7 +411,7 @@ impl Transaction {
                         continue;
                     }
                     state.lock_requests_open -= u32::from(locks);
-                    if !self.historical && kind != ReadKind::Unverified {
+                    if !self.historical && kind.is_verified() {
                         let cap_bytes = self.gateway.settings.read_span_bytes;
                         for span in covered(&response) {
                             match &check {
@@ -403,10 +448,38 @@ impl Transaction {
             ReadKind::Existence => {
                 Some(CheckTime { at: Timestamp::MIN, uncertainty_limit: state.meta.uncertainty_limit })
             }
-            ReadKind::Constraint => {
+            ReadKind::Constraint | ReadKind::Newest => {
                 Some(CheckTime { at: self.gateway.hlc.now()?, uncertainty_limit: self.gateway.hlc.uncertainty_limit() })
             }
         })
+    }
+}
+
+impl State {
+    /// Adds the lock that the kind of a read needs at this isolation level.
+    pub(super) fn with_implied_lock(&self, mut options: GetOptions) -> GetOptions {
+        if options.kind == ReadKind::Existence && !self.is_serializable() {
+            options.lock = options.lock.max(LockStrength::KeyShare);
+        }
+        options
+    }
+
+    /// Lays the buffered writes over a page of stored rows.
+    pub(super) fn with_own_writes(&self, Page { rows, resume }: Page, request: &ScanRequest) -> Page {
+        let read: (&[u8], &[u8]) = match &resume {
+            None => (&request.start, &request.end),
+            Some(rest) if request.reverse => (&rest.end, &request.end),
+            Some(rest) => (&request.start, &rest.start),
+        };
+        let mut limit = usize::try_from(request.max_rows).ok().filter(|rows| *rows > 0).unwrap_or(usize::MAX);
+        if request.max_bytes > 0 {
+            limit = limit.min(rows.len() + BUFFERED_ROWS_A_PAGE);
+        }
+
+        let before_statement = request.own_writes == OwnWrites::BeforeStatement;
+        let merged =
+            self.visible_buffer(before_statement).overlay(rows, read, request.reverse, before_statement, limit);
+        cut(merged, resume, request, limit)
     }
 }
 
@@ -421,7 +494,7 @@ fn is_found(answer: &Response) -> bool {
 }
 
 /// Has the ranges show the transaction's own intents as of one of its writes, where there is one given.
-fn see_through(header: &mut BatchHeader, sequence: Option<u32>) {
+pub(super) fn see_through(header: &mut BatchHeader, sequence: Option<u32>) {
     if let (Some(txn), Some(sequence)) = (&mut header.txn, sequence) {
         txn.sequence = sequence;
     }
@@ -440,7 +513,7 @@ fn cut_batch<'a>(rest: &mut &'a [usize], max_bytes: usize, bytes: usize, read: u
     (!batch.is_empty()).then_some(batch)
 }
 
-fn missing() -> Error {
+pub(super) fn missing() -> Error {
     Error::Internal("a read was answered by something else".into())
 }
 
@@ -459,7 +532,7 @@ fn first_rows(response: &BatchResponse) -> Option<&Rows> {
 }
 
 /// What a page covered: the whole span without its rest.
-fn without(whole: &Span, rest: &Span, reverse: bool) -> Span {
+pub(super) fn without(whole: &Span, rest: &Span, reverse: bool) -> Span {
     if reverse {
         Span { start: rest.end.clone(), end: whole.end.clone() }
     } else {
@@ -468,9 +541,8 @@ fn without(whole: &Span, rest: &Span, reverse: bool) -> Span {
 }
 
 /// Cuts a page to the rows asked for: own writes may have added to it.
-fn cut(mut rows: Vec<KeyValue>, resume: Option<Span>, request: &ScanRequest) -> Page {
-    let limit = usize::try_from(request.max_rows).unwrap_or(usize::MAX);
-    if limit == 0 || rows.len() <= limit {
+fn cut(mut rows: Vec<KeyValue>, resume: Option<Span>, request: &ScanRequest, limit: usize) -> Page {
+    if rows.len() <= limit {
         return Page { rows, resume };
     }
     rows.truncate(limit);

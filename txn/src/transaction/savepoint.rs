@@ -90,6 +90,7 @@ impl Transaction {
         }
         state.check_active()?;
         state.buffer.roll_back_to(savepoint.depth);
+        state.assumptions.drop_above(savepoint.sequence);
         if !state.intents.is_empty() || !state.replicated_locks.is_empty() {
             state.ignore_above(savepoint.sequence);
         }
@@ -137,6 +138,7 @@ impl State {
 
     /// Writes above a sequence number, so far, do not count.
     pub(super) fn ignore_above(&mut self, above: u32) {
+        self.cache.clear();
         let through = self.meta.sequence;
         let ignored = &mut self.meta.ignored;
         ignored.retain(|span| span.above < above);

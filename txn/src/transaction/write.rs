@@ -2,14 +2,23 @@
 
 use bytes::Bytes;
 use futures::future::try_join_all;
-use kv_types::api::{Ingest, PutRun, Request, RequestKind};
+use futures::{StreamExt, TryStreamExt};
+use kv_types::api::{Ingest, PutRun, Request, RequestKind, Span};
 
 use super::Transaction;
+use super::bulk::in_index_of;
 use super::refresh::Attempts;
 use crate::Error;
 use crate::buffer::Condition;
 use crate::footprints::Access;
-use crate::spans::point;
+use crate::spans::{point, successor};
+
+/// How much of the gateway's shared buffer a transaction borrows at a time, and how often at most.
+const LOAN_BYTES: u32 = 1 << 20;
+const LOANS_MAX: usize = 60;
+
+/// Batches of intents that are under way together. More would wait for each other until they time out.
+const BATCHES_AT_ONCE: usize = 5;
 
 impl Transaction {
     /// Writes a key. No range hears of it before the commit, unless the buffer is full.
@@ -51,21 +60,47 @@ impl Transaction {
             }
             state.statement_spilled = true;
         }
+        self.verify_assumptions().await?;
         for table in self.local_writes().0 {
             Box::pin(self.replicate(table)).await?;
         }
         self.write_intents(true).await
     }
 
-    /// Whether it has more unreplicated locks than its commit can verify. If so, [spill](Transaction::spill) after each
-    /// statement: intents are not lost with a leaseholder.
+    /// Whether the current statement took more unreplicated locks than the commit can verify. If so,
+    /// [spill](Transaction::spill) after it: intents are not lost with a leaseholder.
     pub fn has_unverifiable_locks(&self) -> bool {
-        self.state.lock().granted.has_overflowed()
+        let state = self.state.lock();
+        state.granted.has_untracked_since(state.statement_sequence)
+    }
+
+    /// Says whether the commit directly follows the current statement, which is the only one and has none nested in it.
+    pub fn set_single_statement(&self, is_single: bool) {
+        self.state.lock().granted.is_single_statement = is_single;
     }
 
     pub(super) async fn write(&self, key: Bytes, value: Option<Bytes>, condition: Condition) -> Result<(), Error> {
-        let is_full = self.buffer(key, value, condition)? > self.gateway.settings.write_buffer_bytes;
-        if is_full { Box::pin(self.spill()).await } else { Ok(()) }
+        if self.may_buffer(self.buffer(key, value, condition)?) { Ok(()) } else { Box::pin(self.spill()).await }
+    }
+
+    /// Whether the buffer may hold so many bytes. Borrows from the gateway for that, if necessary.
+    pub(super) fn may_buffer(&self, bytes: usize) -> bool {
+        let excess = bytes.saturating_sub(self.gateway.settings.write_buffer_bytes);
+        if excess == 0 {
+            return true;
+        }
+
+        // A suspended query copies the buffer, and only a spill moves a large local table to the ranges.
+        let mut state = self.state.lock();
+        let loans = excess.div_ceil(LOAN_BYTES as usize);
+        if loans > LOANS_MAX || state.has_suspended || self.local.get().is_some() || state.granted.is_nearly_full() {
+            return false;
+        }
+        while state.loans.len() < loans {
+            let Ok(loan) = self.gateway.shared_buffer.clone().try_acquire_many_owned(LOAN_BYTES) else { return false };
+            state.loans.push(loan);
+        }
+        true
     }
 
     /// Answers how many bytes are buffered with it.
@@ -105,10 +140,16 @@ impl Transaction {
             self.send_writes(vec![first.remove(0)]).await?;
             batches.retain(|batch| !batch.is_empty());
         }
-        try_join_all(batches.into_iter().map(|batch| self.send_writes(batch))).await?;
+        let sends = Vec::from_iter(batches.into_iter().map(|batch| self.send_writes(batch)));
+        futures::stream::iter(sends).buffer_unordered(BATCHES_AT_ONCE).try_collect::<()>().await?;
+
         let mut state = self.state.lock();
         let state = &mut *state;
-        state.buffer.keys().for_each(|key| state.granted.forget(key));
+        for key in state.buffer.keys() {
+            state.granted.forget(key);
+            state.cache.forget(key);
+        }
+        state.loans.clear();
         state.buffer.forget_through(through);
         state.spills += 1;
         state.all_written = all_written;
@@ -127,11 +168,13 @@ impl Transaction {
                 let Condition { read_at, expects_absent } = state.complete(condition);
                 Request::from(RequestKind::PutRun(Box::new(PutRun { run, sequence, read_at, expects_absent })))
             }));
+            state.spilled_through = sequence;
             self.keep_alive(&mut state);
             (requests, std::mem::replace(&mut state.all_written, false))
         };
         try_join_all(requests.into_iter().map(|request| self.send_writes(vec![request]))).await?;
         let mut state = self.state.lock();
+        state.cache.clear();
         state.spills += 1;
         state.all_written = all_written;
         Ok(())
@@ -139,9 +182,12 @@ impl Transaction {
 
     /// Sees to all that must be so before what is buffered is sent as intents.
     pub(super) fn expect_intents(&self, state: &mut super::State) {
+        state.assumptions.assert_verified();
         state.choose_anchor();
+        state.spilled_through = state.meta.sequence;
+
         let cap_bytes = self.gateway.settings.intent_span_bytes;
-        state.buffer.keys().for_each(|key| state.intents.insert(point(key.clone()), cap_bytes));
+        covering(state.buffer.keys()).for_each(|span| state.intents.insert(span, cap_bytes));
         self.keep_alive(state);
     }
 
@@ -162,6 +208,21 @@ impl Transaction {
             }
         }
     }
+}
+
+/// Spans that cover sorted keys. Where those are far too many to be remembered singly, neighbours in an index share a span.
+fn covering<'k>(keys: impl ExactSizeIterator<Item = &'k Bytes>) -> impl Iterator<Item = Span> {
+    const SINGLE_KEYS_MAX: usize = 16_384;
+    const KEYS_A_SPAN: usize = 128;
+
+    let followers = if keys.len() > SINGLE_KEYS_MAX { KEYS_A_SPAN - 1 } else { 0 };
+    let mut keys = keys.peekable();
+    std::iter::from_fn(move || {
+        let first = keys.next()?;
+        let is_in_index = in_index_of(first);
+        let last = std::iter::from_fn(|| keys.next_if(|key| is_in_index(key))).take(followers).last();
+        Some(last.map_or_else(|| point(first.clone()), |last| Span { start: first.clone(), end: successor(last) }))
+    })
 }
 
 impl super::State {

@@ -1,0 +1,47 @@
+//! The keys that a transaction has assumed to be absent or present, and has yet to read.
+
+use bytes::Bytes;
+
+/// Names one assumption of a transaction. Later ones are greater.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct AssumptionId(pub(crate) u32);
+
+/// The first assumption that was found to be false.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refuted {
+    /// The assumption.
+    pub id: AssumptionId,
+    /// The first of its keys for which it is false.
+    pub key: Bytes,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Assumption {
+    /// A sequence number of its own, so that it is undone along with the writes of its statement.
+    pub id: AssumptionId,
+    pub keys: Vec<Bytes>,
+    pub are_present: bool,
+    /// Keys that nobody else can write while `keys` are absent: the other index entries of the new rows.
+    pub dependents: Vec<Bytes>,
+    /// Its statement may be undone while the transaction goes on.
+    pub is_undoable: bool,
+}
+
+/// Unverified assumptions, oldest first.
+#[derive(Debug, Default)]
+pub(crate) struct Assumptions {
+    pub open: Vec<Assumption>,
+    pub refuted: Option<Refuted>,
+}
+
+impl Assumptions {
+    /// Drops those made after a sequence number.
+    pub fn drop_above(&mut self, sequence: u32) {
+        self.open.truncate(self.open.partition_point(|assumption| assumption.id.0 <= sequence));
+        self.refuted.take_if(|refuted| refuted.id.0 > sequence);
+    }
+
+    pub fn assert_verified(&self) {
+        assert!(self.open.is_empty(), "insert_finds_absent: writes leave the gateway with unverified assumptions");
+    }
+}

@@ -1,0 +1,57 @@
+//! Values that the ranges returned during the current statement. Memory is bounded by keeping two generations.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use clock::Timestamp;
+use kv_types::api::LockStrength;
+
+use crate::buffer::write_cost;
+
+/// The size of a generation.
+const GENERATION_BYTES: usize = 3 << 20;
+
+/// One answered read.
+#[derive(Clone, Debug)]
+pub(crate) struct CachedRead {
+    pub value: Option<Bytes>,
+    pub lock: LockStrength,
+    pub read_at: Timestamp,
+}
+
+/// Reads by key.
+#[derive(Debug, Default)]
+pub(crate) struct ReadCache {
+    current: BTreeMap<Bytes, CachedRead>,
+    current_bytes: usize,
+    previous: BTreeMap<Bytes, CachedRead>,
+}
+
+impl ReadCache {
+    pub fn get(&self, key: &[u8]) -> Option<&CachedRead> {
+        self.current.get(key).or_else(|| self.previous.get(key))
+    }
+
+    pub fn insert(&mut self, key: Bytes, read: CachedRead) {
+        let bytes = write_cost(&key, read.value.as_ref().map_or(0, Bytes::len));
+        if bytes > GENERATION_BYTES {
+            return;
+        }
+        if self.current_bytes + bytes > GENERATION_BYTES {
+            self.previous = std::mem::take(&mut self.current);
+            self.current_bytes = 0;
+        }
+
+        self.current_bytes += bytes;
+        self.current.insert(key, read);
+    }
+
+    pub fn forget(&mut self, key: &[u8]) {
+        self.current.remove(key);
+        self.previous.remove(key);
+    }
+
+    pub fn clear(&mut self) {
+        *self = ReadCache::default();
+    }
+}

@@ -1,0 +1,88 @@
+//! Many short scans in one batch.
+
+use kv_types::api::{BatchHeader, BatchResponse, LockStrength, RequestKind, ResponseKind, Scan, Span};
+
+use super::read::{missing, see_through, without};
+use super::{OwnWrites, Page, ReadKind, ScanRequest, Transaction};
+use crate::Error;
+use crate::footprints::Access;
+
+impl Transaction {
+    /// Reads the first page of each span, forwards and without locks: about `max_bytes` in all. Any page may be
+    /// incomplete, but the first span always makes progress.
+    ///
+    /// # Errors
+    /// As [`Transaction::get`].
+    pub async fn scan_many(
+        &self,
+        spans: &[Span],
+        own_writes: OwnWrites,
+        kind: ReadKind,
+        max_bytes: u64,
+    ) -> Result<Vec<Page>, Error> {
+        let request_for =
+            |span: &Span| ScanRequest { own_writes, kind, max_bytes, ..ScanRequest::default() }.resumed(span.clone());
+        let mut pages = vec![Page::default(); spans.len()];
+        let (mut places, mut remote) = (Vec::new(), Vec::new());
+        for (at, span) in spans.iter().enumerate() {
+            if span.start >= span.end || self.local_table_of(&span.start).is_some() {
+                pages[at] = Box::pin(self.scan(&request_for(span))).await?;
+                continue;
+            }
+            self.track(&span.start, Access::Scan(&span.end))?;
+            self.flush_bulk_before_reading(&span.start, Some(&span.end)).await?;
+            places.push(at);
+            remote.push(span);
+        }
+        if remote.is_empty() {
+            return Ok(pages);
+        }
+
+        loop {
+            let spills = self.state.lock().spills;
+            let response = self.scan_stored(&remote, own_writes, kind, max_bytes).await?;
+            let state = self.state.lock();
+            if state.spills != spills {
+                // Writes have left the buffer that may not have been intents yet when the ranges answered.
+                continue;
+            }
+
+            let mut answers = response.responses.into_iter();
+            for (at, span) in places.into_iter().zip(remote) {
+                pages[at] = match answers.next().and_then(|answer| answer.kind) {
+                    Some(ResponseKind::Rows(rows)) => {
+                        state.with_own_writes(Page { rows: rows.rows, resume: rows.resume }, &request_for(span))
+                    }
+                    Some(ResponseKind::NotBegun(_)) => Page { rows: Vec::new(), resume: Some(span.clone()) },
+                    _ => return Err(missing()),
+                };
+            }
+            return Ok(pages);
+        }
+    }
+
+    async fn scan_stored(
+        &self,
+        spans: &[&Span],
+        own_writes: OwnWrites,
+        kind: ReadKind,
+        max_bytes: u64,
+    ) -> Result<BatchResponse, Error> {
+        let sequence = (own_writes == OwnWrites::BeforeStatement).then(|| self.state.lock().statement_sequence);
+        let limit = |header: &mut BatchHeader| {
+            header.max_bytes = max_bytes;
+            see_through(header, sequence);
+        };
+        let build = || {
+            let scan = |span: &Span| Scan { start: span.start.clone(), end: span.end.clone(), ..Scan::default() };
+            spans.iter().map(|span| RequestKind::Scan(scan(span)).into()).collect()
+        };
+        let covered = |response: &BatchResponse| {
+            Vec::from_iter(spans.iter().zip(&response.responses).filter_map(|(span, answer)| {
+                let Some(ResponseKind::Rows(rows)) = &answer.kind else { return None };
+                Some(rows.resume.as_ref().map_or_else(|| Span::clone(span), |rest| without(span, rest, false)))
+            }))
+        };
+        self.read((LockStrength::None, kind), Vec::new, build, limit, covered).await
+    }
+}
