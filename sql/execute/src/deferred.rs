@@ -10,6 +10,7 @@ use sql_context::memory::{ClientMemory, Hold};
 use sql_error::SqlError;
 use sql_types::row_bytes;
 
+use crate::postponed::PostponedChecks;
 use crate::referrers::LiveReferrers;
 
 /// A constraint that may be broken.
@@ -40,6 +41,8 @@ pub struct DeferredChecks {
     state: Mutex<State>,
     /// For the checks and actions that are put off only until the end of their statement.
     pub(crate) referrers: LiveReferrers,
+    /// The checks that are put off within a statement, to save requests.
+    pub postponed: Arc<PostponedChecks>,
 }
 
 #[derive(Debug, Default)]
@@ -72,6 +75,7 @@ impl DeferredChecks {
     /// The transaction has ended.
     pub fn clear(&self) {
         *self.state.lock() = State::default();
+        self.postponed.clear();
     }
 
     /// SET CONSTRAINTS, of these or, without any, of all.

@@ -32,7 +32,7 @@ pub mod merge;
 pub mod modification;
 pub mod pending;
 mod policies;
-mod prefetch;
+mod references;
 mod referential_action;
 pub mod returning;
 mod row_change;

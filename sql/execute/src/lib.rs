@@ -27,6 +27,7 @@ mod kept_rows;
 pub mod mutation;
 pub mod outbox;
 pub mod peers;
+pub mod postponed;
 mod referrers;
 pub mod report;
 pub mod routines;

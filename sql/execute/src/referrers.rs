@@ -1,7 +1,7 @@
-//! A temporary index for a foreign key whose columns have none.
+//! A temporary index for a foreign key.
 //!
-//! Where triggers run between the events of a foreign key, each removed key is searched for separately. One scan then
-//! finds the referring rows of all those keys, instead of one scan for each.
+//! Where triggers run between the events of a foreign key, each removed key is searched for separately. One scan, or one
+//! batch of index lookups, then finds the referring rows of all those keys.
 //!
 //! Invariant: it lists a superset of the rows that refer to its keys. While it lives, every row that the session writes
 //! to its table is offered to it, and a search reads the listed rows again.
@@ -40,6 +40,11 @@ impl Referrers {
     pub fn offer(&self, key: &[u8], row_key: &[u8]) -> Result<(), SqlError> {
         let is_new = self.rows.lock().get_mut(key).is_some_and(|rows| rows.insert(Bytes::copy_from_slice(row_key)));
         if is_new { self.held.lock().grow(ENTRY_OVERHEAD_BYTES + row_key.len()) } else { Ok(()) }
+    }
+
+    /// All rows that it lists.
+    pub fn rows(&self) -> Vec<Bytes> {
+        self.rows.lock().values().flatten().cloned().collect()
     }
 
     /// The rows that may refer to these keys, unless one of them is not covered.

@@ -9,6 +9,7 @@ use sql_catalog::pg_catalog::Context;
 use sql_context::memory::ClientMemory;
 use sql_context::{SessionBase, User};
 use sql_error::SqlError;
+use sql_execute::postponed::PostponedChecks;
 use sql_execute::{RowStream, SuspendedQuery};
 use sql_parser::Statement;
 use sql_types::Datum;
@@ -36,6 +37,9 @@ pub trait Host: Send + Sync + 'static {
 
     /// Read-only session state.
     fn state(&self) -> HostState<'_>;
+
+    /// The constraint checks that statements have postponed.
+    fn postponed_checks(&self) -> &Arc<PostponedChecks>;
 
     /// The current catalog and settings, for resolving names and converting values.
     fn context(&self) -> Context;

@@ -7,7 +7,8 @@ use sql_catalog::{Language, Privileges, RoutineDescriptor};
 use sql_context::User;
 use sql_error::stack::level_async;
 use sql_error::{SqlError, code};
-use sql_execute::dml::error_detail::for_caller;
+use sql_execute::dml::error_detail::redaction_for;
+use sql_execute::postponed::{CheckMark, CheckScope};
 use sql_execute::routines::{Invocation, Routines};
 use sql_execute::{KeptRows, Running};
 
@@ -26,10 +27,29 @@ pub async fn serve<H: Host, T>(
     host: &mut H,
     routines: Option<Arc<Routines>>,
     tables: &[u32],
-    mut work: impl Future<Output = Result<T, SqlError>> + Unpin,
+    work: impl Future<Output = Result<T, SqlError>> + Unpin,
 ) -> Result<T, SqlError> {
     let Some(routines) = routines else { return work.await };
 
+    let checks = host.postponed_checks().open();
+    let result = serve_calls(host, &routines, tables, work).await;
+    close(checks, result).await
+}
+
+/// Ends a scope of postponed checks, unless an enclosing statement has opened it.
+async fn close<T>(checks: Option<CheckScope>, result: Result<T, SqlError>) -> Result<T, SqlError> {
+    match checks {
+        Some(checks) => checks.close(result).await,
+        None => result,
+    }
+}
+
+async fn serve_calls<H: Host, T>(
+    host: &mut H,
+    routines: &Routines,
+    tables: &[u32],
+    mut work: impl Future<Output = Result<T, SqlError>> + Unpin,
+) -> Result<T, SqlError> {
     // The catalog and settings of the local host. They may have changed while a query was suspended.
     let mut local_state = None;
     routines.set_local(None);
@@ -92,9 +112,10 @@ pub fn run_do<'a, H: Host>(host: &'a mut H, text: &'a str) -> BoxFuture<'a, Resu
         let body = Body::parse(Language::Plpgsql, text, host.state().memory)?;
 
         host.call_stack().push()?;
+        let checks = host.postponed_checks().open();
         let result = plpgsql::run_inline(host, invoke, &body).await;
         host.call_stack().pop();
-        result
+        close(checks, result).await
     })
 }
 
@@ -114,10 +135,11 @@ async fn invoke_as<H: Host>(host: &mut H, invocation: Invocation, owner: Option<
     };
 
     host.apply_set_config()?;
+    let checks = host.postponed_checks().mark();
     let saved = host.enter(scope)?;
     let values = invoke(host, invocation).await;
     host.leave(saved);
-    values.map_err(|error| redact(host, error))
+    redact(host, checks, values)
 }
 
 fn invoke<H: Host>(host: &mut H, invocation: Invocation) -> BoxFuture<'_, Result<KeptRows, SqlError>> {
@@ -162,6 +184,7 @@ async fn run_body<H: Host>(
     invocation: Invocation,
 ) -> Result<KeptRows, SqlError> {
     let has_scope = routine.is_security_definer || !routine.settings.is_empty();
+    let as_definer = routine.is_security_definer.then(|| host.postponed_checks().mark());
     let saved = has_scope.then(|| host.enter(Scope::Routine(routine))).transpose()?;
 
     let values = match invocation {
@@ -181,11 +204,15 @@ async fn run_body<H: Host>(
     if let Some(saved) = saved {
         host.leave(saved);
     }
-    values.map_err(|error| if routine.is_security_definer { redact(host, error) } else { error })
+    match as_definer {
+        Some(checks) => redact(host, checks, values),
+        None => values,
+    }
 }
 
-/// Removes the values that the current role may not read from an error that was raised under another role.
-fn redact(host: &impl Host, error: SqlError) -> SqlError {
-    let catalog = host.context().catalog;
-    for_caller(error, &catalog, &catalog.enabled_in(host.state().session))
+/// Removes the values that the current role may not read from the errors of code that ran under another role: the one
+/// that it raised, and those of the checks that it has postponed.
+fn redact<T>(host: &impl Host, checks: CheckMark, result: Result<T, SqlError>) -> Result<T, SqlError> {
+    host.postponed_checks().amend(checks, || redaction_for(host.context()));
+    result.map_err(|error| redaction_for(host.context())(error))
 }

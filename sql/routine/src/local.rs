@@ -18,6 +18,7 @@ use sql_context::interrupt::guarded;
 use sql_context::memory::ClientMemory;
 use sql_error::stack::level_async;
 use sql_error::{SqlError, code};
+use sql_execute::postponed::PostponedChecks;
 use sql_execute::routines::{Invocation, LocalCalls};
 use sql_execute::{KeptRows, RowStream, SuspendedQuery};
 use sql_parser::Statement;
@@ -45,6 +46,8 @@ pub(crate) struct LocalHost<P> {
     invoke: Invoke<P>,
     /// The OIDs of the routines that have needed the session.
     refused: Vec<u32>,
+    /// Always empty, since it writes nothing.
+    postponed: std::sync::OnceLock<Arc<PostponedChecks>>,
 }
 
 fn refuse<T>() -> Result<T, SqlError> {
@@ -87,7 +90,15 @@ impl<P: Send + Sync + 'static> LocalHost<P> {
     pub fn new(host: &mut impl Host<Plan = P>, context: Context, invoke: Invoke<P>) -> Self {
         let calls = host.call_stack().fork();
         let HostState { settings_version, memory, .. } = host.state();
-        LocalHost { calls, context, settings_version, memory: memory.clone(), invoke, refused: Vec::new() }
+        LocalHost {
+            calls,
+            context,
+            settings_version,
+            memory: memory.clone(),
+            invoke,
+            refused: Vec::new(),
+            postponed: Default::default(),
+        }
     }
 
     async fn eval(&mut self, expr: &Expr, context: &EvalContext<'_>) -> Result<Datum, SqlError> {
@@ -171,6 +182,10 @@ impl<P: Send + Sync + 'static> Host for LocalHost<P> {
             transaction: None,
             is_in_block: false,
         }
+    }
+
+    fn postponed_checks(&self) -> &Arc<PostponedChecks> {
+        self.postponed.get_or_init(Arc::default)
     }
 
     fn context(&self) -> Context {

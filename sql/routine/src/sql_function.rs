@@ -37,8 +37,8 @@ pub(crate) async fn run<H: Host>(
             true => Fetch::First(1),
             false => Fetch::Count,
         };
-        let locate =
-            |error: SqlError| error.context(format!("SQL function \"{}\" statement {}", routine.name, index + 1));
+        let position = || format!("SQL function \"{}\" statement {}", routine.name, index + 1);
+        let locate = |error: SqlError| error.context(position());
         if fetch != Fetch::Count && !call.result.base.is_row() {
             host.follow_catalog()?;
             let mut evaluator = body.evaluator(host.context(), host.state().settings_version);
@@ -51,8 +51,11 @@ pub(crate) async fn run<H: Host>(
             }
         }
 
-        let mut result =
-            Box::pin(statements::run_static(host, body, index, &frame, is_volatile, fetch)).await.map_err(locate)?;
+        let checks = host.postponed_checks().mark();
+        let result = Box::pin(statements::run_static(host, body, index, &frame, is_volatile, fetch)).await;
+        host.postponed_checks().add_context(checks, position);
+
+        let mut result = result.map_err(locate)?;
         if fetch == Fetch::Count {
             continue;
         }

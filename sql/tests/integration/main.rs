@@ -1,6 +1,7 @@
 //! Integration tests of the SQL layer. They share one binary, because each binary links DataFusion. Only `growth` and
 //! `panics` stand apart: they install a process-wide allocator and memory meter.
 
+mod batched_writes;
 mod beneath;
 mod column_cache;
 mod constraints;

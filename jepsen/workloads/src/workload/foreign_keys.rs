@@ -99,7 +99,13 @@ impl Clients for Families {
                     if random.chance(0.5) { "kept" } else { "owned" },
                     self.next_child.fetch_add(1, Ordering::Relaxed),
                 );
-                format!("INSERT INTO {table} VALUES ({id}, {parent}, {seat})")
+                let insert = format!("INSERT INTO {table} VALUES ({id}, {parent}, {seat})");
+                // After a routine's first check, the others are postponed.
+                if id % 3 == 0 {
+                    format!("DO 'BEGIN INSERT INTO parents VALUES (-{id}, 0); {insert}; END'")
+                } else {
+                    insert
+                }
             }
         };
         Step { f: "write", value: json!([statement, any_level(random)]) }

@@ -337,6 +337,7 @@ impl CopyIn {
             let (lines, later) = rest.split_at(given.len());
             rest = later;
 
+            let postponed = self.running.deferred.postponed.mark();
             let (rows, numbers) = self.admit(lines, given).await?;
             self.written += rows.len() as u64;
             let mut writer = Writer::new(&self.running, &self.new_rows.rules, &mut self.unchecked);
@@ -348,6 +349,7 @@ impl CopyIn {
                 Some(at) => numbers[at]..=numbers[at],
                 None => self.lines + 1 - lines.len() as u64..=self.lines,
             };
+            self.running.deferred.postponed.add_context(postponed, || self.context_of(at_fault.clone()));
             written.map_err(|error| self.in_lines(error, at_fault))?;
         }
         self.gathered.resize(0)
@@ -405,13 +407,19 @@ impl CopyIn {
 
     /// An error of the writing of these rows. A load finds a key twice when it has forgotten where that came.
     fn in_lines(&self, error: SqlError, rows: RangeInclusive<u64>) -> SqlError {
+        if self.load.is_some() && error.code == code::UNIQUE_VIOLATION {
+            return error.context(format!("COPY {}", self.table.name));
+        }
+        error.context(self.context_of(rows))
+    }
+
+    fn context_of(&self, rows: RangeInclusive<u64>) -> String {
         let (table, first, last) = (&self.table.name, self.line_number(*rows.start()), self.line_number(*rows.end()));
-        let context = match first == last {
-            _ if self.load.is_some() && error.code == code::UNIQUE_VIOLATION => format!("COPY {table}"),
-            true => format!("COPY {table}, line {last}"),
-            false => format!("COPY {table}, lines {first} to {last}"),
-        };
-        error.context(context)
+        if first == last {
+            format!("COPY {table}, line {last}")
+        } else {
+            format!("COPY {table}, lines {first} to {last}")
+        }
     }
 
     /// An error of the line after all that were cut.

@@ -86,10 +86,12 @@ impl ChangePlan {
         changed: &mut Changed,
         pending: &mut Pending,
     ) -> Result<(), SqlError> {
-        let (_, rel) = self.source.rel.unfiltered();
+        let (conditions, rel) = self.source.rel.unfiltered();
         let Node::Scan(scan) = &rel.node else { return Err(SqlError::internal("one table is not read by a scan")) };
         // Below SERIALIZABLE nobody expects to wait for a row that the conditions leave alone, or to keep others from it.
-        let locks_all = scan.access.is_point(&self.table) || running.transaction.isolation() == Isolation::Serializable;
+        let locks_all = scan.access.is_point(&self.table)
+            || conditions.is_empty()
+            || running.transaction.isolation() == Isolation::Serializable;
         let lock = if locks_all { self.change.strength() } else { LockStrength::None };
         let mut reader = Reader::new(scan, lock, &mut Execution::new(running, &self.source)).await?;
         let key = &self.table.primary_positions;
@@ -186,7 +188,11 @@ impl ChangePlan {
     ) -> Result<(), SqlError> {
         let batch_rows = if self.is_row_by_row { 1 } else { found.len() };
         let mut found = found.into_iter();
+        let mut prefetched = 0;
         while !found.as_slice().is_empty() {
+            if self.is_row_by_row {
+                self.change.prepare_reread(running, found.as_slice(), &mut prefetched).await?;
+            }
             let batch = found.by_ref().take(batch_rows).collect();
             let (count, returned) = self.change.apply(running, batch, self.returning.is_some(), pending).await?;
             changed.rows += count;

@@ -5,14 +5,16 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::FutureExt;
+use sql_catalog::ReferentialAction;
 use sql_context::Row;
 use sql_error::SqlError;
 use sql_types::Datum;
 use txn::{LockStrength, WaitPolicy};
 
 use super::exclusion::ExclusionCheck;
-use super::foreign_key::ForeignKey;
-use super::pending::{Checks, Event, Pending};
+use super::foreign_key::{ForeignKey, action_of};
+use super::pending::{Checks, Event, Pending, Removal};
+use super::references::{look_up, look_up_last};
 use super::referential_action::act;
 use super::row_change::BATCH_ROWS;
 use super::rules::Rules;
@@ -22,13 +24,20 @@ use crate::codec::decode_row;
 use crate::deferred::{Check, Subject, restricted_deferral};
 use crate::referrers::Referrers;
 
+/// How many events share their reads, unless they concern more than so many rows.
+const WINDOW_EVENTS: usize = 512;
+const WINDOW_ROWS_MAX: usize = 16_384;
+
 /// Does what a statement has left to be done, or puts it off where its constraint is deferred.
 pub async fn end_statement(running: &Running, mut pending: Pending) -> Result<(), SqlError> {
+    if let Some(references) = pending.take_references(1) {
+        look_up_last(running, references, &mut pending).boxed().await?;
+    }
     while let Some((exclusions, events)) = pending.take() {
         check_or_defer(running, exclusions).boxed().await?;
-        let _indexes = index_referrers(running, &events).boxed().await?;
-        for event in events {
-            process(running, event, &mut pending).boxed().await?;
+        process_all(running, events, &mut pending).boxed().await?;
+        if let Some(references) = pending.take_references(1) {
+            look_up(running, references, &mut pending).boxed().await?;
         }
     }
 
@@ -41,8 +50,56 @@ pub async fn end_statement(running: &Running, mut pending: Pending) -> Result<()
     Ok(())
 }
 
-/// Builds a [temporary index](crate::referrers) for each foreign key that several of these events will search.
-async fn index_referrers(running: &Running, events: &[Event]) -> Result<Vec<Arc<Referrers>>, SqlError> {
+/// Processes events in their order. Those that will search the same foreign key share a [temporary index](crate::referrers).
+async fn process_all(running: &Running, events: Vec<Event>, pending: &mut Pending) -> Result<(), SqlError> {
+    let mut scanned = Vec::new();
+    for (key, removed) in repeated_searches(running, &events) {
+        if !key.is_indexed() {
+            scanned.push(key.index_referrers(running, &removed, usize::MAX).await?);
+        }
+    }
+
+    let mut events = events.into_iter();
+    while !events.as_slice().is_empty() {
+        let window = Vec::from_iter(events.by_ref().take(WINDOW_EVENTS));
+        let _looked_up = read_ahead(running, &window).await?;
+        for event in window {
+            process(running, event, pending).boxed().await?;
+        }
+    }
+    drop(scanned);
+    Ok(())
+}
+
+/// Finds the rows that these events will look up in indexes, and locks those that they will change.
+async fn read_ahead(running: &Running, events: &[Event]) -> Result<Vec<Arc<Referrers>>, SqlError> {
+    let mut indexes = Vec::new();
+    for (key, removed) in repeated_searches(running, events) {
+        let Some(referrers) = key.index_referrers(running, &removed, WINDOW_ROWS_MAX).await? else { continue };
+
+        if let Some(lock) = lock_of_actions(events, &key) {
+            running.transaction.prefetch(&referrers.rows(), lock).await?;
+        }
+        indexes.push(referrers);
+    }
+    Ok(indexes)
+}
+
+/// The lock that the first action of a foreign key among these events takes at least, if it changes rows.
+fn lock_of_actions(events: &[Event], key: &ForeignKey<'_>) -> Option<LockStrength> {
+    let is_own = |removal: &&Removal| removal.constraint == key.descriptor.id;
+    let removal = events.iter().find_map(|event| match event {
+        Event::Action(removal, _) => Some(removal).filter(is_own),
+        Event::Batch(batch) => batch.actions.keys().find(is_own),
+        Event::RowTrigger(_) | Event::StatementTriggers(..) => None,
+    })?;
+
+    let action = action_of(key.descriptor, removal.is_update);
+    action.writes().then(|| LockStrength::of_write(action == ReferentialAction::Cascade && !removal.is_update))
+}
+
+/// The foreign keys that several of these events will search, each with the removed keys.
+fn repeated_searches<'a>(running: &'a Running, events: &'a [Event]) -> Vec<(ForeignKey<'a>, Vec<&'a Row>)> {
     let mut searches = BTreeMap::<(u32, u32), Vec<&[Row]>>::new();
     for event in events {
         match event {
@@ -64,14 +121,9 @@ async fn index_referrers(running: &Running, events: &[Event]) -> Result<Vec<Arc<
     }
     searches.retain(|_, searches| searches.len() > 1);
 
-    let mut indexes = Vec::new();
-    for ((table, constraint), searches) in searches {
-        let Some(table) = running.catalog.table(table) else { continue };
-        let Some(key) = table.foreign_keys.iter().find(|key| key.id == constraint) else { continue };
-        let keys = Vec::from_iter(searches.into_iter().flatten());
-        indexes.extend(ForeignKey::new(&running.catalog, table, key)?.index_referrers(running, &keys).await?);
-    }
-    Ok(indexes)
+    Vec::from_iter(searches.into_iter().filter_map(|((table, constraint), searches)| {
+        Some((ForeignKey::of(&running.catalog, table, constraint)?, searches.into_iter().flatten().collect()))
+    }))
 }
 
 async fn process(running: &Running, event: Event, pending: &mut Pending) -> Result<(), SqlError> {

@@ -3,6 +3,7 @@
 //! Privileges are checked where the error is raised, because an exception handler can read the detail too. They are
 //! checked again when the error leaves code that ran as another role.
 
+use sql_catalog::pg_catalog::Context;
 use sql_catalog::{Catalog, ColumnDescriptor, EnabledRoles, Privileges, RelationRef, Table};
 use sql_context::interrupt::guarded;
 use sql_error::SqlError;
@@ -14,7 +15,11 @@ use sql_types::{Datum, to_text};
 const MAX_SHOWN_BYTES: usize = 64;
 
 /// Removes the detail of an error that was raised as another role, unless the caller may read all of its table.
-pub fn for_caller(error: SqlError, catalog: &Catalog, caller: &EnabledRoles) -> SqlError {
+pub fn redaction_for(caller: Context) -> impl Fn(SqlError) -> SqlError + Send + Sync + 'static {
+    move |error| for_caller(error, &caller.catalog, &caller.catalog.enabled_in(&caller.session))
+}
+
+fn for_caller(error: SqlError, catalog: &Catalog, caller: &EnabledRoles) -> SqlError {
     let Some((schema_id, name)) = error.schema_id.zip(error.table.as_ref()) else { return error };
     match catalog.relation(schema_id, name) {
         Some(RelationRef::Table(id)) if catalog.table(id).is_some_and(|table| caller.sees_all_of(table)) => error,

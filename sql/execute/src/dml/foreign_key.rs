@@ -1,30 +1,31 @@
 //! Foreign keys: whether what rows refer to is there.
 //!
 //! ```text
-//!   a row is written ─▶ its key looked up at once ─ not there ─┐
+//!   a row is written ─▶ its key looked up soon ──── not there ─┐
 //!   a referenced key goes ─▶ the constraint's action, if any ──┴▶ later: still not there, and a row refers to it? ─▶ 23503
 //! ```
 //!
-//! A key that was found at once and goes afterwards is met by the second line, so that a statement keeps only what is in doubt.
+//! A key that was found then and goes afterwards is met by the second line, so that a statement keeps only what is in doubt.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use sql_catalog::{Catalog, Command, ForeignKeyDescriptor, IndexDescriptor, ReferentialAction, Table};
 use sql_context::Row;
 use sql_context::memory::PIECE_BYTES;
 use sql_error::{SqlError, code};
+use sql_functions::FunctionContext;
 use sql_storage::{KeyColumn, encode_key};
 use sql_types::{Datum, PgType, compare};
 use txn::{GetOptions, ReadKind};
 
 use super::error_detail;
-use super::pending::{Pending, Removal};
-use super::prefetch::References;
-use super::search::{first_found, search, search_among, values_at};
+use super::pending::{Pending, Reference, Removal};
+use super::search::{PrefixSearch, search_among, values_at};
 use crate::Running;
-use crate::codec::{is_possible, key_prefix, row_key};
+use crate::codec::{decode_row, is_possible, key_prefix, row_key, row_key_of_entry};
 use crate::deferred::{Check, Subject, restricted_deferral};
 use crate::referrers::Referrers;
 
@@ -47,6 +48,12 @@ impl<'c> ForeignKey<'c> {
         Ok(ForeignKey { descriptor, table, referenced, positions, referenced_positions })
     }
 
+    /// The one with this OID, unless it or its table has been dropped.
+    pub(super) fn of(catalog: &'c Catalog, table: u32, constraint: u32) -> Option<Self> {
+        let table = catalog.table(table)?;
+        Self::new(catalog, table, table.foreign_keys.iter().find(|key| key.id == constraint)?).ok()
+    }
+
     /// Those of these rows that break the constraint: the place of each, with its error.
     pub async fn violations(&self, running: &Running, rows: &[Row]) -> Result<Vec<(usize, SqlError)>, SqlError> {
         let (mut wanted, mut violations) = (Vec::new(), Vec::new());
@@ -58,8 +65,9 @@ impl<'c> ForeignKey<'c> {
         }
         let keys = wanted.iter().map(|(_, key)| self.stored_key(key)).collect::<Result<Vec<_>, _>>()?;
         let missing =
-            wanted.iter().zip(are_there(running, keys, ReadKind::Unverified).await?).filter(|(_, is_there)| !is_there);
-        violations.extend(missing.map(|((at, key), _)| (*at, self.violation(running, Check::Reference, key))));
+            wanted.iter().zip(are_there(running, &keys, ReadKind::Unverified).await?).filter(|(_, is_there)| !is_there);
+        violations
+            .extend(missing.map(|((at, key), _)| (*at, self.violation(running.functions(), Check::Reference, key))));
         Ok(violations)
     }
 
@@ -67,7 +75,7 @@ impl<'c> ForeignKey<'c> {
     pub(super) async fn check(&self, running: &Running, why: Check, keys: &[&Row]) -> Result<(), SqlError> {
         let stored = keys.iter().map(|key| self.stored_key(key)).collect::<Result<Vec<_>, _>>()?;
         let missing =
-            keys.iter().zip(are_there(running, stored, ReadKind::Existence).await?).filter(|(_, is_there)| !is_there);
+            keys.iter().zip(are_there(running, &stored, ReadKind::Existence).await?).filter(|(_, is_there)| !is_there);
         self.refuse_references(running, why, &by_key(missing.map(|(key, _)| &key[..]), self.positions.len())).await
     }
 
@@ -79,7 +87,7 @@ impl<'c> ForeignKey<'c> {
         keys: &Keys<'_>,
     ) -> Result<(), SqlError> {
         let found = self.referring_rows(running, keys, |_, (_, key)| Ok(Some(key))).await?;
-        found.map_or(Ok(()), |key| Err(self.violation(running, why, key)))
+        found.map_or(Ok(()), |key| Err(self.violation(running.functions(), why, key)))
     }
 
     /// Goes through the rows that refer to one of these keys, by their own keys and with that one, until `visit` answers something.
@@ -89,44 +97,83 @@ impl<'c> ForeignKey<'c> {
         keys: &Keys<'k>,
         visit: impl Fn(Bytes, (usize, &'k [Datum])) -> Result<Option<T>, SqlError>,
     ) -> Result<Option<T>, SqlError> {
-        let (index, places) = self.best_index();
-        let prefixes: BTreeMap<Vec<u8>, Row> = keys
-            .values()
-            .map(|(_, key)| (comparable(places.iter().map(|place| &key[*place])), values_at(key, &places)))
-            .collect();
-        let visit = |row_key, row: Row| match keys.get(&comparable(self.positions.iter().map(|at| &row[*at]))) {
+        let visit_row = |row_key, row: Row| match keys.get(&comparable(self.positions.iter().map(|at| &row[*at]))) {
             Some(key) => visit(row_key, *key),
             None => Ok(None),
         };
         let candidates =
             running.deferred.referrers.of(self.descriptor.id).iter().find_map(|known| known.candidates(keys.keys()));
         if let Some(candidates) = candidates {
-            return search_among(running, self.table, &candidates, &visit).await;
+            return search_among(running, self.table, &candidates, &visit_row).await;
         }
 
-        let searches: Vec<_> =
-            prefixes.into_values().map(|prefix| search(running, (self.table, index), prefix, &visit)).collect();
-        first_found(searches).await
+        let (index, places) = self.best_index();
+        let mut prefixes = BTreeMap::new();
+        for key in keys.values() {
+            prefixes.insert(key_prefix(self.table, index, places.iter().map(|place| &key.1[*place]))?, *key);
+        }
+        // Then an entry proves that its row refers to the key.
+        let is_exact = self.is_indexed() && self.has_equal_types() && prefixes.keys().all(|prefix| is_possible(prefix));
+        let is_primary = index.id == self.table.primary.id;
+
+        let mut search = PrefixSearch::new(self.table.keys(index), prefixes);
+        while let Some(entries) = search.next(running).await? {
+            let mut unread = Vec::new();
+            for (key, entry) in entries {
+                let row_key = if is_primary { entry.key } else { row_key_of_entry(self.table, &entry.value) };
+                let found = match (is_exact, is_primary) {
+                    (true, _) => visit(row_key, key)?,
+                    (false, true) => visit_row(row_key, decode_row(self.table, &entry.value)?)?,
+                    (false, false) => {
+                        unread.push(row_key);
+                        None
+                    }
+                };
+                if found.is_some() {
+                    return Ok(found);
+                }
+            }
+            if let Some(found) = search_among(running, self.table, &unread, &visit_row).await? {
+                return Ok(Some(found));
+            }
+        }
+        Ok(None)
     }
 
-    /// Speeds up searches for these keys until the result is dropped. Does nothing if the table has a suitable index.
+    /// Speeds up searches for these keys until the result is dropped. `None` if more than so many rows refer to them.
     pub(super) async fn index_referrers(
         &self,
         running: &Running,
         keys: &[&Row],
+        rows_max: usize,
     ) -> Result<Option<Arc<Referrers>>, SqlError> {
         let width = self.positions.len();
-        if self.best_index().1.len() >= width {
-            return Ok(None);
-        }
-
         let keys = by_key(keys.iter().map(|key| &key[..]), width);
         let referrers = Referrers::new(keys.keys().cloned().collect(), &running.memory)?;
-        self.referring_rows(running, &keys, |row, (_, key)| {
-            referrers.offer(&comparable(&key[..width]), &row).map(|()| None::<()>)
+
+        let rows = AtomicUsize::new(0);
+        let overflow = self
+            .referring_rows(running, &keys, |row, (_, key)| {
+                referrers.offer(&comparable(&key[..width]), &row)?;
+                Ok((rows.fetch_add(1, Ordering::Relaxed) >= rows_max).then_some(()))
+            })
+            .await?;
+        Ok(overflow.is_none().then(|| running.deferred.referrers.register(self.descriptor.id, referrers)))
+    }
+
+    /// Whether an index of the referencing table begins with all of the key's columns.
+    pub(super) fn is_indexed(&self) -> bool {
+        let (_, places) = self.best_index();
+        (0..self.positions.len()).all(|place| places.contains(&place))
+    }
+
+    /// Whether a value has the same encoding in a key of either table.
+    fn has_equal_types(&self) -> bool {
+        let is_integer = |ty| matches!(ty, PgType::Int2 | PgType::Int4 | PgType::Int8);
+        self.positions.iter().zip(&self.referenced_positions).all(|(own, referenced)| {
+            let (own, referenced) = (self.table.columns[*own].ty, self.referenced.columns[*referenced].ty);
+            own == referenced || (is_integer(own) && is_integer(referenced))
         })
-        .await?;
-        Ok(Some(running.deferred.referrers.register(self.descriptor.id, referrers)))
     }
 
     /// The index of the referencing table that begins with the most of the key's columns, and their places in the key. Without any,
@@ -167,13 +214,12 @@ impl<'c> ForeignKey<'c> {
         Ok(self.referenced.keys(index).stored(key_prefix(self.referenced, index, values)?).into())
     }
 
-    fn violation(&self, running: &Running, why: Check, key: &[Datum]) -> SqlError {
+    pub(super) fn violation(&self, context: FunctionContext<'_>, why: Check, key: &[Datum]) -> SqlError {
         let (table, referenced, name) = (&self.table.name, &self.referenced.name, &self.descriptor.name);
-        let shown =
-            |table: &Table, positions: &[usize]| match error_detail::key(table, positions, key, running.functions()) {
-                Some(key) => format!("Key {key}"),
-                None => "Key".to_owned(),
-            };
+        let shown = |table: &Table, positions: &[usize]| match error_detail::key(table, positions, key, context) {
+            Some(key) => format!("Key {key}"),
+            None => "Key".to_owned(),
+        };
 
         if why == Check::Reference {
             let key = shown(self.table, &self.positions);
@@ -216,25 +262,69 @@ fn is_loaded(running: &Running, table: &Table) -> bool {
     table.skips_foreign_keys || running.view.is_replica()
 }
 
-/// The keys that rows have come to refer to. Each row is given with what it was before.
-pub(super) fn new_references(
-    running: &Running,
-    table: &Table,
-    rows: &[(Option<&Row>, &Row)],
-) -> Result<References, SqlError> {
-    let mut wanted = References::new();
-    for descriptor in table.foreign_keys.iter().filter(|_| !is_loaded(running, table)) {
-        let foreign_key = ForeignKey::new(&running.catalog, table, descriptor)?;
-        for (at, (old, new)) in rows.iter().enumerate() {
-            if old.is_none_or(|old| differ(old, new, &foreign_key.positions))
-                && let Some(key) = foreign_key.key_of(new)?
+/// The foreign keys that a batch of writes to a table concerns.
+pub(super) struct KeyEvents<'c> {
+    running: &'c Running,
+    /// The table's own.
+    outgoing: Vec<ForeignKey<'c>>,
+    /// Those that refer to it, in the order of their events.
+    incoming: Vec<ForeignKey<'c>>,
+}
+
+impl<'c> KeyEvents<'c> {
+    pub fn new(running: &'c Running, table: &'c Table, command: Command) -> Result<Self, SqlError> {
+        let mut events = KeyEvents { running, outgoing: Vec::new(), incoming: Vec::new() };
+        if is_loaded(running, table) {
+            return Ok(events);
+        }
+
+        for key in table.foreign_keys.iter().filter(|_| command != Command::Delete) {
+            events.outgoing.push(ForeignKey::new(&running.catalog, table, key)?);
+        }
+        for (referring, key) in running.catalog.references_to(table.id).take_while(|_| command != Command::Insert) {
+            events.incoming.push(ForeignKey::new(&running.catalog, referring, key)?);
+        }
+        events.incoming.sort_by_key(|ForeignKey { descriptor, .. }| {
+            (action_of(descriptor, command == Command::Update) == ReferentialAction::NoAction, descriptor.id)
+        });
+        Ok(events)
+    }
+
+    /// Notes the keys that a row has come to refer to.
+    pub fn note_references(&self, old: Option<&[Datum]>, new: &[Datum], pending: &mut Pending) -> Result<(), SqlError> {
+        for key in &self.outgoing {
+            if old.is_none_or(|old| differ(old, new, &key.positions))
+                && let Some(values) = key.key_of(new)?
             {
-                refuse_restricted_deferral(running, descriptor)?;
-                wanted.entry((descriptor.id, foreign_key.stored_key(&key)?)).or_insert((at, key));
+                refuse_restricted_deferral(self.running, key.descriptor)?;
+                let subject = Subject { table: key.table.id, constraint: key.descriptor.id, check: Check::Reference };
+                pending.look_up_later(Reference { subject, stored: key.stored_key(&values)?, values });
             }
         }
+        Ok(())
     }
-    Ok(wanted)
+
+    /// Notes the keys that go when a row is deleted, or becomes a `new` one.
+    pub fn note_removal(&self, old: &[Datum], new: Option<&[Datum]>, pending: &mut Pending) -> Result<(), SqlError> {
+        let is_update = new.is_some();
+        for ForeignKey { descriptor: key, table: referring, referenced_positions: positions, .. } in &self.incoming {
+            let is_kept = |new: &[Datum]| positions.iter().all(|at| are_identical(&old[*at], &new[*at]));
+            if positions.iter().any(|at| old[*at].is_null()) || new.is_some_and(is_kept) {
+                continue;
+            }
+
+            let (table, constraint, mut values) = (referring.id, key.id, values_at(old, positions));
+            if action_of(key, is_update) == ReferentialAction::NoAction {
+                refuse_restricted_deferral(self.running, key)?;
+                pending.check_later(Subject { table, constraint, check: Check::Removal }, values)?;
+            } else {
+                values.extend(new.into_iter().flat_map(|new| values_at(new, positions)));
+                let runs_user_code = || runs_user_code(&self.running.catalog, referring, key, is_update);
+                pending.act_later(Removal { table, constraint, is_update }, values, runs_user_code)?;
+            }
+        }
+        Ok(())
+    }
 }
 
 /// Keeps the temporary indexes of a table's foreign keys complete.
@@ -249,54 +339,6 @@ pub(super) fn offer_to_referrers(
             for (_, row) in rows {
                 referrers.offer(&comparable(positions.iter().map(|at| &row[*at])), &row_key(table, row)?)?;
             }
-        }
-    }
-    Ok(())
-}
-
-/// Looks keys up. Returns a check for each that is not there yet, with the index of its row and in that order.
-pub(super) async fn missing_references(
-    running: &Running,
-    table: &Table,
-    wanted: References,
-) -> Result<Vec<(usize, Subject, Row)>, SqlError> {
-    let found =
-        are_there(running, wanted.keys().map(|(_, stored)| stored.clone()).collect(), ReadKind::Existence).await?;
-    let mut missing = Vec::new();
-    for (((constraint, _), (at, key)), _) in wanted.into_iter().zip(found).filter(|(_, is_there)| !is_there) {
-        missing.push((at, Subject { table: table.id, constraint, check: Check::Reference }, key));
-    }
-    missing.sort_by_key(|(at, ..)| *at);
-    Ok(missing)
-}
-
-/// Notes the keys that go when a row is deleted, or becomes a `new` one.
-pub(super) fn note_removal(
-    running: &Running,
-    table: &Table,
-    old: &[Datum],
-    new: Option<&[Datum]>,
-    pending: &mut Pending,
-) -> Result<(), SqlError> {
-    let is_update = new.is_some();
-    let mut references = Vec::from_iter(running.catalog.references_to(table.id).filter(|_| !is_loaded(running, table)));
-    references.sort_by_key(|(_, key)| (action_of(key, is_update) == ReferentialAction::NoAction, key.id));
-
-    for (referring, key) in references {
-        let positions = table.positions_of_ids(&key.referenced_columns);
-        let is_kept = |new: &[Datum]| positions.iter().all(|at| are_identical(&old[*at], &new[*at]));
-        if positions.iter().any(|at| old[*at].is_null()) || new.is_some_and(is_kept) {
-            continue;
-        }
-
-        let (table, constraint, mut values) = (referring.id, key.id, values_at(old, &positions));
-        if action_of(key, is_update) == ReferentialAction::NoAction {
-            refuse_restricted_deferral(running, key)?;
-            pending.check_later(Subject { table, constraint, check: Check::Removal }, values)?;
-        } else {
-            values.extend(new.into_iter().flat_map(|new| values_at(new, &positions)));
-            let runs_user_code = || runs_user_code(&running.catalog, referring, key, is_update);
-            pending.act_later(Removal { table, constraint, is_update }, values, runs_user_code)?;
         }
     }
     Ok(())
@@ -347,7 +389,7 @@ pub fn changed_along(catalog: &Catalog, tables: &[u32]) -> BTreeSet<u32> {
 }
 
 /// Whether there is something at each of these keys.
-async fn are_there(running: &Running, keys: Vec<Bytes>, kind: ReadKind) -> Result<Vec<bool>, SqlError> {
+pub(super) async fn are_there(running: &Running, keys: &[Bytes], kind: ReadKind) -> Result<Vec<bool>, SqlError> {
     const KEYS_MAX: usize = 1024;
     let (possible, mut found) = (Vec::from_iter(keys.iter().filter(|key| is_possible(key)).cloned()), Vec::new());
     while found.len() < possible.len() {
@@ -365,7 +407,7 @@ fn differ(old: &[Datum], new: &[Datum], positions: &[usize]) -> bool {
 }
 
 /// Stricter than equality: a referenced key that changes from 7.5 to 7.50 has changed.
-fn are_identical(old: &Datum, new: &Datum) -> bool {
+pub(super) fn are_identical(old: &Datum, new: &Datum) -> bool {
     let all = |old: &[Datum], new: &[Datum]| old.iter().zip(new).all(|(old, new)| are_identical(old, new));
     match (old, new) {
         (Datum::Float4(old), Datum::Float4(new)) => old.to_bits() == new.to_bits(),

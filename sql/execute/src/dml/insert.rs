@@ -127,9 +127,17 @@ impl InsertPlan {
                 && self.conflict.is_none()
                 && running.routines.is_none();
             let _held = if gathers { Some(Box::pin(gather(running, &mut stream, &mut given)).await?) } else { None };
-            for given in given.chunks_mut(if gathers { usize::MAX } else { batch_rows }) {
-                let (mut rows, rejection) =
-                    self.new_rows.admitted(running, given.iter_mut().map(std::mem::take).collect()).await?;
+            let mut given = given.into_iter();
+            let mut batches = 0;
+            while !given.as_slice().is_empty() {
+                // Not before the first row, whose triggers may take a lock that has to precede the locks of the rows.
+                if self.is_row_by_row && batches % BATCH_ROWS == 1 {
+                    Box::pin(self.read_ahead(running, given.as_slice())).await?;
+                }
+                batches += 1;
+
+                let batch = given.by_ref().take(if gathers { usize::MAX } else { batch_rows }).collect();
+                let (mut rows, rejection) = self.new_rows.admitted(running, batch).await?;
                 match &self.conflict {
                     // Its triggers have taken them.
                     None if self.table.is_plain_view() => {}
@@ -159,6 +167,16 @@ impl InsertPlan {
             rules.end(running, pending).await?;
         }
         Ok(changed)
+    }
+
+    /// Reads what ON CONFLICT will ask for the next rows, supposing that triggers leave their keys alone.
+    async fn read_ahead(&self, running: &Running, given: &[Row]) -> Result<(), SqlError> {
+        let Some(conflict) = &self.conflict else { return Ok(()) };
+        let preview = |row: &Row| {
+            self.new_rows.projection.as_ref().map_or_else(|| row.clone(), |defaults| defaults.preview(running, row))
+        };
+        let rows = Vec::from_iter(given.iter().take(BATCH_ROWS).map(preview));
+        conflict.prefetch(&running.transaction, &rows).await
     }
 }
 

@@ -6,6 +6,7 @@
 //!
 //! Unless a trigger or an expression could tell, the join is read to its end and its rows are grouped into batches.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -92,6 +93,31 @@ impl MergePlan {
 
     /// Applies each row's action, in the order of the rows. Returns how many rows were changed.
     async fn write(&self, running: &Running, rows: &mut [Row], pending: &mut Pending) -> Result<u64, SqlError> {
+        let mut count = 0;
+        for rows in rows.chunks_mut(BATCH_ROWS) {
+            if self.is_row_by_row || self.has_triggers() {
+                self.lock_targets(running, rows).await?;
+            }
+            count += self.write_window(running, rows, pending).await?;
+        }
+        Ok(count)
+    }
+
+    /// Locks together the rows that will be changed a few at a time.
+    async fn lock_targets(&self, running: &Running, rows: &[Row]) -> Result<(), SqlError> {
+        let mut targets = BTreeMap::<_, Vec<_>>::new();
+        for row in rows {
+            if let (Action::Change(change), _) = self.action_of(row) {
+                targets.entry(change.strength()).or_default().push(row_key_of(&self.table, row[1..].iter().cloned())?);
+            }
+        }
+        for (lock, keys) in targets {
+            running.transaction.prefetch(&keys, lock).await?;
+        }
+        Ok(())
+    }
+
+    async fn write_window(&self, running: &Running, rows: &mut [Row], pending: &mut Pending) -> Result<u64, SqlError> {
         let batch_rows = if self.is_row_by_row { 1 } else { BATCH_ROWS };
         let batches: Vec<_> =
             rows.chunk_by_mut(|one, next| one[0] == next[0]).flat_map(|rows| rows.chunks_mut(batch_rows)).collect();

@@ -74,6 +74,11 @@ impl Modification {
         if matches!(self, Modification::Insert(_)) { "INSERT 0" } else { self.verb() }
     }
 
+    /// Whether it is an INSERT without ON CONFLICT.
+    pub fn is_plain_insert(&self) -> bool {
+        matches!(self, Modification::Insert(plan) if plan.conflict.is_none())
+    }
+
     /// The table that is changed, and what finds or makes the rows.
     pub fn parts(&self) -> (&Table, &Arc<QueryPlan>) {
         match self {

@@ -15,7 +15,6 @@ use sql_error::SqlError;
 use sql_types::row_bytes;
 use txn::LockStrength;
 
-use super::prefetch::Prefetched;
 use crate::deferred::{Check, Subject};
 use crate::routines::TriggerCall;
 use crate::step_rows::StepProducer;
@@ -29,8 +28,6 @@ const BATCH_OVERHEAD_BYTES: usize = 1024;
 #[derive(Debug)]
 pub struct Pending {
     queue: Arc<Mutex<Queue>>,
-    /// Of the rows that an ON CONFLICT is at.
-    pub(super) prefetched: Option<Prefetched>,
     /// Takes the rows of RETURNING, if the part is a WITH query that runs on demand.
     pub(super) output: Option<StepProducer>,
 }
@@ -38,6 +35,8 @@ pub struct Pending {
 #[derive(Debug)]
 struct Queue {
     events: Vec<Event>,
+    /// Not looked up yet. Each has the number of events that were queued before it.
+    references: Vec<(usize, Reference)>,
     /// Checked before the events.
     exclusions: Checks,
     /// The commands whose BEFORE STATEMENT triggers have fired, each with the number of its queued
@@ -70,6 +69,15 @@ pub(super) struct ConstraintBatch {
     pub checks: Checks,
 }
 
+/// A key that a written row refers to.
+#[derive(Debug)]
+pub(super) struct Reference {
+    pub subject: Subject,
+    /// The key of the referenced row or index entry.
+    pub stored: Bytes,
+    pub values: Row,
+}
+
 /// What is to be checked, each with the values that its subject says.
 pub(super) type Checks = BTreeMap<Subject, Vec<Row>>;
 
@@ -90,6 +98,7 @@ impl Pending {
     pub fn new(memory: &ClientMemory) -> Self {
         let queue = Queue {
             events: Vec::new(),
+            references: Vec::new(),
             exclusions: Checks::new(),
             begun: BTreeMap::new(),
             runs_user_code: BTreeMap::new(),
@@ -97,12 +106,12 @@ impl Pending {
             skipped: BTreeMap::new(),
             held: memory.nothing(),
         };
-        Pending { queue: Arc::new(Mutex::new(queue)), prefetched: None, output: None }
+        Pending { queue: Arc::new(Mutex::new(queue)), output: None }
     }
 
     /// A handle for another part of the same statement.
     pub(super) fn share(&self) -> Self {
-        Pending { queue: self.queue.clone(), prefetched: None, output: None }
+        Pending { queue: self.queue.clone(), output: None }
     }
 
     pub(super) fn check_later(&mut self, subject: Subject, values: Row) -> Result<(), SqlError> {
@@ -113,6 +122,44 @@ impl Pending {
             if subject.check == Check::Exclusion { &mut queue.exclusions } else { &mut queue.last_batch()?.checks };
         checks.entry(subject).or_default().push(values);
         Ok(())
+    }
+
+    pub(super) fn look_up_later(&mut self, reference: Reference) {
+        let queue = &mut *self.queue.lock();
+        queue.references.push((queue.events.len(), reference));
+    }
+
+    /// Takes the references that are to be looked up, if there are at least so many.
+    pub(super) fn take_references(&mut self, count_min: usize) -> Option<Vec<(usize, Reference)>> {
+        let references = &mut self.queue.lock().references;
+        (references.len() >= count_min).then(|| std::mem::take(references))
+    }
+
+    /// Queues a check for each of those references that was not found, where its row's events stand.
+    pub(super) fn check_in_turn(&mut self, missing: Vec<(usize, Reference)>) -> Result<(), SqlError> {
+        let Some(mut position) = missing.first().map(|(first, _)| *first) else { return Ok(()) };
+        let queue = &mut *self.queue.lock();
+        let mut later = queue.events.split_off(position).into_iter().peekable();
+        for (turn, Reference { subject, values, .. }) in missing {
+            queue.events.extend(later.by_ref().take(turn.saturating_sub(position)));
+            position = position.max(turn);
+            // The actions of an adjacent batch come first: they may supply the key, or remove the row.
+            if let Some(batch) = later.next_if(|event| matches!(event, Event::Batch(_))) {
+                queue.events.push(batch);
+                position += 1;
+            }
+
+            queue.held.grow(row_bytes(&values))?;
+            queue.last_batch()?.checks.entry(subject).or_default().push(values);
+        }
+        queue.events.extend(later);
+        Ok(())
+    }
+
+    /// Whether any event or exclusion check is queued.
+    pub(super) fn has_events(&self) -> bool {
+        let queue = self.queue.lock();
+        !queue.events.is_empty() || !queue.exclusions.is_empty()
     }
 
     pub(super) fn act_later(
@@ -164,7 +211,7 @@ impl Pending {
         *queued == 0
     }
 
-    /// Takes the exclusion checks and the events queued so far, if there are any.
+    /// Takes the exclusion checks and the events queued so far, if there are any. REQUIRES: no reference is left.
     pub(super) fn take(&mut self) -> Option<(Checks, Vec<Event>)> {
         let Queue { exclusions, events, .. } = &mut *self.queue.lock();
         (!exclusions.is_empty() || !events.is_empty()).then(|| (std::mem::take(exclusions), std::mem::take(events)))

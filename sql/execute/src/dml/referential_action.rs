@@ -16,7 +16,7 @@ use sql_context::activity::Activity;
 use sql_error::SqlError;
 use sql_types::{Datum, PgType};
 
-use super::error_detail::for_caller;
+use super::error_detail::redaction_for;
 use super::foreign_key::{ForeignKey, Keys, action_of, by_key};
 use super::pending::{Pending, Removal};
 use super::row_change::{BATCH_ROWS, RowChange};
@@ -46,9 +46,13 @@ pub(super) async fn act(
     // The action is a statement of its own, so even stable functions see the change that caused it.
     let _nested = running.routines.is_some().then(|| running.transaction.nest());
     let _level = TriggerLevel::enter(&running.view.activity);
-    change_referring_rows(&as_owner(running, table)?, table, &foreign_key, removal.is_update, &keys, pending)
-        .await
-        .map_err(|error| for_caller(error, &running.catalog, &running.catalog.enabled_in(&running.view)))?;
+    let postponed = running.deferred.postponed.mark();
+    let changed =
+        change_referring_rows(&as_owner(running, table)?, table, &foreign_key, removal.is_update, &keys, pending).await;
+
+    let redaction = || redaction_for(running.functions().to_owned());
+    running.deferred.postponed.amend(postponed, redaction);
+    changed.map_err(|error| redaction()(error))?;
 
     if action == ReferentialAction::SetDefault {
         // The default may be the very key that went.
@@ -124,13 +128,20 @@ async fn change_referring_rows(
     let assignments = (!deletes).then(|| Assignments::of_columns(&set));
     let change = RowChange::new(BoundChange::bind(table, assignments, running.functions())?);
     change.rules.begin(running, pending).await?;
-    for rows in found.chunks(if change.rules.go_row_by_row() { 1 } else { BATCH_ROWS }) {
-        let mut values: Vec<Row> = rows.iter().map(|(_, (_, key))| key[width..].to_vec()).collect();
-        if !deletes {
-            values = new_values.apply(running, values).await?;
+    let is_row_by_row = change.rules.go_row_by_row();
+    for batch in found.chunks(BATCH_ROWS) {
+        if is_row_by_row || change.rereads_rows(running) {
+            let keys = Vec::from_iter(batch.iter().map(|(row_key, _)| row_key.clone()));
+            running.transaction.prefetch(&keys, change.strength()).await?;
         }
-        let wanted = rows.iter().map(|(row_key, _)| row_key.clone()).zip(values).collect();
-        change.apply(running, change.lock_found(running, wanted).await?, false, pending).await?;
+        for rows in batch.chunks(if is_row_by_row { 1 } else { BATCH_ROWS }) {
+            let mut values: Vec<Row> = rows.iter().map(|(_, (_, key))| key[width..].to_vec()).collect();
+            if !deletes {
+                values = new_values.apply(running, values).await?;
+            }
+            let wanted = rows.iter().map(|(row_key, _)| row_key.clone()).zip(values).collect();
+            change.apply(running, change.lock_found(running, wanted).await?, false, pending).await?;
+        }
     }
     change.rules.end(running, pending).await
 }

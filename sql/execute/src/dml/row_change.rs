@@ -82,7 +82,11 @@ impl RowChange {
         let (mut count, is_stored) = (0, !self.rules.table.is_plain_view());
         let mut skipped = Vec::new();
         let mut deleted = Vec::new();
-        for Found { key, old, values } in found {
+        let (mut found, mut prefetched) = (found.into_iter(), 0);
+        loop {
+            self.prepare_reread(running, found.as_slice(), &mut prefetched).await?;
+            let Some(Found { key, old, values }) = found.next() else { break };
+
             let mut values = values.into_iter();
             let mut new = self.assignments.as_ref().map(|assignments| assignments.apply(old.clone(), &mut values));
             let is_wanted = match (&mut new, &self.rules.triggers) {
@@ -99,7 +103,7 @@ impl RowChange {
                 skipped.extend((is_stored && running.is_one_of_several).then_some(key));
                 continue;
             }
-            if is_stored && running.routines.as_ref().is_some_and(|routines| routines.has_written()) {
+            if self.rereads_rows(running) {
                 Box::pin(self.check_unchanged(running, &key, &old)).await?;
             }
             count += 1;
@@ -117,6 +121,27 @@ impl RowChange {
 
         skipped.iter().try_for_each(|key: &Bytes| pending.skip(key, self.strength()))?;
         Ok((count, returned))
+    }
+
+    /// Called before each row with the rows that are left, so that [`Self::check_unchanged`] needs no request of its own.
+    /// `prefetched` counts those of them that have been read.
+    pub async fn prepare_reread(
+        &self,
+        running: &Running,
+        left: &[Found],
+        prefetched: &mut usize,
+    ) -> Result<(), SqlError> {
+        if *prefetched == 0 && left.len() > 1 && self.rereads_rows(running) {
+            let keys = Vec::from_iter(left.iter().take(BATCH_ROWS).map(|found| found.key.clone()));
+            *prefetched = Box::pin(running.transaction.prefetch(&keys, LockStrength::None)).await?.len();
+        }
+        *prefetched = prefetched.saturating_sub(1);
+        Ok(())
+    }
+
+    /// Whether a routine of the statement may have changed rows that the statement has found.
+    pub fn rereads_rows(&self, running: &Running) -> bool {
+        !self.rules.table.is_plain_view() && running.routines.as_ref().is_some_and(|routines| routines.has_written())
     }
 
     /// Refuses to overwrite what a routine of the statement has made of a row since that was found.

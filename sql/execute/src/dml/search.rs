@@ -1,16 +1,16 @@
 //! Finding the rows that a constraint is about, among all that the transaction sees, its newest writes included. Below
 //! SERIALIZABLE that is the newest data, not the snapshot.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use futures::future::try_join_all;
-use sql_catalog::{IndexDescriptor, Table};
+use sql_catalog::{IndexDescriptor, IndexKeys, Table};
 use sql_context::Row;
 use sql_context::memory::PIECE_BYTES;
 use sql_error::SqlError;
 use sql_types::Datum;
-use txn::{GetOptions, ReadKind, ScanRequest};
+use txn::{GetOptions, KeyValue, OwnWrites, ReadKind, ScanRequest, Span};
 
 use crate::Running;
 use crate::codec::{decode_row, key_prefix, possible_span, row_key_of_entry};
@@ -18,6 +18,10 @@ use crate::index_scan::IndexScan;
 
 /// How many searches are under way at a time.
 const SEARCHES_AT_ONCE: usize = 32;
+
+/// The limits of one request of a [`PrefixSearch`].
+const SPANS_A_REQUEST: usize = 1024;
+const REQUEST_BYTES: u64 = 128 << 10;
 
 /// The rows of a search's first page, of its largest, and by how much each is larger than the one before. Most want only one row.
 const FIRST_PAGE_ROWS: u64 = 2;
@@ -83,23 +87,49 @@ impl<'a> Search<'a> {
     }
 }
 
-/// Goes through the rows whose entries in an index begin with these values, with their keys, until `visit` answers something.
-pub(super) async fn search<T>(
-    running: &Running,
-    (table, index): (&Table, &IndexDescriptor),
-    values: Row,
-    visit: impl Fn(Bytes, Row) -> Result<Option<T>, SqlError>,
-) -> Result<Option<T>, SqlError> {
-    let mut rows = Search::new(table, index, &values)?;
-    while let Some((key, row)) = rows.next(running).await? {
-        if let Some(found) = visit(key, row)? {
-            return Ok(Some(found));
-        }
-    }
-    Ok(None)
+/// The entries of an index that begin with any of several prefixes, each of which has a tag.
+pub(super) struct PrefixSearch<T> {
+    unread: VecDeque<(Span, T)>,
 }
 
-/// The same for those of the rows with these keys that exist.
+impl<T: Copy> PrefixSearch<T> {
+    /// For prefixes that [`key_prefix`] has made.
+    pub fn new(index: IndexKeys, prefixes: BTreeMap<Vec<u8>, T>) -> Self {
+        let (shared, buckets) = (index.prefix().len(), index.bucket_prefixes());
+        let mut unread = VecDeque::new();
+        for (prefix, tag) in prefixes {
+            for bucket in &buckets {
+                let start = [bucket, &prefix[shared..]].concat();
+                let end = kv_types::keys::prefix_end(&start).to_vec();
+                let (start, end) = possible_span(start, end);
+                unread.push_back((Span { start: start.into(), end: end.into() }, tag));
+            }
+        }
+        PrefixSearch { unread }
+    }
+
+    /// The entries that one request finds, perhaps none. `None` at the end.
+    pub async fn next(&mut self, running: &Running) -> Result<Option<Vec<(T, KeyValue)>>, SqlError> {
+        if self.unread.is_empty() {
+            return Ok(None);
+        }
+        tokio::task::coop::consume_budget().await;
+
+        let (spans, tags): (Vec<_>, Vec<_>) = self.unread.drain(..self.unread.len().min(SPANS_A_REQUEST)).unzip();
+        let mut pages =
+            running.transaction.scan_many(&spans, OwnWrites::All, ReadKind::Constraint, REQUEST_BYTES).await?;
+        for (page, tag) in pages.iter_mut().zip(&tags).rev() {
+            if let Some(rest) = page.resume.take() {
+                self.unread.push_front((rest, *tag));
+            }
+        }
+        let entries =
+            pages.into_iter().zip(tags).flat_map(|(page, tag)| page.rows.into_iter().map(move |row| (tag, row)));
+        Ok(Some(entries.collect()))
+    }
+}
+
+/// Goes through those of the rows with these keys that exist, until `visit` answers something.
 pub(super) async fn search_among<T>(
     running: &Running,
     table: &Table,

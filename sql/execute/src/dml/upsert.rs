@@ -10,10 +10,8 @@ use sql_error::{SqlError, code};
 use sql_types::Datum;
 use txn::{LockStrength, Transaction};
 
-use super::foreign_key::missing_references;
 use super::pending::Pending;
 use super::policies::RowCheck;
-use super::prefetch::Prefetched;
 use super::row_change::{Found, RowChange};
 use super::rules::Rules;
 use super::writer::Writer;
@@ -61,18 +59,10 @@ impl OnConflict {
         rows: Vec<Row>,
         pending: &mut Pending,
     ) -> Result<Vec<Row>, SqlError> {
-        // A routine may write between two rows.
-        if running.routines.is_none() {
-            pending.prefetched = Some(self.prefetch(&running.transaction, &rows).await?);
-        }
+        self.prefetch(&running.transaction, &rows).await?;
         let mut written = Vec::with_capacity(rows.len());
         for row in rows {
             written.extend(self.upsert(running, rules, row, pending).await?);
-        }
-        if let Some(prefetched) = pending.prefetched.take() {
-            for (_, subject, key) in missing_references(running, &self.table, prefetched.references).await? {
-                pending.check_later(subject, key)?;
-            }
         }
         Ok(written)
     }
@@ -84,7 +74,7 @@ impl OnConflict {
         row: Row,
         pending: &mut Pending,
     ) -> Result<Option<Row>, SqlError> {
-        let Some((old_key, old)) = self.find_conflict(running, &row, pending).await? else {
+        let Some((old_key, old)) = self.find_conflict(running, &row).await? else {
             pending.touch(&row_key(&self.table, &row)?)?;
             Writer::new(running, rules, pending).insert(std::slice::from_ref(&row)).await?;
             return Ok(Some(row));
@@ -95,12 +85,13 @@ impl OnConflict {
             policies.verify(running, &old).await?;
         }
         let both: Row = old.iter().cloned().chain(row).collect();
-        if conditions
-            .apply(running, vec![both.clone()])
-            .await?
-            .iter()
-            .flatten()
-            .any(|holds| *holds != Datum::Bool(true))
+        if !conditions.plan().outputs.is_empty()
+            && conditions
+                .apply(running, vec![both.clone()])
+                .await?
+                .iter()
+                .flatten()
+                .any(|holds| *holds != Datum::Bool(true))
         {
             if running.is_one_of_several {
                 pending.skip(&old_key, change.strength())?;
@@ -122,6 +113,8 @@ impl OnConflict {
     /// The key that no other row may have in an index.
     fn unique_key(&self, index: &IndexDescriptor, row: &[Datum]) -> Result<Option<Bytes>, SqlError> {
         match index.id == self.table.primary.id {
+            // A row that is read ahead may lack its key.
+            true if self.table.primary_positions.iter().any(|at| row[*at].is_null()) => Ok(None),
             true => row_key(&self.table, row).map(Some),
             false => {
                 Ok(index_entry(&self.table, index, row)?.filter(|entry| entry.is_exclusive).map(|entry| entry.key))
@@ -134,49 +127,44 @@ impl OnConflict {
     }
 
     /// Reads what the rows will ask for unless they conflict with each other. One that has no valid key fails in its turn.
-    async fn prefetch(&self, transaction: &Transaction, rows: &[Row]) -> Result<Prefetched, SqlError> {
-        let (mut prefetched, mut new) = (Prefetched::default(), Vec::from_iter(rows));
-        let key_in = |index: &IndexDescriptor, row: &Row| self.unique_key(index, row).ok().flatten();
+    pub async fn prefetch(&self, transaction: &Transaction, rows: &[Row]) -> Result<(), SqlError> {
+        let key_in = |index: &IndexDescriptor, at: usize| self.unique_key(index, &rows[at]).ok().flatten();
+        let mut is_new = vec![true; rows.len()];
         for index in self.unique_indexes().filter(|index| self.arbiters.contains(&index.id)) {
-            prefetched
-                .fetch(transaction, new.iter().filter_map(|row| key_in(index, row)).collect(), self.lock())
-                .await?;
-            let mut found = Vec::new();
-            new.retain(|row| {
-                let entry = key_in(index, row).and_then(|key| prefetched.get(&key, self.lock())?.as_ref());
-                found.extend(
-                    entry
-                        .filter(|_| index.id != self.table.primary.id)
-                        .map(|entry| row_key_of_entry(&self.table, entry)),
-                );
-                entry.is_none()
-            });
-            prefetched.fetch(transaction, found, self.lock()).await?;
+            let (places, keys): (Vec<_>, Vec<_>) =
+                (0..rows.len()).filter(|at| is_new[*at]).filter_map(|at| Some((at, key_in(index, at)?))).unzip();
+            let mut conflicting = Vec::new();
+            for (at, entry) in places.into_iter().zip(transaction.prefetch(&keys, self.lock()).await?) {
+                is_new[at] = entry.is_none();
+                let secondary = entry.filter(|_| index.id != self.table.primary.id);
+                conflicting.extend(secondary.map(|entry| row_key_of_entry(&self.table, &entry)));
+            }
+            transaction.prefetch(&conflicting, self.lock()).await?;
         }
-        let claimed = self.unique_indexes().flat_map(|index| new.iter().filter_map(|row| key_in(index, row))).collect();
-        prefetched.fetch(transaction, claimed, transaction.lock_for_insert()).await.map(|()| prefetched)
-    }
 
-    async fn get(&self, running: &Running, key: &Bytes, pending: &Pending) -> Result<Option<Bytes>, SqlError> {
-        match pending.prefetched.as_ref().and_then(|prefetched| prefetched.get(key, self.lock())) {
-            Some(known) => Ok(known.clone()),
-            None => Ok(running.transaction.get(key.clone(), self.lock()).await?),
+        let mut claimed = Vec::new();
+        for index in self.unique_indexes() {
+            let is_arbiter = self.arbiters.contains(&index.id);
+            if is_arbiter && self.lock() >= transaction.lock_for_insert() {
+                continue;
+            }
+            // An update that assigns to a unique column mostly takes the proposed value.
+            let changes = |rules: &Rules| self.table.index_positions(index).iter().any(|at| rules.changes(*at));
+            let is_updated = rows.len() > 1 && !is_arbiter && self.rules_of_update().is_some_and(changes);
+            claimed.extend((0..rows.len()).filter(|at| is_new[*at] || is_updated).filter_map(|at| key_in(index, at)));
         }
+        transaction.prefetch(&claimed, transaction.lock_for_insert()).await?;
+        Ok(())
     }
 
     /// The row that stands in the way of a new one, as far as ON CONFLICT cares.
-    async fn find_conflict(
-        &self,
-        running: &Running,
-        row: &[Datum],
-        pending: &Pending,
-    ) -> Result<Option<(Bytes, Row)>, SqlError> {
+    async fn find_conflict(&self, running: &Running, row: &[Datum]) -> Result<Option<(Bytes, Row)>, SqlError> {
         for index in self.unique_indexes().filter(|index| self.arbiters.contains(&index.id)) {
             let Some(mut key) = self.unique_key(index, row)? else { continue };
-            let Some(mut value) = self.get(running, &key, pending).await? else { continue };
+            let Some(mut value) = running.transaction.get(key.clone(), self.lock()).await? else { continue };
             if index.id != self.table.primary.id {
                 key = row_key_of_entry(&self.table, &value);
-                value = self.get(running, &key, pending).await?.ok_or_else(|| {
+                value = running.transaction.get(key.clone(), self.lock()).await?.ok_or_else(|| {
                     SqlError::internal(format!("index \"{}\" has an entry without a row", index.name))
                 })?;
             }

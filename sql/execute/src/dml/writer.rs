@@ -4,15 +4,17 @@ use std::collections::{BTreeMap, HashSet};
 
 use bytes::Bytes;
 use clock::TimeSlice;
-use sql_catalog::{IndexDescriptor, Table};
+use sql_catalog::{Command, IndexDescriptor, Table};
 use sql_context::Row;
 use sql_error::SqlError;
+use sql_functions::FunctionContext;
 use sql_types::Datum;
 
 use super::bulk_load::BulkLoad;
 use super::exclusion::unique_violation;
-use super::foreign_key::{missing_references, new_references, note_removal, offer_to_referrers};
+use super::foreign_key::{KeyEvents, are_identical, offer_to_referrers};
 use super::pending::Pending;
+use super::references::look_up;
 use super::rules::Rules;
 use super::shadow;
 use super::triggers::Turn;
@@ -20,6 +22,9 @@ use crate::Running;
 use crate::codec::{Entry, index_entries, row_entry};
 use crate::cursor_position::Departure;
 use crate::deferred::{Check, Subject};
+
+/// References that are looked up before the end of their statement.
+const REFERENCES_A_LOOKUP: usize = 1024;
 
 /// Writes rows of one table for one statement. REQUIRES: new rows have passed [`Rules::admit`].
 pub struct Writer<'a> {
@@ -72,13 +77,15 @@ impl<'a> Writer<'a> {
             }
         }
 
-        if let Some(taken) = self.put(&claims, None, puts).await? {
+        if self.put_unchecked(&claims, &puts)? {
+            self.running.transaction.limit_assumptions().await?;
+        } else if let Some(taken) = self.put(&claims, None, puts).await? {
             self.duplicate_at = rows.iter().position(|row| std::ptr::eq(&row[..], taken.row));
             return Err(self.violation(taken));
         }
 
         self.count(rows.len());
-        self.after_write(rows.iter().map(|row| (None, row))).await
+        self.after_write(Command::Insert, rows.iter().map(|row| (None, row))).await
     }
 
     /// Inserts rows into a table that no other transaction can see yet.
@@ -94,13 +101,16 @@ impl<'a> Writer<'a> {
         }
 
         self.count(rows.len());
-        self.after_write(rows.iter().map(|row| (None, row))).await
+        self.after_write(Command::Insert, rows.iter().map(|row| (None, row))).await
     }
 
     /// Replaces rows. As in PostgreSQL, a row may take a unique key that an earlier row gave up, but not a later one.
     ///
     /// PostgreSQL's rows are not in primary key order. So a batch may also shift keys down, which works in the index's order.
     pub async fn update(&mut self, changes: &mut [Replacement]) -> Result<(), SqlError> {
+        if changes.is_empty() {
+            return Ok(());
+        }
         let (mut claims, mut puts, mut stale) = (Vec::new(), Vec::with_capacity(changes.len()), Vec::new());
         if self.rules.has_virtual_columns() {
             let rows = Vec::from_iter(changes.iter_mut().map(|change| change.old.as_mut_slice()));
@@ -117,7 +127,7 @@ impl<'a> Writer<'a> {
                 self.tell_cursors(key, Departure::Moved)?;
             }
             let mut shifted_down = Vec::new();
-            for index in &self.table.indexes {
+            for index in self.table.indexes.iter().filter(|index| has_moved || self.changes_index(index, old, new)) {
                 let mut before = index_entries(self.table, index, old)?.peekable();
                 for after in index_entries(self.table, index, new)? {
                     stale.extend(
@@ -141,15 +151,18 @@ impl<'a> Writer<'a> {
         }
 
         for key in stale {
-            self.forget(&key);
             self.running.transaction.delete(key).await?;
+        }
+        if premature.is_none() && self.put_unchecked(&claims, &[])? {
+            claims.clear();
+            self.running.transaction.limit_assumptions().await?;
         }
         if let Some(taken) = self.put(&claims, premature, puts).await? {
             return Err(self.violation(taken));
         }
 
         self.count(changes.len());
-        self.after_write(changes.iter().map(|change| (Some(&change.old), &change.new))).await
+        self.after_write(Command::Update, changes.iter().map(|change| (Some(&change.old), &change.new))).await
     }
 
     /// Deletes rows, given with their keys.
@@ -159,13 +172,15 @@ impl<'a> Writer<'a> {
             self.rules.recompute_old(self.running, rows).await?;
         }
 
+        let key_events = KeyEvents::new(self.running, self.table, Command::Delete)?;
         for (key, row) in &*rows {
-            self.delete_row(key, row).await?;
+            self.delete_row(key, row, &key_events).await?;
         }
+        self.count(rows.len());
         Ok(())
     }
 
-    async fn delete_row(&mut self, key: &Bytes, row: &[Datum]) -> Result<(), SqlError> {
+    async fn delete_row(&mut self, key: &Bytes, row: &[Datum], key_events: &KeyEvents<'_>) -> Result<(), SqlError> {
         for index in &self.table.indexes {
             for entry in index_entries(self.table, index, row)? {
                 self.running.transaction.delete(entry.key).await?;
@@ -176,15 +191,14 @@ impl<'a> Writer<'a> {
         }
 
         self.tell_cursors(key, Departure::Deleted)?;
-        self.count(1);
         self.running.transaction.delete(key.clone()).await?;
         self.queue_triggers(Turn::BeforeForeignKeys, Some(row), None).await?;
-        note_removal(self.running, self.table, row, None, self.pending)?;
+        key_events.note_removal(row, None, self.pending)?;
         self.queue_triggers(Turn::AfterForeignKeys, Some(row), None).await
     }
 
-    fn forget(&mut self, key: &Bytes) {
-        self.pending.prefetched.iter_mut().for_each(|prefetched| prefetched.forget(key));
+    fn changes_index(&self, index: &IndexDescriptor, old: &[Datum], new: &[Datum]) -> bool {
+        index.column_ids().any(|id| self.table.position_of_id(id).is_none_or(|at| !are_identical(&old[at], &new[at])))
     }
 
     fn count(&self, rows: usize) {
@@ -230,21 +244,34 @@ impl<'a> Writer<'a> {
             puts.clear();
         }
 
-        let transaction = &self.running.transaction;
-        let mut unique = Vec::from_iter(claims.iter().map(|claim| (claim.key.clone(), claim.value.clone())));
-        if let Some(known) = &self.pending.prefetched
-            && claims.iter().all(|claim| known.get(&claim.key, transaction.lock_for_insert()) == Some(&None))
-        {
-            puts.append(&mut unique);
-        }
-        puts.iter().chain(&unique).for_each(|(key, _)| self.forget(key));
-        match transaction.insert(unique, puts).await {
+        match self.running.transaction.insert(writes_of(claims), puts).await {
             Ok(()) => Ok(rejected.first()),
             Err(txn::Error::KeyExists(key)) if let Some(taken) = claims.iter().find(|claim| claim.key == key) => {
                 Ok(Some(taken))
             }
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// Writes claims and [postpones](crate::postponed) their check, if that is possible. `dependents` are the other
+    /// entries of new rows.
+    fn put_unchecked(&self, claims: &[Claim<'_>], dependents: &[(Bytes, Bytes)]) -> Result<bool, SqlError> {
+        let Running { transaction, deferred, catalog, view, .. } = self.running;
+        if claims.is_empty() || !deferred.postponed.admits_next() || first_repeated(claims).is_some() {
+            return Ok(false);
+        }
+        let Some(assumption) = transaction.assume_absent(&writes_of(claims), dependents)? else { return Ok(false) };
+
+        let claims = Vec::from_iter(claims.iter().map(|claim| (claim.key.clone(), claim.index.id, claim.row.to_vec())));
+        let (table, catalog, session) = (self.rules.table.clone(), catalog.clone(), view.clone());
+        deferred.postponed.add(transaction, assumption, move |key| {
+            let (_, index, row) =
+                claims.into_iter().find(|(own, ..)| own == key).expect("the key is one of the claims");
+            let index = table.indexes.iter().find(|own| own.id == index);
+            let context = FunctionContext { catalog: &catalog, session: &session };
+            unique_violation(&table, index.unwrap_or(&table.primary), &row, context)
+        });
+        Ok(true)
     }
 
     fn violation(&self, taken: &Claim<'_>) -> SqlError {
@@ -254,6 +281,7 @@ impl<'a> Writer<'a> {
     /// Maintains the shadow, verifies check options, and queues foreign key events and AFTER triggers.
     async fn after_write<'r>(
         &mut self,
+        command: Command,
         rows: impl Iterator<Item = (Option<&'r Row>, &'r Row)>,
     ) -> Result<(), SqlError> {
         let rows: Vec<_> = rows.collect();
@@ -263,27 +291,20 @@ impl<'a> Writer<'a> {
         }
 
         offer_to_referrers(self.running, self.table, &rows)?;
-        let mut wanted = new_references(self.running, self.table, &rows)?;
-        if let Some(prefetched) = &mut self.pending.prefetched {
-            prefetched.references.extend(std::mem::take(&mut wanted));
-        }
-        let missing = match wanted.is_empty() {
-            true => Vec::new(),
-            false => Box::pin(missing_references(self.running, self.table, wanted)).await?,
-        };
-
-        let mut missing = missing.into_iter().peekable();
-        for (at, (old, new)) in rows.into_iter().enumerate() {
+        let key_events = KeyEvents::new(self.running, self.table, command)?;
+        for (old, new) in rows {
             let old = old.map(Vec::as_slice);
             self.queue_triggers(Turn::BeforeForeignKeys, old, Some(new)).await?;
             if let Some(old) = old {
-                note_removal(self.running, self.table, old, Some(new), self.pending)?;
+                key_events.note_removal(old, Some(new), self.pending)?;
             }
-            while let Some((_, subject, key)) = missing.next_if(|(row, ..)| *row == at) {
-                self.pending.check_later(subject, key)?;
-            }
+            key_events.note_references(old, new, self.pending)?;
             self.queue_triggers(Turn::AfterForeignKeys, old, Some(new)).await?;
             self.rules.verify_check_options(self.running, new).await?;
+        }
+
+        if let Some(references) = self.pending.take_references(REFERENCES_A_LOOKUP) {
+            Box::pin(look_up(self.running, references, self.pending)).await?;
         }
         Ok(())
     }
@@ -299,6 +320,10 @@ impl<'a> Writer<'a> {
             None => Ok(()),
         }
     }
+}
+
+fn writes_of(claims: &[Claim<'_>]) -> Vec<(Bytes, Bytes)> {
+    claims.iter().map(|claim| (claim.key.clone(), claim.value.clone())).collect()
 }
 
 fn first_repeated(claims: &[Claim<'_>]) -> Option<usize> {

@@ -166,6 +166,12 @@ fn needed_on_sequence(effect: Effect) -> Option<Privileges> {
     })
 }
 
+/// Whether a statement that has violated a constraint must not go on to an effect.
+fn outlasts_rollback(effect: Effect) -> bool {
+    use Effect::{ClockTimestamp, CurrVal, LastVal, NextIdentity, NextVal, Notify};
+    !matches!(effect, NextVal | NextIdentity | CurrVal | LastVal | ClockTimestamp | Notify)
+}
+
 /// `pg_reload_conf`. As in PostgreSQL, it does not wait for the outcome.
 fn request_reload(running: &crate::Running) -> Result<Datum> {
     if !running.catalog.enabled_in(&running.view).is_superuser {
@@ -198,6 +204,9 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
             .require(running.sequence(number(0) as u32)?.securable(), privileges)?;
     }
     require_undoable(running, effect, args)?;
+    if outlasts_rollback(effect) {
+        running.deferred.postponed.verify().await?;
+    }
     Ok(Datum::Int8(match effect {
         Effect::NextVal | Effect::NextIdentity => sequences.next(&running.catalog, sequence("nextval")?).await?,
         Effect::CurrVal => sequences.current(running.sequence(number(0) as u32)?)?,

@@ -54,6 +54,19 @@ impl Projection {
         }
     }
 
+    /// The outputs for a row as far as they are cheap and have no effects. The others, and those that fail, are NULL.
+    pub(crate) fn preview(&self, running: &Running, row: &[Datum]) -> Row {
+        let mut columns = vec![Datum::Null; self.plan.columns.len()];
+        self.inputs.iter().zip(row).for_each(|(id, value)| columns[*id] = value.clone());
+
+        let context = EvalContext { row: &columns, ..running.eval_context() };
+        let value = |output: &Expr| {
+            let is_plain = !output.traits.has(Traits::WAITS | Traits::COSTLY | Traits::VOLATILE | Traits::EFFECTS);
+            is_plain.then(|| output.eval(&context).ok()).flatten().unwrap_or_default()
+        };
+        self.plan.outputs[self.computed.len()..].iter().map(value).collect()
+    }
+
     /// Plain expressions of the given values need no execution.
     fn evaluate(&self, running: &Running, mut rows: Vec<Row>) -> Result<Vec<Row>> {
         let mut columns = vec![Datum::Null; self.plan.columns.len()];

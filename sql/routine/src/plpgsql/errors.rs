@@ -22,7 +22,10 @@ impl<'a, H: Host> Interpreter<'a, H> {
         let at = self.at;
 
         let nested = self.is_volatile().then(|| transaction.nest());
-        let error = match self.steps(&block.steps).await {
+        let immediate_checks = self.host.postponed_checks().pause();
+        let result = self.steps(&block.steps).await;
+        drop(immediate_checks);
+        let error = match result {
             Ok(flow) => return Ok(flow),
             Err(error) => error,
         };
@@ -82,6 +85,7 @@ impl<'a, H: Host> Interpreter<'a, H> {
             SqlError::raised(sqlstate, message.or_else(|| condition.clone()).unwrap_or_else(|| sqlstate.to_owned()));
         let error = parts.into_iter().try_fold(error, with_part)?;
         let Some(severity) = raise.level else { return Err(error) };
+        self.host.postponed_checks().verify().await?;
         self.host.send_notice(severity, error)
     }
 

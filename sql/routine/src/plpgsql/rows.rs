@@ -31,7 +31,10 @@ impl<'a, H: Host> Interpreter<'a, H> {
     async fn run_static(&mut self, sql: Sql, fetch: Fetch) -> Result<StatementResult, SqlError> {
         let is_volatile = self.is_volatile();
         self.is_stale = true;
-        Box::pin(statements::run_static(self.host, self.body, sql, &self.frame, is_volatile, fetch)).await
+        let checks = self.host.postponed_checks().mark();
+        let result = Box::pin(statements::run_static(self.host, self.body, sql, &self.frame, is_volatile, fetch)).await;
+        self.host.postponed_checks().add_context(checks, || self.error_context());
+        result
     }
 
     /// Runs an expression as a statement, and returns its value and type.
@@ -64,9 +67,14 @@ impl<'a, H: Host> Interpreter<'a, H> {
             params.push(self.value(*value).await?);
         }
         self.is_stale = true;
-        Box::pin(statements::run_dynamic(self.host, text, params, is_volatile, fetch))
-            .await
-            .map_err(|error| in_statement(error, text))
+        let checks = self.host.postponed_checks().mark();
+        let result = Box::pin(statements::run_dynamic(self.host, text, params, is_volatile, fetch)).await;
+
+        self.host.postponed_checks().amend(checks, || {
+            let (text, context) = (text.to_owned(), self.error_context());
+            move |error| in_statement(error, &text).context(&context)
+        });
+        result.map_err(|error| in_statement(error, text))
     }
 
     /// The rows that a FOR loop fetches at once. PostgreSQL fetches one at a time where the routine could commit.
@@ -82,9 +90,12 @@ impl<'a, H: Host> Interpreter<'a, H> {
         {
             let count = self.batch_rows(LATER_BATCH_ROWS);
             self.is_stale = true;
-            let rows = self.host.fetch_more(*query, count).await?;
+            let checks = self.host.postponed_checks().mark();
+            let rows = self.host.fetch_more(*query, count).await;
+            self.host.postponed_checks().add_context(checks, || self.error_context());
+
             let columns = result.columns.take().unwrap_or_default();
-            *result = StatementResult::from_rows(columns, rows, Fetch::All, self.host.state().memory).await?;
+            *result = StatementResult::from_rows(columns, rows?, Fetch::All, self.host.state().memory).await?;
             result.rows.reverse();
         }
         Ok(result.rows.pop())

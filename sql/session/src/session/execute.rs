@@ -374,15 +374,17 @@ impl Session {
         let reread = prepared.reread(params, || self.view())?;
         let params = reread.as_ref().unwrap_or(params);
         let lock_timeout = self.settings.timeouts().lock;
+        let is_alone = options.end_of_implicit && !self.open.has_several_statements();
         // A serializable transaction that may yet write does better to wait, and to read what the other commits.
-        let may_push = self.modes().is_read_only
-            || (!self.open.explicit && options.end_of_implicit && self.open.statements == 0)
-            || self.modes().isolation.runs_as != txn::Isolation::Serializable;
+        let may_push =
+            self.modes().is_read_only || is_alone || self.modes().isolation.runs_as != txn::Isolation::Serializable;
         let is_query = matches!(planned.plan, Plan::Rows(_) | Plan::Cursor(_))
             && planned.query_writes.is_none()
             && !planned.calls_routines;
         let handle = self.handle().await?;
         let transaction = handle.transaction.clone();
+        transaction
+            .set_single_statement(is_alone && matches!(planned.plan, Plan::Modify(_)) && !planned.calls_routines);
         transaction.set_lock_timeout(lock_timeout);
         transaction.set_non_blocking(may_push && is_query);
         let ddl = handle.ddl.clone().map(Box::new);

@@ -8,6 +8,7 @@ use sql_catalog::pg_catalog::Context;
 use sql_catalog::{Catalog, RoutineDescriptor};
 use sql_error::stack::contained_async;
 use sql_error::{RetryScope, SqlError};
+use sql_execute::postponed::PostponedChecks;
 use sql_execute::{RowStream, SuspendedQuery};
 use sql_parser::Statement;
 use sql_routine::{CallStack, Fetch, Host, HostState, Scope, StatementPlan, StatementResult};
@@ -61,6 +62,10 @@ impl Host for Session {
             transaction: self.open.handle.as_ref().map(|handle| &handle.transaction),
             is_in_block: self.open.explicit,
         }
+    }
+
+    fn postponed_checks(&self) -> &Arc<PostponedChecks> {
+        &self.deferred.postponed
     }
 
     fn context(&self) -> Context {
@@ -151,6 +156,15 @@ impl Host for Session {
     ) -> Result<StatementResult, SqlError> {
         let planned = &plan.executable.planned;
         self.handle().await?.transaction.require_sequential()?;
+
+        let is_serializable = self.open_handle().transaction.isolation() == txn::Isolation::Serializable;
+        let is_utility = matches!(planned.plan, Plan::Utility);
+        // Below SERIALIZABLE an insert locks its keys, and what is read next may rely on that.
+        if is_utility || (is_volatile && !is_serializable && planned.reads_tables) {
+            self.deferred.postponed.verify().await?;
+        }
+        let _immediate = is_utility.then(|| self.deferred.postponed.pause());
+
         if planned.tables.is_empty() && planned.resolves_names_late(statement) {
             self.shared.manager.refresh().await?;
             self.adopt_catalog()?;

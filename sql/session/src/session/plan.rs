@@ -52,6 +52,8 @@ pub(crate) struct Planned {
     pub is_eager: bool,
     /// It is an INSERT that does not read its table, and neither locks nor changes anything else.
     pub only_inserts: bool,
+    /// It finds rows in a table, rather than only adding them.
+    pub reads_tables: bool,
     /// It may call functions that users have made, or fire triggers; or it is DO.
     pub calls_routines: bool,
     /// It calls routines or `set_config`, which its session executes while it runs.
@@ -128,6 +130,9 @@ impl Planned {
             Ok(Planned {
                 _constants: constants.resize(binder.constant_growth_bytes()).map(|()| constants)?,
                 row_modes: row_modes(&changed, &binder),
+                reads_tables: !binder.scanned.is_empty()
+                    || !with.is_empty()
+                    || matches!(&plan, Plan::Modify(write) if !write.is_plain_insert()),
                 only_inserts: !is_eager && inserts_unread(&plan, &binder),
                 plan,
                 with,

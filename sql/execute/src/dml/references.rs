@@ -1,0 +1,71 @@
+//! Looks up the keys that written rows refer to, many at a time however the rows were written.
+//!
+//! A key that is found needs nothing more. One that is missing is checked again in its row's turn at the end of the
+//! statement.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use sql_error::SqlError;
+use sql_functions::FunctionContext;
+use txn::ReadKind;
+
+use super::foreign_key::{ForeignKey, are_there};
+use super::pending::{Pending, Reference};
+use crate::Running;
+use crate::codec::is_possible;
+use crate::deferred::Check;
+
+/// Looks up references that were taken from `pending`.
+pub(super) async fn look_up(
+    running: &Running,
+    mut references: Vec<(usize, Reference)>,
+    pending: &mut Pending,
+) -> Result<(), SqlError> {
+    let mut keys = Vec::from_iter(references.iter().map(|(_, reference)| reference.stored.clone()));
+    keys.sort_unstable();
+    keys.dedup();
+    let found = are_there(running, &keys, ReadKind::Existence).await?;
+
+    let missing = Vec::from_iter(keys.into_iter().zip(found).filter_map(|(key, is_there)| (!is_there).then_some(key)));
+    let mut seen = BTreeSet::new();
+    references.retain(|(_, one)| missing.binary_search(&one.stored).is_ok_and(|at| seen.insert((one.subject, at))));
+    pending.check_in_turn(references)
+}
+
+/// The same at the end of a statement. A routine's statement [postpones](crate::postponed) it if a missing key can only
+/// mean a violation.
+pub(super) async fn look_up_last(
+    running: &Running,
+    references: Vec<(usize, Reference)>,
+    pending: &mut Pending,
+) -> Result<(), SqlError> {
+    let is_immediate = |reference: &Reference| {
+        let key = ForeignKey::of(&running.catalog, reference.subject.table, reference.subject.constraint);
+        key.is_some_and(|key| !running.deferred.is_deferred(key.descriptor.id, key.descriptor.deferrability))
+    };
+    let may_postpone = !running.is_outermost
+        && running.routines.as_ref().is_none_or(|routines| !routines.has_written())
+        && running.steps.is_empty()
+        && !pending.has_events()
+        && references.iter().all(|(_, reference)| is_possible(&reference.stored) && is_immediate(reference))
+        && running.deferred.postponed.admits_next();
+
+    let keys = || references.iter().map(|(_, reference)| reference.stored.clone()).collect();
+    let Some(assumption) = may_postpone.then(|| running.transaction.assume_present(keys())).flatten() else {
+        return look_up(running, references, pending).await;
+    };
+
+    let (catalog, session) = (running.catalog.clone(), running.view.clone());
+    running.deferred.postponed.add(&running.transaction, assumption, move |key| {
+        violation(&references, key, FunctionContext { catalog: &catalog, session: &session })
+            .unwrap_or_else(|| SqlError::internal("a missing key belongs to no foreign key"))
+    });
+    Ok(running.transaction.limit_assumptions().await?)
+}
+
+fn violation(references: &[(usize, Reference)], key: &Bytes, context: FunctionContext<'_>) -> Option<SqlError> {
+    let (_, Reference { subject, values, .. }) = references.iter().find(|(_, reference)| reference.stored == key)?;
+    let foreign_key = ForeignKey::of(context.catalog, subject.table, subject.constraint)?;
+    Some(foreign_key.violation(context, Check::Reference, values))
+}
