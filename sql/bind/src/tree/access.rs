@@ -54,7 +54,7 @@ pub enum Bound {
     Like(Expr),
     /// The next one is not NULL.
     NotNull,
-    /// Of an inverted index, and its path's only one: the column in this place stands so to a value.
+    /// Of an inverted index, whose paths have no other bounds: the column in this place stands so to a value.
     Search(usize, SearchOperator, Expr),
 }
 
@@ -169,7 +169,7 @@ impl Path {
 
     /// Whether it is a search of an inverted index.
     pub fn is_search(&self) -> bool {
-        matches!(self.bounds[..], [Bound::Search(..)])
+        matches!(self.bounds[..], [Bound::Search(..), ..])
     }
 
     /// Whether it is all of its index.

@@ -19,6 +19,7 @@ use sql_error::{SqlError, code};
 use sql_types::Datum;
 use txn::{GetOptions, KeyValue, LockStrength, OwnWrites, ReadKind, ScanRequest, Transaction};
 
+use super::inverted::Intersection;
 use super::spans::Span;
 use super::{Execution, Result};
 use crate::codec::{possible_span, row_key_of_entry};
@@ -53,6 +54,8 @@ pub struct Reader<'p> {
     /// It is of one row, which is read before its statement writes.
     is_one_get: bool,
     spans: VecDeque<Span>,
+    /// Searches of inverted indexes, which follow the spans.
+    searches: Vec<Intersection>,
     /// The spans that are being read, all of one index, and whether that is a secondary one.
     scans: VecDeque<IndexScan>,
     is_secondary: bool,
@@ -81,12 +84,13 @@ impl<'p> Reader<'p> {
             let hint = "Use the REFRESH MATERIALIZED VIEW command.";
             return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint(hint));
         }
-        let mut spans = run.spans(scan).await?;
+        let (mut spans, searches) = run.spans(scan).await?;
         if access.reverse {
             spans.reverse();
         }
         let is_skipping = run.skipping.iter().any(|id| scan.position(*id).is_some());
-        let is_search = access.paths.iter().any(Path::is_search);
+        let is_one_intersection = spans.is_empty() && searches.len() == 1;
+        let is_search = access.paths.iter().any(Path::is_search) && !is_one_intersection;
         Ok(Reader {
             kind: if is_skipping { ReadKind::Unverified } else { ReadKind::Snapshot },
             table,
@@ -95,6 +99,7 @@ impl<'p> Reader<'p> {
             reverse: access.reverse,
             is_one_get: (run.is_before_writes || lock != LockStrength::None)
                 && !is_skipping
+                && searches.is_empty()
                 && matches!(&spans[..], [only] if only.is_row()),
             scans: VecDeque::new(),
             is_secondary: false,
@@ -103,6 +108,7 @@ impl<'p> Reader<'p> {
             keys: VecDeque::new(),
             seen: (is_search || spans.iter().any(|span| span.index != spans[0].index)).then(BTreeSet::new),
             spans: spans.into(),
+            searches,
             page_rows: run.row_count(&access.wanted)?.map_or(u64::MAX, |rows| rows.max(1) as u64),
             page_bytes: FIRST_PAGE_BYTES,
             largest_page_bytes: match lock {
@@ -125,7 +131,10 @@ impl<'p> Reader<'p> {
 
     /// All that a new reader would read, if that is one span of the table's own keys, forwards.
     pub(super) fn as_one_scan(&self) -> Option<ScanRequest> {
-        let is_plain = self.spans.len() == 1 && !self.reverse && self.table.primary.bucket_count.is_none();
+        let is_plain = self.spans.len() == 1
+            && self.searches.is_empty()
+            && !self.reverse
+            && self.table.primary.bucket_count.is_none();
         self.spans
             .front()
             .filter(|span| is_plain && span.index.is_none() && !span.is_row())
@@ -134,7 +143,7 @@ impl<'p> Reader<'p> {
 
     /// Whether all rows were given.
     pub fn is_done(&self) -> bool {
-        self.spans.is_empty() && self.scans.is_empty() && self.keys.is_empty()
+        self.spans.is_empty() && self.scans.is_empty() && self.keys.is_empty() && self.searches.is_empty()
     }
 
     /// The next rows, perhaps none.
@@ -205,9 +214,23 @@ impl<'p> Reader<'p> {
             self.begin_spans();
         }
         match self.scans.len() {
+            0 if self.keys.is_empty() && !self.searches.is_empty() => {
+                Box::pin(self.search()).await.map(|()| Vec::new())
+            }
             0 => Ok(Vec::new()),
             count => Box::pin(self.read_on(if are_new { count } else { 1 })).await,
         }
+    }
+
+    /// Queues the keys of the next rows of a search.
+    async fn search(&mut self) -> Result<()> {
+        let (count, options) = (self.page_rows.min(KEYS_MAX) as usize, self.options());
+        let Some(search) = self.searches.last_mut() else { return Ok(()) };
+        let rows = search.next(count, self.transaction, options).await?;
+
+        self.keys.extend(rows.iter().map(|row| row_key_of_entry(self.table, row)));
+        self.searches.pop_if(|search| search.is_done());
+        sql_context::interrupt::check()
     }
 
     /// Makes the next page larger, and drops the rows of this one that were given before.

@@ -4,12 +4,13 @@ use std::cmp::Ordering;
 
 use sql_bind::tree::{Bound, Comparison, Equal, Op, Path, Scan};
 use sql_catalog::{IndexColumn, Table};
+use sql_context::interrupt::guarded;
 use sql_functions::like_prefix;
 use sql_types::{CastContext, Datum, PgType, TypeSettings, cast};
 
-use super::inverted::search_terms;
+use super::inverted::{Intersection, Requirement, requirements};
 use super::{Execution, Result};
-use crate::codec::{is_possible, put_key};
+use crate::codec::{is_possible, put_key, term_prefix};
 
 /// More spans than these take longer one by one than all that lies between them is likely to; unless the table is known to have so many
 /// rows for each.
@@ -45,11 +46,19 @@ struct Limit {
 }
 
 impl<'p> Execution<'p> {
-    /// The spans in the order of their keys; those of one index do not overlap.
-    pub(super) async fn spans(&mut self, Scan { table, access, statistics, .. }: &'p Scan) -> Result<Vec<Span>> {
-        let mut spans = Vec::new();
+    /// The spans in the order of their keys; those of one index do not overlap. Searches for several terms
+    /// have no spans, and are returned beside them.
+    pub(super) async fn spans(
+        &mut self,
+        Scan { table, access, statistics, .. }: &'p Scan,
+    ) -> Result<(Vec<Span>, Vec<Intersection>)> {
+        let (mut spans, mut searches) = (Vec::new(), Vec::new());
         for path in &access.paths {
-            self.add_spans(table, path, &mut spans).await?;
+            if path.is_search() {
+                searches.extend(Box::pin(self.search(table, path, &mut spans)).await?);
+            } else {
+                self.add_spans(table, path, &mut spans).await?;
+            }
         }
         spans.sort_unstable();
         spans.dedup();
@@ -62,22 +71,35 @@ impl<'p> Execution<'p> {
             }
             is_joined
         });
-        Ok(spans)
+        Ok((spans, searches))
+    }
+
+    /// Adds the spans of a search of an inverted index, or returns the intersection that finds its rows.
+    async fn search(&mut self, table: &Table, path: &'p Path, spans: &mut Vec<Span>) -> Result<Option<Intersection>> {
+        let (index, mut required) = (path.index_in(table), Vec::new());
+        for bound in &path.bounds {
+            if let Bound::Search(column, operator, value) = bound {
+                let value = self.eval(value).await?;
+                required.extend(guarded(|| requirements(*column, *operator, &value, &self.running.view))?);
+            }
+        }
+
+        match &required[..] {
+            [] => {
+                let start = table.keys(&table.primary).prefix();
+                spans.push(Span { index: None, end: Some(successor(&start)), start });
+            }
+            [Requirement { column, terms, needed: 1 }] => {
+                let starts = terms.iter().map(|term| term_prefix(table, index, *column, term));
+                spans.extend(starts.map(|start| Span { index: path.index, start, end: None }));
+            }
+            _ => return Ok(Some(Intersection::new(table, index, &required))),
+        }
+        Ok(None)
     }
 
     async fn add_spans(&mut self, table: &Table, path: &'p Path, spans: &mut Vec<Span>) -> Result<()> {
         let (index, settings) = (path.index_in(table), &self.running.view.types);
-        if let [Bound::Search(column, operator, value)] = &path.bounds[..] {
-            let value = self.eval(value).await?;
-            let searched = search_terms(self.running, (table, index, *column), *operator, &value);
-            let Some(starts) = Box::pin(searched).await? else {
-                let start = table.keys(&table.primary).prefix();
-                spans.push(Span { index: None, end: Some(successor(&start)), start });
-                return Ok(());
-            };
-            spans.extend(starts.into_iter().map(|start| Span { index: path.index, start, end: None }));
-            return Ok(());
-        }
         let (fixed, rest) = index.columns.split_at(path.equal.len());
         let mut prefixes = vec![table.keys(index).prefix()];
         for (equal, part) in path.equal.iter().zip(fixed) {

@@ -101,9 +101,9 @@ fn score(scan: &Scan, path: &Path) -> (bool, usize, usize, usize, bool) {
     (path.is_unique(&scan.table), fixed, single, path.bounds.len().min(2) + nulls, is_partial)
 }
 
-/// The search of an inverted index for the first condition that it serves.
+/// The search of an inverted index for all conditions that it serves.
 fn search(scan: &Scan, index: usize, conditions: &[&Expr]) -> Option<Path> {
-    let bound = conditions.iter().find_map(|condition| {
+    let bounds = conditions.iter().filter_map(|condition| {
         let (Op::Call(function), [left, right]) = (&condition.op, &condition.args[..]) else { return None };
         let (symbol, key, value) = match function.name {
             "<@" => ("@>", right, left),
@@ -116,8 +116,8 @@ fn search(scan: &Scan, index: usize, conditions: &[&Expr]) -> Option<Path> {
         }
         let column = scan.table.indexes[index].columns.iter().position(|part| as_key(scan, part, key).is_some())?;
         is_value(scan, value).then(|| Bound::Search(column, operator, value.clone()))
-    })?;
-    Some(Path { index: Some(index), equal: Vec::new(), bounds: vec![bound] })
+    });
+    Some(Path { index: Some(index), equal: Vec::new(), bounds: bounds.collect() }).filter(Path::is_search)
 }
 
 fn path_along(scan: &Scan, index: Option<usize>, conditions: &[&Expr]) -> (Path, Vec<usize>) {
