@@ -15,6 +15,7 @@ mod expression;
 mod from;
 mod grouping;
 pub mod index_functions;
+mod inline;
 mod json_record;
 mod legacy;
 mod legacy_index;

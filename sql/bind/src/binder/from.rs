@@ -206,6 +206,7 @@ impl Binder<'_> {
                     self.pin_item(&mut item, alias.as_ref());
                     return self.add_item(item, None).map(|()| rel);
                 }
+                let called_routines = self.calls_routines;
                 let mut calls = Vec::new();
                 if is_rows_from(name) {
                     for call in args {
@@ -214,7 +215,14 @@ impl Binder<'_> {
                 } else {
                     calls = self.table_calls(name, args)?;
                 }
-                (self.functions(calls, *with_ordinality, alias.as_ref())?, alias)
+                let only =
+                    if let ([(_, call)], false) = (&calls[..], *with_ordinality) { Some(call.clone()) } else { None };
+                let (mut rel, item) = self.functions(calls, *with_ordinality, alias.as_ref())?;
+                let columns = Vec::from_iter(item.columns.iter().filter_map(|column| column.expr.as_column()));
+                if let Some(body) = only.and_then(|call| self.inlined_query(&call, &columns)) {
+                    (rel, self.calls_routines) = (body, called_routines);
+                }
+                ((rel, item), alias)
             }
             TableFactor::Derived { lateral, subquery, alias, .. } => {
                 let (lock, hidden) = (self.lock_mode(None, alias.as_ref()), if *lateral { 0 } else { start });

@@ -8,26 +8,18 @@
 use std::sync::Arc;
 
 use sql_catalog::definition::StoredDefinition;
-use sql_catalog::{Extension, Language, Parameter, ParameterMode, Privileges, RoutineDescriptor, RoutineType};
+use sql_catalog::{Extension, Parameter, ParameterMode, RoutineDescriptor, RoutineType};
 use sql_context::names::unaliased_schema;
-use sql_error::stack::with_room;
 use sql_error::{SqlError, code};
 use sql_functions::{FunctionContext, choose_routine, no_function};
-use sql_parser::parse;
-use sql_parser::plpgsql::NameConflict;
 use sql_types::{CastContext, Datum, Field, PgType, Type};
 use sqlparser::ast::{self, FunctionArg, FunctionArgExpr};
 
 use super::call::{is_built_in, spread_array};
 use super::expression::fields_of;
-use super::query::only_expression;
-use super::variable::{Known, VariableName, Variables};
+use super::variable::VariableName;
 use super::{Binder, Clause, Query, Result, fail, name_parts, normalize};
-use crate::tree::{Expr, Op, Rel, RoutineCall, Traits};
-
-/// Within how many others a function is put in the place of its call, and how many operations each argument may have then.
-const INLINED_DEPTH_MAX: usize = 4;
-const INLINED_ARGUMENT_MAX: usize = 16;
+use crate::tree::{Expr, Op, Rel, RoutineCall};
 
 /// Stands for the name of the argument behind VARIADIC. No parameter is called so.
 const SPREAD: &str = "";
@@ -279,63 +271,11 @@ impl Binder<'_> {
             binder.assign_to(value, ty, || "argument of DEFAULT".to_owned())
         }
     }
-
-    /// The body of a function with these arguments in it, if that does just what a call would.
-    fn inlined(&mut self, call: &RoutineCall, args: &[Expr]) -> Option<Expr> {
-        let (routine, depth) =
-            (&call.routine, if let Known::Arguments(.., depth) = self.variables { depth + 1 } else { 1 });
-        let is_small = |arg: &Expr| {
-            let mut size = 0;
-            arg.walk(&mut |part| size += if matches!(part.op, Op::Operand(_)) { usize::from(u16::MAX) } else { 1 });
-            size <= INLINED_ARGUMENT_MAX && !arg.traits.has(Traits::VOLATILE | Traits::WAITS)
-        };
-        let is_plain = routine.language == Language::Sql
-            && !(routine.is_procedure || routine.returns_set || routine.is_security_definer)
-            && routine.settings.is_empty()
-            && call.result.base.relation().is_none()
-            && !matches!(call.result.base, PgType::Record | PgType::Void);
-        let may =
-            || self.context.catalog.enabled_in(self.context.session).may(routine.securable(), Privileges::EXECUTE);
-        // The names in a view are looked for along another path than those in a body.
-        if !is_plain
-            || !self.inlines
-            || depth > INLINED_DEPTH_MAX
-            || self.recording.is_some()
-            || self.is_defining_view()
-            || self.is_within_view()
-            || !args.iter().all(is_small)
-            || !may()
-        {
-            return None;
-        }
-        let [statement] = &parse(&routine.body).ok()?[..] else { return None };
-        let (body, types) = (only_expression(statement)?, args.iter().map(|arg| arg.ty.clone()).collect());
-        let variables = Variables { names: VariableName::of_inputs(routine), types, conflict: NameConflict::UseColumn };
-        let mut inner = Binder::of_statement(self.context, statement, &[]);
-        (inner.variables, inner.columns) =
-            (Known::Arguments(&variables, args, depth), std::mem::take(&mut self.columns));
-        let bound = with_room(statement.levels(), || {
-            let value = inner.in_clause(Clause::Plain("a function"), |inner| inner.bind_resolved(body))?;
-            inner.assign_to(value, &call.result, String::new)
-        });
-        self.columns = inner.columns;
-        let value = bound.ok().filter(|value| !value.traits.has(Traits::WAITS))?;
-        self.view_levels = self.view_levels.max(statement.levels() + inner.view_levels + INLINED_ARGUMENT_MAX);
-        if !routine.is_strict || args.is_empty() {
-            return Some(value);
-        }
-        let is_null = Expr::connect(Op::Or, args.iter().map(|arg| Expr::test(Op::IsNull, vec![arg.clone()])).collect());
-        Some(Expr::new(
-            Op::Case,
-            vec![is_null, Expr::constant(Datum::Null, value.ty.clone()), value],
-            call.result.clone(),
-        ))
-    }
 }
 
 impl VariableName {
     /// The names of the inputs of a routine in SQL, which are its only variables.
-    pub fn of_inputs(routine: &RoutineDescriptor) -> Vec<VariableName> {
+    pub(super) fn of_inputs(routine: &RoutineDescriptor) -> Vec<VariableName> {
         let names = routine
             .inputs()
             .enumerate()

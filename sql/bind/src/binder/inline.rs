@@ -1,0 +1,179 @@
+//! Replaces calls of simple SQL functions by their bodies, so that the planner can see through them.
+//!
+//! A body that fails to bind is not inlined; the call reports the error if it is reached.
+
+use sql_catalog::{Language, Privileges, RoutineVolatility};
+use sql_error::stack::{level, with_room};
+use sql_parser::plpgsql::NameConflict;
+use sql_parser::{Statement, parse};
+use sql_types::{Datum, PgType};
+use sqlparser::ast;
+
+use super::query::only_expression;
+use super::scope::Scope;
+use super::variable::{Known, VariableName, Variables};
+use super::{Binder, Clause};
+use crate::tree::{ColumnId, Expr, Op, Rel, RoutineCall, Traits};
+
+/// Limit on functions that are inlined into each other.
+const DEPTH_MAX: usize = 4;
+/// Limits on the operations in an argument, and in one that the body computes more than once.
+const ARGUMENT_SIZE_MAX: usize = 128;
+const REPEATED_SIZE_MAX: usize = 16;
+
+/// A body that may be inlined, before it is bound.
+struct Inlinable {
+    statement: Statement,
+    variables: Variables,
+    depth: usize,
+    /// The nesting depth with the arguments in place.
+    levels: usize,
+}
+
+impl Binder<'_> {
+    fn inlinable(&self, call: &RoutineCall, args: &[Expr]) -> Option<Inlinable> {
+        let routine = &call.routine;
+        let depth = if let Known::Arguments(.., depth) = self.variables { depth + 1 } else { 1 };
+        let largest = args.iter().map(size).max().unwrap_or(0);
+        let is_movable = |arg: &Expr| {
+            !arg.traits.has(Traits::VOLATILE | Traits::WAITS)
+                && count(arg, |part| matches!(part.op, Op::Operand(_))) == 0
+        };
+
+        let is_plain = routine.language == Language::Sql
+            && !(routine.is_procedure || routine.is_security_definer)
+            && routine.settings.is_empty()
+            && call.result.base != PgType::Void;
+        // A definition must record its call. A legacy view is bound with another search path than its functions.
+        let is_allowed_here = self.inlines
+            && depth <= DEPTH_MAX
+            && self.recording.is_none()
+            && !self.is_defining_view()
+            && self.views.definition.is_none_or(|view| view.query.resolved().is_some());
+        let may_execute =
+            || self.context.catalog.enabled_in(self.context.session).may(routine.securable(), Privileges::EXECUTE);
+        if !(is_plain
+            && is_allowed_here
+            && largest <= ARGUMENT_SIZE_MAX
+            && args.iter().all(is_movable)
+            && may_execute())
+        {
+            return None;
+        }
+
+        let [statement] = <[Statement; 1]>::try_from(parse(&routine.body).ok()?).ok()?;
+        let types = args.iter().map(|arg| arg.ty.clone()).collect();
+        let variables = Variables { names: VariableName::of_inputs(routine), types, conflict: NameConflict::UseColumn };
+        statement.as_of.is_none().then(|| Inlinable {
+            levels: statement.levels() + largest,
+            statement,
+            variables,
+            depth,
+        })
+    }
+
+    /// The body of a scalar function with these arguments in it, if that does just what a call would.
+    pub(super) fn inlined(&mut self, call: &RoutineCall, args: &[Expr]) -> Option<Expr> {
+        if call.routine.returns_set || call.result.base.relation().is_some() || call.result.base == PgType::Record {
+            return None;
+        }
+        let Inlinable { statement, variables, depth, levels } = self.inlinable(call, args)?;
+        let body = only_expression(&statement)?;
+
+        let mut inner = Binder::of_statement(self.context, &statement, &[]);
+        inner.variables = Known::Arguments(&variables, args, depth);
+        inner.columns = std::mem::take(&mut self.columns);
+        let bound = with_room(levels, || {
+            let value = inner.in_clause(Clause::Plain("a function"), |inner| inner.bind_resolved(body))?;
+            inner.assign_to(value, &call.result, String::new)
+        });
+        self.columns = inner.columns;
+
+        let mut value = bound.ok().filter(|value| !value.traits.has(Traits::WAITS))?;
+        if call.routine.is_strict {
+            value = null_on_null_input(value, args);
+        }
+        let is_wasteful = |arg: &Expr| size(arg) > REPEATED_SIZE_MAX && count(&value, |part| part == arg) > 1;
+        if args.iter().any(is_wasteful) {
+            return None;
+        }
+        self.view_levels = self.view_levels.max(levels + inner.view_levels);
+        Some(value)
+    }
+
+    /// The query of a set-returning function in FROM, with its outputs in `columns`.
+    pub(super) fn inlined_query(&mut self, call: &Expr, columns: &[ColumnId]) -> Option<Rel> {
+        let (Op::Routine(callee), args) = (&call.op, &call.args[..]) else { return None };
+        let routine = &callee.routine;
+        let is_like_view =
+            routine.returns_set && !routine.is_strict && routine.volatility != RoutineVolatility::Volatile;
+        // An aggregate of an outer column would belong to the outer query. A policy's function may read its own table.
+        if !is_like_view || call.uses(|_| true) || call.ty.domain.is_some() || self.is_within_view() {
+            return None;
+        }
+        let Inlinable { statement, variables, depth, levels } = self.inlinable(callee, args)?;
+        let Some(ast::Statement::Query(query)) = statement.ast() else { return None };
+
+        let mut inner = Binder::of_statement(self.context, &statement, &[]);
+        inner.variables = Known::Arguments(&variables, args, depth);
+        inner.columns = std::mem::take(&mut self.columns);
+        inner.scopes = self.scopes.iter().map(|_| Scope::default()).collect();
+        inner.subplans = self.subplans;
+        let bound = with_room(levels, || inner.resolved_query(query));
+        self.columns = std::mem::take(&mut inner.columns);
+
+        // Subqueries are compared by their text, which would not tell two calls with different arguments apart.
+        let is_ambiguous = inner.subplans != self.subplans && !args.is_empty();
+        let query = bound.ok().filter(|_| !(is_ambiguous || inner.has_effects() || inner.changes_settings))?;
+        let fits = |(id, value): &(ColumnId, Expr)| {
+            let (declared, actual) = (&self.columns[*id].ty, &value.ty);
+            (declared.base, declared.domain) == (actual.base, actual.domain)
+                && (declared.typmod < 0 || declared.typmod == actual.typmod)
+        };
+        let has_all = query.outputs.len() == columns.len();
+        let outputs = Vec::from_iter(columns.iter().copied().zip(query.outputs.into_iter().map(|output| output.expr)));
+        if !has_all || !outputs.iter().all(fits) {
+            return None;
+        }
+
+        self.subplans = inner.subplans;
+        self.scanned.extend(&inner.tables);
+        self.tables.append(&mut inner.tables);
+        self.view_levels = self.view_levels.max(levels + inner.view_levels);
+        Some(query.rel.map(outputs))
+    }
+}
+
+fn count(expr: &Expr, is_counted: impl Fn(&Expr) -> bool) -> usize {
+    let mut count = 0;
+    expr.walk(&mut |part| count += usize::from(is_counted(part)));
+    count
+}
+
+fn size(expr: &Expr) -> usize {
+    count(expr, |_| true)
+}
+
+/// Guards the body of a STRICT function against the NULL arguments that it would not propagate by itself.
+fn null_on_null_input(body: Expr, args: &[Expr]) -> Expr {
+    let needs_test = |arg: &&Expr| arg.as_const().is_none_or(Datum::is_null) && !propagates_null(&body, arg, args);
+    let tests = Vec::from_iter(args.iter().filter(needs_test).map(|arg| Expr::test(Op::IsNull, vec![arg.clone()])));
+    if tests.is_empty() {
+        return body;
+    }
+
+    let ty = body.ty.clone();
+    Expr::new(Op::Case, vec![Expr::connect(Op::Or, tests), Expr::constant(Datum::Null, ty.clone()), body], ty)
+}
+
+/// Whether `expr` is NULL whenever `arg` is, without computing anything but arguments, and so without new errors.
+fn propagates_null(expr: &Expr, arg: &Expr, args: &[Expr]) -> bool {
+    let is_strict = match &expr.op {
+        Op::Call(function) => function.is_strict(),
+        op => matches!(op, Op::Arithmetic(_) | Op::Compare(_) | Op::Negate | Op::Not | Op::Cast(_)),
+    };
+    let mut computed =
+        expr.args.iter().filter(|part| *part == arg || !(part.is_leaf() || args.contains(part))).peekable();
+    expr == arg
+        || (is_strict && computed.peek().is_some() && computed.all(|part| level(|| propagates_null(part, arg, args))))
+}
