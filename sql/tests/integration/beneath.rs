@@ -357,3 +357,36 @@ fn what_is_loaded_stays_only_if_it_is_committed() {
         }
     }
 }
+
+#[test]
+fn jsonb_is_stored_as_text_until_its_gate_opens() {
+    in_runtime(async {
+        let mut both = Both::start().await;
+        let texts = |rows: Vec<KeyValue>| {
+            rows.iter().flat_map(|row| row.value.windows(6)).filter(|bytes| *bytes == b"[1, 2]").count()
+        };
+        let insert =
+            |id: i32| format!("INSERT INTO t SELECT {id}, j, ARRAY[j], ROW(j)::wrapper FROM jsonb_build_array(1, 2) j");
+
+        support::CLOSED_GATE.set(Some((1, kv::version::Feature::BINARY_JSONB.name)));
+        both.run(
+            "CREATE TYPE wrapper AS (j jsonb); CREATE TABLE t (id int PRIMARY KEY, j jsonb, a jsonb[], w wrapper)",
+        )
+        .await;
+        both.run("CREATE INDEX ON t (j); CREATE INDEX ON t USING gin (j)").await;
+        both.run(&insert(1)).await;
+        support::CLOSED_GATE.set(None);
+        both.run(&insert(2)).await;
+
+        assert_eq!(texts(both.stored().await), 3, "those of the first row");
+        assert_eq!(
+            both.run("SELECT j::text, count(*)::text FROM t WHERE j @> '[2]' GROUP BY j, a").await,
+            ["[1, 2] 2"]
+        );
+        assert!(both.run("CHECK TABLE t").await.is_empty());
+
+        both.run("UPDATE t SET id = id + 10").await;
+        assert_eq!(texts(both.stored().await), 0);
+        assert!(both.run("CHECK TABLE t").await.is_empty());
+    });
+}

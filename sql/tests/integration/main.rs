@@ -13,6 +13,8 @@ mod execution_modes;
 mod flows;
 mod index_only;
 mod interrupts;
+mod inverted_search;
+mod jsonb;
 mod large;
 mod locks;
 mod lookups;

@@ -9,7 +9,7 @@ use sql_storage::{
     KeyColumn, RowCodec, StoredColumn, decode_key, encode_key, is_key_type, key_keeps_value, pack_portable, terms_of,
     unpack,
 };
-use sql_types::{Datum, Field, PgType, Type, UserKind, UserType, UserTypes, compare};
+use sql_types::{Datum, Field, JsonbForm, PgType, Type, UserKind, UserType, UserTypes, compare};
 
 /// Unlike `==`, this treats NaN as equal to itself and tells the two zeros apart.
 fn assert_identical(decoded: &Datum, value: &Datum, label: &str) {
@@ -30,6 +30,20 @@ fn rows() {
     let codec = RowCodec::new([column(40, PgType::Int4), column(1, PgType::Bool), column(3, PgType::Text)]);
     let row = [Datum::Int4(7), Datum::Bool(true), Datum::Null];
     assert_eq!(codec.decode(&golden.bytes("columns 40, 1 and 3", codec.encode(&row))).unwrap(), row);
+}
+
+#[test]
+fn binary_jsonb() {
+    let mut golden = golden::open!("binary_jsonb");
+    let codec = RowCodec::new([StoredColumn { id: 1, ty: PgType::Jsonb, typmod: -1, missing: Datum::Null }]);
+    let long = format!(r#"["{}"]"#, "x".repeat(255));
+
+    for (label, text) in
+        [("scalar", "-7"), ("every kind", r#"{"bb":[1.50,null,true,false,[]],"c":{"d":"é"}}"#), ("wide offsets", &long)]
+    {
+        let row = [Datum::Jsonb(text.parse().unwrap())];
+        assert_eq!(codec.decode(&golden.bytes(label, codec.encode_as(&row, JsonbForm::Binary))).unwrap(), row);
+    }
 }
 
 #[test]

@@ -1,0 +1,93 @@
+//! Searches of inverted indexes find the rows that a scan does, and read in proportion to their rarest term.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use async_trait::async_trait;
+use clock::Tasks;
+use kv::api::{BatchRequest, BatchResponse, KvError, ResponseKind, Sender};
+use sql::SqlSettings;
+
+use crate::support::{in_runtime, nodes, nodes_behind, run, session};
+
+/// Counts the keys that scans return and that gets ask for.
+struct Counting(Arc<dyn Sender>, Arc<AtomicUsize>);
+
+#[async_trait]
+impl Sender for Counting {
+    async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
+        let answer = self.0.send(batch).await?;
+        for response in &answer.responses {
+            let keys = if let Some(ResponseKind::Rows(page)) = &response.kind { page.rows.len() } else { 1 };
+            self.1.fetch_add(keys, Ordering::Relaxed);
+        }
+        Ok(answer)
+    }
+}
+
+#[test]
+fn common_terms_are_skipped() {
+    in_runtime(async {
+        let (tasks, keys) = (Tasks::deterministic(tokio::runtime::Handle::current()), Arc::new(AtomicUsize::new(0)));
+        let counting = |_, range| Arc::new(Counting(range, keys.clone())) as Arc<dyn Sender>;
+        let node = nodes_behind(1, 5, SqlSettings::default(), tasks.clone(), tasks, counting).await.remove(0);
+        let mut a = session(&node).await;
+        let load = "CREATE TABLE t (id int PRIMARY KEY, tags int[]);
+            INSERT INTO t SELECT g, ARRAY[g % 2, 10 + g / 8000, 100 + g % 200] FROM generate_series(0, 15999) g;
+            CREATE INDEX ON t USING gin (tags); ANALYZE t";
+        run(&mut a, load).await.expect("loaded");
+
+        for (condition, rows) in [
+            ("tags @> '{1, 101}'", 80),
+            ("tags @> '{0, 101}'", 0),
+            ("tags && '{0, 1}' AND tags @> '{150}'", 80),
+            ("tags @> '{0, 10, 999}'", 0),
+        ] {
+            keys.store(0, Ordering::Relaxed);
+            let found = run(&mut a, &format!("SELECT id FROM t WHERE {condition}")).await.expect(condition);
+            assert_eq!(found.len(), rows, "{condition}");
+            assert!(keys.load(Ordering::Relaxed) < 1000, "{condition}: {keys:?} keys");
+        }
+
+        for disjoint in ["{0, 1}", "{10, 11}", "{0, 101}"] {
+            let plan = run(&mut a, &format!("EXPLAIN ANALYZE SELECT id FROM t WHERE tags @> '{disjoint}'"))
+                .await
+                .expect("a plan");
+            let fetched =
+                plan.iter().find_map(|row| row[0].as_str()?.trim().strip_prefix("Rows Read: ")?.parse::<u64>().ok());
+            assert!(fetched.expect("rows are counted") < 50, "{plan:?}");
+        }
+    });
+}
+
+#[test]
+fn intersections_agree_with_scans() {
+    in_runtime(async {
+        let node = nodes(1, 6, SqlSettings::default()).await.remove(0);
+        let mut a = session(&node).await;
+        let load = "CREATE EXTENSION pg_trgm;
+            CREATE TABLE t (id text PRIMARY KEY, j jsonb, v tsvector, s text);
+            INSERT INTO t SELECT g, jsonb_build_object('a', g % 3, 'k' || g % 2, ARRAY[g % 41]),
+                format('a%s b%s', g % 12, g / 700)::tsvector, 'x' || g % 300 FROM generate_series(1, 2000) g;
+            CREATE INDEX ON t USING gin (j, v, s gin_trgm_ops)";
+        run(&mut a, load).await.expect("loaded");
+        let own_writes =
+            r#"BEGIN; DELETE FROM t WHERE id LIKE '%77'; UPDATE t SET j = j || '{"a": 1}' WHERE id LIKE '5%'"#;
+        run(&mut a, own_writes).await.expect("written");
+
+        for condition in [
+            r#"j @> '{"a": 1, "k0": []}'"#,
+            r#"j @> '{"a": 1, "k1": [7]}' OR j @> '{"a": 1, "k1": []}' OR id = '6'"#,
+            "j ?& '{a, k1}' AND v @@ 'b1'",
+            "v @@ 'a1:* & b:*'",
+            "v @@ '(a:* | b0) & b2 & !a3'",
+            "v @@ '(a2 | a3) & (b0 | b2)' AND s LIKE 'x1%'",
+            "s % 'x123'",
+        ] {
+            let query = |condition: &str| format!("SELECT id FROM t WHERE {condition} ORDER BY id::int");
+            let scanned = run(&mut a, &query(&format!("({condition})::int = 1"))).await.expect(condition);
+            assert!(!scanned.is_empty(), "{condition}");
+            assert_eq!(run(&mut a, &query(condition)).await.expect(condition), scanned, "{condition}");
+        }
+    });
+}
