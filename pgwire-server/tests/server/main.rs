@@ -20,6 +20,7 @@ mod startup;
 mod statement_log;
 mod stores;
 mod support;
+mod spilling;
 mod temp_file_limit;
 mod time_zones;
 #[cfg(target_os = "linux")]

@@ -8,20 +8,23 @@
 //! A page is never trusted by itself. Each use [asks its range](txn::Transaction::revalidate), within the reader's transaction, and that
 //! counts as a read of all its rows. So nothing here has to be told of writes, and isolation is that of any scan.
 //!
-//! At first only the columns that were asked for are kept. A page that is read again for want of one, though unchanged, leaves all that
+//! At first the columns that were asked for are kept, and those that are [cheap](is_cheap).
+//! A page that is read again for want of one, though unchanged, leaves all that
 //! compress well, while there is much room: to read a row costs more than to decode all of it. A page displaces only such as have not been used for long: a table that is larger
 //! than the cache would otherwise push each of its pages out just before it is wanted again.
 //!
 //! The columns of a page that finds no room go to [a file](mod@file), each by itself, so that a scan reads only those that it needs.
 
 mod column;
+mod decode;
 mod file;
 mod packed;
 mod stored;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use column::Column;
+pub(crate) use column::{Column, Integers};
+pub(crate) use decode::{decode, is_cheap};
 pub use file::ColumnFileRoom;
 pub(crate) use stored::Kept;
 

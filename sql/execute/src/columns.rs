@@ -1,27 +1,26 @@
-//! Values as Arrow arrays, and back.
+//! Values as Arrow arrays of the types in [`sql_plan::arrow_type`], and back.
 //!
-//! ```text
-//!   boolean                                 Boolean   ┐
-//!   integers, OIDs, dates, times            Int64     ├ plain: Arrow compares them as PostgreSQL does
-//!   strings                                 Utf8      ┘
-//!   all others                              Binary      packed; only carried along
-//! ```
-//!
-//! A `bpchar` is not plain, because its Utf8 includes the trailing blanks that comparisons ignore.
+//! A `numeric(p, s)` may also be packed like any other numeric, so readers go by the array's type.
 //!
 //! A stored row becomes part of a batch, and a batch part of a message to the client, without a row of values between.
 
+mod builder;
+mod numbers;
+
+pub(crate) use builder::ColumnBuilder;
+pub(crate) use numbers::{Decimals, decimal_array, decimals, integer_array, integers, is_integral};
+
 use std::sync::Arc;
 
-use arrow::array::{
-    Array, ArrayRef, AsArray, BinaryArray, BinaryBuilder, BooleanBuilder, Int64Builder, MutableArrayData,
-    NullBufferBuilder, RecordBatch, RecordBatchOptions, StringBuilder, make_array,
+use arrow::array::{Array, ArrayRef, AsArray, MutableArrayData, RecordBatch, RecordBatchOptions, make_array};
+use arrow::datatypes::{
+    DataType, Date32Type, Decimal128Type, Field, Float32Type, Float64Type, Int64Type, Schema, SchemaRef,
+    Time64MicrosecondType, TimestampMicrosecondType,
 };
-use arrow::buffer::OffsetBuffer;
-use arrow::datatypes::{DataType, Field, Int64Type, Schema, SchemaRef};
 use sql_bind::tree::{Expr, Op};
 use sql_error::SqlError;
-use sql_storage::{Decimal, RowCodec, StoredValue, integer_datum, pack, unpack};
+use sql_plan::arrow_type::{data_type, from_decimal};
+use sql_storage::{RowCodec, integer_datum, unpack};
 use sql_types::{CastContext, Datum, PgType, Type};
 
 type Result<T> = std::result::Result<T, SqlError>;
@@ -29,24 +28,6 @@ type Result<T> = std::result::Result<T, SqlError>;
 /// How large a batch grows.
 pub(crate) const BATCH_ROWS: usize = 8192;
 const BATCH_BYTES: usize = 1 << 20;
-
-pub(crate) fn data_type(ty: PgType) -> DataType {
-    match ty {
-        PgType::Bool => DataType::Boolean,
-        ty if ty.is_integer() || ty.is_oid() || (ty.category() == 'D' && !ty.is_special()) => DataType::Int64,
-        ty if ty.is_string() => DataType::Utf8,
-        _ => DataType::Binary,
-    }
-}
-
-pub(crate) fn is_plain(ty: PgType) -> bool {
-    data_type(ty) != DataType::Binary && ty != PgType::Bpchar
-}
-
-/// Whether equal values are identical in Arrow, so that DataFusion can group by them.
-pub(crate) fn has_plain_equality(ty: &Type) -> bool {
-    data_type(ty.base) != DataType::Binary && (ty.base != PgType::Bpchar || ty.typmod >= 0)
-}
 
 /// Casts a `bpchar` to text, which Arrow compares correctly. Other expressions are unchanged.
 pub(crate) fn unpadded(expr: &Expr) -> Expr {
@@ -57,14 +38,26 @@ pub(crate) fn unpadded(expr: &Expr) -> Expr {
 }
 
 pub(crate) fn datum_at(ty: PgType, array: &ArrayRef, at: usize) -> Result<Datum> {
-    match array.data_type() {
-        _ if array.is_null(at) => Ok(Datum::Null),
-        DataType::Boolean => Ok(Datum::Bool(array.as_boolean().value(at))),
-        DataType::Int64 => integer_datum(array.as_primitive::<Int64Type>().value(at), ty),
-        DataType::Utf8 if ty == PgType::Bpchar => Ok(Datum::bpchar(array.as_string::<i32>().value(at).to_owned(), -1)),
-        DataType::Utf8 => Ok(array.as_string::<i32>().value(at).into()),
-        _ => unpack(&mut array.as_binary::<i32>().value(at)),
-    }
+    Ok(match array.data_type() {
+        _ if array.is_null(at) => Datum::Null,
+        DataType::Boolean => Datum::Bool(array.as_boolean().value(at)),
+        DataType::Int64 => integer_datum(array.as_primitive::<Int64Type>().value(at), ty)?,
+        DataType::Date32 => Datum::Date(array.as_primitive::<Date32Type>().value(at)),
+        DataType::Time64(_) => Datum::Time(array.as_primitive::<Time64MicrosecondType>().value(at)),
+        DataType::Timestamp(..) => integer_datum(array.as_primitive::<TimestampMicrosecondType>().value(at), ty)?,
+        DataType::Float32 => Datum::Float4(array.as_primitive::<Float32Type>().value(at)),
+        DataType::Float64 => Datum::Float8(array.as_primitive::<Float64Type>().value(at)),
+        DataType::Decimal128(_, scale) => {
+            Datum::Numeric(from_decimal(array.as_primitive::<Decimal128Type>().value(at), *scale))
+        }
+        DataType::Utf8 if ty == PgType::Bpchar => Datum::bpchar(array.as_string::<i32>().value(at).to_owned(), -1),
+        DataType::Utf8 => array.as_string::<i32>().value(at).into(),
+        DataType::FixedSizeBinary(_) => {
+            Datum::Uuid(array.as_fixed_size_binary().value(at).try_into().map_err(SqlError::internal)?)
+        }
+        DataType::LargeBinary => Datum::Bytea(array.as_binary::<i64>().value(at).to_vec()),
+        _ => unpack(&mut array.as_binary::<i32>().value(at))?,
+    })
 }
 
 /// The same, into a place. A short string that is there already lends its room to the new one.
@@ -83,124 +76,37 @@ pub(crate) fn load_datum(ty: PgType, array: &ArrayRef, at: usize, slot: &mut Dat
     Ok(())
 }
 
-/// What a column of Int64 holds for a value.
-pub(crate) fn integer_of(value: &Datum) -> Option<i64> {
-    match value {
-        Datum::Date(days) => Some(i64::from(*days)),
-        Datum::Time(at) | Datum::Timestamp(at) | Datum::TimestampTz(at) => Some(*at),
-        _ => value.as_i64(),
+/// Converts between the representations of numerics. Arrays of other types must already have type `to`.
+pub(crate) fn conform(array: ArrayRef, to: &DataType) -> Result<ArrayRef> {
+    if array.data_type() == to {
+        return Ok(array);
     }
+    if let Some(converted) = Decimals::of(&array).and_then(|values| values.to_array(to)) {
+        return Ok(converted);
+    }
+
+    let mut builder = ColumnBuilder::new(to);
+    for at in 0..array.len() {
+        builder.push(&datum_at(PgType::Numeric, &array, at)?);
+    }
+    builder.finish()
 }
 
-/// The values of a column of integers or numerics; `None` unless all are short enough.
-pub(crate) fn decimals(array: &ArrayRef) -> Option<Vec<Option<Decimal>>> {
-    if let Some(integers) = array.as_primitive_opt::<Int64Type>() {
-        return Some(integers.iter().map(|value| value.map(Decimal::from)).collect());
-    }
-    let mut values = Vec::with_capacity(array.len());
-    for packed in array.as_binary_opt::<i32>()? {
-        values.push(packed.map_or(Some(None), |packed| Decimal::unpack(packed).map(Some))?);
-    }
-    Some(values)
-}
-
-/// The column of such numerics.
-pub(crate) fn decimal_array(values: impl ExactSizeIterator<Item = Option<Decimal>>) -> ArrayRef {
-    let (mut offsets, mut nulls) = (Vec::with_capacity(values.len() + 1), NullBufferBuilder::new(values.len()));
-    let mut bytes = Vec::with_capacity(10 * values.len());
-    offsets.push(0);
-    for value in values {
-        nulls.append(value.map(|value| value.pack(&mut bytes)).is_some());
-        offsets.push(bytes.len() as i32);
-    }
-    Arc::new(BinaryArray::new(OffsetBuffer::new(offsets.into()), bytes.into(), nulls.finish()))
-}
-
-pub(crate) enum ColumnBuilder {
-    Boolean(BooleanBuilder),
-    Integer(Int64Builder),
-    Text(StringBuilder),
-    /// With the way from a value to its bytes, and room for them.
-    Binary(BinaryBuilder, fn(&mut Vec<u8>, &Datum), Vec<u8>),
-}
-
-impl ColumnBuilder {
-    pub fn new(data_type: &DataType, encode: fn(&mut Vec<u8>, &Datum)) -> Self {
-        match data_type {
-            DataType::Boolean => ColumnBuilder::Boolean(BooleanBuilder::new()),
-            DataType::Int64 => ColumnBuilder::Integer(Int64Builder::new()),
-            DataType::Utf8 => ColumnBuilder::Text(StringBuilder::new()),
-            _ => ColumnBuilder::Binary(BinaryBuilder::new(), encode, Vec::new()),
-        }
-    }
-
-    pub fn push(&mut self, value: &Datum) {
-        match (self, value) {
-            (ColumnBuilder::Boolean(builder), _) => builder.append_option(value.as_bool()),
-            (ColumnBuilder::Integer(builder), _) => builder.append_option(integer_of(value)),
-            (ColumnBuilder::Text(builder), _) => builder.append_option(value.as_str()),
-            (ColumnBuilder::Binary(builder, ..), Datum::Null) => builder.append_null(),
-            (ColumnBuilder::Binary(builder, encode, bytes), _) => {
-                bytes.clear();
-                encode(bytes, value);
-                builder.append_value(bytes);
-            }
-        }
-    }
-
-    /// Returns how many bytes the value takes besides what every value does.
-    fn push_stored(&mut self, value: StoredValue<'_>) -> Result<usize> {
-        Ok(match (self, value) {
-            (ColumnBuilder::Integer(builder), StoredValue::Integer(value)) => {
-                builder.append_value(value);
-                0
-            }
-            (ColumnBuilder::Text(builder), StoredValue::Text(text)) => {
-                builder.append_value(text);
-                text.len()
-            }
-            (ColumnBuilder::Binary(builder, _, bytes), StoredValue::Encoded(value)) => {
-                bytes.clear();
-                value.pack(bytes);
-                builder.append_value(&bytes);
-                bytes.len()
-            }
-            (builder, StoredValue::Decoded(value)) => {
-                builder.push(&value);
-                value.heap_bytes()
-            }
-            _ => return Err(SqlError::new("XX001", "a stored value is not of its column's type")),
-        })
-    }
-
-    pub fn finish(&mut self) -> ArrayRef {
-        let mut array: ArrayRef = match self {
-            ColumnBuilder::Boolean(builder) => Arc::new(builder.finish()),
-            ColumnBuilder::Integer(builder) => Arc::new(builder.finish()),
-            ColumnBuilder::Text(builder) => Arc::new(builder.finish()),
-            ColumnBuilder::Binary(builder, ..) => Arc::new(builder.finish()),
-        };
-        array.shrink_to_fit();
-        array
-    }
-}
-
-/// Makes batches of rows. If the schema has one column more than they have, that numbers them.
+/// Makes batches of rows.
 pub(crate) struct BatchBuilder {
     schema: SchemaRef,
     columns: Vec<ColumnBuilder>,
     rows: usize,
     bytes: usize,
-    number: i64,
 }
 
 impl BatchBuilder {
     /// For columns of these names and types.
-    pub fn new(columns: impl Iterator<Item = (String, PgType)>) -> Self {
-        let fields = columns.map(|(name, ty)| Field::new(name, data_type(ty), true));
+    pub fn new(columns: impl Iterator<Item = (String, impl Into<Type>)>) -> Self {
+        let fields = columns.map(|(name, ty)| Field::new(name, data_type(&ty.into()), true));
         let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
-        let columns = schema.fields().iter().map(|field| ColumnBuilder::new(field.data_type(), pack)).collect();
-        BatchBuilder { schema, columns, rows: 0, bytes: 0, number: 0 }
+        let columns = schema.fields().iter().map(|field| ColumnBuilder::new(field.data_type())).collect();
+        BatchBuilder { schema, columns, rows: 0, bytes: 0 }
     }
 
     pub fn schema(&self) -> SchemaRef {
@@ -211,14 +117,12 @@ impl BatchBuilder {
         self.rows >= BATCH_ROWS || self.bytes >= BATCH_BYTES
     }
 
-    pub fn push<'v>(&mut self, mut values: impl Iterator<Item = &'v Datum>) {
-        let number = Datum::Int8(self.number);
-        for column in &mut self.columns {
-            let value = values.next().unwrap_or(&number);
+    pub fn push<'v>(&mut self, values: impl Iterator<Item = &'v Datum>) {
+        for (column, value) in self.columns.iter_mut().zip(values) {
             self.bytes += value.heap_bytes();
             column.push(value);
         }
-        (self.rows, self.number) = (self.rows + 1, self.number + 1);
+        self.rows += 1;
     }
 
     /// Adds a stored row. `column_of` tells for each place in the row which column of the batch it is.
@@ -232,6 +136,13 @@ impl BatchBuilder {
     /// A batch of the same types that was made elsewhere, as one of its own.
     pub fn adopt(&self, batch: RecordBatch) -> Result<RecordBatch> {
         let (_, columns, rows) = batch.into_parts();
+        self.assemble(columns, rows)
+    }
+
+    /// A batch of these columns, each of which has `rows` values.
+    pub fn assemble(&self, columns: impl IntoIterator<Item = ArrayRef>, rows: usize) -> Result<RecordBatch> {
+        let columns = columns.into_iter().zip(self.schema.fields());
+        let columns = columns.map(|(array, field)| conform(array, field.data_type())).collect::<Result<_>>()?;
         let options = RecordBatchOptions::new().with_row_count(Some(rows));
         RecordBatch::try_new_with_options(self.schema(), columns, &options).map_err(SqlError::internal)
     }
@@ -239,9 +150,14 @@ impl BatchBuilder {
     pub fn finish(&mut self) -> Result<RecordBatch> {
         let options = RecordBatchOptions::new().with_row_count(Some(self.rows));
         (self.rows, self.bytes) = (0, 0);
-        let arrays = self.columns.iter_mut().map(ColumnBuilder::finish).collect();
+        let arrays = self.columns.iter_mut().map(ColumnBuilder::finish).collect::<Result<_>>()?;
         RecordBatch::try_new_with_options(self.schema.clone(), arrays, &options).map_err(SqlError::internal)
     }
+}
+
+/// The size of a batch's rows, without the parts of its buffers that belong to other slices.
+pub(crate) fn batch_bytes(batch: &RecordBatch) -> usize {
+    batch.columns().iter().flat_map(|column| column.to_data().get_slice_memory_size()).sum()
 }
 
 fn copy_rows(array: &ArrayRef, rows: &std::ops::Range<usize>) -> Result<ArrayRef> {

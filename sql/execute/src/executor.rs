@@ -24,6 +24,7 @@ mod demand;
 mod explain;
 mod expression;
 mod flow;
+mod fold;
 mod function;
 mod handoff;
 mod inverted;
@@ -41,6 +42,7 @@ mod reader;
 mod scan;
 mod set_operation;
 mod sort;
+mod sorter;
 mod source;
 mod spans;
 mod subquery;
@@ -60,7 +62,7 @@ pub use query::{execute, execute_for};
 pub use reader::Reader;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use sql_bind::tree::{ColumnId, Columns, Rel};
 use sql_context::interrupt;
@@ -70,6 +72,8 @@ use sql_plan::QueryPlan;
 use sql_types::Datum;
 
 use crate::Running;
+use crate::engine::KeyFilter;
+use crate::spill::{SpillSpace, UNSPILLED_BYTES};
 use buffer::RowBuffer;
 
 type Result<T, E = SqlError> = std::result::Result<T, E>;
@@ -110,6 +114,10 @@ pub struct Execution<'p> {
     work_tables: BTreeMap<ColumnId, Arc<RowBuffer>>,
     /// Prefetched index lookups, by scan operator.
     lookups: BTreeMap<usize, lookup::LookupCache<'p>>,
+    /// The keys that hash joins accept from a scan, by operator.
+    key_filters: BTreeMap<usize, Vec<(ColumnId, Arc<KeyFilter>)>>,
+    /// Created on first use.
+    spill_space: OnceLock<SpillSpace>,
     /// Columns of the tables whose rows are locked with SKIP LOCKED.
     skipping: Columns,
     /// In a flow: what its one scan is to read.
@@ -143,6 +151,8 @@ impl<'p> Execution<'p> {
             probes: BTreeMap::new(),
             work_tables: BTreeMap::new(),
             lookups: BTreeMap::new(),
+            key_filters: BTreeMap::new(),
+            spill_space: OnceLock::new(),
             skipping: Columns::new(),
             assignment: None,
             flow_failures: BTreeMap::new(),
@@ -194,7 +204,21 @@ impl<'p> Execution<'p> {
     /// Adds the values of these columns to a buffer, as one row.
     fn keep(&mut self, ids: &[ColumnId], buffer: &mut RowBuffer) -> Result<()> {
         let bytes = buffer.push(self.values(ids));
+        buffer.spill_if_large(self)?;
         self.spend(bytes)
+    }
+
+    fn spill_space(&self) -> &SpillSpace {
+        self.spill_space.get_or_init(|| {
+            let limit_kib = self.running.view.settings.integer("temp_file_limit");
+            self.running.resources.engine.spill_space.limited(limit_kib.map(|kib| (kib as u64) << 10))
+        })
+    }
+
+    /// Where to spill a data structure of this size, if it is too large for memory.
+    #[inline]
+    fn overflow(&self, bytes: usize) -> Option<&SpillSpace> {
+        (bytes > UNSPILLED_BYTES && bytes > self.spill_space().threshold_bytes()).then(|| self.spill_space())
     }
 }
 

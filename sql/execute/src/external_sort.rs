@@ -17,7 +17,7 @@ use clock::Tasks;
 use sql_error::{SqlError, code};
 use txn::BulkBatch;
 
-use run_file::{Merge, RunFile};
+pub(crate) use run_file::{Merge, RunFile};
 
 /// Runs that are merged at once. It bounds the file, and the buffers of the merge.
 const RUNS_MAX: usize = 128;
@@ -100,7 +100,7 @@ impl State {
             return Some(run);
         }
         run.sort();
-        ((is_alone && self.is_ended) || self.file.append(&run).is_err()).then_some(run)
+        ((is_alone && self.is_ended) || self.file.append(run.iter()).is_err()).then_some(run)
     }
 }
 

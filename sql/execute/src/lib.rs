@@ -35,6 +35,7 @@ mod rows;
 mod running;
 mod sequences;
 mod size;
+mod spill;
 mod step_rows;
 
 pub use advisory::{AdvisoryLocks, AdvisoryMark};

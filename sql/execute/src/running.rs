@@ -22,6 +22,7 @@ use crate::engine::Engine;
 use crate::outbox::{Message, Outbox, Request};
 use crate::peers::Peers;
 use crate::routines::{Invocation, Routines, check_fields};
+use crate::spill::SpillSpace;
 use crate::step_rows::StepRows;
 use crate::{AdvisoryLocks, KeptRows, SessionSequences};
 
@@ -63,13 +64,14 @@ impl Resources {
         column_cache: &ColumnCacheSize,
     ) -> Result<Self, SqlError> {
         let memory = Pool::new(memory_bytes);
+        let engine = Engine::new(SpillSpace::new(memory.clone(), memory_bytes))?;
         Ok(Resources {
             database,
             apart: Apart::new(query_tasks).with_pool(&memory),
             memory,
             peers,
             reload_requests: Notify::new(),
-            engine: Engine::new()?,
+            engine,
             columns: ColumnCache::new(column_cache, tasks.clone()),
             tasks,
             workers: Arc::new(Semaphore::new(WORKERS_MAX.min(memory_bytes / BYTES_A_WORKER))),

@@ -58,7 +58,8 @@ fn choose_engine(rel: &mut Rel, is_repeated: bool) -> bool {
         };
         is_large |= level(|| choose_engine(input, is_repeated));
     }
-    rel.is_vectorized |= matches!(rel.node, Node::Sort(..) | Node::Aggregate(_));
+    rel.is_vectorized |=
+        matches!(rel.node, Node::Sort(..) | Node::Aggregate(_) | Node::Window(_) | Node::SetOperation(_));
     rel.is_vectorized &= is_large && !is_repeated;
     is_large
 }

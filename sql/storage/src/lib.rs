@@ -21,7 +21,7 @@ pub use key::{
     KeyColumn, Term, decode_key, encode_key, is_key_type, key_keeps_value, terms_of, terms_of_contained, terms_of_key,
     terms_of_pattern, terms_of_query,
 };
-pub use value::{Decimal, Encoded, RowCodec, StoredColumn, StoredValue};
+pub use value::{Decimal, Encoded, RawValue, RowCodec, StoredColumn, StoredValue};
 pub use value::{integer_datum, pack, pack_portable, unpack, unpack_into};
 
 #[cfg(test)]

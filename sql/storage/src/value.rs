@@ -17,9 +17,11 @@
 //! A `character(n)` is stored without its padding, which decoding restores. A `bpchar` without a length keeps its blanks.
 
 mod decimal;
+mod raw;
 mod user;
 
 pub use decimal::Decimal;
+pub use raw::RawValue;
 
 use std::sync::Arc;
 

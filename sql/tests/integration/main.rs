@@ -32,3 +32,4 @@ mod statistics;
 mod support;
 mod two_nodes;
 mod user_types;
+mod vectorized;

@@ -10,21 +10,23 @@
 //! Source: Lang and others, "Data Blocks" (2016).
 
 use std::collections::HashMap;
-use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, Int64Array, UInt32Array};
 use arrow::buffer::NullBuffer;
 use arrow::compute::take;
-use arrow::datatypes::{DataType, Int64Type};
+use arrow::datatypes::DataType;
 use sql_error::SqlError;
-use sql_storage::{Decimal, integer_datum};
+use sql_storage::integer_datum;
 use sql_types::{Datum, Numeric, PgType};
 
 use super::packed::Packed;
-use crate::columns::{decimal_array, decimals, load_datum};
+use crate::columns::{Decimals, conform, integer_array, integers, load_datum};
 
 /// A dictionary is given up once it has an entry for fewer rows than these.
 const ROWS_AN_ENTRY_MIN: usize = 4;
+
+/// It is also given up if this many leading values are all different.
+const SAMPLE_ROWS: usize = 1024;
 
 /// See the module.
 #[derive(Debug)]
@@ -38,9 +40,21 @@ pub(crate) enum Column {
 }
 
 #[derive(Debug)]
-pub(crate) struct Integers(pub(super) Packed, pub(super) Option<NullBuffer>);
+pub(crate) struct Integers(pub Packed, pub Option<NullBuffer>);
 
 impl Integers {
+    pub(super) fn pack(values: &Int64Array) -> Self {
+        match values.nulls() {
+            Some(nulls) => Integers(Packed::of(values.iter()), Some(nulls.clone())),
+            None => Integers(Packed::of(values.values().iter().copied().map(Some)), None),
+        }
+    }
+
+    fn take(&self, places: &[u32]) -> Int64Array {
+        let nulls = self.1.as_ref().map(|nulls| places.iter().map(|at| nulls.is_valid(*at as usize)).collect());
+        Int64Array::new(Vec::from_iter(places.iter().copied().map(self.0.reader())).into(), nulls)
+    }
+
     #[inline]
     pub fn get(&self, at: usize) -> Option<i64> {
         self.1.as_ref().is_none_or(|nulls| nulls.is_valid(at)).then(|| self.0.get(at))
@@ -49,9 +63,12 @@ impl Integers {
 
 impl Column {
     pub fn compress(array: &ArrayRef) -> Self {
-        match array.as_primitive_opt::<Int64Type>() {
-            Some(values) => Column::Integers(Integers(Packed::of(values.iter()), array.nulls().cloned())),
-            None => as_dictionary(array).or_else(|| as_decimals(array)).unwrap_or_else(|| Column::Plain(array.clone())),
+        if let Some(values) = integers(array) {
+            Column::Integers(Integers::pack(&values))
+        } else if let Some(Decimals { digits, scale }) = Decimals::of(array) {
+            Column::Decimals(Integers::pack(&digits), scale)
+        } else {
+            as_dictionary(array).unwrap_or_else(|| Column::Plain(array.clone()))
         }
     }
 
@@ -67,20 +84,19 @@ impl Column {
     }
 
     /// The values at some places, in memory of their own.
-    pub fn take(&self, places: &[u32]) -> Result<ArrayRef, SqlError> {
-        let each = places.iter().map(|at| *at as usize);
+    pub fn take(&self, places: &[u32], to: &DataType) -> Result<ArrayRef, SqlError> {
         let (values, places) = match self {
-            Column::Integers(Integers(values, nulls)) => {
-                let nulls = nulls.as_ref().map(|nulls| each.clone().map(|at| nulls.is_valid(at)).collect());
-                return Ok(Arc::new(Int64Array::new(Vec::from_iter(each.map(|at| values.get(at))).into(), nulls)));
-            }
+            Column::Integers(values) => return Ok(integer_array(values.take(places), to)),
             Column::Decimals(digits, scale) => {
-                return Ok(decimal_array(each.map(|at| Some(Decimal { unscaled: digits.get(at)?, scale: *scale }))));
+                let values = Decimals { digits: digits.take(places), scale: *scale };
+                return values.to_array(to).map_or_else(|| conform(values.to_packed(), to), Ok);
             }
-            Column::Dictionary(codes, values) => (values, each.map(|at| codes.get(at) as u32).collect()),
+            Column::Dictionary(codes, values) => {
+                (values, places.iter().copied().map(codes.reader()).map(|code| code as u32).collect())
+            }
             Column::Plain(values) => (values, places.to_vec()),
         };
-        take(values, &UInt32Array::from(places), None).map_err(SqlError::internal)
+        conform(take(values, &UInt32Array::from(places), None).map_err(SqlError::internal)?, to)
     }
 
     /// As [`load_datum`].
@@ -96,15 +112,12 @@ impl Column {
         Ok(())
     }
 
-    /// `None` for NULL, and in a column of anything else.
-    pub fn integer(&self, at: usize) -> Option<i64> {
-        if let Column::Integers(values) = self { values.get(at) } else { None }
-    }
-
     /// Numbers that are equal only where its values are.
     pub fn codes(&self) -> Option<&Packed> {
         match self {
-            Column::Integers(Integers(codes, None)) | Column::Dictionary(codes, _) => Some(codes),
+            Column::Integers(Integers(codes, None))
+            | Column::Decimals(Integers(codes, None), _)
+            | Column::Dictionary(codes, _) => Some(codes),
             _ => None,
         }
     }
@@ -141,7 +154,7 @@ fn as_dictionary(array: &ArrayRef) -> Option<Column> {
 }
 
 /// Numbers the distinct values: each row's number, and each number's first row. `None` if there are too many.
-fn number<'a>(values: impl ExactSizeIterator<Item = Option<&'a [u8]>>) -> Option<(Packed, Vec<u32>)> {
+pub(super) fn number<'a>(values: impl ExactSizeIterator<Item = Option<&'a [u8]>>) -> Option<(Packed, Vec<u32>)> {
     let (most, mut codes, mut firsts) =
         (values.len() / ROWS_AN_ENTRY_MIN, Vec::with_capacity(values.len()), Vec::new());
     let mut known = HashMap::with_hasher(foldhash::fast::RandomState::default());
@@ -150,17 +163,9 @@ fn number<'a>(values: impl ExactSizeIterator<Item = Option<&'a [u8]>>) -> Option
             firsts.push(at);
             firsts.len() as i64 - 1
         }));
-        if firsts.len() > most {
+        if firsts.len() > most || (codes.len() == SAMPLE_ROWS && firsts.len() == SAMPLE_ROWS) {
             return None;
         }
     }
     Some((Packed::of(codes.iter().copied().map(Some)), firsts))
-}
-
-fn as_decimals(array: &ArrayRef) -> Option<Column> {
-    let values = decimals(array)?;
-    let mut scales = values.iter().flatten().map(|value| value.scale);
-    let scale = scales.next().filter(|first| scales.all(|scale| scale == *first))?;
-    let digits = Packed::of(values.iter().map(|value| value.map(|value| value.unscaled)));
-    Some(Column::Decimals(Integers(digits, array.nulls().cloned()), scale))
 }

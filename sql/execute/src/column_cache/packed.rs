@@ -1,5 +1,7 @@
 //! Integers as their distances from the least of them, in as few bits each as the greatest distance needs.
 
+use std::ops::RangeInclusive;
+
 use bytes::Bytes;
 
 /// A wider value that begins at the end of a byte would not lie within eight of them.
@@ -16,6 +18,8 @@ pub(crate) struct Packed {
     /// The lowest bit first. Eight can be read wherever a value begins.
     #[prost(bytes = "bytes", tag = "4")]
     bytes: Bytes,
+    #[prost(sint64, tag = "5")]
+    greatest: i64,
 }
 
 impl Packed {
@@ -36,25 +40,34 @@ impl Packed {
             }
         }
         bytes.extend_from_slice(&rest.to_le_bytes());
-        Packed { least, bits, mask: u64::MAX.unbounded_shr(u64::BITS - bits), bytes: bytes.into() }
+        Packed { least, greatest, bits, mask: u64::MAX.unbounded_shr(u64::BITS - bits), bytes: bytes.into() }
     }
 
     #[inline]
     pub fn get(&self, at: usize) -> i64 {
-        self.least.wrapping_add_unsigned(self.distance(at))
-    }
-
-    /// Of a value from the least one.
-    #[inline]
-    pub fn distance(&self, at: usize) -> u64 {
-        let bit = at * self.bits as usize;
-        let word = self.bytes[bit / 8..].first_chunk().expect("the last value is padded");
-        u64::from_le_bytes(*word) >> (bit % 8) & self.mask
+        self.reader()(at as u32)
     }
 
     /// No distance is greater.
     pub fn distance_max(&self) -> u64 {
-        self.mask
+        self.greatest.abs_diff(self.least)
+    }
+
+    /// The least and the greatest value.
+    pub fn range(&self) -> RangeInclusive<i64> {
+        self.least..=self.greatest
+    }
+
+    /// [`Packed::get`] for loops: it has copies of the fields, which can stay in registers.
+    #[inline]
+    pub fn reader(&self) -> impl Fn(u32) -> i64 {
+        let Packed { least, bits, mask, .. } = *self;
+        let bytes = &self.bytes[..];
+        move |at| {
+            let bit = at as usize * bits as usize;
+            let word = bytes[bit / 8..bit / 8 + 8].try_into().expect("the slice has eight bytes");
+            least.wrapping_add_unsigned(u64::from_le_bytes(word) >> (bit % 8) & mask)
+        }
     }
 
     pub fn bytes(&self) -> usize {

@@ -4,7 +4,7 @@ use futures::executor::block_on;
 use sql_types::{Datum, Numeric, PgType};
 
 use super::*;
-use crate::columns::{ColumnBuilder, data_type};
+use crate::columns::ColumnBuilder;
 
 fn room(blocks: usize) -> ColumnFileRoom {
     let capacity_bytes = (blocks * file::BLOCK_BYTES) as u64;
@@ -17,18 +17,19 @@ fn file(blocks: usize) -> Arc<ColumnFile> {
 
 /// Compresses values, which must all come back as they were, in both ways, after they have been in a file.
 fn compressed(ty: PgType, values: &[Datum]) -> Arc<Column> {
-    let mut builder = ColumnBuilder::new(&data_type(ty), pack);
+    let data_type = sql_plan::arrow_type::data_type(&ty.into());
+    let mut builder = ColumnBuilder::new(&data_type);
     values.iter().for_each(|value| builder.push(value));
-    let (mut kept, mut slot) = (Kept::Memory(Arc::new(Column::compress(&builder.finish()))), Datum::Null);
+    let (mut kept, mut slot) = (Kept::Memory(Arc::new(Column::compress(&builder.finish().unwrap()))), Datum::Null);
     let in_memory = kept.load().unwrap();
     kept.store(&file(100)).unwrap();
     let column = kept.load().unwrap();
-    for (at, value) in values.iter().enumerate().rev() {
+    let reversed = column.take(&Vec::from_iter((0..values.len() as u32).rev()), &data_type).unwrap();
+    for (at, value) in values.iter().enumerate() {
         column.load(ty, at, &mut slot).unwrap();
-        assert_eq!(format!("{slot:?}"), format!("{value:?}"));
-        builder.push(value);
+        assert_eq!(&slot, value);
+        assert_eq!(&crate::columns::datum_at(ty, &reversed, values.len() - 1 - at).unwrap(), value);
     }
-    assert_eq!(&column.take(&Vec::from_iter((0..values.len() as u32).rev())).unwrap(), &builder.finish());
     in_memory
 }
 
@@ -140,7 +141,9 @@ async fn what_finds_no_memory_goes_to_the_file_and_is_forgotten_if_that_is_damag
     (0..8).for_each(|start| block_on(cache.offer(wide(start))));
     let last_value = |start| {
         let Found::Page(page) = cache.find(&wide(start).span) else { return None };
-        block_on(cache.columns(&page, std::slice::from_ref(&key)))?[0].integer(3_799)
+        let mut value = Datum::Null;
+        block_on(cache.columns(&page, std::slice::from_ref(&key)))?[0].load(PgType::Int8, 3_799, &mut value).unwrap();
+        value.as_i64()
     };
     assert_eq!((0..8).filter(|start| last_value(*start) == Some(3_799 << 20)).count(), 5);
     cache.file.as_ref().unwrap().file.write_all_at(b"damage", 100).unwrap();

@@ -16,7 +16,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use sql_context::apart::{Apart, Items};
 use sql_error::stack::DeepStream;
 
-use super::{from_datafusion, merge_aggregate_phases, to_datafusion};
+use super::{from_datafusion, rules, to_datafusion};
 
 type Plan = Arc<dyn ExecutionPlan>;
 
@@ -46,7 +46,7 @@ impl Threads {
     /// The batches of all partitions, as they come. Dropping the stream has their threads stop.
     fn gather(&self, input: Plan) -> Result<Plan> {
         let schema = input.schema();
-        let gather = Gather { input: merge_aggregate_phases(input)?, threads: self.clone() };
+        let gather = Gather { input: rules::after_gathering(input)?, threads: self.clone() };
         Ok(Arc::new(StreamingTableExec::try_new(schema, vec![Arc::new(gather)], None, [], false, None)?))
     }
 }

@@ -9,7 +9,6 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use datafusion::error::{DataFusionError, Result};
@@ -18,26 +17,20 @@ use datafusion::execution::{SpillFile, SpillWriter, TempFileFactory};
 use futures::stream::BoxStream;
 use tempfile::TempPath;
 
+use crate::spill::{DiskUsage, SpillSpace};
+
 /// Large enough that reopening the file costs little beside the transfer.
 const CHUNK_BYTES: usize = 128 << 10;
 
-/// A disk manager whose writes fail with [`io::ErrorKind::FileTooLarge`] once its files together exceed the limit.
-pub(super) fn disk_manager(limit_bytes: u64) -> DiskManagerBuilder {
-    DiskManager::builder().with_temp_file_factory(Arc::new(Quota { limit_bytes, used_bytes: Arc::default() }))
-}
-
-/// The disk space that a set of files shares.
-#[derive(Clone)]
-struct Quota {
-    limit_bytes: u64,
-    used_bytes: Arc<AtomicU64>,
+/// A disk manager whose files count against the quotas of `space`.
+pub(super) fn disk_manager(space: &SpillSpace) -> DiskManagerBuilder {
+    DiskManager::builder().with_temp_file_factory(Arc::new(space.clone()))
 }
 
 /// A file that is deleted when dropped.
 struct TempFile {
     path: TempPath,
-    bytes: AtomicU64,
-    quota: Quota,
+    usage: DiskUsage,
 }
 
 #[derive(Clone)]
@@ -45,10 +38,10 @@ struct SharedFile(Arc<TempFile>);
 
 struct Writer(BufWriter<SharedFile>);
 
-impl TempFileFactory for Quota {
+impl TempFileFactory for SpillSpace {
     fn create_temp_file(&self, _description: &str) -> Result<Arc<dyn SpillFile>> {
         let path = tempfile::Builder::new().prefix("meridian-spill-").tempfile()?.into_temp_path();
-        Ok(Arc::new(SharedFile(Arc::new(TempFile { path, bytes: AtomicU64::new(0), quota: self.clone() }))))
+        Ok(Arc::new(SharedFile(Arc::new(TempFile { path, usage: self.usage() }))))
     }
 }
 
@@ -63,15 +56,9 @@ impl TempFile {
     }
 }
 
-impl Drop for TempFile {
-    fn drop(&mut self) {
-        self.quota.used_bytes.fetch_sub(self.bytes.load(Ordering::Relaxed), Ordering::Relaxed);
-    }
-}
-
 impl SpillFile for SharedFile {
     fn size(&self) -> Option<u64> {
-        Some(self.0.bytes.load(Ordering::Relaxed))
+        Some(self.0.usage.bytes())
     }
 
     fn read_stream(&self) -> Result<BoxStream<'static, Result<Bytes>>> {
@@ -88,13 +75,8 @@ impl SpillFile for SharedFile {
 
 impl Write for SharedFile {
     fn write(&mut self, data: &[u8]) -> io::Result<usize> {
-        let TempFile { path, bytes, quota } = &*self.0;
-        let length = data.len() as u64;
-        bytes.fetch_add(length, Ordering::Relaxed);
-        if quota.used_bytes.fetch_add(length, Ordering::Relaxed) + length > quota.limit_bytes {
-            return Err(io::ErrorKind::FileTooLarge.into());
-        }
-
+        let TempFile { path, usage } = &*self.0;
+        usage.grow(data.len() as u64)?;
         OpenOptions::new().append(true).open(path)?.write_all(data)?;
         Ok(data.len())
     }

@@ -1,187 +1,280 @@
-//! Groups and their aggregates, in a hash table.
+//! The row executor's groups and aggregates.
 //!
-//! Once the table has [`STATES_MAX`] states it takes no new groups. The rest of the input is then sorted, on disk if need be, and the
-//! groups that are not in the table are finished one after the other.
+//! Groups live in a hash table. Arguments that cannot be accumulated at once are deferred to an external sort, and accumulated when
+//! their group is returned. This applies to calls with DISTINCT or ORDER BY and, once the table is too large for memory, to new
+//! groups and to calls whose state grows with each row.
+//!
+//! ```text
+//!   sort key                                                    value
+//!   set, position in the table,      call, ORDER BY, DISTINCT   arguments
+//!   set, NOT_IN_TABLE, grouping key                             values of the grouping columns
+//!   set, NOT_IN_TABLE, grouping key, call, ORDER BY, DISTINCT   arguments
+//! ```
 
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
 
 use futures::future::BoxFuture;
-use sql_bind::tree::{Aggregate, ColumnId, Rel};
+use sql_bind::tree::{Aggregate, AggregateCall, ColumnId, Rel};
 use sql_functions::Accumulator;
 use sql_storage::pack;
-use sql_types::Datum;
+use sql_types::{Datum, row_bytes};
 
-use super::buffer::{KeyMap, key_of, load, packed, put_key, sort_key, unpacked};
+use super::buffer::{KeyMap, load, packed, put_key, put_sort_key, unpacked};
 use super::cursor::{Cursor, Opened, Operator};
-use super::{Execution, Result, vectorized};
+use super::sorter::{Entry, Sorted, Sorter};
+use super::{Execution, Result};
 
-/// Each group counts as one, and so does each of its aggregates.
-const STATES_MAX: usize = 1 << 18;
+const NOT_IN_TABLE: u32 = u32::MAX;
+
+/// The memory that a hash table entry takes besides its key and accumulators, including unused capacity.
+const ENTRY_BYTES: usize = 160;
+
+/// Limits the cache that keeps duplicate DISTINCT arguments out of the sort.
+const SEEN_BYTES_MAX: usize = 1 << 20;
 
 struct Group {
     set: usize,
+    position: u32,
     /// The values of the set's keys, packed.
     keys: Vec<u8>,
-    states: Vec<State>,
-}
-
-#[derive(Default)]
-struct State {
-    accumulator: Accumulator,
-    /// With DISTINCT or ORDER BY: the arguments so far, packed, by their order.
-    sorted: BTreeMap<Box<[u8]>, Box<[u8]>>,
-}
-
-struct Groups<'p> {
-    aggregate: &'p Aggregate,
-    sets: &'p [Vec<ColumnId>],
-    /// For each set, the places of its groups.
-    places: Vec<KeyMap<usize>>,
-    groups: std::collections::VecDeque<Group>,
-    /// The input that was left when the table was full, sorted; and the group that it has come to, with its key.
-    rest: Option<Opened<'p>>,
-    current: Option<(Vec<u8>, Group)>,
-    /// Room for the key of a row, and for the arguments of a call.
-    key: Vec<u8>,
-    args: Vec<Datum>,
+    accumulators: Vec<Accumulator>,
 }
 
 pub(super) async fn open<'p>(rel: &'p Rel, aggregate: &'p Aggregate, run: &mut Execution<'p>) -> Result<Opened<'p>> {
-    let sets = aggregate.sets.as_ref().map_or(std::slice::from_ref(&aggregate.keys), |(_, sets)| sets);
-    let places = vec![KeyMap::default(); sets.len()];
-    let (mut groups, mut input) = (
-        Groups {
-            aggregate,
-            sets,
-            places,
-            groups: [].into(),
-            rest: None,
-            current: None,
-            key: Vec::new(),
-            args: Vec::new(),
-        },
-        Cursor::below(rel),
-    );
+    let sets = sets_of(aggregate);
+    let mut table = GroupTable::new(aggregate);
+
     // A total has its row even if there is no input.
-    let totals: Vec<Option<usize>> = (0..sets.len())
-        .map(|set| sets[set].is_empty().then(|| groups.place(set, run)).transpose())
+    let totals: Vec<Option<u32>> = (0..sets.len())
+        .map(|set| sets[set].is_empty().then(|| table.position(set, run)).transpose())
         .collect::<Result<_>>()?;
+    let mut input = Cursor::below(rel);
+    let mut args = Vec::new();
     while input.next(run).await? {
         for (set, total) in totals.iter().enumerate() {
-            let place = total.map_or_else(|| groups.place(set, run), Ok)?;
-            groups.groups[place].add(aggregate, &mut groups.args, run).await?;
+            let position = total.map_or_else(|| table.position(set, run), Ok)?;
+            for (index, (_, call)) in aggregate.calls.iter().enumerate() {
+                if call.filter.is_none() || run.all_hold(call.filter.as_slice()).await? {
+                    args.clear();
+                    run.eval_into(&call.args, &mut args).await?;
+                    table.add(set, position, index, &mut args, run)?;
+                }
+            }
         }
-        if groups.groups.len() * (1 + aggregate.calls.len()) >= STATES_MAX && sets.len() == 1 && run.vectorizes {
-            groups.rest = Some(Box::pin(vectorized::stable_sort(input, &aggregate.keys, run)).await?);
-            break;
-        }
+        table.is_full = table.is_full || run.overflow(table.bytes).is_some();
     }
+
     if sets.len() > 1 {
-        groups.groups.make_contiguous().sort_by_key(|group| group.set);
+        table.groups.sort_by_key(|group| group.set);
     }
-    Ok(Box::new(groups))
+    let mut deferred = table.deferred.finish()?;
+    Ok(Box::new(Groups { aggregate, groups: table.groups.into(), next_deferred: deferred.pop()?, deferred }))
+}
+
+fn sets_of(aggregate: &Aggregate) -> &[Vec<ColumnId>] {
+    aggregate.sets.as_ref().map_or(std::slice::from_ref(&aggregate.keys), |(_, sets)| sets)
+}
+
+/// The start of a sort key.
+fn prefix(set: usize, position: u32) -> [u8; 8] {
+    ((set as u64) << u32::BITS | u64::from(position)).to_be_bytes()
+}
+
+/// Whether a call's state contains all its arguments.
+fn collects(call: &AggregateCall) -> bool {
+    call.function.name.ends_with("_agg") || call.function.is_ordered_set()
+}
+
+struct GroupTable<'p> {
+    aggregate: &'p Aggregate,
+    /// For each set, the positions of its groups.
+    positions: Vec<KeyMap<u32>>,
+    groups: Vec<Group>,
+    bytes: usize,
+    is_full: bool,
+    /// The current row is the first of its group.
+    is_new_group: bool,
+    deferred: Sorter,
+    seen: KeyMap<()>,
+    seen_bytes: usize,
+    /// The current row's grouping key.
+    key: Vec<u8>,
+    /// The sort entry under construction.
+    entry: Vec<u8>,
+}
+
+impl<'p> GroupTable<'p> {
+    fn new(aggregate: &'p Aggregate) -> Self {
+        GroupTable {
+            aggregate,
+            positions: vec![KeyMap::default(); sets_of(aggregate).len()],
+            groups: Vec::new(),
+            bytes: 0,
+            is_full: false,
+            is_new_group: false,
+            deferred: Sorter::new(None),
+            seen: KeyMap::default(),
+            seen_bytes: 0,
+            key: Vec::new(),
+            entry: Vec::new(),
+        }
+    }
+
+    /// Finds or creates the current row's group in a set.
+    fn position(&mut self, set: usize, run: &Execution<'p>) -> Result<u32> {
+        let ids = &sets_of(self.aggregate)[set];
+        self.is_new_group = false;
+        self.key.clear();
+        put_key(&mut self.key, run.values(ids))?;
+        if let Some(position) = self.positions[set].get(&self.key) {
+            return Ok(*position);
+        }
+        if self.is_full {
+            self.begin_entry(set, NOT_IN_TABLE);
+            return self.defer(run.values(ids), true, run).map(|()| NOT_IN_TABLE);
+        }
+
+        let position = self.groups.len() as u32;
+        let keys = packed(run.values(ids));
+        let accumulators = vec![Accumulator::default(); self.aggregate.calls.len()];
+        self.bytes += ENTRY_BYTES + self.key.len() + keys.capacity() + size_of_val(&accumulators[..]);
+        self.positions[set].insert(self.key.clone(), position);
+        self.groups.push(Group { set, position, keys, accumulators });
+        self.is_new_group = !ids.is_empty();
+        Ok(position)
+    }
+
+    /// Accumulates or defers the current row's arguments for the call at `index`.
+    fn add(
+        &mut self,
+        set: usize,
+        position: u32,
+        index: usize,
+        args: &mut Vec<Datum>,
+        run: &Execution<'p>,
+    ) -> Result<()> {
+        let call = &self.aggregate.calls[index].1;
+        let is_deferred = call.is_distinct || !call.order.is_empty() || (self.is_full && collects(call));
+        if !is_deferred && position != NOT_IN_TABLE {
+            // Deferring cannot shrink the state of a single group. Other calls may keep one value, such as a maximum.
+            if !self.aggregate.keys.is_empty() && collects(call) {
+                self.bytes += 2 * row_bytes(args);
+            } else if self.is_new_group {
+                self.bytes += args.first().map_or(0, Datum::heap_bytes);
+            }
+            let accumulator = &mut self.groups[position as usize].accumulators[index];
+            return accumulator.add(&call.function, args, &run.running.view.types);
+        }
+
+        self.begin_entry(set, position);
+        self.entry.extend((index as u32).to_be_bytes());
+        put_sort_key(&mut self.entry, &call.order, args)?;
+        if call.is_distinct {
+            put_key(&mut self.entry, &*args)?;
+        }
+        self.defer(args[..call.function.arity()].iter(), call.is_distinct, run)
+    }
+
+    fn begin_entry(&mut self, set: usize, position: u32) {
+        self.entry.clear();
+        self.entry.extend(prefix(set, position));
+        if position == NOT_IN_TABLE {
+            // With its length, no key is a prefix of another.
+            self.entry.extend((self.key.len() as u32).to_be_bytes());
+            self.entry.extend_from_slice(&self.key);
+        }
+    }
+
+    /// Completes the entry with its values, and adds it to the sort.
+    fn defer<'v>(
+        &mut self,
+        values: impl Iterator<Item = &'v Datum>,
+        is_distinct: bool,
+        run: &Execution<'p>,
+    ) -> Result<()> {
+        let key_len = self.entry.len();
+        if is_distinct && self.seen.contains_key(&self.entry) {
+            return Ok(());
+        }
+        if is_distinct && self.seen_bytes < SEEN_BYTES_MAX {
+            self.seen.insert(self.entry.clone(), ());
+            self.seen_bytes += ENTRY_BYTES + key_len;
+        }
+
+        values.for_each(|value| pack(&mut self.entry, value));
+        self.deferred.push(&self.entry, key_len, run)
+    }
+}
+
+/// Merges the table's groups with the deferred entries, which are in the same order.
+struct Groups<'p> {
+    aggregate: &'p Aggregate,
+    groups: VecDeque<Group>,
+    next_deferred: Option<Entry>,
+    deferred: Sorted,
 }
 
 impl<'p> Groups<'p> {
-    fn new_group(&self, set: usize, run: &Execution<'p>) -> Group {
-        // Packed values are about as long as their key.
-        let mut keys = Vec::with_capacity(self.key.len() + 8);
-        run.values(&self.sets[set]).for_each(|value| pack(&mut keys, value));
-        Group { set, keys, states: self.aggregate.calls.iter().map(|_| State::default()).collect() }
-    }
-
-    /// The place of the group that the row at hand has in a set.
-    fn place(&mut self, set: usize, run: &Execution<'p>) -> Result<usize> {
-        self.key.clear();
-        put_key(&mut self.key, run.values(&self.sets[set]))?;
-        if let Some(place) = self.places[set].get(&self.key) {
-            return Ok(*place);
+    fn next_group(&mut self, run: &mut Execution<'p>) -> Result<Option<Group>> {
+        let comes_first = |group: &mut Group| {
+            self.next_deferred.as_ref().is_none_or(|entry| prefix(group.set, group.position)[..] <= *entry.key())
+        };
+        if let Some(mut group) = self.groups.pop_front_if(comes_first) {
+            self.add_deferred(&prefix(group.set, group.position), &mut group, run)?;
+            return Ok(Some(group));
         }
-        self.places[set].insert(self.key.clone(), self.groups.len());
-        self.groups.push_back(self.new_group(set, run));
-        Ok(self.groups.len() - 1)
+
+        let Some(first) = std::mem::replace(&mut self.next_deferred, self.deferred.pop()?) else { return Ok(None) };
+        let mut group = Group {
+            set: leading_number(first.key()).expect("a sort key starts with its set"),
+            position: NOT_IN_TABLE,
+            keys: first.value().to_vec(),
+            accumulators: vec![Accumulator::default(); self.aggregate.calls.len()],
+        };
+        self.add_deferred(first.key(), &mut group, run)?;
+        Ok(Some(group))
     }
 
-    async fn next_group(&mut self, run: &mut Execution<'p>) -> Result<Option<Group>> {
-        while let Some(rest) = &mut self.rest
-            && rest.next(run).await?
-        {
-            let key = key_of(run.values(&self.aggregate.keys))?;
-            if let Some(place) = self.places[0].get(&key) {
-                self.groups[*place].add(self.aggregate, &mut self.args, run).await?;
-                continue;
-            }
-            let finished = self.current.take_if(|(current, _)| *current != key);
-            let current = self.current.take().unwrap_or_else(|| (key, self.new_group(0, run)));
-            self.current.insert(current).1.add(self.aggregate, &mut self.args, run).await?;
-            if let Some((_, finished)) = finished {
-                return Ok(Some(finished));
-            }
-        }
-        self.rest = None;
-        Ok(self.current.take().map(|(_, last)| last).or_else(|| self.groups.pop_front()))
-    }
-}
+    fn add_deferred(&mut self, prefix: &[u8], group: &mut Group, run: &mut Execution<'p>) -> Result<()> {
+        let mut previous: Option<Entry> = None;
+        while let Some(entry) = self.next_deferred.take_if(|entry| entry.key().starts_with(prefix)) {
+            self.next_deferred = self.deferred.pop()?;
+            run.spend(entry.value().len())?;
 
-impl Group {
-    /// `args` is room for the arguments of a call.
-    async fn add<'p>(
-        &mut self,
-        aggregate: &'p Aggregate,
-        args: &mut Vec<Datum>,
-        run: &mut Execution<'p>,
-    ) -> Result<()> {
-        for ((_, call), state) in aggregate.calls.iter().zip(&mut self.states) {
-            if call.filter.is_some() && !run.all_hold(call.filter.as_slice()).await? {
-                continue;
+            let Some(index) = leading_number(&entry.key()[prefix.len()..]) else { continue };
+            let call = &self.aggregate.calls[index].1;
+            if !call.is_distinct || previous.is_none_or(|previous| previous.key() != entry.key()) {
+                group.accumulators[index].add(
+                    &call.function,
+                    &mut unpacked(entry.value())?,
+                    &run.running.view.types,
+                )?;
             }
-            args.clear();
-            run.eval_into(&call.args, args).await?;
-            if !call.is_distinct && call.order.is_empty() {
-                state.accumulator.add(&call.function, args, &run.running.view.types)?;
-                continue;
-            }
-            let mut key = sort_key(&call.order, args)?;
-            key.extend(if call.is_distinct { key_of(&*args)? } else { state.sorted.len().to_be_bytes().into() });
-            state.sorted.entry(key.into()).or_insert_with(|| packed(&args[..call.function.arity()]).into());
+            previous = Some(entry);
         }
         Ok(())
     }
 }
 
+fn leading_number(bytes: &[u8]) -> Option<usize> {
+    bytes.first_chunk().map(|number| u32::from_be_bytes(*number) as usize)
+}
+
 impl<'p> Operator<'p> for Groups<'p> {
     fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
-        Box::pin(async move {
-            let group = self.next_group(run).await?;
-            self.give(group, run)
-        })
+        Box::pin(async move { Ok(self.next_now(run)? == Some(true)) })
     }
 
     fn next_now(&mut self, run: &mut Execution<'p>) -> Result<Option<bool>> {
-        if self.rest.is_some() {
-            return Ok(None);
-        }
-        let group = self.groups.pop_front();
-        self.give(group, run).map(Some)
-    }
-}
-
-impl<'p> Groups<'p> {
-    /// Makes a group the row at hand, if there is one.
-    fn give(&self, group: Option<Group>, run: &mut Execution<'p>) -> Result<bool> {
-        let Some(group) = group else { return Ok(false) };
+        let Some(group) = self.next_group(run)? else { return Ok(Some(false)) };
         if let Some((which, _)) = &self.aggregate.sets {
             run.set_null(&self.aggregate.keys);
             run.row[*which] = Datum::Int4(group.set as i32);
         }
-        load(&group.keys, &self.sets[group.set], &mut run.row)?;
-        for ((id, call), State { mut accumulator, sorted }) in self.aggregate.calls.iter().zip(group.states) {
-            for args in sorted.into_values() {
-                run.spend(args.len())?;
-                accumulator.add(&call.function, &mut unpacked(&args)?, &run.running.view.types)?;
-            }
+        load(&group.keys, &sets_of(self.aggregate)[group.set], &mut run.row)?;
+        for ((id, call), accumulator) in self.aggregate.calls.iter().zip(group.accumulators) {
             run.row[*id] = accumulator.finish(&call.function)?;
         }
-        Ok(true)
+        Ok(Some(true))
     }
 }

@@ -10,19 +10,19 @@ pub(super) use workers::{cuts, is_large, wanted as workers_wanted};
 
 use std::sync::Arc;
 
-use arrow::array::{RecordBatch, RecordBatchOptions};
+use arrow::array::RecordBatch;
 use futures::future::BoxFuture;
 use sql_bind::tree::{ColumnId, Columns, Expr, Rel, Scan};
 use sql_context::memory::Account;
 use sql_error::SqlError;
-use sql_storage::RowCodec;
 use txn::{ScanRequest, Span};
 
 use super::cursor::{Batches, Operator};
+use super::kernels::sees_changing_settings;
 use super::{Execution, Result, aside, aside_async, identity};
 use crate::column_cache::ColumnKey;
 use crate::columns::{BATCH_ROWS, BatchBuilder};
-use condition::Condition;
+use condition::PageFilter;
 use source::{ColumnPage, Source};
 use workers::Workers;
 
@@ -31,7 +31,7 @@ pub(super) struct ColumnScan<'p> {
     source: Source,
     /// If there are any, they read in place of the source.
     workers: Option<Workers>,
-    conditions: Vec<Condition>,
+    filter: PageFilter,
     /// The places among a page's columns of those that the operator gives.
     given: Vec<usize>,
     /// The cache's, and not counted as the query's: what is handed on is copied.
@@ -46,7 +46,7 @@ impl<'p> ColumnScan<'p> {
     pub fn new(rel: &'p Rel, scan: &'p Scan, rest: ScanRequest, run: &Execution<'p>) -> Option<Self> {
         let (conditions, mut is_correlated) = (rel.unfiltered().0, false);
         scan.access.for_each_expr(&mut |value| is_correlated |= value.uses(|_| true));
-        if is_correlated {
+        if is_correlated || conditions.iter().any(|condition| sees_changing_settings(condition, run.plan)) {
             return None;
         }
         let used: Columns = conditions.iter().flat_map(Expr::columns).chain(rel.columns.iter().copied()).collect();
@@ -56,14 +56,14 @@ impl<'p> ColumnScan<'p> {
             .unzip();
         let keys = columns.iter().map(ColumnKey::of).collect::<Option<_>>()?;
         let given = rel.columns.iter().map(|id| ids.iter().position(|own| own == id)).collect::<Option<_>>()?;
-        let source = Source { rest, table: scan.table.clone(), codec: RowCodec::new(columns), keys };
-        let conditions = Vec::from_iter(conditions.iter().map(|condition| Condition::new(condition, &ids, run)));
-        let workers = aside(run.account.as_deref(), || Workers::launch(rel, scan, &source, &conditions, run));
+        let source = Source { rest, table: scan.table.clone(), columns, keys };
+        let filter = PageFilter::new(rel, &ids, run);
+        let workers = aside(run.account.as_deref(), || Workers::launch(rel, scan, &source, &filter, run));
         Some(ColumnScan {
             rel,
             source,
             workers,
-            conditions,
+            filter,
             given,
             page: ColumnPage::default(),
             at: 0,
@@ -91,7 +91,11 @@ impl<'p> ColumnScan<'p> {
         aside(account, || (self.page, self.at) = (page, 0));
         if let Some(assignment) = &mut run.assignment {
             assignment.advance(&self.page, &self.source.rest.start);
-            aside(account, || self.page.select(&mut self.conditions, &mut run.row, run.running))?;
+        }
+        if self.page.selected.is_none() && self.filter.may_run_ahead() {
+            // After a failure the rows are tested one at a time, which reports the error only if its row is reached.
+            let selected = aside(account, || self.page.select(&mut self.filter, &mut run.row, run.running));
+            selected.or_else(|error| if super::is_row_error(&error) { Ok(()) } else { Err(error) })?;
         }
         if let Some(statistics) = &mut run.statistics {
             let statistics = statistics.entry(identity(self.rel.unfiltered().1)).or_default();
@@ -109,7 +113,7 @@ impl<'p> ColumnScan<'p> {
         }
         while self.at < self.page.rows {
             self.at += 1;
-            if Condition::all_hold(&mut self.conditions, &self.page.columns, self.at - 1, &mut run.row, run.running)? {
+            if self.filter.holds(&self.page.columns, self.at - 1, &mut run.row, run.running)? {
                 return Ok(Some(self.at - 1));
             }
             run.steps += 1;
@@ -124,7 +128,7 @@ impl<'p> ColumnScan<'p> {
             self.at = selected.len().min(first + BATCH_ROWS);
             return Ok(selected[first..self.at].to_vec());
         }
-        if self.conditions.is_empty() {
+        if self.filter.conditions.is_empty() {
             self.at = self.page.rows.min(first + BATCH_ROWS);
             return Ok((first as u32..self.at as u32).collect());
         }
@@ -184,9 +188,10 @@ impl<'p> Batches<'p> for ColumnScan<'p> {
                     _ => return builder.finish(),
                 }
             };
-            let options = RecordBatchOptions::new().with_row_count(Some(selected.len()));
-            let columns = self.given.iter().map(|at| self.page.columns[*at].take(&selected)).collect::<Result<_>>()?;
-            RecordBatch::try_new_with_options(builder.schema(), columns, &options).map_err(SqlError::internal)
+            let schema = builder.schema();
+            let columns = self.given.iter().zip(schema.fields());
+            let columns = columns.map(|(at, field)| self.page.columns[*at].take(&selected, field.data_type()));
+            builder.assemble(columns.collect::<Result<Vec<_>>>()?, selected.len())
         })
     }
 }

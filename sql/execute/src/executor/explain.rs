@@ -145,10 +145,13 @@ impl Printer<'_, '_> {
     /// Adds an operator and its inputs, and returns its place. Filters and computed columns are told as part of the operator below them.
     fn operator(&mut self, top: &Rel, depth: usize, is_within_batches: bool) -> usize {
         let (mut rel, mut exprs, mut conditions) = (top, Vec::new(), Vec::new());
+        let mut counted = self.statistics(top);
         while matches!(rel.node, Node::Filter(_) | Node::Map(_)) {
             rel.node.for_each_expr(|expr| exprs.push(expr));
             conditions.splice(..0, rel.unfiltered().0);
             rel = &rel.inputs[0];
+            // A vectorized projection has no counts of its own.
+            counted = counted.or_else(|| self.statistics(rel).filter(|below| below.loops > 0));
         }
         rel.node.for_each_expr(|expr| exprs.push(expr));
         let is_vectorized = self.is_vectorized(rel, is_within_batches);
@@ -156,7 +159,7 @@ impl Printer<'_, '_> {
         node.depth = depth;
         node.output = top.columns.iter().map(|id| self.column(*id)).collect();
         node.detail("Filter", self.list(conditions, " AND "));
-        node.actual = match self.statistics(top) {
+        node.actual = match counted {
             Some(Statistics { loops, rows, until_first, total, .. }) => Some(Actual {
                 startup: until_first / loops.max(1),
                 total: total / loops.max(1),

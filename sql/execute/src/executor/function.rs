@@ -6,14 +6,14 @@ use arrow::datatypes::DataType;
 use datafusion::common::ScalarValue;
 use datafusion::error::DataFusionError;
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDFImpl, Signature, Volatility};
-use sql_bind::tree::{ColumnId, EvalContext, Expr};
+use sql_bind::tree::{ColumnId, EvalContext, Expr, Op};
 use sql_context::interrupt;
-use sql_storage::{KeyColumn, encode_key, pack};
+use sql_plan::arrow_type::data_type;
 use sql_types::{Datum, PgType};
 
 use super::Result;
 use crate::Running;
-use crate::columns::{ColumnBuilder, data_type, load_datum};
+use crate::columns::{ColumnBuilder, load_datum};
 use crate::engine::{from_datafusion, to_datafusion};
 
 use crate::executor::kernels::Operands;
@@ -35,18 +35,30 @@ pub(super) fn column_name(id: ColumnId) -> String {
     format!("c{id}")
 }
 
+fn volatility(expr: &Expr) -> Volatility {
+    let mut is_stable = false;
+    expr.walk(&mut |part| {
+        is_stable |= sql_bind::depends_on_session(part) || matches!(part.op, Op::Param(_) | Op::Constrain(_));
+    });
+    match (expr.is_volatile(), is_stable) {
+        (true, _) => Volatility::Volatile,
+        (false, true) => Volatility::Stable,
+        (false, false) => Volatility::Immutable,
+    }
+}
+
 impl Function {
     pub fn new(name: String, expr: Expr, columns: Vec<(ColumnId, PgType)>, gives_keys: bool, running: Running) -> Self {
         let signature = match columns.is_empty() {
-            true => Signature::nullary(Volatility::Volatile),
-            false => Signature::variadic_any(Volatility::Volatile),
+            true => Signature::nullary(volatility(&expr)),
+            false => Signature::variadic_any(volatility(&expr)),
         };
         Function { name, expr, columns, gives_keys, running, signature }
     }
 
     fn compute(&self, args: &ScalarFunctionArgs) -> Result<ColumnarValue> {
         interrupt::check()?;
-        if let Some(Datum::Bool(value)) = self.expr.as_const() {
+        if let Some(Datum::Bool(value)) = self.expr.as_const().filter(|_| !self.gives_keys) {
             return Ok(ColumnarValue::Scalar(ScalarValue::Boolean(Some(*value))));
         }
         let arrays = ColumnarValue::values_to_arrays(&args.args).map_err(from_datafusion)?;
@@ -61,15 +73,8 @@ impl Function {
         {
             return Ok(ColumnarValue::Array(values));
         }
-        let encode: fn(&mut Vec<u8>, &Datum) = if self.gives_keys {
-            |bytes, value| {
-                bytes.clear();
-                encode_key(bytes, value, &KeyColumn::ascending(PgType::Unknown));
-            }
-        } else {
-            pack
-        };
-        let mut builder = ColumnBuilder::new(args.return_type(), encode);
+        let mut builder =
+            if self.gives_keys { ColumnBuilder::for_keys() } else { ColumnBuilder::new(args.return_type()) };
         let mut row = vec![Datum::Null; self.columns.last().map_or(0, |(last, _)| last + 1)];
         for at in 0..args.number_rows {
             for ((id, ty), array) in self.columns.iter().zip(&arrays) {
@@ -79,7 +84,7 @@ impl Function {
             interrupt::guarded(|| self.expr.eval_ref(&context).map(|value| builder.push(&value)))?;
             interrupt::check()?;
         }
-        Ok(ColumnarValue::Array(builder.finish()))
+        builder.finish().map(ColumnarValue::Array)
     }
 }
 
@@ -93,7 +98,7 @@ impl ScalarUDFImpl for Function {
     }
 
     fn return_type(&self, _: &[DataType]) -> Result<DataType, DataFusionError> {
-        Ok(data_type(self.expr.ty.base))
+        Ok(if self.gives_keys { DataType::Binary } else { data_type(&self.expr.ty.base.into()) })
     }
 
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue, DataFusionError> {

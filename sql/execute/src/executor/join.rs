@@ -13,7 +13,7 @@ use futures::future::BoxFuture;
 use sql_bind::tree::{ColumnId, Expr, JoinKind, Node, Probe, Rel};
 use sql_types::Datum;
 
-use super::buffer::{KeyMap, RowBuffer, key_of, packed};
+use super::buffer::{KeyTable, NumberList, RowBuffer, key_of, packed};
 use super::cursor::{Cursor, Opened, Operator};
 use super::lookup::ReadAhead;
 use super::{Execution, Result, identity};
@@ -79,9 +79,9 @@ impl<'p> Operator<'p> for NestedLoop<'p> {
 struct HashTable {
     rows: RowBuffer,
     /// The first and the last row of each key.
-    chains: KeyMap<[usize; 2]>,
+    chains: KeyTable,
     /// For each row the next one of its key; 0 for none.
-    next: Vec<usize>,
+    next: NumberList,
 }
 
 impl HashTable {
@@ -101,23 +101,23 @@ impl HashTable {
             }
             let at = self.rows.len();
             run.keep(&rel.columns, &mut self.rows)?;
-            self.next.push(0);
-            if let Some(key) = join_key(keys, run).await? {
-                self.chains
-                    .entry(key)
-                    .and_modify(|[_, last]| self.next[std::mem::replace(last, at)] = at)
-                    .or_insert([at; 2]);
+            self.next.push(0, run)?;
+            if let Some(key) = join_key(keys, run).await?
+                && let Some([_, last]) = self.chains.update(&key, run, |old| [old.map_or(at, |[first, _]| first), at])?
+            {
+                self.next.set(last, at)?;
             }
         }
         Ok(false)
     }
 
     async fn first<'p>(&self, values: &'p [Expr], run: &mut Execution<'p>) -> Result<Option<usize>> {
-        Ok(join_key(values, run).await?.and_then(|key| self.chains.get(&key)).map(|[first, _]| *first))
+        let Some(key) = join_key(values, run).await? else { return Ok(None) };
+Ok(self.chains.get(&key)?.map(|[first, _]| first))
     }
 
-    fn after(&self, at: usize) -> Option<usize> {
-        Some(self.next[at]).filter(|next| *next > 0)
+    fn after(&self, at: usize) -> Result<Option<usize>> {
+        Ok(Some(self.next.get(at)?).filter(|next| *next > 0))
     }
 }
 
@@ -242,7 +242,7 @@ impl<'p> Execution<'p> {
     /// The rows with this key, if the probe has its hash table.
     pub(super) fn hashed_matches(&self, probe: &'p Rel, key: &[Datum]) -> Option<Matches<'p>> {
         let table = self.probes.get(&identity(probe))?.built.clone()?;
-        let at = table.chains.get(&key_of(key).ok()?).map(|[first, _]| *first);
+        let at = table.chains.get(&key_of(key).ok()?).ok()?.map(|[first, _]| first);
         Some(Matches { table, at, ids: &probe.columns })
     }
 
@@ -274,7 +274,7 @@ impl Matches<'_> {
     /// Writes the next match into `row`; `false` if there is none.
     pub fn load_next(&mut self, row: &mut [Datum]) -> Result<bool> {
         let Some(at) = self.at else { return Ok(false) };
-        self.at = self.table.after(at);
+        self.at = self.table.after(at)?;
         self.table.rows.load(at, self.ids, row).map(|()| true)
     }
 }
@@ -323,7 +323,7 @@ struct FullJoin<'p> {
 impl<'p> FullJoin<'p> {
     async fn next_match(&mut self, run: &mut Execution<'p>) -> Result<bool> {
         while let Some(at) = self.at {
-            self.at = self.table.after(at);
+            self.at = self.table.after(at)?;
             self.table.rows.load(at, self.ids, &mut run.row)?;
             if run.all_hold(self.on).await? {
                 self.is_matched[at] = true;

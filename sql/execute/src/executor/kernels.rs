@@ -1,24 +1,35 @@
-//! Expressions that are computed a column at a time: arithmetic and comparisons of integers, and `+`, `-` and `*` of numerics that fit a
-//! [`Decimal`].
+//! Evaluates expressions a column at a time where Arrow's operators alone would differ from PostgreSQL's.
 //!
-//! Nothing here fails or has an effect. A batch with an overflow, a division by zero or a longer numeric is simply computed again, row
-//! by row, which alone says whether a row comes that far.
+//! Nothing here fails or has an effect. A batch with an overflow, a division by zero or a long numeric is declined and evaluated row by
+//! row, which alone says whether a row gets that far. So AND, OR and CASE may evaluate all their arguments for all rows.
+
+mod floats;
+mod numerics;
+mod strings;
 
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray, BooleanArray, Int64Array};
+use arrow::compute::kernels::zip::zip;
 use arrow::compute::kernels::{cmp, numeric};
-use arrow::compute::{and_kleene, is_null, max, min, not, or_kleene};
-use arrow::datatypes::DataType;
-use sql_bind::tree::{ColumnId, Comparison, EvalContext, Expr, Op};
-use sql_storage::Decimal;
-use sql_types::{BinaryOperator, PgType};
+use arrow::compute::{and_kleene, is_not_null, is_null, max, min, not, or_kleene};
+use arrow::datatypes::{DataType, Float64Type};
+use sql_bind::tree::{ColumnId, Comparison, EvalContext, Expr, Op, Traits};
+use sql_plan::QueryPlan;
+use sql_plan::arrow_type::{data_type, to_scalar};
+use sql_types::{BinaryOperator, Datum, PgType};
 
-use super::buffer::packed;
-use crate::columns::{data_type, decimal_array, decimals, integer_of};
+use crate::columns::{Decimals, conform, integers};
+use numerics::Numerics;
 
 /// Each level of an expression may hold a column.
-const LEVELS_MAX: usize = 8;
+const LEVELS_MAX: usize = 12;
+
+/// A longer IN list is quicker to search for each row.
+const LIST_ITEMS_MAX: usize = 16;
+
+/// The size of the largest constant that is repeated for each row.
+const REPEATED_BYTES_MAX: usize = 128;
 
 /// A batch, as an expression sees it.
 pub(super) struct Operands<'a> {
@@ -28,57 +39,141 @@ pub(super) struct Operands<'a> {
     pub context: EvalContext<'a>,
 }
 
+/// The value of an expression that is the same for all rows, if it is cheap and does not fail.
+pub(super) fn constant(expr: &Expr, context: &EvalContext<'_>) -> Option<Datum> {
+    let varies = expr.traits.has(Traits::VOLATILE | Traits::WAITS | Traits::COSTLY) || expr.uses(|_| true);
+    if varies { None } else { expr.eval(context).ok() }
+}
+
+/// Whether an expression depends on settings that its statement may change from row to row.
+pub(super) fn sees_changing_settings(expr: &Expr, plan: &QueryPlan) -> bool {
+    let mut depends = false;
+    if plan.traits.has(Traits::SEES_WRITES) {
+        expr.walk(&mut |part| depends |= sql_bind::depends_on_session(part));
+    }
+    depends
+}
+
 impl Operands<'_> {
-    /// The values of an expression; `None` where they cannot be computed this way.
+    /// The values of an expression, in the Arrow type of its base type; `None` where they cannot be computed this way.
     pub fn compute(&self, expr: &Expr) -> Option<ArrayRef> {
-        Some(match expr.ty.base {
-            PgType::Numeric => decimal_array(self.numerics(expr, LEVELS_MAX)?.into_iter()),
-            PgType::Bool => Arc::new(self.booleans(expr, LEVELS_MAX)?),
-            _ => Arc::new(self.integers(expr, LEVELS_MAX)?),
-        })
+        self.array(expr, LEVELS_MAX)
     }
 
     fn column(&self, id: ColumnId) -> Option<&ArrayRef> {
         Some(&self.arrays[self.columns.iter().position(|(own, _)| *own == id)?])
     }
 
+    fn array(&self, expr: &Expr, levels: usize) -> Option<ArrayRef> {
+        let (ty, levels) = (expr.ty.base, levels.checked_sub(1)?);
+        if let Some(value) = constant(expr, &self.context) {
+            let scalar = to_scalar(&value, &ty.into()).filter(|_| value.heap_bytes() <= REPEATED_BYTES_MAX)?;
+            return scalar.to_array_of_size(self.rows).ok();
+        }
+
+        let array = |arg| self.array(arg, levels);
+        let values: ArrayRef = match (&expr.op, &expr.args[..]) {
+            (Op::Column(id), _) if ty == PgType::Numeric => {
+                conform(self.column(*id)?.clone(), &DataType::Binary).ok()?
+            }
+            (Op::Column(id), _) => self.column(*id)?.clone(),
+            (Op::Case, [arms @ .., otherwise]) => arms.chunks(2).try_rfold(array(otherwise)?, |rest, arm| {
+                zip(&self.booleans(&arm[0], levels)?, &array(&arm[1])?, &rest).ok()
+            })?,
+            (Op::Coalesce, [first, others @ ..]) => others
+                .iter()
+                .try_fold(array(first)?, |found, next| zip(&is_not_null(&found).ok()?, &found, &array(next)?).ok())?,
+            _ if ty == PgType::Bool => Arc::new(self.test(expr, levels)?),
+            _ if ty.is_integer() => Arc::new(self.integer_operation(expr, levels)?),
+            (Op::Arithmetic(_) | Op::Cast(_), _) if ty == PgType::Numeric => self.numerics(expr, levels)?.into_array(),
+            (Op::Arithmetic(operator), [left, right]) if ty == PgType::Float8 => Arc::new(floats::arithmetic(
+                *operator,
+                array(left)?.as_primitive_opt()?,
+                array(right)?.as_primitive_opt()?,
+            )?),
+            (Op::Cast(_), [inner]) if ty == PgType::Float8 => Arc::new(floats::widen(&array(inner)?)?),
+            (Op::Cast(_), [inner]) if ty == PgType::Text && inner.ty.base == PgType::Varchar => array(inner)?,
+            (Op::Cast(_), [inner]) if ty == PgType::Text && inner.ty.base == PgType::Bpchar => {
+                Arc::new(strings::unpad(array(inner)?.as_string_opt()?))
+            }
+            _ => return None,
+        };
+        (*values.data_type() == data_type(&ty.into())).then_some(values)
+    }
+
     fn booleans(&self, expr: &Expr, levels: usize) -> Option<BooleanArray> {
-        let levels = levels.checked_sub(1)?;
+        self.array(expr, levels)?.as_boolean_opt().cloned()
+    }
+
+    fn integers(&self, expr: &Expr, levels: usize) -> Option<Int64Array> {
+        integers(&self.array(expr, levels)?)
+    }
+
+    fn test(&self, expr: &Expr, levels: usize) -> Option<BooleanArray> {
         match (&expr.op, &expr.args[..]) {
-            (Op::Column(id), _) => self.column(*id)?.as_boolean_opt().cloned(),
             (Op::Not, [inner]) => not(&self.booleans(inner, levels)?).ok(),
-            (Op::IsNull, [inner]) => is_null(&self.integers(inner, levels)?).ok(),
+            (Op::IsNull, [inner]) => is_null(&self.array(inner, levels)?).ok(),
             (Op::And | Op::Or, [first, others @ ..]) => {
                 let connect = if expr.op == Op::And { and_kleene } else { or_kleene };
                 others.iter().try_fold(self.booleans(first, levels)?, |all, next| {
+                    sql_context::interrupt::check().ok()?;
                     connect(&all, &self.booleans(next, levels)?).ok()
                 })
             }
-            (Op::Compare(by), [left, right]) if compare_as_integers(left.ty.base, right.ty.base) => {
-                let compare = match by {
-                    Comparison::Equal => cmp::eq,
-                    Comparison::NotEqual => cmp::neq,
-                    Comparison::Less => cmp::lt,
-                    Comparison::LessOrEqual => cmp::lt_eq,
-                    Comparison::Greater => cmp::gt,
-                    Comparison::GreaterOrEqual => cmp::gt_eq,
+            (Op::Compare(by), [left, right]) => self.compare(*by, left, right, levels),
+            (Op::In { .. }, [value, list]) => {
+                let Datum::Array(list) = constant(list, &self.context)? else { return None };
+                let (first, others) = list.values.split_first().filter(|_| list.values.len() <= LIST_ITEMS_MAX)?;
+                let equals = |item: &Datum| {
+                    self.compare(Comparison::Equal, value, &Expr::constant(item.clone(), list.element), levels)
                 };
-                compare(&self.integers(left, levels)?, &self.integers(right, levels)?).ok()
+                others.iter().try_fold(equals(first)?, |any, item| or_kleene(&any, &equals(item)?).ok())
+            }
+            (Op::Call(function), [text, pattern]) if function.name == "~~" => {
+                strings::like(self.array(text, levels)?.as_string_opt()?, constant(pattern, &self.context)?.as_str()?)
             }
             _ => None,
         }
     }
 
-    fn integers(&self, expr: &Expr, levels: usize) -> Option<Int64Array> {
-        let (ty, levels) = (expr.ty.base, levels.checked_sub(1)?);
-        let values = match (&expr.op, &expr.args[..]) {
-            _ if data_type(ty) != DataType::Int64 => return None,
-            (Op::Column(id), _) => return self.column(*id)?.as_primitive_opt().cloned(),
-            (Op::Const(_) | Op::Param(_), _) => {
-                return Some(Int64Array::from_value(integer_of(&expr.eval(&self.context).ok()?)?, self.rows));
+    fn compare(&self, by: Comparison, left: &Expr, right: &Expr, levels: usize) -> Option<BooleanArray> {
+        let kernel = match by {
+            Comparison::Equal => cmp::eq,
+            Comparison::NotEqual => cmp::neq,
+            Comparison::Less => cmp::lt,
+            Comparison::LessOrEqual => cmp::lt_eq,
+            Comparison::Greater => cmp::gt,
+            Comparison::GreaterOrEqual => cmp::gt_eq,
+        };
+        let types = [left.ty.base, right.ty.base];
+        if types.contains(&PgType::Numeric) {
+            let [left, right] = numerics::align(self.numerics(left, levels)?, self.numerics(right, levels)?)?;
+            return kernel(&left.digits, &right.digits).ok();
+        }
+
+        let values = self.array(left, levels)?;
+        if let (Some(values), Some(other)) = (values.as_string_opt(), constant(right, &self.context)) {
+            return strings::compare(by, values, left.ty.base, &other);
+        }
+        let others = self.array(right, levels)?;
+        match values.data_type() {
+            DataType::Float32 | DataType::Float64 => {
+                let [left, right] = [floats::widen(&values)?, floats::widen(&others)?];
+                // Adding zero turns -0 into 0.
+                let [left, right] = [left, right].map(|side| side.unary::<_, Float64Type>(|value| value + 0.0));
+                kernel(&left, &right).ok()
             }
-            (_, args) if !ty.is_integer() || !args.iter().all(|arg| arg.ty.base.is_integer()) => return None,
+            DataType::Binary => None,
+            own if own == others.data_type() && !types.contains(&PgType::Bpchar) => kernel(&values, &others).ok(),
+            _ => None,
+        }
+    }
+
+    fn integer_operation(&self, expr: &Expr, levels: usize) -> Option<Int64Array> {
+        let values = match (&expr.op, &expr.args[..]) {
+            (_, args) if !args.iter().all(|arg| arg.ty.base.is_integer()) => return None,
             (Op::Cast(_), [inner]) => self.integers(inner, levels)?,
+            (Op::Negate, [inner]) => integers(&numeric::neg(&self.integers(inner, levels)?).ok()?)?,
             (Op::Arithmetic(operator), [left, right]) => {
                 let checked = match operator {
                     BinaryOperator::Add => numeric::add,
@@ -88,43 +183,31 @@ impl Operands<'_> {
                     BinaryOperator::Modulo => numeric::rem,
                     BinaryOperator::Power => return None,
                 };
-                checked(&self.integers(left, levels)?, &self.integers(right, levels)?).ok()?.as_primitive_opt()?.clone()
+                integers(&checked(&self.integers(left, levels)?, &self.integers(right, levels)?).ok()?)?
             }
             _ => return None,
         };
-        fit(&values, ty).then_some(values)
+        fit(&values, expr.ty.base).then_some(values)
     }
 
-    fn numerics(&self, expr: &Expr, levels: usize) -> Option<Vec<Option<Decimal>>> {
-        use BinaryOperator::{Add, Multiply, Subtract};
-        let (is_numeric, levels) = (expr.ty.base == PgType::Numeric, levels.checked_sub(1)?);
+    /// Avoids packing the intermediate results of numeric arithmetic.
+    fn numerics(&self, expr: &Expr, levels: usize) -> Option<Numerics> {
+        let levels = levels.checked_sub(1)?;
         match (&expr.op, &expr.args[..]) {
-            _ if !is_numeric && !expr.ty.base.is_integer() => None,
-            (Op::Column(id), _) => decimals(self.column(*id)?),
-            (Op::Const(_) | Op::Param(_), _) => {
-                let value = expr.eval(&self.context).ok()?;
-                let value = if is_numeric { Decimal::unpack(&packed([&value]))? } else { value.as_i64()?.into() };
-                Some(vec![Some(value); self.rows])
+            _ if expr.ty.base.is_integer() => {
+                Some(Numerics::Uniform(Decimals { digits: self.integers(expr, levels)?, scale: 0 }))
             }
-            (Op::Cast(_), [inner]) if is_numeric && expr.ty.typmod == -1 => self.numerics(inner, levels),
-            (Op::Arithmetic(operator @ (Add | Subtract | Multiply)), [left, right]) if is_numeric => {
-                let mut values = self.numerics(left, levels)?;
-                for (value, other) in values.iter_mut().zip(self.numerics(right, levels)?) {
-                    *value = match value.zip(other) {
-                        Some((one, other)) => Some(one.checked(*operator, other)?),
-                        None => None,
-                    };
-                }
-                Some(values)
+            _ if expr.ty.base != PgType::Numeric => None,
+            _ if let Some(value) = constant(expr, &self.context) => Numerics::repeat(&value, self.rows),
+            (Op::Column(id), _) => Numerics::of(self.column(*id)?),
+            (Op::Cast(_), [inner]) if expr.ty.typmod < 0 => self.numerics(inner, levels),
+            (Op::Arithmetic(operator), [left, right]) => {
+                numerics::arithmetic(*operator, self.numerics(left, levels)?, self.numerics(right, levels)?)
             }
+            (Op::Case | Op::Coalesce, _) => Numerics::of(&self.array(expr, levels)?),
             _ => None,
         }
     }
-}
-
-/// Whether values of two types compare as the integers that they are held as.
-pub(super) fn compare_as_integers(one: PgType, other: PgType) -> bool {
-    data_type(one) == DataType::Int64 && (one == other || (one.is_integer() && other.is_integer()))
 }
 
 /// Whether all values are in the range of an integer type.

@@ -122,7 +122,7 @@ impl<'p> Execution<'p> {
         let mut run = Execution {
             rows_left: demand.rows_max(),
             budget: super::handoff::BUDGET_STEPS,
-            vectorizes: settings.frequent.vectorize != Vectorize::Off && running.routines.is_none(),
+            vectorizes: settings.frequent.vectorize != Vectorize::Off,
             ..Execution::new(running, plan)
         };
         if !run.vectorizes {
@@ -133,7 +133,7 @@ impl<'p> Execution<'p> {
         let must_distribute = distsql == Some("always");
         let mut chooser = Chooser {
             must_vectorize: must_distribute || settings.frequent.vectorize == Vectorize::Always,
-            may_distribute: distsql != Some("off"),
+            may_distribute: distsql != Some("off") && running.routines.is_none(),
             must_distribute,
             has_candidates: false,
             subplans: BTreeMap::new(),

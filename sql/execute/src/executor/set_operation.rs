@@ -6,16 +6,17 @@ use futures::future::BoxFuture;
 use sql_bind::tree::{Rel, SetKind, SetOperation};
 use sql_types::Datum;
 
-use super::buffer::{KeyMap, RowBuffer, key_of};
+use super::buffer::{KeyTable, RowBuffer, key_of};
 use super::cursor::{Cursor, Opened, Operator};
 use super::{Execution, Result};
 
 pub(super) async fn open<'p>(rel: &'p Rel, set: &'p SetOperation, run: &mut Execution<'p>) -> Result<Opened<'p>> {
-    let mut counts = KeyMap::default();
+    let mut counts = KeyTable::default();
     if matches!(set.kind, SetKind::Intersect | SetKind::Except) {
         let mut right = Cursor::new(&rel.inputs[1]);
         while right.next(run).await? {
-            *counts.entry(key_of(run.values(&set.sources[1]))?).or_default() += 1;
+            let key = key_of(run.values(&set.sources[1]))?;
+            counts.update(&key, run, |old| [old.map_or(1, |[count, _]| count + 1), 0])?;
         }
     }
     Ok(Box::new(Combine { rel, set, input: Cursor::below(rel), place: 0, counts, round: RowBuffer::default() }))
@@ -28,7 +29,7 @@ struct Combine<'p> {
     input: Cursor<'p>,
     place: usize,
     /// The rows of the right side that are not used up, and those that must not be given again.
-    counts: KeyMap<usize>,
+    counts: KeyTable,
     /// The rows of a recursion's round so far.
     round: RowBuffer,
 }
@@ -39,11 +40,14 @@ impl Combine<'_> {
         let key = || key_of(run.values(&self.set.columns));
         Ok(match (self.set.kind, self.set.all) {
             (SetKind::Union | SetKind::Recursive(_), true) => true,
-            (SetKind::Intersect, false) => self.counts.remove(&key()?).is_some(),
-            (_, false) => self.counts.insert(key()?, 1).is_none(),
-            (kind, true) => {
-                let twin = self.counts.get_mut(&key()?).filter(|count| **count > 0).map(|count| *count -= 1);
-                twin.is_some() == (kind == SetKind::Intersect)
+            (SetKind::Union | SetKind::Recursive(_) | SetKind::Except, false) => self.counts.insert(&key()?, run)?,
+            (kind, all) => {
+                let key = key()?;
+                let [count, _] = self.counts.get(&key)?.unwrap_or_default();
+                if count > 0 {
+                    self.counts.update(&key, run, |_| [if all { count - 1 } else { 0 }, 0])?;
+                }
+                (count > 0) == (kind == SetKind::Intersect)
             }
         })
     }

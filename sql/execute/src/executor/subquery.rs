@@ -6,7 +6,7 @@ use sql_bind::tree::{Expr, Subquery, SubqueryKind, Traits};
 use sql_error::{SqlError, code};
 use sql_types::{Datum, PgType, compare_sql};
 
-use super::buffer::{KeyMap, RowBuffer, key_of, packed};
+use super::buffer::{KeyMap, KeyTable, NumberList, RowBuffer, key_of, packed};
 use super::cursor::Cursor;
 use super::{BYTES_A_STEP, Execution, Result};
 
@@ -28,8 +28,8 @@ pub(super) struct Cache {
 pub(super) struct Answer {
     pub rows: RowBuffer,
     /// For IN: the keys of the rows, which are distinct, and the places of those with a NULL.
-    keys: KeyMap<()>,
-    with_nulls: Vec<usize>,
+    keys: KeyTable,
+    with_nulls: NumberList,
 }
 
 impl<'p> Execution<'p> {
@@ -92,9 +92,9 @@ impl<'p> Execution<'p> {
                     let message = "more than one row returned by a subquery used as an expression";
                     return Err(SqlError::new(code::CARDINALITY_VIOLATION, message));
                 }
-                SubqueryKind::In if answer.keys.insert(key_of(self.values(columns))?, ()).is_some() => continue,
+                SubqueryKind::In if !answer.keys.insert(&key_of(self.values(columns))?, self)? => continue,
                 SubqueryKind::In if self.values(columns).any(Datum::is_null) => {
-                    answer.with_nulls.push(answer.rows.len())
+                    answer.with_nulls.push(answer.rows.len(), self)?
                 }
                 _ => {}
             }
@@ -111,10 +111,12 @@ impl Answer {
     /// True if a row equals the values; else NULL if one does not differ from them in any field that both have.
     fn contains(&self, values: &[Datum]) -> Result<Datum> {
         let has_null = values.iter().any(Datum::is_null);
-        if !has_null && self.keys.contains_key(&key_of(values)?) {
+        if !has_null && self.keys.get(&key_of(values)?)?.is_some() {
             return Ok(Datum::Bool(true));
         }
-        for at in self.with_nulls.iter().copied().chain(0..if has_null { self.rows.len() } else { 0 }) {
+        let with_nulls = (0..self.with_nulls.len()).map(|index| self.with_nulls.get(index));
+        for at in with_nulls.chain((0..if has_null { self.rows.len() } else { 0 }).map(Ok)) {
+            let at = at?;
             sql_context::interrupt::check_at(at)?;
             if self
                 .rows

@@ -1,9 +1,9 @@
-//! `sum` and `avg` whose values are numerics, as aggregates of DataFusion's. Its own have one scale, 76 digits at most, and no NaN.
+//! `sum` with a numeric result, as an aggregate of DataFusion's. Its own has one scale, 76 digits at most, and no NaN.
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, AsArray, BooleanArray, Int64Array};
-use arrow::datatypes::{DataType, Field, FieldRef, Int64Type};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray};
+use arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion::common::ScalarValue;
 use datafusion::error::Result;
 use datafusion::functions_aggregate::count::count_udaf;
@@ -15,55 +15,59 @@ use datafusion::logical_expr::{
 };
 use sql_context::interrupt;
 use sql_error::SqlError;
-use sql_storage::{Decimal, pack, unpack};
-use sql_types::{BinaryOperator, Datum, Numeric, arithmetic};
+use sql_storage::Decimal;
+use sql_types::{BinaryOperator, Datum, Numeric, PgType, arithmetic};
 
-use crate::columns::ColumnBuilder;
+use super::fold::Fold;
+use crate::columns::{ColumnBuilder, Decimals, datum_at};
 use crate::engine::to_datafusion;
 
 /// Of integers or numerics.
 pub(super) fn exact_sum(values: Expr) -> Expr {
-    aggregate(false).call(vec![values])
-}
-
-/// Likewise.
-pub(super) fn exact_average(values: Expr) -> Expr {
-    aggregate(true).call(vec![values])
+    aggregate().call(vec![values])
 }
 
 /// All aggregates that a plan may name.
 pub(super) fn all_aggregates() -> Vec<Arc<AggregateUDF>> {
-    vec![count_udaf(), sum_udaf(), min_udaf(), max_udaf(), aggregate(false).into(), aggregate(true).into()]
+    let own = [aggregate()].into_iter().chain(Fold::ALL.map(Fold::function));
+    [count_udaf(), sum_udaf(), min_udaf(), max_udaf()].into_iter().chain(own.map(Arc::new)).collect()
 }
 
-fn aggregate(is_average: bool) -> AggregateUDF {
-    AggregateUDF::new_from_impl(ExactSum { is_average, signature: Signature::variadic_any(Volatility::Immutable) })
+fn aggregate() -> AggregateUDF {
+    AggregateUDF::new_from_impl(ExactSum { signature: Signature::variadic_any(Volatility::Immutable) })
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct ExactSum {
-    is_average: bool,
     signature: Signature,
 }
 
 /// Of one group: `unscaled / 10^scale + rest`.
 #[derive(Clone, Debug, Default)]
 struct Sum {
-    /// Of the values that have the scale of the first, and 64 bits. It cannot overflow before `count` does.
+    /// Of the short values, at the largest of their scales.
     unscaled: i128,
     scale: u32,
-    count: i64,
+    has_values: bool,
     rest: Option<Box<Datum>>,
 }
 
 impl Sum {
     /// Adds a value that needs no rest. Answers whether it did.
+    #[inline]
     fn try_add(&mut self, value: Decimal) -> bool {
-        let fits = self.count == 0 || self.scale == value.scale;
-        if fits {
-            (self.unscaled, self.scale) = (self.unscaled + i128::from(value.unscaled), value.scale);
-        }
-        fits
+        let scale = self.scale.max(value.scale);
+        let widen = |digits: i128, from: u32| match digits == 0 || from == scale {
+            true => Some(digits),
+            false => digits.checked_mul(10_i128.checked_pow(scale - from)?),
+        };
+        let terms = match self.scale == value.scale {
+            true => Some((self.unscaled, value.unscaled.into())),
+            false => widen(self.unscaled, self.scale).zip(widen(value.unscaled.into(), value.scale)),
+        };
+        let Some(sum) = terms.and_then(|(sum, value)| sum.checked_add(value)) else { return false };
+        (self.unscaled, self.scale) = (sum, scale);
+        true
     }
 
     fn with_rest(&self, value: Datum) -> Result<Datum, SqlError> {
@@ -77,50 +81,75 @@ impl Sum {
         self.rest.as_ref().map_or(0, |rest| size_of::<Datum>() + rest.heap_bytes())
     }
 
-    fn value(&self, is_average: bool) -> Result<Datum, SqlError> {
-        let total = self.with_rest(Datum::Numeric(Numeric::new(self.unscaled, self.scale)))?;
-        match self.count {
-            0 => Ok(Datum::Null),
-            count if is_average => arithmetic(BinaryOperator::Divide, &total, &Datum::Int8(count)),
-            _ => Ok(total),
+    fn value(&self) -> Result<Datum, SqlError> {
+        if self.has_values {
+            self.with_rest(Datum::Numeric(Numeric::new(self.unscaled, self.scale)))
+        } else {
+            Ok(Datum::Null)
         }
     }
 }
 
-/// Of all groups. What is spilled of each is its sum and its count.
+/// Of all groups.
 #[derive(Debug)]
 struct Sums {
-    is_average: bool,
     groups: Vec<Sum>,
     rest_bytes: usize,
 }
 
 impl Sums {
-    fn new(is_average: bool, groups: usize) -> Self {
-        Sums { is_average, groups: vec![Sum::default(); groups], rest_bytes: 0 }
+    fn new(groups: usize) -> Self {
+        Sums { groups: vec![Sum::default(); groups], rest_bytes: 0 }
     }
 
-    /// Adds values, or sums that come with their counts, each to its group.
+    /// Adds values or partial sums, each to its group.
     fn add(&mut self, columns: &[ArrayRef], group_of: impl Fn(usize) -> usize) -> Result<(), SqlError> {
-        let counts = columns.get(1).map(AsArray::as_primitive::<Int64Type>);
-        if let Some(integers) = columns[0].as_primitive_opt::<Int64Type>() {
-            for (at, value) in integers.iter().enumerate() {
-                let sum = &mut self.groups[group_of(at)];
-                sum.unscaled += i128::from(value.unwrap_or(0));
-                sum.count += counts.map_or(i64::from(value.is_some()), |counts| counts.value(at));
+        let values = &columns[0];
+        match Decimals::of(values) {
+            Some(Decimals { digits, scale }) if digits.null_count() == 0 => {
+                for (at, &unscaled) in digits.values().iter().enumerate() {
+                    self.add_value(group_of(at), Some(Decimal { unscaled, scale }), values, at)?;
+                }
             }
-            return Ok(());
-        }
-        for (at, packed) in columns[0].as_binary::<i32>().iter().enumerate() {
-            let (Some(mut packed), sum) = (packed, &mut self.groups[group_of(at)]) else { continue };
-            if !Decimal::unpack(packed).is_some_and(|value| sum.try_add(value)) {
-                interrupt::check()?;
-                self.rest_bytes -= sum.rest_bytes();
-                sum.rest = Some(Box::new(sum.with_rest(unpack(&mut packed)?)?));
-                self.rest_bytes += sum.rest_bytes();
+            Some(uniform) => {
+                for (at, value) in uniform.iter().enumerate().filter(|(_, value)| value.is_some()) {
+                    self.add_value(group_of(at), value, values, at)?;
+                }
             }
-            sum.count += counts.map_or(1, |counts| counts.value(at));
+            None => {
+                let packed = values.as_binary_opt::<i32>();
+                for at in (0..values.len()).filter(|at| values.is_valid(*at)) {
+                    let value = packed.and_then(|packed| Decimal::unpack(packed.value(at)));
+                    self.add_value(group_of(at), value, values, at)?;
+                }
+            }
         }
+        Ok(())
+    }
+
+    /// Adds `values[at]`, which is `short` if it fits.
+    #[inline]
+    fn add_value(
+        &mut self,
+        group: usize,
+        short: Option<Decimal>,
+        values: &ArrayRef,
+        at: usize,
+    ) -> Result<(), SqlError> {
+        let sum = &mut self.groups[group];
+        let is_added = short.is_some_and(|value| sum.try_add(value));
+        sum.has_values = true;
+        if is_added { Ok(()) } else { self.add_to_rest(group, values, at) }
+    }
+
+    #[cold]
+    fn add_to_rest(&mut self, group: usize, values: &ArrayRef, at: usize) -> Result<(), SqlError> {
+        interrupt::check()?;
+        let sum = &mut self.groups[group];
+        let rest = sum.with_rest(datum_at(PgType::Int8, values, at)?)?;
+        self.rest_bytes -= sum.rest_bytes();
+        sum.rest = Some(Box::new(rest));
+        self.rest_bytes += sum.rest_bytes();
         Ok(())
     }
 
@@ -131,21 +160,24 @@ impl Sums {
     }
 }
 
-fn values(sums: &[Sum], is_average: bool) -> Result<ArrayRef> {
-    let mut column = ColumnBuilder::new(&DataType::Binary, pack);
-    for sum in sums {
-        column.push(&sum.value(is_average).map_err(to_datafusion)?);
+fn values(sums: &[Sum]) -> Result<ArrayRef> {
+    let scale = sums.first().map_or(0, |sum| sum.scale);
+    let short =
+        |sum: &Sum| sum.unscaled.try_into().ok().filter(|_| sum.has_values && sum.scale == scale && sum.rest.is_none());
+    if let Some(digits) = sums.iter().map(short).collect::<Option<Vec<i64>>>() {
+        return Ok(Decimals { digits: digits.into(), scale }.to_packed());
     }
-    Ok(column.finish())
-}
 
-fn states(sums: &[Sum]) -> Result<Vec<ArrayRef>> {
-    Ok(vec![values(sums, false)?, Arc::new(Int64Array::from_iter_values(sums.iter().map(|sum| sum.count)))])
+    let mut column = ColumnBuilder::new(&DataType::Binary);
+    for sum in sums {
+        column.push(&sum.value().map_err(to_datafusion)?);
+    }
+    column.finish().map_err(to_datafusion)
 }
 
 impl AggregateUDFImpl for ExactSum {
     fn name(&self) -> &str {
-        if self.is_average { "exact_average" } else { "exact_sum" }
+        "exact_sum"
     }
 
     fn signature(&self) -> &Signature {
@@ -157,12 +189,11 @@ impl AggregateUDFImpl for ExactSum {
     }
 
     fn state_fields(&self, args: StateFieldsArgs<'_>) -> Result<Vec<FieldRef>> {
-        let field = |part, ty| Arc::new(Field::new(format!("{}[{part}]", args.name), ty, true));
-        Ok(vec![field("sum", DataType::Binary), field("count", DataType::Int64)])
+        Ok(vec![Arc::new(Field::new(format!("{}[sum]", args.name), DataType::Binary, true))])
     }
 
     fn accumulator(&self, _: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
-        Ok(Box::new(Sums::new(self.is_average, 1)))
+        Ok(Box::new(Sums::new(1)))
     }
 
     fn groups_accumulator_supported(&self, _: AccumulatorArgs<'_>) -> bool {
@@ -170,7 +201,7 @@ impl AggregateUDFImpl for ExactSum {
     }
 
     fn create_groups_accumulator(&self, _: AccumulatorArgs<'_>) -> Result<Box<dyn GroupsAccumulator>> {
-        Ok(Box::new(Sums::new(self.is_average, 0)))
+        Ok(Box::new(Sums::new(0)))
     }
 }
 
@@ -182,7 +213,7 @@ impl GroupsAccumulator for Sums {
         filter: Option<&BooleanArray>,
         count: usize,
     ) -> Result<()> {
-        assert!(filter.is_none(), "a call with FILTER is not lowered");
+        assert!(filter.is_none(), "FILTER is lowered to NULL arguments");
         GroupsAccumulator::merge_batch(self, values, groups, count)
     }
 
@@ -192,17 +223,17 @@ impl GroupsAccumulator for Sums {
     }
 
     fn evaluate(&mut self, emit_to: EmitTo) -> Result<ArrayRef> {
-        values(&self.take(emit_to), self.is_average)
+        values(&self.take(emit_to))
     }
 
     fn state(&mut self, emit_to: EmitTo) -> Result<Vec<ArrayRef>> {
-        states(&self.take(emit_to))
+        Ok(vec![values(&self.take(emit_to))?])
     }
 
     fn convert_to_state(&self, values: &[ArrayRef], filter: Option<&BooleanArray>) -> Result<Vec<ArrayRef>> {
-        let (mut each, rows) = (Sums::new(self.is_average, 0), values[0].len());
+        let (mut each, rows) = (Sums::new(0), values[0].len());
         GroupsAccumulator::update_batch(&mut each, values, &Vec::from_iter(0..rows), filter, rows)?;
-        states(&each.groups)
+        GroupsAccumulator::state(&mut each, EmitTo::All)
     }
 
     fn size(&self) -> usize {
@@ -221,11 +252,11 @@ impl Accumulator for Sums {
     }
 
     fn evaluate(&mut self) -> Result<ScalarValue> {
-        ScalarValue::try_from_array(&values(&self.groups, self.is_average)?, 0)
+        ScalarValue::try_from_array(&values(&self.groups)?, 0)
     }
 
     fn state(&mut self) -> Result<Vec<ScalarValue>> {
-        states(&self.groups)?.iter().map(|column| ScalarValue::try_from_array(column, 0)).collect()
+        Ok(vec![Accumulator::evaluate(self)?])
     }
 
     fn size(&self) -> usize {

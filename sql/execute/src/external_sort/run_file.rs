@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::collections::binary_heap::PeekMut;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{self, BufRead, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ const READ_BYTES: usize = 32 << 10;
 
 /// The file is made for the first run.
 #[derive(Default)]
-pub(super) struct RunFile(Vec<Run>);
+pub(crate) struct RunFile(Vec<Run>);
 
 /// What is left to read of a run.
 struct Run {
@@ -30,18 +30,19 @@ impl RunFile {
     }
 
     /// Adds a sorted run. On failure it has the runs that it had.
-    pub fn append(&mut self, run: &BulkBatch) -> io::Result<()> {
+    pub fn append<'a>(&mut self, run: impl Iterator<Item = (&'a [u8], &'a [u8])>) -> io::Result<()> {
         let (file, start) = match self.0.last() {
             Some(last) => (last.file.clone(), last.bytes.end),
             None => (Arc::new(tempfile::tempfile()?), 0),
         };
-        let mut packed = Vec::with_capacity(run.bytes());
-        for part in run.iter().flat_map(|(key, value)| [key, value]) {
-            packed.extend(u32::try_from(part.len()).map_err(io::Error::other)?.to_le_bytes());
-            packed.extend_from_slice(part);
+        let mut writer = BufWriter::with_capacity(READ_BYTES, file.clone());
+        writer.seek(SeekFrom::Start(start))?;
+        for part in run.flat_map(|(key, value)| [key, value]) {
+            writer.write_all(&u32::try_from(part.len()).map_err(io::Error::other)?.to_le_bytes())?;
+            writer.write_all(part)?;
         }
-        file.write_all_at(&packed, start)?;
-        self.0.push(Run { file, bytes: start..start + packed.len() as u64 });
+        writer.flush()?;
+        self.0.push(Run { file, bytes: start..writer.stream_position()? });
         Ok(())
     }
 
@@ -66,7 +67,7 @@ impl Read for Run {
     }
 }
 
-pub(super) struct Merge {
+pub(crate) struct Merge {
     runs: Vec<BufReader<Run>>,
     /// The next key of each run that has one, with the run's place. Its value is yet to be read.
     heads: BinaryHeap<Reverse<(Vec<u8>, usize)>>,
@@ -75,21 +76,28 @@ pub(super) struct Merge {
 impl Merge {
     /// The least entries, about so many bytes of them; none at the end.
     pub fn take(&mut self, bytes: usize) -> io::Result<BulkBatch> {
-        let (mut batch, mut value) = (BulkBatch::default(), Vec::new());
-        while batch.bytes() < bytes
-            && let Some(mut head) = self.heads.peek_mut()
-        {
-            let Reverse((key, place)) = &mut *head;
-            let run = &mut self.runs[*place];
-            read_part(run, &mut value)?;
-            batch.push(key, &value);
-            if run.fill_buf()?.is_empty() {
-                PeekMut::pop(head);
-            } else {
-                read_part(run, key)?;
-            }
+        let mut batch = BulkBatch::default();
+        let (mut key, mut value) = (Vec::new(), Vec::new());
+        while batch.bytes() < bytes && self.pop(&mut key, &mut value)? {
+            batch.push(&key, &value);
         }
         Ok(batch)
+    }
+
+    /// Reads the least entry, from the earliest run that has its key. Returns false at the end.
+    pub fn pop(&mut self, key: &mut Vec<u8>, value: &mut Vec<u8>) -> io::Result<bool> {
+        let Some(mut head) = self.heads.peek_mut() else { return Ok(false) };
+        let Reverse((next_key, place)) = &mut *head;
+        let run = &mut self.runs[*place];
+        std::mem::swap(key, next_key);
+        read_part(run, value)?;
+
+        if run.fill_buf()?.is_empty() {
+            PeekMut::pop(head);
+        } else {
+            read_part(run, next_key)?;
+        }
+        Ok(true)
     }
 }
 

@@ -38,6 +38,20 @@ impl Decimal {
         Some(Decimal { unscaled: small_integer(digits)?, scale: scale.checked_sub(SCALE_OFFSET)? as u32 })
     }
 
+    /// Of a numeric column's [`super::RawValue::Bytes`]; `None` unless it is such a numeric.
+    #[inline]
+    pub fn from_stored(mut bytes: &[u8]) -> Option<Decimal> {
+        let scale = take_varint(&mut bytes).ok()?.checked_sub(SCALE_OFFSET)? as u32;
+        Some(Decimal { unscaled: small_integer(bytes)?, scale })
+    }
+
+    /// The bytes that make a packed numeric of this scale when a little-endian `i64` follows. `None` for large scales.
+    #[inline]
+    pub fn fixed_prefix(scale: u32) -> Option<[u8; 4]> {
+        let scale = u64::from(scale) + SCALE_OFFSET;
+        (scale < 0x80).then_some([HEADER[0], HEADER[1], 1 + size_of::<i64>() as u8, scale as u8])
+    }
+
     /// Appends what [`super::pack`] does for its value.
     #[inline]
     pub fn pack(self, out: &mut Vec<u8>) {

@@ -6,14 +6,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use sql_catalog::Table;
 use sql_error::SqlError;
-use sql_storage::RowCodec;
+use sql_storage::StoredColumn;
 use sql_types::Datum;
-use txn::{KeyValue, Page, Revalidated, ScanRequest, Span};
+use txn::{Page, Revalidated, ScanRequest, Span};
 
-use super::condition::Condition;
+use super::condition::PageFilter;
 use crate::Running;
-use crate::column_cache::{CachedPage, Column, ColumnKey, Found, Kept};
-use crate::columns::BatchBuilder;
+use crate::column_cache::{CachedPage, Column, ColumnKey, Found, Kept, decode, is_cheap};
 use crate::executor::Result;
 
 /// How large a new page is. One that is read again may have grown to twice that before it is cut.
@@ -33,12 +32,15 @@ pub(super) struct ColumnPage {
 }
 
 impl ColumnPage {
-    /// Tests all its rows. `row` has the outer columns, and room for the page's.
-    pub fn select(&mut self, conditions: &mut [Condition], row: &mut [Datum], running: &Running) -> Result<()> {
-        conditions.iter_mut().try_for_each(|condition| {
-            let places = self.selected.get_or_insert_with(|| (0..self.rows as u32).collect());
-            condition.retain(places, &self.columns, row, running)
-        })
+    /// Tests all its rows. `row` has the outer columns, and room for the page's. On failure nothing is selected yet.
+    pub fn select(&mut self, filter: &mut PageFilter, row: &mut [Datum], running: &Running) -> Result<()> {
+        if filter.join_keys.is_empty() && filter.conditions.is_empty() {
+            return Ok(());
+        }
+        let mut places = Vec::from_iter(0..self.rows as u32);
+        filter.retain(&mut places, &self.columns, row, running)?;
+        self.selected = Some(places);
+        Ok(())
     }
 }
 
@@ -48,8 +50,8 @@ pub(super) struct Source {
     /// What is not read yet.
     pub rest: ScanRequest,
     pub table: Arc<Table>,
-    /// Of a page's columns.
-    pub codec: RowCodec,
+    /// The columns of a page, and their keys in the cache.
+    pub columns: Vec<StoredColumn>,
     pub keys: Vec<ColumnKey>,
 }
 
@@ -87,38 +89,33 @@ impl Source {
                 .ok_or_else(|| SqlError::internal("a page is unchanged that nobody has"));
         };
         self.rest.start = resume.map_or(request.end, |rest| rest.start);
-        let columns = decode(&self.codec, &rows)?;
+
+        let (unasked_keys, unasked): (Vec<_>, Vec<_>) = match former {
+            _ if validator.is_none() || !cache.has_room() => Default::default(),
+            None => self.unasked_columns().filter(|(_, column)| is_cheap(column)).unzip(),
+            Some(former) if Some(former.validator) == validator => {
+                self.unasked_columns().filter(|(key, _)| !former.columns.contains_key(key)).unzip()
+            }
+            Some(_) => Default::default(),
+        };
+        let mut columns = decode(&[&self.columns[..], &unasked].concat(), &rows)?;
+        let unasked = unasked_keys.into_iter().zip(columns.split_off(self.keys.len()));
+
         if let (Some(validator), Some(first), Some(last)) = (validator, rows.first(), rows.last()) {
             // Copied: each may be a piece of a whole message.
             let [start, end, keys @ ..] =
                 [&request.start, &self.rest.start, &first.key, &last.key].map(|key| Bytes::copy_from_slice(key));
             let mut columns = BTreeMap::from_iter(self.keys.iter().cloned().zip(columns.clone()));
-            if let Some(former) = former.filter(|former| former.validator == validator && cache.has_room()) {
-                let is_missing = |key: &ColumnKey| !columns.contains_key(key) && !former.columns.contains_key(key);
-                columns.extend(self.unasked_columns(&rows, is_missing)?);
-            }
+            columns.extend(unasked.filter(|(_, column)| column.bytes() <= UNASKED_BYTES_A_ROW_MAX * rows.len()));
             let columns = columns.into_iter().map(|(key, column)| (key, Kept::Memory(column))).collect();
             cache.offer(CachedPage { span: Span { start, end }, keys, validator, rows: rows.len(), columns }).await;
         }
         Ok(Some(ColumnPage { rows: rows.len(), columns, was_cached: false, selected: None }))
     }
 
-    /// Those of the table's missing columns that compress well.
-    fn unasked_columns(
-        &self,
-        rows: &[KeyValue],
-        is_missing: impl Fn(&ColumnKey) -> bool,
-    ) -> Result<Vec<(ColumnKey, Arc<Column>)>> {
+    /// The table's other columns that can be cached.
+    fn unasked_columns(&self) -> impl Iterator<Item = (ColumnKey, StoredColumn)> {
         let all = self.table.codec.columns().filter_map(|(column, _)| Some((ColumnKey::of(column)?, column.clone())));
-        let (keys, columns): (Vec<_>, Vec<_>) = all.filter(|(key, _)| is_missing(key)).unzip();
-        let decoded = keys.into_iter().zip(decode(&RowCodec::new(columns), rows)?);
-        Ok(decoded.filter(|(_, column)| column.bytes() <= UNASKED_BYTES_A_ROW_MAX * rows.len()).collect())
+        all.filter(|(key, _)| !self.keys.contains(key))
     }
-}
-
-fn decode(codec: &RowCodec, rows: &[KeyValue]) -> Result<Vec<Arc<Column>>> {
-    let mut builder = BatchBuilder::new(codec.columns().map(|(column, _)| (column.id.to_string(), column.ty)));
-    let places = Vec::from_iter(0..codec.width());
-    rows.iter().try_for_each(|row| builder.push_stored(codec, &row.value, &places))?;
-    Ok(builder.finish()?.columns().iter().map(Column::compress).map(Arc::new).collect())
 }

@@ -19,14 +19,14 @@ use std::task::Poll;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::RwLock;
-use sql_bind::tree::{Rel, Scan, Traits};
+use sql_bind::tree::{Rel, Scan};
 use sql_context::apart::Items;
 use sql_error::stack::DeepStream;
 use sql_types::Datum;
 use tokio::sync::OwnedSemaphorePermit;
 use txn::{ScanRequest, Span};
 
-use super::condition::Condition;
+use super::condition::PageFilter;
 use super::source::{ColumnPage, Source};
 use crate::Running;
 use crate::codec::put_key;
@@ -46,28 +46,20 @@ pub(super) struct Workers {
 
 impl Workers {
     /// For all that a source has left; `None` where the scan is to do without, or the node has none to spare.
-    pub fn launch(
-        rel: &Rel,
-        scan: &Scan,
-        source: &Source,
-        conditions: &[Condition],
-        run: &Execution<'_>,
-    ) -> Option<Self> {
+    pub fn launch(rel: &Rel, scan: &Scan, source: &Source, filter: &PageFilter, run: &Execution<'_>) -> Option<Self> {
         let (Running { resources, levels, .. }, ScanRequest { start, end, .. }) = (run.running, &source.rest);
         let count =
             Some(wanted(rel, scan, run)?.min(resources.workers.available_permits())).filter(|count| *count > 0)?;
         let span = Span { start: start.clone(), end: end.clone() };
         let cuts = cuts(scan, &span, count, &resources.columns).unwrap_or_default();
         let permits = resources.workers.clone().try_acquire_many_owned(cuts.len() as u32 + 1).ok()?;
-        // What a worker allocates is not counted.
-        let may_test =
-            rel.unfiltered().0.iter().all(|condition| !condition.traits.has(Traits::COSTLY | Traits::VOLATILE));
         let is_stopped = Arc::new(RwLock::new(false));
         let launch = |(start, end): (&Bytes, &Bytes)| {
             let rest = ScanRequest { start: start.clone(), end: end.clone(), ..source.rest.clone() };
             let worker = Worker {
                 source: Source { rest, ..source.clone() },
-                conditions: if may_test { conditions.to_vec() } else { Vec::new() },
+                // What a worker allocates is not counted.
+                filter: if filter.may_run_ahead() { filter.clone() } else { PageFilter::default() },
                 row: run.row.clone(),
                 running: run.running.clone(),
             };
@@ -103,7 +95,7 @@ impl Drop for Workers {
 
 struct Worker {
     source: Source,
-    conditions: Vec<Condition>,
+    filter: PageFilter,
     row: Vec<Datum>,
     running: Running,
 }
@@ -119,14 +111,15 @@ impl Worker {
 
     async fn next(mut self) -> Result<Option<(ColumnPage, Self)>> {
         let Some(mut page) = self.source.next(&self.running).await? else { return Ok(None) };
-        page.select(&mut self.conditions, &mut self.row, &self.running)?;
+        page.select(&mut self.filter, &mut self.row, &self.running)?;
         Ok(Some((page, self)))
     }
 }
 
 /// How many workers a scan should have, by PostgreSQL's settings.
 pub(in crate::executor) fn wanted(rel: &Rel, scan: &Scan, run: &Execution<'_>) -> Option<usize> {
-    let is_parallel = scan.access.is_unordered && is_large(rel, scan, run)?;
+    // Nothing of a statement may read while a routine that it has called runs.
+    let is_parallel = scan.access.is_unordered && run.running.routines.is_none() && is_large(rel, scan, run)?;
     run.running.view.settings.integer("max_parallel_workers_per_gather").filter(|_| is_parallel)
 }
 

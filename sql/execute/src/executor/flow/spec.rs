@@ -110,7 +110,7 @@ impl ScanSpec {
     }
 
     pub fn builder(&self) -> BatchBuilder {
-        BatchBuilder::new(self.pipeline.columns().map(|(id, ty)| (column_name(id), ty.base)))
+        BatchBuilder::new(self.pipeline.columns().map(|(id, ty)| (column_name(id), ty)))
     }
 
     pub fn schema(&self) -> SchemaRef {

@@ -1,29 +1,35 @@
-//! From our operators to DataFusion's logical plan, through its builder. Column 7 is called `c7` there.
+//! From physical operators to the plan that DataFusion executes. Column 7 is called `c7` there.
 
 use std::sync::Arc;
 
+use arrow::datatypes::DataType;
 use datafusion::common::{Column, JoinType};
 use datafusion::datasource::provider_as_source;
 use datafusion::error::Result;
-use datafusion::functions_aggregate::expr_fn::{count, max, min, sum};
-use datafusion::logical_expr::{self as logical, LogicalPlan, LogicalPlanBuilder, Partitioning, ScalarUDF, ident, lit};
-use sql_bind::tree::{Aggregate, AggregateCall, ColumnId, Expr, JoinKind, Node, Op, Rel, SortKey, Traits};
+use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder, Partitioning};
+use sql_bind::tree::{Aggregate, ColumnId, Expr, JoinKind, Node, Op, Rel, SortKey, Traits};
 use sql_error::stack::level;
-use sql_plan::{QueryPlan, estimate};
-use sql_types::{CastContext, PgType};
+use sql_plan::arrow_type::has_exact_order;
+use sql_plan::estimate;
+use sql_types::PgType;
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::leaves::{Leaf, Leaves};
-use crate::columns::{BatchBuilder, has_plain_equality, is_plain, unpadded};
-use crate::engine::to_datafusion;
-use crate::executor::cursor::Cursor;
+use super::capability::{gives_batches, has, is_columnar, needs_rows, outline, source_of};
+use super::expressions::{Expressions, column, ordered_type, with_columns};
+use super::grouping::{self, Grouping};
+use super::leaves::{Arguments, Leaves, builder_for};
+use crate::columns::{BatchBuilder, unpadded};
+use crate::engine::{KeyFilters, to_datafusion};
+use crate::executor::cursor::{Batches, Cursor};
 use crate::executor::flow::Placement;
-use crate::executor::function::{Function, column_name as name};
-use crate::executor::sum::{exact_average, exact_sum};
+use crate::executor::function::column_name;
 use crate::executor::{Execution, column_scan, identity, scan};
 
 /// A sort for more rows than these is a whole one, which can spill.
 const TOP_ROWS_MAX: usize = 1 << 16;
+
+/// So is one whose rows would not fit in memory at this size.
+const TOP_ROW_BYTES: usize = 4 << 10;
 
 /// Each worker has its own table of groups: an aggregate that is expected to have more than these gets none.
 const PARTIAL_GROUPS_MAX: f64 = 250_000.0;
@@ -33,69 +39,6 @@ const PARTIAL_ROWS_MIN: f64 = 10.0;
 
 /// Over several nodes, a join with more rows than these to build its table of is shuffled: a broadcast has each node build all of it.
 const BROADCAST_ROWS_MAX: f64 = 500_000.0;
-
-/// The column that numbers the rows of a leaf.
-const NUMBER: &str = "number";
-
-/// Whether DataFusion executes an operator.
-pub(in crate::executor) fn takes(rel: &Rel, plan: &QueryPlan) -> bool {
-    let waits = |rel: &Rel| has(rel, Traits::WAITS);
-    rel.is_vectorized
-        && match &rel.node {
-            Node::Aggregate(aggregate) => {
-                let Aggregate { keys, sets, calls } = &**aggregate;
-                // Totals over rows that are no batches yet gain nothing by becoming batches.
-                let is_batched = || scan::of(&rel.inputs[0]).is_some() || gives_batches(&rel.inputs[0], plan);
-                let gains = !keys.is_empty() || (!calls.is_empty() && is_batched());
-                let is_plain = keys.iter().all(|id| has_plain_equality(&plan.columns[*id].ty))
-                    && calls.iter().all(|(_, call)| native(call).is_some());
-                sets.is_none() && is_plain && gains && !has(rel, Traits::WAITS | Traits::COSTLY)
-            }
-            Node::Join(..) => !waits(&rel.inputs[1]) && !waits(rel.inputs[1].unfiltered().1),
-            _ => true,
-        }
-}
-
-/// Whether an operator is one that DataFusion takes, or a simple one over such.
-pub(in crate::executor) fn gives_batches(mut rel: &Rel, plan: &QueryPlan) -> bool {
-    while matches!(rel.node, Node::Filter(_) | Node::Map(_)) && !has(rel, Traits::WAITS | Traits::COSTLY) {
-        rel = &rel.inputs[0];
-    }
-    level(|| takes(rel, plan))
-}
-
-/// Whether an operator below one that DataFusion takes is part of the same plan.
-fn is_lowered(rel: &Rel, plan: &QueryPlan) -> bool {
-    gives_batches(rel, plan) || matches!(rel.unfiltered().1.node, Node::Probe(_))
-}
-
-/// The operators of DataFusion's plan for one that it takes, each before those below it; and the leaves of that plan.
-pub(in crate::executor) fn outline<'p>(rel: &'p Rel, plan: &QueryPlan) -> (Vec<&'p Rel>, Vec<&'p Rel>) {
-    let (mut operators, mut leaves, mut todo) = (Vec::new(), Vec::new(), vec![rel]);
-    while let Some(rel) = todo.pop() {
-        if !gives_batches(rel, plan) {
-            leaves.push(rel);
-            continue;
-        }
-        operators.push(rel);
-        // A join reads what its probe would have built a table of.
-        todo.extend(rel.inputs.get(1).and_then(|right| right.unfiltered().1.inputs.first()));
-        todo.push(&rel.inputs[0]);
-    }
-    (operators, leaves)
-}
-
-fn has(rel: &Rel, traits: Traits) -> bool {
-    let mut found = false;
-    rel.node.for_each_expr(|expr| found |= expr.traits.has(traits));
-    found
-}
-
-/// Whether all that DataFusion would compute of an operator may be computed by workers, which keep no order and whose functions' memory is not counted.
-fn is_parallel_safe(rel: &Rel, plan: &QueryPlan) -> bool {
-    let is_safe = |input| level(|| is_parallel_safe(input, plan));
-    !is_lowered(rel, plan) || (!has(rel, Traits::COSTLY | Traits::VOLATILE) && rel.inputs.iter().all(is_safe))
-}
 
 /// What workers would do for a pipeline, as far as its upper operators tell. It ends below a sort, in an aggregate, or in a join's hash table.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -107,72 +50,56 @@ enum Parallelism {
 
 impl Parallelism {
     fn of(rel: &Rel, Aggregate { keys, calls, .. }: &Aggregate) -> Self {
-        let is_computed = |arg: &Expr| arg.as_column().is_none() || !is_plain(arg.ty.base);
+        let is_computed = |arg: &Expr| arg.as_column().is_none() || !has_exact_order(&arg.ty.base.into());
         let has_work = !keys.is_empty() || calls.iter().flat_map(|(_, call)| &call.args).any(is_computed);
+        let is_serial = calls.iter().any(|(_, call)| call.is_distinct || grouping::depends_on_order(call));
         match estimate(rel) {
-            groups if groups > PARTIAL_GROUPS_MAX => Parallelism::Harmful,
+            groups if is_serial || groups > PARTIAL_GROUPS_MAX => Parallelism::Harmful,
             groups if has_work && groups * PARTIAL_ROWS_MIN <= estimate(&rel.inputs[0]) => Parallelism::Useful,
             _ => Parallelism::Useless,
         }
     }
 }
 
-/// An aggregate for DataFusion, where there is one that gives what PostgreSQL's does.
-fn native(call: &AggregateCall) -> Option<fn(logical::Expr) -> logical::Expr> {
-    match (call.function.name, call.args.first().map(|arg| arg.ty.base)) {
-        _ if call.is_distinct || call.filter.is_some() || !call.order.is_empty() => None,
-        ("count", _) => Some(count),
-        ("sum", Some(PgType::Int2 | PgType::Int4)) => Some(sum),
-        ("sum", Some(PgType::Int8 | PgType::Numeric)) => Some(exact_sum),
-        ("avg", Some(PgType::Int2 | PgType::Int4 | PgType::Int8 | PgType::Numeric)) => Some(exact_average),
-        ("min", Some(_)) if has_plain_equality(&call.args[0].ty) => Some(min),
-        ("max", Some(_)) if has_plain_equality(&call.args[0].ty) => Some(max),
-        _ => None,
-    }
-}
-
-fn columns(ids: &[ColumnId]) -> Vec<logical::Expr> {
-    ids.iter().map(|id| ident(name(*id))).collect()
-}
-
-/// A plan, and those of its columns by which it is sorted or joined.
-type Keyed = (LogicalPlanBuilder, Vec<Column>);
-
-fn shuffled((plan, keys): Keyed, partitions: usize) -> Result<Keyed> {
-    let by = Partitioning::Hash(keys.iter().cloned().map(logical::Expr::Column).collect(), partitions);
-    Ok((plan.repartition(by)?, keys))
+/// An input of a join.
+struct Side<'p> {
+    rel: &'p Rel,
+    keys: &'p [Expr],
+    rows: f64,
+    is_null_extended: bool,
 }
 
 pub(super) struct Lowering<'a, 'p> {
     run: &'a Execution<'p>,
+    pub expressions: Expressions<'a, 'p>,
     pub leaves: Leaves<'p>,
+    pub key_filters: KeyFilters,
     pub workers: Vec<OwnedSemaphorePermit>,
     is_parallel_safe: bool,
     /// The identity of the plan's first operator.
     top: usize,
-    /// Of a plan for several nodes.
-    placement: Option<&'a mut Placement<'p>>,
-    /// How many names were given out.
-    names: usize,
 }
 
 impl<'a, 'p> Lowering<'a, 'p> {
     pub fn new(run: &'a Execution<'p>) -> Self {
         Lowering {
             run,
+            expressions: Expressions::new(run),
             leaves: Leaves::new(),
+            key_filters: KeyFilters::default(),
             workers: Vec::new(),
             is_parallel_safe: false,
             top: 0,
-            placement: None,
-            names: 0,
         }
     }
 
     /// A plan that gives the columns of an operator, in their order.
     pub fn whole(&mut self, rel: &'p Rel) -> Result<LogicalPlanBuilder> {
         self.top = identity(rel);
-        self.is_parallel_safe = is_parallel_safe(rel, self.run.plan);
+        // Workers keep no order, and the memory of their functions is not counted.
+        let joined = outline(rel, self.run.plan).0.into_iter().filter_map(|operator| operator.inputs.get(1));
+        let mut conditions = joined.flat_map(|right| [right, right.unfiltered().1]);
+        self.is_parallel_safe = !conditions.any(|rel| has(rel, Traits::COSTLY | Traits::VOLATILE));
         self.lower(rel, Parallelism::Useless)
     }
 
@@ -180,70 +107,50 @@ impl<'a, 'p> Lowering<'a, 'p> {
     /// does not travel.
     pub fn over_nodes(mut self, rel: &'p Rel, placement: &'a mut Placement<'p>) -> Result<(LogicalPlan, Leaves<'p>)> {
         self.top = identity(rel);
-        self.placement = Some(placement);
+        self.expressions.placement = Some(placement);
         Ok((self.lower(rel, Parallelism::Useless)?.build()?, self.leaves))
     }
 
+    fn is_leaf(&self, rel: &Rel) -> bool {
+        let plan = self.run.plan;
+        let is_local_projection = || {
+            self.expressions.placement.is_none() && !std::ptr::eq(source_of(rel, plan), rel) && is_columnar(rel, plan)
+        };
+        (identity(rel) != self.top && self.run.is_batch_source(rel))
+            || !(gives_batches(rel, plan) || is_local_projection())
+    }
+
     fn lower(&mut self, rel: &'p Rel, parallelism: Parallelism) -> Result<LogicalPlanBuilder> {
-        if let Some(table) = self.placement.as_ref().and_then(|placement| placement.table(rel)) {
-            return LogicalPlanBuilder::scan(self.new_name(), provider_as_source(table), None);
+        if let Some(table) = self.expressions.placement.as_ref().and_then(|placement| placement.table(rel)) {
+            return LogicalPlanBuilder::scan(self.expressions.new_name(), provider_as_source(table), None);
         }
-        if !gives_batches(rel, self.run.plan) || (identity(rel) != self.top && self.run.is_batch_source(rel)) {
+        if self.is_leaf(rel) {
             let workers = if parallelism == Parallelism::Useful { self.take_workers(rel) } else { None };
-            return self.leaf(Cursor::new(rel), false, workers.unwrap_or(1));
+            return self.leaf(Box::new(Cursor::new(rel)), builder_for(rel, self.run.plan), workers.unwrap_or(1));
         }
+
         let mut below = |parallelism| level(|| self.lower(&rel.inputs[0], parallelism));
         let lowered = match &rel.node {
             Node::Filter(conditions) => {
-                below(parallelism)?.filter(self.function(Expr::connect(Op::And, conditions.clone()), false)?)?
+                let input = below(parallelism)?;
+                let condition = self.expressions.lower(&Expr::connect(Op::And, conditions.clone()), input.schema())?;
+                input.filter(condition)?
             }
             Node::Map(list) => {
                 let input = below(parallelism)?;
-                let computed = list.iter().map(|(id, expr)| Ok(self.expr(expr, false)?.alias(name(*id))));
-                input
-                    .project(computed.collect::<Result<Vec<_>>>()?.into_iter().chain(columns(&rel.inputs[0].columns)))?
+                let computed = list.iter().map(|(id, expr)| Ok((*id, self.expressions.lower(expr, input.schema())?)));
+                let computed = computed.collect::<Result<_>>()?;
+                with_columns(input, computed)?
             }
             Node::Sort(keys, needed) => {
                 let input = below(Parallelism::Useless)?;
-                let needed = self.run.row_count(needed).map_err(to_datafusion)?;
-                let needed = needed.filter(|rows| (1..TOP_ROWS_MAX).contains(rows));
-                self.sort(input, keys, needed, None)?
+                self.sort(input, keys, needed)?
             }
-            Node::Aggregate(aggregate) => {
-                let input = below(Parallelism::of(rel, aggregate))?;
-                let mut calls = Vec::new();
-                for (id, call) in &aggregate.calls {
-                    let argument = call.args.first().map_or(Ok(lit(1_i64)), |arg| self.expr(&unpadded(arg), false))?;
-                    calls.extend(native(call).map(|native| native(argument).alias(name(*id))));
-                }
-                input.aggregate(columns(&aggregate.keys), calls)?
-            }
+            Node::Aggregate(aggregate) => self.aggregate(rel, aggregate)?,
             Node::Join(kind, _) => self.join(rel, *kind, parallelism.max(Parallelism::Useful))?,
             _ => unreachable!("no other operator gives batches"),
         };
-        lowered.project(rel.columns.iter().map(|id| self.output(rel, *id)).collect::<Result<Vec<_>>>()?)
-    }
-
-    /// An output column of an operator. `min` and `max` of a `character(n)` are computed without padding, and get it back here.
-    fn output(&mut self, rel: &Rel, id: ColumnId) -> Result<logical::Expr> {
-        if let Node::Aggregate(aggregate) = &rel.node
-            && let Some((_, call)) = aggregate.calls.iter().find(|(own, _)| *own == id)
-            && call.function.result.base == PgType::Bpchar
-        {
-            let padded = Expr::new(
-                Op::Cast(CastContext::Explicit),
-                vec![Expr::column(id, PgType::Text)],
-                call.args[0].ty.clone(),
-            );
-            return Ok(self.function(padded, false)?.alias(name(id)));
-        }
-        Ok(ident(name(id)))
-    }
-
-    pub fn stable_sort(&mut self, input: Cursor<'p>, keys: &[ColumnId]) -> Result<LogicalPlanBuilder> {
-        let (ids, keys) = (&input.rel.columns, keys.iter().copied().map(SortKey::ascending).collect::<Vec<_>>());
-        let numbered = self.leaf(input, true, 1)?;
-        self.sort(numbered, &keys, None, Some(NUMBER))?.project(columns(ids))
+        lowered.project(rel.columns.iter().copied().map(column))
     }
 
     /// Takes workers for the rows of a leaf, if it is a large scan and the node has at least two to spare. Returns how many.
@@ -258,108 +165,169 @@ impl<'a, 'p> Lowering<'a, 'p> {
         Some(count)
     }
 
-    fn leaf(&mut self, cursor: Cursor<'p>, is_numbered: bool, partitions: usize) -> Result<LogicalPlanBuilder> {
-        let fields = cursor.rel.columns.iter().map(|id| (name(*id), self.type_of(*id)));
-        let builder = BatchBuilder::new(fields.chain(is_numbered.then(|| (NUMBER.to_owned(), PgType::Int8))));
-        self.add_leaf(Leaf { cursor, row: self.run.row.clone(), builder, is_numbered }, partitions)
-    }
-
-    fn add_leaf(&mut self, leaf: Leaf<'p>, partitions: usize) -> Result<LogicalPlanBuilder> {
-        let table = self.leaves.add(leaf, partitions)?;
-        LogicalPlanBuilder::scan(self.new_name(), provider_as_source(Arc::new(table)), None)
-    }
-
-    fn sort(
+    /// A plan that reads batches from the query's thread.
+    pub fn leaf(
         &mut self,
-        input: LogicalPlanBuilder,
-        keys: &[SortKey],
-        needed: Option<usize>,
-        last: Option<&str>,
+        source: Box<dyn Batches<'p> + 'p>,
+        builder: BatchBuilder,
+        partitions: usize,
     ) -> Result<LogicalPlanBuilder> {
-        let exprs: Vec<Expr> = keys.iter().map(|key| Expr::column(key.column, self.type_of(key.column))).collect();
-        let (input, names) = self.with_keys(input, &exprs)?;
-        let order = names
-            .into_iter()
-            .zip(keys)
-            .map(|(name, key)| logical::Expr::Column(name).sort(!key.descending, key.nulls_first));
-        input.sort_with_limit(order.chain(last.map(|name| ident(name).sort(true, false))).collect::<Vec<_>>(), needed)
+        let table = self.leaves.add(source, builder, self.run.row.clone(), partitions)?;
+        LogicalPlanBuilder::scan(self.expressions.new_name(), provider_as_source(Arc::new(table)), None)
+    }
+
+    fn aggregate(&mut self, rel: &'p Rel, aggregate: &'p Aggregate) -> Result<LogicalPlanBuilder> {
+        let mut values = Vec::from_iter(aggregate.calls.iter().map(|(_, call)| grouping::argument(call)));
+        let input = if needs_rows(rel, self.run.plan) {
+            let mut ids = rel.inputs[0].columns.clone();
+            ids.retain(|id| aggregate.keys.contains(id));
+            let source = Arguments { input: Cursor::below(rel), keys: ids.clone(), aggregate };
+            for value in &mut values {
+                let id = self.expressions.new_column(value.ty.clone());
+                *value = self.expressions.reference(id);
+                ids.push(id);
+            }
+            let builder =
+                BatchBuilder::new(ids.iter().map(|id| (column_name(*id), self.expressions.type_of(*id).base)));
+            self.leaf(Box::new(source), builder, 1)?
+        } else {
+            level(|| self.lower(&rel.inputs[0], Parallelism::of(rel, aggregate)))?
+        };
+
+        let mut grouping = Grouping::new(&mut self.expressions, input, &aggregate.keys)?;
+        for ((id, call), value) in aggregate.calls.iter().zip(&values) {
+            grouping.add_call(*id, call, value)?;
+        }
+        grouping.finish()
+    }
+
+    fn sort(&mut self, input: LogicalPlanBuilder, keys: &[SortKey], needed: &[Expr]) -> Result<LogicalPlanBuilder> {
+        let top_rows_max = TOP_ROWS_MAX.min(self.run.spill_space().free_bytes() / TOP_ROW_BYTES);
+        let needed = self.run.row_count(needed).map_err(to_datafusion)?.filter(|rows| (1..top_rows_max).contains(rows));
+
+        let (mut computed, mut order) = (Vec::new(), Vec::new());
+        for key in keys {
+            let value = unpadded(&self.expressions.reference(key.column));
+            let is_ordered = ordered_type(&value, input.schema()).is_some();
+            let mut id = key.column;
+            if !is_ordered || value.as_column().is_none() {
+                id = self.expressions.new_column(PgType::Unknown);
+                computed.push((id, self.expressions.function(&value, !is_ordered)?));
+            }
+            order.push(column(id).sort(!key.descending, key.nulls_first));
+        }
+        with_columns(input, computed)?.sort_with_limit(order, needed)
     }
 
     /// DataFusion builds its hash table of the left side, which should be the smaller one.
     fn join(&mut self, rel: &'p Rel, kind: JoinKind, probing: Parallelism) -> Result<LogicalPlanBuilder> {
         let (conditions, probed) = rel.inputs[1].unfiltered();
         let Node::Probe(probe) = &probed.node else { unreachable!("only hash joins are vectorized") };
-        let rows = [estimate(&rel.inputs[0]), estimate(&probed.inputs[0])];
-        let builds_left = rows[0] <= rows[1];
-        let mut side = |rel, is_built| level(|| self.lower(rel, if is_built { Parallelism::Useless } else { probing }));
-        let (left, right) = (side(&rel.inputs[0], builds_left)?, side(&probed.inputs[0], !builds_left)?);
-        let (left, right) = (self.with_keys(left, &probe.values)?, self.with_keys(right, &probe.keys)?);
+        let side = |rel, keys, is_null_extended| Side { rel, keys, rows: estimate(rel), is_null_extended };
+        let left = side(&rel.inputs[0], &probe.values[..], false);
+        let right = side(&probed.inputs[0], &probe.keys[..], kind == JoinKind::Left);
         let kind = match kind {
             JoinKind::Left => JoinType::Left,
             JoinKind::Semi => JoinType::LeftSemi,
             JoinKind::Anti => JoinType::LeftAnti,
             _ => JoinType::Inner,
         };
-        let (mut build, mut stream, kind) = match builds_left {
-            true => (left, right, kind),
-            false => (right, left, kind.swap()),
-        };
-        if let Some(Placement { spec, .. }) = self.placement.as_deref() {
+        let (sides, kind) = if left.rows <= right.rows { ([left, right], kind) } else { ([right, left], kind.swap()) };
+
+        let plans = [self.side(&sides[0], Parallelism::Useless)?, self.side(&sides[1], probing)?];
+        let [mut build, mut stream] = self.with_join_keys(plans, &sides, kind)?;
+        if let Some(Placement { spec, .. }) = self.expressions.placement.as_deref() {
             // Whether a row of the table has no match is known only where all its candidates meet it.
-            let gives_built_rows = builds_left && kind != JoinType::Inner;
-            let (built, probing) = (rows[0].min(rows[1]), rows[0].max(rows[1]));
-            if gives_built_rows || built > BROADCAST_ROWS_MAX || built * spec.node_count() as f64 > probing {
+            let gives_built_rows = matches!(kind, JoinType::Left | JoinType::LeftSemi | JoinType::LeftAnti);
+            let built = sides[0].rows;
+            if gives_built_rows || built > BROADCAST_ROWS_MAX || built * spec.node_count() as f64 > sides[1].rows {
                 (build, stream) = (shuffled(build, spec.partitions)?, shuffled(stream, spec.partitions)?);
             }
         }
-        let filter =
-            (!conditions.is_empty()).then(|| self.function(Expr::connect(Op::And, conditions.to_vec()), false));
-        let joined = build.0.join(stream.0.build()?, kind, (build.1, stream.1), filter.transpose()?)?;
-        // One batch of input may become millions: any function of ours looks whether to go on.
-        joined.filter(self.function(Expr::boolean(true), false)?)
+
+        // A function checks for cancellation, however few of the pairs it accepts.
+        let condition = Expr::connect(Op::And, conditions.to_vec());
+        let filter = (!conditions.is_empty()).then(|| self.expressions.function(&condition, false)).transpose()?;
+        let joined = build.0.join(stream.0.build()?, kind, (build.1, stream.1), filter)?;
+        match self.expressions.placement {
+            Some(_) => joined.filter(self.expressions.function(&Expr::boolean(true), false)?),
+            None => Ok(joined),
+        }
     }
 
-    /// Adds the columns that compare as these expressions do, unless they are there, and names them.
-    fn with_keys(&mut self, input: LogicalPlanBuilder, exprs: &[Expr]) -> Result<Keyed> {
-        let mut all: Vec<logical::Expr> = input.schema().columns().into_iter().map(logical::Expr::Column).collect();
-        let mut names = Vec::new();
-        for expr in exprs {
-            let key = unpadded(expr);
-            names.push(match self.expr(&key, !is_plain(key.ty.base))? {
-                logical::Expr::Column(column) => column,
-                computed => {
-                    let name = self.new_name();
-                    all.push(computed.alias(&name));
-                    Column::from_name(name)
+    fn side(&mut self, side: &Side<'p>, parallelism: Parallelism) -> Result<LogicalPlanBuilder> {
+        let outer = self.expressions.is_null_extended;
+        self.expressions.is_null_extended |= side.is_null_extended;
+        let plan = level(|| self.lower(side.rel, parallelism));
+        self.expressions.is_null_extended = outer;
+        plan
+    }
+
+    /// Adds key columns to the build and the probe side, and filters to the probe side's scans.
+    fn with_join_keys(
+        &mut self,
+        plans: [LogicalPlanBuilder; 2],
+        sides: &[Side<'p>; 2],
+        kind: JoinType,
+    ) -> Result<[Keyed; 2]> {
+        let may_filter = self.expressions.placement.is_none() && !matches!(kind, JoinType::Right | JoinType::RightAnti);
+        let mut computed = [Vec::new(), Vec::new()];
+        let mut names = [Vec::new(), Vec::new()];
+        for (index, pair) in sides[0].keys.iter().zip(sides[1].keys).enumerate() {
+            let keys = [unpadded(pair.0), unpadded(pair.1)];
+            let types = [0, 1].map(|side| ordered_type(&keys[side], plans[side].schema()));
+            let is_exact = types[0].is_some() && types[0] == types[1];
+            let filtered = keys[1].as_column().filter(|_| may_filter && is_exact && types[0] == Some(DataType::Int64));
+            let filtered = filtered.and_then(|id| self.scan_of(sides[1].rel, id));
+
+            for side in [0, 1] {
+                let plain = keys[side].as_column().filter(|_| is_exact);
+                // A filter is found by the name of its build column, which must be new.
+                let id = plain.filter(|_| side == 1 || filtered.is_none());
+                let id = id.unwrap_or_else(|| self.expressions.new_column(PgType::Unknown));
+                match plain {
+                    Some(own) if own == id => {}
+                    Some(own) => computed[side].push((id, column(own))),
+                    None => computed[side].push((id, self.expressions.function(&keys[side], !is_exact)?)),
                 }
-            });
+                names[side].push(Column::from_name(column_name(id)));
+            }
+            if let Some((scan, id)) = filtered {
+                let filter = self.key_filters.add(names[0][index].name.clone());
+                self.leaves.key_filters.entry(identity(scan)).or_default().push((id, filter));
+            }
         }
-        Ok((input.project(all)?, names))
+
+        let keyed = |side: usize| {
+            with_columns(plans[side].clone(), computed[side].clone()).map(|plan| (plan, names[side].clone()))
+        };
+        Ok([keyed(0)?, keyed(1)?])
     }
 
-    fn expr(&mut self, expr: &Expr, gives_keys: bool) -> Result<logical::Expr> {
-        match expr.as_column() {
-            Some(id) if !gives_keys => Ok(ident(name(id))),
-            _ => self.function(expr.clone(), gives_keys),
+    /// The scan that gives a column, and its ID there, if dropping the scan's rows by that column only drops the same from `rel`.
+    fn scan_of(&self, mut rel: &'p Rel, mut id: ColumnId) -> Option<(&'p Rel, ColumnId)> {
+        while scan::of(rel).is_none() {
+            rel = match &rel.node {
+                _ if self.is_leaf(rel) || needs_rows(rel, self.run.plan) => return None,
+                Node::Map(list) if let Some((_, expr)) = list.iter().find(|(own, _)| *own == id) => {
+                    id = expr.as_column()?;
+                    &rel.inputs[0]
+                }
+                Node::Filter(_) | Node::Map(_) => &rel.inputs[0],
+                Node::Aggregate(aggregate) if aggregate.keys.contains(&id) => &rel.inputs[0],
+                Node::Join(..) if rel.inputs[0].columns.contains(&id) => &rel.inputs[0],
+                Node::Join(JoinKind::Inner, _) => &rel.inputs[1].unfiltered().1.inputs[0],
+                _ => return None,
+            };
         }
+        Some((rel, id))
     }
+}
 
-    fn function(&mut self, expr: Expr, gives_keys: bool) -> Result<logical::Expr> {
-        let ids: Vec<ColumnId> = expr.columns().into_iter().collect();
-        let typed = ids.iter().map(|id| (*id, self.type_of(*id))).collect();
-        let mut function = Function::new(self.new_name(), expr, typed, gives_keys, self.run.running.clone());
-        if let Some(placement) = &mut self.placement {
-            function = placement.spec.add_function(function).map_err(to_datafusion)?;
-        }
-        Ok(ScalarUDF::new_from_impl(function).call(columns(&ids)))
-    }
+/// A plan, and those of its columns by which it is joined.
+type Keyed = (LogicalPlanBuilder, Vec<Column>);
 
-    fn type_of(&self, id: ColumnId) -> PgType {
-        self.run.plan.columns[id].ty.base
-    }
-
-    fn new_name(&mut self) -> String {
-        self.names += 1;
-        format!("n{}", self.names)
-    }
+fn shuffled((plan, keys): Keyed, partitions: usize) -> Result<Keyed> {
+    let by = Partitioning::Hash(keys.iter().cloned().map(Into::into).collect(), partitions);
+    Ok((plan.repartition(by)?, keys))
 }

@@ -1,0 +1,199 @@
+//! Adds spilling and key filters to DataFusion's hash join, which fails if its build side does not fit in memory.
+//!
+//! ```text
+//!   read the build side ─┬─ it fits ──▶ publish its keys to the probe side's scans ─▶ one HashJoinExec
+//!                        └─ too large ▶ partition both sides on disk ─▶ a HashJoinExec for each pair of partitions
+//! ```
+
+mod partitioned;
+
+use std::fmt;
+use std::sync::Arc;
+
+use arrow::array::RecordBatch;
+use arrow::compute::concat_batches;
+use arrow::datatypes::SchemaRef;
+use datafusion::common::internal_datafusion_err;
+use datafusion::common::tree_node::TreeNodeRecursion;
+use datafusion::error::{DataFusionError, Result};
+use datafusion::execution::memory_pool::MemoryConsumer;
+use datafusion::execution::{SendableRecordBatchStream, TaskContext};
+use datafusion::physical_expr::{EquivalenceProperties, Partitioning, PhysicalExpr};
+use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType};
+use datafusion::physical_plan::joins::HashJoinExec;
+use datafusion::physical_plan::projection::{EmbeddedProjection, ProjectionExec, try_embed_projection};
+use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
+use datafusion::physical_plan::streaming::{PartitionStream, StreamingTableExec};
+use datafusion::physical_plan::{
+    DisplayAs, DisplayFormatType, ExecutionPlan, InputDistributionRequirements, PlanProperties,
+};
+use futures::stream::BoxStream;
+use futures::{StreamExt, TryStreamExt, stream};
+use parking_lot::Mutex;
+use sql_context::interrupt;
+
+use super::{KeyFilters, to_datafusion};
+use crate::columns::batch_bytes;
+use crate::spill::{SpillSpace, UNSPILLED_BYTES};
+
+type Plan = Arc<dyn ExecutionPlan>;
+type Batches = BoxStream<'static, Result<RecordBatch>>;
+
+/// The memory that a row takes in DataFusion's hash table, at most.
+const ENTRY_BYTES: usize = 40;
+
+/// The output of each partition, once one of them has read the build side. Each takes its own.
+type Outputs = Option<Result<Vec<Option<Batches>>, Arc<DataFusionError>>>;
+
+pub(super) struct SpillingJoinExec {
+    join: Arc<HashJoinExec>,
+    properties: Arc<PlanProperties>,
+    outputs: Arc<tokio::sync::Mutex<Outputs>>,
+}
+
+impl SpillingJoinExec {
+    /// REQUIRES: the join is not a full one, and all its partitions share one hash table.
+    pub fn new(join: HashJoinExec) -> Self {
+        // Spilling loses the order of the probe side.
+        let properties = PlanProperties::new(
+            EquivalenceProperties::new(join.schema()),
+            Partitioning::UnknownPartitioning(join.properties().partitioning.partition_count()),
+            EmissionType::Both,
+            Boundedness::Bounded,
+        );
+        SpillingJoinExec { join: Arc::new(join), properties: Arc::new(properties), outputs: Arc::default() }
+    }
+}
+
+/// Reads the build side, and returns the output of each partition. If the join spills, the first partition gives all rows.
+async fn start(join: Arc<HashJoinExec>, context: Arc<TaskContext>) -> Result<Vec<Option<Batches>>> {
+    let config = context.session_config();
+    let space: Arc<SpillSpace> = config.get_extension().ok_or_else(|| internal_datafusion_err!("no spill space"))?;
+    let reservation = MemoryConsumer::new("hash join input").register(context.memory_pool());
+    let mut input = join.left().execute(0, context.clone())?;
+    let mut batches = Vec::new();
+    while let Some(batch) = input.try_next().await? {
+        let bytes = batch_bytes(&batch) + ENTRY_BYTES * batch.num_rows();
+        batches.push(batch);
+        if reservation.try_grow(bytes).is_err() || reservation.size() > UNSPILLED_BYTES.max(space.free_bytes() / 2) {
+            drop(reservation);
+            let build = stream::iter(batches).map(Ok).chain(input).boxed();
+            return Ok(vec![Some(partitioned::join(join, build, &space, context).await?)]);
+        }
+    }
+
+    let build = concat_batches(&input.schema(), &batches)?;
+    drop((input, batches, reservation));
+    if let Some(filters) = config.get_extension::<KeyFilters>() {
+        filters.publish(&build);
+    }
+    let build = stream_plan(build.schema(), stream::iter([Ok(build)]).boxed())?;
+    let join = with_inputs(&join, vec![build, join.right().clone()])?;
+    let partitions = 0..join.properties().partitioning.partition_count();
+    partitions.map(|partition| Ok(Some(join.execute(partition, context.clone())?.boxed()))).collect()
+}
+
+fn with_inputs(join: &HashJoinExec, inputs: Vec<Plan>) -> Result<HashJoinExec> {
+    join.builder().reset_state().with_new_children(inputs)?.recompute_properties().build()
+}
+
+/// A plan that can be executed once.
+fn stream_plan(schema: SchemaRef, batches: Batches) -> Result<Plan> {
+    let partition = OneStream { schema: schema.clone(), batches: Mutex::new(Some(batches)) };
+    Ok(Arc::new(StreamingTableExec::try_new(schema, vec![Arc::new(partition)], None, [], false, None)?))
+}
+
+struct OneStream {
+    schema: SchemaRef,
+    batches: Mutex<Option<Batches>>,
+}
+
+impl PartitionStream for OneStream {
+    fn schema(&self) -> &SchemaRef {
+        &self.schema
+    }
+
+    fn execute(&self, _: Arc<TaskContext>) -> SendableRecordBatchStream {
+        let batches = self.batches.lock().take().ok_or_else(|| internal_datafusion_err!("a stream was read twice"));
+        Box::pin(RecordBatchStreamAdapter::new(self.schema.clone(), stream::iter([batches]).try_flatten()))
+    }
+}
+
+impl ExecutionPlan for SpillingJoinExec {
+    fn name(&self) -> &str {
+        "SpillingJoinExec"
+    }
+
+    fn properties(&self) -> &Arc<PlanProperties> {
+        &self.properties
+    }
+
+    fn input_distribution_requirements(&self) -> InputDistributionRequirements {
+        self.join.input_distribution_requirements()
+    }
+
+    fn children(&self) -> Vec<&Plan> {
+        self.join.children()
+    }
+
+    fn apply_expressions(
+        &self,
+        visit: &mut dyn FnMut(&Arc<dyn PhysicalExpr>) -> Result<TreeNodeRecursion>,
+    ) -> Result<TreeNodeRecursion> {
+        self.join.apply_expressions(visit)
+    }
+
+    fn with_new_children(self: Arc<Self>, children: Vec<Plan>) -> Result<Plan> {
+        Ok(Arc::new(Self::new(with_inputs(&self.join, children)?)))
+    }
+
+    fn try_swapping_with_projection(&self, projection: &ProjectionExec) -> Result<Option<Plan>> {
+        try_embed_projection(projection, self)
+    }
+
+    fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
+        let join = self.join.clone();
+        let outputs = self.outputs.clone();
+        let output = async move {
+            let mut outputs = outputs.lock().await;
+            if outputs.is_none() {
+                // The others must not read the rest of the build side if this partition stops halfway.
+                *outputs = Some(Err(Arc::new(to_datafusion(sql_error::SqlError::cancelled()))));
+                *outputs = Some(Box::pin(start(join, context)).await.map_err(Arc::new));
+            }
+            match outputs.as_mut().expect("it has just been set") {
+                Ok(outputs) => Ok(stream::iter(outputs.get_mut(partition).and_then(Option::take)).flatten()),
+                Err(error) => Err(DataFusionError::Shared(error.clone())),
+            }
+        };
+
+        // One batch of input can become millions of rows.
+        let batches =
+            stream::once(output).try_flatten().map(|batch| interrupt::check().map_err(to_datafusion).and(batch));
+        Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), batches)))
+    }
+}
+
+impl EmbeddedProjection for SpillingJoinExec {
+    fn with_projection(&self, projection: Option<Vec<usize>>) -> Result<Self> {
+        self.join.with_projection(projection).map(Self::new)
+    }
+}
+
+impl DisplayAs for SpillingJoinExec {
+    fn fmt_as(&self, format: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.join.fmt_as(format, f)
+    }
+}
+
+impl fmt::Debug for SpillingJoinExec {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple(self.name()).field(&self.join).finish()
+    }
+}
+
+impl fmt::Debug for OneStream {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("OneStream")
+    }
+}
