@@ -28,6 +28,8 @@ pub use cluster::pg_stat_activity;
 pub use jobs::{pg_jobs, pg_stat_progress_create_index};
 pub use locks::pg_locks;
 
+use std::borrow::Cow;
+
 use sql_catalog::pg_catalog::row_builder::{Rows, optional, text};
 use sql_catalog::pg_catalog::{Context, SystemTable, builtin, layout, pg_settings};
 use sql_context::Row;
@@ -58,15 +60,16 @@ const SHOWS_DEFINITIONS: [&str; 18] = [
 ];
 
 /// The rows of a system table. Tables that report on other nodes have their own functions, such as [`pg_stat_activity`].
-pub fn rows(table: &SystemTable, context: &Context, selection: &Selection) -> Vec<Row> {
+pub fn rows(table: &SystemTable, context: &Context, selection: &Selection) -> Vec<Cow<'static, [Datum]>> {
     let resolved = SHOWS_DEFINITIONS.contains(&table.name).then(|| crate::legacy::resolved_context(context));
     let context = resolved.as_ref().unwrap_or(context);
 
-    match (lookup_maker(table), maker(table)) {
+    let own = match (lookup_maker(table), maker(table)) {
         (Some(make), _) => make(table, context, selection),
         (_, Some(make)) => make(table, context),
-        _ => builtin::rows(table),
-    }
+        _ => Vec::new(),
+    };
+    builtin::rows(table).iter().map(Cow::from).chain(own.into_iter().map(Cow::Owned)).collect()
 }
 
 type LookupMaker = fn(&SystemTable, &Context, &Selection) -> Vec<Row>;
@@ -80,6 +83,7 @@ fn lookup_maker(table: &SystemTable) -> Option<LookupMaker> {
         "pg_index" => index::pg_index,
         "pg_indexes" => index::pg_indexes,
         "pg_constraint" => constraint::pg_constraint,
+        "pg_sequence" => sequence::pg_sequence,
         "pg_trigger" => routine::pg_trigger,
         _ => return information::lookup_maker(table),
     })
@@ -105,7 +109,6 @@ fn maker(table: &SystemTable) -> Option<Maker> {
         "pg_description" => comment::pg_description,
         "pg_shdescription" => comment::pg_shdescription,
         "pg_rewrite" => relation::pg_rewrite,
-        "pg_sequence" => sequence::pg_sequence,
         "pg_sequences" => sequence::pg_sequences,
         "pg_namespace" => cluster::pg_namespace,
         "pg_database" => cluster::pg_database,

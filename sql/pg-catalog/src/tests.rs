@@ -136,7 +136,7 @@ fn shown(context: &Context, name: &str, wanted: &[&str], keep: impl Fn(&str) -> 
         };
         places.iter().map(value).collect::<Vec<_>>().join("|")
     };
-    crate::rows(table, context, &Selection::All).iter().map(text).filter(|row| keep(row)).collect()
+    owned_rows(table, context, &Selection::All).iter().map(text).filter(|row| keep(row)).collect()
 }
 
 fn call(context: &Context, name: &str, arguments: &[Datum]) -> String {
@@ -150,7 +150,7 @@ fn call(context: &Context, name: &str, arguments: &[Datum]) -> String {
 fn every_row_has_its_tables_columns() {
     let context = context();
     for table in tables() {
-        for row in crate::rows(table, &context, &Selection::All) {
+        for row in owned_rows(table, &context, &Selection::All) {
             assert_eq!(row.len(), table.columns.len(), "{}", table.name);
             for (datum, column) in row.iter().zip(&table.columns) {
                 let held = |ty: PgType| match ty.element().unwrap_or(ty) {
@@ -174,7 +174,7 @@ fn oids_are_unique_in_each_catalog() {
     let context = context();
     for table in tables().filter(|table| table.columns[0].name == "oid") {
         let mut seen = BTreeSet::new();
-        for row in crate::rows(table, &context, &Selection::All) {
+        for row in owned_rows(table, &context, &Selection::All) {
             assert!(seen.insert(row[0].as_i64()), "{} has {:?} twice", table.name, row[0]);
         }
     }
@@ -207,7 +207,7 @@ fn types_are_those_there_are() {
     let functions: BTreeSet<String> = shown(&context, "pg_proc", &["oid"], |_| true).into_iter().collect();
     let receive = layout::table("pg_catalog", "pg_type").expect("it is there");
     let place = receive.columns.iter().position(|column| column.name == "typreceive").expect("a column");
-    for row in crate::rows(receive, &context, &Selection::All) {
+    for row in owned_rows(receive, &context, &Selection::All) {
         let oid = row[place].as_i64().expect("an OID");
         assert!(oid == 0 || functions.contains(&oid.to_string()), "{row:?}");
     }
@@ -369,17 +369,21 @@ fn a_lookup_builds_every_matching_row_and_few_others() {
     let context = context();
     for table in tables() {
         for position in (0..table.columns.len()).filter(|position| table.is_lookup_column(*position)) {
-            let all = crate::rows(table, &context, &Selection::All);
+            let all = owned_rows(table, &context, &Selection::All);
             let mut keys = Vec::from_iter(all.iter().map(|row| row[position].clone()));
             keys.dedup();
 
             for key in keys {
-                let found = crate::rows(table, &context, &Selection::of(std::slice::from_ref(&key)));
+                let found = owned_rows(table, &context, &Selection::of(std::slice::from_ref(&key)));
                 let (matching, others): (Vec<_>, Vec<_>) = found.iter().partition(|row| row[position] == key);
                 assert_eq!(matching, Vec::from_iter(all.iter().filter(|row| row[position] == key)), "{}", table.name);
                 assert!(others.len() < 20, "{}: {} other rows for {key:?}", table.name, others.len());
             }
-            assert!(crate::rows(table, &context, &Selection::of(&[Datum::Null])).is_empty(), "{}", table.name);
+            assert!(owned_rows(table, &context, &Selection::of(&[Datum::Null])).is_empty(), "{}", table.name);
         }
     }
+}
+
+fn owned_rows(table: &layout::SystemTable, context: &Context, selection: &Selection) -> Vec<Vec<Datum>> {
+    crate::rows(table, context, selection).into_iter().map(std::borrow::Cow::into_owned).collect()
 }

@@ -62,8 +62,8 @@ static SIGNATURES: LazyLock<BTreeMap<u32, Signature>> = LazyLock::new(|| {
 });
 
 /// A built-in table's rows; none for a table there is nothing to say of.
-pub fn rows(table: &SystemTable) -> Vec<Row> {
-    ROWS.get(table.name).cloned().unwrap_or_default()
+pub fn rows(table: &SystemTable) -> &'static [Row] {
+    ROWS.get(table.name).map_or(&[], Vec::as_slice)
 }
 
 /// The signature of the function with that OID.

@@ -44,6 +44,7 @@ impl SystemTable {
                 | ("pg_index", "indrelid" | "indexrelid")
                 | ("pg_indexes", "tablename" | "indexname")
                 | ("pg_constraint", "conrelid")
+                | ("pg_sequence", "seqrelid")
                 | ("pg_trigger", "tgrelid")
                 | ("tables" | "columns" | "table_constraints" | "key_column_usage", "table_name")
         )

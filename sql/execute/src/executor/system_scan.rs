@@ -1,14 +1,14 @@
 //! Scans of system tables. An equality on a lookup column limits the rows that are built.
 
-use std::sync::Arc;
+use std::borrow::Cow;
 
+use futures::future::BoxFuture;
 use sql_bind::tree::{ColumnId, Comparison, Expr, Op, Rel, Traits};
 use sql_catalog::pg_catalog::SystemTable;
 use sql_pg_catalog::{Selection, pg_jobs, pg_locks, pg_stat_activity, pg_stat_progress_create_index};
 use sql_types::{Datum, PgType};
 
-use super::buffer::{RowBuffer, replay};
-use super::cursor::Opened;
+use super::cursor::{Opened, Operator};
 use super::{Execution, Result};
 
 /// Builds the rows that may satisfy `conditions`. The caller tests them.
@@ -21,7 +21,10 @@ pub(super) async fn open<'p>(
 ) -> Result<Opened<'p>> {
     let selection = selection(table, first, conditions, run).await?;
     let (context, peers) = (run.running.with_current_settings().functions().to_owned(), &run.running.resources.peers);
-    let whole = match table.name {
+    let scan =
+        |rows: Vec<_>| -> Opened<'p> { Box::new(SystemScan { columns: &rel.columns, first, rows: rows.into_iter() }) };
+
+    let live = match table.name {
         "pg_stat_activity" => {
             let (sessions, locks) = futures::join!(peers.sessions(&context.session.activity), peers.locks(None, true));
             pg_stat_activity(table, &context, sessions, &locks)
@@ -35,13 +38,33 @@ pub(super) async fn open<'p>(
             let locks = peers.locks(Some(&context.session.activity), false).await;
             pg_locks(table, &context, &locks, (run.running.resources.database.now()?.wall_ns / 1_000) as i64)
         }
-        _ => sql_pg_catalog::rows(table, &context, &selection),
+        _ => return Ok(scan(sql_pg_catalog::rows(table, &context, &selection))),
     };
-    let mut rows = RowBuffer::default();
-    for row in whole {
-        rows.push(rel.columns.iter().map(|id| &row[id - first]));
+    Ok(scan(live.into_iter().map(Cow::Owned).collect()))
+}
+
+struct SystemScan<'p> {
+    columns: &'p [ColumnId],
+    first: ColumnId,
+    rows: std::vec::IntoIter<Cow<'static, [Datum]>>,
+}
+
+impl SystemScan<'_> {
+    fn load_next(&mut self, into: &mut [Datum]) -> bool {
+        let Some(row) = self.rows.next() else { return false };
+        self.columns.iter().for_each(|&id| into[id] = row[id - self.first].clone());
+        true
     }
-    Ok(replay(Arc::new(rows), &rel.columns))
+}
+
+impl<'p> Operator<'p> for SystemScan<'p> {
+    fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(std::future::ready(Ok(self.load_next(&mut run.row))))
+    }
+
+    fn next_now(&mut self, run: &mut Execution<'p>) -> Result<Option<bool>> {
+        Ok(Some(self.load_next(&mut run.row)))
+    }
 }
 
 /// Evaluates the first condition that can serve as a lookup.

@@ -134,7 +134,7 @@ fn built_in_rows<const N: usize>(name: &str, columns: [&str; N]) -> impl Iterato
     let table = table("pg_catalog", name).expect("a table of pg_catalog");
     let position = |name| table.columns.iter().position(|column| column.name == name).expect("a column of the table");
     let positions = columns.map(position);
-    builtin::rows(table).into_iter().map(move |row| positions.map(|position| row[position].clone()))
+    builtin::rows(table).iter().map(move |row| positions.map(|position| row[position].clone()))
 }
 
 fn oid(value: &Datum) -> u32 {

@@ -50,11 +50,7 @@ pub(super) fn describe(context: &Context, arguments: &[Datum]) -> Result<Datum, 
 fn field(context: &Context, table: &str, id: u32, column: &str) -> Option<Datum> {
     let table = layout::table("pg_catalog", table)?;
     let place = table.columns.iter().position(|own| own.name == column)?;
-    rows(table, context, &crate::Selection::All)
-        .into_iter()
-        .find(|row| row[0] == Datum::Oid(id))?
-        .into_iter()
-        .nth(place)
+    rows(table, context, &crate::Selection::All).into_iter().find(|row| row[0] == Datum::Oid(id))?.get(place).cloned()
 }
 
 fn relation(context: &Context, relation: &Relation, column: u32) -> Option<String> {

@@ -4,7 +4,7 @@ use sql_catalog::pg_catalog::OF_TRIGRAMS;
 use sql_context::Row;
 use sql_types::PgType;
 
-use super::{Context, Rows, SystemTable, builtin, oid, text};
+use super::{Context, Rows, SystemTable, oid, text};
 
 pub(super) fn pg_opclass(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows =
@@ -22,7 +22,7 @@ pub(super) fn pg_opclass(table: &SystemTable, context: &Context) -> Vec<Row> {
             ]);
         }
     }
-    builtin::rows(table).into_iter().chain(rows.finish()).collect()
+    rows.finish()
 }
 
 /// Each class of `pg_trgm` is a family by itself, under the same OID.
@@ -33,5 +33,5 @@ pub(super) fn pg_opfamily(table: &SystemTable, context: &Context) -> Vec<Row> {
             rows.push([oid(id), oid(method.oid()), text(name), oid(extension.schema_id), oid(extension.owner)]);
         }
     }
-    builtin::rows(table).into_iter().chain(rows.finish()).collect()
+    rows.finish()
 }

@@ -7,7 +7,7 @@ use sql_context::Row;
 use sql_types::{Datum, PgType};
 
 use super::roles::acl;
-use super::{FALSE, Rows, TRUE, builtin, char, int2, oid, optional, text, texts};
+use super::{FALSE, Rows, TRUE, char, int2, oid, optional, text, texts};
 use crate::define::routine::parameter_default;
 use crate::deparse::Style;
 use crate::{Printer, Selection};
@@ -44,7 +44,7 @@ const PROC_COLUMNS: [&str; 26] = [
 pub(super) fn pg_proc(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows = Rows::new(table, PROC_COLUMNS);
     context.routines().for_each(|routine| rows.push(proc_row(context, routine)));
-    builtin::rows(table).into_iter().chain(rows.finish()).collect()
+    rows.finish()
 }
 
 fn proc_row(context: &Context, routine: &RoutineDescriptor) -> [Datum; PROC_COLUMNS.len()] {

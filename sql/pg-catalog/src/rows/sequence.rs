@@ -6,13 +6,14 @@ use sql_context::Row;
 use sql_types::Datum;
 
 use super::{Rows, oid, optional, text};
+use crate::Selection;
 
-pub(super) fn pg_sequence(table: &SystemTable, context: &Context) -> Vec<Row> {
+pub(super) fn pg_sequence(table: &SystemTable, context: &Context, selection: &Selection) -> Vec<Row> {
     let mut rows = Rows::new(
         table,
         ["seqrelid", "seqtypid", "seqstart", "seqincrement", "seqmax", "seqmin", "seqcache", "seqcycle"],
     );
-    for sequence in context.sequences() {
+    for sequence in context.sequences().filter(|sequence| selection.includes(sequence.id, &sequence.name)) {
         rows.push([
             oid(sequence.id),
             oid(sequence.ty.oid()),

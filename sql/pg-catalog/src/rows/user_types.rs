@@ -53,13 +53,13 @@ const TYPE_COLUMNS: [&str; 28] = [
 
 pub(super) fn pg_type(table: &SystemTable, context: &Context) -> Vec<Row> {
     let context = &crate::legacy::with_resolved(context, context.types().map(|ty| ty.id));
-    let (mut all, mut rows) = (builtin::rows(table), Rows::new(table, TYPE_COLUMNS));
+    let (built_in, mut rows) = (builtin::rows(table), Rows::new(table, TYPE_COLUMNS));
     let first_function = table.columns.iter().position(|column| column.name == "typinput").unwrap_or_default();
     let functions = |base: PgType| match base {
         PgType::UserArray(..) => ARRAY_FUNCTIONS.map(oid),
         PgType::User(..) => if base.is_row() { RECORD_FUNCTIONS } else { ENUM_FUNCTIONS }.map(oid),
         _ => {
-            let row = all.iter().find(|row| row[0] == oid(base.oid()));
+            let row = built_in.iter().find(|row| row[0] == oid(base.oid()));
             std::array::from_fn(|at| row.map_or(oid(0), |row| row[first_function + at].clone()))
         }
     };
@@ -70,8 +70,7 @@ pub(super) fn pg_type(table: &SystemTable, context: &Context) -> Vec<Row> {
             rows.push(type_row(context, ty, (declared, base), functions(base)));
         }
     }
-    all.append(&mut rows.finish());
-    all
+    rows.finish()
 }
 
 /// The row of a type or of its array type, whose values are of the type `base`.
