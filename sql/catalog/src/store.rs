@@ -57,9 +57,9 @@ pub(super) fn replace_objects(catalog: &mut Catalog, objects: Vec<(u32, Option<D
     objects.into_iter().filter_map(|(_, new)| new).for_each(|new| catalog.insert(new));
 }
 
-/// Locks and reads the version. The read is not verified: [`claim_next_version`] must follow.
-pub(super) async fn lock_version(transaction: &Transaction) -> Result<Option<u64>, SqlError> {
-    let options = GetOptions { lock: LockStrength::Exclusive, kind: ReadKind::Unverified, ..GetOptions::default() };
+/// Locks and reads the version. [`claim_next_version`] must follow.
+pub(super) async fn lock_version(transaction: &Transaction, kind: ReadKind) -> Result<Option<u64>, SqlError> {
+    let options = GetOptions { lock: LockStrength::Exclusive, kind, ..GetOptions::default() };
     let value = transaction.get_within(&[keys::version_key()], options, usize::MAX).await?.pop().flatten();
     value.map(|value| decode_counter(&value)).transpose()
 }

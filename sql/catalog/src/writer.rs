@@ -37,6 +37,8 @@ pub struct CatalogWriter {
     /// Tables that get a new version even if they are unchanged.
     touched: BTreeSet<u32>,
     claims: Claims,
+    /// The locks to take together; see [`CatalogWriter::gather_locks`].
+    gathered: Option<Claims>,
     /// The guards that it holds against DDL of the previous release.
     guards: BTreeSet<CatalogPart>,
 }
@@ -60,6 +62,7 @@ impl CatalogWriter {
             changes: imbl::OrdMap::new(),
             touched: BTreeSet::new(),
             claims: Claims::default(),
+            gathered: None,
             guards: BTreeSet::new(),
         }
     }
@@ -162,7 +165,10 @@ impl CatalogWriter {
 
         let mut wanted = Claims::default();
         ids.iter().for_each(|id| wanted.extend(Claims::of_change(&self.base, &catalog, *id)));
-        self.acquire(transaction, wanted).await?;
+        match &mut self.gathered {
+            Some(gathered) => gathered.extend(wanted),
+            None => self.acquire(transaction, wanted).await?,
+        }
 
         for stored in ids {
             let descriptor = if stored == id { new.take() } else { catalog.descriptor(stored) };
@@ -171,6 +177,25 @@ impl CatalogWriter {
         }
         self.catalog = Arc::new(catalog);
         Ok(())
+    }
+
+    /// Postpones the locks of the following writes until [`CatalogWriter::lock_gathered`].
+    pub fn gather_locks(&mut self) {
+        self.gathered.get_or_insert_default();
+    }
+
+    /// Takes the postponed locks in one request. A statement that `commits_next`, and is retried if that fails, leaves
+    /// the search for conflicts to its commit.
+    ///
+    /// # Errors
+    /// As [`CatalogWriter::put`].
+    pub async fn lock_gathered(&mut self, transaction: &Transaction, commits_next: bool) -> Result<(), SqlError> {
+        let wanted = self.gathered.take().unwrap_or_default();
+        if !commits_next {
+            return self.acquire(transaction, wanted).await;
+        }
+        transaction.lock_unreplicated(&wanted.keys()).await?;
+        self.add_claims(wanted)
     }
 
     /// The committed tables to which writing this object would add references.
@@ -207,13 +232,21 @@ impl CatalogWriter {
         tables: &[u32],
         mode: LockMode,
     ) -> Result<(), SqlError> {
-        // ACCESS EXCLUSIVE already excludes new references, so the strongest lock costs nothing and saves an upgrade.
-        let strength =
-            if mode == LockMode::AccessExclusive { LockStrength::Exclusive } else { LockStrength::NoKeyUpdate };
         let mut wanted = Claims::default();
-        tables.iter().for_each(|id| wanted.add(Resource::Object(*id), strength));
+        tables.iter().for_each(|id| wanted.add(Resource::Object(*id), LockStrength::Exclusive));
+        let wanted = wanted.without(&self.claims);
 
-        self.acquire(transaction, wanted).await?;
+        if mode < LockMode::AccessExclusive || !self.manager.has_object_locks() {
+            self.lock_objects(transaction, tables).await?;
+        } else if !wanted.is_empty() {
+            // The table lock has waited for all who change or reference the tables. So the strongest object lock is free,
+            // which saves an upgrade, and the catalog can be read at the same time.
+            let keys = wanted.keys();
+            let (locked, refreshed) = futures::join!(transaction.lock_unreplicated(&keys), self.manager.refresh());
+            locked.map_err(SqlError::from).and(refreshed)?;
+            self.add_claims(wanted)?;
+        }
+
         self.touched.extend(tables.iter().copied());
         Ok(())
     }
@@ -236,6 +269,11 @@ impl CatalogWriter {
 
         transaction.lock_unreplicated(&wanted.keys()).await?;
         self.manager.refresh().await?;
+        self.add_claims(wanted)
+    }
+
+    /// Records locks that were granted, unless the node knows of a commit that conflicts with them.
+    fn add_claims(&mut self, wanted: Claims) -> Result<(), SqlError> {
         if let Some(what) = wanted.conflict(&self.base, &self.manager.current()) {
             return Err(concurrent_change(&what).retrying(RetryScope::Statement));
         }
@@ -283,6 +321,7 @@ impl CatalogWriter {
     /// # Errors
     /// As [`Transaction::commit`] and [`CatalogWriter::rebase`].
     pub async fn commit(&mut self, transaction: &Transaction, locks: &mut TableLocks) -> Result<Committed, SqlError> {
+        assert!(self.gathered.is_none(), "catalog_is_consistent: a change commits without its locks");
         let manager = self.manager.clone();
         if self.is_empty() {
             transaction.commit().await?;

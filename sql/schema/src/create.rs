@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use sql_catalog::{Descriptor, OnCommit, Table, TableDescriptor};
 use sql_error::{SqlError, code};
-use sql_parser::{NewRelation, Statement, TableElement};
+use sql_parser::{NewRelation, Statement, StatementKind, TableElement};
 use sql_types::{Datum, Type};
 use sqlparser::ast;
 
@@ -25,7 +25,8 @@ pub(crate) async fn create_table(
     if let Some(blank) = begin_relation(ddl, new, new.is_temporary, false).await? {
         let mut builder = table_builder(ddl, &blank, statement);
         builder.add_elements(elements).await?;
-        put_new_table(ddl, builder).await?;
+        let commits_next = ddl.host.may_run_jobs() && matches!(**statement.kind, StatementKind::Table(_));
+        write_new_table(ddl, builder, commits_next).await?;
     }
     done("CREATE TABLE")
 }
@@ -95,16 +96,30 @@ pub(crate) async fn begin_relation(
 }
 
 /// Writes a new table with its sequences and foreign keys. A table without a primary key gets a hidden row ID.
-pub(crate) async fn put_new_table(ddl: &mut Ddl<'_>, mut builder: TableBuilder<'_>) -> Result<Arc<Table>, SqlError> {
+pub(crate) async fn put_new_table(ddl: &mut Ddl<'_>, builder: TableBuilder<'_>) -> Result<Arc<Table>, SqlError> {
+    write_new_table(ddl, builder, false).await
+}
+
+/// For `commits_next`, see [`sql_catalog::CatalogWriter::lock_gathered`].
+async fn write_new_table(
+    ddl: &mut Ddl<'_>,
+    mut builder: TableBuilder<'_>,
+    commits_next: bool,
+) -> Result<Arc<Table>, SqlError> {
     if !builder.table.has_primary_key {
         set_row_id_key(&mut builder.table, ddl.node.manager.allocate_id().await?);
     }
     builder.verify()?;
+
+    ddl.state()?.writer.gather_locks();
     for sequence in builder.sequences {
         ddl.put_descriptor(Descriptor::Sequence(sequence)).await?;
     }
     ddl.mark_created(builder.table.id);
     let mut table = ddl.put_table(builder.table).await?;
+    let transaction = ddl.host.transaction();
+    Box::pin(ddl.state()?.writer.lock_gathered(&transaction, commits_next)).await?;
+
     ddl.begin_indexes(&table).await?;
     for key in &builder.foreign_keys {
         table = put_foreign_key(ddl, &table, key, false).await?;

@@ -17,7 +17,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, Either, Shared, join_all, select};
 use sql_error::{SqlError, code};
 use tokio::time::{Instant, sleep, timeout};
-use txn::{COMMIT_WINDOW, Timestamp, Transaction, TxnId, TxnOptions};
+use txn::{COMMIT_WINDOW, ReadKind, Timestamp, Transaction, TxnId, TxnOptions};
 
 use super::CatalogManager;
 use crate::lease::Lease;
@@ -80,7 +80,9 @@ impl CatalogManager {
 
     /// Returns the newest catalog, which stays so until the transaction ends. Its commit creates the next version.
     pub(crate) async fn lock_version(&self, transaction: &Transaction) -> Result<Arc<Catalog>, SqlError> {
-        let version = store::lock_version(transaction).await?;
+        // An abandoned commit must not land late. Its lock is gone by then, but the previous release does not check that.
+        let kind = if self.has_object_locks() { ReadKind::Unverified } else { ReadKind::Snapshot };
+        let version = store::lock_version(transaction, kind).await?;
         let read_at = transaction.read_timestamp();
 
         let mut newest = self.current();
