@@ -40,6 +40,7 @@ mod projection;
 mod query;
 mod reader;
 mod scan;
+mod sequences;
 mod set_operation;
 mod sort;
 mod sorter;
@@ -120,6 +121,8 @@ pub struct Execution<'p> {
     spill_space: OnceLock<SpillSpace>,
     /// Columns of the tables whose rows are locked with SKIP LOCKED.
     skipping: Columns,
+    /// The last sequence that was read like a table, with the column that has used its state.
+    sequence_row: Option<(u32, sql_bind::tree::Effect, sql_catalog::sequence_counter::SequenceState)>,
     /// In a flow: what its one scan is to read.
     assignment: Option<column_scan::Assignment>,
     /// Why distributed operators have run at the gateway instead. After one failure no others are tried.
@@ -154,6 +157,7 @@ impl<'p> Execution<'p> {
             key_filters: BTreeMap::new(),
             spill_space: OnceLock::new(),
             skipping: Columns::new(),
+            sequence_row: None,
             assignment: None,
             flow_failures: BTreeMap::new(),
             statistics: None,

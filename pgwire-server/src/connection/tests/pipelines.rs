@@ -6,13 +6,13 @@ use clock::Random;
 use super::{Client, bind, execute, in_runtime, parse};
 use crate::connection::testing::{counting_trips, near_and_far, serving};
 
-const SCHEMA: &str = "DROP TABLE IF EXISTS item, child, stamped, logged;
+const SCHEMA: &str = "
     CREATE TABLE item (id int PRIMARY KEY, v int CHECK (v < 1000));
     INSERT INTO item SELECT g, 0 FROM generate_series(1, 100) g;
     CREATE TABLE child (id int GENERATED ALWAYS AS IDENTITY (CACHE 1) PRIMARY KEY, item int UNIQUE REFERENCES item ON DELETE CASCADE);
     CREATE TABLE stamped (id int PRIMARY KEY, v int);
     CREATE TABLE logged (id serial PRIMARY KEY, v int);
-    CREATE OR REPLACE FUNCTION stamp() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+    CREATE FUNCTION stamp() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
         IF NEW.id = 101 THEN RAISE NOTICE 'seen'; ELSIF NEW.id > 101 THEN INSERT INTO logged (v) VALUES (NEW.id); END IF;
         NEW.v = NEW.id * 2; RETURN NEW; END $$;
     CREATE TRIGGER stamp BEFORE INSERT ON stamped FOR EACH ROW EXECUTE FUNCTION stamp()";
@@ -33,11 +33,12 @@ const STATEMENTS: [(&str, u128); 10] = [
 
 const LEVELS: [&str; 3] = ["SERIALIZABLE", "REPEATABLE READ", "READ COMMITTED"];
 
-/// A client beside the range, whose statements run one at a time, and a distant one.
+/// A client beside the range and a distant one.
 async fn clients() -> [Client; 2] {
     let [near, far] = near_and_far().await.map(serving);
     let mut clients = [Client::connect(&near).await, Client::connect(&far).await];
-    reset(&mut clients[0]).await;
+    clients[0].query(SCHEMA).await;
+    clients[0].values().await;
 
     for client in &mut clients {
         for (at, (text, _)) in STATEMENTS.iter().enumerate() {
@@ -46,11 +47,6 @@ async fn clients() -> [Client; 2] {
         assert_eq!(client.ask("").await.len(), STATEMENTS.len() + 2);
     }
     clients
-}
-
-async fn reset(client: &mut Client) {
-    client.query(SCHEMA).await;
-    client.values().await;
 }
 
 /// Sends statements by their index, each with its parameter, and then Sync.
@@ -74,55 +70,57 @@ async fn answers(client: &mut Client) -> Vec<(u8, Bytes)> {
 
 #[test]
 fn a_hundred_statements_take_a_few_trips() {
-    in_runtime(async {
-        let [mut near, mut far] = clients().await;
-        for level in LEVELS {
-            reset(&mut near).await;
+    let mut too_slow = Vec::new();
+    for level in LEVELS {
+        in_runtime(async {
+            let [_near, mut far] = clients().await;
             far.ask(&format!("SET default_transaction_isolation = '{level}'")).await;
 
             for (at, (text, most)) in STATEMENTS.into_iter().enumerate() {
                 send(&mut far, &Vec::from_iter((1..=100).map(|param| (at, param)))).await;
                 let (answers, trips) = counting_trips(answers(&mut far)).await;
                 assert_eq!(answers.iter().filter(|(kind, _)| *kind == b'C').count(), 100, "{:?}", answers.last());
-                assert!(trips <= most, "{trips} round trips at {level}: {text}");
+                too_slow.extend((trips > most).then_some((trips, level, text)));
+            }
+        });
+    }
+    assert_eq!(too_slow, []);
+}
+
+/// The answers to statements that are sent so many at a time, up to the first error, and then the tables' rows.
+fn transcript(level: &str, statements: &[(usize, u64)], pipeline_size: usize) -> Vec<(u8, Bytes)> {
+    let mut heard = Vec::new();
+    in_runtime(async {
+        let [_near, mut far] = clients().await;
+        far.ask(&format!("BEGIN ISOLATION LEVEL {level}; INSERT INTO logged (v) VALUES (0); SAVEPOINT s")).await;
+
+        for pipeline in statements.chunks(pipeline_size) {
+            send(&mut far, pipeline).await;
+            heard.extend(answers(&mut far).await);
+            if heard.last().is_some_and(|(kind, _)| *kind == b'E') {
+                far.ask("ROLLBACK TO s").await;
+                break;
             }
         }
+
+        far.query("COMMIT; SELECT lastval(); TABLE item; TABLE child; TABLE stamped; TABLE logged").await;
+        heard.extend(answers(&mut far).await);
     });
+    heard
 }
 
 #[test]
 fn results_and_errors_are_those_of_sequential_execution() {
-    in_runtime(async {
-        let [mut near, mut far] = clients().await;
-        for seed in 0..30 {
-            let random = Random::from_seed(seed);
-            let kinds = [0; 3].map(|_| random.range(0, STATEMENTS.len() as u64) as usize);
-            let least = [1, 80][seed as usize % 2];
-            let statements =
-                Vec::from_iter((0..50).map(|_| (kinds[random.range(0, 3) as usize], random.range(least, 104))));
+    for seed in 0..30 {
+        let random = Random::from_seed(seed);
+        let kinds = [0; 3].map(|_| random.range(0, STATEMENTS.len() as u64) as usize);
+        let least = [1, 80][seed as usize % 2];
+        let statements = [0; 50].map(|_| (kinds[random.range(0, 3) as usize], random.range(least, 104)));
 
-            let mut heard = [Vec::new(), Vec::new()];
-            for (heard, size) in heard.iter_mut().zip([1, statements.len()]) {
-                reset(&mut near).await;
-                let level = LEVELS[seed as usize % 3];
-                far.ask(&format!("BEGIN ISOLATION LEVEL {level}; INSERT INTO logged (v) VALUES (0); SAVEPOINT s"))
-                    .await;
-
-                for pipeline in statements.chunks(size) {
-                    send(&mut far, pipeline).await;
-                    heard.extend(answers(&mut far).await);
-                    if heard.last().is_some_and(|(kind, _)| *kind == b'E') {
-                        far.ask("ROLLBACK TO s").await;
-                        break;
-                    }
-                }
-
-                far.query("COMMIT; SELECT lastval(); TABLE item; TABLE child; TABLE stamped; TABLE logged").await;
-                heard.extend(answers(&mut far).await.into_iter().filter(|(kind, _)| *kind != b'T'));
-            }
-            assert_eq!(heard[0], heard[1], "seed {seed}");
-        }
-    });
+        let [expected, actual] = [1, 50].map(|size| transcript(LEVELS[seed as usize % 3], &statements, size));
+        assert_eq!(expected.iter().zip(&actual).find(|(one, other)| one != other), None, "seed {seed}: {statements:?}");
+        assert_eq!(expected.len(), actual.len(), "seed {seed}");
+    }
 }
 
 #[test]

@@ -360,14 +360,13 @@ impl Binder<'_> {
 
     /// The one row of a sequence. Nothing is logged ahead here, so `log_cnt` is 0.
     fn sequence_row(&mut self, id: u32, name: Option<String>) -> (Rel, Item) {
-        let read = |effect| {
-            Expr::new(Op::Effect(effect), vec![Expr::constant(Datum::Oid(id), PgType::Regclass)], PgType::Int8)
+        let read = |effect, ty: PgType| {
+            Expr::new(Op::Effect(effect), vec![Expr::constant(Datum::Oid(id), PgType::Regclass)], ty)
         };
-        let is_unused = Expr::new(Op::IsNull, vec![read(Effect::SequenceLastValue)], PgType::Bool);
         let values = [
-            read(Effect::SequenceValue),
+            read(Effect::SequenceValue, PgType::Int8),
             Expr::constant(Datum::Int8(0), PgType::Int8),
-            Expr::new(Op::Not, vec![is_unused], PgType::Bool),
+            read(Effect::SequenceIsCalled, PgType::Bool),
         ];
         let ids: Vec<ColumnId> = values.iter().map(|value| self.new_column(value.ty.clone())).collect();
         let columns = self.named_columns(["last_value", "log_cnt", "is_called"].map(str::to_owned).into(), &ids);

@@ -149,6 +149,8 @@ pub enum Effect {
     LastVal,
     /// `pg_sequence_last_value`: NULL for a sequence that was not drawn from.
     SequenceLastValue,
+    /// `is_called` of a sequence that is read like a table.
+    SequenceIsCalled,
     /// The column `last_value` of a sequence: the first value then.
     SequenceValue,
     /// `pg_sleep` and `pg_sleep_for`.
@@ -338,7 +340,7 @@ impl Op {
             Op::Constrain(constraints) => constraints.traits,
             Op::Effect(Effect::Size(_)) => Traits::VOLATILE | Traits::WAITS,
             // Reading a sequence changes nothing, so the planner may skip it for unused columns and filtered rows.
-            Op::Effect(Effect::SequenceValue | Effect::SequenceLastValue) => Traits::WAITS,
+            Op::Effect(Effect::SequenceValue | Effect::SequenceLastValue | Effect::SequenceIsCalled) => Traits::WAITS,
             Op::Effect(_) => Traits::VOLATILE | Traits::EFFECTS | Traits::WAITS,
             Op::Routine(call) => {
                 let is_volatile = call.routine.volatility == RoutineVolatility::Volatile;

@@ -132,6 +132,9 @@ impl<'p> Execution<'p> {
                 Op::Subquery(subquery) => self.subquery(expr, subquery, values).await,
                 Op::Routine(call) => Ok(self.call_routine(call, &values).await?.pop().unwrap_or_default()),
                 Op::Effect(effect) if *effect != Effect::Notify && values.iter().any(Datum::is_null) => Ok(Datum::Null),
+                Op::Effect(column @ (Effect::SequenceValue | Effect::SequenceIsCalled)) => {
+                    Box::pin(self.sequence_column(*column, &values[0])).await
+                }
                 Op::Effect(effect) => {
                     Box::pin(effect_of(&self.running.with_current_settings(), *effect, &values)).await
                 }
@@ -160,7 +163,6 @@ fn needed_on_sequence(effect: Effect) -> Option<Privileges> {
     Some(match effect {
         Effect::NextVal => Privileges::USAGE | Privileges::UPDATE,
         Effect::CurrVal | Effect::SequenceLastValue => Privileges::USAGE | Privileges::SELECT,
-        Effect::SequenceValue => Privileges::SELECT,
         Effect::SetVal => Privileges::UPDATE,
         _ => return None,
     })
@@ -211,9 +213,10 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
         Effect::NextVal | Effect::NextIdentity => sequences.next(&running.catalog, sequence("nextval")?).await?,
         Effect::CurrVal => sequences.current(running.sequence(number(0) as u32)?)?,
         Effect::LastVal => sequences.last(&running.catalog, &running.catalog.enabled_in(&running.view))?,
-        Effect::SequenceValue | Effect::SequenceLastValue => {
+        Effect::SequenceValue | Effect::SequenceIsCalled => unreachable!("the execution reads a sequence's row"),
+        Effect::SequenceLastValue => {
             match Box::pin(sequences.node.state(&running.catalog, running.sequence(number(0) as u32)?)).await? {
-                state if effect == Effect::SequenceLastValue && !state.is_called => return Ok(Datum::Null),
+                state if !state.is_called => return Ok(Datum::Null),
                 state => state.last_value,
             }
         }

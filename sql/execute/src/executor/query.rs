@@ -197,6 +197,13 @@ impl<'p> Execution<'p> {
     /// Adds the next rows of the plan, until they take so many bytes. Whoever gets them frees them.
     /// On the session's thread, the budget limits them instead.
     async fn add_rows(&mut self, cursor: &mut Cursor<'p>, bytes_max: usize, rows: &mut Vec<Row>) -> Result<()> {
+        if self.may_draw_in_batches() {
+            return Box::pin(self.add_numbered_rows(cursor, bytes_max, rows)).await;
+        }
+        if self.plan.traits.has(Traits::EFFECTS) && self.rows_left == usize::MAX && bytes_max > 1 {
+            Box::pin(self.reserve_for_values()).await?;
+        }
+
         let (mut bytes, outputs) = (0, &self.plan.outputs);
         let columns: Option<Vec<_>> = outputs.iter().map(Expr::as_column).collect();
         while (bytes < bytes_max || self.handoff.is_some()) && self.rows_left > 0 && cursor.next(self).await? {

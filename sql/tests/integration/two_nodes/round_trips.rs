@@ -29,7 +29,7 @@ fn ddl_is_not_delayed_by_readers_of_the_catalog() {
             }
         };
         let changes = async {
-            assert_trips(&mut client, "CREATE TABLE t (id int PRIMARY KEY)", 6).await;
+            assert_trips(&mut client, "CREATE TABLE t (id serial PRIMARY KEY, n serial)", 5).await;
             assert_trips(&mut client, "ALTER TABLE t ADD v int", 9).await;
             assert_trips(&mut client, "CREATE INDEX ON t (v)", 11).await;
             assert_trips(&mut client, "CREATE TEMP TABLE x (v int); INSERT INTO x VALUES (1); DROP TABLE x", 0).await;
@@ -82,5 +82,28 @@ fn notifiers_commit_at_once() {
 
         tokio::time::sleep(ROUND_TRIP * 10).await;
         assert_eq!(listener.notifications_waiting(), 40);
+    });
+}
+
+#[test]
+fn rows_draw_their_values_together() {
+    in_runtime(async {
+        let [_near, far] = near_and_far().await;
+        let mut client = session(&far).await;
+        let schema = "CREATE SEQUENCE s CACHE 1; CREATE TABLE t (id int PRIMARY KEY DEFAULT nextval('s'), v int)";
+        run(&mut client, schema).await.expect("created");
+
+        for text in [
+            "INSERT INTO t (v) SELECT generate_series(1, 50)",
+            "INSERT INTO t SELECT nextval('s'), g FROM generate_series(51, 100) g",
+            "INSERT INTO t VALUES (DEFAULT, 101), (0, 0), (nextval('s'), 102), (DEFAULT, 103)",
+        ] {
+            assert_trips(&mut client, text, 3).await;
+        }
+        assert_trips(&mut client, "SELECT last_value, is_called FROM s", 1).await;
+
+        assert_eq!(run(&mut client, "SELECT FROM t WHERE id = v").await.expect("read").len(), 104);
+        run(&mut client, "SELECT nextval('s') FROM t LIMIT 2").await.expect("drawn");
+        assert_eq!(nextval(&mut client, "s").await, 106);
     });
 }

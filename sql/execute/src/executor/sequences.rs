@@ -1,0 +1,113 @@
+//! Saves round trips to sequences: reserves the values of many rows together, and reads a sequence's row once.
+
+use std::collections::BTreeMap;
+
+use sql_bind::tree::{Effect, Expr, Node, Traits};
+use sql_catalog::Privileges;
+use sql_context::Row;
+use sql_types::{Datum, row_bytes};
+
+use super::cursor::Cursor;
+use super::{Execution, Result, aside};
+
+impl<'p> Execution<'p> {
+    /// Whether the plan's only effects are outputs that call `nextval`, so that nothing can tell when they are evaluated.
+    pub(super) fn may_draw_in_batches(&self) -> bool {
+        let plan = self.plan;
+        plan.traits.has(Traits::EFFECTS)
+            && !matches!(plan.rel.node, Node::Unit)
+            && !plan.rel.traits().has(Traits::EFFECTS)
+            && plan.outputs.iter().all(|output| !output.traits.has(Traits::WAITS) || output.drawn_sequence().is_some())
+    }
+
+    /// Adds the next rows of such a plan, and evaluates their `nextval` calls once the number of rows is known.
+    pub(super) async fn add_numbered_rows(
+        &mut self,
+        cursor: &mut Cursor<'p>,
+        bytes_max: usize,
+        rows: &mut Vec<Row>,
+    ) -> Result<()> {
+        let outputs = &self.plan.outputs;
+        let mut batch = Vec::new();
+        let computed = self.add_unnumbered_rows(cursor, bytes_max, &mut batch).await;
+        self.reserve_draws(count_draws(outputs.iter(), batch.len())).await?;
+
+        for mut row in batch {
+            for (value, output) in row.iter_mut().zip(outputs) {
+                if output.drawn_sequence().is_some() {
+                    *value = self.eval(output).await?;
+                }
+            }
+            aside(self.account.as_deref(), || rows.push(row.clone()));
+        }
+        computed
+    }
+
+    async fn add_unnumbered_rows(
+        &mut self,
+        cursor: &mut Cursor<'p>,
+        bytes_max: usize,
+        rows: &mut Vec<Row>,
+    ) -> Result<()> {
+        let mut bytes = 0;
+        while bytes < bytes_max && self.rows_left > 0 && cursor.next(self).await? {
+            self.rows_left -= 1;
+            let mut row = Vec::with_capacity(self.plan.outputs.len());
+            for output in &self.plan.outputs {
+                row.push(if output.drawn_sequence().is_some() { Datum::Null } else { self.eval(output).await? });
+            }
+            bytes += row_bytes(&row);
+            rows.push(row);
+        }
+        Ok(())
+    }
+
+    /// Before the first row of a plan that is one VALUES list: reserves the values that its rows will draw.
+    pub(super) async fn reserve_for_values(&mut self) -> Result<()> {
+        let Node::Values(_, rows) = &self.plan.rel.node else { return Ok(()) };
+        let is_plain =
+            rows.iter().flatten().all(|value| !value.traits.has(Traits::WAITS) || value.drawn_sequence().is_some());
+        if is_plain { self.reserve_draws(count_draws(rows.iter().flatten(), 1)).await } else { Ok(()) }
+    }
+
+    async fn reserve_draws(&mut self, draws: BTreeMap<u32, usize>) -> Result<()> {
+        let running = self.running;
+        for (id, count) in draws {
+            let sequence = running.sequence_to_move(id, "nextval")?;
+
+            // A call that will be refused must not use up values.
+            let needed = Privileges::USAGE | Privileges::UPDATE;
+            if running.catalog.enabled_in(&running.view).require(sequence.securable(), needed).is_ok() {
+                running.sequences.prepare(&running.catalog, sequence, count).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// `last_value` or `is_called` of a sequence that is read like a table. Both come from one read.
+    pub(super) async fn sequence_column(&mut self, column: Effect, id: &Datum) -> Result<Datum> {
+        let running = self.running.with_current_settings();
+        let sequence = running.sequence(id.as_i64().unwrap_or_default() as u32)?;
+        running.catalog.enabled_in(&running.view).require(sequence.securable(), Privileges::SELECT)?;
+        running.transaction.require_sequential()?;
+
+        let state = match self.sequence_row.take() {
+            Some((id, read_for, state)) if id == sequence.id && read_for != column => state,
+            _ => {
+                let state = running.sequences.node.state(&running.catalog, sequence).await?;
+                self.sequence_row =
+                    Some((sequence.id, column, state)).filter(|_| !self.plan.traits.has(Traits::EFFECTS));
+                state
+            }
+        };
+        Ok(if column == Effect::SequenceValue { Datum::Int8(state.last_value) } else { Datum::Bool(state.is_called) })
+    }
+}
+
+/// The values that evaluating the expressions so many times draws, for each sequence that gives several.
+fn count_draws<'e>(exprs: impl Iterator<Item = &'e Expr>, times: usize) -> BTreeMap<u32, usize> {
+    let mut draws = BTreeMap::new();
+    exprs.filter_map(Expr::drawn_sequence).for_each(|id| *draws.entry(id).or_default() += times);
+    draws.retain(|_, count| *count > 1);
+    draws
+}
