@@ -15,6 +15,9 @@ use support::{nodes_on, run, session};
 /// Allocations made so far, by whatever thread.
 static ALLOCATIONS: AtomicU64 = AtomicU64::new(0);
 
+/// Held by each test, since they share the counter.
+static TURN: std::sync::Mutex<()> = std::sync::Mutex::new(());
+
 struct Counting;
 
 // SAFETY: the system's allocator does all of it.
@@ -139,6 +142,7 @@ async fn planned(session: &mut Session, text: &str) -> u64 {
 
 #[test]
 fn planning_grows_with_the_statement() {
+    let _turn = TURN.lock();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.expect("a runtime can be built").block_on(async {
         let tasks = Tasks::on(tokio::runtime::Handle::current());
@@ -161,5 +165,41 @@ fn planning_grows_with_the_statement() {
             }
         }
         assert!(wrong.is_empty(), "for twice the parts: {wrong:?}");
+    });
+}
+
+/// Bodies of a loop, each with a limit on the allocations of one iteration.
+const LOOP_BODIES: [(&str, u64); 7] = [
+    ("n := n + i % 7; EXIT WHEN n < 0", 1),
+    ("IF i % 2 = 0 THEN n := i; END IF", 3),
+    ("n := length(md5(i::text)) + random()::int", 8),
+    ("a[i] := 'x'; n := length(a[i]) + cardinality(a)", 10),
+    ("a := a || i::text", 10),
+    ("n := (j -> 500)::int", 8),
+    ("n := successor(i)", 30),
+];
+
+#[test]
+fn loop_iterations_need_no_statements_and_copy_no_containers() {
+    const ITERATIONS: u64 = 5000;
+    let _turn = TURN.lock();
+    support::in_runtime(async {
+        let node = support::nodes(1, 22, SqlSettings::default()).await.remove(0);
+        let mut session = session(&node).await;
+        let function = "CREATE FUNCTION successor(n int) RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN n + 1; END'";
+        run(&mut session, function).await.expect("made");
+
+        for (body, most) in LOOP_BODIES {
+            let block = |count: u64| {
+                let variables = "n bigint := 0; a text[]; j jsonb := to_jsonb(array_fill(1, '{1000}'))";
+                format!("DO $$DECLARE {variables}; BEGIN FOR i IN 1..{count} LOOP {body}; END LOOP; END$$")
+            };
+            run(&mut session, &block(2)).await.expect(body);
+
+            let before = ALLOCATIONS.load(Ordering::Relaxed);
+            run(&mut session, &block(ITERATIONS)).await.expect(body);
+            let each = (ALLOCATIONS.load(Ordering::Relaxed) - before) / ITERATIONS;
+            assert!(each <= most, "{body}: {each} allocations");
+        }
     });
 }
