@@ -11,7 +11,7 @@ use sql_types::{BinaryOperator, CastContext, Datum, PgType, Type};
 use super::{ColumnId, Columns, Constraints, Rel};
 
 /// An operation on arguments.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug)]
 pub struct Expr {
     /// What is done.
     pub op: Op,
@@ -39,9 +39,15 @@ impl Tag {
     }
 }
 
-impl PartialEq for Tag {
-    fn eq(&self, _: &Tag) -> bool {
-        true
+impl PartialEq for Expr {
+    fn eq(&self, other: &Expr) -> bool {
+        // NaN is the same expression as NaN, and 0 is not the same as -0.
+        let is_same_op = match (self.as_const(), other.as_const()) {
+            (Some(Datum::Float4(left)), Some(Datum::Float4(right))) => left.to_bits() == right.to_bits(),
+            (Some(Datum::Float8(left)), Some(Datum::Float8(right))) => left.to_bits() == right.to_bits(),
+            _ => self.op == other.op,
+        };
+        is_same_op && self.args == other.args && self.ty == other.ty && self.traits == other.traits
     }
 }
 
