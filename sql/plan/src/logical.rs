@@ -30,4 +30,4 @@ pub(crate) use inline::inline_ctes;
 pub(crate) use lower::{Features, filter, lower, native_join};
 pub use native::{is_native, native};
 pub(crate) use operator::{Operator, Output};
-pub use table::{ScanExecutor, ScanRequest, StoredTable};
+pub use table::StoredTable;

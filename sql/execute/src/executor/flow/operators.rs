@@ -4,14 +4,10 @@ use std::fmt;
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
-use arrow::datatypes::SchemaRef;
-use async_trait::async_trait;
-use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{internal_datafusion_err, internal_err};
 use datafusion::error::Result;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
-use datafusion::logical_expr::{Expr, TableType};
 use datafusion::physical_expr::{EquivalenceProperties, Partitioning, PhysicalExpr};
 use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType};
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
@@ -52,22 +48,6 @@ impl ScanExec {
     }
 }
 
-#[async_trait]
-impl TableProvider for ScanExec {
-    fn schema(&self) -> SchemaRef {
-        ExecutionPlan::schema(self)
-    }
-
-    fn table_type(&self) -> TableType {
-        TableType::Base
-    }
-
-    /// No optimizer runs that would ask for less than all.
-    async fn scan(&self, _: &dyn Session, _: Option<&Vec<usize>>, _: &[Expr], _: Option<usize>) -> Result<Plan> {
-        Ok(Arc::new(self.clone()))
-    }
-}
-
 impl ExecutionPlan for ScanExec {
     fn name(&self) -> &str {
         "ScanExec"
@@ -100,7 +80,7 @@ impl ExecutionPlan for ScanExec {
             flow.running.resources.apart.stream(|_| future::ready(Ok(batches)))
         };
         let batches = stream::iter((!spans.is_empty()).then_some(spans)).flat_map(launch).map_err(to_datafusion);
-        Ok(Box::pin(RecordBatchStreamAdapter::new(ExecutionPlan::schema(self), batches)))
+        Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), batches)))
     }
 }
 

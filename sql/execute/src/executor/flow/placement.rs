@@ -7,6 +7,7 @@ use kv_types::version::Feature;
 use sql_bind::tree::{AggregateCall, Node, Rel, Scan, Traits};
 use sql_error::stack::level;
 use sql_plan::estimate;
+use sql_plan::logical::StoredTable;
 use sql_types::PgType;
 use txn::{ReadKind, Span};
 
@@ -96,7 +97,8 @@ impl<'p> Placement<'p> {
 
     /// What stands in a logical plan for a leaf that is one of its scans.
     pub fn table(&self, leaf: &Rel) -> Option<Arc<dyn TableProvider>> {
-        Some(Arc::new(ScanExec::new(&self.spec, self.place_of(leaf)?)))
+        let partitions = Arc::new(ScanExec::new(&self.spec, self.place_of(leaf)?));
+        Some(Arc::new(StoredTable::partitioned(table_scan_below(leaf)?.1.clone(), partitions)))
     }
 
     /// How rows move between the nodes, in the words of EXPLAIN.

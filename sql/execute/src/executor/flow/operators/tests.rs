@@ -1,4 +1,4 @@
-use arrow::datatypes::Schema;
+use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::physical_plan::collect;
 use datafusion::physical_plan::streaming::{PartitionStream, StreamingTableExec};
 use datafusion_distributed::BroadcastExec;
