@@ -36,7 +36,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ("sql-functions", &["sql-storage", "sql-catalog"]),
     ("sql-bind", &["sql-parser", "sql-catalog", "sql-functions"]),
     ("sql-pg-catalog", &["sql-jobs", "kv-types", "sql-parser", "sql-catalog", "sql-functions", "sql-bind"]),
-    ("sql-plan", &["sql-catalog", "sql-bind"]),
+    ("sql-plan", &["sql-storage", "sql-catalog", "sql-functions", "sql-bind"]),
     (
         "sql-execute",
         &[

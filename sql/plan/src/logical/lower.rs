@@ -8,7 +8,7 @@ use datafusion::common::{DFSchema, JoinConstraint, JoinType, NullEquality, Resul
 use datafusion::datasource::provider_as_source;
 use datafusion::logical_expr::utils::conjunction;
 use datafusion::logical_expr::{self as logical, Expr as LogicalExpr, LogicalPlan, TableScanBuilder, lit};
-use sql_bind::tree::{Aggregate, ColumnId, Columns, Expr, JoinKind, Node, Rel, Scan, SetKind, SetOperation, Traits};
+use sql_bind::tree::{Aggregate, ColumnId, Columns, Expr, JoinKind, Node, Rel, Scan, SetKind, SetOperation};
 use sql_error::stack::level;
 
 use super::calls::{lower_aggregate, lower_window};
@@ -24,6 +24,9 @@ const VALUES_MAX: usize = 64;
 /// `optimize_projections` merges nested projections into one expression. Pinning one in so many bounds its depth.
 const MERGED_PROJECTIONS_MAX: usize = 8;
 
+/// `optimize_unions` takes quadratic time in the depth of nested unions, so it skips plans with more unions than this.
+const FLATTENED_UNIONS_MAX: usize = 32;
+
 /// What a plan contains. A rule that has nothing to rewrite is skipped.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Features {
@@ -32,7 +35,7 @@ pub(crate) struct Features {
     pub empty: bool,
     pub limit: bool,
     pub outer_join: bool,
-    pub union: bool,
+    pub nested_unions: bool,
 }
 
 /// Lowers a query that returns `outputs` for each row of `rel`.
@@ -40,7 +43,8 @@ pub(crate) fn lower(context: &Arc<Context>, rel: Rel, outputs: Vec<Expr>) -> Res
     let mut referenced = outputs.iter().flat_map(Expr::columns).collect();
     rel.walk(&mut |part| part.node.add_used(&mut referenced));
 
-    let mut lowering = Lowering { context, referenced, computed: Columns::new(), features: Features::default() };
+    let mut lowering =
+        Lowering { context, referenced, computed: Columns::new(), unions: 0, features: Features::default() };
     let (input, _) = lowering.tree(rel, false)?;
     Ok((Output::plan(outputs, input), lowering.features))
 }
@@ -69,13 +73,13 @@ struct Lowering<'a> {
     referenced: Columns,
     /// The columns that native projections define, for which rules may substitute their expressions.
     computed: Columns,
+    unions: usize,
     features: Features,
 }
 
 /// Properties of a subtree that decide how the operators above it are lowered.
 #[derive(Clone, Copy, Default)]
 struct Subtree {
-    has_effects: bool,
     has_groups: bool,
     projection_depth: usize,
 }
@@ -84,14 +88,13 @@ impl Lowering<'_> {
     fn tree(&mut self, Rel { node, inputs, .. }: Rel, is_locked: bool) -> Result<(LogicalPlan, Subtree)> {
         let lateral = if matches!(node, Node::Join(..)) { inputs[1].outer() } else { Vec::new() };
         let is_lock = matches!(node, Node::Lock(..));
-        let mut is_volatile = matches!(&node, Node::Cte(cte, _) if cte.traits.has(Traits::VOLATILE));
+        let mut is_volatile = false;
         node.for_each_expr(|expr| is_volatile |= expr.is_volatile());
 
-        let mut subtree = Subtree { has_effects: is_volatile || is_lock, ..Subtree::default() };
+        let mut subtree = Subtree::default();
         let mut plans = Vec::with_capacity(inputs.len());
         for input in inputs {
             let (plan, below) = level(|| self.tree(input, is_lock))?;
-            subtree.has_effects |= below.has_effects;
             subtree.has_groups |= below.has_groups;
             subtree.projection_depth = subtree.projection_depth.max(below.projection_depth);
             plans.push(plan);
@@ -102,7 +105,7 @@ impl Lowering<'_> {
             Node::Filter(conditions) => self.filter(conditions, plans.remove(0)),
             Node::Map(list) => self.map(list, plans.remove(0), &mut subtree),
             Node::Join(kind, on) => self.join(kind, on, plans, lateral),
-            Node::Aggregate(aggregate) => self.aggregate(*aggregate, plans.remove(0), &mut subtree),
+            Node::Aggregate(aggregate) if !is_volatile => self.aggregate(*aggregate, plans.remove(0), &mut subtree),
             Node::SetOperation(set) if set.kind == SetKind::Union && set.all => self.union(&set, plans),
             // A lock must stay directly above the limit that counts its rows.
             Node::Limit(..) if is_locked => self.pin(node, plans),
@@ -196,9 +199,8 @@ impl Lowering<'_> {
         let scope = Scope::new(&[input.schema()])?;
         let own_keys: Columns = keys.iter().copied().filter(|id| scope.contains(*id)).collect();
 
-        // `optimize_projections` drops an aggregate whose results are unused together with its input. It also drops keys that an
-        // earlier grouping determines, even if an outer join has padded them since.
-        let is_pinned = subtree.has_effects || (subtree.has_groups && keys.len() > 1);
+        // DataFusion assumes that the key of an earlier grouping determines all keys of this one, and may drop those.
+        let is_pinned = subtree.has_groups && keys.len() > 1;
         subtree.has_groups |= !keys.is_empty();
         if is_pinned || sets.is_some() || own_keys.len() < keys.len() || (keys.is_empty() && calls.is_empty()) {
             return self.pin(Node::Aggregate(Box::new(aggregate)), vec![input]);
@@ -211,7 +213,8 @@ impl Lowering<'_> {
 
     /// DataFusion names a union's fields after those of its inputs, so each input renames its columns to the union's.
     fn union(&mut self, set: &SetOperation, inputs: Vec<LogicalPlan>) -> Result<LogicalPlan> {
-        self.features.union = true;
+        self.unions += 1;
+        self.features.nested_unions = (2..=FLATTENED_UNIONS_MAX).contains(&self.unions);
         self.computed.extend(&set.columns);
         let schema = self.schema(&set.columns)?;
 

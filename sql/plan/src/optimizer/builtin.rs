@@ -26,7 +26,7 @@ pub(super) fn rules(context: &Arc<Context>, features: Features) -> Vec<Rule> {
         (features.empty, Arc::new(EliminateFilter)),
         (features.empty, Arc::new(EliminateLimit)),
         (features.empty, Arc::new(PropagateEmpty)),
-        (features.union, Arc::new(OptimizeUnions)),
+        (features.nested_unions, Arc::new(OptimizeUnions)),
         // The first pushdown brings conditions to the outer joins, and the second through those that became inner joins.
         (features.condition, Arc::new(PushFilters(context.clone()))),
         (features.outer_join, Arc::new(ReduceOuterJoins(context.clone()))),

@@ -81,15 +81,15 @@ fn total(input: LogicalPlanBuilder, call: Expr) -> Result<Arc<LogicalPlan>> {
     input.aggregate(Vec::<Expr>::new(), [call])?.build().map(Arc::new)
 }
 
-/// Two rows whose grouping key `r.a` is NULL: one is a group with `n = 1`, and the other is the padding of an outer join.
-fn padded_groups() -> Result<LogicalPlanBuilder> {
-    let groups = table("r", [None])?.aggregate([col("r.a")], [count(int(1)).alias("n")])?.build()?;
-    table("l", [1, 2])?.join_on(groups, JoinType::Left, [col("l.a").eq(col("n"))])
+/// The rows `(7, 1)` and `(7, 2)`. DataFusion concludes that `r.a` determines `l.a`, because it was the key of an earlier grouping.
+fn regrouped() -> Result<LogicalPlanBuilder> {
+    let groups = table("r", [7])?.aggregate([col("r.a")], Vec::<Expr>::new())?;
+    groups.cross_join(table("l", [1, 2])?.build()?)?.aggregate([col("r.a"), col("l.a")], Vec::<Expr>::new())
 }
 
 #[test]
 fn manual_lists_every_rule_with_its_state() {
-    let features = Features { condition: true, empty: true, limit: true, outer_join: true, union: true };
+    let features = Features { condition: true, empty: true, limit: true, outer_join: true, nested_unions: true };
     let enabled = builtin::rules(&Context::new(Vec::new()), features);
     assert_eq!(enabled.last().unwrap().name(), builtin::LAST_RULE);
     let enabled = BTreeSet::from_iter(enabled.iter().map(|rule| rule.name()));
@@ -161,19 +161,20 @@ async fn scalar_subquery_to_join_evaluates_unrelated_rows() -> Result<()> {
 async fn decorrelate_lateral_join_evaluates_unrelated_rows() -> Result<()> {
     let subquery = total(correlated()?, sum(int(1) / col("r.a")))?;
     let lateral = Subquery { outer_ref_columns: subquery.all_out_ref_exprs(), subquery, spans: Default::default() };
-    let plan = table("l", [1])?.cross_join(LogicalPlan::Subquery(lateral))?;
+    let plan = table("l", [1])?.cross_join(LogicalPlan::Subquery(lateral))?.project([col("l.a")])?;
     assert_division_by_zero(run(&plan, &["decorrelate_lateral_join"]).await);
     Ok(())
 }
 
 #[tokio::test]
 async fn join_keys_carry_fallible_conditions_to_the_other_table() -> Result<()> {
-    let joined =
-        table("l", [1])?.join_on(table("r", [0, 1])?.build()?, JoinType::Inner, [col("l.a").eq(col("r.a"))])?;
-    let plan = joined.filter((int(1) / col("l.a")).gt(int(0)))?;
+    let (left, right) = (table("l", [1])?, table("r", [0, 1])?.build()?);
+    let condition = col("l.a").eq(col("r.a")).and((int(1) / col("l.a")).gt(int(0)));
+    let with_on = left.clone().join_on(right.clone(), JoinType::Inner, [condition.clone()])?;
+    let with_where = left.cross_join(right)?.filter(condition)?;
 
-    assert_eq!(run(&plan, &["push_down_filter"]).await?, ["1"]);
-    for rule in ["extract_equijoin_predicate", "eliminate_cross_join"] {
+    for (plan, rule) in [(with_on, "extract_equijoin_predicate"), (with_where, "eliminate_cross_join")] {
+        assert_eq!(run(&plan, &["push_down_filter"]).await?, ["1"]);
         assert_division_by_zero(run(&plan, &[rule, "push_down_filter"]).await);
     }
     Ok(())
@@ -181,10 +182,10 @@ async fn join_keys_carry_fallible_conditions_to_the_other_table() -> Result<()> 
 
 #[tokio::test]
 async fn eliminate_duplicated_expr_drops_a_sort_key() -> Result<()> {
-    let plan = padded_groups()?.sort([col("r.a"), col("n"), col("l.a")].map(|key| key.sort(true, true)))?;
+    let plan = regrouped()?.sort([col("r.a"), col("l.a")].map(|key| key.sort(false, true)))?;
 
-    assert_eq!(run(&plan, &[]).await?, ["NULL", "1"]);
-    assert_eq!(run(&plan, &["eliminate_duplicated_expr"]).await?, ["1", "NULL"]);
+    assert_eq!(run(&plan, &[]).await?, ["2", "1"]);
+    assert_eq!(run(&plan, &["eliminate_duplicated_expr"]).await?, ["1", "2"]);
     Ok(())
 }
 
@@ -218,7 +219,7 @@ async fn unguarded_optimize_projections_drops_side_effects_and_groups() -> Resul
     run(&plan, &["optimize_projections"]).await?;
     assert_eq!(calls.load(Ordering::Relaxed), 0);
 
-    let plan = padded_groups()?.aggregate([col("r.a"), col("n")], Vec::<Expr>::new())?.project([col("r.a")])?;
+    let plan = regrouped()?.aggregate([col("r.a"), col("l.a")], Vec::<Expr>::new())?.project([col("r.a")])?;
     assert_eq!(run(&plan, &[]).await?.len(), 2);
     assert_eq!(run(&plan, &["optimize_projections"]).await?.len(), 1);
     Ok(())
