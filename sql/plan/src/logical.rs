@@ -25,6 +25,7 @@ mod operator;
 mod table;
 
 pub(crate) use context::{Context, Scope};
+pub(crate) use expression::with_type;
 pub(crate) use function::{has_subquery, tested_value};
 pub(crate) use inline::inline_ctes;
 pub(crate) use lower::{Features, filter, lower, native_join};

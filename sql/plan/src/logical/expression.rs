@@ -238,7 +238,7 @@ fn is_literal(expr: &Expr) -> bool {
 }
 
 /// The same value under a binary-compatible type.
-fn with_type(expr: Expr, ty: Type) -> Expr {
+pub(crate) fn with_type(expr: Expr, ty: Type) -> Expr {
     // The type of a cast or a constructor affects its result, so an identity operation carries the new type.
     if expr.is_leaf() || expr.ty == ty { Expr { ty, ..expr } } else { Expr::new(Op::Coalesce, vec![expr], ty) }
 }

@@ -15,6 +15,7 @@ use sql_bind::tree::{ColumnId, Columns, Expr, JoinKind, Node, Op, Rel, Traits};
 use sql_error::stack::level;
 
 use crate::logical::conditions::is_leakproof;
+use crate::logical::with_type;
 
 /// Larger expressions stay in place: nested views could double their size at each level.
 const EXPRESSION_NODES_MAX: usize = 256;
@@ -178,7 +179,7 @@ fn compute(rel: &mut Rel, columns: Postponed) {
 /// Replaces postponed columns by their expressions, outside subqueries. Returns the traits of the result.
 fn substitute(expr: &mut Expr, postponed: &Postponed) -> Traits {
     if let Some((_, value)) = expr.as_column().and_then(|id| postponed.iter().find(|(own, _)| *own == id)) {
-        *expr = Expr { ty: expr.ty.clone(), ..value.clone() };
+        *expr = with_type(value.clone(), expr.ty.clone());
     } else if !postponed.is_empty() {
         for arg in &mut expr.args {
             expr.traits = expr.traits | level(|| substitute(arg, postponed));
