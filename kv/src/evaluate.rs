@@ -283,11 +283,13 @@ impl<'a> Evaluation<'a> {
     fn run(&mut self) -> Result<Vec<Response>, Refusal> {
         self.check_threshold()?;
         self.prepare_end()?;
-        self.prefetch()?;
         let mut responses = Vec::with_capacity(self.input.batch.requests.len());
-        for request in &self.input.batch.requests {
-            let kind = request.kind.as_ref().ok_or_else(|| KvError::invalid("a request of an unknown kind"))?;
-            responses.push(self.request(kind)?.into());
+        for requests in self.input.batch.requests.chunks(self.requests_per_prefetch()) {
+            self.prefetch(requests)?;
+            for request in requests {
+                let kind = request.kind.as_ref().ok_or_else(|| KvError::invalid("a request of an unknown kind"))?;
+                responses.push(self.request(kind)?.into());
+            }
         }
         Ok(responses)
     }

@@ -22,7 +22,7 @@ const PREFETCHED_BYTES_MAX: usize = 8 << 20;
 const BUFFER_BYTES: usize = 8 << 10;
 
 /// Cursor steps that each prefetched key may cost on average, which is less than a seek costs.
-const STEPS_PER_KEY: usize = 12;
+const STEPS_PER_KEY: usize = 16;
 
 /// The most steps that can be saved up for one gap between keys.
 const SAVED_STEPS_MAX: usize = 256;
@@ -78,7 +78,7 @@ impl<'a> Overlay<'a> {
 
         let mut cursor = self.reader.cursor(first, &longer_keys(last).1, false);
         let mut has_entry = cursor.advance()?;
-        let mut steps_left = 0;
+        let mut steps_left = STEPS_PER_KEY;
         for (done, prefix) in prefixes.iter().enumerate() {
             steps_left = SAVED_STEPS_MAX.min(steps_left + STEPS_PER_KEY);
             while has_entry && cursor.key() < &prefix[..] {
@@ -126,6 +126,13 @@ impl<'a> Overlay<'a> {
         let at = self.prefetched.partition_point(|span| span.start <= start);
         self.prefetched.insert(at, Prefetched { start, end: stopped_at.unwrap_or(end), entries });
         Ok(())
+    }
+
+    /// Drops all that was prefetched, to make room for more.
+    pub fn forget_prefetched(&mut self) {
+        self.heads.clear();
+        self.prefetched.clear();
+        self.prefetched_bytes = 0;
     }
 
     /// The reader's entries from a key on, if all that begin with it were prefetched.

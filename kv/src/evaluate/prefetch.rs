@@ -22,15 +22,34 @@ const USEFUL_KEYS_MIN: usize = 8;
 const KEYS_A_PASS: usize = 1_024;
 
 impl Evaluation<'_> {
-    pub(super) fn prefetch(&mut self) -> Result<(), Refusal> {
+    /// A sorted batch is prefetched piece by piece. That needs little memory, and wastes little if the batch stops early.
+    pub(super) fn requests_per_prefetch(&self) -> usize {
         let requests = &self.input.batch.requests;
+        // The end of a transaction in two phases returns to the keys of its batch.
+        let revisits_keys = !self.stand.direct && super::end_txn::of(self.input.batch).is_some_and(|end| !end.stage);
+        if requests.len() <= KEYS_A_PASS || revisits_keys {
+            return usize::MAX;
+        }
+
+        let keys = || requests.iter().filter_map(key_of);
+        let descents = keys().zip(keys().skip(1)).filter(|(key, next)| key > next).count();
+        let pieces = requests.len().div_ceil(KEYS_A_PASS);
+        if descents < pieces { requests.len().div_ceil(pieces) } else { usize::MAX }
+    }
+
+    pub(super) fn prefetch(&mut self, requests: &[Request]) -> Result<(), Refusal> {
         let first = requests.first().and_then(|request| request.kind.as_ref());
         let is_write =
             matches!(first, Some(RequestKind::Put(_) | RequestKind::Delete(_) | RequestKind::ResolveIntents(_)));
-        if requests.len() < if is_write { WRITES_MIN } else { OTHERS_MIN } {
+        if requests.len() < if is_write { WRITES_MIN } else { OTHERS_MIN } || self.limit_reached() {
             return Ok(());
         }
-        self.prefetch_keys(requests.iter().filter_map(key_of).collect())
+        self.overlay.forget_prefetched();
+        let ignores_locks = |request: &Request| match &request.kind {
+            Some(RequestKind::Get(get)) => get.lock() == LockStrength::None,
+            kind => matches!(kind, Some(RequestKind::Refresh(_))),
+        };
+        self.prefetch_keys(requests.iter().filter_map(key_of).collect(), !requests.iter().all(ignores_locks))
     }
 
     /// Before the rows of a scan are locked, each of which is asked for its intent, its newest version and its replicated locks.
@@ -38,13 +57,12 @@ impl Evaluation<'_> {
         if rows.len() < NEIGHBOURS_MIN {
             return Ok(());
         }
-        self.prefetch_keys(rows.iter().map(|row| &row.key[..]).collect())
+        self.prefetch_keys(rows.iter().map(|row| &row.key[..]).collect(), true)
     }
 
-    fn prefetch_keys(&mut self, mut wanted: Vec<&[u8]>) -> Result<(), Refusal> {
+    fn prefetch_keys(&mut self, mut wanted: Vec<&[u8]>, heeds_locks: bool) -> Result<(), Refusal> {
         wanted.sort_unstable();
         wanted.dedup();
-        let heeds_locks = !self.input.batch.only_reads();
         wanted.chunks(KEYS_A_PASS).try_for_each(|wanted| self.prefetch_pass(wanted, heeds_locks))
     }
 

@@ -142,7 +142,7 @@ impl Evaluation<'_> {
         self.out.reads.push(ServedRead { start, end, mark });
     }
 
-    fn limit_reached(&self) -> bool {
+    pub(super) fn limit_reached(&self) -> bool {
         let header = &self.input.batch.header;
         (header.max_rows > 0 && self.rows >= header.max_rows)
             || (header.max_bytes > 0 && self.bytes >= header.max_bytes)
