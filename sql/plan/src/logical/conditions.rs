@@ -103,3 +103,9 @@ pub(crate) fn rename(conditions: &mut [Expr], other: impl Fn(ColumnId) -> Option
         });
     }
 }
+
+/// The column that an operand of a comparison reads, perhaps through a cast that cannot fail.
+pub(crate) fn compared_column(operand: &Expr) -> Option<ColumnId> {
+    let is_safe_cast = matches!(operand.op, Op::Cast(_)) && is_leakproof(operand, &operand.columns());
+    if is_safe_cast { operand.args[0].as_column() } else { operand.as_column() }
+}

@@ -3,6 +3,8 @@
 //! Rows that are requested repeatedly by equalities with outer columns become a [`Probe`]. It has a plan for a hash table and,
 //! if an index serves the conditions, a plan for lookups. The executor chooses between them.
 
+mod derived;
+
 use sql_bind::tree::{Columns, Comparison, Expr, JoinKind, Node, Op, Probe, Rel, Scan, SetKind, Traits};
 use sql_error::stack::level;
 use sql_types::{Datum, PgType};
@@ -44,6 +46,11 @@ fn choose_filtered(rel: Rel, mut conditions: Vec<Expr>) -> Rel {
         Node::System(..) if is_system_lookup(&rel, &conditions) => return probe(rel, conditions),
         Node::Filter(_) | Node::Join(JoinKind::Inner | JoinKind::Left | JoinKind::Full, _) => {
             return filtered(choose(rel), conditions);
+        }
+        Node::Aggregate(_) | Node::Window(_) | Node::Unique(_)
+            if derived::lookup(&rel, &conditions, &rel.defined()).is_some() =>
+        {
+            return probe(rel, conditions);
         }
         Node::SetOperation(set) if set.kind == SetKind::Union => return filtered(choose(rel), conditions),
         _ => {}
@@ -120,13 +127,17 @@ fn probe(rel: Rel, mut conditions: Vec<Expr>) -> Rel {
     guard_keys(&mut conditions, &defined);
 
     let mut is_indexed = is_system_lookup(&rel, &conditions);
-    let lookup = ((is_indexed || scan_below(&rel).is_some()) && !rel.traits().has(Traits::VOLATILE)).then(|| {
+    let mut lookup = ((is_indexed || scan_below(&rel).is_some()) && !rel.traits().has(Traits::VOLATILE)).then(|| {
         let helps =
             |condition: &&Expr| !condition.traits.has(Traits::SUBQUERY) || key_side(condition, &defined).is_some();
         direct(rel.clone(), local.iter().chain(conditions.iter().filter(helps)).cloned().collect())
     });
     if let Some(scan) = lookup.as_ref().and_then(scan_below) {
         scan.access.for_each_expr(&mut |value| is_indexed |= is_correlated(value));
+    }
+    if lookup.is_none() {
+        lookup = derived::lookup(&rel, &conditions, &defined).map(|rows| filtered(rows, local.clone()));
+        is_indexed = lookup.is_some();
     }
     if is_indexed && conditions.iter().all(|condition| key_side(condition, &defined).is_none()) {
         return direct(rel, [local, conditions].concat());

@@ -61,7 +61,14 @@ impl<'p> LookupCache<'p> {
         let cache = run.lookups.get(&identity(rel))?;
         let scan = scan::of(rel)?;
         let position = *cache.positions.get(&Self::key(scan, run)?)?;
-        let page = aside(cache.account.as_deref(), || cache.pages.get(position).cloned())?;
+
+        // A long scan of the table starts again, so that it can use the column cache.
+        let is_cacheable = scan.access.wanted.is_empty() && scan.access.paths.iter().all(|path| path.index.is_none());
+        if run.uses_column_cache && is_cacheable && !cache.readers[position].is_done() {
+            return None;
+        }
+
+        let page = aside(run.account.as_deref(), || cache.pages.get(position).cloned())?;
         Some(TableScan::resume(rel, scan, cache.decoders.clone(), cache.readers[position].clone(), page, run))
     }
 
@@ -73,7 +80,9 @@ impl<'p> LookupCache<'p> {
         self.positions.get(key).and_then(|position| self.pages.get(*position)).map_or(&[], Vec::as_slice)
     }
 
-    pub(super) fn clear_if_full(&mut self) {
+    /// Makes room for more lookups.
+    pub(super) fn begin_batch(&mut self, run: &Execution<'_>) {
+        self.account.clone_from(&run.account);
         if self.bytes >= CACHE_BYTES_MAX {
             self.positions.clear();
             self.readers.clear();

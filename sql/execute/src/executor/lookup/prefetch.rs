@@ -227,7 +227,7 @@ impl<'a, 'p> Prefetch<'a, 'p> {
         }
 
         if !keyed.iter().all(|(_, key)| cache.contains(key)) {
-            cache.clear_if_full();
+            cache.begin_batch(self.run);
             for (row, key) in &keyed {
                 if !cache.contains(key) {
                     row.load(&mut self.run.row);

@@ -13,7 +13,7 @@ use sql_bind::tree::{ColumnId, Columns, Comparison, Expr, Op};
 use sql_types::PgType;
 
 use super::{Item, Waiting};
-use crate::logical::conditions::is_leakproof;
+use crate::logical::conditions::compared_column;
 use crate::rules::indexes::scan_below;
 
 /// Nothing is derived for larger joins: the work is quadratic.
@@ -30,8 +30,7 @@ impl<'a> Edge<'a> {
     fn of(condition: &'a Expr, items: &[Item]) -> Option<Self> {
         let (Op::Compare(Comparison::Equal), [one, other]) = (&condition.op, &condition.args[..]) else { return None };
         let item_of = |side: &Expr| {
-            let is_safe_cast = matches!(side.op, Op::Cast(_)) && is_leakproof(side, &side.columns());
-            let id = if is_safe_cast { side.args[0].as_column() } else { side.as_column() }?;
+            let id = compared_column(side)?;
             items.iter().position(|item| item.defined.contains(&id))
         };
         let edge = Edge { sides: [one, other], items: [item_of(one)?, item_of(other)?] };
