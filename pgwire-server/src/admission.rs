@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Most CPU time goes to SQL, so this is where excess work has to wait: before it has a plan, a snapshot or locks. Later
-//! statements of the transaction, nested statements and fragments of distributed queries never queue. The number of slots
+//! statements of the transaction, nested statements and flows of distributed queries never queue. The number of slots
 //! follows the [scheduler delay](NodeLoad), and slots expire, so no transaction can block the queue.
 //!
 //! Knows nothing of what a statement will cost, or of which ranges it will use.
