@@ -23,8 +23,8 @@ const KNOWN_CYCLES: &[&str] = &[
     "raft-groups::wal::{group_log, queue}",
     "sql-bind::binder::{call, expression, lock, order, query, scope, window}",
     "sql-bind::tree::{access, constraints, eval, expr, rel}",
-    "sql-execute::executor::{aggregate, buffer, column_scan, cursor, distributed, explain, flow, function, join, \
-     kernels, lock, lookup, pipeline, query, scan, set_operation, sort, source, vectorized, window}",
+    "sql-execute::executor::{aggregate, buffer, column_scan, cursor, flow, function, join, \
+     kernels, lock, lookup, pipeline, scan, set_operation, sort, source, vectorized, window}",
     "sql-parser::grammar::{call, expression}",
     "sql-plan::planner::{joins, pushdown}",
     "sql-session::session::{constraints, plan, prepared, utility}",

@@ -32,7 +32,7 @@ mod join;
 mod kernels;
 mod lock;
 mod lookup;
-mod overflow;
+mod mode;
 mod physical;
 mod pipeline;
 mod point;

@@ -1,5 +1,7 @@
 //! An operator of a plan under way.
 
+mod overflow;
+
 use arrow::array::RecordBatch;
 use futures::future::BoxFuture;
 use sql_bind::tree::{JoinKind, Node, Rel};
@@ -7,9 +9,9 @@ use sql_error::stack::level_async;
 use tokio::time::Instant;
 
 use super::lookup::LookupCache;
-use super::physical::Mode;
+use super::mode::Mode;
 use super::{
-    Execution, Result, aggregate, buffer, identity, join, lock, overflow, pipeline, scan, set_operation, sort, source,
+    Execution, Result, aggregate, buffer, identity, join, lock, pipeline, scan, set_operation, sort, source,
     vectorized, window,
 };
 use crate::columns::BatchBuilder;
@@ -138,7 +140,7 @@ impl<'p> Cursor<'p> {
 
     /// The time, where it is taken, and whether this is the first call.
     fn begin_call(&self, run: &Execution<'p>) -> (Option<Instant>, bool) {
-        (run.statistics.as_ref().map(|_| super::explain::now()), matches!(self.state, State::New | State::Prepared(_)))
+        (run.statistics.as_ref().map(|_| now()), matches!(self.state, State::New | State::Prepared(_)))
     }
 
     fn end_call(&mut self, begun: Option<Instant>, is_first: bool, rows: usize, run: &mut Execution<'p>) {
@@ -149,6 +151,11 @@ impl<'p> Cursor<'p> {
             statistics.entry(identity(self.rel)).or_default().count(is_first, rows, begun.elapsed());
         }
     }
+}
+
+#[allow(clippy::disallowed_methods, reason = "shown to the user, decides nothing")]
+fn now() -> Instant {
+    Instant::now()
 }
 
 /// Whether an operator is opened as one that has [`Operator::batches`].
@@ -180,7 +187,7 @@ pub(super) fn open_vectorized<'a, 'p>(rel: &'p Rel, run: &'a mut Execution<'p>) 
     })
 }
 
-pub(super) fn open_rows<'a, 'p>(rel: &'p Rel, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<Opened<'p>>> {
+fn open_rows<'a, 'p>(rel: &'p Rel, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<Opened<'p>>> {
     let opened = match &rel.node {
         Node::Scan(table) => return Box::pin(scan::open(rel, table, run)),
         Node::Filter(_) if let Some(table) = scan::of(rel) => return Box::pin(scan::open(rel, table, run)),

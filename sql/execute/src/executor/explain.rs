@@ -68,11 +68,6 @@ impl Statistics {
     }
 }
 
-#[allow(clippy::disallowed_methods, reason = "shown to the user, decides nothing")]
-pub(super) fn now() -> tokio::time::Instant {
-    tokio::time::Instant::now()
-}
-
 /// The operators of a plan, each before its inputs.
 pub fn explain(plan: &QueryPlan, running: &Running) -> Vec<PlanNode> {
     Execution::planned(running, plan, Demand::All).nodes()

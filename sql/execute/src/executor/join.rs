@@ -103,7 +103,8 @@ impl HashTable {
             run.keep(&rel.columns, &mut self.rows)?;
             self.next.push(0, run)?;
             if let Some(key) = join_key(keys, run).await?
-                && let Some([_, last]) = self.chains.update(&key, run, |old| [old.map_or(at, |[first, _]| first), at])?
+                && let Some([_, last]) =
+                    self.chains.update(&key, run, |old| [old.map_or(at, |[first, _]| first), at])?
             {
                 self.next.set(last, at)?;
             }
@@ -113,7 +114,7 @@ impl HashTable {
 
     async fn first<'p>(&self, values: &'p [Expr], run: &mut Execution<'p>) -> Result<Option<usize>> {
         let Some(key) = join_key(values, run).await? else { return Ok(None) };
-Ok(self.chains.get(&key)?.map(|[first, _]| first))
+        Ok(self.chains.get(&key)?.map(|[first, _]| first))
     }
 
     fn after(&self, at: usize) -> Result<Option<usize>> {
@@ -207,7 +208,9 @@ impl<'p> ProbeState<'p> {
                 partial.rows.load(at, &rel.columns, &mut run.row)?;
                 return Ok(super::source::unit());
             }
-            if let steps @ 1.. = self.count_lookup(rel, probe) {
+            // An input that has been read ahead is in memory already.
+            let is_buffered = run.started.contains_key(&identity(&rel.inputs[0]));
+            if let steps @ 1.. = if is_buffered { usize::MAX } else { self.count_lookup(rel, probe) } {
                 Box::pin(self.build(rel, probe, steps, run)).await?;
             }
         }

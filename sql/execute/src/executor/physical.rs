@@ -9,7 +9,7 @@
 //! Plans are cached and most of these inputs change between executions, so every execution chooses.
 //!
 //! An operator leaves the row executor only if its input is known to be large: setting up DataFusion would multiply the
-//! time of a short query. The opposite mistake is cheap, because a row operator can [overflow](super::overflow).
+//! time of a short query. The opposite mistake is cheap, because a row operator can overflow into DataFusion.
 
 mod size;
 
@@ -22,11 +22,9 @@ use sql_plan::QueryPlan;
 
 use super::demand::{Demand, has_effects};
 use super::flow::Placement;
+use super::mode::{LARGE_ROWS, Mode};
 use super::{Execution, PointRead, column_scan, identity, scan, vectorized};
 use crate::Running;
-
-/// The number of input rows from which batches repay their setup.
-pub(super) const LARGE_ROWS: usize = 2_000;
 
 /// A distributed plan must be expected to exchange at most this share of the rows that it reads with the gateway.
 /// Otherwise the gateway's own column cache serves it better.
@@ -77,16 +75,6 @@ pub(super) fn is_paced(plan: &QueryPlan, demand: Demand) -> bool {
 /// Whether a query that ends on its session's thread does so before its statement writes anything.
 pub(super) fn is_before_writes(running: &Running) -> bool {
     running.steps.is_empty() && running.is_outermost && running.routines.is_none()
-}
-
-/// How an operator runs.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Mode {
-    Rows,
-    /// On batches at the gateway. A scan reads through the column cache.
-    Vectorized,
-    /// At the leaseholders, together with the vectorized operators below it.
-    Distributed,
 }
 
 /// The modes of a plan's operators, by their identities. It is empty for a short query.

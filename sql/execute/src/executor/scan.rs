@@ -12,7 +12,7 @@ use txn::{KeyValue, LockStrength, ScanRequest};
 
 use super::column_scan::ColumnScan;
 use super::cursor::{Batches, Opened, Operator};
-use super::physical::LARGE_ROWS;
+use super::mode::LARGE_ROWS;
 use super::{Execution, Reader, Result, aside, aside_async, identity};
 use crate::columns::BatchBuilder;
 
@@ -88,7 +88,18 @@ impl<'p> TableScan<'p> {
         run: &Execution<'p>,
     ) -> Self {
         let conditions = rel.unfiltered().0;
-        TableScan { rel, scan, reader, conditions, decoders, page, at: 0, account: run.account.clone(), rows_passed: 0, columns: None }
+        TableScan {
+            rel,
+            scan,
+            reader,
+            conditions,
+            decoders,
+            page,
+            at: 0,
+            account: run.account.clone(),
+            rows_passed: 0,
+            columns: None,
+        }
     }
 
     /// Skips up to `count` rows without fetching or decoding them. Returns how many are left for the caller to skip.

@@ -14,9 +14,9 @@ use sql_bind::tree::{ColumnId, Node, Rel, SetKind, Traits};
 use sql_error::SqlError;
 use sql_types::{Datum, row_bytes};
 
-use super::cursor::{self, Batches, Cursor, Opened, Operator};
-use super::physical::LARGE_ROWS;
-use super::{Execution, Result, identity, is_row_error, vectorized};
+use super::{Batches, Cursor, Opened, Operator};
+use crate::executor::mode::LARGE_ROWS;
+use crate::executor::{Execution, Result, identity, is_row_error, vectorized};
 
 /// Wide rows fill the buffer sooner.
 const BUFFER_BYTES_MAX: usize = 1 << 20;
@@ -52,7 +52,7 @@ pub(super) async fn open<'p>(rel: &'p Rel, run: &mut Execution<'p>) -> Result<Op
             break;
         }
     }
-    cursor::open_rows(rel, run).await
+    super::open_rows(rel, run).await
 }
 
 /// The operator whose rows tell the size of an input. None for an index lookup, which adapts by itself.

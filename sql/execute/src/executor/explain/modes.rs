@@ -3,7 +3,8 @@
 use sql_bind::tree::{Node, Rel};
 
 use super::Printer;
-use crate::executor::physical::{Mode, Start};
+use crate::executor::mode::Mode;
+use crate::executor::physical::Start;
 use crate::executor::{Demand, identity, vectorized};
 use crate::report::{PlanNode, Property};
 
