@@ -145,13 +145,13 @@ fn leaf_reads_count_and_the_root_waits_for_locks() {
 fn explain_shows_the_exchange_that_runs() {
     with_sessions(async |mut far, _| {
         run(&mut far, "RESET vectorize").await.expect("reset");
-        for (query, exchange) in [
-            ("SELECT sum(k) FROM t", "Distributed: Gather"),
-            ("SELECT id FROM t WHERE k = 3", "Distributed: Ordered Gather"),
-            ("SELECT count(*) FROM t a JOIN t b ON a.id + 0 = b.id + 0", "Distributed: Shuffle"),
+        for (query, exchange, evidence) in [
+            ("SELECT sum(k) FROM t", "Distributed: Gather", "Network Rounds: 1"),
+            ("SELECT id FROM t WHERE k = 3", "Distributed: Ordered Gather", "Remote Fragments: 2"),
+            ("SELECT count(*) FROM t a JOIN t b ON a.id + 0 = b.id + 0", "Distributed: Shuffle", "Nodes: 2"),
         ] {
             assert_plan_has(&mut far, &format!("EXPLAIN {query}"), &[exchange, "Nodes Planned: 2"]).await;
-            assert_plan_has(&mut far, &format!("EXPLAIN ANALYZE {query}"), &[exchange, "Nodes: 2"]).await;
+            assert_plan_has(&mut far, &format!("EXPLAIN ANALYZE {query}"), &[exchange, evidence]).await;
         }
     });
 }

@@ -40,7 +40,8 @@ impl Printer<'_, '_> {
             let counted = self.statistics(operator).unwrap_or_default();
             node.detail("Distributed", placement.exchange_name().to_owned());
             node.details.push(number("Nodes Planned", placement.spec.node_count()));
-            if counted.nodes > 1 {
+            // A scan has its own counters.
+            if counted.nodes > 1 && !matches!(rel.node, Node::Scan(_)) {
                 node.details.push(number("Nodes", counted.nodes));
                 node.details.push(number("Bytes Exchanged", counted.bytes_exchanged));
             }
