@@ -92,7 +92,11 @@ impl Condition {
         let is_of_one = used.len() == 1 && columns.len() == 1 && !expr.is_volatile();
 
         let bound = |by, column: &Expr, value| {
-            column.as_column()?;
+            // A date compares with a timestamp as its cast does.
+            match (&column.op, &column.args[..], column.ty.base) {
+                (Op::Cast(_), [date], PgType::Timestamp) if date.ty.base == PgType::Date => date.as_column()?,
+                _ => column.as_column()?,
+            };
             Some((by, constant(value, &run.context(&[])).filter(|value| !value.is_null())?))
         };
         let bound = match (&expr.op, &expr.args[..]) {
