@@ -16,7 +16,10 @@ const JOINS: &[(&str, i64)] = &[
     ("SELECT count(*) FROM w a WHERE NOT EXISTS (SELECT FROM w b WHERE a.s = b.s || '0')", 5400),
     ("SELECT count(*) FROM w WHERE s || '0' NOT IN (SELECT s FROM w)", 5400),
     // Most keys of both sides are NULL, and so fall into one partition.
-    ("SELECT count(a.s) + count(b.s) FROM w a LEFT JOIN w b ON nullif(a.g / 5999, 0) = nullif(b.g / 5999, 0)", 6006),
+    (
+        "SELECT count(a.s) + count(b.s) FROM w a LEFT JOIN w b ON nullif(a.g / 5999, 0) = nullif(b.g / 5999, 0) AND a.s <= b.s",
+        6004,
+    ),
 ];
 
 const AGGREGATES: &[(&str, i64)] = &[
@@ -38,7 +41,8 @@ const BUFFERS: &[(&str, i64)] = &[
 
 async fn assert_all_spill(queries: &[(&str, i64)]) -> Result<()> {
     let data = tempfile::tempdir()?;
-    let node = Node::start_with(data.path(), &["start-single-node", "--insecure", "--max-sql-memory-mib", "24"]).await?;
+    let node =
+        Node::start_with(data.path(), &["start-single-node", "--insecure", "--max-sql-memory-mib", "24"]).await?;
     let client = node.connect().await?;
     client.batch_execute(VIEW).await?;
 

@@ -1,10 +1,12 @@
 //! DataFusion: how it is set up, where its memory is counted, and what its errors mean.
 
+mod batch_size;
 mod gather;
 mod hash_join;
 mod key_filter;
 mod rules;
 mod spill;
+mod streams;
 
 pub(crate) use gather::Threads;
 pub(crate) use key_filter::{KeyFilter, KeyFilters};

@@ -12,9 +12,8 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
-use arrow::datatypes::SchemaRef;
-use datafusion::common::internal_datafusion_err;
 use datafusion::common::tree_node::TreeNodeRecursion;
+use datafusion::common::{JoinType, internal_datafusion_err};
 use datafusion::error::{DataFusionError, Result};
 use datafusion::execution::memory_pool::MemoryConsumer;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
@@ -23,21 +22,17 @@ use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType};
 use datafusion::physical_plan::joins::HashJoinExec;
 use datafusion::physical_plan::projection::{EmbeddedProjection, ProjectionExec, try_embed_projection};
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
-use datafusion::physical_plan::streaming::{PartitionStream, StreamingTableExec};
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, InputDistributionRequirements, PlanProperties,
 };
-use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, stream};
-use parking_lot::Mutex;
 use sql_context::interrupt;
 
+use super::batch_size::{fitted, peek_row_bytes, row_bytes};
+use super::streams::{Batches, Plan, Slot, slots_plan, stream_plan};
 use super::{KeyFilters, to_datafusion};
 use crate::columns::batch_bytes;
 use crate::spill::{SpillSpace, UNSPILLED_BYTES};
-
-type Plan = Arc<dyn ExecutionPlan>;
-type Batches = BoxStream<'static, Result<RecordBatch>>;
 
 /// The memory that a row takes in DataFusion's hash table, at most.
 const ENTRY_BYTES: usize = 40;
@@ -87,36 +82,36 @@ async fn start(join: Arc<HashJoinExec>, context: Arc<TaskContext>) -> Result<Vec
     if let Some(filters) = config.get_extension::<KeyFilters>() {
         filters.publish(&build);
     }
+    probe(&join, build, &context)
+}
+
+/// The output of each partition for a build side that is in memory.
+fn probe(join: &HashJoinExec, build: RecordBatch, context: &Arc<TaskContext>) -> Result<Vec<Option<Batches>>> {
+    let right = join.right();
+    let build_row_bytes = row_bytes(&build);
+    let needs_right = build.num_rows() > 0 || matches!(join.join_type(), JoinType::Right | JoinType::RightAnti);
+    if !needs_right {
+        return Ok(Vec::new());
+    }
+
+    let slots =
+        Vec::from_iter((0..right.properties().partitioning.partition_count()).map(|_| Slot::new(right.schema())));
     let build = stream_plan(build.schema(), stream::iter([Ok(build)]).boxed())?;
-    let join = with_inputs(&join, vec![build, join.right().clone()])?;
-    let partitions = 0..join.properties().partitioning.partition_count();
-    partitions.map(|partition| Ok(Some(join.execute(partition, context.clone())?.boxed()))).collect()
+    let join = Arc::new(with_inputs(join, vec![build, slots_plan(right.schema(), &slots)?])?);
+    let output = |(partition, slot): (usize, Arc<Slot>)| {
+        let (join, right, context) = (join.clone(), right.clone(), context.clone());
+        let start = async move {
+            let (probe_row_bytes, input) = peek_row_bytes(right.execute(partition, context.clone())?).await?;
+            slot.fill(input);
+            join.execute(partition, fitted(&context, build_row_bytes + probe_row_bytes))
+        };
+        Some(stream::once(start).try_flatten().boxed())
+    };
+    Ok(slots.into_iter().enumerate().map(output).collect())
 }
 
 fn with_inputs(join: &HashJoinExec, inputs: Vec<Plan>) -> Result<HashJoinExec> {
     join.builder().reset_state().with_new_children(inputs)?.recompute_properties().build()
-}
-
-/// A plan that can be executed once.
-fn stream_plan(schema: SchemaRef, batches: Batches) -> Result<Plan> {
-    let partition = OneStream { schema: schema.clone(), batches: Mutex::new(Some(batches)) };
-    Ok(Arc::new(StreamingTableExec::try_new(schema, vec![Arc::new(partition)], None, [], false, None)?))
-}
-
-struct OneStream {
-    schema: SchemaRef,
-    batches: Mutex<Option<Batches>>,
-}
-
-impl PartitionStream for OneStream {
-    fn schema(&self) -> &SchemaRef {
-        &self.schema
-    }
-
-    fn execute(&self, _: Arc<TaskContext>) -> SendableRecordBatchStream {
-        let batches = self.batches.lock().take().ok_or_else(|| internal_datafusion_err!("a stream was read twice"));
-        Box::pin(RecordBatchStreamAdapter::new(self.schema.clone(), stream::iter([batches]).try_flatten()))
-    }
 }
 
 impl ExecutionPlan for SpillingJoinExec {
@@ -189,11 +184,5 @@ impl DisplayAs for SpillingJoinExec {
 impl fmt::Debug for SpillingJoinExec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple(self.name()).field(&self.join).finish()
-    }
-}
-
-impl fmt::Debug for OneStream {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("OneStream")
     }
 }

@@ -9,13 +9,12 @@ use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_optimizer::combine_partial_final_agg::CombinePartialFinalAggregate;
 use datafusion::physical_optimizer::ensure_coop::EnsureCooperative;
 use datafusion::physical_optimizer::sanity_checker::SanityCheckPlan;
-use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::joins::HashJoinExec;
 use datafusion::physical_plan::projection::{ProjectionExec, all_alias_free_columns, remove_unnecessary_projections};
 
+use super::batch_size::fit_operators;
 use super::hash_join::SpillingJoinExec;
-
-type Plan = Arc<dyn ExecutionPlan>;
+use super::streams::Plan;
 
 /// The rules for a whole plan.
 pub(super) fn before_gathering() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
@@ -26,7 +25,7 @@ pub(super) fn before_gathering() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + S
 pub(super) fn after_gathering(plan: Plan) -> Result<Plan> {
     let options = ConfigOptions::new();
     let plan = CombinePartialFinalAggregate::new().optimize(plan, &options)?;
-    SanityCheckPlan::new().optimize(plan, &options)
+    fit_operators(SanityCheckPlan::new().optimize(plan, &options)?)
 }
 
 /// Wraps each hash join in a [`SpillingJoinExec`].

@@ -16,8 +16,8 @@ SELECT id FROM $t WHERE d <> 0.251 AND d < 'NaN' AND big >= -9223372036854775807
 SELECT id FROM $t WHERE day >= timestamp '2020-01-05 01:00' AND day <= 'infinity' AND at > date '2020-01-03' ORDER BY -id
 SELECT id, s LIKE 'ab%ab%', s LIKE '%b1', s LIKE 'ab%b1', s LIKE 'a_1', c LIKE 'a', c = 'a', c > 'a', c IN ('a', 'b '), p = 'x' FROM $t ORDER BY 2, 3, 4, 5, 6, 7, 8, 9, 10, 1
 SELECT id, k IN (1, NULL), k NOT IN (1, 2), d IN (0.5, 1), f = 0, n > d, k IS DISTINCT FROM 1, coalesce(d, n) FROM $t ORDER BY 2, 3, 4, 5, 6, 7, 8, 1
-SELECT count(*), sum(late) FROM $t a JOIN edge b ON a.d = b.e
-SELECT count(*), sum(late) FROM $t a JOIN edge b ON a.d = b.n AND a.f = b.r
+SELECT count(*), sum(b.late) FROM $t a JOIN edge b ON a.d = b.e
+SELECT count(*), sum(b.late) FROM $t a JOIN edge b ON a.d = b.n AND a.f = b.r
 SELECT one, count(*) FROM $t LEFT JOIN (SELECT k, 1 AS one FROM edge GROUP BY k HAVING count(*) = 3) x USING (k) GROUP BY 1 ORDER BY 1
 SELECT x.m, id FROM $t LEFT JOIN (SELECT k, count(*) AS m FROM edge GROUP BY k HAVING count(*) = 3) x USING (k) ORDER BY 1, 2
 SELECT count(*) FROM $t a WHERE NOT EXISTS (SELECT FROM edge b WHERE b.k = a.k AND b.id < 0)

@@ -18,8 +18,10 @@ use datafusion::physical_plan::joins::{HashJoinExec, PartitionMode};
 use futures::{StreamExt, TryStreamExt, stream};
 use sql_context::interrupt;
 
-use super::{Batches, ENTRY_BYTES, Plan, stream_plan, with_inputs};
+use super::{ENTRY_BYTES, with_inputs};
 use crate::columns::batch_bytes;
+use crate::engine::batch_size::fitted;
+use crate::engine::streams::{Batches, Plan, stream_plan};
 use crate::engine::to_datafusion;
 use crate::spill::{BatchFile, SpillSpace, SpilledBatch};
 
@@ -59,11 +61,12 @@ pub(super) async fn join(
     let passes = left.into_iter().zip(right).flat_map(move |(left, right)| passes(kind, left, right, chunk_bytes));
     let file = Arc::new(file);
     let execute = move |pass: Pass| {
+        let context = fitted(&context, row_bytes(&pass.left) + row_bytes(&pass.right));
         let inputs = vec![read(&file, pass.left, join.left())?, read(&file, pass.right, join.right())?];
         let join = with_inputs(&join, inputs)?;
         match pass.hashes_right {
-            true => join.swap_inputs(PartitionMode::CollectLeft)?.execute(0, context.clone()),
-            false => join.execute(0, context.clone()),
+            true => join.swap_inputs(PartitionMode::CollectLeft)?.execute(0, context),
+            false => join.execute(0, context),
         }
     };
     Ok(stream::iter(passes).map(execute).try_flatten().boxed())
@@ -113,6 +116,11 @@ fn split(
         }
     }
     Ok(())
+}
+
+fn row_bytes(batches: &[SpilledBatch]) -> usize {
+    let rows: usize = batches.iter().map(|batch| batch.rows).sum();
+    batches.iter().map(|batch| batch.bytes).sum::<usize>() / rows.max(1)
 }
 
 /// The memory for a batch, its copy in the hash join, and its entries in the hash table.

@@ -28,9 +28,6 @@ use crate::executor::{Execution, column_scan, identity, scan};
 /// A sort for more rows than these is a whole one, which can spill.
 const TOP_ROWS_MAX: usize = 1 << 16;
 
-/// So is one whose rows would not fit in memory at this size.
-const TOP_ROW_BYTES: usize = 4 << 10;
-
 /// Each worker has its own table of groups: an aggregate that is expected to have more than these gets none.
 const PARTIAL_GROUPS_MAX: f64 = 250_000.0;
 
@@ -202,8 +199,7 @@ impl<'a, 'p> Lowering<'a, 'p> {
     }
 
     fn sort(&mut self, input: LogicalPlanBuilder, keys: &[SortKey], needed: &[Expr]) -> Result<LogicalPlanBuilder> {
-        let top_rows_max = TOP_ROWS_MAX.min(self.run.spill_space().free_bytes() / TOP_ROW_BYTES);
-        let needed = self.run.row_count(needed).map_err(to_datafusion)?.filter(|rows| (1..top_rows_max).contains(rows));
+        let needed = self.run.row_count(needed).map_err(to_datafusion)?.filter(|rows| (1..TOP_ROWS_MAX).contains(rows));
 
         let (mut computed, mut order) = (Vec::new(), Vec::new());
         for key in keys {
