@@ -114,8 +114,11 @@ pub async fn repair(sender: &dyn Sender, descriptor: &RangeDescriptor, timeout_m
 /// As [`repair`].
 pub async fn repair_all(sender: &dyn Sender, ranges: &[RangeDescriptor], timeout_ms: u64) -> Result<(), KvError> {
     let enter = |range: &RangeDescriptor, start, last: Bytes| {
-        RequestKind::EnterRange(EnterRange { span: Span { start, end: keys::next(&last) }, descriptor: range.clone() })
-            .into()
+        RequestKind::EnterRange(Box::new(EnterRange {
+            span: Span { start, end: keys::next(&last) },
+            descriptor: range.clone(),
+        }))
+        .into()
     };
     let by_key = ranges.iter().map(|range| enter(range, keys::meta_scan_start(&range.start), keys::meta(&range.end)));
     let by_id =

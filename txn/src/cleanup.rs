@@ -166,7 +166,7 @@ async fn clean_up_together(gateway: &Gateway, leftovers: Leftovers, timestamp: T
 async fn end_staged(gateway: &Gateway, staged: &[StagedCommit]) -> Result<(), KvError> {
     let (mut verdicts, mut resolutions) = (Vec::new(), Vec::new());
     for StagedCommit { txn, writes } in staged {
-        verdicts.push(RequestKind::RecoverTxn(RecoverTxn { txn: txn.clone(), committed: true }).into());
+        verdicts.push(RequestKind::RecoverTxn(Box::new(RecoverTxn { txn: txn.clone(), committed: true })).into());
         let resolve = |key: &Bytes| resolution(txn, point(key.clone()), TxnStatus::Committed, txn.write_timestamp);
         resolutions.extend(writes.iter().map(resolve).map(RequestKind::ResolveIntents).map(Request::from));
     }

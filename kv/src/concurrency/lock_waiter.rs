@@ -222,7 +222,7 @@ impl LockWaiter<'_> {
     /// Sends a push. A holder's silence normally counts from when its lock was first met, which would make the waits for
     /// a dead node's transactions add up. So one that fell silent before an abandoned holder was met shares that wait.
     async fn push(&self, push: PushTxn) -> Option<TxnRecord> {
-        let ask = |push| ask_record(&**self.sender, self.range_id, RequestKind::PushTxn(push));
+        let ask = |push| ask_record(&**self.sender, self.range_id, RequestKind::PushTxn(Box::new(push)));
         let record = ask(push.clone()).await?;
 
         let abandoned_at = *self.queued.abandoned_at.lock();

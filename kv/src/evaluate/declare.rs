@@ -176,11 +176,8 @@ pub(crate) fn declare(
                 out.latch(&resolve.span.start, Some(resolve.span.end.clone()), LatchAccess::Write(Timestamp::MAX));
             }
             RequestKind::ClearSpan(ClearSpan { span, .. }) => out.clear(span),
-            RequestKind::ResolveIntents(ResolveIntents { span, .. })
-            | RequestKind::EnterRange(EnterRange { span, .. }) => {
-                let end = (!span.end.is_empty()).then(|| span.end.clone());
-                out.latch(&span.start, end, LatchAccess::Write(Timestamp::MIN));
-            }
+            RequestKind::ResolveIntents(resolve) => out.latch_exclusively(&resolve.span),
+            RequestKind::EnterRange(enter) => out.latch_exclusively(&enter.span),
             RequestKind::ReleaseLocks(_) => out.wait_for_moves(),
             // They latch what they need by themselves, or nothing.
             RequestKind::CollectGarbage(_)
@@ -203,6 +200,11 @@ impl Declared {
     fn latch(&mut self, start: &Bytes, end: Option<Bytes>, access: LatchAccess) {
         self.writes |= matches!(access, LatchAccess::Write(_));
         self.latches.push(LatchSpan { start: start.clone(), end, access });
+    }
+
+    fn latch_exclusively(&mut self, span: &Span) {
+        let end = (!span.end.is_empty()).then(|| span.end.clone());
+        self.latch(&span.start, end, LatchAccess::Write(Timestamp::MIN));
     }
 
     fn read(&mut self, start: Bytes, end: Option<Bytes>, lock: LockStrength, read: Timestamp, reading: LockAccess) {

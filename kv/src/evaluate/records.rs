@@ -364,7 +364,7 @@ impl OldRecord {
             let txn = TxnMeta { id: *id, anchor: anchor.clone(), ..TxnMeta::default() };
             let (epoch, priority, write_timestamp) = (record.epoch, record.priority, record.write_timestamp);
             let pushee = TxnMeta { epoch, priority, write_timestamp, ..txn };
-            return vec![RequestKind::PushTxn(PushTxn { pushee, ..PushTxn::default() }).into()];
+            return vec![RequestKind::PushTxn(Box::new(PushTxn { pushee, ..PushTxn::default() })).into()];
         }
         let resolve = |span: &Span| {
             let resolve = ResolveIntents {

@@ -26,7 +26,8 @@ impl Replica {
         let committed = found.responses.iter().all(is_found);
         tracing::debug!(range = self.range_id, txn = %txn.id, committed, "a staging transaction is recovered");
         self.events.count(|counts| counts.recoveries += 1);
-        let recorded = send(vec![RequestKind::RecoverTxn(RecoverTxn { txn: txn.clone(), committed }).into()]).await?;
+        let recorded =
+            send(vec![RequestKind::RecoverTxn(Box::new(RecoverTxn { txn: txn.clone(), committed })).into()]).await?;
         match recorded.responses.into_iter().next().and_then(|answer| answer.kind) {
             Some(ResponseKind::Record(record)) => Ok(record),
             _ => Err(KvError::invalid("a recovery was answered by something else")),

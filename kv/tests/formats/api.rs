@@ -84,10 +84,10 @@ fn request_kinds() {
     let variants = golden::variants! { RequestKind:
         Get(Get::default()), Scan(Scan::default()), Put(Put::default()), Delete(Delete::default()),
         EndTxn(EndTxn::default()), Refresh(Refresh::default()), HeartbeatTxn(HeartbeatTxn::default()),
-        PushTxn(PushTxn::default()), QueryTxn(QueryTxn::default()), ResolveIntents(ResolveIntents::default()),
-        QueryIntent(QueryIntent::default()), RecoverTxn(RecoverTxn::default()), ReleaseLocks(ReleaseLocks::default()),
+        PushTxn(Box::default()), QueryTxn(QueryTxn::default()), ResolveIntents(ResolveIntents::default()),
+        QueryIntent(QueryIntent::default()), RecoverTxn(Box::default()), ReleaseLocks(ReleaseLocks::default()),
         ClearSpan(ClearSpan::default()), CollectGarbage(CollectGarbage::default()), SplitRange(SplitRange::default()),
-        TransferLease(TransferLease::default()), Increment(Increment::default()), EnterRange(EnterRange::default()),
+        TransferLease(TransferLease::default()), Increment(Increment::default()), EnterRange(Box::default()),
         DecideMerge(Box::<DecideMerge>::default()), UnsplitRange(UnsplitRange::default()),
         AcquireLock(AcquireLock::default()), MarkCommitted(MarkCommitted::default()), Ingest(Ingest::default()),
         PutRun(Box::<PutRun>::default()),

@@ -122,7 +122,9 @@ pub fn describe(batch: &BatchRequest) -> String {
         Some(txn) if !txn.anchor.is_empty() => format!(" anchor {}", key(&txn.anchor)),
         _ => String::new(),
     };
-    format!("[{}] {stand}{anchor}", requests.join(", "))
+    let ignored = batch.header.txn.iter().flat_map(|txn| &txn.ignored);
+    let ignored = Vec::from_iter(ignored.map(|span| format!(" ignoring {}-{}", span.above + 1, span.through))).concat();
+    format!("[{}] {stand}{anchor}{ignored}", requests.join(", "))
 }
 
 pub fn describe_answer(answer: &Result<BatchResponse, KvError>) -> String {

@@ -253,6 +253,11 @@ impl Transaction {
                     }
                 }
             }
+            if self.buffered_bytes() > BYTES_A_TIMEOUT {
+                // Evaluation takes so long that whatever pushed it, such as the closed timestamp, would do so again.
+                self.commit_not_before(self.gateway.hlc.now()?);
+                self.catch_up().await?;
+            }
         }
         Ok(None)
     }

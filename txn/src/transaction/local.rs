@@ -97,6 +97,7 @@ impl Transaction {
                 state.all_written = false;
 
                 let sequence = if mutation::is(Mutant::MovedRowsUndone) { state.meta.sequence } else { 0 };
+                state.spilled_through = state.spilled_through.max(sequence);
                 let mut bytes = 0;
                 while let Some(row) = rows.next_if(|_| bytes <= settings.write_batch_bytes) {
                     bytes += write_cost(&row.key, row.value.len());

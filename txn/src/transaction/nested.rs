@@ -136,7 +136,7 @@ impl NestedStatement {
         state.unnest(self.depth);
         state.buffer.undo_from(self.depth);
         state.drop_statement_assumptions();
-        if state.statement_spilled {
+        if state.spilled_through > state.statement_sequence {
             let before = state.statement_sequence;
             state.ignore_above(before);
         }

@@ -91,7 +91,8 @@ impl Transaction {
         state.check_active()?;
         state.buffer.roll_back_to(savepoint.depth);
         state.assumptions.drop_above(savepoint.sequence);
-        if !state.intents.is_empty() || !state.replicated_locks.is_empty() {
+        // Every request carries the ignored numbers, so those that never left the gateway are not listed.
+        if state.spilled_through > savepoint.sequence || !state.replicated_locks.is_empty() {
             state.ignore_above(savepoint.sequence);
         }
         state.begin_statement(cap_bytes);

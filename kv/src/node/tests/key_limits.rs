@@ -87,9 +87,9 @@ fn requests(random: &Random, key: &Bytes, txn: &TxnMeta, other: &TxnMeta) -> Vec
         false MarkCommitted(MarkCommitted { key: key(), txn: txn.id, timestamp: at }),
         false ResolveIntents(resolve(span(), txn, at)),
         false ReleaseLocks(ReleaseLocks { txn: txn.id, span: span() }),
-        false PushTxn(PushTxn { pushee: other.clone(), force: true, ..Default::default() }),
+        false PushTxn(Box::new(PushTxn { pushee: other.clone(), force: true, ..Default::default() })),
         false QueryTxn(QueryTxn { id: other.id, anchor: key(), note: None }),
-        false RecoverTxn(RecoverTxn { txn: other.clone(), committed: false }),
+        false RecoverTxn(Box::new(RecoverTxn { txn: other.clone(), committed: false })),
         false Delete(Delete { key: key(), ..Default::default() }),
         false Increment(Increment { key: key(), by: 1 }),
         false Ingest(run(b'b')),
@@ -98,7 +98,7 @@ fn requests(random: &Random, key: &Bytes, txn: &TxnMeta, other: &TxnMeta) -> Vec
         false TransferLease(TransferLease { key: key(), target_node: 1 }),
         false UnsplitRange(UnsplitRange { key: key() }),
         false DecideMerge(Box::new(DecideMerge { key: key(), right, commit: false })),
-        false EnterRange(EnterRange { span: entries, descriptor: stale }),
+        false EnterRange(Box::new(EnterRange { span: entries, descriptor: stale })),
     ]
 }
 

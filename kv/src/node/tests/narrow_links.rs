@@ -115,7 +115,7 @@ fn a_transaction_whose_heartbeats_wait_in_the_log_is_not_aborted() {
         let header = commit_of_two(&cluster, 2, 7, ["a", "b"], "").header;
         let push = async || {
             let push = PushTxn { pushee: header.txn.clone().unwrap(), ..PushTxn::default() };
-            match cluster.send(3, RequestKind::PushTxn(push)).await.unwrap() {
+            match cluster.send(3, RequestKind::PushTxn(Box::new(push))).await.unwrap() {
                 ResponseKind::Record(record) => record.status(),
                 other => panic!("a push was answered with {other:?}"),
             }

@@ -247,7 +247,8 @@ async fn nobody_is_pushed_ahead_of_the_clock() {
         ..TxnMeta::default()
     };
     let pusher = Some(TxnMeta { id: TxnId::from_random(2), priority: 1, ..pushee.clone() });
-    let push = RequestKind::PushTxn(PushTxn { pushee, pusher, push_to, last_active: now, ..PushTxn::default() });
+    let push =
+        RequestKind::PushTxn(Box::new(PushTxn { pushee, pusher, push_to, last_active: now, ..PushTxn::default() }));
     let pushed = || async {
         let batch = BatchRequest { requests: vec![push.clone().into()], ..BatchRequest::default() };
         match one.send(batch).await.expect("it leads").responses.into_iter().next().and_then(|answer| answer.kind) {

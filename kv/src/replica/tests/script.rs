@@ -108,7 +108,7 @@ impl Runner {
             // By somebody who met an intent of it once, and knows no more.
             "push" => {
                 let pushee = self.txns.get(&words[0]).ok_or("push whom?")?.clone();
-                kinds.push(RequestKind::PushTxn(PushTxn { pushee, ..PushTxn::default() }));
+                kinds.push(RequestKind::PushTxn(Box::new(PushTxn { pushee, ..PushTxn::default() })));
             }
             name @ ("heartbeat" | "withdraw" | "committing") => {
                 kinds.push(RequestKind::HeartbeatTxn(HeartbeatTxn {

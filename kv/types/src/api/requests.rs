@@ -31,7 +31,7 @@ pub struct Request {
     pub kind: Option<RequestKind>,
 }
 
-/// The kinds of request.
+/// The kinds of request. The large ones are boxed, because a commit may hold hundreds of thousands of puts.
 #[derive(Clone, PartialEq, prost::Oneof)]
 pub enum RequestKind {
     /// Reads one key.
@@ -56,8 +56,8 @@ pub enum RequestKind {
     #[prost(message, tag = "7")]
     HeartbeatTxn(HeartbeatTxn),
     /// Moves or ends another transaction.
-    #[prost(message, tag = "8")]
-    PushTxn(PushTxn),
+    #[prost(message, boxed, tag = "8")]
+    PushTxn(Box<PushTxn>),
     /// Reads a transaction's record.
     #[prost(message, tag = "9")]
     QueryTxn(QueryTxn),
@@ -68,8 +68,8 @@ pub enum RequestKind {
     #[prost(message, tag = "11")]
     QueryIntent(QueryIntent),
     /// Records the verdict on a staging transaction: that of recovery, or its coordinator's.
-    #[prost(message, tag = "12")]
-    RecoverTxn(RecoverTxn),
+    #[prost(message, boxed, tag = "12")]
+    RecoverTxn(Box<RecoverTxn>),
     /// Releases unreplicated locks.
     #[prost(message, tag = "13")]
     ReleaseLocks(ReleaseLocks),
@@ -89,8 +89,8 @@ pub enum RequestKind {
     #[prost(message, tag = "18")]
     Increment(Increment),
     /// Brings an entry of the directory up to a descriptor, unless it has a newer one.
-    #[prost(message, tag = "19")]
-    EnterRange(EnterRange),
+    #[prost(message, boxed, tag = "19")]
+    EnterRange(Box<EnterRange>),
     /// Decides whether a frozen range is merged into its left neighbour, or tells what was decided.
     #[prost(message, boxed, tag = "20")]
     DecideMerge(Box<DecideMerge>),
