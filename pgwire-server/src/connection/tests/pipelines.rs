@@ -25,7 +25,7 @@ const STATEMENTS: [(&str, u128); 10] = [
     ("SELECT sum(v) FROM item WHERE id BETWEEN $1 AND $1 + 2", 2),
     ("INSERT INTO stamped VALUES ($1) ON CONFLICT DO NOTHING RETURNING v", 5),
     ("INSERT INTO logged (v) VALUES ($1) RETURNING id", 5),
-    ("INSERT INTO child (item) VALUES ($1 % 100 + 1) ON CONFLICT DO NOTHING RETURNING id", 10),
+    ("INSERT INTO child (item) VALUES ($1 % 100 + 1) ON CONFLICT DO NOTHING RETURNING id", 12),
     ("INSERT INTO item VALUES ($1 + 1000, 0)", 3),
     ("DELETE FROM item WHERE id = $1", 10),
     ("UPDATE item SET v = lastval() WHERE id = $1 RETURNING v", u128::MAX),

@@ -3,7 +3,8 @@
 //! A notifier writes its entry under a key of its own, which starts with the time at which its commit began. Any node can
 //! later move the entries to the queue in key order, many in one transaction.
 //!
-//! If T1 is acknowledged, or seen by T2, before T2 begins to commit, then T1's key is lower, and every scan that finds T2's
+//! Invariant (`notifications_keep_order`):
+//! if T1 is acknowledged, or seen by T2, before T2 begins to commit, then T1's key is lower, and every scan that finds T2's
 //! entry finds T1's too unless it has been moved. Overlapping commits get some order, the same for all listeners.
 
 use std::time::Duration;

@@ -90,7 +90,7 @@ impl Session {
         options: &ExecuteOptions,
     ) -> Result<Outcome, SqlError> {
         if let Some((sql, executed)) = self.open.executed_ahead.pop_front() {
-            assert!(sql == prepared.statement.sql, "another statement was executed ahead in this place");
+            assert!(sql == prepared.statement.sql, "pipeline_is_sequential: another statement was executed ahead");
             return Ok(executed.into());
         }
 

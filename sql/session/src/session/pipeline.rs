@@ -5,6 +5,7 @@
 //!                                     └─ k fails, or depends on an earlier one ─▶ undo all ─▶ try 1 to k - 1
 //! ```
 //!
+//! Invariant (`pipeline_is_sequential`): the client gets the results and errors of running the statements in order.
 //! Only successes are kept. A statement that fails, waits for a lock or has other effects runs later in the ordinary way,
 //! which reports its error in its place. See [`ConcurrentStatements`] for what makes statements independent.
 

@@ -84,7 +84,7 @@ fn listening_begins_and_ends_with_commits_and_nothing_is_heard_within_a_transact
 }
 
 #[test]
-fn all_listeners_hear_the_order_of_the_commits() {
+fn notifications_keep_order() {
     const NOTIFIERS: usize = 12;
     const ROUNDS: usize = 10;
     in_runtime(async {
