@@ -49,17 +49,22 @@ impl<'p> Start<'p> {
         if let Some(point) = PointRead::of(plan).filter(|_| is_before_writes(running) && !is_forced) {
             return Start::Point(point);
         }
-        if plan.traits.has(Traits::COSTLY) || is_paced(plan, demand) {
+        // Within a routine, one row is computed where its simple expressions are, whatever it costs.
+        let is_costly = plan.traits.has(Traits::COSTLY);
+        if (is_costly && running.is_outermost) || is_paced(plan, demand) {
             return Start::QueryThread;
         }
 
         let is_one_row = match &plan.rel.unfiltered().1.node {
             Node::Scan(scan) => scan.access.is_point(&scan.table),
+            Node::Values(_, rows) => rows.len() == 1,
             node => matches!(node, Node::Unit),
         };
+        // Calls of stable routines are cheaper on the session's thread, which executes them.
+        let is_ordered = plan.traits.has(Traits::EFFECTS) && plan.traits.has(Traits::VOLATILE | Traits::SEES_WRITES);
         if is_one_row && !plan.traits.has(Traits::SUBQUERY) {
             Start::OneRow
-        } else if is_forced || plan.traits.has(Traits::EFFECTS) || running.interleaves_steps() {
+        } else if is_forced || is_costly || is_ordered || running.interleaves_steps() {
             Start::QueryThread
         } else {
             Start::SessionThread

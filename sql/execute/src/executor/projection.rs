@@ -82,7 +82,8 @@ impl Projection {
         if rows.len() > 1 {
             Box::pin(running.prepare_sequences(&self.plan.outputs, rows.len())).await?;
         }
-        if rows.is_empty() || !self.plan.traits.has(Traits::COSTLY | Traits::SUBQUERY) {
+        let is_step_of_routine = rows.len() == 1 && !running.is_outermost && !self.plan.traits.has(Traits::SUBQUERY);
+        if rows.is_empty() || is_step_of_routine || !self.plan.traits.has(Traits::COSTLY | Traits::SUBQUERY) {
             return self.apply_in(Execution::new(running, &self.plan), rows).await;
         }
         let (projection, owned) = (self.clone(), running.clone());

@@ -29,13 +29,21 @@ use crate::{Batch, RowStream, Running};
 /// Half a piece, so that the row which passes it still leaves a batch too small to be counted.
 const SENT_BYTES: usize = PIECE_BYTES / 2;
 
-/// Starts a query.
+/// Starts a query whose rows its statement may write.
 pub fn execute(plan: &Arc<QueryPlan>, running: &Running) -> impl Future<Output = Result<RowStream>> {
-    execute_for(plan, running, Demand::All)
+    start(plan, running, Demand::All, true)
 }
 
-/// Starts a query whose rows may not all be needed.
-pub async fn execute_for(plan: &Arc<QueryPlan>, running: &Running, demand: Demand) -> Result<RowStream> {
+/// Starts a query whose rows are returned, and may not all be needed.
+pub fn execute_for(
+    plan: &Arc<QueryPlan>,
+    running: &Running,
+    demand: Demand,
+) -> impl Future<Output = Result<RowStream>> {
+    start(plan, running, demand, false)
+}
+
+async fn start(plan: &Arc<QueryPlan>, running: &Running, demand: Demand, is_written: bool) -> Result<RowStream> {
     match Start::of(plan, running, demand) {
         Start::Point(point) => {
             let Some(stored) = point.get(LockStrength::None, running).await? else { return Ok(RowStream::empty()) };
@@ -46,7 +54,7 @@ pub async fn execute_for(plan: &Arc<QueryPlan>, running: &Running, demand: Deman
         start => {
             let starts_here = matches!(start, Start::SessionThread);
             let link = Arc::new(Link::default());
-            let mut producer = produce(plan.clone(), running.clone(), demand, starts_here, link.clone());
+            let mut producer = produce(plan.clone(), running.clone(), demand, starts_here, is_written, link.clone());
             if starts_here && let Some(result) = link.handoff.poll_here(&mut producer).await {
                 return result;
             }
@@ -114,7 +122,14 @@ impl Output {
     }
 }
 
-fn produce(plan: Arc<QueryPlan>, running: Running, demand: Demand, starts_here: bool, link: Arc<Link>) -> Producer {
+fn produce(
+    plan: Arc<QueryPlan>,
+    running: Running,
+    demand: Demand,
+    starts_here: bool,
+    is_written: bool,
+    link: Arc<Link>,
+) -> Producer {
     Box::pin(async move {
         let mut run = movable(&plan, &running, demand, &link.handoff);
         if !starts_here {
@@ -122,7 +137,7 @@ fn produce(plan: Arc<QueryPlan>, running: Running, demand: Demand, starts_here: 
         }
 
         // Whoever writes the rows does so before the next call, which may read them.
-        let sees_writes = plan.traits.has(Traits::SEES_WRITES) || running.interleaves_steps();
+        let sees_writes = (is_written && plan.traits.has(Traits::SEES_WRITES)) || running.interleaves_steps();
         let bytes_max = if sees_writes || is_paced(&plan, demand) { 1 } else { SENT_BYTES };
         let mut cursor = Cursor::new(&plan.rel);
         let mut rows = Vec::new();
@@ -200,7 +215,8 @@ impl<'p> Execution<'p> {
         if self.may_draw_in_batches() {
             return Box::pin(self.add_numbered_rows(cursor, bytes_max, rows)).await;
         }
-        if self.plan.traits.has(Traits::EFFECTS) && self.rows_left == usize::MAX && bytes_max > 1 {
+        let runs_through = self.rows_left == usize::MAX && bytes_max > 1 && !self.plan.traits.has(Traits::SEES_WRITES);
+        if self.plan.traits.has(Traits::EFFECTS) && runs_through {
             Box::pin(self.reserve_for_values()).await?;
         }
 
