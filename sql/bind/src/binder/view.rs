@@ -15,6 +15,7 @@ use super::lock::{LockMode, Lockable};
 use super::query::only_expression;
 use super::rights::Rights;
 use super::scope::{Item, Scope};
+use super::variable::Known;
 use super::{Binder, Clause, Output, Query, Result, fail};
 use crate::tree::{ColumnId, Expr, Node, Rel};
 
@@ -182,6 +183,8 @@ impl Binder<'_> {
             view_levels: levels,
             views: Views { definition: Some(stored), open, levels, is_resolving: false },
             is_stored_text: true,
+            // A function may read the view, or the table of the policy, that calls it.
+            inlines: self.inlines && !matches!(self.variables, Known::Arguments(..)),
             rights,
             ..Binder::new(FunctionContext { session: &session, ..self.context }, "", &[])
         };
