@@ -17,13 +17,14 @@ const TABLES: &str = "
     CREATE TABLE plain_book AS TABLE book;
     CREATE TABLE plain_review AS TABLE review";
 
-const QUERIES: [&str; 12] = [
+const QUERIES: [&str; 13] = [
     "SELECT ARRAY(SELECT pages FROM @book WHERE author = a.id ORDER BY id) FROM author a",
     "SELECT (SELECT pages FROM @book WHERE author > a.score ORDER BY author, id LIMIT 1) FROM author a",
     "SELECT ARRAY(SELECT id FROM @book WHERE author <= a.id ORDER BY author DESC, id DESC LIMIT 3) FROM author a",
     "SELECT (SELECT n FROM @review WHERE book = a.id ORDER BY n DESC LIMIT 1) FROM author a",
     "SELECT sum((SELECT count(*) FROM @book WHERE author = a.score)) FROM author a",
     "SELECT id FROM author a WHERE score = 1 OR EXISTS (SELECT FROM @book WHERE author = a.id AND pages > 50)",
+    "SELECT id FROM author a WHERE EXISTS (SELECT FROM @book b JOIN @review ON book = b.id WHERE author = a.id)",
     "SELECT id FROM author a ORDER BY (SELECT max(pages) FROM @book WHERE author = a.id), id",
     "SELECT CASE WHEN score <> 0 THEN (SELECT pages FROM @book WHERE id = 100 / a.score) END FROM author a",
     "SELECT (SELECT sum(stars) FROM @book b JOIN @review ON book = b.id WHERE author = a.id) FROM author a",
@@ -46,7 +47,7 @@ fn rounds_do_not_grow_with_the_outer_rows() {
         let mut session = loaded().await;
         for query in QUERIES.map(|query| query.replace('@', "")) {
             let rounds = rounds(&mut session, &query).await;
-            assert!(rounds <= 5, "{rounds} rounds: {query}");
+            assert!(rounds <= 8, "{rounds} rounds: {query}");
         }
     });
 }

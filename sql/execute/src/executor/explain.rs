@@ -141,7 +141,9 @@ impl Printer<'_, '_> {
     fn operator(&mut self, top: &Rel, depth: usize, is_within_batches: bool) -> usize {
         let (mut rel, mut exprs, mut conditions) = (top, Vec::new(), Vec::new());
         let mut counted = self.statistics(top);
+        let mut batches_subplans = false;
         while matches!(rel.node, Node::Filter(_) | Node::Map(_)) {
+            batches_subplans |= rel.lookahead_rows > 0;
             rel.node.for_each_expr(|expr| exprs.push(expr));
             conditions.splice(..0, rel.unfiltered().0);
             rel = &rel.inputs[0];
@@ -154,6 +156,9 @@ impl Printer<'_, '_> {
         node.depth = depth;
         node.output = top.columns.iter().map(|id| self.column(*id)).collect();
         node.detail("Filter", self.list(conditions, " AND "));
+        if batches_subplans {
+            node.detail("SubPlan Lookups", "Batched".to_owned());
+        }
         node.actual = match counted {
             Some(Statistics { loops, rows, until_first, total, .. }) => Some(Actual {
                 startup: until_first / loops.max(1),

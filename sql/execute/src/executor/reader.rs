@@ -40,6 +40,9 @@ const SPANS_AT_ONCE_MAX: usize = 128;
 const LOOKUP_PAGE_BYTES: u64 = 8 << 10;
 const LOOKUP_BATCH_BYTES: usize = 4 * PIECE_BYTES;
 
+/// The searches of an inverted index that a batch of lookups runs concurrently.
+const SEARCHES_AT_ONCE: usize = 64;
+
 /// By how much each page is larger than the one before.
 const GROWTH: u64 = 4;
 
@@ -155,17 +158,21 @@ impl<'p> Reader<'p> {
         Ok(self.finish_page(rows))
     }
 
-    /// The first pages of new readers of one scan, which lock nothing. Their spans are scanned concurrently, and then all
+    /// The next pages of readers of one scan, which lock nothing. Their spans are scanned concurrently, and then all
     /// rows are fetched by key in one batch. Readers beyond [`LOOKUP_BATCH_BYTES`] get an empty page.
     ///
     /// With `shares_scans`, adjacent spans are read by one scan. It is cleared if that serves few of them.
-    pub(super) async fn first_pages(readers: &mut [Self], shares_scans: &mut bool) -> Result<Vec<Vec<KeyValue>>> {
+    pub(super) async fn next_pages(readers: &mut [Self], shares_scans: &mut bool) -> Result<Vec<Vec<KeyValue>>> {
         let Some(first) = readers.first() else { return Ok(Vec::new()) };
         let (transaction, options, page_rows) = (first.transaction, first.options(), first.page_rows);
-        for reader in readers.iter_mut() {
+        for reader in readers.iter_mut().filter(|reader| reader.is_between_spans()) {
             reader.spans_at_once = FIRST_SPANS;
             reader.begin_spans();
         }
+
+        let searching = readers.iter_mut().filter(|reader| reader.is_between_spans() && !reader.searches.is_empty());
+        let searches: Vec<_> = searching.take(SEARCHES_AT_ONCE).map(|reader| reader.search()).collect();
+        try_join_all(searches).await?;
 
         let scans = readers.iter_mut().flat_map(|reader| &mut reader.scans).collect();
         let limits = BatchLimits {
@@ -183,6 +190,10 @@ impl<'p> Reader<'p> {
             reader.finish_page(rows)
         };
         Ok(readers.iter_mut().zip(pages).map(finish).collect())
+    }
+
+    fn is_between_spans(&self) -> bool {
+        self.scans.is_empty() && self.keys.is_empty()
     }
 
     /// Whether the next rows come from one span in which each entry stands for a different row.

@@ -141,6 +141,10 @@ impl<'p> TableScan<'p> {
             return Ok(true);
         }
 
+        if let Some(lookups) = run.lookups.get_mut(&identity(self.rel)) {
+            Box::pin(lookups.note_overrun(run.account.clone())).await?;
+        }
+
         let account = self.account.as_deref();
         let page = aside_async(account, self.reader.next()).await?;
         aside(account, || (self.page, self.at) = (page, 0));

@@ -1,4 +1,4 @@
-//! Reads the first pages of many index scans together.
+//! Reads the next pages of many index scans together.
 //!
 //! ```text
 //!   spans      [──)[──)[────)      [──)      [───────────)
@@ -38,7 +38,7 @@ struct Group<'a, 'b> {
     members: &'a mut [&'b mut Bucket],
 }
 
-/// Fills new scans that lock nothing and differ only in their spans. Clears `shares` if sharing served few of them.
+/// Fills scans that lock nothing and differ only in their spans. Clears `shares` if sharing served few of them.
 pub(crate) async fn fill_together(
     scans: Vec<&mut IndexScan>,
     transaction: &Transaction,
@@ -46,6 +46,7 @@ pub(crate) async fn fill_together(
     shares: &mut bool,
 ) -> Result<(), SqlError> {
     let mut buckets: Vec<&mut Bucket> = scans.into_iter().flat_map(|scan| &mut scan.buckets).collect();
+    buckets.retain(|bucket| bucket.needs_page());
     let count = buckets.len();
     let mut bytes = 0;
 
@@ -61,7 +62,7 @@ pub(crate) async fn fill_together(
             bytes += try_join_all(reads).await?.into_iter().sum::<u64>();
         }
 
-        buckets.retain(|bucket| bucket.rows.is_empty() && bucket.rest.is_some());
+        buckets.retain(|bucket| bucket.needs_page());
         *shares &= buckets.len() <= count / 2;
     }
     Ok(())
@@ -122,11 +123,15 @@ fn size(row: &KeyValue) -> u64 {
 }
 
 impl Bucket {
+    fn needs_page(&self) -> bool {
+        self.rows.is_empty() && self.rest.is_some()
+    }
+
     fn start(&self) -> &[u8] {
         self.rest.as_ref().map_or(&[], |rest| &rest.start[..])
     }
 
-    /// Takes its first rows from a page of a span that contains its own.
+    /// Takes its next rows from a page of a span that contains its own.
     fn fill_from(&mut self, page: &Page, max_rows: usize) {
         let Some(mut rest) = self.rest.take() else { return };
         let position = |bound: &[u8]| page.rows.partition_point(|row| (row.key[..] < *bound) != rest.reverse);

@@ -66,8 +66,17 @@ fn is_known_before(count: &Expr) -> bool {
 
 /// Tells what streams its rows that so many are likely to suffice.
 pub(super) fn expect_few(mut rel: &mut Rel, counts: &[Expr]) {
+    /// The additional rows of a lookup whose rows other lookups may reject. Only a first page has those prefetched.
+    const SPARE_ROWS: i64 = 7;
+
+    let mut may_reject = false;
     loop {
+        may_reject |= matches!(rel.node, Node::Join(JoinKind::Inner, _))
+            || rel.unfiltered().0.iter().any(|condition| condition.traits.has(Traits::SUBQUERY));
         let place = match &mut rel.node {
+            Node::Scan(scan) if may_reject && scan.access.is_lookup() => {
+                return scan.access.wanted = [counts, &[count(SPARE_ROWS)]].concat();
+            }
             Node::Scan(scan) => return scan.access.wanted = counts.to_vec(),
             Node::Probe(_) if rel.inputs.len() == 2 => 1,
             Node::Filter(_) | Node::Map(_) => 0,

@@ -17,6 +17,10 @@ use crate::executor::{Execution, Reader, Result, aside, aside_async, identity};
 /// A cache that has reached this size is emptied before the next batch is added.
 const CACHE_BYTES_MAX: usize = 2 * PIECE_BYTES;
 
+/// The remaining lookups of a batch read another page together if one in this many has needed it, up to this cache size.
+const OPENED_PER_OVERRUN: usize = 8;
+const EXTENDED_BYTES_MAX: usize = 4 * CACHE_BYTES_MAX;
+
 /// The lookups of one scan operator.
 pub(in crate::executor) struct LookupCache<'p> {
     decoders: Arc<Decoders>,
@@ -27,6 +31,11 @@ pub(in crate::executor) struct LookupCache<'p> {
     /// Allocated by the storage engine, so not charged to `account`.
     pages: Vec<Vec<KeyValue>>,
     bytes: usize,
+    /// The lookup that was opened last, until it reads beyond its page.
+    current: Option<usize>,
+    /// Since the last fetch: the lookups opened, and those that read beyond their page.
+    opened: usize,
+    overruns: usize,
     /// Whether one scan has been serving most lookups with adjacent spans.
     shares_scans: bool,
     account: Option<Arc<Account>>,
@@ -40,6 +49,9 @@ impl<'p> LookupCache<'p> {
             readers: Vec::new(),
             pages: Vec::new(),
             bytes: 0,
+            current: None,
+            opened: 0,
+            overruns: 0,
             shares_scans: true,
             account: run.account.clone(),
         }
@@ -57,7 +69,7 @@ impl<'p> LookupCache<'p> {
     }
 
     /// The scan for the current row, if its first page was prefetched.
-    pub fn open(rel: &'p Rel, run: &Execution<'p>) -> Option<TableScan<'p>> {
+    pub fn open(rel: &'p Rel, run: &mut Execution<'p>) -> Option<TableScan<'p>> {
         let cache = run.lookups.get(&identity(rel))?;
         let scan = scan::of(rel)?;
         let position = *cache.positions.get(&Self::key(scan, run)?)?;
@@ -69,7 +81,23 @@ impl<'p> LookupCache<'p> {
         }
 
         let page = aside(run.account.as_deref(), || cache.pages.get(position).cloned())?;
-        Some(TableScan::resume(rel, scan, cache.decoders.clone(), cache.readers[position].clone(), page, run))
+        let rows = TableScan::resume(rel, scan, cache.decoders.clone(), cache.readers[position].clone(), page, run);
+
+        let cache = run.lookups.get_mut(&identity(rel))?;
+        cache.current = Some(position);
+        cache.opened += 1;
+        Some(rows)
+    }
+
+    /// Called when a lookup needs more than its page, for example because a condition rejected its first rows.
+    pub async fn note_overrun(&mut self, account: Option<Arc<Account>>) -> Result<()> {
+        let Some(position) = self.current.take() else { return Ok(()) };
+        self.overruns += 1;
+        if self.overruns * OPENED_PER_OVERRUN >= self.opened && self.bytes < EXTENDED_BYTES_MAX {
+            self.account = account;
+            self.extend_pages(position + 1).await?;
+        }
+        Ok(())
     }
 
     pub(super) fn contains(&self, key: &[u8]) -> bool {
@@ -100,12 +128,22 @@ impl<'p> LookupCache<'p> {
 
     /// Reads the first pages of the added lookups. Returns their size.
     pub(super) async fn fetch(&mut self) -> Result<usize> {
+        self.extend_pages(self.pages.len()).await
+    }
+
+    async fn extend_pages(&mut self, first: usize) -> Result<usize> {
+        (self.current, self.opened, self.overruns) = (None, 0, 0);
         let account = self.account.as_deref();
-        let added = &mut self.readers[self.pages.len()..];
-        let pages = aside_async(account, Reader::first_pages(added, &mut self.shares_scans)).await?;
+        let pages =
+            aside_async(account, Reader::next_pages(&mut self.readers[first..], &mut self.shares_scans)).await?;
 
         let bytes = pages.iter().flatten().map(|row| size_of::<KeyValue>() + row.value.len()).sum();
-        aside(account, || self.pages.extend(pages));
+        aside(account, || {
+            self.pages.resize_with(self.readers.len(), Vec::new);
+            for (kept, page) in self.pages[first..].iter_mut().zip(pages) {
+                if kept.is_empty() { *kept = page } else { kept.extend(page) }
+            }
+        });
         self.bytes += bytes;
         Ok(bytes)
     }
