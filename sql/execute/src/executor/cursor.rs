@@ -29,6 +29,11 @@ pub(super) trait Operator<'p>: Send {
         Ok(None)
     }
 
+    /// At most how many more rows it gives, if it already has them all in memory.
+    fn rows_left_max(&self) -> Option<usize> {
+        None
+    }
+
     /// Itself, if it can give Arrow's columns without making rows of values first.
     fn batches(&mut self) -> Option<&mut dyn Batches<'p>> {
         None
@@ -71,7 +76,7 @@ impl<'p> Cursor<'p> {
     }
 
     /// The operator, if it has started and not ended.
-    pub fn into_operator(self) -> Option<Opened<'p>> {
+    fn into_operator(self) -> Option<Opened<'p>> {
         if let State::Open(operator) = self.state { Some(operator) } else { None }
     }
 

@@ -216,6 +216,10 @@ impl<'p> Operator<'p> for TableScan<'p> {
         self.decoders.rest.decode_into(&self.page[at].value, &mut run.row[self.scan.first..]).map(|()| Some(true))
     }
 
+    fn rows_left_max(&self) -> Option<usize> {
+        self.reader.is_done().then(|| self.page.len() - self.at)
+    }
+
     fn batches(&mut self) -> Option<&mut dyn Batches<'p>> {
         Some(self)
     }

@@ -14,7 +14,7 @@ use sql_bind::tree::{ColumnId, Node, Rel, SetKind, Traits};
 use sql_error::SqlError;
 use sql_types::{Datum, row_bytes};
 
-use super::{Batches, Cursor, Opened, Operator};
+use super::{Batches, Cursor, Opened, Operator, State};
 use crate::executor::mode::LARGE_ROWS;
 use crate::executor::{Execution, Result, identity, is_row_error, vectorized};
 
@@ -27,7 +27,10 @@ pub(super) fn applies(rel: &Rel, run: &Execution<'_>) -> bool {
         return false;
     }
     let may_read_ahead = match &rel.node {
-        Node::Sort(..) | Node::Aggregate(_) => true,
+        // Index lookups cost more than the operator above them, which can spill by itself.
+        Node::Sort(..) | Node::Aggregate(_) => {
+            buffered_input(&rel.inputs[0]).is_some_and(|input| !is_lookup_join(input))
+        }
         Node::SetOperation(set) if set.kind == SetKind::Union => false,
         _ => !run.plan.traits.has(Traits::EFFECTS) && run.running.routines.is_none(),
     };
@@ -37,7 +40,7 @@ pub(super) fn applies(rel: &Rel, run: &Execution<'_>) -> bool {
 pub(super) async fn open<'p>(rel: &'p Rel, run: &mut Execution<'p>) -> Result<Opened<'p>> {
     for input in rel.inputs.iter().filter_map(buffered_input) {
         let buffered = Buffered::fill(input, run).await?;
-        let (rows, is_full, has_failed) = (buffered.rows, buffered.rest.is_some(), buffered.error.is_some());
+        let (rows, is_full, has_failed) = (buffered.rows, buffered.is_full, buffered.error.is_some());
         run.started.insert(identity(input), Box::new(buffered));
 
         if is_full {
@@ -53,6 +56,10 @@ pub(super) async fn open<'p>(rel: &'p Rel, run: &mut Execution<'p>) -> Result<Op
         }
     }
     super::open_rows(rel, run).await
+}
+
+fn is_lookup_join(rel: &Rel) -> bool {
+    matches!(rel.node, Node::Join(..)) && !rel.is_vectorized && rel.lookahead_rows > 0
 }
 
 /// The operator whose rows tell the size of an input. None for an index lookup, which adapts by itself.
@@ -74,6 +81,7 @@ struct Buffered<'p> {
     ids: &'p [ColumnId],
     rows: usize,
     values: VecDeque<Datum>,
+    is_full: bool,
     /// Raised only if the row after the buffered ones is asked for.
     error: Option<SqlError>,
     /// `None` if it has ended.
@@ -86,7 +94,14 @@ impl<'p> Buffered<'p> {
         let mut values = Vec::new();
         let (mut rows, mut bytes, mut error) = (0, 0, None);
 
-        while rows < LARGE_ROWS && bytes < BUFFER_BYTES_MAX && error.is_none() {
+        let is_full = |rows, bytes| rows >= LARGE_ROWS || bytes >= BUFFER_BYTES_MAX;
+        while !is_full(rows, bytes) && error.is_none() {
+            // A short scan knows its size from its first page, which saves copying its rows.
+            if let State::Open(operator) = &input.state
+                && operator.rows_left_max().is_some_and(|left| rows + left < LARGE_ROWS)
+            {
+                break;
+            }
             match input.next(run).await {
                 Ok(true) => {
                     values.extend(run.values(&rel.columns).cloned());
@@ -104,7 +119,7 @@ impl<'p> Buffered<'p> {
             statistics.entry(identity(rel)).or_default().uncount(rows);
         }
         let rest = input.into_operator().filter(|_| error.is_none());
-        Ok(Buffered { ids: &rel.columns, rows, values: values.into(), error, rest })
+        Ok(Buffered { ids: &rel.columns, rows, values: values.into(), is_full: is_full(rows, bytes), error, rest })
     }
 }
 
