@@ -166,6 +166,20 @@ fn a_large_result_spills_instead_of_running_again() {
     });
 }
 
+#[test]
+fn a_plan_stays_distributed_after_a_long_lock_wait() {
+    with_sessions(async |mut far, mut near| {
+        run(&mut near, "CREATE TABLE big (s text)").await.expect("created");
+        let write = "BEGIN; UPDATE t SET k = 777 WHERE id = 9; INSERT INTO big VALUES (repeat('x', 5000000))";
+        run(&mut near, write).await.expect("the buffer becomes intents");
+
+        // Longer than a leaf transaction waits.
+        let commit = run(&mut near, "SELECT pg_sleep(1); COMMIT");
+        let read = assert_plan_has(&mut far, "BEGIN; EXPLAIN ANALYZE SELECT max(k) FROM t", &["Nodes: 2"]);
+        tokio::join!(read, commit).1.expect("committed");
+    });
+}
+
 async fn assert_plan_has(session: &mut Session, statement: &str, lines: &[&str]) {
     let plan = run(session, statement).await.expect(statement);
     for line in lines {

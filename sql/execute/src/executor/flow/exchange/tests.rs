@@ -55,3 +55,11 @@ async fn flows_are_whole() {
         );
     }
 }
+
+#[tokio::test]
+async fn pieces_of_two_flows_do_not_mix() {
+    let pull =
+        |sequence: u64| std::future::ready(Ok(Piece { number: sequence, is_last: sequence == 1, ..Piece::default() }));
+    let error = decode(pull).try_collect::<Vec<_>>().await.expect_err("the second piece has another sender");
+    assert!(error.message.contains("duplicate setup"));
+}
