@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::cluster::{Cluster, pass, row, simulate};
-use crate::api::{BatchHeader, BatchRequest, Ingest, Put, RequestKind, ResponseKind, Scan, Span, TxnMeta};
+use crate::api::{BatchHeader, BatchRequest, Delete, Ingest, Put, RequestKind, ResponseKind, Scan, Span, TxnMeta};
 
 /// Forty ranges: most are empty or hold a row, a few hold many. Answers the rows' keys, too.
 async fn uneven(seed: u64) -> (Cluster, Vec<String>) {
@@ -125,5 +125,33 @@ fn a_validator_holds_until_its_span_is_written_or_its_range_changes() {
         let validator = scan(None).await.validator;
         cluster.node(1).admin().split_at(row("c")).await.expect("split");
         assert_eq!(scan(validator).await.rows.len(), 5);
+    });
+}
+
+#[test]
+fn every_replica_indexes_deleted_keys_without_a_read_and_again_after_a_restart() {
+    simulate(603, async {
+        let mut cluster = Cluster::of(603, 3).await;
+        cluster.replicated(3).await;
+        let delete =
+            |job| RequestKind::Delete(Delete { key: row(&format!("job-{job:04}")), ..Delete::default() }).into();
+        let batch = BatchRequest { header: BatchHeader::default(), requests: (0..2_500).map(delete).collect() };
+        cluster.send_batch(1, batch).await.expect("deleted");
+        pass(3).await;
+        cluster.kill(3).await;
+        cluster.start(3).await;
+        cluster.put(1, "next", "job").await.expect("written");
+        pass(5).await;
+
+        let (start, end) = crate::mvcc::key::span(&row("job-0000"), &row("job-2499"));
+        for id in cluster.running() {
+            let reader = cluster.node(id).store().engine().snapshot();
+            let segment = reader.live_index().expect("a node has one").segment(&start, &end, false, cluster.now(id));
+            assert_eq!(
+                (segment.boundary, segment.listing.map(|listing| listing.keys.len())),
+                (None, Some(0)),
+                "node {id}"
+            );
+        }
     });
 }
