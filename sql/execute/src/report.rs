@@ -162,7 +162,11 @@ impl PlanNode {
             (options.verbose && !self.output.is_empty()).then(|| ("Output", Property::List(self.output.clone())));
         let engine =
             (options.verbose && self.is_point_read).then(|| ("Engine", Property::Text("Point Read".to_owned())));
-        output.into_iter().chain(self.details.iter().cloned()).chain(engine)
+
+        // Plans with only COSTS OFF are compared as text, which is why PostgreSQL omits its JIT lines from them.
+        let shows_engine = options.costs || options.analyze || options.verbose || options.format != Format::Text;
+        let details = self.details.iter().filter(move |(label, _)| shows_engine || *label != "Engine");
+        output.into_iter().chain(details.cloned()).chain(engine)
     }
 }
 

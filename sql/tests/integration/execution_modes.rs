@@ -34,6 +34,9 @@ fn explain_shows_the_engine_that_runs_for_the_given_parameters() {
             run(&mut session, statement).await.expect(statement);
         }
 
+        assert_eq!(explained(&mut session, "SELECT sum(k) FROM t", "Engine").await, ["DataFusion"]);
+        assert!(explained(&mut session, "(COSTS OFF) SELECT sum(k) FROM t", "Engine").await.is_empty());
+
         for (query, engines) in [
             ("SELECT k FROM t WHERE id = 5", &["Point Read"][..]),
             ("SELECT k FROM t LIMIT 5", &[]),
