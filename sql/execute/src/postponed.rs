@@ -10,11 +10,13 @@
 //!
 //! - A notice, a utility statement or an effect that no rollback undoes first [verifies](PostponedChecks::verify) the checks.
 //!   Only `nextval` does not, so a failed statement may leave a wider gap in a sequence.
+//! - That gap must reveal nothing. So the checks are also verified before a statement reads a table that was written
+//!   meanwhile, and before a routine with its owner's privileges hands anything to its caller.
 //! - A block with exception handlers [pauses](PostponedChecks::pause) the scope. No handler catches the error by which an
 //!   earlier check travels to the end of its scope.
 //! - Code that would have changed the error on its way out [amends](PostponedChecks::amend) it in advance.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
@@ -36,6 +38,8 @@ struct State {
     mode: Mode,
     transaction: Weak<Transaction>,
     checks: VecDeque<Check>,
+    /// The tables with writes that would not have happened if one of the checks fails.
+    written: BTreeSet<u32>,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -122,6 +126,20 @@ impl PostponedChecks {
         Ok(())
     }
 
+    /// Whether one of these tables has writes that depend on a postponed check.
+    pub fn affects_any(&self, tables: &[u32]) -> bool {
+        let state = self.state.lock();
+        tables.iter().any(|table| state.written.contains(table))
+    }
+
+    /// Notes a write to a table, after its own checks were postponed.
+    pub(crate) fn note_write(&self, table: u32) {
+        let mut state = self.state.lock();
+        if !state.checks.is_empty() {
+            state.written.insert(table);
+        }
+    }
+
     /// Whether the next check may be postponed.
     pub(crate) fn admits_next(&self) -> bool {
         let mode = &mut self.state.lock().mode;
@@ -149,6 +167,7 @@ impl PostponedChecks {
         let mut state = self.state.lock();
         state.transaction = Weak::new();
         state.checks = VecDeque::new();
+        state.written.clear();
     }
 
     fn transaction(&self) -> Option<Arc<Transaction>> {
@@ -173,9 +192,8 @@ impl CheckScope {
     /// # Errors
     /// That of the first check that fails, otherwise that of the work.
     pub async fn close<T>(self, outcome: Result<T, SqlError>) -> Result<T, SqlError> {
-        let is_abandoned =
-            |error: &SqlError| error.retry != RetryScope::None || matches!(&error.code[..2], "08" | "40" | "57" | "58");
-        if self.checks.mark() == self.start || outcome.as_ref().is_err_and(is_abandoned) {
+        let is_retried = outcome.as_ref().is_err_and(|error| error.retry != RetryScope::None);
+        if is_retried || self.checks.mark() == self.start {
             return outcome;
         }
 

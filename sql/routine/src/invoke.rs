@@ -187,6 +187,8 @@ async fn run_body<H: Host>(
     let as_definer = routine.is_security_definer.then(|| host.postponed_checks().mark());
     let saved = has_scope.then(|| host.enter(Scope::Routine(routine))).transpose()?;
 
+    let settings_version = host.state().settings_version;
+    let has_result = !matches!(&invocation, Invocation::Trigger(call) if !call.table.triggers[call.place].is_before);
     let values = match invocation {
         Invocation::Routine(call, args) => match routine.language {
             Language::Sql => sql_function::run(host, invoke, body, &call, args).await,
@@ -201,13 +203,18 @@ async fn run_body<H: Host>(
         Invocation::Settings => Err(SqlError::internal("a change of settings has no routine")),
     };
 
+    let has_changed_settings = host.state().settings_version != settings_version;
     if let Some(saved) = saved {
         host.leave(saved);
     }
-    match as_definer {
-        Some(checks) => redact(host, checks, values),
-        None => values,
+    let Some(checks) = as_definer else { return values };
+    let values = redact(host, checks, values)?;
+
+    // A constraint may be what keeps the caller from that result, or from those settings.
+    if has_changed_settings || (has_result && host.postponed_checks().mark() != checks) {
+        host.postponed_checks().verify().await?;
     }
+    Ok(values)
 }
 
 /// Removes the values that the current role may not read from the errors of code that ran under another role: the one

@@ -76,7 +76,15 @@ impl<'c> ForeignKey<'c> {
         let stored = keys.iter().map(|key| self.stored_key(key)).collect::<Result<Vec<_>, _>>()?;
         let missing =
             keys.iter().zip(are_there(running, &stored, ReadKind::Existence).await?).filter(|(_, is_there)| !is_there);
-        self.refuse_references(running, why, &by_key(missing.map(|(key, _)| &key[..]), self.positions.len())).await
+        let missing = Vec::from_iter(missing.map(|(key, _)| &key[..]));
+
+        // A search goes in the order of the keys, but the error is to name the first row, which is nearly always at fault.
+        let (first, others) = missing.split_at(usize::from(why == Check::Reference).min(missing.len()));
+        for keys in [first, others] {
+            let keys = by_key(keys.iter().copied(), self.positions.len());
+            self.refuse_references(running, why, &keys).await?;
+        }
+        Ok(())
     }
 
     /// Fails if a row refers to one of these keys.

@@ -56,11 +56,13 @@ pub(super) async fn look_up_last(
         return look_up(running, references, pending).await;
     };
 
+    let table = references[0].1.subject.table;
     let (catalog, session) = (running.catalog.clone(), running.view.clone());
     running.deferred.postponed.add(&running.transaction, assumption, move |key| {
         violation(&references, key, FunctionContext { catalog: &catalog, session: &session })
             .unwrap_or_else(|| SqlError::internal("a missing key belongs to no foreign key"))
     });
+    running.deferred.postponed.note_write(table);
     Ok(running.transaction.limit_assumptions().await?)
 }
 

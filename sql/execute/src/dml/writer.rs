@@ -173,10 +173,10 @@ impl<'a> Writer<'a> {
         }
 
         let key_events = KeyEvents::new(self.running, self.table, Command::Delete)?;
+        self.count(rows.len());
         for (key, row) in &*rows {
             self.delete_row(key, row, &key_events).await?;
         }
-        self.count(rows.len());
         Ok(())
     }
 
@@ -202,6 +202,7 @@ impl<'a> Writer<'a> {
     }
 
     fn count(&self, rows: usize) {
+        self.running.deferred.postponed.note_write(self.table.id);
         self.running.catalog.statistics.count_modified(self.table.id, rows);
     }
 

@@ -160,7 +160,9 @@ impl Host for Session {
         let is_serializable = self.open_handle().transaction.isolation() == txn::Isolation::Serializable;
         let is_utility = matches!(planned.plan, Plan::Utility);
         // Below SERIALIZABLE an insert locks its keys, and what is read next may rely on that.
-        if is_utility || (is_volatile && !is_serializable && planned.reads_tables) {
+        let needs_locks = is_volatile && !is_serializable;
+        if is_utility || (planned.reads_tables && (needs_locks || self.deferred.postponed.affects_any(&planned.tables)))
+        {
             self.deferred.postponed.verify().await?;
         }
         let _immediate = is_utility.then(|| self.deferred.postponed.pause());
@@ -194,6 +196,10 @@ impl Host for Session {
     async fn begin_subtransaction(&mut self) -> Result<(Arc<Transaction>, Subtransaction), SqlError> {
         let transaction = self.handle().await?.transaction.clone();
         transaction.require_sequential()?;
+        if self.settings.timeouts().lock.is_some() {
+            // Otherwise the block could catch the timeout of an earlier statement's check.
+            self.deferred.postponed.verify().await?;
+        }
         Ok((transaction, Subtransaction(self.mark())))
     }
 
