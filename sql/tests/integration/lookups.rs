@@ -72,3 +72,16 @@ fn prefetched_lookups_return_the_same_rows() {
         }
     });
 }
+
+#[test]
+fn repeated_lookups_of_a_large_group_end_in_a_hash_table() {
+    in_runtime(async {
+        let mut session = loaded().await;
+        run(&mut session, "INSERT INTO review SELECT 0, g, 1 FROM generate_series(1, 1500) g; ANALYZE")
+            .await
+            .expect("loaded");
+        let query = "SELECT total FROM author
+            LEFT JOIN (SELECT book, sum(stars) total FROM review GROUP BY book) r ON book = id / 100";
+        assert!(rounds(&mut session, query).await < 20);
+    });
+}

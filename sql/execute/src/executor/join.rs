@@ -137,7 +137,7 @@ pub(super) struct ProbeState<'p> {
     /// How much work may go into its table, and how much has.
     allowed: usize,
     steps: usize,
-    /// The estimated work for the whole table; 0 without statistics.
+    /// The estimated work for the whole table, once it is needed.
     expected_steps: Option<usize>,
     building: Option<Box<(HashTable, Cursor<'p>)>>,
     built: Option<Arc<HashTable>>,
@@ -150,7 +150,7 @@ impl<'p> ProbeState<'p> {
     }
 
     /// Counts a lookup. Returns how many steps to spend on the hash table now.
-    fn count_lookup(&mut self, rel: &Rel, probe: &Probe) -> usize {
+    fn count_lookup(&mut self, rel: &Rel, probe: &Probe, query_steps: usize) -> usize {
         self.asked += 1;
         if !probe.is_indexed {
             // The first time may be the only one.
@@ -162,6 +162,15 @@ impl<'p> ProbeState<'p> {
             // A system table builds all its rows at once.
             return if self.asked <= LOOKUPS_ALONE { 0 } else { usize::MAX };
         };
+
+        // A lookup of a group may read any number of rows. All groups are computed once the query has done as much work.
+        if has_groups(&rel.inputs[1]) {
+            let expected =
+                *self.expected_steps.get_or_insert_with(|| STEPS_A_ROW * sql_plan::estimate(source) as usize);
+            self.allowed += STEPS_A_ROW * if self.prefetched > 0 { ROWS_A_BATCHED_LOOKUP } else { ROWS_A_LOOKUP };
+            self.prefetched = self.prefetched.saturating_sub(1);
+            return if query_steps + self.allowed > expected { usize::MAX } else { 0 };
+        }
 
         if self.prefetched > 0 {
             self.prefetched -= 1;
@@ -210,7 +219,7 @@ impl<'p> ProbeState<'p> {
             }
             // An input that has been read ahead is in memory already.
             let is_buffered = run.started.contains_key(&identity(&rel.inputs[0]));
-            if let steps @ 1.. = if is_buffered { usize::MAX } else { self.count_lookup(rel, probe) } {
+            if let steps @ 1.. = if is_buffered { usize::MAX } else { self.count_lookup(rel, probe, run.steps) } {
                 Box::pin(self.build(rel, probe, steps, run)).await?;
             }
         }
@@ -228,6 +237,12 @@ fn source_of(mut rel: &Rel) -> &Rel {
         rel = input;
     }
     rel
+}
+
+fn has_groups(lookup: &Rel) -> bool {
+    let mut found = false;
+    lookup.walk(&mut |rel| found |= matches!(rel.node, Node::Aggregate(_) | Node::Window(_) | Node::Unique(_)));
+    found
 }
 
 /// Whether no two rows of a probe's hash table have the same key.

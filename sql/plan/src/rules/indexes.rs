@@ -16,6 +16,11 @@ use crate::logical::conditions::{conjuncts, take};
 /// For up to this many rows, an index is likely to be faster than reading a table of unknown size.
 const LOOKUP_ROWS_MAX: f64 = 1_000.0;
 
+/// This many lookups take about as long as starting a vectorized join, and conflict with fewer writers. Each counts as fewer
+/// scanned rows than [`LOOKUP_COST`].
+const FEW_LOOKUPS: f64 = 500.0;
+const FEW_LOOKUPS_COST: f64 = 8.0;
+
 pub(super) fn rewrite(query: &mut Query<'_>) {
     query.rel = choose(std::mem::take(&mut query.rel));
     remove_barriers(&mut query.rel);
@@ -95,7 +100,8 @@ pub(super) fn is_hashed(left: &Rel, right: &Rel) -> Option<bool> {
     let (whole, lookup) = (scan_below(&inputs[0]).filter(|scan| scan.statistics.is_some())?, scan_below(&inputs[1])?);
     // Each row that a secondary index leads to is a look-up of its own.
     let fetched = if lookup.access.paths.iter().any(|path| path.index.is_some()) { rows_read(lookup) } else { 0.0 };
-    Some(estimate(left) * (1.0 + fetched) * LOOKUP_COST > rows_read(whole))
+    let lookups = estimate(left) * (1.0 + fetched);
+    Some(lookups * if lookups <= FEW_LOOKUPS { FEW_LOOKUPS_COST } else { LOOKUP_COST } > rows_read(whole))
 }
 
 /// Takes the conditions that may as well be applied to the first input of an operator.
