@@ -39,14 +39,15 @@ const BUFFERS: &[(&str, i64)] = &[
     ("WITH RECURSIVE r AS (TABLE w UNION SELECT g + g % 2, s FROM r) SELECT count(*) FROM r", 9000),
 ];
 
-async fn assert_all_spill(queries: &[(&str, i64)]) -> Result<()> {
+async fn assert_all_spill(setup: &str, modes: &[&str], queries: &[(&str, i64)]) -> Result<()> {
     let data = tempfile::tempdir()?;
     let node =
         Node::start_with(data.path(), &["start-single-node", "--insecure", "--max-sql-memory-mib", "24"]).await?;
     let client = node.connect().await?;
     client.batch_execute(VIEW).await?;
+    client.batch_execute(setup).await?;
 
-    for mode in ["off", "always"] {
+    for mode in modes {
         for &(query, expected) in queries {
             client.batch_execute(&format!("SET vectorize = {mode}; RESET temp_file_limit")).await?;
             assert_eq!(client.query_one(query, &[]).await.expect(query).get::<_, i64>(0), expected, "{mode}: {query}");
@@ -61,15 +62,27 @@ async fn assert_all_spill(queries: &[(&str, i64)]) -> Result<()> {
 
 #[tokio::test]
 async fn joins_and_subqueries_spill() -> Result<()> {
-    assert_all_spill(JOINS).await
+    assert_all_spill("", &["off", "always"], JOINS).await
 }
 
 #[tokio::test]
 async fn aggregates_and_set_operations_spill() -> Result<()> {
-    assert_all_spill(AGGREGATES).await
+    assert_all_spill("", &["off", "always"], AGGREGATES).await
 }
 
 #[tokio::test]
 async fn sorts_windows_and_with_queries_spill() -> Result<()> {
-    assert_all_spill(BUFFERS).await
+    assert_all_spill("", &["off", "always"], BUFFERS).await
+}
+
+#[tokio::test]
+async fn skewed_semi_and_anti_joins_spill() -> Result<()> {
+    let table = "CREATE TABLE t (g int PRIMARY KEY, k int, s text); CREATE INDEX ON t (k); COMMIT;
+        INSERT INTO t SELECT g, CASE WHEN g % 20 = 0 THEN g END, s FROM w WHERE g <= 2500; COMMIT; ANALYZE t";
+    let queries = [
+        ("SELECT count(*) FROM t a WHERE EXISTS (SELECT FROM t WHERE a.k = k AND a.s <= s AND g > 100)", 120),
+        ("SELECT count(*) FROM t a WHERE NOT EXISTS (SELECT FROM t WHERE a.k = k AND a.s <= s AND g > 100)", 2380),
+        ("SELECT count(*) FROM t a WHERE g > 100 AND NOT EXISTS (SELECT FROM t WHERE a.k = k AND a.s <= s)", 2280),
+    ];
+    assert_all_spill(table, &["always"], &queries).await
 }

@@ -30,6 +30,7 @@ fn with_sessions(test: impl AsyncFnOnce([Session; 3])) {
         let nodes = support::nodes(2, 29, SqlSettings::default()).await;
         let mut a = session(&nodes[0]).await;
         run(&mut a, TABLE).await.expect("loaded");
+        run(&mut a, "ANALYZE t").await.expect("analyzed");
         assert_eq!((sum(&mut a, "v").await, rows_cached(&mut a).await), (20_000, 20_000));
         test([a, session(&nodes[0]).await, session(&nodes[1]).await]).await;
     });
@@ -54,14 +55,16 @@ fn a_write_anywhere_is_seen_and_costs_only_its_page() {
 #[test]
 fn a_page_that_is_read_again_for_another_column_leaves_all_that_compress_well() {
     with_sessions(async |[mut a, _, _]| {
-        let table = "CREATE TABLE w (id int PRIMARY KEY, a int, b int, c int, long text);
-            INSERT INTO w SELECT g, 1, 2, g, md5(g::text) FROM generate_series(1, 10000) g";
+        let table = "CREATE TABLE w (id int PRIMARY KEY, a int, b numeric, c numeric, d int, long text);
+            INSERT INTO w SELECT g, 1, 2, g, g, md5(g::text) FROM generate_series(1, 10000) g";
         run(&mut a, table).await.expect("loaded");
-        for (column, is_cached) in [("a", false), ("b", false), ("c", true), ("a", true), ("long", false)] {
+        run(&mut a, "ANALYZE w").await.expect("analyzed");
+        for (column, is_cached) in [("a", false), ("d", true), ("b", false), ("c", true), ("a", true), ("long", false)]
+        {
             let plan = plan_of(&mut a, &format!("SELECT max({column}) FROM w")).await;
             assert_eq!(plan.contains("Column Cache: 10000"), is_cached, "{plan}");
         }
-        let sums = run(&mut a, "SELECT sum(b), sum(c) FROM w").await.expect("summed");
+        let sums = run(&mut a, "SELECT sum(b)::int8, sum(c)::int8 FROM w").await.expect("summed");
         assert_eq!(sums, [[Datum::Int8(20_000), Datum::Int8(50_005_000)]]);
     });
 }

@@ -20,7 +20,7 @@ SELECT count(*), sum(b.late) FROM $t a JOIN edge b ON a.d = b.e
 SELECT count(*), sum(b.late) FROM $t a JOIN edge b ON a.d = b.n AND a.f = b.r
 SELECT one, count(*) FROM $t LEFT JOIN (SELECT k, 1 AS one FROM edge GROUP BY k HAVING count(*) = 3) x USING (k) GROUP BY 1 ORDER BY 1
 SELECT x.m, id FROM $t LEFT JOIN (SELECT k, count(*) AS m FROM edge GROUP BY k HAVING count(*) = 3) x USING (k) ORDER BY 1, 2
-SELECT count(*) FROM $t a WHERE NOT EXISTS (SELECT FROM edge b WHERE b.k = a.k AND b.id < 0)
+SELECT k, count(*) FROM $t a WHERE NOT EXISTS (SELECT FROM edge b WHERE b.id = a.k AND b.flag) GROUP BY 1 ORDER BY 1
 SELECT count(*), sum(m) FROM edge JOIN (SELECT k, count(*) AS m FROM $t GROUP BY k) x USING (k) WHERE id < 0
 SELECT k, s FROM $t INTERSECT SELECT k, s FROM edge ORDER BY 1, 2
 SELECT k, c FROM $t INTERSECT ALL SELECT k, c FROM edge ORDER BY 1, 2
