@@ -80,6 +80,8 @@ fn a_hundred_statements_take_a_few_trips() {
                 send(&mut far, &Vec::from_iter((1..=100).map(|param| (at, param)))).await;
                 let (answers, trips) = counting_trips(answers(&mut far)).await;
                 assert_eq!(answers.iter().filter(|(kind, _)| *kind == b'C').count(), 100, "{:?}", answers.last());
+                // The reads of a group are refreshed, and then its foreign key checks.
+                let most = most.saturating_add(if level == "READ COMMITTED" { 2 } else { 0 });
                 too_slow.extend((trips > most).then_some((trips, level, text)));
             }
         });
@@ -133,5 +135,19 @@ fn a_waiting_statement_holds_no_locks_of_later_ones() {
         let heard = near.ask("SELECT pg_sleep(1); UPDATE item SET v = 20 WHERE id = 7; COMMIT").await;
         assert_eq!(heard[3..], ["UPDATE 1", "COMMIT", "Z"]);
         assert_eq!(far.values().await, ["1", "1", "1", "1", "11", "1", "21", "1"]);
+    });
+}
+
+#[test]
+fn read_committed_sees_the_commit_of_a_previous_lock_holder() {
+    in_runtime(async {
+        let [mut near, mut far] = clients().await;
+        near.ask("BEGIN ISOLATION LEVEL READ COMMITTED; SELECT v FROM item WHERE id = 2 FOR UPDATE").await;
+        far.ask("BEGIN ISOLATION LEVEL READ COMMITTED").await;
+        send(&mut far, &[(0, 1), (0, 2), (2, 3), (2, 4)]).await;
+
+        // After the last three statements have taken their snapshot, and before their requests arrive.
+        near.ask("SELECT pg_sleep(0.075); UPDATE item SET v = 9 WHERE id = 3; COMMIT").await;
+        assert_eq!(far.values().await, ["1", "1", "9", "0"]);
     });
 }

@@ -156,8 +156,20 @@ impl Session {
 
         let failed =
             results.iter().position(|result| result.as_ref().is_err_and(|error| error.retry != RetryScope::Statement));
-        let count = failed.into_iter().chain(concurrent.first_dependent()).fold(results.len(), usize::min);
-        if count == group.len() && results.iter().all(Result::is_ok) && SessionSequences::are_in_order(&sequences) {
+        let mut count = failed.into_iter().chain(concurrent.first_dependent()).fold(results.len(), usize::min);
+        let mut is_kept =
+            count == group.len() && results.iter().all(Result::is_ok) && SessionSequences::are_in_order(&sequences);
+
+        // At READ COMMITTED a statement must see the commits of those who held the locks that earlier statements took.
+        // The group's snapshot is older than its locks.
+        if is_kept && transaction.isolation() == txn::Isolation::ReadCommitted && reads_after_locking(group) {
+            let refresh = async { transaction.try_refresh_to_now().await.map_err(SqlError::from) };
+            if !deadline.hold(&options.cancel, Box::pin(refresh)).await.unwrap_or(false) {
+                (is_kept, count) = (false, 0);
+            }
+        }
+
+        if is_kept {
             drop(concurrent);
             self.sequences.keep(&sequences);
             self.untimed().hold(&options.cancel, Box::pin(self.hold_writes())).await?;
@@ -200,6 +212,12 @@ impl Session {
         let all = Box::pin(async { Ok(join_all(statements).await) });
         contained_async(0, Box::pin(sql_routine::serve(self, routines, &[], all))).await
     }
+}
+
+/// Whether a statement that reads rows follows one that locks rows.
+fn reads_after_locking(group: &[Execution]) -> bool {
+    let from_first_lock = group.iter().skip_while(|(planned, _)| planned.row_modes.is_empty());
+    from_first_lock.skip(1).any(|(planned, _)| planned.reads_tables)
 }
 
 async fn run_to_end(planned: &Planned, running: Running) -> Result<Executed, SqlError> {
