@@ -195,6 +195,7 @@ impl Binder<'_> {
 
         (self.columns, self.subplans) = (inner.columns, inner.subplans);
         self.tables.append(&mut inner.tables);
+        self.scanned.append(&mut inner.scanned);
         self.locks_rows = self.locks_rows.or(inner.locks_rows);
         self.uses_advisory_locks |= inner.uses_advisory_locks;
         self.calls_routines |= inner.calls_routines;
