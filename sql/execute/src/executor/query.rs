@@ -144,6 +144,15 @@ fn produce(
         let mut outcome = run.add_rows(&mut cursor, bytes_max, &mut rows).await;
         let Some(mut output) = link.output.lock().take() else { return whole_result(rows, outcome, demand, &running) };
 
+        // The rows from the session's thread may be several batches. As one, they would need counted memory.
+        while outcome.is_ok()
+            && let Some(first) = split_off_batch(&mut rows)
+        {
+            if !output.send(Batch::counted(first, &running.memory)).await {
+                return Ok(RowStream::empty());
+            }
+        }
+
         let mut columns = ColumnOutput::of(&run).filter(|_| bytes_max > 1 && !matches!(demand, Demand::First(_)));
         while outcome.is_ok() && output.send(Batch::counted(std::mem::take(&mut rows), &running.memory)).await {
             if let Some(columns) = columns.as_mut().filter(|_| cursor.has_batches()) {
@@ -161,6 +170,17 @@ fn produce(
         }
         Ok(RowStream::empty())
     })
+}
+
+/// Takes the first batch of some rows, unless they are only one.
+fn split_off_batch(rows: &mut Vec<Row>) -> Option<Vec<Row>> {
+    let mut bytes = 0;
+    let count = rows.iter().position(|row| {
+        let is_full = bytes >= SENT_BYTES;
+        bytes += row_bytes(row);
+        is_full
+    })?;
+    Some(rows.drain(..count).collect())
 }
 
 /// Runs the rest of a query on a thread of its own.
