@@ -13,7 +13,7 @@ use super::query::only_expression;
 use super::scope::Scope;
 use super::variable::{Known, VariableName, Variables};
 use super::{Binder, Clause};
-use crate::tree::{ColumnId, Expr, Op, Rel, RoutineCall, Traits};
+use crate::tree::{ColumnId, Expr, Node, Op, Rel, RoutineCall, Traits};
 
 /// Limit on functions that are inlined into each other.
 const DEPTH_MAX: usize = 4;
@@ -125,6 +125,10 @@ impl Binder<'_> {
         // Subqueries are compared by their text, which would not tell two calls with different arguments apart.
         let is_ambiguous = inner.subplans != self.subplans && !args.is_empty();
         let query = bound.ok().filter(|_| !(is_ambiguous || inner.has_effects() || inner.changes_settings))?;
+        // Equal arguments would have merged grouping keys that the body tells apart.
+        if !args.is_empty() && has_grouping_sets(&query.rel) {
+            return None;
+        }
         let fits = |(id, value): &(ColumnId, Expr)| {
             let (declared, actual) = (&self.columns[*id].ty, &value.ty);
             (declared.base, declared.domain) == (actual.base, actual.domain)
@@ -142,6 +146,12 @@ impl Binder<'_> {
         self.view_levels = self.view_levels.max(levels + inner.view_levels);
         Some(query.rel.map(outputs))
     }
+}
+
+fn has_grouping_sets(rel: &Rel) -> bool {
+    let mut found = false;
+    rel.walk(&mut |part| found |= matches!(&part.node, Node::Aggregate(aggregate) if aggregate.sets.is_some()));
+    found
 }
 
 fn count(expr: &Expr, is_counted: impl Fn(&Expr) -> bool) -> usize {

@@ -28,12 +28,19 @@ impl Binder<'_> {
         let from = self.sources(&select.from)?;
         self.name_windows(&select.named_window)?;
         self.scope().clause = Clause::Output;
+        // Inlining could make two grouping keys equal, although a set has only one of them.
+        let inlines = self.inlines;
+        let inlines_in_groups = inlines && !has_grouping_sets(&select.group_by);
+        self.inlines = inlines_in_groups;
         let mut outputs = self.outputs(&select.projection)?;
+        self.inlines = inlines;
         let mut rel = from.filter(self.conditions(select.selection.as_ref(), Clause::Row("WHERE"))?);
+        self.inlines = inlines_in_groups;
         let mut having = self.conditions(select.having.as_ref(), Clause::Grouped("HAVING"))?;
         let order = around.and_then(|query| query.order_by.as_ref());
         let mut ordering = self.ordering(order, select.distinct.as_ref(), &mut outputs)?;
         let mut grouping = self.group_by(&select.group_by, &mut outputs)?;
+        self.inlines = inlines;
         ordering.follow(&outputs);
         let locked = self.locked_tables(select, grouping.is_written)?;
         let scope = self.scope();
@@ -131,4 +138,10 @@ fn take_used(calls: &mut Vec<(ColumnId, Expr)>, mut used: Columns) -> Vec<(Colum
         }
     }
     calls.extract_if(.., |(id, _)| used.contains(id)).collect()
+}
+
+fn has_grouping_sets(group_by: &ast::GroupByExpr) -> bool {
+    let is_sets =
+        |key: &ast::Expr| matches!(key, ast::Expr::GroupingSets(_) | ast::Expr::Rollup(_) | ast::Expr::Cube(_));
+    matches!(group_by, ast::GroupByExpr::Expressions(keys, _) if keys.iter().any(is_sets))
 }
