@@ -108,7 +108,11 @@ impl Sums {
         match Decimals::of(values) {
             Some(Decimals { digits, scale }) if digits.null_count() == 0 => {
                 for (at, &unscaled) in digits.values().iter().enumerate() {
-                    self.add_value(group_of(at), Some(Decimal { unscaled, scale }), values, at)?;
+                    let sum = &mut self.groups[group_of(at)];
+                    match sum.unscaled.checked_add(i128::from(unscaled)) {
+                        Some(total) if sum.has_values && sum.scale == scale => sum.unscaled = total,
+                        _ => self.add_value(group_of(at), Some(Decimal { unscaled, scale }), values, at)?,
+                    }
                 }
             }
             Some(uniform) => {
