@@ -17,6 +17,7 @@ mod constraints;
 mod eval;
 mod expr;
 mod implication;
+mod integers;
 mod rel;
 
 pub use access::{Access, Bound, Equal, Path, SearchOperator};

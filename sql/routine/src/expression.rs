@@ -101,6 +101,13 @@ impl<'a> Evaluator<'a> {
         bound.variables.iter().all(is_current).then_some((bound, &self.context))
     }
 
+    /// An expression that is bound already, for the variables' current types. Their rows may have outdated fields.
+    #[inline]
+    pub fn bound(&self, sql: Sql, frame: &Frame<'_>) -> Option<&Expr> {
+        let bound = self.bindings.expressions[sql].get()?.as_ref()?;
+        frame.has_types(&bound.variables).then(|| &*bound.expr)
+    }
+
     /// Resolves the type in a declaration.
     pub fn declared_type(&self, syntax: &'a TypeSyntax) -> Result<Type, SqlError> {
         let key = std::ptr::from_ref(syntax).addr();

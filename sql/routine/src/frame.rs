@@ -165,6 +165,19 @@ impl<'a> Frame<'a> {
         self.values[variable] = value;
     }
 
+    /// Overwrites the integer in a variable, if no conversion or check is needed. Returns whether it has.
+    #[inline]
+    pub fn set_integer(&mut self, variable: usize, value: i64) -> bool {
+        let slot = &self.slots[variable];
+        match (&mut self.values[variable], i32::try_from(value)) {
+            _ if slot.is_constant || slot.ty.domain.is_some() => return false,
+            (Datum::Int8(old), _) => *old = value,
+            (Datum::Int4(old), Ok(value)) => *old = value,
+            _ => return false,
+        }
+        true
+    }
+
     /// A whole variable.
     pub fn whole(&self, variable: usize) -> Place {
         let ty = if self.slots[variable].is_record { PgType::Record.into() } else { self.slots[variable].ty.clone() };

@@ -303,6 +303,10 @@ impl<'a, H: Host> Interpreter<'a, H> {
     /// Executes a list of steps. Only those that may wait cost a future.
     async fn steps(&mut self, steps: &'a [Step]) -> Result<Flow<'a>, SqlError> {
         for step in steps {
+            if self.run_integer_steps(std::slice::from_ref(step)) == 1 {
+                continue;
+            }
+
             let outer_step = self.at.replace(step);
             let flow = match self.step_now(&step.action)? {
                 Some(flow) => flow,
@@ -435,7 +439,7 @@ impl<'a, H: Host> Interpreter<'a, H> {
         let mut state = self.start_loop(label, iteration).await?;
         let mut has_run = false;
         let flow = loop {
-            if !self.next_iteration(&mut state).await? {
+            if !(self.continues_now(&mut state) || self.next_iteration(&mut state).await?) {
                 break Flow::Next;
             }
             has_run = true;
@@ -443,7 +447,12 @@ impl<'a, H: Host> Interpreter<'a, H> {
                 tokio::task::yield_now().await;
                 self.is_stale = true;
             }
-            match self.steps(steps).await? {
+
+            let rest = &steps[self.run_integer_steps(steps)..];
+            if rest.is_empty() {
+                continue;
+            }
+            match self.steps(rest).await? {
                 Flow::Leave(is_exit, target) if target.is_none() || target == label => {
                     if is_exit {
                         break Flow::Next;

@@ -49,6 +49,10 @@ impl Expr {
     pub fn eval(&self, context: &EvalContext<'_>) -> Result<Datum, SqlError> {
         match self.in_place(context) {
             Some(value) => Ok(value.clone()),
+            None if let Some(holds) = self.try_comparison(context.row, context.params) => Ok(Datum::Bool(holds)),
+            None if let Some(value) = self.try_integer(context.row, context.params) => {
+                Ok(if self.ty.base == PgType::Int4 { Datum::Int4(value as i32) } else { Datum::Int8(value) })
+            }
             None => guarded(|| level(|| self.compute(context))),
         }
     }

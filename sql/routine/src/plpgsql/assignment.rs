@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use sql_bind::tree::Expr;
 use sql_catalog::pg_catalog::Context;
 use sql_error::SqlError;
-use sql_parser::plpgsql::{Sql, Target};
+use sql_parser::plpgsql::{Action, Sql, Step, Target};
 use sql_types::{Datum, PgType, Type};
 
 use super::Interpreter;
@@ -25,6 +25,51 @@ impl<H: Host> Interpreter<'_, H> {
     /// The catalog and settings in which the last value was computed.
     pub(super) fn context(&self) -> Cow<'_, Context> {
         if self.is_stale { Cow::Owned(self.host.context()) } else { Cow::Borrowed(&self.evaluator.context) }
+    }
+
+    /// Executes the leading steps that only compute integers and cannot fail. Returns how many there were.
+    #[inline]
+    pub(super) fn run_integer_steps(&mut self, steps: &[Step]) -> usize {
+        if self.is_stale {
+            0
+        } else {
+            steps.iter().take_while(|step| self.integer_step(&step.action) == Some(true)).count()
+        }
+    }
+
+    /// Has no effect unless it returns true.
+    fn integer_step(&mut self, action: &Action) -> Option<bool> {
+        match action {
+            Action::Assign { target, subscripts, value } if subscripts.is_empty() => {
+                let (variable, _) = *self.body.targets[*value].get().filter(|(_, parts)| *parts == target.len())?;
+                let value = self.evaluator.bound(*value, &self.frame)?.try_integer(&[], self.frame.values())?;
+                Some(self.frame.set_integer(variable, value))
+            }
+            Action::Leave { condition: Some(condition), .. } => Some(!self.integer_condition(*condition)?),
+            Action::Choose { operand: None, branches, otherwise } => {
+                let mut chosen = otherwise.as_ref();
+                for (condition, steps) in branches {
+                    if self.integer_condition(*condition)? {
+                        chosen = Some(steps);
+                        break;
+                    }
+                }
+                match chosen?.as_slice() {
+                    [] => Some(true),
+                    [only] if matches!(only.action, Action::Assign { .. }) => self.integer_step(&only.action),
+                    _ => None,
+                }
+            }
+            _ => None,
+        }
+    }
+
+    #[inline]
+    pub(super) fn integer_condition(&self, condition: Sql) -> Option<bool> {
+        self.evaluator
+            .bound(condition, &self.frame)
+            .filter(|_| !self.is_stale)?
+            .try_comparison(&[], self.frame.values())
     }
 
     fn value_now(&mut self, sql: Sql) -> Result<Option<(Datum, Type)>, SqlError> {

@@ -273,6 +273,22 @@ impl<'a, H: Host> Interpreter<'a, H> {
         self.value_as(sql, PgType::Int4).await?.as_i64().ok_or_else(missing)
     }
 
+    /// Starts the next iteration if integer arithmetic shows that there is one. Otherwise does nothing, and returns false.
+    #[inline]
+    pub(super) fn continues_now(&mut self, state: &mut LoopState<'a>) -> bool {
+        match state {
+            LoopState::While(condition) => {
+                condition.is_none_or(|condition| self.integer_condition(condition) == Some(true))
+            }
+            LoopState::Integers(variable, next, last, step) => {
+                let continues = (*next - *last).signum() != step.signum() && self.frame.set_integer(*variable, *next);
+                *next += if continues { *step } else { 0 };
+                continues
+            }
+            _ => false,
+        }
+    }
+
     /// Advances the loop variables. Returns false at the end of the loop.
     pub(super) async fn next_iteration(&mut self, state: &mut LoopState<'a>) -> Result<bool, SqlError> {
         match state {
