@@ -32,8 +32,8 @@ async fn amplifying_calls_run_out_of_budget() {
     let nested = format!("{}repeat('\"', 50000){}", "ROW(".repeat(11), ")".repeat(11));
     for call in [
         "cardinality(array_replace(array_fill('a'::text, ARRAY[2000]), 'a', repeat('x', 100000)))",
-        "('[' || repeat('[[[[[[[[]]]]]]]],', 50000) || '1]')::jsonb ? 'a'",
-        "count(DISTINCT ('[' || repeat('[[[[[[[[]]]]]]]],', 50000) || '1]')::jsonb)",
+        "('[' || repeat('1e131000,', 5000) || '1]')::jsonb ? 'a'",
+        "jsonb_path_query_array(to_jsonb(ARRAY[repeat('x', 100000)]), ('$[' || repeat('0,', 2000) || '0]')::jsonpath) ? 'a'",
         // These run on the session's thread.
         "cardinality('{a,a,a,a,a,a,a,a,a,a}'::char(10000000)[])",
         "length(1::bit(83886080))",
@@ -72,7 +72,7 @@ async fn endless_calls_end_with_their_timeout() {
     for call in [
         "translate(repeat('a', 1000000), repeat('b', 1000000), '')",
         "array_fill(1, ARRAY[100000]) && array_fill(2, ARRAY[100000])",
-        "repeat('a', 2000000) LIKE '%' || repeat('a', 1000000) || 'b'",
+        "repeat('a', 2000000) LIKE '%' || repeat('a_', 500000) || 'b%'",
         "repeat('a', 2000000) ~ (repeat('[ab]{200}', 200) || '[cd]')",
     ] {
         assert_eq!(sqlstate(client.batch_execute(&format!("SELECT {call}"))).await, "57014", "{call}");
@@ -84,7 +84,7 @@ async fn endless_calls_end_with_their_timeout() {
 
 /// LIKE on parameters runs on the session's thread.
 async fn endless_like(client: &Client) -> String {
-    let (text, pattern) = ("a".repeat(1_000_000), format!("%{}b", "a".repeat(500_000)));
+    let (text, pattern) = ("a".repeat(1_000_000), format!("%{}b%", "a_".repeat(250_000)));
     sqlstate(client.query("SELECT $1::text LIKE $2::text", &[&text, &pattern])).await
 }
 
