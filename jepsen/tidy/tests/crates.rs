@@ -152,11 +152,11 @@ fn sql_sees_only_the_formats_of_kv() {
 
 /// So that every other crate builds and tests without them, and knows rows in one form only.
 #[test]
-fn only_the_executor_sees_datafusion_and_arrow() {
+fn only_the_planner_and_executor_see_datafusion_and_arrow() {
     let wrong: Vec<String> = metadata()
         .workspace_packages()
         .into_iter()
-        .filter(|package| package.name.as_str() != "sql-execute")
+        .filter(|package| !["sql-plan", "sql-execute"].contains(&package.name.as_str()))
         .flat_map(|package| package.dependencies.iter().map(move |dependency| (package, dependency)))
         .filter(|(_, dependency)| dependency.name.starts_with("datafusion") || dependency.name.starts_with("arrow"))
         .map(|(package, dependency)| format!("{} may not see {}", package.name, dependency.name))

@@ -23,10 +23,9 @@ const KNOWN_CYCLES: &[&str] = &[
     "raft-groups::wal::{group_log, queue}",
     "sql-bind::binder::{call, expression, lock, order, query, scope, window}",
     "sql-bind::tree::{access, constraints, eval, expr, rel}",
-    "sql-execute::executor::{aggregate, buffer, column_scan, cursor, flow, function, join, \
-     kernels, lock, lookup, pipeline, scan, set_operation, sort, source, vectorized, window}",
+    "sql-execute::executor::{aggregate, buffer, column_scan, cursor, flow, join, \
+     lock, lookup, pipeline, scan, set_operation, sort, source, system_scan, vectorized, window}",
     "sql-parser::grammar::{call, expression}",
-    "sql-plan::planner::{joins, pushdown}",
     "sql-session::session::{constraints, plan, prepared, utility}",
 ];
 
