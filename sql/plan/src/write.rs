@@ -77,9 +77,10 @@ fn take_direct_values(action: &BoundAction, source: &mut BoundQuery) -> Option<R
     let BoundAction::Change { change, only_table: Some(inputs), .. } = action else { return None };
 
     let values_depend_on_order = source.outputs.iter().any(|value| value.traits.has(Traits::WAITS | Traits::EFFECTS));
+    let needs_source_order = change.rules.is_order_sensitive() && values_depend_on_order;
     // The conditions are evaluated over the stored row, so column IDs must equal positions.
     let is_direct = inputs[0] == 0
-        && !(change.rules.is_order_sensitive() && values_depend_on_order)
+        && !needs_source_order
         && !change.rules.table.is_plain_view()
         && !source.rel.traits().has(Traits::WAITS | Traits::COSTLY | Traits::VOLATILE)
         && !source.outputs.iter().any(|value| value.traits.has(Traits::SUBQUERY | Traits::SEES_WRITES));

@@ -259,13 +259,17 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
             return Ok(Datum::Text(format!("{}.{:010}", snapshot.wall_ns, snapshot.logical)));
         }
         Effect::Sleep => {
-            let seconds = match &args[0] {
-                Datum::Interval(span) => span.comparable_micros() as f64 / 1e6,
-                Datum::Float8(seconds) => *seconds,
-                _ => 0.0,
-            };
-            tokio::time::sleep(Duration::try_from_secs_f64(seconds.max(0.0)).unwrap_or(Duration::MAX)).await;
+            tokio::time::sleep(sleep_duration(&args[0])).await;
             return Ok(Datum::Text(String::new()));
         }
     }))
+}
+
+fn sleep_duration(argument: &Datum) -> Duration {
+    let seconds = match argument {
+        Datum::Interval(span) => span.comparable_micros() as f64 / 1e6,
+        Datum::Float8(seconds) => *seconds,
+        _ => 0.0,
+    };
+    Duration::try_from_secs_f64(seconds.max(0.0)).unwrap_or(Duration::MAX)
 }
