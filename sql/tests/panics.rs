@@ -47,24 +47,29 @@ fn panicking_meter() -> i64 {
     0
 }
 
+/// The node's background tasks send requests too, and must not use up the fuse.
+fn is_foreground() -> bool {
+    tokio::task::try_id().is_none()
+}
+
 fn is_scan(kind: &RequestKind) -> bool {
     matches!(kind, RequestKind::Scan(_))
 }
 
 fn is_get(kind: &RequestKind) -> bool {
-    matches!(kind, RequestKind::Get(_))
+    is_foreground() && matches!(kind, RequestKind::Get(_))
 }
 
 fn is_put(kind: &RequestKind) -> bool {
-    matches!(kind, RequestKind::Put(_))
+    is_foreground() && matches!(kind, RequestKind::Put(_))
 }
 
 fn is_delete(kind: &RequestKind) -> bool {
-    matches!(kind, RequestKind::Delete(_))
+    is_foreground() && matches!(kind, RequestKind::Delete(_))
 }
 
 fn is_commit(kind: &RequestKind) -> bool {
-    matches!(kind, RequestKind::EndTxn(end) if end.commit)
+    is_foreground() && matches!(kind, RequestKind::EndTxn(end) if end.commit)
 }
 
 /// Runs a statement that panics when the range is sent that; the error it ends with.
@@ -95,7 +100,7 @@ fn panic_ends_statement() {
         let block = "BEGIN; UPDATE t SET n = n + 1; UPDATE t SET n = n + 1; COMMIT";
         let cases: [(&str, Fused, &str, &[&str]); 7] = [
             ("a read by key", is_get, "SELECT * FROM t WHERE a = 1", ended),
-            ("a query, apart", is_scan, "SELECT count(*) FROM t", ended),
+            ("a query, apart", is_scan, "SET LOCAL vectorize = always; SELECT count(*) FROM t", ended),
             ("an insert", is_put, "INSERT INTO t VALUES (3, 0)", unknown),
             ("an update by key", is_put, "UPDATE t SET n = n + 1 WHERE a = 1", unknown),
             ("an update by a query", is_put, by_query, unknown),
