@@ -15,11 +15,6 @@ const JOINS: &[(&str, i64)] = &[
     ("SELECT count(*) FROM w a WHERE EXISTS (SELECT FROM w b WHERE a.s = b.s || '0')", 600),
     ("SELECT count(*) FROM w a WHERE NOT EXISTS (SELECT FROM w b WHERE a.s = b.s || '0')", 5400),
     ("SELECT count(*) FROM w WHERE s || '0' NOT IN (SELECT s FROM w)", 5400),
-    // Most keys of both sides are NULL, and so fall into one partition.
-    (
-        "SELECT count(a.s) + count(b.s) FROM w a LEFT JOIN w b ON nullif(a.g / 5999, 0) = nullif(b.g / 5999, 0) AND a.s <= b.s",
-        6004,
-    ),
 ];
 
 const AGGREGATES: &[(&str, i64)] = &[
@@ -76,13 +71,18 @@ async fn sorts_windows_and_with_queries_spill() -> Result<()> {
 }
 
 #[tokio::test]
-async fn skewed_semi_and_anti_joins_spill() -> Result<()> {
+async fn skewed_joins_spill() -> Result<()> {
     let table = "CREATE TABLE t (g int PRIMARY KEY, k int, s text); CREATE INDEX ON t (k); COMMIT;
         INSERT INTO t SELECT g, CASE WHEN g % 20 = 0 THEN g END, s FROM w WHERE g <= 2500; COMMIT; ANALYZE t";
     let queries = [
         ("SELECT count(*) FROM t a WHERE EXISTS (SELECT FROM t WHERE a.k = k AND a.s <= s AND g > 100)", 120),
         ("SELECT count(*) FROM t a WHERE NOT EXISTS (SELECT FROM t WHERE a.k = k AND a.s <= s AND g > 100)", 2380),
         ("SELECT count(*) FROM t a WHERE g > 100 AND NOT EXISTS (SELECT FROM t WHERE a.k = k AND a.s <= s)", 2280),
+        // Most keys of both sides are NULL, and so fall into one partition.
+        (
+            "SELECT count(a.s) + count(b.s) FROM w a LEFT JOIN w b ON nullif(a.g / 5999, 0) = nullif(b.g / 5999, 0) AND a.s <= b.s",
+            6004,
+        ),
     ];
     assert_all_spill(table, &["always"], &queries).await
 }
