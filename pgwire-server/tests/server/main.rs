@@ -16,11 +16,11 @@ mod optimizer;
 mod privacy;
 mod reference;
 mod reload;
+mod spilling;
 mod startup;
 mod statement_log;
 mod stores;
 mod support;
-mod spilling;
 mod temp_file_limit;
 mod time_zones;
 #[cfg(target_os = "linux")]

@@ -203,10 +203,7 @@ impl Runner {
                 transaction.release_held(held).await;
                 Ok(String::new())
             }
-            "release" => {
-                transaction.release(open.savepoint(flags.first())?)?;
-                Ok(String::new())
-            }
+            "release" => Ok(transaction.release(open.savepoint(flags.first())?).map(|()| String::new())?),
             "commit" => {
                 let outcome = transaction.commit().await?;
                 let phases = if outcome.one_phase { "one phase" } else { "two phases" };
