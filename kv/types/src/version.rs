@@ -80,6 +80,9 @@ impl Feature {
     /// Older nodes expect notifications to be numbered by a counter that each sender locks.
     pub const CONCURRENT_NOTIFY: Feature = Feature { name: "concurrent notifications", since: ClusterVersion(5) };
 
+    /// Older nodes would drop regions and localities from descriptors, and refuse the future timestamps of GLOBAL tables.
+    pub const REGIONS: Feature = Feature { name: "a multi-region database", since: ClusterVersion(5) };
+
     /// Older nodes ignore collations, and drop them from the descriptors that they rewrite.
     pub const STORED_COLLATIONS: Feature = Feature { name: "storing a collation or locale", since: ClusterVersion(5) };
 
