@@ -42,6 +42,7 @@
 //! The crate knows nothing of SQL, and of a transaction only what its requests carry and what its record says.
 
 pub mod admission;
+mod clock_error;
 pub mod command;
 mod concurrency;
 pub mod consistency;

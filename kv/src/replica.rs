@@ -68,6 +68,7 @@ pub use state::{RangeState, ReplicaRecord};
 
 use crate::admission::BulkWindow;
 use crate::api::{BatchRequest, KvError, Sender};
+use crate::clock_error::clock_error;
 use crate::concurrency::ConcurrencyManager;
 use crate::consistency::CheckLimits;
 use crate::descriptor::RangeDescriptor;
@@ -467,7 +468,7 @@ impl Replica {
     }
 
     fn clock_now(&self) -> Result<Timestamp, KvError> {
-        self.hlc.now().map_err(|error| KvError::invalid(format!("this node's clock does not answer: {error}")))
+        self.hlc.now().map_err(|error| clock_error(self.range_id, &error))
     }
 }
 

@@ -12,6 +12,7 @@ use raft_groups::{Class, NodeId};
 use super::Shared;
 use super::upgrade::Upgrade;
 use crate::api::KvError;
+use crate::clock_error::clock_error;
 use crate::engine::WriteBatch;
 use crate::liveness::{self, NodeDescriptor, NodeStatus};
 use crate::message::{Announce, NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind};
@@ -80,7 +81,7 @@ impl Shared {
     fn status_now(&self) -> Result<NodeStatus, KvError> {
         let mut status = NodeStatus {
             node_id: self.identity.node_id,
-            heartbeat: self.hlc.now().map_err(|error| KvError::invalid(error.to_string()))?,
+            heartbeat: self.hlc.now().map_err(|error| clock_error(0, &error))?,
             free_bytes: self.store.disk().free_bytes(),
             disk_full: self.store.disk().is_full().is_some(),
             draining: self.draining.load(Ordering::SeqCst),

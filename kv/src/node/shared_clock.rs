@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use super::{Node, Shared};
 use crate::api::KvError;
+use crate::clock_error::clock_error;
 use crate::liveness::{self, Membership};
 
 /// For how long one reading of the descriptors counts: some heartbeats. Must be the same on all nodes.
@@ -46,7 +47,7 @@ impl Node {
             tracing::info!(
                 "other nodes may take their clock for the only one: this node waits until they cannot any more"
             );
-            shared.hlc.wait_until_past(until).await.map_err(|error| KvError::invalid(error.to_string()))?;
+            shared.hlc.wait_until_past(until).await.map_err(|error| clock_error(0, &error))?;
         }
         Ok(())
     }

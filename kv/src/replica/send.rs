@@ -21,6 +21,7 @@ use super::log_progress::LogProgress;
 use super::propose::ProposalOutcome;
 use super::{Replica, merge, resolve, size_limits};
 use crate::api::*;
+use crate::clock_error::clock_error;
 use crate::concurrency::heartbeats::plain_heartbeat;
 use crate::concurrency::latches::LatchGuard;
 use crate::concurrency::lock_table::{Blocked, Holding, LockAccess};
@@ -284,7 +285,7 @@ impl Replica {
                 // The reads moved up, past where their latches reach: a write on its way there would have been missed.
                 let moved = evaluated.response.read_timestamp;
                 attempt.floor = moved;
-                self.hlc.absorb(moved).map_err(|error| KvError::invalid(error.to_string()))?;
+                self.hlc.absorb(moved).map_err(|error| clock_error(self.range_id, &error))?;
                 Ok(Round::Again)
             }
             Ok(evaluated) => self.conclude(batch, evaluated, held, guard, phase, &mut attempt.cost).await,
@@ -417,7 +418,7 @@ impl Replica {
         cost: &mut Cost,
     ) -> Result<Round, KvError> {
         // Absorbed before the lease is looked at, as on arrival: evaluation may have moved up.
-        self.hlc.absorb(evaluated.final_timestamp).map_err(|error| KvError::invalid(error.to_string()))?;
+        self.hlc.absorb(evaluated.final_timestamp).map_err(|error| clock_error(self.range_id, &error))?;
         // To where the lease no longer reaches, even; and the lease may have moved meanwhile.
         let still = self.lease.lock().serve(evaluated.final_timestamp);
         let moved = still.is_none_or(|still| still.sequence != held.sequence);
@@ -498,7 +499,7 @@ impl Replica {
         if header.historical && newest > self.clock_now()? {
             return Err(KvError::invalid("AS OF SYSTEM TIME lies in the future"));
         }
-        self.hlc.absorb(newest).map_err(|error| KvError::invalid(error.to_string()))
+        self.hlc.absorb(newest).map_err(|error| clock_error(self.range_id, &error))
     }
 
     fn plain(&self, kind: ResponseKind) -> BatchResponse {

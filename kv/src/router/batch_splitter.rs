@@ -24,6 +24,7 @@ use crate::api::{
     BatchRequest, BatchResponse, Cost, KvError, LockStrength, NotBegun, Request, RequestKind, Response, ResponseKind,
     Rows, Scan, Sender, Span,
 };
+use crate::clock_error::clock_error;
 use crate::descriptor::RangeDescriptor;
 
 /// How many ranges are asked at a time.
@@ -45,7 +46,7 @@ pub(super) async fn send(
     let mut batch = Cow::Borrowed(batch);
     let reads = !batch.requests.iter().all(spans::is_write);
     if reads && batch.header.txn.is_none() && batch.header.read_timestamp.is_min() {
-        batch.to_mut().header.read_timestamp = router.hlc.now().map_err(|error| KvError::invalid(error.to_string()))?;
+        batch.to_mut().header.read_timestamp = router.hlc.now().map_err(|error| clock_error(0, &error))?;
     }
     if batch.header.max_rows == 0 && batch.header.max_bytes == 0 {
         send_unlimited(router, &batch, spans, state).await

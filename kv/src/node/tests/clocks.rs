@@ -5,6 +5,7 @@ use std::time::Duration;
 use clock::ClockFault;
 
 use super::cluster::{Cluster, simulate};
+use crate::api::KvError;
 
 /// A clock that is this far off disagrees with every other one, beyond what the bounds allow.
 const FAR_OFF_MS: i64 = 60;
@@ -106,5 +107,19 @@ fn a_node_whose_clock_stays_wrong_waits_before_it_serves() {
         cluster.set_started(2, node.expect("the node starts"));
         cluster.put(2, "a", "2").await.expect("written");
         assert_eq!(cluster.get(2, "a").await.expect("read").as_deref(), Some("2"));
+    });
+}
+
+#[test]
+fn a_fenced_clock_makes_requests_unavailable_rather_than_invalid() {
+    simulate(221, async {
+        let cluster = Cluster::of(221, 1).await;
+        cluster.put(1, "a", "1").await.expect("written");
+        cluster.node(1).hlc().fence(ClockFault::Unsynchronised);
+
+        let read = cluster.get(1, "a").await;
+        assert!(matches!(read, Err(KvError::Unavailable(_))), "{read:?}");
+        let deleted = cluster.delete(1, "a").await;
+        assert!(matches!(deleted, Err(KvError::Unavailable(_))), "{deleted:?}");
     });
 }
