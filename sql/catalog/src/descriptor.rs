@@ -16,6 +16,7 @@ mod kind;
 mod locale;
 mod ownership;
 mod pending;
+mod region;
 mod role;
 mod routine;
 mod row_type;
@@ -34,6 +35,7 @@ pub use index_method::IndexMethod;
 pub use kind::RelationKind;
 pub use locale::Locale;
 pub use pending::{PendingChange, Shadow, ShadowState};
+pub use region::{DatabaseRegions, Placement, REGION_COLUMN, REGION_TYPE, SurvivalGoal, TableLocality};
 pub use role::{
     DATABASE_OWNER_OID, Membership, READ_ALL_DATA_OID, READ_ALL_STATS_OID, RoleDescriptor, SIGNAL_BACKEND_OID,
     SUPERUSER_OID, WRITE_ALL_DATA_OID,
@@ -96,6 +98,9 @@ pub struct DatabaseDescriptor {
     /// What its zone sets.
     #[serde(rename = "zone", default, skip_serializing_if = "ZoneOptions::is_empty")]
     pub zone: ZoneOptions,
+    /// Its regions, if it is a multi-region database.
+    #[serde(rename = "regions", default, skip_serializing_if = "Option::is_none")]
+    pub regions: Option<DatabaseRegions>,
     /// Its `LC_COLLATE` and `LC_CTYPE`.
     #[serde(rename = "locale", default, skip_serializing_if = "Locale::is_default")]
     pub locale: Locale,
@@ -208,6 +213,9 @@ pub struct TableDescriptor {
     /// What its zone sets.
     #[serde(rename = "zone", default, skip_serializing_if = "ZoneOptions::is_empty")]
     pub zone: ZoneOptions,
+    /// Where its rows live, if its database has regions.
+    #[serde(rename = "locality", default, skip_serializing_if = "TableLocality::is_default")]
+    pub locality: TableLocality,
     /// Copies of the types that users have made and that it depends on, however indirectly. Whoever changes one of them changes the
     /// table too, so that its rows are read and written by one version of the type on all nodes.
     #[serde(rename = "types", default, skip_serializing_if = "Vec::is_empty")]
@@ -320,7 +328,7 @@ pub struct ColumnDescriptor {
     /// The expression over the row's other columns that it always equals.
     #[serde(rename = "generated", default, skip_serializing_if = "Option::is_none")]
     pub generated: Option<StoredDefinition>,
-    /// Not named by `*`, not shown: the hidden row ID, or a virtual column.
+    /// Not named by `*`, not shown: the hidden row ID or region, or a virtual column.
     #[serde(rename = "hidden", default)]
     pub hidden: bool,
     /// Its tuning hints.
@@ -373,6 +381,7 @@ impl DatabaseDescriptor {
             default_privileges: Vec::new(),
             locale: Locale::default(),
             connection_limit: None,
+            regions: None,
             zone: ZoneOptions::default(),
             comment: None,
         }
@@ -552,7 +561,7 @@ impl ColumnDescriptor {
 
     /// Whether it is the key of a table that has declared none.
     pub fn is_row_id(&self) -> bool {
-        self.hidden && self.generated.is_none()
+        self.hidden && self.generated.is_none() && !self.is_hidden_region()
     }
 
     /// Whether it stands for an expression of an index. It has no name, is not stored, and is NULL in a row until it is computed.

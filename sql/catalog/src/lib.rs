@@ -87,6 +87,7 @@ pub use descriptor::{
     PolicyDescriptor, Privileges, READ_ALL_STATS_OID, RoleDescriptor, RowSecurity, SUPERUSER_OID, Securable,
     TriggerDescriptor, grant, revoke,
 };
+pub use descriptor::{DatabaseRegions, Placement, REGION_COLUMN, REGION_TYPE, SurvivalGoal, TableLocality};
 pub use descriptor::{
     EXTENSIONS, Extension, ExtensionDescriptor, Language, PG_TRGM, PLPGSQL, Parameter, ParameterMode, PlannerHints,
     RoutineDescriptor, RoutineType, RoutineVolatility,

@@ -8,6 +8,7 @@ mod current_access;
 mod dependencies;
 mod legacy;
 mod names;
+mod regions;
 mod roles;
 mod routines;
 mod user_types;

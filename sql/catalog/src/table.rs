@@ -87,6 +87,11 @@ impl Table {
         positions(&self.descriptor, index)
     }
 
+    /// Position (in `columns`) of the region column, if the table is REGIONAL BY ROW.
+    pub fn region_position(&self) -> Option<usize> {
+        self.position_of_id(self.region_column()?.id)
+    }
+
     /// Positions (in `columns`) of the columns of these IDs.
     pub fn positions_of_ids(&self, column_ids: &[u32]) -> Vec<usize> {
         column_ids.iter().filter_map(|id| self.position_of_id(*id)).collect()

@@ -25,6 +25,9 @@ pub struct IndexDescriptor {
     /// The columns it is sorted by.
     #[serde(rename = "columns")]
     pub columns: Vec<IndexColumn>,
+    /// How many leading `columns` were not declared: 1 if REGIONAL BY ROW put the region column there, otherwise 0.
+    #[serde(rename = "implicit_columns", default, skip_serializing_if = "is_zero")]
+    pub implicit_columns: usize,
     /// INCLUDE: the IDs of further columns. Its entries do not hold them, since each leads to its row before anything is read of that.
     #[serde(rename = "included", default, skip_serializing_if = "Vec::is_empty")]
     pub included: Vec<u32>,
@@ -137,4 +140,8 @@ impl IndexDescriptor {
     pub fn sharding_clause(&self) -> String {
         self.bucket_count.map(|count| format!(" USING HASH WITH (bucket_count = {count})")).unwrap_or_default()
     }
+}
+
+fn is_zero<T: Default + PartialEq>(count: &T) -> bool {
+    *count == T::default()
 }

@@ -55,6 +55,7 @@ fn database(golden: &mut Golden) -> DatabaseDescriptor {
         id: 1,
         name: "sales".into(),
         locale: sql_catalog::Locale::default(),
+        regions: None,
         connection_limit: None,
         owner: 10,
         acl: acl(),
@@ -69,6 +70,18 @@ fn database(golden: &mut Golden) -> DatabaseDescriptor {
         "DatabaseDescriptor, with a connection limit",
         DatabaseDescriptor { connection_limit: Some(2), ..database.clone() },
     );
+
+    golden.json_variants(variants!(SurvivalGoal: Zone, Region));
+    golden.json_variants(variants!(Placement: Default, Restricted));
+    let regions = DatabaseRegions {
+        type_id: 4,
+        names: vec!["eu".into(), "us".into()],
+        primary: "us".into(),
+        survival: SurvivalGoal::Zone,
+        placement: Placement::Restricted,
+    };
+    let regions = Some(golden.json("DatabaseRegions", regions));
+    golden.json("DatabaseDescriptor, with regions", DatabaseDescriptor { regions, ..database.clone() });
     golden.json("DatabaseDescriptor", database)
 }
 

@@ -47,6 +47,7 @@ pub fn table(golden: &mut Golden, user_type: TypeDescriptor) -> TableDescriptor 
         is_unlogged: false,
         options: vec![("fillfactor".into(), "70".into())],
         zone: zone(),
+        locality: TableLocality::PrimaryRegion,
         types: vec![user_type],
         comments: vec![(TablePart::Column(1), "net".into())],
         lock: Some(TableLock { node: 5, incarnation: 6, number: 7 }),
@@ -56,6 +57,11 @@ pub fn table(golden: &mut Golden, user_type: TypeDescriptor) -> TableDescriptor 
     let shadow = Some(golden.json("Shadow", Shadow { table: Box::default(), state: ShadowState::WriteOnly }));
     let pending = Some(golden.json("PendingChange", PendingChange { job: 1, uses: vec![2], shadow }));
     golden.json("TableDescriptor, with a job", TableDescriptor { pending, ..TableDescriptor::default() });
+    golden.json_variants(variants!(TableLocality: PrimaryRegion, Region("eu".into()), ByRow(1), Global));
+    golden.json(
+        "TableDescriptor, global",
+        TableDescriptor { locality: TableLocality::Global, ..TableDescriptor::default() },
+    );
     golden.json("TableDescriptor", table)
 }
 
@@ -111,6 +117,7 @@ fn index(golden: &mut Golden) -> IndexDescriptor {
         index_id: 2,
         name: "item_idx".into(),
         columns: vec![golden.json("IndexColumn", IndexColumn { column_id: 3, descending: true, nulls_first: false })],
+        implicit_columns: 0,
         included: vec![4],
         method: IndexMethod::Gin,
         operator_classes: vec![(3, "gin_trgm_ops".into())],
@@ -127,6 +134,7 @@ fn index(golden: &mut Golden) -> IndexDescriptor {
     };
     let options = vec![("fastupdate".into(), "off".into())];
     golden.json("IndexDescriptor, tuned", IndexDescriptor { options, ..index.clone() });
+    golden.json("IndexDescriptor, regional", IndexDescriptor { implicit_columns: 1, ..index.clone() });
     golden.json("IndexDescriptor", index)
 }
 
