@@ -1,6 +1,6 @@
 //! Binary jsonb against serde_json's trees, on seeded random documents.
 
-use sql::types::{Jsonb, JsonbForm, Numeric, json};
+use sql::types::{Jsonb, JsonbBuilder, JsonbForm, Numeric, json};
 
 const NUMBERS: [&str; 10] = ["0", "0.00", "1", "1.0", "10", "10.01", "-1.50", "-1.5", "-20", "98765432109876543210.5"];
 const STRINGS: [&str; 6] = [r#""""#, r#""a""#, r#""b""#, r#""aa""#, r#""\u00e9""#, r#""\"\\\n\ud83d\ude00""#];
@@ -75,4 +75,22 @@ fn stored_text_may_be_deeper_than_input() {
     let deep = "[".repeat(300) + &"]".repeat(300);
     assert_eq!(deep.parse::<Jsonb>().expect_err("too deep").code, "54001");
     assert_eq!(Jsonb::from_stored(deep.as_bytes()).expect("readable").root().to_text(), deep);
+}
+
+#[test]
+fn built_values_are_limited_like_statements() {
+    let nested = |depth: usize| {
+        JsonbBuilder::build(|out| {
+            (0..depth).for_each(|_| out.begin_array());
+            Ok(())
+        })
+    };
+    for depth in [128, 255, 256, 5_000] {
+        let value = nested(depth).expect("within the limit");
+        assert_eq!(value.root().to_text(), "[".repeat(depth) + &"]".repeat(depth));
+        for form in [JsonbForm::Text, JsonbForm::Binary] {
+            assert_eq!(Jsonb::from_stored(&value.to_stored(form)).as_ref(), Some(&value));
+        }
+    }
+    assert_eq!(nested(5_001).expect_err("too deep").code, "54001");
 }

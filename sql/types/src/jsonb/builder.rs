@@ -1,9 +1,8 @@
 //! Builds a jsonb value in one pass.
 
-use sql_error::{SqlError, checkpoint, code};
+use sql_error::{SqlError, checkpoint, code, stack};
 
 use super::{ARRAY, HEADER_BYTES, Jsonb, JsonbRef, NUMBER, OBJECT, STRING, key_order};
-use crate::json;
 
 /// Takes the parts of one value in document order. An object takes keys (strings) and values in turn, in any order of
 /// keys; the last of equal keys wins.
@@ -142,7 +141,10 @@ impl JsonbBuilder {
     /// 54000 if it is too large, 54001 if it nests too deeply.
     pub fn finish(self) -> Result<Jsonb, SqlError> {
         let value = self.finish_at_any_depth()?;
-        json::check_depth(value.root().depth().into()).map(|()| value)
+        if exact_depth(value.root()) > stack::LEVELS_MAX {
+            return Err(stack::too_deep().hint(format!("A jsonb value may nest {} levels deep.", stack::LEVELS_MAX)));
+        }
+        Ok(value)
     }
 
     pub(super) fn finish_at_any_depth(mut self) -> Result<Jsonb, SqlError> {
@@ -154,5 +156,13 @@ impl JsonbBuilder {
             return Err(SqlError::new(code::PROGRAM_LIMIT_EXCEEDED, message));
         }
         Ok(Jsonb(self.bytes))
+    }
+}
+
+/// The number of nested containers. Visits only those that are too deep for their header to say.
+fn exact_depth(value: JsonbRef<'_>) -> usize {
+    match value.depth() {
+        u8::MAX => stack::level(|| 1 + value.parts(value.kind()).iter().map(exact_depth).max().unwrap_or(0)),
+        depth => depth.into(),
     }
 }

@@ -14,7 +14,7 @@ const SHORT_NUMBER_BYTES: usize = 1000;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Source {
     Input,
-    /// Earlier releases could store values that are refused as input: deeper ones, and keys with a zero byte.
+    /// Stored values may be deeper than input, and those of earlier releases may have keys with a zero byte.
     Store,
 }
 
