@@ -46,6 +46,8 @@ pub enum Error {
         message: String,
         /// The nodes that do not answer.
         missing_nodes: Vec<u64>,
+        /// A key that was needed, if the range's quorum is in unreachable regions.
+        key: Option<Box<[u8]>>,
     },
     /// Too little disk space is left to take writes (53100).
     #[error("no disk space is left: {0}")]
@@ -235,11 +237,13 @@ impl From<KvError> for Error {
                 range_id: detail.range_id,
                 message: detail.message,
                 missing_nodes: detail.missing_nodes,
+                key: (!detail.key.is_empty()).then(|| Box::from(&detail.key[..])),
             },
             KvError::NotLeaseholder(detail) => Error::Unavailable {
                 range_id: detail.range_id,
                 message: format!("node {} does not hold its lease", detail.node),
                 missing_nodes: Vec::new(),
+                key: None,
             },
             KvError::Ambiguous(detail) => Error::Ambiguous(detail.message),
             KvError::BelowGcThreshold(detail) => Error::BelowGcThreshold { threshold: detail.actual },

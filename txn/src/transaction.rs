@@ -42,6 +42,7 @@ mod refresh;
 mod rollback;
 mod savepoint;
 mod scan_many;
+mod trace;
 mod write;
 
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -51,7 +52,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use clock::Timestamp;
 use kv_types::api::{
-    BatchHeader, BatchResponse, Cost, Isolation, KvError, LockStrength, Request, Span, TxnId, TxnMeta, WorkClass,
+    BatchHeader, BatchResponse, Cost, Isolation, KvError, LockStrength, RegionTrace, Request, Span, TxnId, TxnMeta,
+    WorkClass,
 };
 use parking_lot::Mutex;
 
@@ -108,6 +110,7 @@ pub struct Transaction {
     /// See [`Transaction::rounds`].
     rounds: AtomicU32,
     cost: Mutex<Cost>,
+    region_trace: Mutex<Option<RegionTrace>>,
     /// Present during [`ConcurrentStatements`].
     footprints: Mutex<Option<Box<crate::footprints::Footprints>>>,
 }
@@ -283,6 +286,7 @@ impl Transaction {
             local: OnceLock::new(),
             rounds: AtomicU32::new(0),
             cost: Mutex::default(),
+            region_trace: Mutex::default(),
             footprints: Mutex::default(),
         })
     }
@@ -335,7 +339,7 @@ impl Transaction {
     ) -> impl Future<Output = Result<BatchResponse, KvError>> {
         header.no_wait |= self.is_concurrent();
         // Outside of the future, which would else hold the header twice, and have each of its callers copy that.
-        let sent = self.gateway.send(header, requests);
+        let sent = self.traced(self.gateway.send(header, requests));
         async move {
             let (round, begun) = (self.rounds().saturating_add(1), self.cost());
             let abandoned = Abandoned(self);

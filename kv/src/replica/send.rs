@@ -522,6 +522,7 @@ impl Replica {
                     timeout.as_millis()
                 ),
                 missing_nodes,
+                ..Default::default()
             }),
         }
     }

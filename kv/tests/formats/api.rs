@@ -17,7 +17,7 @@ fn requests() {
             txn: Some(TxnMeta::default()), read_timestamp: TIMESTAMP, timeout_ms: U64, range_id: U64, max_rows: U64,
             max_bytes: U64, no_wait: true, historical: true, lock_timeout_ms: U64,
             companion: Some(Box::<TxnMeta>::default()), follower_read: true, min_timestamp: Some(TIMESTAMP),
-            non_blocking: true, work_class: WorkClass::Bulk.into(), backfill: true,
+            non_blocking: true, work_class: WorkClass::Bulk.into(), backfill: true, inconsistent: true,
         }
         Request { kind: Some(RequestKind::Get(Get::default())) }
         Get { key: blob(), lock: LockStrength::KeyShare.into() }

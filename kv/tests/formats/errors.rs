@@ -18,7 +18,7 @@ fn errors() {
         Wait { key: blob(), blocker: TxnId { high: U64, ..Default::default() } }
         Ended { message: text(), other: Some(TxnId::default()) }
         TooLarge { bytes: U64, limit: U64 }
-        Unavailable { range_id: U64, message: text(), missing_nodes: vec![U64] }
+        Unavailable { range_id: U64, message: text(), missing_nodes: vec![U64], key: blob() }
     }
 
     let variants = golden::variants! { KvError:

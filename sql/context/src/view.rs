@@ -47,6 +47,8 @@ pub struct SessionBase {
     pub row_ids: Arc<RowIds>,
     /// How far back a read must lie for followers to serve it.
     pub follower_read_delay: std::time::Duration,
+    /// The `region` tier of this node's locality.
+    pub gateway_region: Option<Arc<str>>,
 }
 
 impl SessionBase {

@@ -156,6 +156,8 @@ pub struct ErrorFields {
     pub retry: RetryScope,
     /// What stood in the way, as the layer below knows it: put in words by the session, and gone then.
     pub conflict: Option<Box<txn::Conflict>>,
+    /// A key whose range is in an unreachable region. The session names its table and index.
+    pub unavailable_key: Option<Box<[u8]>>,
 }
 
 /// How much must be executed again for an error to go away.
@@ -384,8 +386,9 @@ impl From<txn::Error> for SqlError {
             Error::KeyExists(_) => SqlError::new(code::UNIQUE_VIOLATION, message),
             Error::Ambiguous(_) => SqlError::new(code::STATEMENT_COMPLETION_UNKNOWN, message)
                 .hint("Read what the transaction would have written before trying it again."),
-            Error::Unavailable { missing_nodes, .. } => {
-                let error = SqlError::new(code::SYSTEM_ERROR, message);
+            Error::Unavailable { missing_nodes, key, .. } => {
+                let mut error = SqlError::new(code::SYSTEM_ERROR, message);
+                error.0.unavailable_key = key;
                 if missing_nodes.is_empty() {
                     return error;
                 }

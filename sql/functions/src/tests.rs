@@ -22,6 +22,7 @@ fn functions_give_what_postgres_gives() {
         random: clock::Random::from_seed(1),
         row_ids: Arc::new(sql_context::RowIds::new(1, 0)),
         follower_read_delay: std::time::Duration::ZERO,
+        gateway_region: None,
         asked_settings: sql_context::AskedSettings::default(),
     };
     let session = Arc::new(sql_context::SessionView { base: Arc::new(base), types: settings() });

@@ -116,6 +116,7 @@ fn context() -> Context {
         random: clock::Random::from_seed(1),
         row_ids: Arc::new(RowIds::new(1, 0)),
         follower_read_delay: std::time::Duration::ZERO,
+        gateway_region: None,
         asked_settings: sql_context::AskedSettings::default(),
     };
     let session = SessionView { base: Arc::new(base), types: TypeSettings::default() };

@@ -203,3 +203,10 @@ pub struct NodeView {
     /// The version of the cluster, as the gateway knows it.
     pub cluster_version: u32,
 }
+
+impl NodeView {
+    /// The `region` tier of its locality.
+    pub fn region(&self) -> Option<&str> {
+        self.locality.split(',').find_map(|tier| tier.strip_prefix("region="))
+    }
+}

@@ -94,6 +94,8 @@ pub struct Shared {
     pub(crate) connection_slots: Arc<ConnectionSlots>,
     pub(crate) database: txn::Database,
     pub(crate) cluster: Arc<dyn ClusterView>,
+    /// The `region` tier of the node's locality.
+    pub(crate) region: Option<Arc<str>>,
     pub(crate) manager: Arc<CatalogManager>,
     pub(crate) tasks: clock::Tasks,
     pub(crate) random: clock::Random,
@@ -141,6 +143,11 @@ impl Shared {
             jobs: Jobs::new(database.clone(), Arc::new(job_cluster::Adapter(cluster.clone()))),
             contention_queues: Arc::default(),
             row_ids,
+            region: cluster
+                .nodes()
+                .iter()
+                .find(|node| node.node_id == node_id)
+                .and_then(|node| node.region().map(Arc::from)),
             database,
             cluster,
             manager,

@@ -122,7 +122,8 @@ impl Runner {
             "disk_full_for_copy" => (KvError::DiskFull(ended()), true),
             "unavailable" => {
                 let message = "nodes 2, 3 do not answer".into();
-                let lacking = error_detail::Unavailable { range_id: 7, message, missing_nodes: vec![2, 3] };
+                let lacking =
+                    error_detail::Unavailable { range_id: 7, message, missing_nodes: vec![2, 3], ..Default::default() };
                 (KvError::Unavailable(lacking), false)
             }
             other => return Err(format!("no fault {other}").into()),

@@ -110,7 +110,7 @@ impl Transaction {
         let meta = self.state.lock().meta.clone();
         let header = BatchHeader { backfill: true, ..self.gateway.header(Some(meta)) };
         let runs = self.gateway.tasks.blocking(|| into_runs(batch)).await;
-        self.gateway.send(header, runs).await?;
+        self.traced(self.gateway.send(header, runs)).await?;
         Ok(())
     }
 
@@ -200,9 +200,7 @@ impl Transaction {
             Err(error) => {
                 // Some rows are missing: the transaction must not commit what would make them visible.
                 let failure = match &error {
-                    Error::Ambiguous(message) => {
-                        Error::Unavailable { range_id: 0, message: message.clone(), missing_nodes: Vec::new() }
-                    }
+                    Error::Ambiguous(message) => Error::from(KvError::unavailable(0, message.clone(), Vec::new())),
                     other => other.clone(),
                 };
                 self.state.lock().failure.get_or_insert(failure.clone());

@@ -229,7 +229,7 @@ impl Transaction {
 
 /// Whether it happened does not matter: it would only have to happen again.
 fn unanswered(detail: error_detail::Ended) -> KvError {
-    KvError::Unavailable(error_detail::Unavailable { range_id: 0, message: detail.message, missing_nodes: Vec::new() })
+    KvError::Unavailable(error_detail::Unavailable { range_id: 0, message: detail.message, ..Default::default() })
 }
 
 impl Conflict {

@@ -135,7 +135,12 @@ impl KvError {
 
     /// A range lacks nodes.
     pub fn unavailable(range_id: u64, message: impl Into<String>, missing_nodes: Vec<u64>) -> Self {
-        KvError::Unavailable(error_detail::Unavailable { range_id, message: message.into(), missing_nodes })
+        KvError::Unavailable(error_detail::Unavailable {
+            range_id,
+            message: message.into(),
+            missing_nodes,
+            key: Bytes::new(),
+        })
     }
 }
 
@@ -279,5 +284,8 @@ pub mod error_detail {
         /// The nodes that do not answer.
         #[prost(uint64, repeated, tag = "3")]
         pub missing_nodes: Vec<u64>,
+        /// A key that the batch needed in the range. Set by the router when the range's quorum is in unreachable regions.
+        #[prost(bytes = "bytes", tag = "4")]
+        pub key: Bytes,
     }
 }

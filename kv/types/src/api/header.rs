@@ -56,6 +56,10 @@ pub struct BatchHeader {
     /// and never above another writer's. Requires cluster version 5.
     #[prost(bool, tag = "16")]
     pub backfill: bool,
+    /// A directory lookup that any replica may answer from what it has applied. Only a hint: nodes of cluster version 4
+    /// redirect it to the leaseholder.
+    #[prost(bool, tag = "20")]
+    pub inconsistent: bool,
 }
 
 /// The priority of a batch in admission control. Requests that bypass admission are recognized by their kind instead.

@@ -49,6 +49,8 @@ pub struct ClusterValues {
     pub lease_rebalancing: bool,
     /// How long a node may be silent before its replicas are replaced, in milliseconds; 0 for each node's own setting.
     pub node_dead_after_ms: u64,
+    /// How long a node that is cut off from the other regions accepts log-ins and serves stale reads, in milliseconds.
+    pub cut_off_service_ms: u64,
 }
 
 /// A name that no setting has, or a value that does not fit it.
@@ -165,6 +167,13 @@ const DEFINITIONS: &[Definition] = &[
         set: |values, text| text.to_ascii_lowercase().parse().ok().map(|is_on| values.lease_rebalancing = is_on),
     },
     Definition {
+        name: CUT_OFF_SERVICE,
+        description: "how long a cut-off region accepts log-ins and serves stale reads: a duration, 0 for not at all",
+        expected: DURATION_EXPECTED,
+        show: |values| words_of_milliseconds(values.cut_off_service_ms),
+        set: |values, text| parse_milliseconds(text).map(|service_ms| values.cut_off_service_ms = service_ms),
+    },
+    Definition {
         name: TIME_UNTIL_STORE_DEAD,
         description: "how long a node may be down before its replicas are replaced: a duration, 0 to use --node-dead-after",
         expected: "expected a duration from 10s to a year; 0 to use each node's --node-dead-after",
@@ -178,7 +187,11 @@ const DEFINITIONS: &[Definition] = &[
 
 /// The feature that must be active before a setting may be changed, if older binaries do not know the setting.
 pub fn feature_of(name: &str) -> Option<Feature> {
-    (name == TIME_UNTIL_STORE_DEAD).then_some(Feature::TIME_UNTIL_STORE_DEAD)
+    match name {
+        TIME_UNTIL_STORE_DEAD => Some(Feature::TIME_UNTIL_STORE_DEAD),
+        CUT_OFF_SERVICE => Some(Feature::REGIONS),
+        _ => None,
+    }
 }
 
 /// The name of [`ClusterValues::replication_factor`].
@@ -191,6 +204,8 @@ pub const CHECK_MAX_RATE: &str = "server.consistency_check.max_rate";
 pub const MERGE_AFTER: &str = "kv.range_merge.cold_after";
 /// The name of [`ClusterValues::node_dead_after_ms`].
 pub const TIME_UNTIL_STORE_DEAD: &str = "server.time_until_store_dead";
+/// The name of [`ClusterValues::cut_off_service_ms`].
+pub const CUT_OFF_SERVICE: &str = "server.cut_off_region.serve_for";
 
 impl ClusterValues {
     /// What a node was started with.
@@ -207,6 +222,7 @@ impl ClusterValues {
             hibernate_after_ms: settings.hibernate_after_ms,
             lease_rebalancing: settings.lease_rebalancing,
             node_dead_after_ms: 0,
+            cut_off_service_ms: 3_600_000,
         }
     }
 

@@ -91,6 +91,7 @@ impl Settings {
             random: shared.random.fork(&format!("session {}", activity.backend_pid)),
             row_ids: shared.row_ids.clone(),
             follower_read_delay: shared.database.follower_read_delay(),
+            gateway_region: shared.region.clone(),
         };
         let mut settings = Settings {
             base: Arc::new(base),

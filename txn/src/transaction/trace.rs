@@ -1,0 +1,26 @@
+//! Carries a statement's [`RegionTrace`] to the tasks that use its transaction.
+
+use futures::future::BoxFuture;
+use kv_types::api::RegionTrace;
+
+use super::Transaction;
+
+impl Transaction {
+    /// Starts or stops recording the regions that its requests wait for.
+    pub fn set_region_trace(&self, trace: Option<RegionTrace>) {
+        *self.region_trace.lock() = trace;
+    }
+
+    /// The trace that its requests are recorded in.
+    pub fn region_trace(&self) -> Option<RegionTrace> {
+        self.region_trace.lock().clone()
+    }
+
+    /// Records the requests of `work` as this transaction's, if it is traced.
+    pub fn traced<'a, T: 'a>(&self, work: BoxFuture<'a, T>) -> BoxFuture<'a, T> {
+        match self.region_trace() {
+            Some(trace) => Box::pin(trace.scope(work)),
+            None => work,
+        }
+    }
+}
