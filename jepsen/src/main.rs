@@ -2,12 +2,11 @@
 #![allow(clippy::disallowed_methods, reason = "tests of real processes use the real world")]
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use clap::{Args, Parser, Subcommand};
 use jepsen_harness::cluster::{Cluster, ClusterConfig};
-use jepsen_harness::{control, matrix, online_ddl, parse_duration, pgbench, run, upgrade};
+use jepsen_harness::{TopologyFlags, control, matrix, online_ddl, pgbench, run, upgrade};
 use jepsen_sim::allocator::AllocatorArguments;
 use jepsen_sim::command::SimArguments;
 use jepsen_sim::mutants::MutantArguments;
@@ -149,6 +148,7 @@ async fn obey(command: Command) -> Result<()> {
         Command::Allocator(arguments) => jepsen_sim::allocator::run(&arguments),
         Command::Bench(arguments) => jepsen_bench::run(&arguments).await,
         Command::Overload(arguments) => jepsen_bench::overload::run(&arguments).await,
+        Command::Regions(arguments) => jepsen_bench::regions::run(&arguments).await,
         Command::OnlineDdl(arguments) => online_ddl::run(&arguments).await,
         Command::Upgrade(arguments) => upgrade::run(&arguments).await,
         Command::Pgbench(arguments) => pgbench::run(&arguments).await,
@@ -205,7 +205,7 @@ async fn run_cluster(arguments: ClusterArguments) -> Result<()> {
             node.id().unwrap_or(0)
         );
     }
-    println!("round trip between regions: {} ms. Ctrl-C ends all of it.", arguments.latency.as_millis());
+    println!("round trip between regions: {}. Ctrl-C ends all of it.", cluster.config().latency);
     stop_signal().await?;
     Ok(())
 }

@@ -29,7 +29,6 @@ use std::process::ExitCode;
 
 use clap::Parser;
 
-pub use args::parse_duration;
 pub use files::raise_file_limit;
 
 use args::{Arguments, CertCommand, Command, DebugCommand};

@@ -25,6 +25,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use tokio_postgres::{Client, NoTls};
+use topology::{Latency, Topology};
 
 pub use child_process::child_command;
 pub use deployment::Confinement;
@@ -47,8 +48,12 @@ pub struct ClusterConfig {
     pub later: usize,
     /// Over how many regions they are spread.
     pub regions: usize,
-    /// Round trip between two regions.
-    pub latency: Duration,
+    /// How many zones each region has, or 0 for localities without a zone.
+    pub zones: u8,
+    /// Round trips between regions. A matrix also names the regions.
+    pub latency: Latency,
+    /// The nodes' `--clock-error`, unless `arguments` has one.
+    pub clock_error: Duration,
     /// Where data and logs go.
     pub directory: PathBuf,
     /// The `meridian` binary.
@@ -77,7 +82,9 @@ impl ClusterConfig {
             nodes: 3,
             later: 0,
             regions: 3,
-            latency: Duration::ZERO,
+            zones: 0,
+            latency: Latency::NONE,
+            clock_error: Duration::ZERO,
             directory: directory.into(),
             binary: find_binary()?,
             first_sql_port: None,
@@ -87,6 +94,18 @@ impl ClusterConfig {
             confinement: Confinement::None,
             volume_mib: None,
         })
+    }
+
+    /// The same configuration with another layout.
+    #[must_use]
+    pub fn with_topology(self, topology: Topology) -> Self {
+        let Topology { nodes, regions, zones, latency, clock_error } = topology;
+        ClusterConfig { nodes, regions, zones, latency, clock_error, ..self }
+    }
+
+    /// The number of a node's region. Both are counted from 0.
+    pub fn region_of(&self, node: usize) -> usize {
+        node % self.regions.max(1)
     }
 }
 
@@ -148,14 +167,20 @@ impl Cluster {
         if config.fault_hooks {
             arguments.push("--fault-hooks".to_owned());
         }
+        if !arguments.iter().any(|argument| argument.starts_with("--clock-error")) {
+            arguments.push(format!("--clock-error={}us", config.clock_error.as_micros()));
+        }
         let mut nodes = Vec::new();
         for (index, site) in sites.into_iter().enumerate() {
             let environment = config.environment.iter().filter(|(node, ..)| *node == index);
+            let number = config.region_of(index);
+            let region = config.latency.regions().get(number).cloned().unwrap_or_else(|| format!("r{}", number + 1));
             nodes.push(Node::new(NodeSpec {
                 binary: config.binary.clone(),
                 directory: directory.join(format!("n{}", index + 1)),
                 site,
-                region: format!("r{}", index % config.regions.max(1) + 1),
+                locality: topology::locality(&region, index / config.regions.max(1), config.zones),
+                region,
                 join: join.clone(),
                 more: arguments.clone(),
                 environment: environment.map(|(_, name, value)| (name.clone(), value.clone())).collect(),

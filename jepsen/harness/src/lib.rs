@@ -12,7 +12,6 @@
 pub mod cluster;
 pub mod control;
 pub mod database;
-mod duration;
 mod filter;
 pub mod matrix;
 pub mod nemesis;
@@ -23,5 +22,5 @@ pub mod postgres;
 pub mod run;
 pub mod upgrade;
 
-pub use duration::parse_duration;
 pub use filter::require_known;
+pub use topology::{Latency, Topology, TopologyFlags, parse_duration};

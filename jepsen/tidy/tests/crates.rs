@@ -16,9 +16,10 @@ const EDGES: &[(&str, &[&str])] = &[
     ("jepsen-tidy", &[]),
     ("clock", &[]),
     ("golden", &[]),
+    ("topology", &[]),
     // Before the database's crates, so that a change to those cannot rebuild them.
     ("jepsen-workloads", &[]),
-    ("jepsen-harness", &["jepsen-workloads"]),
+    ("jepsen-harness", &["topology", "jepsen-workloads"]),
     ("jepsen-suite", &["jepsen-workloads", "jepsen-harness"]),
     ("jepsen-bench", &["jepsen-harness"]),
     ("golden", &[]),
@@ -87,7 +88,7 @@ const EDGES: &[(&str, &[&str])] = &[
         ],
     ),
     ("sql", &["sql-schema", "sql-jobs", "sql-parser", "sql-catalog", "sql-functions", "sql-execute", "sql-session"]),
-    ("pgwire-server", &["raft-groups", "kv", "txn", "sql"]),
+    ("pgwire-server", &["topology", "raft-groups", "kv", "txn", "sql"]),
     ("jepsen-sim", &["raft-groups", "kv", "txn", "sql", "pgwire-server", "jepsen-workloads", "jepsen-harness"]),
     ("jepsen-fuzz", &["sql", "jepsen-harness"]),
     (

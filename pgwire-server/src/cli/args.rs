@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
+use topology::{TopologyFlags, parse_duration};
 
 use crate::logging::LogFormat;
 
@@ -238,15 +239,17 @@ pub enum Wait {
 /// `meridian demo`
 #[derive(Debug, Args)]
 pub(super) struct Demo {
-    /// Number of nodes, from 1 to 9.
-    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
-    pub nodes: u16,
-    /// Number of regions to spread the nodes over, from 1 to 9.
-    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
-    pub regions: u16,
-    /// Simulated round-trip time between regions, such as `20ms`. None is added within a region.
-    #[arg(long, value_name = "DURATION", default_value = "0ms", value_parser = parse_duration)]
-    pub latency: Duration,
+    /// Start nine nodes in three regions that are 66 to 150 ms apart, with the multi-region sample database `shop`.
+    #[arg(long)]
+    pub global: bool,
+    /// Number of nodes, from 1 to 9. [default: 3, or one for each zone]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=9))]
+    pub nodes: Option<u16>,
+    /// Number of regions to spread the nodes over, from 1 to 9. [default: 3]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=9))]
+    pub regions: Option<u16>,
+    #[command(flatten)]
+    pub topology: TopologyFlags,
     /// SQL port of the first node; the others take the next ones.
     #[arg(long, value_name = "PORT", default_value_t = 7432)]
     pub sql_port: u16,
@@ -370,22 +373,6 @@ pub(super) enum ClockError {
 
 fn parse_clock_error(text: &str) -> Result<ClockError, String> {
     if text == "auto" { Ok(ClockError::Auto) } else { parse_duration(text).map(ClockError::AtMost) }
-}
-
-/// A duration with its unit: `250ms`, `2s`, `1m`, `800us`; `0` needs none.
-pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    let digits = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
-    let (number, unit) = text.split_at(digits);
-    let seconds = match unit {
-        "us" | "µs" => 1e-6,
-        "ms" => 1e-3,
-        "s" => 1.0,
-        "m" => 60.0,
-        "" if number.parse() == Ok(0.0) => 1.0,
-        _ => return Err(format!("`{text}` needs a unit: us, ms, s or m, as in 250ms")),
-    };
-    let number: f64 = number.parse().map_err(|_| format!("`{number}` is not a number"))?;
-    Duration::try_from_secs_f64(number * seconds).map_err(|error| error.to_string())
 }
 
 /// An odd number of copies.

@@ -2,7 +2,12 @@
 //!
 //! Each page gets a fresh `meridian demo` cluster and one superuser session, in which its `sql` blocks run in order,
 //! statement by statement. In a block fenced as `sql error=40001`, a statement must fail with that SQLSTATE; as in psql,
-//! the statements after it still run. Any other error fails the test. Results are not compared.
+//! the statements after it still run. Any other error fails the test.
+//!
+//! - A page that contains `demo --global` in a `sh` block gets that cluster.
+//! - A block may begin with psql's `\c DATABASE` or `\c DATABASE - - PORT`, with a default port of the demo.
+//! - If a block fenced as `text output` follows, the block before it is repeated until its results contain each of
+//!   those lines. Rows are printed as `a | b`, and followed by `(N rows)`. Other results are not compared.
 //!
 //! `MANUAL_PAGE=docs/sql/locking.md cargo test --workspace --test server manual` runs one page.
 
@@ -15,15 +20,19 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use futures::{SinkExt, TryStreamExt};
+use jepsen_harness::cluster::connect_to_database;
 use pulldown_cmark::{CodeBlockKind, Event, Parser, Tag};
-use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
+use tokio_postgres::{Client, SimpleQueryMessage};
 
 use crate::support::{Node, repository};
 use script::{Statement, Transfer};
 
 /// Turns a hanging statement into a failure.
 const TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The default SQL port of the demo's first node.
+const DEMO_PORT: u16 = 7432;
 
 #[tokio::test]
 async fn every_sql_example_runs() -> Result<()> {
@@ -68,6 +77,10 @@ struct Block {
     line: usize,
     sql: String,
     expected_error: Option<SqlState>,
+    /// The arguments of a leading `\c`.
+    connect: Option<String>,
+    /// Lines that the results must eventually contain.
+    output: Option<String>,
 }
 
 /// Paths from the repository's root: of all pages, or of the one in `MANUAL_PAGE`.
@@ -94,11 +107,19 @@ fn find_pages(directory: &Path, pages: &mut Vec<String>) -> Result<()> {
 }
 
 fn sql_blocks(markdown: &str) -> Result<Vec<Block>> {
-    let mut blocks = Vec::new();
+    let mut blocks: Vec<Block> = Vec::new();
     let mut events = Parser::new(markdown).into_offset_iter();
     while let Some((event, span)) = events.next() {
         let Event::Start(Tag::CodeBlock(CodeBlockKind::Fenced(fence))) = event else { continue };
         let (language, option) = fence.split_once([' ', ',']).unwrap_or((&fence, ""));
+        let mut text = String::new();
+        while let Some((Event::Text(piece), _)) = events.next() {
+            text.push_str(&piece);
+        }
+        if option == "output" {
+            blocks.last_mut().context("output must follow an SQL block")?.output = Some(text);
+            continue;
+        }
         if !language.eq_ignore_ascii_case("sql") {
             continue;
         }
@@ -107,11 +128,11 @@ fn sql_blocks(markdown: &str) -> Result<Vec<Block>> {
         let expected_error = option.strip_prefix("error=").map(SqlState::from_code);
         ensure!(option.is_empty() || expected_error.is_some(), "line {line}: expected error=SQLSTATE, found {option}");
 
-        let mut sql = String::new();
-        while let Some((Event::Text(text), _)) = events.next() {
-            sql.push_str(&text);
-        }
-        blocks.push(Block { line, sql, expected_error });
+        let (connect, sql) = match text.strip_prefix("\\c ").and_then(|rest| rest.split_once('\n')) {
+            Some((arguments, sql)) => (Some(arguments.to_owned()), sql.to_owned()),
+            None => (None, text),
+        };
+        blocks.push(Block { line, sql, expected_error, connect, output: None });
     }
     Ok(blocks)
 }
@@ -124,15 +145,46 @@ async fn run_page(markdown: &str) -> Result<usize> {
     }
 
     let data = tempfile::tempdir()?;
-    let demo = Node::demo(data.path()).await?;
-    let client = demo.connect().await?;
+    let mut scripts = markdown.split("```").filter(|piece| piece.starts_with("sh\n"));
+    let global = scripts.any(|script| script.contains("demo --global")).then_some("--global");
+    let demo = Node::demo(data.path(), global.as_slice()).await?;
+    let (mut client, mut port) = (demo.connect().await?, demo.sql_port);
     for block in &blocks {
+        if let Some(arguments) = &block.connect {
+            let (database, new_port) = arguments.split_once(" - - ").unzip();
+            if let Some(new_port) = new_port {
+                port = demo.sql_port + (new_port.parse::<u16>()? - DEMO_PORT);
+            }
+            client = connect_to_database(([127, 0, 0, 1], port).into(), database.unwrap_or(arguments)).await?;
+        }
         run_block(&client, block).await.with_context(|| format!("block at line {}", block.line))?;
     }
     Ok(blocks.len())
 }
 
+async fn wait_for_output(client: &Client, sql: &str, expected: &str) -> Result<()> {
+    let print = |message| match message {
+        SimpleQueryMessage::Row(row) => Vec::from_iter((0..row.len()).map(|at| row.get(at).unwrap_or(""))).join(" | "),
+        SimpleQueryMessage::CommandComplete(rows) => format!("({rows} rows)"),
+        _ => String::new(),
+    };
+    let deadline = tokio::time::Instant::now() + TIMEOUT;
+    loop {
+        let messages = tokio::time::timeout(TIMEOUT, client.simple_query(sql)).await??;
+        let lines = Vec::from_iter(messages.into_iter().map(print));
+        if expected.lines().all(|wanted| lines.iter().any(|line| line.trim() == wanted.trim())) {
+            return Ok(());
+        }
+        ensure!(tokio::time::Instant::now() < deadline, "expected:\n{expected}found:\n{}", lines.join("\n"));
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+}
+
 async fn run_block(client: &Client, block: &Block) -> Result<()> {
+    if let Some(expected) = &block.output {
+        return wait_for_output(client, &block.sql, expected).await;
+    }
+
     let mut pending_error = block.expected_error.as_ref();
     for statement in script::split(&block.sql)? {
         let result = tokio::time::timeout(TIMEOUT, execute(client, &statement)).await;

@@ -21,7 +21,7 @@ async fn a_start_waits_for_the_previous_process_to_release_the_directory() -> Re
 #[tokio::test]
 async fn clients_are_refused_before_init_and_wait_right_after_it() -> Result<()> {
     let data = TempDir::new()?;
-    let join = format!("--join=127.0.0.1:{}", free_ports()[0]);
+    let join = format!("--join=127.0.0.1:{}", free_ports::<1>()[0]);
     let node = Node::launch(meridian(), data.path(), &["start", "--insecure", "--log=info", &join])?;
     node.logged("not joined yet").await?;
 

@@ -47,21 +47,21 @@ pub async fn eventually(condition: impl AsyncFn() -> bool) -> Result<()> {
     Ok(tokio::time::timeout(TIMEOUT, polling).await?)
 }
 
-/// Three consecutive free loopback ports.
+/// Up to nine consecutive free loopback ports.
 ///
 /// They are below the ephemeral range and handed out once, so neither an outgoing connection nor a parallel test takes
 /// one before the server binds it.
-pub fn free_ports() -> [u16; 3] {
+pub fn free_ports<const N: usize>() -> [u16; N] {
     const FIRST_PORT: u32 = 10_000;
-    const BLOCKS: u32 = 7_000;
+    const BLOCKS: u32 = 2_333;
     static NEXT_BLOCK: AtomicU32 = AtomicU32::new(0);
 
     let next = |_| {
         // Concurrent test processes start at different blocks.
         let block = (std::process::id() * 211 + NEXT_BLOCK.fetch_add(1, Ordering::Relaxed)) % BLOCKS;
-        [0, 1, 2].map(|offset| (FIRST_PORT + 3 * block + offset) as u16)
+        std::array::from_fn(|offset| (FIRST_PORT + 9 * block + offset as u32) as u16)
     };
-    let are_free = |ports: &[u16; 3]| ports.iter().all(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok());
+    let are_free = |ports: &[u16; N]| ports.iter().all(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok());
     (0..BLOCKS).map(next).find(are_free).expect("loopback has free ports")
 }
 
@@ -95,12 +95,6 @@ impl Node {
         Node::spawn(command, sql_port)
     }
 
-    /// Waits until it accepts SQL.
-    pub async fn ready(self) -> Result<Node> {
-        let port = self.sql_port;
-        self.wait_for_sql(&[port]).await
-    }
-
     /// The address for `--join` and `--host`.
     pub fn rpc_address(&self) -> String {
         format!("127.0.0.1:{}", self.sql_port + 1)
@@ -127,15 +121,16 @@ impl Node {
         Ok(())
     }
 
-    /// Runs `meridian demo`, and waits until its three nodes accept SQL. Sessions go to the first node.
-    pub async fn demo(data: &Path) -> Result<Node> {
-        let sql_ports = free_ports();
-        let [http_port, ..] = free_ports();
+    /// Runs `meridian demo` with more flags, and waits for its greeting. Sessions go to the first node.
+    pub async fn demo(data: &Path, flags: &[&str]) -> Result<Node> {
+        let ([sql_port, ..], [http_port, ..]) = (free_ports::<9>(), free_ports::<9>());
         let mut command = meridian();
-        command.arg("demo").arg("--data").arg(data);
-        command.args(["--sql-port", &sql_ports[0].to_string(), "--http-port", &http_port.to_string()]);
+        command.arg("demo").args(flags).arg("--data").arg(data);
+        command.args(["--sql-port", &sql_port.to_string(), "--http-port", &http_port.to_string()]);
 
-        Node::spawn(command, sql_ports[0])?.wait_for_sql(&sql_ports).await
+        let demo = Node::spawn(command, sql_port)?.ready().await?;
+        demo.logged("nodes in this process").await?;
+        Ok(demo)
     }
 
     /// Opens a superuser session in the database `postgres`.
@@ -180,12 +175,12 @@ impl Node {
         Ok(Node { sql_port, process, log })
     }
 
-    async fn wait_for_sql(mut self, sql_ports: &[u16]) -> Result<Node> {
+    /// Waits until it accepts SQL.
+    pub async fn ready(mut self) -> Result<Node> {
+        let port = self.sql_port;
         let accepts_sql = async {
-            for port in sql_ports {
-                while connect(*port).await.is_err() {
-                    tokio::time::sleep(Duration::from_millis(20)).await;
-                }
+            while connect(port).await.is_err() {
+                tokio::time::sleep(Duration::from_millis(20)).await;
             }
         };
         tokio::select! {

@@ -83,8 +83,7 @@ impl Cluster {
 
     async fn set_hook(&self, from: usize, to: usize) -> Result<()> {
         let fault = self.links.faults[from][to];
-        let apart = self.nodes[from].region() != self.nodes[to].region();
-        let distance = if apart { self.config.latency / 2 } else { Duration::ZERO };
+        let distance = self.config.latency.round_trip(self.config.region_of(from), self.config.region_of(to)) / 2;
         let cut = fault.cut && !self.links.deployment.cuts_links();
         let nothing_to_say = !self.config.fault_hooks && !cut && (distance + fault.delay).is_zero();
         if from == to || nothing_to_say {

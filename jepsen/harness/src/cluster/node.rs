@@ -51,6 +51,7 @@ pub(super) struct NodeSpec {
     pub directory: PathBuf,
     pub site: Site,
     pub region: String,
+    pub locality: String,
     /// RPC addresses of all nodes.
     pub join: Vec<String>,
     /// More arguments.
@@ -105,7 +106,7 @@ impl Node {
     }
 
     fn arguments(&self) -> Vec<String> {
-        let NodeSpec { site, join, region, more, .. } = &self.spec;
+        let NodeSpec { site, join, locality, more, .. } = &self.spec;
         let listen = |port: u16| format!("{}:{port}", site.listen.host);
         let mut arguments: Vec<String> = [
             "start",
@@ -122,16 +123,12 @@ impl Node {
             "--join",
             &join.join(","),
             "--locality",
-            &format!("region={region}"),
+            locality,
             "--insecure",
         ]
         .map(str::to_owned)
         .into();
         arguments.extend_from_slice(more);
-        if !more.iter().any(|argument| argument.starts_with("--clock-error")) {
-            // All nodes read one clock.
-            arguments.extend(["--clock-error".to_owned(), "0".to_owned()]);
-        }
         arguments
     }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// Parses a duration such as `250ms`, in the syntax of the server's flags.
+/// Parses a duration with its unit: `250ms`, `2s`, `1m` or `800us`. `0` needs none.
 ///
 /// # Errors
 /// When the number is malformed, or the unit is missing or unknown.
