@@ -61,19 +61,23 @@ enum Command {
     Bench(jepsen_bench::BenchArguments),
     /// Offer a fresh cluster a multiple of its capacity in an open loop, and report goodput, latency and lost leases.
     Overload(jepsen_bench::overload::OverloadArguments),
+    /// Measure latency or the loss of a region, on a fresh cluster with the defaults of `cluster --global`.
+    Regions(jepsen_bench::regions::RegionsArguments),
 }
 
 #[derive(Debug, Args)]
 struct ClusterArguments {
-    /// How many nodes.
-    #[arg(long, default_value_t = 3)]
-    nodes: usize,
-    /// Over how many regions they are spread.
-    #[arg(long, default_value_t = 3)]
-    regions: usize,
-    /// Round trip between two regions.
-    #[arg(long, default_value = "0ms", value_parser = parse_duration)]
-    latency: Duration,
+    /// Start nine nodes in three distant regions, laid out as by `meridian demo --global`.
+    #[arg(long)]
+    global: bool,
+    /// How many nodes. [default: 3, or one for each zone]
+    #[arg(long)]
+    nodes: Option<usize>,
+    /// Over how many regions they are spread. [default: 3]
+    #[arg(long)]
+    regions: Option<usize>,
+    #[command(flatten)]
+    topology: TopologyFlags,
     /// SQL port of the first node.
     #[arg(long, default_value_t = 7500)]
     sql_port: u16,
@@ -183,16 +187,14 @@ fn check(arguments: &CheckArguments) -> Result<()> {
 
 async fn run_cluster(arguments: ClusterArguments) -> Result<()> {
     let (path, _guard) = directory(arguments.directory.as_ref())?;
+    let topology = arguments.topology.resolve(arguments.global, arguments.nodes, arguments.regions);
     let config = ClusterConfig {
-        nodes: arguments.nodes,
-        regions: arguments.regions,
-        latency: arguments.latency,
         first_sql_port: Some(arguments.sql_port),
         arguments: arguments.arguments,
-        ..ClusterConfig::in_directory(&path)?
+        ..ClusterConfig::in_directory(&path)?.with_topology(topology.map_err(anyhow::Error::msg)?)
     };
     let cluster = Cluster::start(config).await?;
-    println!("{} nodes in {} regions, data and logs in {}:", cluster.len(), arguments.regions, path.display());
+    println!("{} nodes in {} regions, data and logs in {}:", cluster.len(), cluster.config().regions, path.display());
     for index in 0..cluster.len() {
         let node = cluster.node(index);
         let ports = node.ports();

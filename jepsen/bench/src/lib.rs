@@ -25,6 +25,7 @@ mod pgbench;
 mod plot;
 mod queries;
 mod queue;
+pub mod regions;
 mod report;
 mod samples;
 mod schema_load;
