@@ -10,6 +10,7 @@
 //! steer placement, and name the missing nodes in errors. Descriptors also tell whether all nodes read one clock.
 
 mod registry;
+mod round_trips;
 
 use clock::Timestamp;
 

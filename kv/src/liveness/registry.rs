@@ -4,12 +4,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use clock::{Hlc, Timestamp};
 use parking_lot::RwLock;
 use prost::Message;
 
+use super::round_trips::RoundTrips;
 use super::{Locality, Membership, NodeDescriptor, NodeMembership, NodeStatus};
 use crate::api::{BatchHeader, BatchRequest, KvError, Put, RequestKind, ResponseKind, Scan, Sender, Span};
 use crate::gates::Gates;
@@ -17,6 +19,9 @@ use crate::keys;
 use crate::placement::{ClusterView, NodeHealth, NodeView};
 use crate::settings::{ClusterSettings, SettingRow, Settings};
 use crate::version::{ClusterVersion, VersionRecord};
+
+/// Round trips are compared in steps of this many milliseconds, so that jitter does not reorder nearby nodes.
+const DISTANCE_STEP_MS: u128 = 5;
 
 /// A node and what it last said.
 #[derive(Clone, Debug, PartialEq)]
@@ -50,6 +55,7 @@ pub struct Registry {
     gates: Arc<Gates>,
     members: RwLock<BTreeMap<u64, Member>>,
     own: RwLock<Option<u64>>,
+    round_trips: RwLock<RoundTrips>,
     /// Whether the records were read in this life.
     was_read: AtomicBool,
 }
@@ -65,6 +71,7 @@ impl Registry {
             gates: Arc::default(),
             members: RwLock::default(),
             own: RwLock::default(),
+            round_trips: RwLock::default(),
             was_read: AtomicBool::new(false),
         }
     }
@@ -156,13 +163,26 @@ impl Registry {
         self.members.read().get(&node).map_or(NodeHealth::Suspect, |member| self.health_of(member))
     }
 
-    /// How many tiers of locality separate a node from this one; 0 for the same place.
-    pub fn distance(&self, node: u64) -> usize {
+    /// Records how long a node took to answer a trivial request.
+    pub(crate) fn note_round_trip(&self, node: u64, sample: Duration) {
+        self.round_trips.write().record(node, sample);
+    }
+
+    /// The measured round trip to a node, without queueing; `None` until it has answered. Zero for this node.
+    pub fn round_trip(&self, node: u64) -> Option<Duration> {
+        if *self.own.read() == Some(node) { Some(Duration::ZERO) } else { self.round_trips.read().to(node) }
+    }
+
+    /// A key that sorts nodes from near to far: this node's region first, then by measured round trip, then by the
+    /// number of locality tiers that differ.
+    pub fn distance(&self, node: u64) -> (bool, u128, usize) {
+        let steps = self.round_trip(node).map_or(u128::MAX, |time| time.as_millis() / DISTANCE_STEP_MS);
         let members = self.members.read();
         let own = self.own.read().and_then(|own| members.get(&own));
-        let (Some(own), Some(other)) = (own, members.get(&node)) else { return usize::MAX };
+        let (Some(own), Some(other)) = (own, members.get(&node)) else { return (true, steps, usize::MAX) };
         let locality: &Locality = &own.descriptor.locality;
-        locality.tiers.len() - locality.common_tiers(&other.descriptor.locality)
+        let is_remote = locality.tier("region") != other.descriptor.locality.tier("region");
+        (is_remote, steps, locality.tiers.len() - locality.common_tiers(&other.descriptor.locality))
     }
 
     /// The nodes as placement sees them.

@@ -164,6 +164,7 @@ impl Readings<'_> {
 
     async fn compare_with(&self, peer: u64) -> (Comparison, Option<Disagreement>) {
         let question = NodeRequest::encode_kind(NodeRequestKind::ReadClock(Ping {}));
+        let sent = tokio::time::Instant::now();
         let asked = self.hlc.interval();
         let answer = self.transport.call(NodeId(peer), Class::KvControl, question, READING_TIMEOUT).await;
         let answered = self.hlc.interval();
@@ -173,6 +174,7 @@ impl Readings<'_> {
                 kind: Some(NodeAnswerKind::Clock(ClockReading { earliest_ns, latest_ns, .. })),
                 ..
             })) => {
+                self.registry.note_round_trip(peer, sent.elapsed());
                 let theirs = Interval { earliest_ns, latest_ns };
                 let comparison = Comparison::of(asked, theirs, answered);
                 let skew_ns = Ok(Comparison::skew_ns(asked, theirs, answered));

@@ -17,6 +17,7 @@
 
 mod constraints;
 mod spans;
+mod survival;
 #[cfg(test)]
 mod tests;
 
@@ -25,6 +26,7 @@ use std::time::Duration;
 pub use crate::settings::SYSTEM_REPLICAS;
 pub use constraints::{Constraints, Filter, LeasePreferences};
 pub use spans::{SpanConfig, SpanConfigs, ZoneOptions, Zones};
+pub use survival::Survival;
 
 use crate::locality::Locality;
 use crate::settings::Settings;
@@ -37,9 +39,18 @@ pub const NUM_VOTERS: &str = "num_voters";
 const RANGE_MIN_BYTES: &str = "range_min_bytes";
 const RANGE_MAX_BYTES: &str = "range_max_bytes";
 const GC_TTL_SECONDS: &str = "gc.ttlseconds";
-const CONSTRAINTS: &str = "constraints";
-const VOTER_CONSTRAINTS: &str = "voter_constraints";
-const LEASE_PREFERENCES: &str = "lease_preferences";
+/// The name of [`Zone::constraints`].
+pub const CONSTRAINTS: &str = "constraints";
+/// The name of [`Zone::voter_constraints`].
+pub const VOTER_CONSTRAINTS: &str = "voter_constraints";
+/// The name of [`Zone::lease_preferences`].
+pub const LEASE_PREFERENCES: &str = "lease_preferences";
+/// The name of [`Zone::global_reads`].
+pub const GLOBAL_READS: &str = "global_reads";
+/// The name of [`Zone::survival_goal`].
+pub const SURVIVAL_GOAL: &str = "survival_goal";
+/// The name of [`Zone::home_region`].
+pub const HOME_REGION: &str = "home_region";
 
 /// The least that [`Zone::range_max_bytes`] can be set to: a range costs about as much memory.
 const RANGE_MAX_BYTES_MIN: u64 = 1 << 20;
@@ -66,6 +77,12 @@ pub struct Zone {
     pub range_min_bytes: Option<u64>,
     /// A range with more is split.
     pub range_max_bytes: u64,
+    /// The ranges close timestamps ahead of the present, so that every replica serves current reads.
+    pub global_reads: bool,
+    /// The failure that must leave a quorum of voters. The system ranges have the strongest goal of any zone.
+    pub survival_goal: Option<Survival>,
+    /// The region of the leaseholder, in a zone that is derived from a table's locality.
+    pub home_region: Option<String>,
 }
 
 /// Why a zone cannot be as it is asked to be.
@@ -74,7 +91,7 @@ pub enum InvalidZone {
     /// There is no such variable.
     #[error("unknown zone configuration variable \"{0}\"")]
     Unknown(String),
-    /// CockroachDB has this variable, and Meridian has not.
+    /// The variable cannot be set by hand.
     #[error("zone configuration variable \"{0}\" is not supported")]
     Unsupported(String),
     /// The value does not fit.
@@ -104,6 +121,9 @@ impl Zone {
             gc_ttl: Duration::from_millis(settings.gc_ttl_ms),
             range_min_bytes: None,
             range_max_bytes: settings.range_split_bytes,
+            global_reads: false,
+            survival_goal: None,
+            home_region: None,
         }
     }
 
@@ -157,15 +177,21 @@ impl Zone {
                 let bytes = parse_bytes(value).filter(|bytes| *bytes >= RANGE_MAX_BYTES_MIN);
                 self.range_max_bytes = bytes.ok_or_else(|| refuse("expected a number of bytes, at least 1MiB"))?;
             }
-            "global_reads" => {
-                return Err(InvalidZone::Unsupported(name.to_owned()));
+            GLOBAL_READS => {
+                self.global_reads = value.to_ascii_lowercase().parse().map_err(|_| refuse("expected true or false"))?;
             }
+            SURVIVAL_GOAL => {
+                let goal = [Survival::Zone, Survival::Region].into_iter().find(|goal| goal.name() == value);
+                self.survival_goal = Some(goal.ok_or_else(|| refuse("expected zone or region"))?);
+            }
+            HOME_REGION => self.home_region = Some(value.to_owned()),
             _ => return Err(InvalidZone::Unknown(name.to_owned())),
         }
         Ok(())
     }
 
-    /// Every variable with its value, as [`Zone::set`] takes it. The numbers of replicas are left out where they are the cluster's.
+    /// Every variable with its value, as [`Zone::set`] takes it. The numbers of replicas are left out where they are the cluster's,
+    /// and the multi-region variables where they are not set.
     pub fn variables(&self) -> Vec<(&'static str, String)> {
         let others = [
             (CONSTRAINTS, self.constraints.to_string()),
@@ -177,7 +203,13 @@ impl Zone {
         ];
         let numbers =
             self.num_replicas.into_iter().flat_map(|all| [(NUM_REPLICAS, all), (NUM_VOTERS, self.voters(all))]);
-        numbers.map(|(name, count)| (name, count.to_string())).chain(others).collect()
+        let regional = [
+            self.global_reads.then(|| (GLOBAL_READS, true.to_string())),
+            self.survival_goal.map(|goal| (SURVIVAL_GOAL, goal.name().to_owned())),
+            self.home_region.clone().map(|region| (HOME_REGION, region)),
+        ];
+        let numbers = numbers.map(|(name, count)| (name, count.to_string()));
+        numbers.chain(others).chain(regional.into_iter().flatten()).collect()
     }
 
     /// Refuses what contradicts itself, or names a place where none of these nodes stands. That there are too few nodes is no reason:
@@ -214,6 +246,7 @@ impl Zone {
 
     /// How far voters in these places are from what is asked of them together; 0 when they fit. A replica that a constraint lacks
     /// weighs more than that none stands where the lease is wanted most. So many non-voters make up for what voters leave open.
+    /// The survival goal is not counted: see [`Survival::excess`].
     pub fn misfit<'l>(&self, voters: impl Iterator<Item = &'l Locality> + Clone, non_voters: usize) -> usize {
         let lacking = self.voter_constraints.lacking(voters.clone())
             + self.constraints.lacking(voters.clone()).saturating_sub(non_voters);

@@ -56,6 +56,16 @@ impl Constraints {
         self.all.matches(locality)
     }
 
+    /// Whether replicas are forbidden somewhere.
+    pub fn is_confining(&self) -> bool {
+        !self.all.0.is_empty()
+    }
+
+    /// Whether a replica in this locality counts towards one of the constraints.
+    pub fn asks_for(&self, locality: &Locality) -> bool {
+        self.filters().any(|filter| filter.matches(locality))
+    }
+
     /// The counts that voters in these places do not reach, with how many they lack.
     pub fn shortfalls<'l>(
         &self,
@@ -81,7 +91,8 @@ impl Constraints {
         all.into_iter().chain(self.counted.iter().map(|(filter, _)| filter))
     }
 
-    pub(super) fn parse(text: &str) -> Option<Self> {
+    /// Reads the notation; `None` if it is malformed.
+    pub fn parse(text: &str) -> Option<Self> {
         let mut constraints = Constraints::default();
         if let Some(list) = between(text, '[', ']') {
             if !list.is_empty() {

@@ -71,11 +71,45 @@ impl Zones {
             }
             zones.by_start.extend([(start, Arc::new(zone)), (end, behind)]);
         }
+        zones.give_system_strongest_goal();
+
         let mut before = None;
         zones
             .by_start
             .retain(|start, zone| &start[..] < keys::MAX && before.replace(zone.clone()).as_ref() != Some(zone));
         zones
+    }
+
+    /// No table can be used without the directory and the catalog.
+    fn give_system_strongest_goal(&mut self) {
+        let Some(goal) = self.by_start.values().filter_map(|zone| zone.survival_goal).max() else { return };
+        let tables = Bytes::from_static(&[keys::TABLE]);
+        self.by_start.insert(tables.clone(), self.at(&tables).clone());
+        for (_, zone) in self.by_start.range_mut(..tables) {
+            Arc::make_mut(zone).survival_goal = Some(goal);
+        }
+    }
+
+    /// Replaces the zones for which `change` returns another. The boundaries stay.
+    #[must_use]
+    pub fn map(mut self, mut change: impl FnMut(&Zone) -> Option<Zone>) -> Self {
+        for zone in self.by_start.values_mut() {
+            if let Some(changed) = change(zone) {
+                *zone = Arc::new(changed);
+            }
+        }
+        self
+    }
+
+    /// The zones that overlap `[start, end)`, each with its first key in that span. An empty end is that of the keyspace.
+    pub fn overlapping<'z>(
+        &'z self,
+        start: &'z Bytes,
+        end: &'z [u8],
+    ) -> impl Iterator<Item = (&'z Bytes, &'z Arc<Zone>)> {
+        let later = self.by_start.range::<[u8], _>((Bound::Excluded(&start[..]), Bound::Unbounded));
+        std::iter::once((start, self.at(start)))
+            .chain(later.take_while(move |(key, _)| end.is_empty() || &key[..] < end))
     }
 
     /// The zone of a key.
