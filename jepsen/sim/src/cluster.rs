@@ -37,6 +37,7 @@ use super::node::{self, Parts};
 use super::session::{Clients, SimDatabase};
 use super::settings::{START_NS, SimSettings};
 use super::strike::{Death, Strike};
+use super::topology::Topology;
 
 /// How long a process whose clock is fenced goes on, serving nothing.
 const FENCED_FOR: Duration = Duration::from_millis(700);
@@ -128,7 +129,7 @@ impl SimCluster {
         let network = SimNetwork::new(random.fork("network"), tasks.clone());
         let time = SimulatedTime::starting_at(START_NS, settings.clock_error);
         let far = settings.far.map(|far| (settings.nodes - 1, far));
-        let links = Links::drawn(&random.fork("links"), far);
+        let links = Links::drawn(&random.fork("links"), far, settings.topology.clone());
         monitor.begin(&time, &network, &settings);
         let clients = Clients {
             rate: settings.rate,
@@ -467,6 +468,14 @@ impl SimCluster {
     /// The bound on clock errors, in nanoseconds.
     pub fn clock_error_ns(&self) -> i64 {
         i64::try_from(self.shared.settings.clock_error.as_nanos()).unwrap_or(i64::MAX)
+    }
+
+    /// Where the nodes are.
+    ///
+    /// # Panics
+    /// If the run is neither a scenario nor a regional workload.
+    pub fn topology(&self) -> &Topology {
+        self.shared.settings.topology.as_ref().expect("this run has a topology")
     }
 
     /// The monitor over the run.

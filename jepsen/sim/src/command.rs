@@ -4,7 +4,7 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::{Context, Result, bail};
 use clap::{Args, ValueEnum};
 use jepsen_harness::parse_duration;
 use jepsen_workloads::workload;
@@ -12,7 +12,8 @@ use jepsen_workloads::workload;
 use super::monitor::Timeline;
 use super::parallel_runner::{self, Finished, RunnerOptions};
 use super::plan::grey::GreyFault;
-use super::run::{Outcome, RunOptions, founding_of, plan_of, run_seed, settings_of};
+use super::run::{Outcome, RunOptions, founding_of, plan_of, run_seed, settings_of, workload_name};
+use super::scenario;
 
 /// `jepsen sim`.
 #[derive(Clone, Debug, Args)]
@@ -29,14 +30,17 @@ pub struct SimArguments {
     /// Run the seeds that once broke something, kept in jepsen/seeds.
     #[arg(long)]
     pub kept: bool,
+    /// Run every script in jepsen/scenarios once, with fresh seeds.
+    #[arg(long, conflicts_with_all = ["seed", "seeds", "kept", "workload", "grey", "faults"])]
+    pub scenarios: bool,
     /// Runs at a time.
     #[arg(long, default_value_t = 1)]
     pub jobs: usize,
     /// Start no run after this much real time.
     #[arg(long = "for", value_parser = parse_duration)]
     pub bound: Option<Duration>,
-    /// What clients do; all of them in turn if it is not given.
-    #[arg(long, value_parser = clap::builder::PossibleValuesParser::new(workload::names()))]
+    /// A workload of `jepsen run`, or scenario:NAME; all workloads in turn if it is not given.
+    #[arg(long, value_parser = workload_name)]
     pub workload: Option<String>,
     /// How long the safety phase is, in simulated time.
     #[arg(long, default_value = "20s", value_parser = parse_duration)]
@@ -86,6 +90,7 @@ impl SimArguments {
             no_upgrade: self.no_upgrade,
             grey: self.grey,
             log,
+            prints_steps: !self.json,
         })
     }
 }
@@ -108,18 +113,24 @@ fn run_here(arguments: &SimArguments, seed: u64) -> Result<()> {
         println!("{}", serde_json::to_string(&outcome)?);
         return Ok(());
     }
-    let settings = settings_of(&options);
+    if !scenario::is_scenario(&options.workload) {
+        print_plan(&options);
+    }
+    println!("{}", words(&options, &outcome));
+    if outcome.broken.is_empty() { Ok(()) } else { bail!("seed {seed} broke something") }
+}
+
+fn print_plan(options: &RunOptions) {
+    let settings = settings_of(options);
     println!("{} nodes, clock error {:?}", settings.nodes, settings.clock_error);
-    let founding = founding_of(&options, settings.nodes);
+    let founding = founding_of(options, settings.nodes);
     if let Some(founding) = &founding {
         println!("founded within {:?}, nodes start at {:?}", founding.lasts, founding.starts);
     }
     let founding = founding.map(|founding| founding.faults).unwrap_or_default();
-    for planned in founding.into_iter().chain(plan_of(&options, settings.nodes)) {
+    for planned in founding.into_iter().chain(plan_of(options, settings.nodes)) {
         println!("  fault {} at {:?} for {:?}: {:?}", planned.number, planned.at, planned.hold, planned.fault);
     }
-    println!("{}", words(&options, &outcome));
-    if outcome.broken.is_empty() { Ok(()) } else { bail!("seed {seed} broke something") }
 }
 
 fn timeline(arguments: &SimArguments) -> Result<Option<Timeline>> {
@@ -176,9 +187,7 @@ fn kept(arguments: &SimArguments) -> Result<Vec<RunOptions>> {
         .map(|line| {
             let mut words = line.split_whitespace();
             let (name, seed) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
-            if workload::named(name).is_none() {
-                bail!("jepsen/seeds: there is no workload {name}");
-            }
+            workload_name(name).context("jepsen/seeds")?;
             let mut options = arguments.options(seed.parse()?, name)?;
             options.no_upgrade = true;
             for word in words {
@@ -199,6 +208,10 @@ fn fresh(arguments: &SimArguments) -> Result<Vec<RunOptions>> {
         Some(hash) => clock::Random::from_seed(0).fork(hash),
         None => clock::Random::from_entropy(),
     };
+    if arguments.scenarios {
+        return scenario::names()?.iter().map(|name| arguments.options(fresh.next_u64() >> 32, name)).collect();
+    }
+
     let names = workload::names();
     let mut runs = Vec::new();
     for number in 0..arguments.seeds {
@@ -207,7 +220,7 @@ fn fresh(arguments: &SimArguments) -> Result<Vec<RunOptions>> {
     }
     if arguments.grey.is_none() && arguments.faults.is_none() && !arguments.plain {
         for (run, kind) in runs.iter_mut().skip(4).step_by(5).zip(GreyFault::value_variants().iter().cycle()) {
-            run.grey = Some(*kind);
+            run.grey = Some(*kind).filter(|_| !scenario::is_scenario(&run.workload));
         }
     }
     Ok(runs)

@@ -189,6 +189,26 @@ impl Sample {
         !newest.is_empty() && newest.iter().all(is_whole)
     }
 
+    /// Describes a replica that has applied less than its range had in an earlier sample. Between distant regions some
+    /// entry is always in flight, so the replicas of one sample need never agree.
+    pub(crate) fn replica_behind(&self, earlier: &Sample) -> Option<String> {
+        let applied = |state: &RangeState| state.applied.last_applied.map(|position| position.index);
+        let mut targets = BTreeMap::new();
+        for state in earlier.nodes.iter().flat_map(|node| &node.ranges) {
+            let target = targets.entry(state.descriptor.range_id).or_insert(None);
+            *target = applied(state).max(*target);
+        }
+
+        let mut states =
+            self.nodes.iter().flat_map(|node| node.ranges.iter().map(move |state| (node.index + 1, state)));
+        states.find_map(|(node, state)| {
+            let range = state.descriptor.range_id;
+            let target = *targets.get(&range)?;
+            (applied(state) < target)
+                .then(|| format!("node {node} has applied {:?} of {target:?} in range {range}", applied(state)))
+        })
+    }
+
     /// The applied positions of all replicas of each range are to be alike; else which are not.
     pub fn lagging_replica(&self) -> Option<String> {
         let mut applied = BTreeMap::new();

@@ -31,9 +31,11 @@ mod node;
 pub mod parallel_runner;
 pub mod plan;
 pub mod run;
+pub mod scenario;
 mod session;
 mod settings;
 pub mod strike;
+pub mod topology;
 mod trace;
 
 pub use cluster::SimCluster;

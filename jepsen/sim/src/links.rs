@@ -7,6 +7,8 @@ use clock::Random;
 use raft_groups::network::LinkFaults;
 use raft_groups::{NodeId, SimNetwork};
 
+use crate::topology::Topology;
+
 /// One thing that is wrong with links; nodes by their number from 0.
 #[derive(Clone, Debug, PartialEq)]
 pub enum LinkFault {
@@ -51,6 +53,30 @@ impl LinkFault {
     }
 }
 
+/// The messages that a cut around some nodes drops.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Direction {
+    /// All messages.
+    Both,
+    /// Messages from those nodes.
+    Outgoing,
+    /// Messages to those nodes.
+    Incoming,
+}
+
+impl Direction {
+    /// The links to cut between `inside` and the rest of `count` nodes.
+    pub(crate) fn cuts(self, inside: &[usize], count: usize) -> Vec<LinkFault> {
+        let is_cut = |(from, to): &(usize, usize)| match (inside.contains(from), inside.contains(to)) {
+            (true, false) => self != Direction::Incoming,
+            (false, true) => self != Direction::Outgoing,
+            _ => false,
+        };
+        let pairs = (0..count).flat_map(|from| (0..count).map(move |to| (from, to)));
+        pairs.filter(is_cut).map(|(from, to)| LinkFault::Cut { from, to }).collect()
+    }
+}
+
 /// The links of a cluster.
 #[derive(Clone, Debug)]
 pub struct Links {
@@ -63,13 +89,15 @@ pub struct Links {
     near: Duration,
     /// A node that is far from all others, and by how much longer messages take.
     far: Option<(usize, Duration)>,
+    /// Replaces the drawn delays.
+    topology: Option<Topology>,
 }
 
 impl Links {
     /// Links whose delays are drawn: nodes in one place, but for the one that is `far`.
-    pub fn drawn(random: &Random, far: Option<(usize, Duration)>) -> Links {
+    pub fn drawn(random: &Random, far: Option<(usize, Duration)>, topology: Option<Topology>) -> Links {
         let near = Duration::from_micros(random.range(200, 5_000));
-        Links { random: random.clone(), usual: BTreeMap::new(), faults: BTreeMap::new(), near, far }
+        Links { random: random.clone(), usual: BTreeMap::new(), faults: BTreeMap::new(), near, far, topology }
     }
 
     /// Has every message between so many nodes take exactly so long, when nothing is wrong.
@@ -80,6 +108,11 @@ impl Links {
     /// Something is wrong from now on.
     pub fn begin(&mut self, cause: usize, faults: Vec<LinkFault>) {
         self.faults.insert(cause, faults);
+    }
+
+    /// Adds faults that last until [`Links::heal`].
+    pub(crate) fn add(&mut self, faults: Vec<LinkFault>) {
+        self.faults.entry(usize::MAX).or_default().extend(faults);
     }
 
     /// It is over.
@@ -93,6 +126,10 @@ impl Links {
     }
 
     fn usual(&mut self, from: usize, to: usize) -> (Duration, Duration) {
+        if let Some(topology) = &self.topology {
+            return topology.delay(from, to);
+        }
+
         // The same both ways; drawn from the pair alone, so that the order of asking does not matter.
         let pair = (from.min(to), from.max(to));
         let (random, near) = (&self.random, self.near);

@@ -13,7 +13,7 @@ use pgwire_server::mutants::names;
 
 use super::parallel_runner::{self, RunnerOptions};
 use super::plan::grey::GreyFault;
-use super::run::RunOptions;
+use super::run::{RunOptions, workload_name};
 
 /// The bounds, as kept in the repository.
 const BOUNDS: &str = include_str!("../../mutants");
@@ -69,10 +69,7 @@ fn bound(line: &str) -> Result<Bound> {
     let mutant = mutant.with_context(|| format!("there is no mutant {name}"))?;
     let workload = match workload {
         "any" => None,
-        name => {
-            workload::named(name).with_context(|| format!("there is no workload {name}"))?;
-            Some(name.to_owned())
-        }
+        name => Some(workload_name(name)?),
     };
     Ok(Bound { mutant, seeds: seeds.parse()?, workload, grey })
 }

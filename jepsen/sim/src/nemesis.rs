@@ -94,7 +94,8 @@ pub fn restart_all(cluster: &SimCluster) {
     }
 }
 
-fn restart(cluster: &SimCluster, index: usize) {
+/// Starts a node in the background, if it is down.
+pub fn restart(cluster: &SimCluster, index: usize) {
     if cluster.standing(index) == Standing::Down {
         let cluster = cluster.clone();
         cluster.clone().spawn("restart", async move {

@@ -59,6 +59,10 @@ pub(super) async fn start(parts: &Parts) -> Result<Node> {
     let transport = parts.network.connect(NodeId(0), &address(index), Arc::clone(&hlc));
     let others = (0..FOUNDERS).filter(|other| *other != index).map(address).collect();
     let begin = if parts.is_founder { Begin::Bootstrap } else { Begin::Join(others) };
+    let locality = match &parts.settings.topology {
+        Some(topology) => topology.locality(index),
+        None => format!("region=r{}", index + 1),
+    };
     let config = NodeConfig {
         log_dir: Arc::new(parts.log.clone()),
         data_dir: dir,
@@ -72,7 +76,7 @@ pub(super) async fn start(parts: &Parts) -> Result<Node> {
         settings: kv::Settings { newest_version: parts.binary, ..parts.settings.kv.clone() },
         groups: parts.settings.groups.clone(),
         wal: WalOptions::small(),
-        locality: format!("region=r{}", index + 1).parse().context("a region has a name")?,
+        locality: locality.parse().context("a region has a name")?,
         address: address(index),
         sql_address: address(index),
         version: "simulated".to_owned(),

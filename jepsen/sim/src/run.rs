@@ -28,6 +28,7 @@ use super::monitor::{self, Monitor, Timeline, Violation};
 use super::nemesis;
 use super::plan::Planned;
 use super::plan::grey::GreyFault;
+use super::scenario::{self, Scenario};
 
 pub use drawn::{founding_of, plan_of, settings_of};
 
@@ -53,6 +54,8 @@ pub struct RunOptions {
     pub grey: Option<GreyFault>,
     /// What to log, as for meridian's --log.
     pub log: String,
+    /// Whether a scenario prints its steps.
+    pub prints_steps: bool,
 }
 
 impl RunOptions {
@@ -69,6 +72,7 @@ impl RunOptions {
             no_upgrade: false,
             grey: None,
             log,
+            prints_steps: false,
         }
     }
 }
@@ -148,7 +152,43 @@ struct Ran {
     simulated: Duration,
 }
 
+/// Accepts the name of a workload or of a scenario.
+pub(crate) fn workload_name(name: &str) -> anyhow::Result<String> {
+    if !scenario::is_scenario(name) && workload::named(name).is_none() {
+        anyhow::bail!("there is no workload {name} [possible values: {}, scenario:NAME]", workload::names().join(", "));
+    }
+    Ok(name.to_owned())
+}
+
 async fn run(options: &RunOptions, monitor: Monitor) -> Ran {
+    match Scenario::load(&options.workload) {
+        Ok(None) => run_workload(options, monitor).await,
+        Ok(Some(scenario)) => run_scenario(options, &scenario, monitor).await,
+        Err(error) => {
+            monitor.report("start", &format!("{error:#}"));
+            Ran::default()
+        }
+    }
+}
+
+async fn run_scenario(options: &RunOptions, scenario: &Scenario, monitor: Monitor) -> Ran {
+    let cluster = SimCluster::new(options.seed, scenario.settings.clone(), monitor.clone());
+    let whole = async {
+        if let Err(problem) = founding::together(&cluster).await {
+            monitor.report("start", &problem);
+        } else if let Err(error) = scenario.run(&cluster, options.seed, options.prints_steps).await {
+            monitor.report(&options.workload, &format!("{error:#}"));
+        }
+    };
+    tokio::select! {
+        biased;
+        () = monitor.broken() => {}
+        () = whole => {}
+    }
+    Ran { messages: cluster.delivered(), simulated: cluster.elapsed(), ..Ran::default() }
+}
+
+async fn run_workload(options: &RunOptions, monitor: Monitor) -> Ran {
     let cluster = SimCluster::new(options.seed, settings_of(options), monitor.clone());
     let (plan, founding) = (plan_of(options, cluster.len()), founding_of(options, cluster.len()));
     let faults = plan.len()

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use bytes::Bytes;
 use clock::{Random, SimulatedTime, Tasks};
 use jepsen_workloads::client::{Client, Database, Failure, Rows};
 use parking_lot::Mutex;
@@ -166,17 +167,14 @@ impl SimClient {
     fn is_alive(&self) -> bool {
         self.database.life(self.node).is_some_and(|life| life.number == self.life.number)
     }
-}
 
-#[async_trait]
-impl Client for SimClient {
-    async fn run(&mut self, sql: &str) -> Result<Rows, Failure> {
+    async fn send(&mut self, sql: &str, copy_data: Bytes) -> Result<Rows, Failure> {
         self.begin_turn().await;
         let Some(mut session) = self.session.take() else { return Err(broken("the connection is broken")) };
         let (answer_to, answer) = oneshot::channel();
         let text = sql.to_owned();
         drop(self.life.tasks.spawn("statement", async move {
-            let result = run(&mut session, &text).await;
+            let result = run(&mut session, &text, copy_data).await;
             if let Err((session, _)) = answer_to.send((session, result)) {
                 session.close().await;
             }
@@ -197,6 +195,17 @@ impl Client for SimClient {
     }
 }
 
+#[async_trait]
+impl Client for SimClient {
+    async fn run(&mut self, sql: &str) -> Result<Rows, Failure> {
+        self.send(sql, Bytes::new()).await
+    }
+
+    async fn copy_in(&mut self, sql: &str, data: &str) -> Result<(), Failure> {
+        self.send(sql, Bytes::from(data.to_owned())).await.map(drop)
+    }
+}
+
 impl Drop for SimClient {
     fn drop(&mut self) {
         if let Some(session) = self.session.take() {
@@ -210,11 +219,12 @@ fn broken(message: &str) -> Failure {
 }
 
 fn failure(error: SqlError) -> Failure {
-    Failure { code: Some(error.code.to_owned()), message: error.message.clone() }
+    let parts = [Some(error.message.as_str()), error.detail.as_deref(), error.hint.as_deref()];
+    Failure { code: Some(error.code.to_owned()), message: parts.into_iter().flatten().collect::<Vec<_>>().join(" / ") }
 }
 
-async fn run(session: &mut Session, text: &str) -> Result<Rows, SqlError> {
-    let result = run_all(session, text).await;
+async fn run(session: &mut Session, text: &str, copy_data: Bytes) -> Result<Rows, SqlError> {
+    let result = run_all(session, text, copy_data).await;
     match result {
         Ok(rows) => Ok(rows),
         Err(error) => {
@@ -224,7 +234,7 @@ async fn run(session: &mut Session, text: &str) -> Result<Rows, SqlError> {
     }
 }
 
-async fn run_all(session: &mut Session, text: &str) -> Result<Rows, SqlError> {
+async fn run_all(session: &mut Session, text: &str, copy_data: Bytes) -> Result<Rows, SqlError> {
     let statements = session.parse(text)?;
     let last = statements.len().saturating_sub(1);
     let mut answer = Rows::new();
@@ -232,7 +242,12 @@ async fn run_all(session: &mut Session, text: &str) -> Result<Rows, SqlError> {
         let options = ExecuteOptions { end_of_implicit: index == last, ..ExecuteOptions::default() };
         let prepared = session.prepare(statement, &[], &options).await?;
         prepared.allow_other_columns();
-        if let Outcome::Rows { columns, mut rows, .. } = session.execute(&prepared, Vec::new(), options).await? {
+        let cancel = options.cancel.clone();
+        let outcome = session.execute(&prepared, Vec::new(), options).await?;
+        if let Outcome::CopyIn(mut copy) = outcome {
+            Box::pin(session.write_copy(&mut copy, copy_data.clone(), &cancel)).await?;
+            Box::pin(session.finish_copy(*copy, &cancel)).await?;
+        } else if let Outcome::Rows { columns, mut rows, .. } = outcome {
             let settings = session.view().types.clone();
             answer.clear();
             while let Some(batch) = rows.next().await? {

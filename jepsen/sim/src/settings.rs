@@ -2,11 +2,15 @@
 
 use std::time::Duration;
 
+use crate::topology::Topology;
+
 /// How a simulated cluster is made.
 #[derive(Clone, Debug)]
 pub struct SimSettings {
     /// How many nodes found it.
     pub nodes: usize,
+    /// Their regions and zones. Without it, each node is a region of its own, close to the others.
+    pub topology: Option<Topology>,
     /// The bound on clock errors; nodes' clocks are skewed within it.
     pub clock_error: Duration,
     /// The numbers of the layers below SQL.
@@ -41,6 +45,7 @@ impl Default for SimSettings {
     fn default() -> Self {
         SimSettings {
             nodes: 3,
+            topology: None,
             clock_error: Duration::from_millis(2),
             kv: kv::Settings::default(),
             groups: raft_groups::GroupConfig::default(),

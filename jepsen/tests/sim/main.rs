@@ -3,6 +3,7 @@
 
 mod abandoned;
 mod costs;
+mod scenarios;
 
 use std::path::PathBuf;
 use std::time::Duration;

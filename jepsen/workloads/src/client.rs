@@ -58,6 +58,12 @@ pub trait Client: Send {
     /// # Errors
     /// What the database says, or that the connection broke.
     async fn run(&mut self, sql: &str) -> Result<Rows, Failure>;
+
+    /// Runs a `COPY … FROM STDIN` statement with this data.
+    ///
+    /// # Errors
+    /// The database's error, or that the connection broke.
+    async fn copy_in(&mut self, sql: &str, data: &str) -> Result<(), Failure>;
 }
 
 /// All nodes of a database.

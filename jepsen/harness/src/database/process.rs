@@ -4,6 +4,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use bytes::Bytes;
+use futures::SinkExt;
 use jepsen_workloads::client::{Client, Database, Failure, Rows};
 use tokio_postgres::SimpleQueryMessage;
 
@@ -54,13 +56,7 @@ impl Database for ProcessDatabase {
 #[async_trait]
 impl Client for TextClient {
     async fn run(&mut self, sql: &str) -> Result<Rows, Failure> {
-        let Ok(answer) = tokio::time::timeout(self.timeout, self.client.simple_query(sql)).await else {
-            return Err(Failure { code: None, message: "no answer in time".to_owned() });
-        };
-        let messages = answer.map_err(|error| Failure {
-            code: error.code().map(|code| code.code().to_owned()),
-            message: error.as_db_error().map_or_else(|| error.to_string(), |db| db.message().to_owned()),
-        })?;
+        let messages = answer_within(self.timeout, self.client.simple_query(sql)).await?;
         let mut rows = Rows::new();
         for message in messages {
             match message {
@@ -73,4 +69,26 @@ impl Client for TextClient {
         }
         Ok(rows)
     }
+
+    async fn copy_in(&mut self, sql: &str, data: &str) -> Result<(), Failure> {
+        let copy = async {
+            let mut sink = std::pin::pin!(self.client.copy_in::<_, Bytes>(sql).await?);
+            sink.send(Bytes::from(data.to_owned())).await?;
+            sink.finish().await
+        };
+        answer_within(self.timeout, copy).await.map(drop)
+    }
+}
+
+async fn answer_within<T>(
+    timeout: Duration,
+    request: impl Future<Output = Result<T, tokio_postgres::Error>>,
+) -> Result<T, Failure> {
+    let Ok(answer) = tokio::time::timeout(timeout, request).await else {
+        return Err(Failure { code: None, message: "no answer in time".to_owned() });
+    };
+    answer.map_err(|error| Failure {
+        code: error.code().map(|code| code.code().to_owned()),
+        message: error.as_db_error().map_or_else(|| error.to_string(), |db| db.message().to_owned()),
+    })
 }

@@ -15,6 +15,20 @@ pub(super) async fn in_order(cluster: &SimCluster) -> Result<(), String> {
     Ok(())
 }
 
+/// Starts each node as soon as its predecessor has an ID, which saves the round trips of waiting for its SQL layer.
+pub(super) async fn together(cluster: &SimCluster) -> Result<(), String> {
+    let start = |index: usize| async move { cluster.start_node(index).await.map_err(|error| format!("{error:#}")) };
+    start(0).await?;
+
+    let others = (1..cluster.len()).map(|index| async move {
+        while cluster.node(index - 1).is_none() {
+            tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+        }
+        start(index).await
+    });
+    futures::future::try_join_all(others).await.map(drop)
+}
+
 /// Each at its time, beside faults. In the end all must run.
 pub(super) async fn disturbed(cluster: &SimCluster, founding: &Founding) -> Result<(), String> {
     cluster.apply_links();
