@@ -152,9 +152,45 @@ struct HeldList {
 
 impl HeldList {
     fn conflicts(&self, span: &LatchSpan, access: LatchAccess) -> bool {
-        let from = self.keys.partition_point(|key| key.start < span.start);
-        self.keys[from..].iter().take_while(|key| span.contains(&key.start)).any(|key| key.access.conflicts(access))
+        within(&self.keys, span).any(|key| key.access.conflicts(access))
     }
+}
+
+/// The latches of a sorted list whose keys lie in a span.
+fn within<'a>(keys: &'a [LatchSpan], span: &'a LatchSpan) -> impl Iterator<Item = &'a LatchSpan> {
+    let from = keys.partition_point(|key| key.start < span.start);
+    keys[from..].iter().take_while(|key| span.contains(&key.start))
+}
+
+/// Whether two sorted lists have a pair of latches on one key whose accesses conflict.
+fn lists_conflict(
+    mut held: &[LatchSpan],
+    mut wanted: &[LatchSpan],
+    conflict: impl Fn(LatchAccess, LatchAccess) -> bool,
+) -> bool {
+    while let (Some(one), Some(other)) = (held.first(), wanted.first()) {
+        match one.start.cmp(&other.start) {
+            std::cmp::Ordering::Less => held = skip_to(held, &other.start),
+            std::cmp::Ordering::Greater => wanted = skip_to(wanted, &one.start),
+            std::cmp::Ordering::Equal => {
+                let mut on_key = held.iter().take_while(|key| key.start == other.start);
+                if on_key.any(|key| conflict(key.access, other.access)) {
+                    return true;
+                }
+                wanted = &wanted[1..];
+            }
+        }
+    }
+    false
+}
+
+/// Skips the latches below a key, by an exponential search.
+fn skip_to<'a>(keys: &'a [LatchSpan], start: &Bytes) -> &'a [LatchSpan] {
+    let mut bound = 1;
+    while keys.get(bound).is_some_and(|key| key.start < *start) {
+        bound *= 2;
+    }
+    &keys[keys[..bound.min(keys.len())].partition_point(|key| key.start < *start)..]
 }
 
 #[derive(Debug, Default)]
@@ -197,9 +233,10 @@ impl Latches {
         let mut inner = self.inner.lock();
         inner.last_sequence += 1;
         let sequence = inner.last_sequence;
-        for span in spans.iter().chain(listed(list.as_ref())) {
+        for span in &spans {
             inner.collect_conflicts(span, &mut before);
         }
+        inner.collect_list_conflicts(listed(list.as_ref()), &mut before);
         inner.lists.extend(list.clone().map(|keys| HeldList { sequence, keys, released: released.clone() }));
         for span in &spans {
             inner.insert(sequence, span, &released);
@@ -253,6 +290,26 @@ impl Inner {
         }
         let lists = self.lists.iter().filter(|list| list.conflicts(span, list.released.met_by(span.access)));
         before.extend(lists.map(|list| list.released.clone()));
+    }
+
+    /// The same for a sorted list. Held latches are looked up in the list, so its length hardly matters.
+    fn collect_list_conflicts(&self, keys: &[LatchSpan], before: &mut Vec<Arc<Released>>) {
+        let (Some(first), Some(last)) = (keys.first(), keys.last()) else { return };
+        let mut add = |span: &LatchSpan, released: &Arc<Released>| {
+            if within(keys, span).any(|key| span.access.conflicts(released.met_by(key.access))) {
+                before.push(released.clone());
+            }
+        };
+        for (key, all) in self.points.range(first.start.clone()..=last.start.clone()) {
+            all.iter().for_each(|held| add(&LatchSpan::key(key.clone(), held.access), &held.released));
+        }
+        self.spans.iter().for_each(|held| add(&held.span, &held.released));
+
+        for list in &self.lists {
+            if lists_conflict(&list.keys, keys, |held, wanted| held.conflicts(list.released.met_by(wanted))) {
+                before.push(list.released.clone());
+            }
+        }
     }
 
     fn insert(&mut self, sequence: u64, span: &LatchSpan, released: &Arc<Released>) {

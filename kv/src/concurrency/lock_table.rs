@@ -19,6 +19,7 @@
 
 mod carry;
 mod lock_state;
+mod runs;
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,6 +35,10 @@ pub use lock_state::{Blocked, Holding, LockAccess, LockHolder};
 
 use crate::api::{LockInfo, LockStrength, TxnId, TxnMeta, UNREPLICATED_LOCKS_MAX};
 use lock_state::{LockState, Turn, Waiter};
+use runs::{LockRun, LockRuns};
+
+/// The fewest locks that are kept as a run. Development builds use runs wherever they can, so that the simulator tests them.
+const RUN_KEYS_MIN: usize = if cfg!(debug_assertions) { 2 } else { 32 };
 
 /// A transaction that holds more keys gives up the unreplicated lock of each that it writes: the intent stands for it.
 const KEPT_BESIDE_INTENTS: usize = 1 << 10;
@@ -67,6 +72,7 @@ struct Inner {
     last_sequence: u64,
     locks: BTreeMap<Bytes, LockState>,
     held: BTreeMap<TxnId, BTreeSet<Bytes>>,
+    runs: LockRuns,
 }
 
 /// The lock table of one range.
@@ -92,6 +98,7 @@ impl LockTable {
     /// Looks for something in the request's way; it then takes its place in that queue.
     pub fn check(&self, request: &mut LockRequest) -> Option<Blocked> {
         let mut inner = self.inner.lock();
+        inner.expand_contended(request);
         if inner.locks.is_empty() {
             return None;
         }
@@ -122,9 +129,18 @@ impl LockTable {
         inner.hold(key, txn, holding, now);
     }
 
-    /// Grants a lock. REQUIRES: a write latch on the key, and that [`LockTable::check`] found nothing.
-    pub fn acquire(&self, key: &Bytes, txn: &TxnMeta, holding: Holding, now: Timestamp) {
+    /// Grants locks. REQUIRES: write latches on the keys, and that [`LockTable::check`] found nothing.
+    pub fn acquire_all(&self, locks: &[(Bytes, Holding)], txn: &TxnMeta, now: Timestamp) {
+        for run in locks.chunk_by(|one, next| one.1 == next.1 && one.0 < next.0) {
+            if run.len() < RUN_KEYS_MIN || !self.inner.lock().acquire_run(run, txn, now) {
+                run.iter().for_each(|(key, holding)| self.acquire(key, txn, *holding, now));
+            }
+        }
+    }
+
+    fn acquire(&self, key: &Bytes, txn: &TxnMeta, holding: Holding, now: Timestamp) {
         let mut inner = self.inner.lock();
+        inner.expand(key, key, |_| true);
         if holding.is_replicated() || inner.count_held(txn.id) < UNREPLICATED_LOCKS_MAX || inner.locks.contains_key(key)
         {
             let rivals = rivals_in(inner.hold(key, txn, holding, now), txn.id, holding);
@@ -135,6 +151,9 @@ impl LockTable {
     /// Whether the transaction has an unreplicated lock of this strength, which it took no later than at `sequence`.
     pub fn is_held_since(&self, key: &[u8], txn: TxnId, strength: LockStrength, sequence: u32) -> bool {
         let inner = self.inner.lock();
+        if let Some(run) = inner.runs.get(key) {
+            return run.txn.id == txn && run.holding.unreplicated >= strength && run.txn.sequence <= sequence;
+        }
         let holder = inner.locks.get(key).and_then(|state| state.holder(txn));
         holder.is_some_and(|holder| holder.holding.unreplicated >= strength && holder.locked_at <= sequence)
     }
@@ -142,8 +161,11 @@ impl LockTable {
     /// The transaction has an intent on the key now. The table of a large one stays as small as its write buffer so.
     pub fn note_intent(&self, key: &[u8], txn: TxnId) {
         let mut inner = self.inner.lock();
-        let is_unwanted = inner.locks.get(key).is_some_and(|state| state.queue.is_empty());
-        if is_unwanted && inner.count_held(txn) > KEPT_BESIDE_INTENTS {
+        if inner.count_held(txn) <= KEPT_BESIDE_INTENTS {
+            return;
+        }
+        inner.runs.release(key, txn);
+        if inner.locks.get(key).is_some_and(|state| state.queue.is_empty()) {
             inner.change(key, txn, |holder| holder.holding.unreplicated = LockStrength::None);
         }
     }
@@ -171,6 +193,9 @@ impl LockTable {
     /// stands at a later timestamp there.
     pub fn update_span(&self, start: &[u8], end: &[u8], txn: TxnId, ended: bool, write_timestamp: Timestamp) {
         let mut inner = self.inner.lock();
+        if ended {
+            inner.runs.release_within(start, end, txn);
+        }
         if ended && start.is_empty() && end.is_empty() {
             return inner.release_all(txn);
         }
@@ -182,6 +207,7 @@ impl LockTable {
     /// Releases the unreplicated locks of a transaction in a span; what it has in the engine stays.
     pub fn release_unreplicated(&self, start: &[u8], end: &[u8], txn: TxnId) {
         let mut inner = self.inner.lock();
+        inner.runs.release_within(start, end, txn);
         for key in inner.held_within(start, end, txn) {
             inner.weaken(&key, txn, |holding| holding.unreplicated = LockStrength::None);
         }
@@ -210,6 +236,7 @@ impl LockTable {
     /// is gone, or the keys belong to another range now.
     pub fn clear_from(&self, start: &[u8]) {
         let mut inner = self.inner.lock();
+        inner.expand(start, &[], |_| true);
         let gone = if start.is_empty() { std::mem::take(&mut inner.locks) } else { inner.locks.split_off(start) };
         for (key, state) in gone {
             state.holders.iter().for_each(|holder| inner.forget_held(holder.txn.id, &key));
@@ -219,12 +246,14 @@ impl LockTable {
 
     /// Whether no lock is held or waited for.
     pub fn is_empty(&self) -> bool {
-        self.inner.lock().locks.is_empty()
+        let inner = self.inner.lock();
+        inner.locks.is_empty() && inner.runs.is_empty()
     }
 
     /// What is held and waited for, by key: all at the keys where somebody waits, and up to `max` of the rest.
     pub fn list(&self, now: Timestamp, max: usize) -> Vec<LockInfo> {
-        let (inner, mut listed) = (self.inner.lock(), Vec::new());
+        let (mut inner, mut listed) = (self.inner.lock(), Vec::new());
+        inner.expand(&[], &[], |_| true);
         for (key, state) in &inner.locks {
             if listed.len() < max || !state.queue.is_empty() {
                 listed.extend(state.list(key, now));
@@ -241,6 +270,41 @@ fn rivals_in(state: &LockState, txn: TxnId, holding: Holding) -> Vec<TxnId> {
 }
 
 impl Inner {
+    /// Grants equal locks on ascending keys as a run. Returns `false` if they need entries.
+    fn acquire_run(&mut self, locks: &[(Bytes, Holding)], txn: &TxnMeta, granted: Timestamp) -> bool {
+        let [(first, holding), .., (last, _)] = locks else { return false };
+        if holding.is_replicated()
+            || self.locks.range(first.clone()..=last.clone()).next().is_some()
+            || self.runs.overlapping(first, last).next().is_some()
+        {
+            return false;
+        }
+
+        let room = UNREPLICATED_LOCKS_MAX.saturating_sub(self.count_held(txn.id));
+        let keys = locks.iter().take(room).map(|(key, _)| key.clone()).collect();
+        self.runs.insert(LockRun { txn: txn.clone(), holding: *holding, granted, keys });
+        true
+    }
+
+    /// Replaces some of the runs that reach into `[first, last]` by entries. An empty `last` is the end of the keyspace.
+    fn expand(&mut self, first: &[u8], last: &[u8], matches: impl Fn(&LockRun) -> bool) {
+        for run in self.runs.take(first, last, matches) {
+            for key in &run.keys {
+                self.hold(key, &run.txn, run.holding, run.granted);
+            }
+        }
+    }
+
+    /// Expands the runs that a request may have to wait for.
+    fn expand_contended(&mut self, request: &LockRequest) {
+        let txn = request.txn.as_ref().map(|txn| txn.id);
+        if self.runs.has_others(txn) {
+            for span in request.spans.iter().filter(|span| span.access.strength() != LockStrength::None) {
+                self.expand(&span.start, span.end.as_ref().unwrap_or(&span.start), |run| Some(run.txn.id) != txn);
+            }
+        }
+    }
+
     /// The first key of the span where something is in the request's way.
     fn find_blocked(&self, request: &LockRequest, span: &LockSpan) -> Option<Bytes> {
         let txn = request.txn.as_ref().map(|txn| txn.id);
@@ -257,10 +321,11 @@ impl Inner {
     }
 
     fn count_held(&self, txn: TxnId) -> usize {
-        self.held.get(&txn).map_or(0, BTreeSet::len)
+        self.held.get(&txn).map_or(0, BTreeSet::len) + self.runs.count(txn)
     }
 
-    fn held_within(&self, start: &[u8], end: &[u8], txn: TxnId) -> Vec<Bytes> {
+    fn held_within(&mut self, start: &[u8], end: &[u8], txn: TxnId) -> Vec<Bytes> {
+        self.expand(start, end, |run| run.txn.id == txn);
         let keys = self.held.get(&txn).into_iter();
         let from_start = keys.flat_map(|keys| keys.range::<[u8], _>((Bound::Included(start), Bound::Unbounded)));
         from_start.take_while(|key| end.is_empty() || &key[..] < end).cloned().collect()
@@ -271,6 +336,7 @@ impl Inner {
     }
 
     fn hold(&mut self, key: &Bytes, txn: &TxnMeta, more: Holding, now: Timestamp) -> &LockState {
+        self.expand(key, key, |_| true);
         let state = self.locks.entry(key.clone()).or_default();
         match state.holders.iter_mut().find(|holder| holder.txn.id == txn.id) {
             Some(LockHolder { txn: known, holding, locked_at, .. }) => {
@@ -328,6 +394,7 @@ impl Inner {
 
     /// Changes a holder, if the transaction is one. It is gone when it holds nothing any more.
     fn change(&mut self, key: &[u8], txn: TxnId, change: impl FnOnce(&mut LockHolder)) {
+        self.expand(key, key, |run| run.txn.id == txn);
         let Some(state) = self.locks.get_mut(key) else { return };
         let Some(at) = state.holders.iter().position(|holder| holder.txn.id == txn) else { return };
         change(&mut state.holders[at]);

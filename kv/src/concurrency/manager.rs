@@ -143,7 +143,7 @@ impl ConcurrencyManager {
 
     /// Grants locks. REQUIRES: write latches on the keys, under which [`QueuedRequest::check`] found nothing.
     pub fn acquire_locks(&self, locks: &[(Bytes, Holding)], txn: &TxnMeta, now: Timestamp) {
-        locks.iter().for_each(|(key, holding)| self.locks.acquire(key, txn, *holding, now));
+        self.locks.acquire_all(locks, txn, now);
     }
 
     /// See [`LockTable::list`].

@@ -23,7 +23,7 @@ use crate::api::TxnId;
 use crate::mutation::{self, Mutant};
 
 /// Up to when something was read, and by whom.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReadMark {
     /// The newest read.
     pub timestamp: Timestamp,
@@ -33,6 +33,11 @@ pub struct ReadMark {
 
 impl ReadMark {
     const NONE: ReadMark = ReadMark { timestamp: Timestamp::MIN, owner: None };
+
+    /// Whether a transaction may write at a timestamp despite this read.
+    fn admits(self, written: Timestamp, writer: Option<TxnId>) -> bool {
+        self.timestamp < written || (self.timestamp == written && self.owner.is_some() && self.owner == writer)
+    }
 
     fn merge(self, other: ReadMark) -> ReadMark {
         match self.timestamp.cmp(&other.timestamp) {
@@ -53,7 +58,8 @@ struct Page {
     points: HashMap<Box<[u8]>, ReadMark, foldhash::fast::RandomState>,
     /// Disjoint spans by start: their end (empty: the end of the keyspace), and the mark.
     spans: BTreeMap<Bytes, (Bytes, ReadMark)>,
-    newest: Timestamp,
+    /// All of its marks, merged.
+    newest: ReadMark,
 }
 
 #[derive(Debug)]
@@ -89,7 +95,7 @@ impl TimestampCache {
             return;
         }
         let page = inner.current.get_or_insert_default();
-        page.newest = page.newest.max(mark.timestamp);
+        page.newest = page.newest.merge(mark);
         match page.points.get_mut(&key[..]) {
             Some(held) => *held = held.merge(mark),
             None => {
@@ -107,7 +113,7 @@ impl TimestampCache {
             return;
         }
         let page = inner.current.get_or_insert_default();
-        page.newest = page.newest.max(mark.timestamp);
+        page.newest = page.newest.merge(mark);
         // Copied: a key may be a piece of a whole request, which would be kept for it.
         let (start, end) = (Bytes::copy_from_slice(start), Bytes::copy_from_slice(end));
         page.add_span(&start, &end, mark);
@@ -115,6 +121,7 @@ impl TimestampCache {
     }
 
     /// The newest read of a key.
+    #[cfg(test)]
     pub fn newest_read(&self, key: &[u8]) -> ReadMark {
         let inner = self.inner.lock();
         let low = ReadMark { timestamp: inner.low_water, owner: None };
@@ -123,18 +130,17 @@ impl TimestampCache {
 
     /// The lowest timestamp above `wanted`, or `wanted` itself, at which the transaction may write the key.
     pub fn first_writable(&self, key: &[u8], wanted: Timestamp, writer: Option<TxnId>) -> Timestamp {
-        let mark = self.newest_read(key);
-        let own = mark.owner.is_some() && mark.owner == writer && mark.timestamp <= wanted;
-        if mark.timestamp < wanted || own { wanted } else { mark.timestamp.next() }
+        let inner = self.inner.lock();
+        let mark = inner.read_in_way(key, wanted, writer).merge(ReadMark { timestamp: inner.low_water, owner: None });
+        if mark.admits(wanted, writer) { wanted } else { mark.timestamp.next() }
     }
 
     /// Panics unless a write at the timestamp respects every read of the key that is remembered by itself. The low-water mark may have
     /// risen since the write was placed, for reads of other keys: another thread serves them meanwhile.
     pub fn check_read_protected(&self, key: &[u8], written: Timestamp, writer: Option<TxnId>) {
-        let mark = self.inner.lock().pages().fold(ReadMark::NONE, |mark, page| mark.merge(page.get(key)));
-        let own = mark.owner.is_some() && mark.owner == writer;
+        let mark = self.inner.lock().read_in_way(key, written, writer);
         assert!(
-            mark.timestamp < written || (own && mark.timestamp == written),
+            mark.admits(written, writer),
             "read_protected: a write at {written} would land at or below a read served at {}",
             mark.timestamp
         );
@@ -145,8 +151,8 @@ impl TimestampCache {
         let inner = &mut *self.inner.lock();
         // Each by itself: what was read last need not be what was read at the newest timestamp.
         for page in [&mut inner.current, &mut inner.former] {
-            if let Some(page) = page.take_if(|page| page.newest < cutoff) {
-                inner.low_water = inner.low_water.max(page.newest);
+            if let Some(page) = page.take_if(|page| page.newest.timestamp < cutoff) {
+                inner.low_water = inner.low_water.max(page.newest.timestamp);
             }
         }
     }
@@ -169,10 +175,16 @@ impl Inner {
         self.current.iter().chain(&self.former).map(|page| &**page)
     }
 
+    /// The newest read of a key, in the pages that have any read which such a write must respect.
+    fn read_in_way(&self, key: &[u8], written: Timestamp, writer: Option<TxnId>) -> ReadMark {
+        let pages = self.pages().filter(|page| !page.newest.admits(written, writer));
+        pages.fold(ReadMark::NONE, |mark, page| mark.merge(page.get(key)))
+    }
+
     fn turn_when_full(&mut self, page_entries: usize) {
         let Some(full) = self.current.take_if(|page| page.len() >= page_entries) else { return };
         if let Some(dropped) = self.former.replace(full) {
-            self.low_water = self.low_water.max(dropped.newest);
+            self.low_water = self.low_water.max(dropped.newest.timestamp);
         }
     }
 }

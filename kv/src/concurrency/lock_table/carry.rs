@@ -28,7 +28,8 @@ impl LockTable {
             return Vec::new();
         }
 
-        let (inner, mut exported, mut room) = (self.inner.lock(), Vec::new(), CARRIED_BYTES_MAX);
+        let (mut inner, mut exported, mut room) = (self.inner.lock(), Vec::new(), CARRIED_BYTES_MAX);
+        inner.expand(start, &[], |_| true);
         for (id, keys) in inner.held.iter() {
             let mut held = keys
                 .range::<[u8], _>((Bound::Included(start), Bound::Unbounded))

@@ -96,3 +96,64 @@ fn a_large_transaction_fills_the_table_only_so_far() {
     (0..UNREPLICATED_LOCKS_MAX).for_each(|number| table.note_intent(&key(number), txn.id));
     assert_eq!(table.inner.lock().locks.len(), KEPT_BESIDE_INTENTS);
 }
+
+#[test]
+fn uncontended_locks_of_a_scan_need_no_entries() {
+    let (table, holder) = (LockTable::default(), txn(1, 5));
+    let locks = Vec::from_iter((0..10_000).map(|number| (Bytes::from(format!("{number:04}")), LOCK)));
+    locks.chunks(100).for_each(|page| table.acquire_all(page, &holder, Timestamp::MIN));
+    locks[..5_050].iter().for_each(|(key, _)| table.note_intent(key, holder.id));
+    assert_eq!(table.inner.lock().count_held(holder.id), 4_950);
+    assert_eq!(table.inner.lock().locks.len(), 0);
+
+    let mut rival = write_of(&table, 2);
+    rival.spans[0].start = "7777".into();
+    assert!(table.check(&mut rival).is_some());
+    assert_eq!(table.inner.lock().locks.len(), 100);
+
+    table.leave(&mut rival);
+    table.update_span(&[], &[], holder.id, true, Timestamp::MIN);
+    assert!(table.is_empty());
+}
+
+#[test]
+fn runs_behave_like_entries() {
+    let key = |number: u64| Bytes::from(format!("{number:03}"));
+    let now = Timestamp::MIN;
+    for seed in 0..300 {
+        let random = clock::Random::from_seed(seed);
+        let tables = [LockTable::default(), LockTable::default()];
+        for sequence in 0..30 {
+            let txn = TxnMeta { sequence, ..txn(random.range(1, 4).into(), 5) };
+            let strength = if random.chance(0.5) { LockStrength::Share } else { LockStrength::Exclusive };
+            let from = random.range(0, 400);
+            let to = from + random.range(1, 90);
+            let holding = Holding { unreplicated: strength, ..LOCK };
+            let locks = Vec::from_iter((from..to).step_by(2).map(|number| (key(number), holding)));
+            let (start, end, action) = (key(from), key(to), random.range(0, 12));
+
+            let outcomes = [0, 1].map(|which| {
+                let table = &tables[which];
+                let held = locks.iter().filter(|(key, _)| table.is_held_since(key, txn.id, strength, 15)).count();
+                let span =
+                    LockSpan { start: start.clone(), end: Some(end.clone()), access: LockAccess::Lock(strength) };
+                let mut request = table.arrive(Some(txn.clone()), vec![span]);
+                let blocked = if action > 4 { table.check(&mut request) } else { None };
+                table.leave(&mut request);
+                match action {
+                    0 => table.release_unreplicated(&start, &end, txn.id),
+                    1 => table.update_span(&start, &end, txn.id, sequence < 20, Timestamp::new(9, 0)),
+                    2 => table.update(&start, txn.id, true, now),
+                    3 => table.discover(&start, &txn, INTENT, now),
+                    4 => table.clear_from(&end),
+                    _ if blocked.is_some() => {}
+                    _ if which == 0 => table.acquire_all(&locks, &txn, now),
+                    _ => locks.iter().for_each(|(key, _)| table.acquire(key, &txn, holding, now)),
+                }
+                (held, blocked.map(|blocked| (blocked.key, blocked.holders)), table.is_empty())
+            });
+            assert_eq!(outcomes[0], outcomes[1], "seed {seed}, step {sequence}");
+        }
+        assert_eq!(tables[0].export(&[]), tables[1].export(&[]), "seed {seed}");
+    }
+}
