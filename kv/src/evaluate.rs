@@ -254,8 +254,12 @@ struct Evaluation<'a> {
     trigger: Option<Trigger>,
     /// The record of the batch's transaction, when the batch ends it.
     record: Option<records::StoredRecord>,
-    /// Keys the batch wrote.
+    /// Keys on which the batch wrote intents.
     written: Vec<Bytes>,
+    /// A span in which no other transaction has a replicated lock.
+    unlocked: Option<std::ops::Range<Bytes>>,
+    /// All writes are known to lie above the reads of their keys.
+    are_writes_placed: bool,
     rows: u64,
     bytes: u64,
 }
@@ -275,6 +279,8 @@ impl<'a> Evaluation<'a> {
             trigger: None,
             record: None,
             written: Vec::new(),
+            unlocked: None,
+            are_writes_placed: false,
             rows: 0,
             bytes: 0,
         }
@@ -283,6 +289,7 @@ impl<'a> Evaluation<'a> {
     fn run(&mut self) -> Result<Vec<Response>, Refusal> {
         self.check_threshold()?;
         self.prepare_end()?;
+        self.place_large_commit()?;
         let mut responses = Vec::with_capacity(self.input.batch.requests.len());
         for requests in self.input.batch.requests.chunks(self.requests_per_prefetch()) {
             self.prefetch(requests)?;

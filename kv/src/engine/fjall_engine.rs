@@ -89,6 +89,9 @@ const INGESTED_BYTES_MIN: usize = 1 << 20;
 /// the four overlap rewritten.
 const LARGE_RUN_BYTES: usize = 5 << 20;
 
+/// A run of so many writes is large whatever their size: a memtable's cost is mostly per entry.
+const LARGE_RUN_WRITES: usize = 64_000;
+
 /// With so many runs that wait for compaction none is added: from 20 on, fjall slows all writers down.
 const WAITING_RUNS_MAX: usize = 12;
 
@@ -305,7 +308,7 @@ impl FjallEngine {
         let is_amid_writes = memtable_bytes(rows) > 0;
         let seals_early_again = is_amid_writes && self.was_sealed_early.load(Ordering::Relaxed);
         let overlaps = || self.snapshot().cursor(&start, &end, false).advance();
-        if bytes < LARGE_RUN_BYTES && (seals_early_again || overlaps()?) {
+        if bytes < LARGE_RUN_BYTES && run.write_count() < LARGE_RUN_WRITES && (seals_early_again || overlaps()?) {
             return Ok(false);
         }
         self.was_sealed_early.store(is_amid_writes, Ordering::Relaxed);

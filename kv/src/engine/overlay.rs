@@ -107,11 +107,17 @@ impl<'a> Overlay<'a> {
         Ok(prefixes.len())
     }
 
-    /// Reads up to `max_entries` of `[start, end)` ahead, so that gets there cost no lookup.
+    /// Reads up to `max_entries` of `[start, end)` ahead, so that gets there cost no lookup. Returns the entries if
+    /// they are all that the reader holds there.
     ///
     /// # Errors
     /// [`EngineError`] when the store cannot be read.
-    pub fn prefetch(&mut self, start: Bytes, end: Bytes, max_entries: usize) -> Result<(), EngineError> {
+    pub fn prefetch(
+        &mut self,
+        start: Bytes,
+        end: Bytes,
+        max_entries: usize,
+    ) -> Result<Option<&[(Bytes, Bytes)]>, EngineError> {
         let (mut cursor, mut entries) = (self.reader.cursor(&start, &end, false), Vec::new());
         let mut stopped_at = None;
         while cursor.advance()? {
@@ -124,8 +130,9 @@ impl<'a> Overlay<'a> {
             entries.push((key, cursor.value_bytes()));
         }
         let at = self.prefetched.partition_point(|span| span.start <= start);
+        let is_complete = stopped_at.is_none();
         self.prefetched.insert(at, Prefetched { start, end: stopped_at.unwrap_or(end), entries });
-        Ok(())
+        Ok(is_complete.then_some(&self.prefetched[at].entries[..]))
     }
 
     /// Drops all that was prefetched, to make room for more.

@@ -20,6 +20,9 @@ pub trait Run {
     /// Bytes of keys and values, about, or `most` if there are more: those beyond need not be counted.
     fn size_bytes_up_to(&self, most: usize) -> usize;
 
+    /// The number of its writes.
+    fn write_count(&self) -> usize;
+
     /// Visits its writes in order.
     ///
     /// # Errors
@@ -76,6 +79,10 @@ impl Run for SortedBatch {
 
     fn size_bytes_up_to(&self, most: usize) -> usize {
         self.0.size_bytes().min(most)
+    }
+
+    fn write_count(&self) -> usize {
+        self.0.len()
     }
 
     fn try_for_each(&self, visit: &mut RunVisitor<'_>) -> Result<(), EngineError> {

@@ -124,7 +124,8 @@ pub(crate) fn declare(
     write: Timestamp,
     uncertainty_limit: Timestamp,
 ) -> Declared {
-    let mut out = Declared::default();
+    let count = batch.requests.len();
+    let mut out = Declared { latches: Vec::with_capacity(count), locks: Vec::with_capacity(count), writes: false };
     let reading = LockAccess::Read { read, uncertainty_limit };
     for kind in batch.requests.iter().filter_map(|request| request.kind.as_ref()) {
         match kind {

@@ -26,6 +26,24 @@ impl Evaluation<'_> {
         self.grant(key, Holding { unreplicated: strength, ..Holding::default() })
     }
 
+    /// The same for the rows of a scan. They are read again only if they may have intents or versions above the snapshot.
+    pub(super) fn lock_rows(
+        &mut self,
+        rows: &[KeyValue],
+        strength: LockStrength,
+        may_have_newer: bool,
+    ) -> Result<(), Refusal> {
+        self.prefetch_rows(rows, may_have_newer)?;
+        if may_have_newer || mutation::is(Mutant::LocksNotTaken) {
+            return rows.iter().try_for_each(|row| self.lock(&row.key, strength));
+        }
+
+        rows.iter().try_for_each(|row| self.heed_locks(&row.key, strength))?;
+        let holding = Holding { unreplicated: strength, ..Holding::default() };
+        self.out.locks.extend(rows.iter().map(|row| (row.key.clone(), holding)));
+        Ok(())
+    }
+
     pub(super) fn acquire_lock(&mut self, lock: &AcquireLock) -> Result<(), Refusal> {
         let (txn, key) = (self.txn.expect("the shape of the batch was checked"), &lock.key);
         if let Some(after) = lock.skip_if_written_after
@@ -102,6 +120,9 @@ impl Evaluation<'_> {
 
     /// Refuses what wants a key so while another transaction has a replicated lock on it that conflicts.
     pub(super) fn heed_locks(&self, key: &Bytes, strength: LockStrength) -> Result<(), Refusal> {
+        if self.unlocked.as_ref().is_some_and(|span| span.contains(key)) {
+            return Ok(());
+        }
         let mut locks = mvcc::locks_on(&self.overlay, key)?;
         locks.retain(|lock| Some(lock.txn.id) != self.txn_id() && lock.strength().conflicts_with(strength));
         if locks.is_empty() { Ok(()) } else { Err(Refusal::Locks(key.clone(), locks)) }

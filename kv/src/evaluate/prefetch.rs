@@ -52,12 +52,25 @@ impl Evaluation<'_> {
         self.prefetch_keys(requests.iter().filter_map(key_of).collect(), !requests.iter().all(ignores_locks))
     }
 
-    /// Before the rows of a scan are locked, each of which is asked for its intent, its newest version and its replicated locks.
-    pub(super) fn prefetch_rows(&mut self, rows: &[KeyValue]) -> Result<(), Refusal> {
+    /// Before the rows of a scan are locked: reads their replicated locks, and their intents and newest versions if it `needs_heads`.
+    pub(super) fn prefetch_rows(&mut self, rows: &[KeyValue], needs_heads: bool) -> Result<(), Refusal> {
         if rows.len() < NEIGHBOURS_MIN {
             return Ok(());
         }
-        self.prefetch_keys(rows.iter().map(|row| &row.key[..]).collect(), true)
+        if needs_heads {
+            return self.prefetch_keys(rows.iter().map(|row| &row.key[..]).collect(), true);
+        }
+        let (one, other) = (&rows[0].key[..], &rows[rows.len() - 1].key[..]);
+        self.prefetch_locks(one.min(other), keys::next(one.max(other)), rows.len())
+    }
+
+    fn prefetch_locks(&mut self, start: &[u8], end: Bytes, max_entries: usize) -> Result<(), Refusal> {
+        let (from, to) = keys::key_local_span(start, &end);
+        let entries = self.overlay.prefetch(from, to, max_entries)?;
+        if entries.is_some_and(|entries| !entries.iter().any(|(key, _)| keys::may_be_replicated_locks(key))) {
+            self.unlocked = Some(Bytes::copy_from_slice(start)..end);
+        }
+        Ok(())
     }
 
     fn prefetch_keys(&mut self, mut wanted: Vec<&[u8]>, heeds_locks: bool) -> Result<(), Refusal> {
@@ -89,8 +102,7 @@ impl Evaluation<'_> {
         let are_neighbours = prefetched > wanted.len() / 2;
         // Their locks, of which there are mostly none.
         if heeds_locks && wanted.len() >= if are_neighbours { NEIGHBOURS_MIN } else { OTHERS_MIN } {
-            let (from, to) = keys::key_local_span(first, &end);
-            self.overlay.prefetch(from, to, wanted.len())?;
+            self.prefetch_locks(first, end, wanted.len())?;
         }
         Ok(())
     }

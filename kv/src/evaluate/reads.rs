@@ -80,8 +80,7 @@ impl Evaluation<'_> {
             return Err(Refusal::Later { key, at, cause: LaterCause::Uncertain });
         }
         if scan.lock() != LockStrength::None {
-            self.prefetch_rows(&found.rows)?;
-            found.rows.iter().try_for_each(|row| self.lock(&row.key, scan.lock()))?;
+            self.lock_rows(&found.rows, scan.lock(), found.has_met_newer)?;
         }
         self.observe(found.observed, true);
         self.observe(found.observed_strict, false);

@@ -11,7 +11,35 @@ use crate::keys;
 use crate::mutation::{self, Mutant};
 use crate::mvcc::{self, Ingested, ReadAt, ScanLimits, WriteMode, WriteOutcome};
 
+/// From so many requests on, a commit in one phase checks its timestamp for all keys before it writes any.
+const LARGE_COMMIT_REQUESTS: usize = 4_096;
+
 impl Evaluation<'_> {
+    /// A large commit must not lose its work to a read of its last key, or to a low-water mark that rises meanwhile. Its
+    /// latches keep new reads away, and whoever closes a timestamp waits for them.
+    pub(super) fn place_large_commit(&mut self) -> Result<(), Refusal> {
+        let requests = &self.input.batch.requests;
+        if !self.stand.direct || self.txn.is_none() || requests.len() < LARGE_COMMIT_REQUESTS {
+            return Ok(());
+        }
+        for request in requests {
+            if let Some(RequestKind::Put(Put { key, .. }) | RequestKind::Delete(Delete { key, .. })) = &request.kind {
+                self.check_writable(key)?;
+            }
+        }
+        self.are_writes_placed = true;
+        Ok(())
+    }
+
+    fn check_writable(&self, key: &Bytes) -> Result<(), Refusal> {
+        let at = self.first_writable(key);
+        if at > self.stand.write {
+            Err(Refusal::Later { key: key.clone(), at, cause: LaterCause::Read })
+        } else {
+            Ok(())
+        }
+    }
+
     /// A condition is judged last: only a write that meets neither a lock nor a newer version knows that its snapshot has what it found.
     pub(super) fn put(&mut self, put: &Put) -> Result<(), Refusal> {
         self.check_lock_held(&put.key, LockStrength::of_write(false), put.locked_at)?;
@@ -73,9 +101,8 @@ impl Evaluation<'_> {
     }
 
     fn write_direct(&mut self, key: &Bytes, value: Option<Bytes>) -> Result<Option<Timestamp>, Refusal> {
-        let writable = self.first_writable(key);
-        if writable > self.stand.write {
-            return Err(Refusal::Later { key: key.clone(), at: writable, cause: LaterCause::Read });
+        if !self.are_writes_placed {
+            self.check_writable(key)?;
         }
         let relaxed = self.txn.is_some_and(|txn| txn.relaxed);
         let commit_timestamp = self.stand.write;
@@ -83,7 +110,6 @@ impl Evaluation<'_> {
         match mvcc::write(&mut self.overlay, &mut self.stats, key, value, mode)? {
             WriteOutcome::Written { live_since, .. } => {
                 self.check_placement(key, commit_timestamp);
-                self.written.push(key.clone());
                 Ok(live_since)
             }
             WriteOutcome::TooOld { newest } => {

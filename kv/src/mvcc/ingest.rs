@@ -152,6 +152,10 @@ impl Run for Ingested {
         self.entries().try_fold(0, add).unwrap_or(most)
     }
 
+    fn write_count(&self) -> usize {
+        self.entries().count() * if matches!(self.form, Some(Form::Committed(_))) { 2 } else { 1 }
+    }
+
     fn try_for_each(&self, visit: &mut RunVisitor<'_>) -> Result<(), EngineError> {
         let intents = if let Some(Form::Intents(txn)) = &self.form { Some(IntentEncoder::new(txn)) } else { None };
         let mut encoded = Vec::new();

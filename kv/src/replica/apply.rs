@@ -144,7 +144,7 @@ impl Replica {
                 EntryKind::Membership(_) if mutation::is(Mutant::MembershipForgotten) => {}
                 EntryKind::Membership(membership) => staged.state.applied.membership = membership,
                 EntryKind::Command(bytes) => {
-                    let command = self.command_of(bytes).map_err(StateMachineError::new)?;
+                    let command = self.decode_fairly(bytes).await.map_err(StateMachineError::new)?;
                     if matches!(command.trigger, Some(Trigger::Clear(_))) || has_runs(&command) {
                         staged.state.applied.last_applied = before;
                         self.flush(staged).await?;
@@ -160,6 +160,15 @@ impl Replica {
             }
         }
         self.flush(staged).await
+    }
+
+    /// Decodes a command, a large one where it delays no other range.
+    async fn decode_fairly(&self, entry: bytes::Bytes) -> Result<Command, prost::DecodeError> {
+        if entry.len() < INGESTED_BYTES_MIN {
+            return self.command_of(entry);
+        }
+        let replica = self.handle();
+        self.tasks.blocking(move || replica.command_of(entry)).await
     }
 
     /// Waits while a write could fail for want of space: an engine does not survive that.

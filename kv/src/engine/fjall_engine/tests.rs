@@ -237,3 +237,15 @@ fn blob_files_take_names_that_were_reserved_before() {
     }
     assert_eq!(rows.blob_file_count(), 14);
 }
+
+#[test]
+fn a_run_of_many_small_writes_bypasses_the_memtable_even_where_it_overlaps() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let engine = open(directory.path());
+    for value in ["old", "new"] {
+        let mut batch = WriteBatch::new();
+        (0..LARGE_RUN_WRITES).for_each(|at| batch.put(format!("\x04{at:020}"), value));
+        engine.ingest(&batch.sorted()).expect("ingested");
+        assert_eq!(memtable_bytes(&engine.trees.rows), 0);
+    }
+}
