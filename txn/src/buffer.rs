@@ -13,6 +13,8 @@
 //! Invariant: restoring `undo`, then layers of `enclosing` and `savepoints` from the last one down, gives the buffer as it was at the mark or the
 //! savepoint, but for what has become an intent since: there the intents' writes of that time are what the transaction sees.
 
+mod key;
+
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -22,10 +24,16 @@ use bytes::Bytes;
 use clock::Timestamp;
 use kv_types::api::{Delete, KeyValue, Put, Request, RequestKind};
 
+use key::AbbreviatedKey;
+
+/// The most that commits in one phase, in keys and in bytes of keys and values. Its range applies no other command meanwhile.
+const COMMAND_KEYS_MAX: usize = 400_000;
+const COMMAND_BYTES_MAX: usize = 16 << 20;
+
 /// Buffered writes; see the module.
 #[derive(Debug, Default)]
 pub(crate) struct WriteBuffer {
-    entries: BTreeMap<Bytes, Write>,
+    entries: BTreeMap<AbbreviatedKey, Write>,
     undo: Layer,
     enclosing: Vec<Layer>,
     savepoints: Vec<Layer>,
@@ -120,6 +128,16 @@ impl WriteBuffer {
         self.bytes + self.layer_bytes
     }
 
+    /// Whether the writes are few enough to commit in one phase.
+    pub fn fits_one_command(&self) -> bool {
+        let keys = self.entries.len();
+        keys <= COMMAND_KEYS_MAX && self.bytes - keys * WRITE_OVERHEAD_BYTES <= COMMAND_BYTES_MAX
+    }
+
+    fn writes(&self) -> impl Iterator<Item = (&Bytes, &Write)> {
+        self.entries.iter().map(|(key, write)| (&key.bytes, write))
+    }
+
     /// Whether a savepoint stands, or the statement in hand is nested in another.
     pub fn can_be_undone_in_part(&self) -> bool {
         !self.savepoints.is_empty() || !self.enclosing.is_empty()
@@ -127,11 +145,11 @@ impl WriteBuffer {
 
     /// Keys in order.
     pub fn keys(&self) -> impl ExactSizeIterator<Item = &Bytes> {
-        self.entries.keys()
+        self.entries.keys().map(|key| &key.bytes)
     }
 
     pub fn first_key(&self) -> Option<&Bytes> {
-        self.entries.keys().next()
+        self.keys().next()
     }
 
     pub fn contains(&self, key: &[u8]) -> bool {
@@ -142,7 +160,7 @@ impl WriteBuffer {
     pub fn write(&mut self, key: Bytes, value: Option<Bytes>, sequence: u32, condition: Condition) {
         let mut write = Write { value, sequence, condition };
         self.bytes += cost(&key, &write);
-        let former = match self.entries.entry(key.clone()) {
+        let former = match self.entries.entry(key.clone().into()) {
             Entry::Vacant(place) => {
                 place.insert(write);
                 None
@@ -175,14 +193,14 @@ impl WriteBuffer {
     /// Likewise, as scans see it: `before_statement` leaves out what the statement in hand has written.
     pub fn get_as_seen(&self, key: &[u8], before_statement: bool) -> Option<Option<Bytes>> {
         let (key, write) = self.entries.get_key_value(key)?;
-        self.as_seen(key, write, before_statement).map(|(_, write)| write.value.clone())
+        self.as_seen(&key.bytes, write, before_statement).map(|(_, write)| write.value.clone())
     }
 
     /// A copy of the writes that were buffered when the current statement began, for reading only.
     pub fn before_statement(&self) -> WriteBuffer {
-        let seen = self.entries.iter().filter_map(|(key, write)| self.as_seen(key, write, true));
+        let seen = self.writes().filter_map(|(key, write)| self.as_seen(key, write, true));
         WriteBuffer {
-            entries: seen.map(|(key, write)| (key.clone(), write.clone())).collect(),
+            entries: seen.map(|(key, write)| (key.clone().into(), write.clone())).collect(),
             undo: Layer::after(self.latest),
             ..WriteBuffer::default()
         }
@@ -264,9 +282,9 @@ impl WriteBuffer {
             let undone = match former {
                 Some(write) => {
                     self.bytes += cost(&key, &write);
-                    self.entries.insert(key.clone(), write)
+                    self.entries.insert(key.clone().into(), write)
                 }
-                None => self.entries.remove(&key),
+                None => self.entries.remove(&key[..]),
             };
             if let Some(undone) = undone {
                 self.bytes -= cost(&key, &undone);
@@ -277,31 +295,31 @@ impl WriteBuffer {
     /// All that a rewind or a savepoint may need, as requests in key order, cut into batches of about `batch_bytes`.
     pub fn to_spill(&self, batch_bytes: usize) -> Vec<Vec<Request>> {
         let layers = self.savepoints.iter().chain(&self.enclosing).chain([&self.undo]);
-        let mut writes = Vec::from_iter(layers.flat_map(|layer| &layer.replaced).chain(&self.entries));
+        let mut writes = Vec::from_iter(layers.flat_map(|layer| &layer.replaced).chain(self.writes()));
         writes.sort_by_key(|(key, write)| (*key, write.sequence));
         batches(writes.into_iter(), batch_bytes)
     }
 
     /// The writes as requests, in key order, cut into batches of about `batch_bytes`.
     pub fn to_batches(&self, batch_bytes: usize) -> Vec<Vec<Request>> {
-        batches(self.entries.iter(), batch_bytes)
+        batches(self.writes(), batch_bytes)
     }
 
     /// The writes as requests, in key order, with room for one more request.
     pub fn to_requests(&self) -> Vec<Request> {
         let mut requests = Vec::with_capacity(self.entries.len() + 1);
-        requests.extend(self.entries.iter().map(|(key, write)| to_request(key, write)));
+        requests.extend(self.writes().map(|(key, write)| to_request(key, write)));
         requests
     }
 
     /// Removes the writes of some keys, and returns the last value of each.
     pub fn extract(&mut self, matches: impl Fn(&[u8]) -> bool) -> Vec<(Bytes, Option<Bytes>)> {
-        let extracted: Vec<_> = self.entries.extract_if(.., |key, _| matches(key)).collect();
-        self.bytes -= extracted.iter().map(|(key, write)| cost(key, write)).sum::<usize>();
+        let extracted: Vec<_> = self.entries.extract_if(.., |key, _| matches(&key.bytes)).collect();
+        self.bytes -= extracted.iter().map(|(key, write)| cost(&key.bytes, write)).sum::<usize>();
         if !extracted.is_empty() {
             self.prune_layers(0);
         }
-        extracted.into_iter().map(|(key, write)| (key, write.value)).collect()
+        extracted.into_iter().map(|(key, write)| (key.bytes, write.value)).collect()
     }
 
     /// Forgets every write at or below a sequence number: it became an intent.
@@ -309,7 +327,7 @@ impl WriteBuffer {
         let entries = &mut self.entries;
         // Mostly nothing is left, and a map is sooner made anew than emptied key by key.
         *entries = std::mem::take(entries).into_iter().filter(|(_, write)| write.sequence > sequence).collect();
-        self.bytes = entries.iter().map(|(key, write)| cost(key, write)).sum();
+        self.bytes = entries.iter().map(|(key, write)| cost(&key.bytes, write)).sum();
         self.prune_layers(sequence);
     }
 
@@ -317,7 +335,7 @@ impl WriteBuffer {
     fn prune_layers(&mut self, through: u32) {
         for layer in self.savepoints.iter_mut().chain(&mut self.enclosing).chain([&mut self.undo]) {
             let records = std::mem::replace(layer, Layer::after(layer.since)).into_records();
-            for (key, former) in records.filter(|(key, _)| self.entries.contains_key(key)) {
+            for (key, former) in records.filter(|(key, _)| self.entries.contains_key(&key[..])) {
                 layer.record(key, former.filter(|write| write.sequence > through));
             }
         }
@@ -342,7 +360,7 @@ impl WriteBuffer {
         let mut own = self
             .entries
             .range::<[u8], _>((Bound::Included(start), Bound::Excluded(end)))
-            .filter_map(|(key, write)| self.as_seen(key, write, before_statement))
+            .filter_map(|(key, write)| self.as_seen(&key.bytes, write, before_statement))
             .peekable();
         if own.peek().is_none() {
             return rows;
@@ -366,7 +384,7 @@ impl WriteBuffer {
         self.entries
             .range::<[u8], _>((Bound::Included(start), Bound::Unbounded))
             .next()
-            .is_some_and(|(key, _)| key < end)
+            .is_some_and(|(key, _)| key.bytes < end)
     }
 
     fn as_seen<'a>(

@@ -151,7 +151,7 @@ proptest! {
             let merged = buffer.get(&key(number)).unwrap_or_else(|| ranges.read(sequence).get(&key(number)).cloned());
             prop_assert_eq!(merged, now.get(&key(number)).cloned());
         }
-        let bytes: usize = buffer.entries.iter().map(|(key, write)| cost(key, write)).sum();
+        let bytes: usize = buffer.writes().map(|(key, write)| cost(key, write)).sum();
         let kept: usize = buffer.savepoints.iter().map(|layer| layer.bytes).sum();
         prop_assert_eq!(buffer.bytes(), bytes + kept);
         let batched: usize = buffer.to_batches(300).iter().map(Vec::len).sum();
@@ -170,4 +170,15 @@ fn what_became_an_intent_is_forgotten_and_what_came_later_is_not() {
     buffer.forget_through(3);
     assert!(buffer.is_empty());
     assert_eq!(buffer.bytes(), 0);
+}
+
+#[test]
+fn abbreviated_keys_sort_as_their_bytes() {
+    let keys = Vec::from_iter((0..19).flat_map(|zeros| [0, 1, 255].map(|last| [vec![0; zeros], vec![last]].concat())));
+    let abbreviated = |key: &[u8]| AbbreviatedKey::from(Bytes::copy_from_slice(key));
+    for one in &keys {
+        for other in &keys {
+            assert_eq!(abbreviated(one).cmp(&abbreviated(other)), one.cmp(other));
+        }
+    }
 }

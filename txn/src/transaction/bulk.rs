@@ -114,6 +114,11 @@ impl Transaction {
         Ok(())
     }
 
+    /// The size of a batch of a bulk load, in bytes.
+    pub fn bulk_batch_bytes(&self) -> usize {
+        self.gateway.settings.bulk_batch_bytes
+    }
+
     /// Whether it has put or deleted a key in `[start, end)`, or has forgotten that it did not. What it has loaded does not count.
     pub fn may_have_written(&self, start: &[u8], end: &[u8]) -> bool {
         let state = self.state.lock();

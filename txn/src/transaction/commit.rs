@@ -93,8 +93,6 @@ impl Sent {
 /// How often a commit in one phase is tried; readers far nearer to the range than this gateway could push it for ever.
 const PUSHED_COMMITS_MAX: u32 = 3;
 
-/// The largest buffer that commits in one phase. Its range applies no other command meanwhile.
-const ONE_PHASE_BYTES_MAX: usize = 16 << 20;
 /// A commit in one phase may take the time of a request for each so many bytes.
 const BYTES_A_TIMEOUT: usize = 4 << 20;
 
@@ -161,7 +159,7 @@ impl Transaction {
         self.rise_above_closed();
         self.catch_up().await?;
         let in_one =
-            if spilled || self.buffered_bytes() > ONE_PHASE_BYTES_MAX { None } else { self.one_phase().await? };
+            if spilled || !self.state.lock().buffer.fits_one_command() { None } else { self.one_phase().await? };
         let committed = match in_one {
             Some(committed) => committed,
             None => Box::pin(self.two_phases()).await?,

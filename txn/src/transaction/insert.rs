@@ -44,17 +44,27 @@ impl Transaction {
                 Way::Conditional if unique.iter().chain(&others).any(|(key, _)| self.local_table_of(key).is_some()) => {
                     Box::pin(self.check_absent(&unique, ReadKind::Snapshot)).await?;
                 }
+                Way::Conditional if !self.borrows_for(&unique, &others) => {
+                    return Box::pin(self.put_conditionally(unique, others)).await;
+                }
                 Way::ReadSpans => _ = Box::pin(self.check_absent(&unique, ReadKind::Snapshot)).await?,
-                Way::ReadAt => {
+                Way::ReadAt | Way::Conditional => {
                     condition.read_at = Some(Box::pin(self.check_absent(&unique, ReadKind::Unverified)).await?)
                 }
-                Way::Conditional => return Box::pin(self.put_conditionally(unique, others)).await,
             }
         }
         for (key, value, condition) in with_conditions(unique, condition, others) {
             self.write(key, Some(value), condition).await?;
         }
         Ok(())
+    }
+
+    /// Borrows room for writes that are mostly entries of secondary indexes. Those are scattered, so their runs would
+    /// overlap, and few keys have to be read to buffer them instead.
+    fn borrows_for(&self, unique: &[(Bytes, Bytes)], others: &[(Bytes, Bytes)]) -> bool {
+        others.len() > unique.len()
+            && self.gateway.settings.shared_buffer_bytes > 0
+            && self.may_buffer(self.buffered_bytes() + cost_of(unique) + cost_of(others))
     }
 
     /// Answers a snapshot at which all of them were absent.
@@ -101,6 +111,10 @@ impl Transaction {
     }
 }
 
+fn cost_of(writes: &[(Bytes, Bytes)]) -> usize {
+    writes.iter().map(|(key, value)| write_cost(key, value.len())).sum()
+}
+
 /// A key, its value, and what its range is to check.
 type Write = (Bytes, Bytes, Condition);
 
@@ -139,7 +153,7 @@ impl State {
         if self.buffer.can_be_undone_in_part() {
             return Way::ReadSpans;
         }
-        let bytes: usize = unique.iter().chain(others).map(|(key, value)| write_cost(key, value.len())).sum();
+        let bytes = cost_of(unique) + cost_of(others);
         let is_large = self.spills > 0 || self.buffer.bytes() + bytes > settings.write_buffer_bytes;
         // Fewer are not worth a round of consensus.
         if is_large && bytes >= settings.write_batch_bytes.min(settings.write_buffer_bytes) {
