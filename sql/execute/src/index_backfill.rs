@@ -11,20 +11,20 @@ use crate::external_sort::ExternalSort;
 /// Entries that are sorted in memory.
 const SORT_BYTES: usize = 8 << 20;
 
-/// Entries per request. Writers wait for a request's latch, so it is smaller than a bulk load's.
-const REQUEST_BYTES: usize = 512 << 10;
-
 /// The entries of one chunk, for any number of indexes. Of entries with equal keys, one is written.
 pub struct IndexBackfill {
     snapshot: Arc<Transaction>,
     sort: ExternalSort,
+    request_bytes: usize,
 }
 
 impl IndexBackfill {
-    /// REQUIRES: the transaction is historical.
-    pub fn new(running: &Running) -> Self {
+    /// `has_writers` says whether clients maintain the indexes meanwhile. REQUIRES: the transaction is historical.
+    pub fn new(running: &Running, has_writers: bool) -> Self {
+        // Writers wait for a request's latch.
+        let request_bytes = running.transaction.bulk_batch_bytes() / if has_writers { 2 } else { 1 };
         let sort = ExternalSort::new(running.resources.tasks.clone(), SORT_BYTES);
-        IndexBackfill { snapshot: running.transaction.clone(), sort }
+        IndexBackfill { snapshot: running.transaction.clone(), sort, request_bytes }
     }
 
     /// Adds an entry.
@@ -50,7 +50,7 @@ impl IndexBackfill {
             let mut request = BulkBatch::default();
             for (key, value) in sorted.iter() {
                 request.push(key, value);
-                if request.bytes() >= REQUEST_BYTES {
+                if request.bytes() >= self.request_bytes {
                     self.snapshot.backfill(std::mem::take(&mut request)).await?;
                 }
             }

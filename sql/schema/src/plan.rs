@@ -96,6 +96,17 @@ impl ChangePlan {
             && new.column_ids().all(|column| self.preserves_values(column))
     }
 
+    /// Whether only the keys change: the target can decode the source's stored rows, and always derives the same entries.
+    pub fn only_changes_keys(&self) -> bool {
+        let is_unchanged = |new: &ColumnDescriptor| match self.source.column_by_id(new.id) {
+            Some(old) => *old == ColumnDescriptor { nullable: old.nullable, ..new.clone() },
+            None => new.is_virtual(),
+        };
+        !self.preserves_row_keys()
+            && self.mapping == RowMapping::default()
+            && self.target.columns.iter().all(|new| is_unchanged(new) && new.called_functions().next().is_none())
+    }
+
     /// Whether transactions on the source and on the target can run side by side: only indexes and constraints differ.
     pub fn versions_can_coexist(&self) -> bool {
         let mut target = self.target.clone();

@@ -42,6 +42,7 @@ fn changes_beside_writes_equal_changes_after_them() {
         "ALTER TABLE @ ALTER n TYPE text USING n || s, DROP s, ADD UNIQUE (u)",
         "ALTER TABLE @ ALTER id TYPE text",
         "ALTER TABLE @ DROP CONSTRAINT @_pkey, ADD PRIMARY KEY (u) USING HASH",
+        "ALTER TABLE @ DROP CONSTRAINT @_pkey, ADD PRIMARY KEY (n, u), ADD UNIQUE (u), DROP s",
         "ALTER TABLE @ DROP CONSTRAINT @_pkey",
     ] {
         in_runtime(async {

@@ -1,13 +1,17 @@
 //! Fills new indexes from a snapshot, in checkpointed chunks.
 //!
+//! Each chunk is sorted as a whole, and chunks are large: entries that fall between those of earlier chunks each cost a
+//! lookup, and make the stores rewrite their files.
+//!
 //! Entries are written at the snapshot's timestamp, so concurrent writes and deletions lie above them. If a chunk is
 //! repeated, the first value of each key stays. A rewrite therefore stores its rows, which may contain volatile values,
 //! before it derives any index from them.
 
-use sql_catalog::IndexDescriptor;
+use sql_catalog::{IndexDescriptor, Table};
 use sql_error::SqlError;
 use sql_execute::codec::{decode_row, index_entries_as};
 use sql_execute::{IndexBackfill, Running};
+use sql_types::Datum;
 use txn::{KeyValue, Span, Timestamp};
 
 use super::checksum;
@@ -18,6 +22,9 @@ use crate::scan::{IndexedRows, Pages};
 /// Rows that are converted without yielding to other tasks.
 const CONVERTED_ROWS: usize = 128;
 
+/// Rows between two progress reports within a chunk.
+const REPORTED_ROWS: u64 = 200_000;
+
 /// Converts the source's rows into the row index, as the statement's user.
 pub(super) async fn copy_rows(context: &JobContext<'_>, read_timestamp: Timestamp) -> Result<(), SqlError> {
     let (mut session, running) = context.snapshot_at(read_timestamp, context.job.owner()).await?;
@@ -26,6 +33,15 @@ pub(super) async fn copy_rows(context: &JobContext<'_>, read_timestamp: Timestam
     let copied = fill(context, &running, context.source.primary.index_id, Producer::Rows(Box::new(mapper)));
     session.serve(context.source.id, Box::pin(copied)).await?;
     checksum::verify_copy(context, &running).await
+}
+
+/// Checks the source's rows against the target, and derives all new indexes from them.
+pub(super) async fn rekey_rows(context: &JobContext<'_>, read_timestamp: Timestamp) -> Result<(), SqlError> {
+    let (mut session, running) = context.snapshot_at(read_timestamp, context.job.owner()).await?;
+    let mapper = context.payload.plan.mapping.bind(&running, &context.source, &context.additions)?;
+
+    let producer = Producer::Rekeyed(Box::new(mapper), context.derived_indexes());
+    session.serve(context.source.id, Box::pin(fill(context, &running, context.source.primary.index_id, producer))).await
 }
 
 /// Derives the other new indexes from the row index, as the table's owner.
@@ -51,22 +67,31 @@ async fn fill(
     let _permit = context.node.scans.acquire().await;
     let chunk_rows = context.payload.environment.chunk_rows;
     let total = context.estimated_rows().await?;
-    context.job.checkpoint(|progress| progress.total = total).await?;
+    let restart = context.job.checkpoint(|progress| {
+        progress.total = total;
+        // The reported rows of an unfinished chunk are read again.
+        progress.done -= progress.done % chunk_rows;
+    });
+    restart.await?;
 
     for span in context.job.progress().await?.spans.missing(&context.span(index_id)) {
         let mut pages = Pages::over(running, &context.source, span.clone());
         while let Some(start) = pages.position().cloned() {
-            let mut output = IndexBackfill::new(running);
-            let mut rows = 0;
+            let mut output = IndexBackfill::new(running, !context.payload.plan.is_rewrite());
+            let (mut rows, mut reported) = (0, 0);
             while rows < chunk_rows
                 && let Some(page) = pages.next_up_to(chunk_rows - rows).await?
             {
+                if rows - reported >= REPORTED_ROWS {
+                    context.job.checkpoint(move |progress| progress.done += rows - reported).await?;
+                    reported = rows;
+                }
                 rows += page.len() as u64;
                 producer.produce(context, running, &page, &mut output).await?;
             }
 
             let chunk = Span { start, end: pages.position().unwrap_or(&span.end).clone() };
-            context.job.complete_span(&chunk, rows, output.finish()).await?;
+            context.job.complete_span(&chunk, rows - reported, output.finish()).await?;
         }
     }
     Ok(())
@@ -75,6 +100,7 @@ async fn fill(
 /// Turns stored rows into the entries to write.
 enum Producer<'a> {
     Rows(Box<RowMapper>),
+    Rekeyed(Box<RowMapper>, Vec<IndexDescriptor>),
     Entries(Box<IndexedRows<'a>>, Vec<IndexDescriptor>),
 }
 
@@ -98,17 +124,36 @@ impl Producer<'_> {
                     tokio::task::yield_now().await;
                 }
             }
+            Producer::Rekeyed(mapper, indexes) => {
+                for batch in page.chunks(CONVERTED_ROWS) {
+                    for stored in batch {
+                        let mut row = decode_row(table, &stored.value)?;
+                        mapper.admit(running, &mut row).await?;
+                        put_entries(table, indexes, &row, output).await?;
+                    }
+                    tokio::task::yield_now().await;
+                }
+            }
             Producer::Entries(rows, indexes) => {
                 for stored in page {
-                    let row = rows.decode(&stored.value).await?;
-                    for index in &*indexes {
-                        for entry in index_entries_as(table, index, row, JSONB_FORM)? {
-                            output.put(&entry.key, &entry.value).await?;
-                        }
-                    }
+                    put_entries(table, indexes, rows.decode(&stored.value).await?, output).await?;
                 }
             }
         }
         Ok(())
     }
+}
+
+async fn put_entries(
+    table: &Table,
+    indexes: &[IndexDescriptor],
+    row: &[Datum],
+    output: &mut IndexBackfill,
+) -> Result<(), SqlError> {
+    for index in indexes {
+        for entry in index_entries_as(table, index, row, JSONB_FORM)? {
+            output.put(&entry.key, &entry.value).await?;
+        }
+    }
+    Ok(())
 }

@@ -33,7 +33,10 @@ pub(super) async fn verify_indexes(
 
     let mut expected = vec![Checksum::default(); indexes.len()];
     let mut rows = IndexedRows::new(running, table, &indexes)?;
-    let mut pages = Pages::over(running, table, context.span(context.payload.row_index_id)).counted_in(Some(scanned));
+    let base = context.base_snapshot().await?.map(|transaction| Running { transaction, ..running.clone() });
+    let index_id = if base.is_some() { context.source.primary.index_id } else { context.payload.row_index_id };
+    let mut pages =
+        Pages::over(base.as_ref().unwrap_or(running), table, context.span(index_id)).counted_in(Some(scanned));
     while let Some(page) = pages.next().await? {
         for stored in page {
             let row = rows.decode(&stored.value).await?;

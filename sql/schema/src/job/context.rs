@@ -84,6 +84,11 @@ impl<'a> JobContext<'a> {
         self.additions.all_indexes().filter(|index| index.index_id != self.payload.row_index_id).cloned().collect()
     }
 
+    /// Whether a rewrite can derive all indexes from the source, without filling its temporary row index.
+    pub fn skips_copy(&self) -> bool {
+        self.payload.row_index_id != self.additions.primary.index_id && self.payload.plan.only_changes_keys()
+    }
+
     pub fn span(&self, index_id: u32) -> Span {
         span_of(self.source.id, index_id)
     }
@@ -105,12 +110,26 @@ impl<'a> JobContext<'a> {
         Ok(*self.counted_rows.get_or_init(|| rows))
     }
 
-    /// Moves the protected timestamp of the job's tables to the present, and returns it.
+    /// See [`Checkpoint::base_timestamp`].
+    pub async fn base_timestamp(&self) -> Result<Option<Timestamp>, SqlError> {
+        Ok(self.checkpoint().await?.base_timestamp.map(|(wall_ns, logical)| Timestamp::new(wall_ns, logical)))
+    }
+
+    /// A snapshot at that timestamp.
+    pub async fn base_snapshot(&self) -> Result<Option<Arc<txn::Transaction>>, SqlError> {
+        let begin = |at| self.node.database.begin(TxnOptions { as_of: Some(at), ..Default::default() });
+        Ok(self.base_timestamp().await?.map(begin).transpose()?)
+    }
+
+    /// Moves the protected timestamp of the job's tables to the present, and returns it. It stays at a base timestamp.
     pub async fn protect_present(&self) -> Result<Timestamp, SqlError> {
         let catalog = self.node.manager.current();
         let bounds = self.payload.tables.iter().filter_map(|id| Some(catalog.table(*id)?.span()));
         let spans = Vec::from_iter(bounds.map(|(start, end)| Span { start, end }));
 
+        if let Some(base) = self.base_timestamp().await? {
+            return self.job.protect(spans, base).await.map(|()| base);
+        }
         loop {
             let now = self.node.database.now()?;
             match self.job.protect(spans.clone(), now).await {

@@ -31,6 +31,11 @@ fn schema_change_job() {
     golden.json_variants(golden::variants! { Stage:
         Reserved, DeleteOnly, Copying, Backfilling, Validating, Validated, Published,
     });
-    let checkpoint = Checkpoint { stage: Stage::Copying, backfill_timestamp: Some((1, 2)), change_logs: vec![3] };
+    let checkpoint = Checkpoint {
+        stage: Stage::Copying,
+        backfill_timestamp: Some((1, 2)),
+        change_logs: vec![3],
+        base_timestamp: Some((4, 5)),
+    };
     golden.json("Checkpoint", checkpoint);
 }

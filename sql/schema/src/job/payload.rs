@@ -73,6 +73,9 @@ pub(super) struct Checkpoint {
     /// The index IDs of the change logs that are not fully replayed. Writers use the last one.
     #[serde(rename = "change_logs")]
     pub change_logs: Vec<u32>,
+    /// If set, the source's snapshot at this time stands in for the row index, which holds only the replayed rows.
+    #[serde(rename = "base_timestamp", default)]
+    pub base_timestamp: Option<(u64, u32)>,
 }
 
 /// The stages, in order. A change skips those that it does not need.
@@ -132,7 +135,7 @@ impl Checkpoint {
 
     /// The start of another stage.
     pub fn at(&self, stage: Stage) -> Checkpoint {
-        Checkpoint { stage, backfill_timestamp: None, change_logs: self.change_logs.clone() }
+        Checkpoint { stage, backfill_timestamp: None, ..self.clone() }
     }
 
     /// Stores the checkpoint, and forgets the spans of the previous one.

@@ -31,7 +31,7 @@ const BATCH_BYTES: usize = 1 << 20;
 pub(super) async fn replay(context: &JobContext<'_>, change_logs: &[u32]) -> Result<u64, SqlError> {
     let (mut session, snapshot) = context.snapshot(context.job.owner()).await?;
     let mapper = context.payload.plan.mapping.bind(&snapshot, &context.source, &context.additions)?;
-    let replay = Replay { context, snapshot, mapper };
+    let replay = Replay { context, snapshot, mapper, base: context.base_snapshot().await? };
 
     let mut first = Pass::default();
     let replayed = async {
@@ -55,6 +55,8 @@ struct Replay<'a> {
     context: &'a JobContext<'a>,
     snapshot: Running,
     mapper: RowMapper,
+    /// The snapshot that has the rows which the row index lacks. An empty value in the row index hides such a row.
+    base: Option<Arc<Transaction>>,
 }
 
 /// The result of one pass over the logs.
@@ -128,7 +130,7 @@ impl Replay<'_> {
     ) -> Result<(), SqlError> {
         let table = &self.context.additions;
         let mut outdated = Vec::new();
-        for (key, value) in keys.iter().zip(transaction.get_many(keys.to_vec(), LockStrength::None).await?) {
+        for (key, value) in keys.iter().zip(self.copied_rows(&transaction, keys).await?) {
             let Some(value) = value else { continue };
             let mut row = decode_row(table, &value)?;
             self.mapper.rules.compute_virtual(&self.snapshot, &mut row).await?;
@@ -145,8 +147,12 @@ impl Replay<'_> {
             }
         }
 
+        let row_index = self.context.span(self.context.payload.row_index_id).start;
         for key in stale.into_keys() {
-            transaction.delete(key).await?;
+            match self.base.is_some() && key.starts_with(&row_index) {
+                true => puts.push((key, Bytes::new())),
+                false => transaction.delete(key).await?,
+            }
         }
         match transaction.insert(unique, puts).await {
             Err(txn::Error::KeyExists(key)) => return Err(self.duplicate_at(&key)),
@@ -159,6 +165,20 @@ impl Replay<'_> {
         verify_exclusions_of(&running, &self.mapper.rules, &written).await?;
         self.context.job.verify(&running.transaction).await?;
         Ok(running.transaction.commit().await.map(drop)?)
+    }
+
+    /// The stored rows from which the copy's present entries were derived, by their keys in the row index.
+    async fn copied_rows(&self, transaction: &Transaction, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, SqlError> {
+        let replayed = transaction.get_many(keys.to_vec(), LockStrength::None).await?;
+        let Some(base) = &self.base else { return Ok(replayed) };
+
+        let source_keys = Vec::from_iter(keys.iter().map(|key| moved_key(key, self.context.source.primary.index_id)));
+        let original = base.get_many(source_keys, LockStrength::None).await?;
+        let rows = replayed.into_iter().zip(original).map(|(replayed, original)| match replayed {
+            Some(value) => (!value.is_empty()).then_some(value),
+            None => original,
+        });
+        Ok(rows.collect())
     }
 
     /// The entries of rows in the row index and in the derived indexes.

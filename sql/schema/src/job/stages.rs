@@ -93,6 +93,11 @@ async fn fill(context: &JobContext<'_>, publisher: &mut Publisher<'_>, checkpoin
     };
 
     let read_timestamp = Timestamp::new(wall_ns, logical);
+    if checkpoint.stage == Stage::Copying && context.skips_copy() {
+        backfill::rekey_rows(context, read_timestamp).await?;
+        let next = Checkpoint { base_timestamp: checkpoint.backfill_timestamp, ..checkpoint.at(Stage::Validating) };
+        return publisher.commit(Transition::NewVersion, next).await;
+    }
     if checkpoint.stage == Stage::Copying {
         backfill::copy_rows(context, read_timestamp).await?;
         return context.job.checkpoint(|progress| checkpoint.at(Stage::Backfilling).store(progress)).await;

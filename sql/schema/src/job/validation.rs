@@ -25,7 +25,7 @@ pub(super) async fn validate(context: &JobContext<'_>) -> Result<(), SqlError> {
         validated = Box::pin(scan(context, &scanned)) => validated?,
         stopped = report(context, &scanned) => stopped?,
     }
-    context.job.unprotect().await
+    if context.base_timestamp().await?.is_some() { Ok(()) } else { context.job.unprotect().await }
 }
 
 async fn scan(context: &JobContext<'_>, scanned: &AtomicU64) -> Result<(), SqlError> {

@@ -100,8 +100,14 @@ impl RowMapper {
     pub async fn map(&self, running: &Running, rows: Vec<Row>) -> Result<Vec<Row>, SqlError> {
         let mut rows = self.projection.apply(running, rows).await?;
         for row in &mut rows {
-            self.rules.admit(running, None, row).await.map_err(|error| existing_row_error(error, &self.rules.table))?;
+            self.admit(running, row).await?;
         }
         Ok(rows)
+    }
+
+    /// The same for a row that needs no conversion.
+    pub async fn admit(&self, running: &Running, row: &mut Row) -> Result<(), SqlError> {
+        let admitted = self.rules.admit(running, None, row).await;
+        admitted.map(drop).map_err(|error| existing_row_error(error, &self.rules.table))
     }
 }
