@@ -23,6 +23,8 @@ pub(super) struct Grouping {
     /// A plain GROUP BY has one.
     sets: Vec<Vec<ColumnId>>,
     pub is_written: bool,
+    /// The select list as it was bound, and the key column of each output that is grouped by.
+    outputs: Vec<(Expr, Option<ColumnId>)>,
 }
 
 impl Scope {
@@ -37,11 +39,12 @@ impl Binder<'_> {
             ast::GroupByExpr::Expressions(elements, modifiers) if modifiers.is_empty() => elements,
             other => return Err(SqlError::unsupported(other)),
         };
-        let mut grouping =
-            Grouping { keys: Computed::default(), sets: vec![Vec::new()], is_written: !elements.is_empty() };
+        let is_written = !elements.is_empty();
+        let written = outputs.iter().filter(|_| is_written).map(|output| (output.expr.clone(), None)).collect();
+        let mut grouping = Grouping { keys: Computed::default(), sets: vec![Vec::new()], is_written, outputs: written };
         for element in elements {
-            let sets = self
-                .in_clause(Clause::Sets("GROUP BY"), |binder| binder.sets_of(element, outputs, &mut grouping.keys))?;
+            let sets =
+                self.in_clause(Clause::Sets("GROUP BY"), |binder| binder.sets_of(element, outputs, &mut grouping))?;
             check_set_count(sets.len() * grouping.sets.len())?;
             grouping.sets =
                 grouping.sets.iter().flat_map(|before| sets.iter().map(|set| [&before[..], set].concat())).collect();
@@ -49,22 +52,28 @@ impl Binder<'_> {
         Ok(grouping)
     }
 
-    fn sets_of(&mut self, element: &Ast, outputs: &mut [Output], keys: &mut Computed) -> Result<Vec<Vec<ColumnId>>> {
+    fn sets_of(
+        &mut self,
+        element: &Ast,
+        outputs: &mut [Output],
+        grouping: &mut Grouping,
+    ) -> Result<Vec<Vec<ColumnId>>> {
         if let Ast::GroupingSets(members) = element {
             let mut sets = Vec::new();
             for member in members {
                 match &member[..] {
-                    [only] => sets.extend(level(|| self.sets_of(only, outputs, keys))?),
+                    [only] => sets.extend(level(|| self.sets_of(only, outputs, grouping))?),
                     list => {
-                        sets.push(list.iter().map(|key| self.group_key(key, outputs, keys)).collect::<Result<_>>()?)
+                        sets.push(list.iter().map(|key| self.group_key(key, outputs, grouping)).collect::<Result<_>>()?)
                     }
                 }
                 check_set_count(sets.len())?;
             }
             return Ok(sets);
         }
-        let mut set =
-            |exprs: &[Ast]| exprs.iter().map(|expr| self.group_key(expr, outputs, keys)).collect::<Result<Vec<_>>>();
+        let mut set = |exprs: &[Ast]| {
+            exprs.iter().map(|expr| self.group_key(expr, outputs, grouping)).collect::<Result<Vec<_>>>()
+        };
         let lists: Vec<Vec<ColumnId>> = match unnested(element) {
             Ast::Rollup(lists) | Ast::Cube(lists) => lists.iter().map(|list| set(list)).collect::<Result<_>>()?,
             Ast::Tuple(list) => vec![set(list)?],
@@ -84,7 +93,7 @@ impl Binder<'_> {
     }
 
     /// A name is that of an input column before it is that of an output column.
-    fn group_key(&mut self, expr: &Ast, outputs: &mut [Output], keys: &mut Computed) -> Result<ColumnId> {
+    fn group_key(&mut self, expr: &Ast, outputs: &mut [Output], grouping: &mut Grouping) -> Result<ColumnId> {
         let is_input = matches!(unnested(expr), Ast::Identifier(name) if visible(&self.scope().items).any(|column| column.name == normalize(name)));
         let place = if is_input { None } else { output_named(expr, outputs, "GROUP BY")? };
         let key = self.key_expr(expr, place, outputs)?;
@@ -96,20 +105,44 @@ impl Binder<'_> {
             return fail(code::WINDOWING_ERROR, "window functions are not allowed in GROUP BY");
         }
         check_comparable(&key.ty, "equality")?;
-        // Of two outputs with the same expression, one may be in a grouping set that the other is not in.
-        let is_twin = |other: &Output| other.expr == key;
-        let own_output = match keys.find(&key) {
-            // Of all equal constants only the one that is grouped by is NULL outside of its sets.
-            known if key.as_const().is_some() => {
-                place.or_else(|| outputs.iter().position(is_twin).filter(|_| known.is_none()))
-            }
-            Some(_) => place.filter(|place| outputs[..*place].iter().any(is_twin)),
-            None => None,
-        };
+        if key.as_const().is_none() {
+            return Ok(self.key_column(key, place, outputs, grouping));
+        }
+
+        // Of all equal constants only the one that is grouped by is NULL outside of its sets.
+        let keys = &mut grouping.keys;
+        let first = outputs.iter().position(|output| output.expr == key);
+        let own_output = place.or(first.filter(|_| keys.find(&key).is_none()));
         let Some(place) = own_output else { return Ok(self.compute(keys, key)) };
         let id = self.compute_apart(keys, key);
         outputs[place].expr = self.column(id);
         Ok(id)
+    }
+
+    /// Outputs with the same expression are separate keys, since a grouping set may have only one of them. An expression
+    /// names the first.
+    fn key_column(
+        &mut self,
+        key: Expr,
+        place: Option<usize>,
+        outputs: &mut [Output],
+        grouping: &mut Grouping,
+    ) -> ColumnId {
+        let id = self.compute(&mut grouping.keys, key.clone());
+        let Some(place) = place.or_else(|| grouping.outputs.iter().position(|(output, _)| *output == key)) else {
+            return id;
+        };
+        if let Some(own) = grouping.outputs[place].1 {
+            return own;
+        }
+
+        let is_taken = grouping.outputs.iter().any(|(_, own)| *own == Some(id));
+        let own = if is_taken { self.compute_apart(&mut grouping.keys, key) } else { id };
+        if is_taken {
+            outputs[place].expr = self.column(own);
+        }
+        grouping.outputs[place].1 = Some(own);
+        own
     }
 
     /// Makes an expression over rows one over groups. `later` are the columns that operators above the groups add.

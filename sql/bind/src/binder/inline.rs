@@ -98,7 +98,24 @@ impl Binder<'_> {
             return None;
         }
         self.view_levels = self.view_levels.max(levels + inner.view_levels);
-        Some(value)
+        Some(self.with_unused_arguments(value, args))
+    }
+
+    /// Keeps the arguments that a body does not use in a branch that is never taken, where GROUP BY may restrict them.
+    fn with_unused_arguments(&self, body: Expr, args: &[Expr]) -> Expr {
+        let may_be_grouped = |id: ColumnId| {
+            let scope = self.scopes.get(self.columns[id].depth);
+            scope.is_some_and(|scope| matches!(scope.clause, Clause::Output | Clause::Grouped(_) | Clause::Sets(_)))
+        };
+        let unused = args.iter().filter(|arg| arg.uses(may_be_grouped) && count(&body, |part| part == *arg) == 0);
+        let tests = Vec::from_iter(unused.map(|arg| Expr::test(Op::IsNull, vec![arg.clone()])));
+        if tests.is_empty() {
+            return body;
+        }
+
+        let ty = body.ty.clone();
+        let null = Expr::constant(Datum::Null, ty.clone());
+        Expr::new(Op::Case, vec![Expr::boolean(true), body, Expr::connect(Op::Or, tests), null.clone(), null], ty)
     }
 
     /// The query of a set-returning function in FROM, with its outputs in `columns`.

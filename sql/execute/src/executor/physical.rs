@@ -23,7 +23,7 @@ use sql_plan::QueryPlan;
 use super::demand::{Demand, has_effects};
 use super::flow::Placement;
 use super::mode::{LARGE_ROWS, Mode};
-use super::{Execution, PointRead, column_scan, identity, scan, vectorized};
+use super::{Execution, PointRead, column_scan, identity, scan, vectorized, window};
 use crate::Running;
 
 /// A distributed plan must be expected to exchange at most this share of the rows that it reads with the gateway.
@@ -86,6 +86,8 @@ pub(super) fn is_before_writes(running: &Running) -> bool {
 #[derive(Default)]
 pub(super) struct PhysicalPlan<'p> {
     vectorized: BTreeSet<usize>,
+    /// Windows that must not read all their input, and therefore never overflow into DataFusion.
+    pub streamed: BTreeSet<usize>,
     distributed: BTreeMap<usize, Placement<'p>>,
 }
 
@@ -237,6 +239,12 @@ impl<'p> Chooser<'_, 'p> {
                 && vectorized::takes(rel, self.run.plan)
                 && (is_large || (usage.is_drained && size::is_reliable(&rel.inputs[0])));
             is_large |= level(|| self.vectorize(input, usage.of_input(rel, place, is_hashed)));
+        }
+
+        let can_stream = matches!(&rel.node, Node::Window(calls) if window::lookahead_rows(calls).is_some());
+        if can_stream && !usage.is_drained && !matches!(rel.inputs[0].node, Node::Sort(..)) {
+            self.run.physical.streamed.insert(identity(rel));
+            return is_large;
         }
 
         self.mark(rel, (is_large || self.must_vectorize) && vectorized::takes(rel, self.run.plan));

@@ -1,13 +1,14 @@
-//! The row executor's window operator. It buffers one partition at a time.
+//! The row executor's window operator. It buffers one partition at a time, and reads no further ahead than its calls need.
 
 mod evaluator;
 
 pub(super) use evaluator::Evaluator;
 
 use futures::future::BoxFuture;
-use sql_bind::tree::{Rel, Window};
+use sql_bind::tree::{Expr, FrameBound, FrameUnits, Rel, Window, WindowCall, WindowFunction};
+use sql_parser::FrameExclusion;
 
-use super::buffer::{RowBuffer, key_of, load, packed, put_key, put_sort_key};
+use super::buffer::{RowBuffer, load, packed, put_key, put_sort_key};
 use super::cursor::{Cursor, Opened, Operator};
 use super::{Execution, Result};
 
@@ -15,7 +16,29 @@ pub(super) async fn open<'p>(rel: &'p Rel, window: &'p Window, run: &mut Executi
     let evaluator = Evaluator::new(window, run).await?;
     let mut input = Cursor::below(rel);
     let ahead = input.next(run).await?.then(|| packed(run.values(&input.rel.columns)));
-    Ok(Box::new(Windows { window, input, ahead, rows: RowBuffer::default(), evaluator }))
+    let lookahead = lookahead_rows(window).unwrap_or(usize::MAX);
+    let (rows, partition, key, previous_key) = Default::default();
+    Ok(Box::new(Windows { window, input, ahead, rows, evaluator, lookahead, partition, key, previous_key }))
+}
+
+/// How many following rows the results of a row depend on, if that has a constant bound.
+pub(super) fn lookahead_rows(window: &Window) -> Option<usize> {
+    window.calls.iter().try_fold(0, |most: usize, (_, call)| Some(most.max(lookahead_of_call(call)?.max(0) as usize)))
+}
+
+fn lookahead_of_call(call: &WindowCall) -> Option<i64> {
+    let constant = |offset: &Expr| offset.as_const()?.as_i64();
+    let shift = || call.args.get(1).map_or(Some(1), constant);
+    match (&call.function, &call.frame.bounds[1]) {
+        (WindowFunction::RowNumber | WindowFunction::Rank | WindowFunction::DenseRank, _) => Some(0),
+        (WindowFunction::PercentRank | WindowFunction::CumeDist | WindowFunction::Ntile, _) => None,
+        (WindowFunction::Lag, _) => shift()?.checked_neg(),
+        (WindowFunction::Lead, _) => shift(),
+        _ if call.frame.units != FrameUnits::Rows || call.frame.exclusion != FrameExclusion::NoOthers => None,
+        (_, (FrameBound::Preceding | FrameBound::Current, _)) => Some(0),
+        (_, (FrameBound::Following, Some(offset))) => constant(offset),
+        _ => None,
+    }
 }
 
 struct Windows<'p> {
@@ -25,48 +48,63 @@ struct Windows<'p> {
     ahead: Option<Vec<u8>>,
     rows: RowBuffer,
     evaluator: Evaluator<'p>,
+    lookahead: usize,
+    /// The key of the current partition, until all its rows are read.
+    partition: Option<Vec<u8>>,
+    /// The partition and sort keys of the last two rows.
+    key: Vec<u8>,
+    previous_key: Vec<u8>,
 }
 
 impl<'p> Windows<'p> {
-    async fn read_partition(&mut self, first: &[u8], run: &mut Execution<'p>) -> Result<()> {
+    /// The position of the next row, if its results can be computed.
+    fn ready(&self) -> Option<usize> {
+        self.evaluator.position().filter(|at| self.partition.is_none() || self.rows.len() - at > self.lookahead)
+    }
+
+    /// Adds the input's current row to the partition, or ends the partition before it.
+    async fn add_row(&mut self, run: &mut Execution<'p>) -> Result<()> {
         let ids = &self.input.rel.columns;
-        load(first, ids, &mut run.row)?;
-        self.rows.clear();
-        self.evaluator.begin_partition();
-
-        let partition = key_of(run.values(&self.window.partition))?;
-        let mut key = partition.clone();
-        let mut previous_key = Vec::new();
-        while key == partition {
-            put_sort_key(&mut key, &self.window.order, &run.row)?;
-            run.keep(ids, &mut self.rows)?;
-            self.evaluator.add_row(key == previous_key, run).await?;
-            if !self.input.next(run).await? {
-                return Ok(());
-            }
-
-            std::mem::swap(&mut key, &mut previous_key);
-            key.clear();
-            put_key(&mut key, run.values(&self.window.partition))?;
+        std::mem::swap(&mut self.key, &mut self.previous_key);
+        self.key.clear();
+        put_key(&mut self.key, run.values(&self.window.partition))?;
+        if *self.partition.get_or_insert_with(|| self.key.clone()) != self.key {
+            self.partition = None;
+            self.ahead = Some(packed(run.values(ids)));
+            return Ok(());
         }
-        self.ahead = Some(packed(run.values(ids)));
-        Ok(())
+
+        put_sort_key(&mut self.key, &self.window.order, &run.row)?;
+        run.keep(ids, &mut self.rows)?;
+        self.evaluator.add_row(self.key == self.previous_key, run).await
     }
 }
 
 impl<'p> Operator<'p> for Windows<'p> {
     fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
+            if self.partition.is_some() && self.lookahead > 0 {
+                // The input must find its columns as it left them.
+                self.rows.load(self.rows.len() - 1, &self.input.rel.columns, &mut run.row)?;
+            }
             while self.next_now(run)?.is_none() {
-                let Some(first) = self.ahead.take() else { return Ok(false) };
-                self.read_partition(&first, run).await?;
+                if self.partition.is_none() {
+                    let Some(first) = self.ahead.take() else { return Ok(false) };
+                    load(&first, &self.input.rel.columns, &mut run.row)?;
+                    self.rows.clear();
+                    self.evaluator.begin_partition();
+                } else if !self.input.next(run).await? {
+                    self.partition = None;
+                    continue;
+                }
+                self.add_row(run).await?;
             }
             Ok(true)
         })
     }
 
     fn next_now(&mut self, run: &mut Execution<'p>) -> Result<Option<bool>> {
-        let Some(at) = self.evaluator.position() else { return Ok(None) };
+        let Some(at) = self.ready() else { return Ok(None) };
         self.rows.load(at, &self.input.rel.columns, &mut run.row)?;
         self.evaluator.evaluate_row(run).map(|()| Some(true))
     }

@@ -148,6 +148,8 @@ impl Accumulator {
                 .map(Datum::Int8)
                 .map_err(|_| SqlError::new(code::NUMERIC_VALUE_OUT_OF_RANGE, "bigint out of range")),
             (Kind::Sum, _) => Ok(sum(value)),
+            // Unlike a sum, an average starts from positive zero.
+            (Kind::Average, _) if matches!(value, Datum::Float8(0.0)) => Ok(Datum::Float8(0.0)),
             (Kind::Average, _) => arithmetic(BinaryOperator::Divide, &sum(value), &Datum::Int8(count)),
             (Kind::Spread | Kind::Regression, _) => statistics.unwrap_or_default().finish(function.name, count),
             (Kind::RangeUnion, ty) => Ok(Datum::range(ty, union_of(value.elements()))),

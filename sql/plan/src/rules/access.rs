@@ -14,7 +14,7 @@
 //!
 //! The path that fixes most is taken, unless statistics say that another reads far less. They may be old, so they overrule nothing narrowly.
 
-use sql_bind::tree::{Access, Bound, Comparison, Equal, Expr, Op, Path, Scan, SearchOperator, SubqueryKind};
+use sql_bind::tree::{Access, Bound, Comparison, Equal, Expr, Op, Path, Scan, SearchOperator, SubqueryKind, Traits};
 use sql_catalog::IndexColumn;
 use sql_types::{Datum, PgType};
 
@@ -51,6 +51,38 @@ pub(super) fn choose(scan: &Scan, conditions: &mut Vec<Expr>) -> Access {
     let mut places = 0..;
     conditions.retain(|_| is_rechecked || places.next().is_some_and(|place| !exact.contains(&place)));
     Access { paths: vec![path], is_rechecked, ..Access::default() }
+}
+
+/// Keys are computed before any condition is tested. This makes them NULL where a condition without columns rules out all
+/// rows, since they may fail then: `$1 <> '' AND id = $1::int`.
+pub(super) fn guard(access: &mut Access, conditions: &[Expr]) {
+    let is_guard = |test: &&Expr| !test.uses(|_| true) && !test.traits.has(Traits::WAITS | Traits::VOLATILE);
+    let guards = Vec::from_iter(conditions.iter().filter(is_guard).cloned());
+    if guards.is_empty() {
+        return;
+    }
+
+    let guard = Expr::connect(Op::And, guards);
+    let wrap = |key: &mut Expr| {
+        if !key.is_leaf() {
+            let null = Expr::constant(Datum::Null, key.ty.clone());
+            *key = Expr::new(Op::Case, vec![guard.clone(), key.clone(), null], key.ty.clone());
+        }
+    };
+    for path in &mut access.paths {
+        for equal in &mut path.equal {
+            if let Equal::Value(key) | Equal::Any(key) = equal {
+                wrap(key);
+            }
+        }
+        for bound in &mut path.bounds {
+            match bound {
+                Bound::Compare(_, keys) => keys.iter_mut().for_each(wrap),
+                Bound::Like(key) | Bound::Search(.., key) => wrap(key),
+                Bound::NotNull => {}
+            }
+        }
+    }
 }
 
 /// Whether a path is certain to lead through a secondary index to much of its table. Its conditions are tested again, so that it can be

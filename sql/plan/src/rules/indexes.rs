@@ -225,7 +225,10 @@ pub(super) fn scan_below(mut rel: &Rel) -> Option<&Scan> {
 /// Plans such rows to be read from their table each time.
 fn direct(mut rel: Rel, mut conditions: Vec<Expr>) -> Rel {
     match &mut rel.node {
-        Node::Scan(scan) => scan.access = access::choose(scan, &mut conditions),
+        Node::Scan(scan) => {
+            scan.access = access::choose(scan, &mut conditions);
+            access::guard(&mut scan.access, &conditions);
+        }
         Node::System(..) => {}
         Node::Filter(own) => {
             let all = [conjuncts(std::mem::take(own)).1, conditions].concat();

@@ -23,7 +23,7 @@ const BUFFER_BYTES_MAX: usize = 1 << 20;
 
 /// Whether a row operator has a vectorized form, and may read its inputs ahead.
 pub(super) fn applies(rel: &Rel, run: &Execution<'_>) -> bool {
-    if !rel.is_vectorized || !run.vectorizes {
+    if !rel.is_vectorized || !run.vectorizes || run.physical.streamed.contains(&identity(rel)) {
         return false;
     }
     let may_read_ahead = match &rel.node {

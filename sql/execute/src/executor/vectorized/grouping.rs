@@ -147,6 +147,11 @@ impl<'e, 'a, 'p> Grouping<'e, 'a, 'p> {
         let ty = call.function.result.base;
         let mut result = self.reduce(reducer, value, is_distinct, ty)?;
         if call.function.name == "avg" {
+            if ty == PgType::Float8 {
+                // Unlike a sum, an average starts from positive zero.
+                let zero = Expr::constant(Datum::Float8(0.0), ty);
+                result = Expr::new(Op::Arithmetic(BinaryOperator::Add), vec![result, zero], ty);
+            }
             let count = self.reduce(Reducer::Count, value, is_distinct, PgType::Int8)?;
             let divisor = if ty == PgType::Numeric { ty } else { PgType::Float8 };
             let divisor = Expr::new(Op::Cast(CastContext::Explicit), vec![count], divisor);

@@ -15,7 +15,7 @@ use sql_types::{BinaryOperator, Datum, Interval, TimeZone, arithmetic_in_zone, c
 use crate::executor::buffer::{NumberList, RowBuffer};
 use crate::executor::{Execution, Result};
 
-/// Takes all rows of a partition, then gives the results for each in turn.
+/// Takes the rows of a partition, and gives the results for each in turn, once the rows that they depend on are added.
 pub(in crate::executor) struct Evaluator<'p> {
     window: &'p Window,
     /// The ordering column, if a RANGE frame has an offset.
@@ -96,7 +96,11 @@ impl<'p> Evaluator<'p> {
     pub fn evaluate_row(&mut self, run: &mut Execution<'p>) -> Result<()> {
         let partition = &mut self.partition;
         if partition.at == partition.peers.end {
-            partition.group += usize::from(partition.at > 0);
+            // Peers may have been added since the group was entered.
+            partition.peers.end = partition.group_start(partition.group + 1)?;
+        }
+        if partition.at == partition.peers.end {
+            partition.group += 1;
             partition.peers = partition.at..partition.group_start(partition.group + 1)?;
         }
         for ((id, _), state) in self.window.calls.iter().zip(&mut self.calls) {
