@@ -130,6 +130,8 @@ pub struct Binder<'a> {
     unreached: u32,
     /// See [`Binder::constant_growth_bytes`].
     constant_growth: std::sync::atomic::AtomicIsize,
+    /// See [`Binder::may_have_read_clock`].
+    has_complex_constants: std::sync::atomic::AtomicBool,
     constraints: domain::KnownConstraints,
 }
 
@@ -160,6 +162,7 @@ impl<'a> Binder<'a> {
             is_stored_text: false,
             applies_collations: true,
             inlines: true,
+            has_complex_constants: false.into(),
             scopes: vec![Scope::default()],
             named: Vec::new(),
             subplans: 0,

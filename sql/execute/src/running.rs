@@ -46,6 +46,7 @@ pub struct Resources {
     pub reload_requests: Notify,
     pub(crate) engine: Engine,
     pub(crate) columns: ColumnCache,
+    pub(crate) system_rows: sql_pg_catalog::RowCache,
     /// A permit for each worker of a parallel scan, join or aggregate.
     pub(crate) workers: Arc<Semaphore>,
 }
@@ -72,6 +73,7 @@ impl Resources {
             peers,
             reload_requests: Notify::new(),
             engine,
+            system_rows: sql_pg_catalog::RowCache::default(),
             columns: ColumnCache::new(column_cache, tasks.clone()),
             tasks,
             workers: Arc::new(Semaphore::new(WORKERS_MAX.min(memory_bytes / BYTES_A_WORKER))),

@@ -225,7 +225,7 @@ impl Overload {
 const CHEAP: &str = "|| ~~ ~~* like_escape ^@ starts_with lower upper length char_length character_length octet_length substr left \
     right abs sign ceil ceiling floor round trunc mod random greatest least & | # << >> [] [:] cardinality array_length array_append unnest \
     generate_series array_lower array_upper md5 btrim ltrim rtrim split_part -> ->> #> #>> ? ?| ?& @> <@ jsonb_typeof \
-    jsonb_array_length jsonb_build_array jsonb_build_object";
+    jsonb_array_length jsonb_build_array jsonb_build_object format_type quote_ident quote_literal acldefault";
 
 /// The work that a call of any other function counts as, besides reading its arguments.
 const COSTLY_CALL_BYTES: usize = 4 << 10;

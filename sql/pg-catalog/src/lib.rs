@@ -22,6 +22,7 @@ mod functions;
 pub mod legacy;
 mod object_description;
 mod printer;
+mod row_cache;
 mod rows;
 mod selection;
 
@@ -29,7 +30,8 @@ pub use define::table::create_statement;
 pub use functions::print;
 pub use object_description::describe_object;
 pub use printer::Printer;
-pub use rows::{pg_jobs, pg_locks, pg_stat_activity, pg_stat_progress_create_index, rows};
+pub use row_cache::{CachedRows, RowCache};
+pub use rows::{constant_rows, pg_jobs, pg_locks, pg_stat_activity, pg_stat_progress_create_index, rows};
 pub use selection::Selection;
 
 #[cfg(test)]

@@ -72,6 +72,12 @@ pub fn rows(table: &SystemTable, context: &Context, selection: &Selection) -> Ve
     builtin::rows(table).iter().map(Cow::from).chain(own.into_iter().map(Cow::Owned)).collect()
 }
 
+/// The rows of a table that depends on neither the catalog, the session nor the cluster.
+pub fn constant_rows(table: &SystemTable) -> Option<&'static [Row]> {
+    let is_constant = table.kind == 'r' && lookup_maker(table).is_none() && maker(table).is_none();
+    is_constant.then(|| builtin::rows(table))
+}
+
 type LookupMaker = fn(&SystemTable, &Context, &Selection) -> Vec<Row>;
 
 /// The row builder of a table that has lookup columns.

@@ -82,7 +82,7 @@ fn take_direct_values(action: &BoundAction, source: &mut BoundQuery) -> Option<R
     let is_direct = inputs[0] == 0
         && !needs_source_order
         && !change.rules.table.is_plain_view()
-        && !source.rel.traits().has(Traits::WAITS | Traits::COSTLY | Traits::VOLATILE)
+        && !source.rel.traits().has(Traits::WAITS | Traits::COSTLY | Traits::SYSTEM | Traits::VOLATILE)
         && !source.outputs.iter().any(|value| value.traits.has(Traits::SUBQUERY | Traits::SEES_WRITES));
 
     is_direct.then(|| {

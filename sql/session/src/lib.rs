@@ -20,6 +20,7 @@ mod connection_limits;
 mod contention_queue;
 mod lookahead;
 mod notifications;
+mod plan_cache;
 mod session;
 mod shared;
 

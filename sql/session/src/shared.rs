@@ -21,6 +21,7 @@ use sql_schema::password::Verifier;
 use crate::connection_limits::{ConnectionLimits, ConnectionSlots};
 use crate::contention_queue::ContentionQueues;
 use crate::notifications::Notifications;
+use crate::plan_cache::PlanCache;
 
 /// What the SQL side of a node is made of.
 pub struct SqlNodeConfig {
@@ -99,6 +100,7 @@ pub struct Shared {
     pub(crate) manager: Arc<CatalogManager>,
     pub(crate) tasks: clock::Tasks,
     pub(crate) random: clock::Random,
+    pub(crate) plans: PlanCache,
     pub(crate) row_ids: Arc<RowIds>,
     pub(crate) sequences: Arc<NodeSequences>,
     pub(crate) notifications: Arc<Notifications>,
@@ -125,6 +127,7 @@ impl Shared {
         let poll_interval = Duration::from_millis(settings.notification_poll_ms);
         let retention = Duration::from_millis(settings.notification_retention_ms);
         let shared = Arc::new(Shared {
+            plans: PlanCache::default(),
             sequences: Arc::new(NodeSequences::new(
                 database.clone(),
                 manager.clone(),

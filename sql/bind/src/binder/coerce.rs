@@ -48,7 +48,17 @@ impl Binder<'_> {
         self.constant_growth.load(Ordering::Relaxed).max(0).cast_unsigned()
     }
 
+    /// Whether a constant outside views and routines may hold the time of binding, as `'now'::timestamp` does.
+    pub fn may_have_read_clock(&self) -> bool {
+        self.has_complex_constants.load(Ordering::Relaxed)
+    }
+
     fn count_constant(&self, value: &Datum, replaced_bytes: usize) {
+        use Datum::{Bool, Int2, Int4, Int8, Null, Oid, Text};
+        let parts = if let Datum::Array(array) = value { &array.values[..] } else { std::slice::from_ref(value) };
+        if !parts.iter().all(|part| matches!(part, Null | Bool(_) | Int2(_) | Int4(_) | Int8(_) | Oid(_) | Text(_))) {
+            self.has_complex_constants.store(true, Ordering::Relaxed);
+        }
         self.constant_growth
             .fetch_add(value.heap_bytes().cast_signed() - replaced_bytes.cast_signed(), Ordering::Relaxed);
     }

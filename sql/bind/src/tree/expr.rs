@@ -307,6 +307,8 @@ impl Traits {
     pub const SUBQUERY: Traits = Traits(16);
     /// It calls a routine that may read what its own statement has written so far, or changes a setting that later rows depend on.
     pub const SEES_WRITES: Traits = Traits(32);
+    /// It reads a system table.
+    pub const SYSTEM: Traits = Traits(64);
 
     /// Whether it has any of these.
     pub fn has(self, any: Traits) -> bool {

@@ -526,8 +526,7 @@ impl Rel {
         let mut traits = Traits::default();
         self.walk(&mut |rel| match &rel.node {
             Node::Cte(cte, _) => traits = traits | cte.traits,
-            // All of its rows are made at once.
-            Node::System(..) => traits = traits | Traits::COSTLY,
+            Node::System(..) => traits = traits | Traits::SYSTEM,
             node => node.for_each_expr(|expr| traits = traits | expr.traits),
         });
         traits

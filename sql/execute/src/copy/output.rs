@@ -121,7 +121,7 @@ impl Output {
             };
             self.batch = batch.into_iter();
         }
-        data.reserve(CHUNK_BYTES);
+        data.reserve(CHUNK_BYTES.min(self.batch.len() * self.columns.len() * 16));
         let (mut line, mut ends) = (String::new(), Vec::new());
         while data.len() < CHUNK_BYTES {
             let Some(row) = self.batch.next() else { break };

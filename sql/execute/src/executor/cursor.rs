@@ -204,7 +204,9 @@ fn open_rows<'a, 'p>(rel: &'p Rel, run: &'a mut Execution<'p>) -> BoxFuture<'a, 
         Node::Limit(counts, ties) => return Box::pin(pipeline::limit(rel, counts, ties, run)),
         Node::Window(calls) => return Box::pin(window::open(rel, calls, run)),
         Node::SetOperation(set) => return Box::pin(set_operation::open(rel, set, run)),
-        Node::System(table, first) => return Box::pin(super::system_scan::open(rel, table, *first, &[], run)),
+        Node::System(table, first) => {
+            return Box::pin(async move { super::system_scan::open(rel, table, *first, &mut Vec::new(), run).await });
+        }
         Node::Lock(tables, wanted) => return Box::pin(std::future::ready(lock::open(rel, tables, wanted, run))),
         Node::Unit => source::unit(),
         Node::Values(ids, rows) => source::values(ids, rows),

@@ -18,6 +18,9 @@ use super::{Execution, Result, aside, aside_async};
 use crate::advisory::Caller;
 use crate::routines::Invocation;
 
+/// How deep [`Execution::is_ready`] looks for subqueries.
+const READY_LEVELS_MAX: usize = 4;
+
 /// Whether conditions are all true. REQUIRES: none of them waits.
 pub(crate) fn all_hold(conditions: &[Expr], context: &EvalContext<'_>) -> Result<bool> {
     for condition in conditions {
@@ -109,8 +112,46 @@ impl<'p> Execution<'p> {
 
     async fn eval_with(&mut self, expr: &'p Expr, operands: &[Datum]) -> Result<Datum> {
         match expr.traits.has(Traits::WAITS) {
+            true if self.is_ready(expr, READY_LEVELS_MAX) => self.eval_ready(expr, &self.context(operands)),
             true => level_async(self.eval_waiting(expr, operands)).await,
             false => expr.eval(&self.context(operands)),
+        }
+    }
+
+    /// Whether an expression only combines subqueries whose values are known, so that it needs no future.
+    fn is_ready(&self, expr: &Expr, levels: usize) -> bool {
+        match &expr.op {
+            _ if !expr.traits.has(Traits::WAITS) => true,
+            Op::Subquery(subquery) => self.constant_value(subquery).is_some(),
+            Op::And | Op::Or | Op::Not | Op::Compare(_) if levels > 0 => {
+                expr.args.iter().all(|arg| self.is_ready(arg, levels - 1))
+            }
+            _ => false,
+        }
+    }
+
+    /// REQUIRES: [`Execution::is_ready`].
+    fn eval_ready(&self, expr: &Expr, context: &EvalContext<'_>) -> Result<Datum> {
+        match &expr.op {
+            _ if !expr.traits.has(Traits::WAITS) => expr.eval(context),
+            Op::Subquery(subquery) => Ok(self.constant_value(subquery).cloned().unwrap_or_default()),
+            Op::And | Op::Or => {
+                let (mut at, mut met_null) = (0, false);
+                loop {
+                    match expr.step(at, self.eval_ready(&expr.args[at], context)?, &mut met_null) {
+                        Step::Next(next) => at = next,
+                        Step::Done(value) => return Ok(value),
+                    }
+                }
+            }
+            Op::Not => {
+                Ok(self.eval_ready(&expr.args[0], context)?.as_bool().map_or(Datum::Null, |is| Datum::Bool(!is)))
+            }
+            _ => {
+                let values = expr.args.iter().map(|arg| self.eval_ready(arg, context).map(Cow::Owned));
+                let mut values = values.collect::<Result<Vec<_>>>()?;
+                guarded(|| expr.apply(&mut values, context))
+            }
         }
     }
 

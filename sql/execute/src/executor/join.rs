@@ -16,7 +16,7 @@ use sql_types::Datum;
 use super::buffer::{KeyTable, NumberList, RowBuffer, key_of, packed};
 use super::cursor::{Cursor, Opened, Operator};
 use super::lookup::ReadAhead;
-use super::{Execution, Result, identity};
+use super::{Execution, Result, identity, system_scan};
 
 /// The lookups before a hash table is started: single ones, and batched ones.
 const LOOKUPS_ALONE: usize = 32;
@@ -28,6 +28,8 @@ const STEPS_A_ROW: usize = 4;
 /// How many rows a scan reads in the time of a look-up: of one by itself, and of one in a batch.
 const ROWS_A_LOOKUP: usize = 128;
 const ROWS_A_BATCHED_LOOKUP: usize = 16;
+/// The same for a cached system table.
+const ROWS_A_CACHED_LOOKUP: usize = 6;
 
 /// A hash table that an index can stand in for is given up at this size.
 const OPTIONAL_BYTES_MAX: usize = 32 << 20;
@@ -36,7 +38,7 @@ const OPTIONAL_BYTES_MAX: usize = 32 << 20;
 const ENTRY_BYTES: usize = 80;
 
 pub(super) fn nested_loop(rel: &Rel, kind: JoinKind) -> Opened<'_> {
-    Box::new(NestedLoop { rel, kind, left: ReadAhead::below(rel), right: None })
+    Box::new(NestedLoop { rel, kind, left: ReadAhead::below(rel), right: None, is_right_empty: false })
 }
 
 struct NestedLoop<'p> {
@@ -44,6 +46,7 @@ struct NestedLoop<'p> {
     kind: JoinKind,
     left: ReadAhead<'p>,
     right: Option<Cursor<'p>>,
+    is_right_empty: bool,
 }
 
 impl<'p> Operator<'p> for NestedLoop<'p> {
@@ -56,10 +59,14 @@ impl<'p> Operator<'p> for NestedLoop<'p> {
             }
             while self.left.next(run).await? {
                 let right = self.right.insert(Cursor::new(&self.rel.inputs[1]));
-                let has_row = right.next(run).await?;
+                let has_row = !self.is_right_empty && right.next(run).await?;
+                if self.is_right_empty || (!has_row && run.is_always_empty(right.rel)) {
+                    self.is_right_empty = true;
+                    self.right = None;
+                }
                 match (self.kind, has_row) {
                     (JoinKind::Semi, true) | (JoinKind::Anti, false) => self.right = None,
-                    (JoinKind::Left, false) => run.set_null(&right.rel.columns),
+                    (JoinKind::Left, false) => run.set_null(&self.rel.inputs[1].columns),
                     (JoinKind::Anti, true) => {
                         self.right = None;
                         continue;
@@ -150,7 +157,7 @@ impl<'p> ProbeState<'p> {
     }
 
     /// Counts a lookup. Returns how many steps to spend on the hash table now.
-    fn count_lookup(&mut self, rel: &Rel, probe: &Probe, query_steps: usize) -> usize {
+    fn count_lookup(&mut self, rel: &Rel, probe: &Probe, run: &Execution<'_>) -> usize {
         self.asked += 1;
         if !probe.is_indexed {
             // The first time may be the only one.
@@ -160,7 +167,10 @@ impl<'p> ProbeState<'p> {
         let source = source_of(&rel.inputs[0]);
         let Node::Scan(scan) = &source.node else {
             // A system table builds all its rows at once.
-            return if self.asked <= LOOKUPS_ALONE { 0 } else { usize::MAX };
+            let cached = if let Node::System(table, _) = source.node { system_scan::cached(table, run) } else { None };
+            let lookups = cached.map_or(LOOKUPS_ALONE, |cached| cached.rows.len() / ROWS_A_CACHED_LOOKUP);
+            let is_by_oid = probe.keys.iter().all(|key| key.ty.base.is_oid());
+            return if self.asked <= if is_by_oid { lookups } else { LOOKUPS_ALONE } { 0 } else { usize::MAX };
         };
 
         // A lookup of a group may read any number of rows. All groups are computed once the query has done as much work.
@@ -169,7 +179,7 @@ impl<'p> ProbeState<'p> {
                 *self.expected_steps.get_or_insert_with(|| STEPS_A_ROW * sql_plan::estimate(source) as usize);
             self.allowed += STEPS_A_ROW * if self.prefetched > 0 { ROWS_A_BATCHED_LOOKUP } else { ROWS_A_LOOKUP };
             self.prefetched = self.prefetched.saturating_sub(1);
-            return if query_steps + self.allowed > expected { usize::MAX } else { 0 };
+            return if run.steps + self.allowed > expected { usize::MAX } else { 0 };
         }
 
         if self.prefetched > 0 {
@@ -219,7 +229,7 @@ impl<'p> ProbeState<'p> {
             }
             // An input that has been read ahead is in memory already.
             let is_buffered = run.started.contains_key(&identity(&rel.inputs[0]));
-            if let steps @ 1.. = if is_buffered { usize::MAX } else { self.count_lookup(rel, probe, run.steps) } {
+            if let steps @ 1.. = if is_buffered { usize::MAX } else { self.count_lookup(rel, probe, run) } {
                 Box::pin(self.build(rel, probe, steps, run)).await?;
             }
         }
@@ -255,6 +265,21 @@ impl<'p> Execution<'p> {
     /// Whether a probe has its hash table.
     pub(super) fn is_hashed(&self, probe: &Rel) -> bool {
         self.probes.get(&identity(probe)).is_some_and(|state| state.built.is_some())
+    }
+
+    /// Whether an operator is known to give no rows, whatever the values of its outer columns.
+    pub(super) fn is_always_empty(&self, mut rel: &Rel) -> bool {
+        while let Node::Filter(_) | Node::Map(_) = rel.node {
+            rel = &rel.inputs[0];
+        }
+        match &rel.node {
+            Node::Probe(probe) if probe.outer.is_empty() => {
+                let table = self.probes.get(&identity(rel)).and_then(|state| state.built.as_ref());
+                table.is_some_and(|table| table.rows.len() == 0)
+            }
+            Node::System(table, _) => sql_pg_catalog::constant_rows(table).is_some_and(<[_]>::is_empty),
+            _ => false,
+        }
     }
 
     /// The rows with this key, if the probe has its hash table.

@@ -21,6 +21,8 @@ const ANSWER_BYTES: usize = 384;
 pub(super) struct Cache {
     answers: KeyMap<Arc<Answer>>,
     bytes: usize,
+    /// The value of a scalar or EXISTS subquery that is the same for all outer rows.
+    constant: Option<Datum>,
 }
 
 /// As many of a subquery's rows as its kind needs.
@@ -47,8 +49,10 @@ impl<'p> Execution<'p> {
         }
         let mut values = rows.clone().map(|row| row.map(|mut row| row.remove(0)));
         match subquery.kind {
-            SubqueryKind::Exists => Ok(Datum::Bool(rows.len() > 0)),
-            SubqueryKind::Scalar => values.next().unwrap_or(Ok(Datum::Null)),
+            SubqueryKind::Exists => Ok(self.note_value(subquery, rows.len(), Datum::Bool(rows.len() > 0))),
+            SubqueryKind::Scalar => {
+                Ok(self.note_value(subquery, rows.len(), values.next().unwrap_or(Ok(Datum::Null))?))
+            }
             SubqueryKind::Array => {
                 Ok(Datum::array(expr.ty.base.element().unwrap_or(PgType::Text), values.collect::<Result<_>>()?))
             }
@@ -59,6 +63,20 @@ impl<'p> Execution<'p> {
             SubqueryKind::In => answer.contains(&operands),
             SubqueryKind::Any => expr.holds_for_any(operands, rows, &self.context(&[])),
         }
+    }
+
+    /// Returns the value of a subquery that gave so many rows, and keeps it if no outer row can change it.
+    fn note_value(&mut self, subquery: &Subquery, rows: usize, value: Datum) -> Datum {
+        let is_empty = rows == 0 && !subquery.traits.has(Traits::VOLATILE) && self.is_always_empty(&subquery.rel);
+        if (subquery.outer.is_empty() || is_empty) && value.heap_bytes() <= ANSWER_BYTES {
+            self.subqueries.entry(subquery.id).or_default().constant = Some(value.clone());
+        }
+        value
+    }
+
+    /// The value of a subquery, if it is known to be the same for all outer rows.
+    pub(super) fn constant_value(&self, subquery: &Subquery) -> Option<&Datum> {
+        self.subqueries.get(&subquery.id)?.constant.as_ref()
     }
 
     /// Whether the result for the current outer values is cached.

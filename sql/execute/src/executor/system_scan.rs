@@ -1,28 +1,65 @@
 //! Scans of system tables. An equality on a lookup column limits the rows that are built.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use sql_bind::tree::{ColumnId, Comparison, Expr, Op, Rel, Traits};
 use sql_catalog::pg_catalog::SystemTable;
-use sql_pg_catalog::{Selection, pg_jobs, pg_locks, pg_stat_activity, pg_stat_progress_create_index};
+use sql_context::Row;
+use sql_pg_catalog::{
+    CachedRows, Selection, constant_rows, pg_jobs, pg_locks, pg_stat_activity, pg_stat_progress_create_index,
+};
 use sql_types::{Datum, PgType};
 
 use super::cursor::{Opened, Operator};
 use super::{Execution, Result};
 
-/// Builds the rows that may satisfy `conditions`. The caller tests them.
+/// The work that building the rows of one relation counts as.
+const LOOKUP_STEPS: usize = 256;
+
+/// Gives the rows that may satisfy `conditions`. It tests and removes the leading simple ones; the caller tests the rest.
 pub(super) async fn open<'p>(
     rel: &'p Rel,
     table: &SystemTable,
     first: ColumnId,
-    conditions: &[&'p Expr],
+    conditions: &mut Vec<&'p Expr>,
     run: &mut Execution<'p>,
 ) -> Result<Opened<'p>> {
     let selection = selection(table, first, conditions, run).await?;
+    // The cache has no index of names.
+    let cached = cached(table, run).filter(|_| !matches!(selection, Selection::Names(_)));
+    let rows = match cached {
+        Some(cached) => Source::Cached(cached.positions(&selection), cached),
+        None if let Some(rows) = constant_rows(table) => Source::Constant(rows),
+        None => Box::pin(build(table, &selection, run)).await?,
+    };
+
+    let is_simple = |test: &Expr| test.traits == Traits::default() && test.uses(|id| rel.columns.contains(&id));
+    let simple = conditions.iter().take_while(|test| is_simple(test)).count();
+    let tests = Vec::from_iter(conditions.drain(..simple));
+    let is_tested = |id: &ColumnId| tests.iter().any(|test| test.uses(|used| used == *id));
+    let (tested, others) = rel.columns.iter().copied().partition(is_tested);
+    Ok(Box::new(SystemScan { rows, at: 0, first, tests, tested, others }))
+}
+
+/// A table's rows, if the node has them cached.
+pub(super) fn cached(table: &SystemTable, run: &Execution<'_>) -> Option<Arc<CachedRows>> {
+    run.running.resources.system_rows.get(table, &run.running.functions().to_owned())
+}
+
+async fn build(table: &SystemTable, selection: &Selection, run: &mut Execution<'_>) -> Result<Source> {
+    match selection {
+        Selection::Oids(oids) if oids.len() <= 1 => run.steps += LOOKUP_STEPS,
+        _ => run.leave_session_thread().await,
+    }
+
     let (context, peers) = (run.running.with_current_settings().functions().to_owned(), &run.running.resources.peers);
-    let scan =
-        |rows: Vec<_>| -> Opened<'p> { Box::new(SystemScan { columns: &rel.columns, first, rows: rows.into_iter() }) };
+    if matches!(selection, Selection::All)
+        && let Some(cached) = run.running.resources.system_rows.build(table, &context)
+    {
+        return Ok(Source::Cached(cached.positions(selection), cached));
+    }
 
     let live = match table.name {
         "pg_stat_activity" => {
@@ -38,32 +75,72 @@ pub(super) async fn open<'p>(
             let locks = peers.locks(Some(&context.session.activity), false).await;
             pg_locks(table, &context, &locks, (run.running.resources.database.now()?.wall_ns / 1_000) as i64)
         }
-        _ => return Ok(scan(sql_pg_catalog::rows(table, &context, &selection))),
+        _ => return Ok(Source::Built(sql_pg_catalog::rows(table, &context, selection))),
     };
-    Ok(scan(live.into_iter().map(Cow::Owned).collect()))
+    Ok(Source::Built(live.into_iter().map(Cow::Owned).collect()))
+}
+
+enum Source {
+    Constant(&'static [Row]),
+    /// The rows at these positions.
+    Cached(Vec<usize>, Arc<CachedRows>),
+    Built(Vec<Cow<'static, [Datum]>>),
+}
+
+impl Source {
+    fn get(&self, at: usize) -> Option<&[Datum]> {
+        match self {
+            Source::Constant(rows) => rows.get(at).map(Vec::as_slice),
+            Source::Cached(positions, cached) => positions.get(at).map(|position| &cached.rows[*position][..]),
+            Source::Built(rows) => rows.get(at).map(|row| &row[..]),
+        }
+    }
 }
 
 struct SystemScan<'p> {
-    columns: &'p [ColumnId],
+    rows: Source,
+    at: usize,
     first: ColumnId,
-    rows: std::vec::IntoIter<Cow<'static, [Datum]>>,
+    tests: Vec<&'p Expr>,
+    /// The columns that the tests use, and those that are copied only for rows that pass.
+    tested: Vec<ColumnId>,
+    others: Vec<ColumnId>,
 }
 
 impl SystemScan<'_> {
-    fn load_next(&mut self, into: &mut [Datum]) -> bool {
-        let Some(row) = self.rows.next() else { return false };
-        self.columns.iter().for_each(|&id| into[id] = row[id - self.first].clone());
-        true
+    fn load_next(&mut self, run: &mut Execution<'_>) -> Result<bool> {
+        'rows: while let Some(row) = self.rows.get(self.at) {
+            self.at += 1;
+            self.load(row, &self.tested, &mut run.row);
+            for test in &self.tests {
+                if !run.all_hold_now(std::slice::from_ref(*test))? {
+                    run.spend(0)?;
+                    continue 'rows;
+                }
+            }
+            self.load(row, &self.others, &mut run.row);
+            return Ok(true);
+        }
+        Ok(false)
+    }
+
+    fn load(&self, row: &[Datum], ids: &[ColumnId], into: &mut [Datum]) {
+        for &id in ids {
+            match (&mut into[id], &row[id - self.first]) {
+                (Datum::Text(target), Datum::Text(text)) => target.clone_from(text),
+                (target, value) => *target = value.clone(),
+            }
+        }
     }
 }
 
 impl<'p> Operator<'p> for SystemScan<'p> {
     fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
-        Box::pin(std::future::ready(Ok(self.load_next(&mut run.row))))
+        Box::pin(std::future::ready(self.load_next(run)))
     }
 
     fn next_now(&mut self, run: &mut Execution<'p>) -> Result<Option<bool>> {
-        Ok(Some(self.load_next(&mut run.row)))
+        self.load_next(run).map(Some)
     }
 }
 

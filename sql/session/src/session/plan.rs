@@ -24,6 +24,7 @@ use sql_plan::{QueryPlan, StepPlan, WritePlan};
 use sql_types::PgType;
 use sqlparser::ast;
 
+use crate::plan_cache::PlanCache;
 pub(crate) use cursor::CursorPlan;
 
 /// What executes a statement.
@@ -101,13 +102,21 @@ impl Planned {
         context: FunctionContext<'_>,
         settings_version: u64,
         mut constants: Hold,
+        cache: Option<&PlanCache>,
     ) -> Result<Self, SqlError> {
         let (levels, catalog_version) = (statement.levels(), context.catalog.version);
         let statistics_version = context.catalog.statistics.version();
+        let cache =
+            cache.filter(|_| given.is_empty() && variables.is_none() && PlanCache::may_hold(statement, context));
         let plan_statement = || {
             let mut binder = Binder::of_statement(context, statement, given).with_variables(variables);
             let (mut with, mut call_targets) = (WithSteps::default(), None);
-            let planned = plan(&statement.kind, &mut with, &mut call_targets, &mut binder)?;
+            let planned = match (cache, statement.ast()) {
+                (Some(cache), Some(ast::Statement::Query(query))) => {
+                    Some(plan_cached(statement, query, cache, &mut binder)?)
+                }
+                _ => plan(&statement.kind, &mut with, &mut call_targets, &mut binder)?,
+            };
             let (plan, columns) = planned.unwrap_or_else(|| (Plan::Utility, super::utility::columns(statement)));
             if let Some(as_of) = &statement.as_of {
                 // For the types of its parameters.
@@ -223,6 +232,22 @@ fn plan(
         }
         _ => None,
     })
+}
+
+fn plan_cached(
+    statement: &Statement,
+    query: &ast::Query,
+    cache: &PlanCache,
+    binder: &mut Binder<'_>,
+) -> Result<Described, SqlError> {
+    if let Some((plan, columns)) = cache.get(statement, binder.context) {
+        return Ok((Plan::Rows(plan), Some(columns)));
+    }
+    let planned = plan_query(binder.query(query)?, binder)?;
+    if let (Plan::Rows(plan), Some(columns)) = &planned {
+        cache.offer(statement, binder, (plan.clone(), columns.clone()));
+    }
+    Ok(planned)
 }
 
 fn bind_only(statement: &Preparable, binder: &mut Binder<'_>) -> Result<(), SqlError> {

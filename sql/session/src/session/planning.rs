@@ -41,7 +41,7 @@ impl Session {
                 let plan = move || {
                     let _entered = interrupt::enter(&resources.apart.work(interrupt::current(), &resources.memory));
                     let context = FunctionContext { catalog: &catalog, session: &view };
-                    Planned::new(&statement, (&given, variables.as_deref()), context, settings_version, hold)
+                    Planned::new(&statement, (&given, variables.as_deref()), context, settings_version, hold, None)
                 };
                 self.shared.resources.apart.run(async move { contained(0, plan) }).await
             } else {
@@ -51,6 +51,7 @@ impl Session {
                     FunctionContext { catalog: &catalog, session: &view },
                     settings_version,
                     hold,
+                    Some(&self.shared.plans),
                 )
             };
             // Another node may have created an object a moment ago. The previous release also acknowledges a changed
