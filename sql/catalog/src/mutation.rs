@@ -9,6 +9,10 @@ clock::mutants! {
     DdlIgnoresConflicts = "ddl-ignores-conflicts",
     /// A transaction reads a new index at a snapshot from before it was built.
     IndexNewerThanSnapshot = "index-newer-than-snapshot",
+    /// DROP REGION does not look for rows in the region.
+    RegionDroppedUnchecked = "region-dropped-unchecked",
+    /// A transaction reads a table without a dropped region, at a snapshot at which the region had rows.
+    SnapshotOutlivesRegion = "snapshot-outlives-region",
     /// A statement that has waited for a schema change runs by its old plan.
     WaiterKeepsPlan = "waiter-keeps-plan",
     /// `setval` revokes the cached sequence values of its own node only.

@@ -317,5 +317,16 @@ fn can_read(table: &Table, index_id: u32) -> bool {
 fn has_same_rows(old: &Table, new: &Table) -> bool {
     let mut required = new.columns.iter().filter(|column| !column.nullable);
     old.primary.index_id == new.primary.index_id
+        && (keeps_labels(old, new) || mutation::is(Mutant::SnapshotOutlivesRegion))
         && required.all(|column| old.column_by_id(column.id).map_or(column.missing.is_some(), |old| !old.nullable))
+}
+
+/// Whether no enum has lost a label. A dropped region is empty now, but may have rows at an older snapshot.
+fn keeps_labels(old: &Table, new: &Table) -> bool {
+    old.types.iter().all(|old| {
+        let Some(new) = new.types.iter().find(|new| new.id == old.id) else { return true };
+        // Both lists are in key order.
+        let mut remaining = new.labels().iter();
+        old.labels().iter().all(|label| remaining.any(|kept| kept.id == label.id))
+    })
 }

@@ -7,8 +7,8 @@ use sql_types::PgType;
 use super::registry::{Arg, Registry};
 use super::{
     arrays, bits, conversions, degrees, digest, enums, extract, format, geometry, json_build, json_parts, json_path,
-    json_records, jsonb, like, make, math, moments, networks, notations, ordered_set, ranges, regexp, series, specials,
-    strings, system, system_columns, template, text_search, trigrams, uuids,
+    json_records, jsonb, like, make, math, moments, networks, notations, ordered_set, ranges, regexp, regions, series,
+    specials, strings, system, system_columns, template, text_search, trigrams, uuids,
 };
 
 pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
@@ -19,6 +19,7 @@ pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
         make::register,
         template::register,
         system::register,
+        regions::register,
         system_columns::register,
         ranges::register,
         networks::register,

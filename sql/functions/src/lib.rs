@@ -38,6 +38,7 @@ mod notations;
 mod ordered_set;
 mod ranges;
 mod regexp;
+mod regions;
 mod registry;
 mod resolve;
 mod series;

@@ -32,6 +32,7 @@ pub struct ColumnOptionDef {
 pub enum ColumnOption {
     Null,
     NotNull,
+    NotVisible,
     Default(Expr),
     PrimaryKey(KeyConstraint),
     Unique(KeyConstraint),

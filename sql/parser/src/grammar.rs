@@ -29,6 +29,7 @@ mod peers;
 mod plpgsql;
 mod query;
 mod ranges;
+mod regions;
 mod routine;
 mod sequence;
 mod session;

@@ -44,6 +44,7 @@ mod lexer;
 mod object_statement;
 mod parse;
 pub mod plpgsql;
+mod region_statement;
 mod routine_statement;
 mod session_statement;
 mod statement;
@@ -68,6 +69,7 @@ pub use parse::{
     called_names, parse, parse_counted, parse_expression, parse_plpgsql, parse_view, position_of, string_literals,
     with_standard_strings,
 };
+pub use region_statement::{LocalityClause, RegionChange, RegionClauses, RegionReport};
 pub use routine_statement::{
     NewRoutine, NewTrigger, ObjectClass, ParameterSyntax, RoutineChange, RoutineName, RoutineOption, RoutineStatement,
     SettingChange, TypeSyntax,

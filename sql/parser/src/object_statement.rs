@@ -3,6 +3,7 @@
 use sqlparser::ast::{DataType, Expr, GeneratedAs, Ident, ObjectName, ObjectType, Owner, SequenceOptions};
 
 use crate::access_statement::AccessStatement;
+use crate::region_statement::{RegionChange, RegionClauses};
 use crate::routine_statement::{RoutineName, RoutineStatement};
 
 /// One of them.
@@ -14,7 +15,9 @@ pub enum ObjectStatement {
     /// `ALTER SEQUENCE [IF EXISTS] name change`.
     AlterSequence { if_exists: bool, name: ObjectName, change: SequenceChange },
     /// `CREATE DATABASE [IF NOT EXISTS] name option = value …`, without the options that are DEFAULT.
-    CreateDatabase { if_not_exists: bool, name: Ident, options: Vec<(Ident, Expr)> },
+    CreateDatabase { if_not_exists: bool, name: Ident, options: Vec<(Ident, Expr)>, regions: RegionClauses },
+    /// `ALTER DATABASE name change`.
+    AlterRegions { name: Ident, change: RegionChange },
     /// `ALTER DATABASE name [WITH] CONNECTION LIMIT [=] limit`.
     LimitConnections { name: Ident, limit: String },
     /// `DROP DATABASE [IF EXISTS] name [WITH (FORCE)]`.

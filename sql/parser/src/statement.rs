@@ -74,6 +74,8 @@ pub enum StatementKind {
     ConfigureZone { target: ZoneTarget, change: ZoneChange },
     /// `SHOW ZONE CONFIGURATION FROM …`, `SHOW [ALL] ZONE CONFIGURATIONS`.
     ShowZones { target: Option<ZoneTarget> },
+    /// `SHOW REGIONS …`, `SHOW SURVIVAL GOAL …`.
+    ShowRegions(crate::region_statement::RegionReport),
     /// `SHOW ZONE VIOLATIONS`.
     ShowZoneViolations,
     /// `SHOW CRITICAL LOCALITIES`.

@@ -6,6 +6,7 @@ use sqlparser::ast::{
 };
 
 use crate::ddl::{ColumnDef, CreateIndex, CreateSequence, DropObjects, TableConstraint};
+use crate::region_statement::LocalityClause;
 
 /// DDL for tables, views, indexes and sequences.
 #[derive(Clone, Debug)]
@@ -48,6 +49,8 @@ pub struct NewRelation {
     pub is_unlogged: bool,
     /// ON COMMIT.
     pub on_commit: Option<OnCommit>,
+    /// LOCALITY.
+    pub locality: Option<LocalityClause>,
     /// `WITH (…)` and TABLESPACE.
     pub options: Vec<SqlOption>,
 }
@@ -123,6 +126,8 @@ pub enum TableChange {
     Unlogged(bool),
     /// `ALTER COLUMN name` with a change of its tuning hints.
     Tune(Ident, TuningChange),
+    /// `SET LOCALITY …`.
+    SetLocality(LocalityClause),
     /// `SET SCHEMA name`.
     SetSchema(Ident),
     /// `RESET (option, …)`.

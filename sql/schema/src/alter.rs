@@ -4,6 +4,7 @@ pub(crate) mod column;
 mod column_type;
 mod constraint;
 mod identity;
+mod locality;
 mod order;
 pub(crate) mod rename;
 mod tuning;
@@ -30,6 +31,7 @@ use crate::alter::constraint::{
     add_constraint, add_using_index, drop_constraint, rename_constraint, set_deferrability, validate_constraint,
 };
 use crate::alter::identity::alter_identity;
+use crate::alter::locality::set_locality;
 use crate::alter::rename::{rename_column, rename_table, set_schema};
 use crate::change::{Change, Online};
 use crate::context::{CommandTag, Ddl, done};
@@ -124,7 +126,9 @@ fn can_run_online(table: &Table, change: &TableChange) -> bool {
 
     match change {
         AddColumn { .. } | AddConstraint { .. } | AddExclusion(_) | AddUsingIndex { .. } | ColumnType { .. } => true,
-        Sql(Operation::ValidateConstraint { .. } | Operation::DropConstraint { .. }) => true,
+        TableChange::SetLocality(_) | Sql(Operation::ValidateConstraint { .. } | Operation::DropConstraint { .. }) => {
+            true
+        }
         Sql(Operation::AlterColumn { op: AlterColumnOperation::SetNotNull, .. }) => true,
         Sql(Operation::DropColumn { column_names, .. }) => {
             table.column(&normalize(&column_names[0])).is_some_and(|column| table.primary.needs_column(column.id))
@@ -188,6 +192,7 @@ async fn apply_changes(
                 ddl.notice(format!("there is nothing to change: {reason}"));
                 table
             }
+            TableChange::SetLocality(clause) => set_locality(ddl, statement, &table, clause, &mut mapping).await?,
             TableChange::SetSchema(schema) => set_schema(ddl, &table, schema).await?,
             TableChange::Sql(operation) => alter_once(ddl, statement, table, operation).await?,
         };
@@ -205,7 +210,7 @@ async fn alter_once(
     match operation {
         Operation::DropColumn { column_names, if_exists, drop_behavior, .. } => {
             let name = normalize(&column_names[0]);
-            if *if_exists && table.column(&name).is_none_or(|column| column.hidden) {
+            if *if_exists && table.column(&name).is_none_or(|column| !column.is_nameable()) {
                 ddl.notice(format!("column \"{name}\" of relation \"{}\" does not exist, skipping", table.name));
                 return Ok(table);
             }
@@ -293,7 +298,7 @@ fn check_kind(table: &Table, kind: ObjectType, changes: &[TableChange]) -> Resul
             TableChange::Sql(RenameTable { .. } | RenameColumn { .. } | OwnerTo { .. } | SetOptionsParens { .. })
                 | TableChange::ResetOptions(_)
                 | TableChange::SetSchema(_)
-        ) || (matches!(change, TableChange::Tune(..)) && !table.is_plain_view())
+        ) || (matches!(change, TableChange::Tune(..) | TableChange::SetLocality(_)) && !table.is_plain_view())
     };
     if !table.kind().has_query() || changes.iter().all(fits_views) {
         return Ok(());

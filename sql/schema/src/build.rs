@@ -2,6 +2,7 @@
 
 mod index;
 mod like;
+mod locality;
 
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ use sql_error::{SqlError, code};
 use sql_execute::dml::exclusion::ExclusionCheck;
 use sql_execute::dml::rules::Rules;
 use sql_parser::ddl::{ColumnDef, ColumnOption, ColumnOptionDef, ForeignKeyConstraint, TableConstraint};
-use sql_parser::{SequenceClauses, Statement, TableElement};
+use sql_parser::{LocalityClause, SequenceClauses, Statement, TableElement};
 use sql_types::{PgType, Type};
 use sqlparser::ast::{self, DataType, Expr};
 
@@ -70,7 +71,11 @@ pub(crate) async fn blank_table(ddl: &Ddl<'_>, schema_id: u32, name: String) -> 
 
 impl TableBuilder<'_> {
     /// Adds the elements of CREATE TABLE. Columns come first, because an expression or a constraint may name later ones.
-    pub async fn add_elements(&mut self, elements: &[TableElement]) -> Result<(), SqlError> {
+    pub async fn add_elements(
+        &mut self,
+        elements: &[TableElement],
+        locality: Option<&LocalityClause>,
+    ) -> Result<(), SqlError> {
         for element in elements {
             match element {
                 TableElement::Column(column) => self.declare_column(column).await?,
@@ -78,6 +83,8 @@ impl TableBuilder<'_> {
                 _ => {}
             }
         }
+
+        locality.map(|clause| self.set_locality(clause)).transpose()?;
 
         for element in elements {
             if let TableElement::Column(column) = element {
@@ -166,6 +173,7 @@ impl TableBuilder<'_> {
         match &option.option {
             ColumnOption::Null | ColumnOption::Check(_) | ColumnOption::Generated(_) => {}
             ColumnOption::NotNull => self.column_mut(column)?.nullable = false,
+            ColumnOption::NotVisible => self.hide_column(column)?,
             ColumnOption::Default(expr) => self.set_default(column, expr)?,
             ColumnOption::PrimaryKey(primary) => {
                 self.set_primary(IndexDefinition::of_primary_key(primary)?.named(name)).await?;
@@ -198,14 +206,27 @@ impl TableBuilder<'_> {
                     refuse_unenforced(check.enforced)?;
                     self.add_check(name.as_ref().map(normalize), &check.expr).await?;
                 }
-                ColumnOption::Generated(expr) => {
-                    let column = self.column_mut(&normalize(&definition.name))?.clone();
-                    let expression = self.resolve(expr, Site::Generated(&draft(&self.table), &column))?;
-                    self.column_mut(&column.name)?.generated = Some(expression.into());
-                }
+                ColumnOption::Generated(expr) => self.set_generated(definition, expr)?,
                 _ => {}
             }
         }
+        Ok(())
+    }
+
+    fn set_generated(&mut self, definition: &ColumnDef, expr: &Expr) -> Result<(), SqlError> {
+        let column = self.column_mut(&normalize(&definition.name))?.clone();
+        if column.hidden {
+            return Err(SqlError::unsupported("NOT VISIBLE for a generated column"));
+        }
+
+        let typed =
+            self.holds_region(&column).then(|| locality::with_typed_results(expr.clone(), &definition.data_type));
+        let expression = self.resolve(typed.as_ref().unwrap_or(expr), Site::Generated(&draft(&self.table), &column))?;
+
+        let column = self.column_mut(&column.name)?;
+        column.generated = Some(expression.into());
+        // REGIONAL BY ROW may have supplied one.
+        column.default = None;
         Ok(())
     }
 
@@ -279,7 +300,7 @@ impl TableBuilder<'_> {
         let context = sql_functions::FunctionContext { catalog: &catalog, ..functions(&self.context) };
         let rules = Rules::bind(&table, context)?;
         for index in self.table.all_indexes() {
-            for column in index.columns.iter().filter_map(|key| self.table.column_by_id(key.column_id)) {
+            for column in index.declared_columns().iter().filter_map(|key| self.table.column_by_id(key.column_id)) {
                 index::check_key_type(column, index.method, index.operator_class(column.id), &self.context)?;
             }
             if index.is_checked_afterwards() {
@@ -308,7 +329,7 @@ impl TableBuilder<'_> {
     }
 
     fn column_mut(&mut self, name: &str) -> Result<&mut ColumnDescriptor, SqlError> {
-        let found = self.table.columns.iter_mut().find(|column| column.name == name && !column.hidden);
+        let found = self.table.columns.iter_mut().find(|column| column.name == name && column.is_nameable());
         found.ok_or_else(|| missing_column(name, true))
     }
 

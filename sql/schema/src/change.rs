@@ -136,7 +136,7 @@ async fn plan(ddl: &mut Ddl<'_>, source: &Table, mapping: RowMapping) -> Result<
     let target = ddl.table_by_id(source.id).ok_or_else(|| SqlError::internal("an altered table has vanished"))?;
     let mut target = target.descriptor().clone();
 
-    if mapping.needs_rewrite() || target.primary.id != source.primary.id {
+    if mapping.needs_rewrite() || target.primary.id != source.primary.id || changes_prefix(source, &target) {
         for column in &mut target.columns {
             column.missing.take_if(|_| source.column_by_id(column.id).is_some());
             column.applies_collations = column.is_virtual();
@@ -144,6 +144,14 @@ async fn plan(ddl: &mut Ddl<'_>, source: &Table, mapping: RowMapping) -> Result<
         target = ddl.put_emptied(target).await?.descriptor().clone();
     }
     Ok(ChangePlan { source: source.descriptor().clone(), target, mapping })
+}
+
+/// Whether an existing index gains, loses or changes its implicit region column.
+fn changes_prefix(source: &TableDescriptor, target: &TableDescriptor) -> bool {
+    source.all_indexes().any(|old| {
+        let new = target.all_indexes().find(|new| new.id == old.id);
+        new.is_some_and(|new| new.columns[..new.implicit_columns] != old.columns[..old.implicit_columns])
+    })
 }
 
 /// Why a job cannot run this plan, if it cannot.

@@ -24,7 +24,7 @@ pub(crate) async fn create_table(
 ) -> Result<CommandTag, SqlError> {
     if let Some(blank) = begin_relation(ddl, new, new.is_temporary, false).await? {
         let mut builder = table_builder(ddl, &blank, statement);
-        builder.add_elements(elements).await?;
+        builder.add_elements(elements, new.locality.as_ref()).await?;
         let commits_next = ddl.host.may_run_jobs() && matches!(**statement.kind, StatementKind::Table(_));
         write_new_table(ddl, builder, commits_next).await?;
     }
@@ -47,6 +47,7 @@ pub(crate) async fn create_table_as(
     let columns = ddl.host.plan_source(&query, params.map_or(&[], |params| &params[..])).await?;
     let mut builder = table_builder(ddl, &blank, statement);
     add_columns_of_query(&mut builder, &new.columns, columns.iter().map(|(name, ty)| (name.as_str(), ty)))?;
+    new.locality.iter().try_for_each(|clause| builder.set_locality(clause))?;
     let table = put_new_table(ddl, builder).await?;
 
     let Some(params) = params else { return done("CREATE TABLE AS") };

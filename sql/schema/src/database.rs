@@ -7,12 +7,14 @@ use sql_bind::normalize;
 use sql_catalog::peer_message::Signal;
 use sql_catalog::{CatalogPart, DatabaseDescriptor, Descriptor, RoleDescriptor};
 use sql_error::{SqlError, code};
+use sql_parser::RegionClauses;
 use sqlparser::ast;
 
 use crate::context::{CommandTag, Ddl, done};
 use crate::definitions::functions;
 use crate::dependents::delete;
 use crate::ownership::{objects_in, own_role, put_with_owner};
+use crate::region::database::create_regions;
 use crate::role::has_attribute;
 use crate::schema::{database_named, database_to_change};
 use crate::setting_value::{parse_connection_limit, setting_text};
@@ -26,6 +28,7 @@ pub(crate) async fn create_database(
     name: String,
     if_not_exists: bool,
     options: &[(ast::Ident, ast::Expr)],
+    regions: &RegionClauses,
 ) -> Result<CommandTag, SqlError> {
     if !has_attribute(ddl, |role| role.creates_databases) {
         return Err(SqlError::denied("permission denied to create database"));
@@ -59,8 +62,9 @@ pub(crate) async fn create_database(
     };
 
     let schema = database.public_schema(public);
-    ddl.put_descriptor(Descriptor::Database(database)).await?;
+    ddl.put_descriptor(Descriptor::Database(database.clone())).await?;
     ddl.put_descriptor(Descriptor::Schema(schema)).await?;
+    Box::pin(create_regions(ddl, &database, regions)).await?;
     done("CREATE DATABASE")
 }
 

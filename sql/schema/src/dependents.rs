@@ -56,6 +56,7 @@ async fn locked_plan(ddl: &mut Ddl<'_>, targets: &[ObjectAddress], cascade: bool
     refuse_internal_parts(&context, targets)?;
 
     let plan = DropPlan::new(&context.catalog, targets);
+    crate::region_type::check_drop(&context.catalog, &plan)?;
     if !cascade && !plan.cascades.is_empty() {
         return Err(still_needed(&context, targets, &plan));
     }

@@ -28,6 +28,7 @@ use crate::index::{create_index, rename_index};
 use crate::migration::Overlay;
 use crate::ownership::{drop_owned, reassign_owned};
 use crate::policy::put_policy;
+use crate::region::database::alter_regions;
 use crate::reindex;
 use crate::reshape;
 use crate::role::{alter_role, configure, create_role, drop_roles, grant_roles, rename_role};
@@ -155,8 +156,11 @@ async fn run_object_statement(ddl: &mut Ddl<'_>, about: &ObjectStatement) -> Res
         ObjectStatement::AlterSequence { if_exists, name, change } => {
             alter_sequence(ddl, name, *if_exists, change).await
         }
-        ObjectStatement::CreateDatabase { if_not_exists, name, options } => {
-            create_database(ddl, normalize(name), *if_not_exists, options).await
+        ObjectStatement::CreateDatabase { if_not_exists, name, options, regions } => {
+            create_database(ddl, normalize(name), *if_not_exists, options, regions).await
+        }
+        ObjectStatement::AlterRegions { name, change } => {
+            Box::pin(alter_regions(ddl, name, change)).await.and(done("ALTER DATABASE"))
         }
         ObjectStatement::LimitConnections { name, limit } => limit_database_connections(ddl, name, limit).await,
         ObjectStatement::DropDatabase { name, if_exists, force } => {

@@ -121,14 +121,12 @@ fn referenced_key<'t>(table: &'t Table, names: &[Ident]) -> Result<(&'t IndexDes
     let of_table = format!("referenced table \"{}\"", table.name);
     if names.is_empty() {
         let missing = || SqlError::new(code::UNDEFINED_OBJECT, format!("there is no primary key for {of_table}"));
-        return table.primary_key().map(|index| (index, index.column_ids().collect())).ok_or_else(missing);
+        return table.primary_key().map(|index| (index, index.declared_column_ids().collect())).ok_or_else(missing);
     }
     let ids = column_ids(table, names)?;
-    let fits = |index: &&IndexDescriptor| {
-        index.unique && index.column_ids().count() == ids.len() && index.column_ids().all(|id| ids.contains(&id))
-    };
+    let fits = |index: &&IndexDescriptor| index.unique && is_key_of(index, &ids);
     let fitting = table.primary_key().into_iter().chain(&table.indexes).filter(fits);
-    match fitting.min_by_key(|index| !index.has_unique_keys()) {
+    match fitting.min_by_key(|index| (!index.has_unique_keys(), index.declared_columns().len() != ids.len())) {
         Some(index) if index.has_unique_keys() => Ok((index, ids)),
         Some(_) => {
             let message = format!("cannot use a deferrable unique constraint for {of_table}");
@@ -138,10 +136,18 @@ fn referenced_key<'t>(table: &'t Table, names: &[Ident]) -> Result<(&'t IndexDes
     }
 }
 
+/// Whether these are an index's columns in any order, with or without its implicit region column.
+pub(crate) fn is_key_of(index: &IndexDescriptor, ids: &[u32]) -> bool {
+    [index.implicit_columns, 0].into_iter().any(|skipped| {
+        let key = Vec::from_iter(index.column_ids().skip(skipped));
+        key.len() == ids.len() && key.iter().all(|id| ids.contains(id)) && ids.iter().all(|id| key.contains(id))
+    })
+}
+
 fn column_ids(table: &Table, names: &[Ident]) -> Result<Vec<u32>, SqlError> {
     let id = |name: String| {
         let message = format!("column \"{name}\" referenced in foreign key constraint does not exist");
-        let column = table.column(&name).filter(|column| !column.hidden);
+        let column = table.column(&name).filter(|column| column.is_nameable());
         column.map(|column| column.id).ok_or_else(|| SqlError::new(code::UNDEFINED_COLUMN, message))
     };
     names.iter().map(normalize).map(id).collect()

@@ -145,7 +145,7 @@ fn with_privileges(
                 )
             };
             table
-                .and_then(|table| table.columns.iter().position(|own| own.name == name && !own.hidden))
+                .and_then(|table| table.columns.iter().position(|own| own.name == name && own.is_nameable()))
                 .ok_or_else(missing)
         });
         let position = position.transpose()?;

@@ -128,7 +128,7 @@ impl IndexDefinition {
             })
         };
 
-        let elements = index.columns.iter().map(|part| {
+        let elements = index.declared_columns().iter().map(|part| {
             Ok(Element {
                 expr: expr(part.column_id)?,
                 descending: part.descending,

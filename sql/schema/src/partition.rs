@@ -70,6 +70,9 @@ pub fn show_partitions(ddl: &mut Ddl<'_>, name: &ObjectName) -> Result<Vec<Row>,
 }
 
 fn check_columns(by: &Partitioning, table: &Table, index: &IndexDescriptor) -> Result<(), SqlError> {
+    if table.region_column().is_some() {
+        return Err(SqlError::unsupported("PARTITION BY for a REGIONAL BY ROW table"));
+    }
     if index.is_inverted() {
         return Err(SqlError::unsupported("partitioning a gin index"));
     }

@@ -24,4 +24,5 @@ pub(crate) fn set_row_id_key(table: &mut TableDescriptor, oid: u32) {
         constraint: true,
         ..IndexDescriptor::default()
     };
+    table.primary.follow_locality(&table.locality);
 }

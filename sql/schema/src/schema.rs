@@ -31,7 +31,12 @@ pub(crate) async fn create_schema(
 
     let id = ddl.node.manager.allocate_id().await?;
     let schema = SchemaDescriptor::new(id, view.database_id, &name, owner);
-    ddl.put_descriptor(Descriptor::Schema(schema.clone())).await.map(|_| Some(schema))
+    ddl.put_descriptor(Descriptor::Schema(schema.clone())).await?;
+    if name == "public" {
+        let database = own_database(ddl)?;
+        crate::region_type::restore(ddl, database).await?;
+    }
+    Ok(Some(schema))
 }
 
 /// Refuses a reserved or duplicate schema name.

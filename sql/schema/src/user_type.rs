@@ -4,7 +4,7 @@ mod alter;
 mod composite;
 mod domain;
 pub(crate) mod drop;
-mod enums;
+pub(crate) mod enums;
 
 use sql_bind::{find_type_named, name_parts};
 use sql_catalog::{
@@ -72,6 +72,15 @@ async fn create_type(ddl: &mut Ddl<'_>, name: &ObjectName, definition: TypeDefin
         named_types: Vec::new(),
         comment: None,
     };
+
+    // A dump of a multi-region database contains its region enum.
+    if let Some(regions) = catalog.type_in(schema_id, &ty.name).filter(|old| catalog.is_region_type(old.id))
+        && !ty.labels().is_empty()
+        && ty.labels().iter().all(|new| regions.labels().iter().any(|old| old.label == new.label))
+    {
+        ddl.notice(format!("type \"{}\" already lists these regions, skipping", ty.name));
+        return Ok(());
+    }
 
     check_name_is_free(&catalog, &ty)?;
     put_type(ddl, ty).await

@@ -89,6 +89,7 @@ pub(crate) async fn create_materialized_view(
         }
     }
 
+    new.locality.iter().try_for_each(|clause| builder.set_locality(clause))?;
     let table = put_new_table(ddl, builder).await?;
     if with_data { done(format!("SELECT {}", populate(ddl, table).await?)) } else { without_rows() }
 }

@@ -170,12 +170,13 @@ impl Binder<'_> {
     /// A column of a table whose primary key is grouped by has one value in each group: it is as good as a key.
     fn add_dependent(&mut self, id: ColumnId, grouping: &mut Grouping) -> Result<()> {
         let items = &self.scopes[self.depth()].items;
-        let found = items
-            .iter()
-            .find_map(|item| Some((item, item.columns.iter().find(|column| column.expr.as_column() == Some(id))?)));
+        let found = items.iter().find_map(|item| {
+            Some((item, item.columns.iter().chain(&item.hidden).find(|column| column.expr.as_column() == Some(id))?))
+        });
         let is_grouped = |key: &ColumnId| grouping.sets.iter().all(|set| set.contains(key));
+        let implicit = self.columns[id].origin.as_ref().map_or(0, |(table, _)| table.primary.implicit_columns);
         let name = match found {
-            Some((item, _)) if !item.key.is_empty() && item.key.iter().all(is_grouped) => {
+            Some((item, _)) if item.key.len() > implicit && item.key[implicit..].iter().all(is_grouped) => {
                 if let Some(mut recording) = self.recorder() {
                     recording.grouped_tables.extend(item.relation.filter(|id| *id >= sql_catalog::FIRST_USER_ID));
                 }

@@ -105,13 +105,13 @@ impl Binder<'_> {
 
     fn pinned_column(&self, column: ColumnRef) -> Option<&Expr> {
         let item = self.pinned_item(column.range)?;
-        if !item.column_ids.is_empty() {
-            return column_of(item, column.column);
-        }
-        item.columns.iter().map(|output| &output.expr).find(|value| self.table_column_id(value) == Some(column.column))
+        let unnumbered = item.columns.iter().filter(|_| item.column_ids.is_empty()).chain(&item.hidden);
+        column_of(item, column.column).or_else(|| {
+            unnumbered.map(|output| &output.expr).find(|value| self.table_column_id(value) == Some(column.column))
+        })
     }
 
-    fn table_column_id(&self, value: &Expr) -> Option<u32> {
+    pub(super) fn table_column_id(&self, value: &Expr) -> Option<u32> {
         let (table, position) = self.columns[value.as_column()?].origin.as_ref()?;
         Some(table.columns[*position].id)
     }

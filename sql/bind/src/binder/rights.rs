@@ -91,7 +91,7 @@ impl Binder<'_> {
             return Ok(());
         }
         roles.require_on_columns(table, &[], Privileges::SELECT)?;
-        for id in item.columns.iter().filter_map(|column| column.expr.as_column()) {
+        for id in item.columns.iter().chain(&item.hidden).filter_map(|column| column.expr.as_column()) {
             let column = &mut self.columns[id];
             let position = column.origin.as_ref().map(|(_, position)| *position);
             column.is_forbidden =

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sql_catalog::definition::{NodeKind, RangeId};
+use sql_catalog::definition::{ColumnRef, NodeKind, RangeId};
 use sql_catalog::{Table, pg_catalog};
 use sql_context::names::is_named;
 use sql_error::code;
@@ -57,6 +57,8 @@ pub(super) struct Item {
     /// The schema that may qualify `name`. Only a relation without an alias has one.
     pub schema: Option<String>,
     pub columns: Vec<Output>,
+    /// Its hidden region columns, which are found only by name.
+    pub hidden: Vec<Output>,
     /// Its columns are found by their qualified names only: a join has merged them.
     pub is_merged: bool,
     /// Its name stands for its one value, not for a row.
@@ -197,7 +199,7 @@ impl Binder<'_> {
             if let Some(found) = only_column(visible(&scope.items), name)? {
                 return Ok(found.expr.clone());
             }
-            let tables: Vec<Output> = scope.items.iter().filter_map(|item| self.system_column(item, name)).collect();
+            let tables: Vec<Output> = scope.items.iter().filter_map(|item| self.unlisted_column(item, name)).collect();
             if let Some(found) = only_column(tables.iter(), name)? {
                 return Ok(found.expr.clone());
             }
@@ -213,12 +215,24 @@ impl Binder<'_> {
         let item = self.item(qualifier)?;
         let table = item.name.as_deref().unwrap_or_default();
 
-        match only_column(item.columns.iter(), name)?.cloned().or_else(|| self.system_column(item, name)) {
+        match only_column(item.columns.iter(), name)?.cloned().or_else(|| self.unlisted_column(item, name)) {
             Some(found) => Ok(found.expr),
             // An earlier release may have found the column in a nearer table of the same name.
             None if self.is_stored_text && qualifier.len() > 1 => self.qualified(&[table.to_owned()], name),
             None => fail(code::UNDEFINED_COLUMN, format!("column {table}.{name} does not exist")),
         }
+    }
+
+    /// A column that `*` omits: a hidden region column, or a system column.
+    fn unlisted_column(&self, item: &Item, name: &str) -> Option<Output> {
+        let Some(hidden) = item.hidden.iter().find(|column| is_named(&column.name, name)) else {
+            return self.system_column(item, name);
+        };
+
+        let mut output = hidden.clone();
+        let column = self.table_column_id(&output.expr)?;
+        self.record_reference(&mut output.expr, || Some(NodeKind::Column(ColumnRef { range: item.range?, column })));
+        Some(output)
     }
 
     /// `tableoid`, `ctid` or `xmin`, which every table has beside its own columns.

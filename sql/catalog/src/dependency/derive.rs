@@ -83,7 +83,7 @@ impl Collector {
     fn table(&mut self, table: &TableDescriptor) {
         self.add_own(Part::RowType, Part::Whole, Internal);
         self.add_own(Part::ArrayType, Part::RowType, Internal);
-        table.columns.iter().filter(|column| !column.hidden).for_each(|column| self.column(column));
+        table.columns.iter().filter(|column| column.is_nameable()).for_each(|column| self.column(column));
         table.primary_key().into_iter().chain(&table.indexes).for_each(|index| self.index(table, index));
 
         for check in &table.checks {
@@ -134,7 +134,8 @@ impl Collector {
 
     fn index(&mut self, table: &TableDescriptor, index: &IndexDescriptor) {
         let part = Part::Index(index.id);
-        let used = index.column_ids().chain(index.included.iter().copied()).filter_map(|id| table.column_by_id(id));
+        let used =
+            index.declared_column_ids().chain(index.included.iter().copied()).filter_map(|id| table.column_by_id(id));
         let (computed, plain): (Vec<_>, Vec<_>) = used.partition(|column| column.is_virtual());
         let plain: Vec<u32> = plain.iter().map(|column| column.id).collect();
 

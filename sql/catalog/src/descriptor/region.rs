@@ -19,7 +19,7 @@ pub const REGION_COLUMN: &str = "crdb_region";
 /// The configuration of a multi-region database.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DatabaseRegions {
-    /// The OID of the region enum.
+    /// The OID of the region enum. It is dropped with its schema, and created again with the schema `public`.
     #[serde(rename = "type_id")]
     pub type_id: u32,
     /// The regions, sorted. Never empty, and equal to the enum's labels.
@@ -117,6 +117,23 @@ impl TableDescriptor {
 }
 
 impl IndexDescriptor {
+    /// Makes the index begin with the region column if the locality has one, in place of any earlier implicit column.
+    pub fn follow_locality(&mut self, locality: &TableLocality) {
+        self.columns.drain(..std::mem::take(&mut self.implicit_columns));
+
+        let TableLocality::ByRow(column_id) = *locality else { return };
+        let region = IndexColumn { column_id, descending: false, nulls_first: false };
+        if self.columns.first() != Some(&region) {
+            self.columns.insert(0, region);
+            self.implicit_columns = 1;
+        }
+    }
+
+    /// [`IndexDescriptor::column_ids`] without the implicit columns.
+    pub fn declared_column_ids(&self) -> impl Iterator<Item = u32> {
+        self.column_ids().skip(self.implicit_columns)
+    }
+
     /// The columns that the index was declared with. A unique index constrains these, over all regions.
     pub fn declared_columns(&self) -> &[IndexColumn] {
         &self.columns[self.implicit_columns..]
@@ -124,7 +141,7 @@ impl IndexDescriptor {
 }
 
 impl ColumnDescriptor {
-    /// Whether REGIONAL BY ROW added this column. `*` omits it, but statements can name it.
+    /// Whether it is a NOT VISIBLE column of the region enum. `*` omits it, but statements can name it.
     pub fn is_hidden_region(&self) -> bool {
         self.hidden && self.generated.is_none() && self.ty.user_oid().is_some()
     }

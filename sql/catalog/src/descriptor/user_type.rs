@@ -125,6 +125,11 @@ impl TypeDescriptor {
         if let TypeDefinition::Domain(domain) = &self.definition { Some(domain) } else { None }
     }
 
+    /// The labels of an enum; none of any other type.
+    pub fn labels(&self) -> &[EnumLabel] {
+        if let TypeDefinition::Enum(labels) = &self.definition { labels } else { &[] }
+    }
+
     /// The attributes of a composite type; none of any other.
     pub fn attributes(&self) -> &[Field] {
         if let TypeDefinition::Composite(attributes) = &self.definition { attributes } else { &[] }

@@ -345,7 +345,7 @@ pub fn shown_columns(table: &Table) -> impl Iterator<Item = &ColumnDescriptor> {
 
 /// The columns of an index, virtual ones too; and behind them those that it includes.
 pub fn index_columns<'a>(table: &'a Table, index: &'a IndexDescriptor) -> Vec<&'a ColumnDescriptor> {
-    let ids = index.columns.iter().map(|part| part.column_id).chain(index.included.iter().copied());
+    let ids = index.declared_columns().iter().map(|part| part.column_id).chain(index.included.iter().copied());
     ids.filter_map(|id| table.column_by_id(id)).collect()
 }
 

@@ -3,7 +3,7 @@
 //! | strength | on | others must not |
 //! |---|---|---|
 //! | `KeyShare` | a referenced object | drop it, or change what a reference relies on |
-//! | `Share` | a table that gets an index; a role that gets a member | change it, except by adding indexes |
+//! | `Share` | a table that gets an index; a role that gets a member; the database of a new locality | change it, except by adding indexes |
 //! | `NoKeyUpdate` | a changed object | change it |
 //! | `Exclusive` | an object that is dropped, or changed so that references break | change or reference it |
 //! | `Exclusive` | a new name | take it |
@@ -39,6 +39,14 @@ impl Claims {
         }
         for name in added_names(base, changed, id) {
             claims.add(Resource::Name(name), LockStrength::Exclusive);
+        }
+
+        // A new locality relies on the regions that the database has.
+        if let Some(table) = changed.table(id).filter(|table| !table.locality.is_default())
+            && base.table(id).is_none_or(|old| old.locality != table.locality)
+            && let Some(schema) = changed.schema_by_id(table.schema_id)
+        {
+            claims.add(Resource::Object(schema.database_id), LockStrength::Share);
         }
 
         for referenced in changed.descriptor(id).into_iter().flat_map(|new| added_references(base, new)) {

@@ -52,6 +52,9 @@ impl Grammar<'_, '_> {
         Ok(match (self.peek(), self.peek_nth(1)) {
             (_, ".") => self.show_setting()?,
             ("zone" | "critical" | "partitions", next) if is_word(next) => self.show_placement()?,
+            ("regions", _) | ("survival", "goal") | ("super", "regions") => {
+                StatementKind::ShowRegions(self.region_report()?)
+            }
             ("all", "zone") => self.show_placement()?,
             ("all", "cluster") | ("cluster", "settings") => {
                 self.take("all");

@@ -11,6 +11,7 @@ use sqlparser::ast::{
 use super::{Grammar, Result};
 use crate::ObjectStatement;
 use crate::ddl::{CreateIndex, DropObjects, HashSharding};
+use crate::region_statement::RegionClauses;
 use crate::statement::StatementKind;
 use crate::table_statement::TableStatement;
 
@@ -161,14 +162,18 @@ impl Grammar<'_, '_> {
         self.advance();
         let (if_not_exists, name, mut options) = (self.if_not_exists()?, self.name()?, Vec::new());
         self.take("with");
-        while self.at_name() {
+        let mut regions = RegionClauses::default();
+        while self.at_name() || self.at("primary") {
+            if self.region_clause(&mut regions)? {
+                continue;
+            }
             let option = if self.take("connection limit") { Ident::new("connection limit") } else { self.name()? };
             self.take("=");
             if !self.take("default") {
                 options.push((option, self.option_value()?));
             }
         }
-        Ok(StatementKind::Object(Box::new(ObjectStatement::CreateDatabase { if_not_exists, name, options })))
+        Ok(StatementKind::Object(Box::new(ObjectStatement::CreateDatabase { if_not_exists, name, options, regions })))
     }
 
     /// `DATABASE name [WITH] CONNECTION LIMIT [=] limit`.

@@ -138,6 +138,7 @@ impl Grammar<'_, '_> {
             "schema" | "database" if matches!(self.peek_nth(2), "owner" | "rename") => {
                 self.alter_schema_or_database().map(object)
             }
+            "database" if self.at_alter_regions() => self.alter_regions().map(object),
             "partition" | "range" => self.configure_zone(),
             "database" if self.peek_nth(2) == "configure" => self.configure_zone(),
             "database" if matches!(self.peek_nth(2), "set" | "reset") => self.configure_database().map(access),

@@ -34,7 +34,8 @@ const ABSENT_CHANGES: [&str; 14] = [
 ];
 
 /// The same of a column.
-const ABSENT_COLUMN_CHANGES: [&str; 3] = ["drop expression", "options", "set compression"];
+const ABSENT_COLUMN_CHANGES: [&str; 5] =
+    ["drop expression", "options", "set compression", "set not visible", "set visible"];
 
 /// The changes of a table that make no difference, and why.
 const NEEDLESS_CHANGES: [(&str, &str); 2] = [
@@ -68,11 +69,12 @@ impl Grammar<'_, '_> {
             is_temporary,
             is_unlogged: false,
             on_commit: None,
+            locality: None,
             options: Vec::new(),
         })
     }
 
-    /// `[WITH (…) | WITHOUT OIDS] [ON COMMIT …] [TABLESPACE name]`.
+    /// `[WITH (…) | WITHOUT OIDS] [ON COMMIT …] [TABLESPACE name] [LOCALITY …]`.
     pub(super) fn table_options(&mut self, new: &mut NewRelation) -> Result<()> {
         self.refuse_any("CREATE TABLE … ", &["inherits", "partition by", "using"])?;
         new.options = self.behind("with", Self::storage_parameters)?.unwrap_or_default();
@@ -87,6 +89,7 @@ impl Grammar<'_, '_> {
         })?;
         let tablespace = self.behind("tablespace", Self::name)?.map(|name| name.value);
         new.options.extend(tablespace.map(|name| SqlOption::TableSpace(TablespaceOption { name, storage: None })));
+        new.locality = self.behind("locality", Self::locality)?;
         Ok(())
     }
 
@@ -132,6 +135,8 @@ impl Grammar<'_, '_> {
             "check" => ColumnOption::Check(self.check_constraint(None)?),
             "references" => ColumnOption::ForeignKey(self.references(None, vec![column.clone()])?),
             "generated" => self.generated()?,
+            "as" if self.at("as (") => self.generation_expression()?,
+            _ if self.take("not visible") => ColumnOption::NotVisible,
             "not" => self.expect("not null").map(|()| ColumnOption::NotNull)?,
             _ if self.take("null") => ColumnOption::Null,
             _ if self.take("default") => ColumnOption::Default(self.restricted_expression()?),
@@ -148,11 +153,16 @@ impl Grammar<'_, '_> {
             if generated_as != GeneratedAs::Always {
                 return Err(SqlError::syntax("for a generated column, GENERATED ALWAYS must be specified"));
             }
-            self.advance();
-            let expr = self.parenthesized(Self::expression)?;
-            return self.expect("stored").map(|()| ColumnOption::Generated(expr));
+            return self.generation_expression();
         }
         Ok(ColumnOption::Identity(generated_as, Box::new(self.identity()?)))
+    }
+
+    /// `AS (expression) STORED`. As in CockroachDB, GENERATED ALWAYS is optional before it.
+    fn generation_expression(&mut self) -> Result<ColumnOption> {
+        self.expect("as")?;
+        let expr = self.parenthesized(Self::expression)?;
+        self.expect("stored").map(|()| ColumnOption::Generated(expr))
     }
 
     /// `TABLE [IF EXISTS] table {change, … | RENAME …}`, or what Meridian can do with a table's ranges.
@@ -178,6 +188,7 @@ impl Grammar<'_, '_> {
                 _ if let Some(reason) = grammar.choose(NEEDLESS_CHANGES) => Ok(TableChange::Needless(reason)),
                 _ if grammar.take("set logged") => Ok(TableChange::Unlogged(false)),
                 _ if grammar.take("set unlogged") => Ok(TableChange::Unlogged(true)),
+                _ if grammar.take("set locality") => grammar.locality().map(TableChange::SetLocality),
                 _ if grammar.take("add") => grammar.addition(),
                 _ if grammar.take("alter constraint") => {
                     Ok(TableChange::Deferrability(grammar.name()?, grammar.characteristics()?))

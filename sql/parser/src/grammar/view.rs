@@ -110,6 +110,7 @@ pub(super) fn select_into(mut statement: Preparable) -> StatementKind {
         is_temporary,
         is_unlogged,
         on_commit: None,
+        locality: None,
         options: Vec::new(),
     };
     StatementKind::Table(Box::new(TableStatement::CreateAs { new, query: statement, with_data: true }))

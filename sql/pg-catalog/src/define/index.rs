@@ -57,7 +57,7 @@ pub(super) fn keys(context: &Context, table: &Table, index: &IndexDescriptor, st
         let class = index.operator_class(part.column_id).map(|name| format!(" {}", context.class_display_name(name)));
         Some(key + &collate + &class.unwrap_or_default() + sort_order(part.descending, part.nulls_first))
     };
-    index.columns.iter().filter_map(key).collect()
+    index.declared_columns().iter().filter_map(key).collect()
 }
 
 pub(super) fn include_clause(table: &Table, index: &IndexDescriptor) -> String {

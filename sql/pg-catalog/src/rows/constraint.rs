@@ -53,7 +53,7 @@ pub(super) fn pg_constraint(table: &SystemTable, context: &Context, selection: &
                     let key = numbers(
                         index_columns(user, index)
                             .into_iter()
-                            .take(index.columns.len())
+                            .take(index.declared_columns().len())
                             .map(attribute_number)
                             .collect(),
                     );

@@ -47,8 +47,8 @@ pub(super) fn pg_index(table: &SystemTable, context: &Context, selection: &Selec
     for user in selection.tables(context) {
         for index in shown_indexes(user) {
             let columns = index_columns(user, index);
-            let keys = &columns[..index.columns.len().min(columns.len())];
-            let options = index.columns.iter().map(|part| {
+            let keys = &columns[..index.declared_columns().len().min(columns.len())];
+            let options = index.declared_columns().iter().map(|part| {
                 int2(if part.descending { DESCENDING } else { 0 } | if part.nulls_first { NULLS_FIRST } else { 0 })
             });
             let class = |column: &ColumnDescriptor| {

@@ -160,7 +160,7 @@ fn classes<'c>(context: &'c Context, selection: &Selection) -> Vec<Class<'c>> {
                 _ => index.method.oid(),
             },
             kind: 'i',
-            columns: index.columns.len() + index.included.len(),
+            columns: index.declared_columns().len() + index.included.len(),
             checks: 0,
             has_indexes: false,
             options: option_list(&index.options),

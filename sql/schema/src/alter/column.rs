@@ -129,6 +129,10 @@ pub(super) async fn alter_column(
         }
         AlterColumnOperation::SetDefault { value } => builder.set_default(name, value)?,
         AlterColumnOperation::DropDefault => column.default = None,
+        AlterColumnOperation::DropNotNull if table.region_position() == Some(position) => {
+            let message = format!("column \"{name}\" is the region column of a REGIONAL BY ROW table");
+            return Err(SqlError::new(code::INVALID_TABLE_DEFINITION, message));
+        }
         AlterColumnOperation::DropNotNull if table.primary.column_ids().any(|id| id == column.id) => {
             return Err(SqlError::new(
                 code::INVALID_TABLE_DEFINITION,

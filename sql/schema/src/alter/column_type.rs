@@ -38,6 +38,9 @@ pub(super) async fn alter_types(
         let TableChange::ColumnType { column_name, data_type, collation, using } = change else { continue };
         let position = find_column(table, &normalize(column_name))?;
         let (old, column) = (&table.columns[position], &mut builder.table.columns[position]);
+        if old.is_hidden_region() || table.region_position() == Some(position) {
+            return Err(SqlError::unsupported(format!("changing the type of region column \"{}\"", old.name)));
+        }
 
         let Type { base, typmod, domain, collation: inherited, .. } =
             find_type(&context.catalog, &context.session, data_type)?;

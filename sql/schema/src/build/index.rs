@@ -70,6 +70,7 @@ impl TableBuilder<'_> {
             check_constraint_name(&self.table, &index.name)?;
         }
 
+        index.follow_locality(&self.table.locality);
         let id = self.manager.allocate_id().await?;
         Ok(IndexDescriptor { id, index_id: id, ..index })
     }
@@ -98,7 +99,7 @@ impl TableBuilder<'_> {
     }
 
     fn named_column(&self, name: &str, is_in_constraint: bool) -> Result<u32, SqlError> {
-        let column = self.table.column(name).filter(|column| !column.hidden);
+        let column = self.table.column(name).filter(|column| column.is_nameable());
         column.map(|column| column.id).ok_or_else(|| missing_column(name, is_in_constraint))
     }
 

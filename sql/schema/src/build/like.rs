@@ -21,7 +21,8 @@ impl TableBuilder<'_> {
 
         // Pairs of a part of the model and its copy.
         let mut copies = Vec::new();
-        let columns: Vec<_> = model.columns.iter().filter(|column| !column.hidden).collect();
+        let columns =
+            Vec::from_iter(model.columns.iter().filter(|column| self.context.catalog.lists_column(&model, column)));
         for column in &columns {
             copies.push([column.id, self.add_column_like(column, included).await?].map(TablePart::Column));
         }
@@ -58,7 +59,8 @@ impl TableBuilder<'_> {
         let column = self.add_plain_column(&original.name, &original.full_type())?;
         column.nullable = original.nullable;
         column.tuning.storage = original.tuning.storage.filter(|_| included.contains(&"storage"));
-        column.default = original.default.clone().filter(|_| included.contains(&"defaults"));
+        column.default = original.default.clone().filter(|_| original.hidden || included.contains(&"defaults"));
+        column.hidden = original.hidden;
         column.identity = original.identity.filter(|_| included.contains(&"identity"));
         let id = column.id;
 

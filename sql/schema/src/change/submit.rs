@@ -110,6 +110,9 @@ fn inherited_settings(settings: &Settings) -> Vec<(String, String)> {
 fn used_objects(after: &Catalog, plan: &ChangePlan) -> Vec<u32> {
     let mut used = after.referenced_ids(plan.target.id);
     used.extend(plan.target.types.iter().map(|ty| ty.id));
+    if plan.source.locality != plan.target.locality {
+        used.extend(after.regions_of(&plan.target).map(|regions| regions.type_id));
+    }
 
     // The job reserves the tables of the foreign keys that it changes.
     used.retain(|id| *id != plan.target.id && plan.target.foreign_keys.iter().all(|key| key.referenced_table != *id));

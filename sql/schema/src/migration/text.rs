@@ -15,6 +15,7 @@ pub(super) fn print(context: &Context, descriptor: &mut Descriptor) -> Result<()
     let context = &legacy::owner_context(context, descriptor);
     let mut before = descriptor.clone();
     let unresolved = legacy::resolve(context, &mut before).len();
+    refuse_region_functions(descriptor)?;
 
     let printer = Printer(context);
     let owner = if let Descriptor::Table(table) = descriptor { Some(table.clone()) } else { None };
@@ -109,6 +110,14 @@ fn refuse_stored_calls(table: &TableDescriptor) -> Result<(), SqlError> {
         return Err(SqlError::unsupported("a user-defined function in an index or a generated column"));
     }
     Ok(())
+}
+
+/// Nodes of version 4 do not have these functions.
+fn refuse_region_functions(descriptor: &Descriptor) -> Result<(), SqlError> {
+    let trees = descriptor.stored_definitions().into_iter().filter_map(StoredDefinition::resolved);
+    let mut calls = trees.flat_map(|tree| tree.built_in_calls());
+    let found = calls.find(|name| matches!(*name, "gateway_region" | "default_to_database_primary_region"));
+    found.map_or(Ok(()), |name| Err(SqlError::unsupported(format!("{name}() in a stored definition"))))
 }
 
 /// The functions and row types that a descriptor's trees use. Text cannot name row types, so its context must imply them.

@@ -25,6 +25,10 @@ pub(super) async fn alter_type(
     let Some(named) = type_named(ddl, name).await? else { return Err(undefined_type(name)?) };
     ddl.catalog().type_by_id(named.oid()).iter().try_for_each(|ty| ddl.roles().require_ownership(ty.securable()))?;
 
+    if ddl.catalog().is_region_type(named.oid()) && !matches!(change, TypeChange::SetOwner(_)) {
+        return Err(crate::region_type::protected("alter", code::WRONG_OBJECT_TYPE));
+    }
+
     let mut ty = alterable_type(&ddl.catalog(), named)?;
     if is_domain && ty.domain().is_none() {
         return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("{named} is not a domain")));

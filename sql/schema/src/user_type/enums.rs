@@ -32,7 +32,7 @@ pub(super) async fn new_enum(ddl: &mut Ddl<'_>, labels: &[String]) -> Result<Typ
 }
 
 /// Adds a label next to another, or at the end. No key of another label changes.
-pub(super) fn add_label(
+pub(crate) fn add_label(
     ty: &mut TypeDescriptor,
     id: u32,
     label: &str,
@@ -103,7 +103,7 @@ fn check_is_new(labels: &[EnumLabel], label: &str) -> Result<(), SqlError> {
 }
 
 /// Checks a label's length, and the enum's number of labels.
-fn check_label(label: &str, count: usize) -> Result<(), SqlError> {
+pub(crate) fn check_label(label: &str, count: usize) -> Result<(), SqlError> {
     if count > LABELS_MAX {
         return Err(SqlError::new(
             code::PROGRAM_LIMIT_EXCEEDED,

@@ -299,7 +299,7 @@ impl Planned {
         use StatementKind::{CheckReplicas, ShowObjects, ShowPartitions, ShowRanges, ShowZones, SplitAt};
         matches!(self.plan, Plan::Utility)
             && match &**statement.kind {
-                StatementKind::Do { .. } => true,
+                StatementKind::Do { .. } | StatementKind::ShowRegions(_) => true,
                 ShowRanges { table, .. } | CheckReplicas { table } => table.is_some(),
                 SplitAt { .. } | ShowObjects { .. } | ShowPartitions { .. } | ShowZones { .. } => true,
                 _ => self.writes(statement).is_some(),

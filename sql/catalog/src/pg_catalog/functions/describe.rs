@@ -82,7 +82,7 @@ fn index_column_has_property(context: &Context, arguments: &[Datum]) -> Datum {
     let relation = oid_argument(arguments, 0).and_then(|oid| context.relation(oid));
     let Some(Relation::Index(table, index)) = relation else { return Datum::Null };
     let place = oid_argument(arguments, 1).and_then(|number| number.checked_sub(1));
-    let Some(part) = place.and_then(|place| index.columns.get(place as usize)) else { return Datum::Null };
+    let Some(part) = place.and_then(|place| index.declared_columns().get(place as usize)) else { return Datum::Null };
     let is_btree = index.method == IndexMethod::Btree;
     Datum::Bool(match &*arguments[2].as_str().unwrap_or_default().to_ascii_lowercase() {
         "asc" => is_btree && !part.descending,

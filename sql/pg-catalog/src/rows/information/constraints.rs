@@ -119,11 +119,11 @@ pub(super) fn key_column_usage(table: &SystemTable, context: &Context, selection
             ]);
         };
         for index in keys(user) {
-            index.column_ids().enumerate().for_each(|(at, id)| push(&index.name, at, id, None));
+            index.declared_column_ids().enumerate().for_each(|(at, id)| push(&index.name, at, id, None));
         }
         for (key, _, index) in foreign_keys(context, user) {
             for (at, (own, referenced)) in key.columns.iter().zip(&key.referenced_columns).enumerate() {
-                push(&key.name, at, *own, index.column_ids().position(|id| id == *referenced));
+                push(&key.name, at, *own, index.declared_column_ids().position(|id| id == *referenced));
             }
         }
     }
@@ -197,13 +197,13 @@ pub(super) fn constraint_column_usage(table: &SystemTable, context: &Context) ->
         for index in keys(user) {
             index_columns(user, index)
                 .into_iter()
-                .take(index.columns.len())
+                .take(index.declared_columns().len())
                 .for_each(|column| push(user, &column.name, &index.name));
         }
         for (key, referenced, index) in foreign_keys(context, user) {
             index_columns(referenced, index)
                 .into_iter()
-                .take(index.columns.len())
+                .take(index.declared_columns().len())
                 .for_each(|column| push(referenced, &column.name, &key.name));
         }
         for check in &user.checks {

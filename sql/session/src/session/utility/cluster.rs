@@ -26,6 +26,7 @@ pub(super) fn columns(kind: &StatementKind) -> Option<Arc<[Column]>> {
         StatementKind::ShowPartitions { .. } => {
             Some(["index_name", "partition_name", "partition_values"].map(text).into())
         }
+        StatementKind::ShowRegions(report) => Some(sql_schema::region_report_columns(report)),
         StatementKind::ShowZoneViolations => {
             Some(Arc::from([number("range_id"), text("start_key"), text("end_key"), text("violation")]))
         }
@@ -102,6 +103,7 @@ impl Session {
                 (sql_schema::show_zone(&mut self.ddl(), target).await?, "SHOW")
             }
             StatementKind::ShowZones { target: None } => (sql_schema::show_zones(&mut self.ddl()).await?, "SHOW"),
+            StatementKind::ShowRegions(report) => (sql_schema::region_report(&mut self.ddl(), report).await?, "SHOW"),
             StatementKind::ShowZoneViolations => (self.zone_violations().await?, "SHOW"),
             StatementKind::ShowCriticalLocalities => (self.critical_localities().await?, "SHOW"),
             StatementKind::ShowCluster => (vec![self.cluster_totals()], "SHOW"),

@@ -1,0 +1,61 @@
+//! ALTER TABLE … SET LOCALITY. The change plan rewrites the table if an index gains or loses its region prefix.
+
+use std::sync::Arc;
+
+use sql_catalog::definition::{Constant, Definition, NodeKind, Root, Tree};
+use sql_catalog::{Catalog, ColumnDescriptor, Table, TableDescriptor, TableLocality};
+use sql_error::{SqlError, code};
+use sql_parser::{LocalityClause, Statement};
+
+use crate::build::table_builder;
+use crate::context::Ddl;
+use crate::foreign_key::is_key_of;
+use crate::plan::RowMapping;
+
+pub(super) async fn set_locality(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    table: &Table,
+    clause: &LocalityClause,
+    mapping: &mut RowMapping,
+) -> Result<Arc<Table>, SqlError> {
+    let catalog = ddl.catalog();
+    let mut builder = table_builder(ddl, table, statement);
+    builder.set_locality(clause)?;
+    check_foreign_keys(&catalog, &builder.table)?;
+
+    if let Some(added) = builder.table.region_column().filter(|column| table.column_by_id(column.id).is_none()) {
+        let home =
+            current_home(&catalog, table).ok_or_else(|| SqlError::internal("a table's home region is missing"))?;
+        mapping.computed.push(ColumnDescriptor { default: Some(home.into()), ..added.clone() });
+    }
+    ddl.put_table(builder.table).await
+}
+
+/// The region of the existing rows when a hidden column is added: the table's own, or else the primary region.
+fn current_home(catalog: &Catalog, table: &Table) -> Option<Definition> {
+    let regions = catalog.regions_of(table)?;
+    let home = if let TableLocality::Region(region) = &table.locality { region } else { &regions.primary };
+    let ty = catalog.type_by_id(regions.type_id)?;
+    let label = ty.labels().iter().find(|label| label.label == *home)?;
+
+    let mut tree = Tree::default();
+    tree.root = Root::Expression(tree.add(NodeKind::Constant(Constant::Label(label.id)), Vec::new(), ty.pg_type()));
+    Some(tree.into())
+}
+
+/// Refuses to remove an index's implicit region column while a foreign key references it.
+fn check_foreign_keys(catalog: &Catalog, table: &TableDescriptor) -> Result<(), SqlError> {
+    for (referencing, key) in catalog.references_to(table.id) {
+        if !table
+            .all_indexes()
+            .any(|index| index.id == key.referenced_index && is_key_of(index, &key.referenced_columns))
+        {
+            let message = format!("cannot change the locality of table \"{}\"", table.name);
+            let detail =
+                format!("Foreign key \"{}\" of table \"{}\" references its region column.", key.name, referencing.name);
+            return Err(SqlError::new(code::DEPENDENT_OBJECTS_STILL_EXIST, message).detail(detail));
+        }
+    }
+    Ok(())
+}
