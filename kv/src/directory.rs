@@ -47,10 +47,23 @@ const LOOKUP_ATTEMPTS: u32 = 8;
 /// # Errors
 /// As any read; `Invalid` for an entry that cannot be read.
 pub async fn lookup(sender: &dyn Sender, start: Bytes, timeout_ms: u64) -> Result<Vec<RangeDescriptor>, KvError> {
+    scan_entries(sender, start, BatchHeader { timeout_ms, ..BatchHeader::default() }).await
+}
+
+/// [`lookup`] at the nearest replica, whose entries may lag further.
+pub(crate) async fn lookup_nearby(
+    sender: &dyn Sender,
+    start: Bytes,
+    timeout_ms: u64,
+) -> Result<Vec<RangeDescriptor>, KvError> {
+    scan_entries(sender, start, BatchHeader { timeout_ms, inconsistent: true, ..BatchHeader::default() }).await
+}
+
+async fn scan_entries(sender: &dyn Sender, start: Bytes, header: BatchHeader) -> Result<Vec<RangeDescriptor>, KvError> {
     // The root is read by itself: to read on, the range behind it would have to be looked up.
     let end = if start < ROOT_END { Bytes::from_static(ROOT_END) } else { keys::meta_end() };
     let scan = Scan { start, end, ..Scan::default() };
-    let header = BatchHeader { max_rows: LOOKUP_ENTRIES, timeout_ms, ..BatchHeader::default() };
+    let header = BatchHeader { max_rows: LOOKUP_ENTRIES, ..header };
     let batch = BatchRequest { header, requests: vec![RequestKind::Scan(scan).into()] };
     let mut attempts = 1..LOOKUP_ATTEMPTS;
     let response = loop {

@@ -9,6 +9,7 @@
 //! Safety never rests on the timing of heartbeats: leases live in timestamp space, and Raft counts its own votes. They
 //! steer placement, and name the missing nodes in errors. Descriptors also tell whether all nodes read one clock.
 
+mod regions;
 mod registry;
 mod round_trips;
 
@@ -16,6 +17,7 @@ use clock::Timestamp;
 
 use crate::locality::Locality;
 
+pub(crate) use regions::missing_quorum;
 pub use registry::{Member, Registry, write_descriptor, write_membership, write_status};
 
 /// The counter that node IDs come from.

@@ -120,6 +120,8 @@ clock::mutants! {
     FollowersUnpaced = "followers-unpaced",
     /// A backfill writes its entry above a later deletion.
     BackfillRevivesDeleted = "backfill-revives-deleted",
+    /// An idle range closes a timestamp beyond its lease without asking a quorum.
+    IdleClosedUnconfirmed = "idle-closed-unconfirmed",
     /// A gated feature can be used before the upgrade is finalized.
     GateIgnored = "gate-ignored",
     /// An upgrade is finalized without the members that are down.

@@ -25,20 +25,24 @@ mod handler;
 mod heartbeat;
 mod hibernation;
 mod identity;
+mod idle_closing;
 mod init;
 mod learners;
 mod lease_shedding;
 mod maintenance;
 mod merge;
+mod outage;
 mod peers;
 mod protection;
 mod range_view;
+mod region_probe;
 mod replicate_queue;
 mod shared_clock;
 mod side_transport;
 mod stalls;
 mod store_check;
 pub mod upgrade;
+mod warm_leases;
 mod zones;
 
 #[cfg(test)]
@@ -62,6 +66,7 @@ pub use checker::{CheckCounts, CheckInfo};
 pub use clocks::{ClockInfo, Solitude, error_bound};
 pub use explain::DecisionInfo;
 pub use init::has_cluster;
+pub use outage::UnavailableRange;
 pub use peers::{LISTED_LOCKS_MAX, PeerHandler};
 pub use zones::Conformance;
 
@@ -335,6 +340,9 @@ impl Node {
         drop(tasks.spawn("stalls", stalls::run(shared.clone())));
         drop(tasks.spawn("disk", heartbeat::watch_disk(shared.clone())));
         drop(tasks.spawn("fence", fence::run(shared.clone())));
+        drop(tasks.spawn("region probe", region_probe::run(shared.clone())));
+        drop(tasks.spawn("idle closing", idle_closing::run(shared.clone())));
+        drop(tasks.spawn("warm leases", warm_leases::run(shared.clone())));
         if shared.registry.gates().active() < shared.settings.newest_version {
             drop(tasks.spawn("upgrade", upgrade::run(shared.clone())));
         }

@@ -32,6 +32,7 @@ mod events;
 mod follower_read;
 mod gc;
 mod group_commit;
+mod idle_closing;
 mod lease;
 mod load;
 mod load_split;

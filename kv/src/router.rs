@@ -18,10 +18,12 @@
 mod batch_splitter;
 mod cache;
 mod circuit_breaker;
+mod lost_regions;
 mod outcome;
 mod replica_selection;
 mod request_state;
 mod spans;
+mod trace;
 
 use std::pin::pin;
 use std::sync::{Arc, OnceLock, Weak};
@@ -76,6 +78,15 @@ enum Routed {
     /// The ranges are others than was thought: plan again.
     Replan,
     /// For good.
+    Failed(KvError),
+}
+
+/// What one replica said.
+enum Verdict {
+    Answer(BatchResponse),
+    /// Another replica may know better: try that one, if named, else the next.
+    Elsewhere(Option<u64>),
+    Replan,
     Failed(KvError),
 }
 
@@ -178,6 +189,20 @@ impl Router {
         self.find(|cache| cache.get_before(end), keys::meta(end), end, state).await
     }
 
+    /// Reads directory entries. In a cluster with regions the nearest replica answers, if they `may_lag` or the
+    /// directory has no quorum.
+    pub(crate) async fn look_up(
+        &self,
+        start: Bytes,
+        may_lag: bool,
+        timeout_ms: u64,
+    ) -> Result<Vec<RangeDescriptor>, KvError> {
+        if self.registry.regions.are_several() && (may_lag || self.lost_voters_at(&start).is_some()) {
+            return directory::lookup_nearby(self, start, timeout_ms).await;
+        }
+        directory::lookup(self, start, timeout_ms).await
+    }
+
     async fn find(
         &self,
         cached: impl Fn(&RangeCache) -> Option<CachedRange>,
@@ -189,6 +214,8 @@ impl Router {
             return Err(KvError::invalid("the key belongs to no range: keys start at \\x02"));
         }
         let mut backoff = request_state::Backoff::new();
+        // After a refusal, a lagging replica might only repeat the entry that has just proved wrong.
+        let mut may_lag = !state.was_refused();
         loop {
             if let Some(range) = cached(&self.cache.lock()) {
                 return Ok(range);
@@ -205,7 +232,8 @@ impl Router {
                 if let Some(range) = cached(&self.cache.lock()) {
                     return Ok(range);
                 }
-                let entries = directory::lookup(self, directory_key.clone(), state.remaining_ms()).await?;
+                let entries =
+                    self.look_up(directory_key.clone(), std::mem::take(&mut may_lag), state.remaining_ms()).await?;
                 // The first is the one that was asked for; it is inserted last, to win over what it overlaps.
                 for descriptor in entries.iter().rev() {
                     self.learn(descriptor);
@@ -227,17 +255,34 @@ impl Sender for Router {
             timeout_ms => Duration::from_millis(timeout_ms),
         };
         let state = RequestState::new(timeout);
-        let routed = pin!(async {
-            match self.route(&mut batch, &state).await {
-                Err(error) if state.perhaps_applied() => Box::pin(outcome::find(self, &batch, error, &state)).await,
-                result => result,
-            }
-        });
-        tokio::select! {
-            biased;
-            result = routed => result,
-            () = state.overdue(GRACE) => Err(state.give_up(&self.registry)),
+        let regions = &self.registry.regions;
+        let is_commit = outcome::commit_of(&batch).is_some();
+        if is_commit && regions.is_any_lost() {
+            let check = tokio::time::timeout(timeout, self.check_commit(&batch, &state));
+            Box::pin(check).await.map_err(|_| state.give_up(&self.registry))??;
         }
+
+        let answer = {
+            let routed = pin!(async {
+                match self.route(&mut batch, &state).await {
+                    Err(error) if state.perhaps_applied() => Box::pin(outcome::find(self, &batch, error, &state)).await,
+                    result => result,
+                }
+            });
+            tokio::select! {
+                biased;
+                result = routed => Ok(result),
+                () = state.overdue(GRACE) => Ok(Err(state.give_up(&self.registry))),
+                range = self.until_quorum_lost(&state), if regions.are_several() => Err(range),
+            }
+        };
+
+        let mut result = answer.unwrap_or_else(|range| Err(self.interrupted(&batch, &range, &state)));
+        if is_commit && let Err(KvError::Unavailable(detail)) = &mut result {
+            // A key would tell the coordinator that no part of the commit was sent.
+            detail.key.clear();
+        }
+        result
     }
 }
 

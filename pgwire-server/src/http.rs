@@ -59,6 +59,7 @@ pub fn serve(listener: BoundedListener, state: HttpState, tasks: &Tasks) -> Join
     let router = Router::new()
         .route("/health", get(health))
         .route("/health/live", get(live))
+        .route("/health/stale-reads", get(stale_reads))
         .route("/metrics", get(metrics))
         .route("/faults/link", post(faults::set_link))
         .route("/faults/clock", post(faults::set_clock))
@@ -95,10 +96,21 @@ async fn live() -> Response {
 
 /// 200 while the node can serve clients, otherwise 503 with the reason.
 async fn health(State(state): State<HttpState>) -> Response {
-    let observation = match state.observe().await {
-        Ok(observation) => observation,
-        Err(answer) => return answer,
-    };
+    state.observe().await.map_or_else(|answer| answer, |observation| health_of(&observation))
+}
+
+/// The same for clients that only read the past, which a cut-off node still serves.
+async fn stale_reads(State(state): State<HttpState>) -> Response {
+    match state.observe().await {
+        Ok(observation) if observation.serves_stale_reads => {
+            health_of(&Observation { unavailable: None, ..observation })
+        }
+        Ok(observation) => health_of(&observation),
+        Err(answer) => answer,
+    }
+}
+
+fn health_of(observation: &Observation) -> Response {
     let status = &observation.status;
     let (problem, reason) = observation.problem().unzip();
     let code = if problem.is_some() { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK };

@@ -38,7 +38,7 @@ pub use sql_functions::{aggregate_names, signatures};
 pub use sql_jobs as jobs;
 pub use sql_parser::{Statement, parse};
 pub use sql_schema::cluster::{
-    CheckView, ClockView, ClusterView, ConformanceView, DecisionView, NodeView, RangeView, SettingView,
+    CheckView, ClockView, ClusterView, ConformanceView, DecisionView, NodeView, RangeView, SettingView, UnavailableView,
 };
 pub use sql_schema::password;
 pub use sql_session::{

@@ -68,6 +68,11 @@ impl SqlNode {
         self.shared.ensure_ready().await
     }
 
+    /// Whether the node is cut off from other regions, but still serves stale reads.
+    pub fn serves_only_stale_reads(&self) -> bool {
+        self.shared.serves_only_stale_reads()
+    }
+
     /// Returns when a session has called `pg_reload_conf()` since the last return. Cancel safe.
     pub async fn reload_requested(&self) {
         self.shared.resources.reload_requests.notified().await;

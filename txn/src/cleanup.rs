@@ -16,8 +16,8 @@ use bytes::Bytes;
 use clock::Timestamp;
 use futures::future::join_all;
 use kv_types::api::{
-    BatchResponse, EndTxn, KvError, MarkCommitted, RecoverTxn, ReleaseLocks, Request, RequestKind, ResolveIntents,
-    Span, TxnMeta, TxnStatus,
+    BatchResponse, EndTxn, KvError, MarkCommitted, RecoverTxn, RegionTrace, ReleaseLocks, Request, RequestKind,
+    ResolveIntents, Span, TxnMeta, TxnStatus,
 };
 use tokio::sync::oneshot;
 
@@ -55,12 +55,17 @@ pub(crate) struct Release {
     released: oneshot::Receiver<()>,
     /// How long a range that does not answer keeps the client waiting.
     patience: Duration,
+    /// Separate from the statement's, because the cleanup goes on after the release.
+    trace: RegionTrace,
 }
 
 impl Release {
     /// Returns when the locks are gone or the record says that they do not count, or else when its patience is at an end.
     pub(crate) async fn wait(self) {
         let _ = tokio::time::timeout(self.patience, self.released).await;
+        if let Some(statement) = RegionTrace::current() {
+            statement.record(statement.rounds(), self.trace.trips());
+        }
     }
 }
 
@@ -94,14 +99,18 @@ pub(crate) fn start(gateway: &Arc<Gateway>, leftovers: Leftovers, ending: Ending
     let (holding, released) = patience.map(|_| oneshot::channel()).unzip();
     let tasks = gateway.tasks.clone();
     let gateway = gateway.clone();
+    let trace = RegionTrace::default();
     match ending {
         // A mark takes away neither a replicated lock, nor more than one intent.
         Ending::Staged(at) if holding.is_none() && leftovers.intents.iter().all(|span| span.end.is_empty()) => {
             tasks.spawn("transaction cleanup", async move { clean_up_together(&gateway, leftovers, at).await })
         }
-        _ => tasks.spawn("transaction cleanup", async move { clean_up(&gateway, leftovers, ending, holding).await }),
+        _ => tasks.spawn(
+            "transaction cleanup",
+            trace.clone().scope(async move { clean_up(&gateway, leftovers, ending, holding).await }),
+        ),
     };
-    released.zip(patience).map(|(released, patience)| Release { released, patience })
+    released.zip(patience).map(|(released, patience)| Release { released, patience, trace })
 }
 
 /// Drops `holding` as soon as nobody can take the transaction for one that is running.

@@ -49,6 +49,7 @@ impl Member {
 
 /// The nodes of the cluster, as this one knows them. Share it in an `Arc`.
 pub struct Registry {
+    pub(crate) regions: super::regions::Regions,
     hlc: Arc<Hlc>,
     settings: Settings,
     cluster: Arc<ClusterSettings>,
@@ -65,6 +66,7 @@ impl Registry {
     pub fn new(hlc: Arc<Hlc>, settings: Settings) -> Self {
         let cluster = Arc::new(ClusterSettings::new(&settings));
         Registry {
+            regions: Default::default(),
             hlc,
             settings,
             cluster,

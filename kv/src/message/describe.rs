@@ -45,6 +45,8 @@ fn request_words(kind: &NodeRequestKind) -> String {
         NodeRequestKind::PrepareMerge(right) => format!("get ready to merge range {}", right.range_id),
         NodeRequestKind::Hibernate(at) => format!("range {} hibernates at {}", at.range_id, at.index),
         NodeRequestKind::AwaitReplicas(wanted) => format!("have you replicas of {:?}?", wanted.range_ids),
+        NodeRequestKind::ConfirmIdle(asked) => format!("are {} ranges idle?", asked.ranges.len()),
+        NodeRequestKind::IdleClosed(closed) => format!("{} ranges have closed timestamps", closed.ranges.len()),
         NodeRequestKind::AskClosed(ask) => format!("what is closed of {:?}?", ask.range_ids),
         NodeRequestKind::Drain(_) => "drain".to_owned(),
         NodeRequestKind::Peer(question) => format!("a question of {} bytes for SQL", question.len()),

@@ -170,6 +170,19 @@ pub trait Admin: Send + Sync + 'static {
     /// See [`crate::router::Router::believed_leaseholder`]. It asks nobody.
     fn believed_leaseholder(&self, key: &[u8]) -> Option<(u64, Bytes)>;
 
+    /// The unreachable regions without which the key's range has no quorum, and the cluster's limit on serving stale
+    /// reads meanwhile. It asks nobody, and knows only of cached ranges.
+    fn cut_off_from(&self, key: &[u8]) -> Option<(Vec<String>, Duration)>;
+
+    /// The ranges without a quorum that this node can reach, in key order.
+    ///
+    /// # Errors
+    /// `Unavailable` when no replica of the directory answers.
+    async fn unavailable_ranges(&self) -> Result<Vec<super::UnavailableRange>, KvError>;
+
+    /// A node's region, if the cluster has several.
+    fn region_of(&self, node: u64) -> Option<String>;
+
     /// Says who answers the SQL layers of other nodes. Only the first call counts.
     fn set_peer_handler(&self, handler: PeerHandler);
 
@@ -372,6 +385,18 @@ impl Admin for Shared {
 
     fn believed_leaseholder(&self, key: &[u8]) -> Option<(u64, Bytes)> {
         self.router.believed_leaseholder(key)
+    }
+
+    fn cut_off_from(&self, key: &[u8]) -> Option<(Vec<String>, Duration)> {
+        super::outage::cut_off_from(self, key)
+    }
+
+    async fn unavailable_ranges(&self) -> Result<Vec<super::UnavailableRange>, KvError> {
+        super::outage::unavailable_ranges(self).await
+    }
+
+    fn region_of(&self, node: u64) -> Option<String> {
+        self.registry.regions.of(node).filter(|_| self.registry.regions.are_several())
     }
 
     fn set_peer_handler(&self, handler: PeerHandler) {

@@ -82,6 +82,11 @@ impl Handler for KvHandler {
                 Ok(drained) => NodeAnswerKind::Drained(drained),
                 Err(error) => NodeAnswerKind::Error(WireError { kind: Some(error) }),
             },
+            NodeRequestKind::ConfirmIdle(asked) => NodeAnswerKind::Closed(super::idle_closing::confirm(&node, asked)),
+            NodeRequestKind::IdleClosed(closed) => {
+                super::idle_closing::learn(&node, closed);
+                NodeAnswerKind::Done(Pong {})
+            }
             NodeRequestKind::Peer(question) => NodeAnswerKind::Peer(node.answer_peer(question).await?),
             NodeRequestKind::AskClosed(ask) => NodeAnswerKind::Closed(node.answer_closed(&ask)),
             NodeRequestKind::Explain(explain) => NodeAnswerKind::Explained(node.explain(explain.range_id)),

@@ -436,7 +436,7 @@ impl Replica {
         let held = state.held().is_some();
         if moved && held && !mutation::is(Mutant::ReadsForgottenWithLease) {
             // Everything served by former holders lies below the start. No other thread may find the lease before this is known.
-            self.concurrency.assume_read_until(change.lease.start);
+            self.concurrency.assume_read_until(change.lease.start.max(self.idle_closed_bound()));
         }
         if moved && !(held && has_current_locks) {
             self.concurrency.clear_locks();

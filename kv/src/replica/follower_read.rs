@@ -14,8 +14,28 @@ use crate::api::*;
 use crate::evaluate::Refusal;
 
 impl Replica {
+    /// Answers a directory lookup from the applied state, since entries may lag anyway; `None` if the leaseholder has to.
+    async fn inconsistent_read(&self, batch: &BatchRequest) -> Result<Option<BatchResponse>, KvError> {
+        let is_lookup = |request: &Request| matches!(&request.kind, Some(RequestKind::Scan(scan)) if !scan.end.is_empty() && scan.end <= crate::keys::meta_end());
+        if batch.header.txn.is_some() || !batch.only_reads() || !batch.requests.iter().all(is_lookup) {
+            return Err(KvError::invalid("only directory lookups may be inconsistent"));
+        }
+
+        match self.evaluate_fairly(batch, Times::historical(self.clock_now()?), &[]).await {
+            Ok(mut evaluated) => {
+                evaluated.response.cost.follower_reads = 1;
+                Ok(Some(evaluated.response))
+            }
+            Err(Refusal::Engine(error)) => Err(self.engine_failed(&error)),
+            Err(_) => Ok(None),
+        }
+    }
+
     /// Serves a batch that the router has marked as a follower read; `None` when it is for the leaseholder, which this replica may be.
     pub(super) async fn follower_read(&self, batch: &BatchRequest) -> Result<Option<BatchResponse>, KvError> {
+        if batch.header.inconsistent {
+            return self.inconsistent_read(batch).await;
+        }
         let at = batch.header.read_timestamp;
         let leads = self
             .proposer

@@ -145,7 +145,7 @@ impl Replica {
             // Not by way of the lease: once the others are merged, there is no quorum to give one.
             return Err(self.not_leaseholder(0));
         }
-        if batch.header.follower_read
+        if (batch.header.follower_read || batch.header.inconsistent)
             && let Some(response) = Box::pin(self.follower_read(batch)).await?
         {
             return Ok(response);

@@ -12,8 +12,8 @@ use super::cache::CachedRange;
 use super::circuit_breaker::Approach;
 use super::outcome::{self, commit_of};
 use super::request_state::{Backoff, RequestState};
-use super::{GRACE, Routed, Router, spans};
-use crate::api::{BatchHeader, BatchRequest, BatchResponse, KvError, Request, RequestKind, error_detail};
+use super::{GRACE, Routed, Router, Verdict, spans, trace};
+use crate::api::{BatchHeader, BatchRequest, BatchResponse, KvError, RegionTrace, Request, RequestKind, error_detail};
 use crate::descriptor::RangeDescriptor;
 use crate::directory;
 use crate::keys;
@@ -38,15 +38,6 @@ const HINTS: u32 = 3;
 /// otherwise be sent forever.
 const EXTENDING_ATTEMPTS: u32 = 4;
 
-/// What one replica said.
-enum Verdict {
-    Answer(BatchResponse),
-    /// Another replica may know better: try that one, if named, else the next.
-    Elsewhere(Option<u64>),
-    Replan,
-    Failed(KvError),
-}
-
 impl Router {
     /// Sends a batch that lies in one range to that range's leaseholder, wherever it has gone; a read of the past to its nearest
     /// replica first.
@@ -62,6 +53,9 @@ impl Router {
         loop {
             state.enter(&range.descriptor);
             batch.header.range_id = range.descriptor.range_id;
+            if self.registry.regions.lost_quorum(&range.descriptor).is_some() {
+                return Box::pin(self.send_without_quorum(&range, batch, state)).await;
+            }
             // The one that answered last goes first; the rest are put in order only when it does not.
             let mut hint = range.leaseholder;
             let mut nodes: Option<std::vec::IntoIter<u64>> = None;
@@ -70,7 +64,7 @@ impl Router {
                 .or_else(|| hint.take())
                 .or_else(|| nodes.get_or_insert_with(|| self.order_of(&range).into_iter()).next())
             {
-                batch.header.follower_read = nearest.take().is_some();
+                batch.header.follower_read = nearest.take().is_some() && !batch.header.inconsistent;
                 network_rounds += u32::from(node != self.transport.node_id().0);
                 batch.header.timeout_ms = state.remaining_ms();
 
@@ -111,6 +105,9 @@ impl Router {
 
     /// The nearest replica, for a read so far in the past that its timestamp may be closed: the leaseholder where none is nearer.
     fn nearest_follower(&self, range: &CachedRange, header: &BatchHeader) -> Option<u64> {
+        if header.inconsistent {
+            return self.reachable_replicas(&range.descriptor).first().copied();
+        }
         let oldest = header.min_timestamp.unwrap_or(header.read_timestamp);
         if !header.historical || oldest > self.settings.closable(self.hlc.interval()) {
             return None;
@@ -141,14 +138,14 @@ impl Router {
     }
 
     /// After a round without an answer: is the range still what we think? `Replan` if its bounds changed.
-    async fn relearn(&self, range: &CachedRange, state: &RequestState) -> Result<CachedRange, Routed> {
+    pub(super) async fn relearn(&self, range: &CachedRange, state: &RequestState) -> Result<CachedRange, Routed> {
         let key = range.descriptor.start.clone();
         if range.descriptor.range_id == directory::FIRST_RANGE_ID {
             self.discover_first_range(state).await;
         } else if let Ok(Ok(entries)) = tokio::time::timeout(
             // Its own range may be without a leaseholder, for the same reason; what is known may well do.
             RELEARN_TIMEOUT,
-            directory::lookup(self, keys::meta_scan_start(&key), state.remaining_ms()),
+            self.look_up(keys::meta_scan_start(&key), false, state.remaining_ms()),
         )
         .await
         {
@@ -162,7 +159,13 @@ impl Router {
         if same { Ok(CachedRange { leaseholder: None, ..current }) } else { Err(Routed::Replan) }
     }
 
-    async fn try_node(&self, node: u64, range: &CachedRange, batch: &BatchRequest, state: &RequestState) -> Verdict {
+    pub(super) async fn try_node(
+        &self,
+        node: u64,
+        range: &CachedRange,
+        batch: &BatchRequest,
+        state: &RequestState,
+    ) -> Verdict {
         let counts = counts(batch);
         let before = state.perhaps_applied();
         if counts {
@@ -170,6 +173,13 @@ impl Router {
         }
         let range_id = range.descriptor.range_id;
         tracing::trace!(node, range_id, remaining_ms = state.remaining_ms(), "a replica is asked");
+        let traced = self
+            .registry
+            .regions
+            .are_several()
+            .then(RegionTrace::current)
+            .flatten()
+            .map(|trace| (trace.rounds(), trace));
         let result = if node == self.transport.node_id().0 {
             self.try_local(batch).await
         } else {
@@ -177,6 +187,11 @@ impl Router {
         };
         match result {
             Ok(answer) => {
+                if let Some((begun, traced)) = traced {
+                    let cost = answer.as_ref().map(|response| response.cost).unwrap_or_default();
+                    let own = self.transport.node_id().0;
+                    traced.record(begun, trace::trips(&self.registry, own, node, &range.descriptor, cost));
+                }
                 if let Err(error) = &answer {
                     tracing::debug!(node, range_id, %error, "a replica refused");
                 }
@@ -224,6 +239,7 @@ impl Router {
         state: &RequestState,
     ) -> Result<Result<BatchResponse, KvError>, NetworkError> {
         let back = match self.breaker.approach(node) {
+            _ if self.registry.regions.is_lost(node) => false,
             Approach::Send => true,
             Approach::PingFirst => self.ping(node).await,
             Approach::Skip => false,
@@ -364,7 +380,12 @@ impl Router {
     /// Asks everyone known where the first range is.
     pub(super) async fn discover_first_range(&self, state: &RequestState) {
         let own = self.transport.node_id().0;
-        let nodes: Vec<u64> = self.registry.nodes().into_iter().filter(|node| *node != own).collect();
+        let nodes: Vec<u64> = self
+            .registry
+            .nodes()
+            .into_iter()
+            .filter(|node| *node != own && !self.registry.regions.is_lost(*node))
+            .collect();
         let ask = NodeRequest::encode_kind(NodeRequestKind::Discover(Discover {}));
         let timeout = state.remaining().min(Duration::from_secs(1));
         let calls = nodes.into_iter().map(|node| self.discover_from(node, ask.clone(), timeout));

@@ -68,6 +68,16 @@ impl RequestState {
         self.learned.lock().range = Some(descriptor.clone());
     }
 
+    /// The range that was last tried.
+    pub fn range(&self) -> Option<Arc<RangeDescriptor>> {
+        self.learned.lock().range.clone()
+    }
+
+    /// Whether a node has answered that it cannot serve the batch.
+    pub fn was_refused(&self) -> bool {
+        self.learned.lock().last_words.is_some()
+    }
+
     /// A node did not answer.
     pub fn silent(&self, node: u64, reason: String) {
         self.learned.lock().silent.insert(node, reason);

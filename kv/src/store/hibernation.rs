@@ -122,7 +122,8 @@ impl Store {
         Ok(index.is_some_and(|index| self.is_at(replica, index)))
     }
 
-    fn is_at(&self, replica: &Replica, index: u64) -> bool {
+    /// Whether a replica has applied exactly this index, and its log has nothing newer.
+    pub(crate) fn is_at(&self, replica: &Replica, index: u64) -> bool {
         replica.applied_position().is_some_and(|applied| applied.index == index)
             && self.parts.multi_raft.last_index(GroupId(replica.range_id())) <= Some(index)
     }

@@ -1,7 +1,7 @@
 //! A replica's way to its log, which can be taken away: the group holds the replica, so the replica must not hold the
 //! group for ever.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -19,6 +19,8 @@ pub struct Log {
     range_id: u64,
     state: RwLock<LogState>,
     is_used: AtomicBool,
+    /// See [`Log::add_idle_time`].
+    idle_ms: AtomicU64,
     /// Who starts the group again.
     worker: mpsc::UnboundedSender<Work>,
 }
@@ -36,7 +38,13 @@ pub(super) enum LogState {
 impl Log {
     /// The log of a group that does not run yet.
     pub(super) fn new(range_id: u64, worker: mpsc::UnboundedSender<Work>) -> Self {
-        Log { range_id, state: RwLock::new(LogState::Hibernating), is_used: AtomicBool::new(false), worker }
+        Log {
+            range_id,
+            state: RwLock::new(LogState::Hibernating),
+            is_used: AtomicBool::new(false),
+            idle_ms: AtomicU64::new(0),
+            worker,
+        }
     }
 
     /// The group, while it runs.
@@ -56,6 +64,12 @@ impl Log {
 
     pub(super) fn set_used(&self, is_used: bool) {
         self.is_used.store(is_used, Ordering::Relaxed);
+        self.idle_ms.store(0, Ordering::Relaxed);
+    }
+
+    /// Counts time that has passed, and returns the total since the last request. Requests thus read no clock.
+    pub(crate) fn add_idle_time(&self, elapsed_ms: u64) -> u64 {
+        if self.is_used() { self.idle_ms.fetch_add(elapsed_ms, Ordering::Relaxed) } else { u64::MAX }
     }
 
     pub(super) fn set(&self, state: LogState) {

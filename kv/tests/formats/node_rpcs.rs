@@ -52,6 +52,7 @@ fn node_rpcs() {
         ReadClock(Ping {}), CheckRange(CheckRange::default()), AskCheck(AskCheck::default()),
         ReadChecked(ReadChecked::default()), ListNodes(Ping {}), SetMembership(SetMembership::default()),
         Drain(DrainRequest::default()), Explain(Explain::default()), PrepareMerge(RangeDescriptor::default()),
+        ConfirmIdle(ClosedTimestamps::default()), IdleClosed(ClosedTimestamps::default()),
         Hibernate(Hibernate::default()), AwaitReplicas(AwaitReplicas::default()), Peer(blob()),
         AskClosed(AskClosed::default()),
     };

@@ -39,12 +39,20 @@ pub(super) struct Observation {
     pub jobs: sql::jobs::JobCounts,
     /// Why no statement can run.
     pub unavailable: Option<String>,
+    /// The node is cut off, but still serves stale reads.
+    pub serves_stale_reads: bool,
 }
 
 impl Observation {
     fn of(admin: &dyn Admin, clients: &Shared, unavailable: Option<String>) -> Self {
         let live_nodes = admin.nodes().iter().filter(|node| node.live).count();
-        Observation { status: admin.status(), live_nodes, jobs: clients.sql.jobs().counts(), unavailable }
+        Observation {
+            status: admin.status(),
+            live_nodes,
+            jobs: clients.sql.jobs().counts(),
+            unavailable,
+            serves_stale_reads: clients.sql.serves_only_stale_reads(),
+        }
     }
 
     /// The `status` and `reason` of `/health`, unless the node is ready.
@@ -93,6 +101,7 @@ impl NodeProbe {
         task.abort();
         let mut observation = self.latest.lock().clone();
         observation.status.stall = self.stalls.stall();
+        observation.serves_stale_reads = false;
         observation.unavailable = Some("the threads that serve clients do not respond".to_owned());
         Some(observation)
     }

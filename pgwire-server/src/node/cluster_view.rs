@@ -73,6 +73,14 @@ impl PeerNetwork for View {
         self.0.upgrade()?.believed_leaseholder(key)
     }
 
+    fn cut_off_from(&self, key: &[u8]) -> Option<(Vec<String>, Duration)> {
+        self.0.upgrade()?.cut_off_from(key)
+    }
+
+    fn region_of(&self, node_id: u64) -> Option<String> {
+        self.0.upgrade()?.region_of(node_id)
+    }
+
     fn require(&self, feature: Feature) -> Result<(), SqlError> {
         Ok(self.admin()?.require(feature)?)
     }
@@ -113,6 +121,18 @@ impl ClusterView for View {
                 requests: range.requests,
             })
             .collect())
+    }
+
+    async fn unavailable_ranges(&self) -> Result<Vec<sql::UnavailableView>, SqlError> {
+        let ranges = self.admin()?.unavailable_ranges().await.map_err(txn::Error::from)?;
+        let view = |kv::node::UnavailableRange { descriptor, missing_nodes, regions }| sql::UnavailableView {
+            range_id: descriptor.range_id,
+            start: descriptor.start,
+            end: descriptor.end,
+            missing_nodes,
+            regions,
+        };
+        Ok(ranges.into_iter().map(view).collect())
     }
 
     async fn explain_range(&self, range_id: u64) -> Result<Vec<DecisionView>, SqlError> {

@@ -110,12 +110,21 @@ pub fn descriptor_span() -> (Bytes, Bytes) {
 
 /// A node's lease.
 pub fn lease_key(node: u64) -> Bytes {
-    key(b'x', &node.to_be_bytes())
+    in_lease_area(key(b'x', &node.to_be_bytes()))
 }
 
 /// The span of all leases, `[start, end)`.
 pub fn lease_span() -> (Bytes, Bytes) {
-    (key(b'x', &[]), key(b'y', &[]))
+    (in_lease_area(key(b'x', &[])), in_lease_area(key(b'y', &[])))
+}
+
+/// DDL reads every node's lease, so all of them must be in the system ranges, which survive a region.
+fn in_lease_area(key: Bytes) -> Bytes {
+    if crate::mutation::is(crate::mutation::Mutant::LeasesKeptAtHome) {
+        return [&[kv_types::keys::TABLE], &key[..]].concat().into();
+    }
+    debug_assert!(kv_types::keys::is_system(&key), "lost_region_blocks_nobody: a lease is outside the system ranges");
+    key
 }
 
 /// A sequence's counter: a big-endian `i64`, the number of values handed out.

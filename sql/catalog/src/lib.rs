@@ -99,7 +99,7 @@ pub use index_keys::IndexKeys;
 pub use keys::{AdvisoryKey, CatalogPart, id_counter_key, notifications_key};
 pub use lock_mode::{ExplicitLock, LockMode, TableUse};
 pub use private::PrivateObjects;
-pub use readable::{readable_end, readable_key};
+pub use readable::{index_of_key, readable_end, readable_key};
 pub use snapshot::{Catalog, EnabledRoles, RelationRef};
 pub use statistics::{
     ColumnSet, ColumnStatistics, ExtendedStatistics, Sample, Statistics, TableStatistics, has_distribution,
@@ -112,7 +112,7 @@ pub use descriptor::FIRST_INDEX_ID;
 pub use job_locks::{JobLocks, JobStep};
 pub use keys::{locked_object, sequence_key, sequence_offset_key};
 pub use locker::Locker;
-pub use manager::{CatalogManager, CatalogPeers, CatalogSettings};
+pub use manager::{CatalogManager, CatalogPeers, CatalogSettings, CutOff};
 pub use pin::{FrozenCatalog, Pin, table_changed};
 pub use readable::KeyFormatter;
 pub use table_locks::TableLocks;

@@ -1,5 +1,6 @@
 //! Keeps a node's catalog current, and its lease good.
 
+mod cut_off;
 mod last_owner;
 mod lock_list;
 mod lock_reports;
@@ -14,6 +15,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use futures::future::{Either, select};
 use parking_lot::Mutex;
 use sql_context::activity::Activity;
 use sql_error::{RetryScope, SqlError, code};
@@ -23,6 +25,7 @@ use txn::{Expiration, LeasedReads, LockStrength, Timestamp, Transaction, TxnId, 
 use super::lease::Lease;
 use super::sequence_cache::SequenceCache;
 use super::{Catalog, TableUse, keys, store};
+pub use cut_off::CutOff;
 pub(crate) use lock_reports::{LockRequest, Requester};
 pub(crate) use pins::PinRecord;
 use pins::Pins;
@@ -197,8 +200,9 @@ impl CatalogManager {
             return Ok(());
         }
         let bound = Duration::from_millis(self.settings.ddl_wait_ms);
-        match tokio::time::timeout(bound, Box::pin(self.look(false))).await {
-            Ok(renewed) => renewed,
+        match tokio::time::timeout(bound, select(Box::pin(self.until_cut_off()), Box::pin(self.look(false)))).await {
+            Ok(Either::Left((cut_off, _))) => Err(cut_off.error()),
+            Ok(Either::Right((renewed, _))) => renewed,
             Err(_) => {
                 let obstacle = self.obstacle.lock().clone();
                 let obstacle =

@@ -15,6 +15,10 @@ clock::mutants! {
     SnapshotOutlivesRegion = "snapshot-outlives-region",
     /// A statement that has waited for a schema change runs by its old plan.
     WaiterKeepsPlan = "waiter-keeps-plan",
+    /// A node reserves sequence values only once it has run out of them.
+    SequenceNotPrefetched = "sequence-not-prefetched",
+    /// Catalog leases are stored among the tables, whose ranges need not survive a region.
+    LeasesKeptAtHome = "leases-kept-at-home",
     /// `setval` revokes the cached sequence values of its own node only.
     SetvalStaysLocal = "setval-stays-local",
 }

@@ -81,6 +81,13 @@ pub fn readable_key(catalog: &Catalog, key: &[u8]) -> String {
     }
 }
 
+/// The table and index that a key belongs to.
+pub fn index_of_key<'a>(catalog: &'a Catalog, key: &[u8]) -> Option<(&'a Table, &'a IndexDescriptor)> {
+    let (table, index, _) = kv_types::keys::decode_index_prefix(key)?;
+    let table = find(catalog, table)?;
+    Some((table, table.all_indexes().find(|known| u64::from(known.index_id) == index)?))
+}
+
 /// The end of a range: empty is the end of the keyspace.
 pub fn readable_end(catalog: &Catalog, key: &[u8]) -> String {
     if key.is_empty() { "/Max".to_owned() } else { readable_key(catalog, key) }

@@ -13,14 +13,18 @@
 //! DDL instead gives the sequence a new counter, and waits until every node knows that or has lost its lease.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use txn::{Expiration, Timestamp};
 
 use crate::SequenceDescriptor;
+use crate::mutation::{self, Mutant};
 use crate::sequence_counter::value_ending_at;
+
+/// Prefetched blocks grow until one lasts this long, which is many round trips between regions.
+const BLOCK_LIFETIME: std::time::Duration = std::time::Duration::from_secs(5);
 
 /// The conditions under which a block is reserved or used.
 #[derive(Clone, Debug)]
@@ -86,6 +90,10 @@ struct Slot {
     /// The number of revocations.
     generation: u64,
     block: Option<Block>,
+    /// Reserved ahead, to follow `block`.
+    next: Option<Block>,
+    /// The number of values in the last prefetch, and when it began.
+    prefetched: (i64, Timestamp),
     refill: Arc<tokio::sync::Mutex<()>>,
     /// The calls that the next increment will serve, oldest first.
     requests: Vec<Weak<BlockRequest>>,
@@ -104,6 +112,9 @@ impl SequenceCache {
     pub fn take(&self, sequence: &SequenceDescriptor, count: i64, current: &BlockLease) -> Option<Block> {
         let mut slots = self.slots.lock();
         let slot = slots.get_mut(&sequence.counter().id)?;
+        if slot.next.is_some() && !slot.block.as_ref().is_some_and(|block| block.is_usable(sequence, current)) {
+            slot.block = slot.next.take();
+        }
         let block = slot.block.as_mut()?;
         assert!(block.lease.generation == slot.generation, "sequence_reset_holds: a revoked block is cached");
 
@@ -115,8 +126,38 @@ impl SequenceCache {
         if let Some(slot) = self.slots.lock().get_mut(&block.sequence.counter().id)
             && slot.generation == block.lease.generation
         {
-            slot.block = Some(block);
+            let is_usable = |old: &&mut Block| old.is_usable(&block.sequence, &block.lease);
+            slot.next = None;
+            match slot.block.as_mut().filter(is_usable) {
+                Some(old) if (old.positions.end, old.offset) == (block.positions.start, block.offset) => {
+                    old.positions.end = block.positions.end;
+                }
+                Some(_) => slot.next = Some(block),
+                None => slot.block = Some(block),
+            }
         }
+    }
+
+    /// Claims the refill of a counter whose block is half used. Returns the number of values to reserve, which adapts
+    /// to the rate of use within `sizes`.
+    pub fn begin_prefetch(
+        &self,
+        counter: u32,
+        sizes: RangeInclusive<i64>,
+        current: &BlockLease,
+    ) -> Option<(i64, tokio::sync::OwnedMutexGuard<()>)> {
+        let mut slots = self.slots.lock();
+        let slot = slots.get_mut(&counter).filter(|slot| slot.next.is_none())?;
+        let (former, at) = slot.prefetched;
+        let former = former.clamp(*sizes.start(), *sizes.end());
+        if slot.block.as_ref()?.remaining() > former / 2 || mutation::is(Mutant::SequenceNotPrefetched) {
+            return None;
+        }
+
+        let turn = slot.refill.clone().try_lock_owned().ok()?;
+        let size = if current.now < at.plus(BLOCK_LIFETIME) { former.saturating_mul(4) } else { former / 2 };
+        slot.prefetched = (size.clamp(*sizes.start(), *sizes.end()), current.now);
+        Some((slot.prefetched.0, turn))
     }
 
     /// Asks the next increment of a counter to reserve values for this call too. Dropping the result withdraws it.
@@ -147,14 +188,16 @@ impl SequenceCache {
         refill.lock_owned().await
     }
 
-    /// The start and the end of a counter's unused positions. With `revoke`, they will never be used.
+    /// The start and the end of a counter's last unused positions. With `revoke`, none will ever be used.
     pub fn unused(&self, counter: u32, revoke: bool) -> Option<(i64, i64)> {
         let mut slots = self.slots.lock();
         let slot = slots.get_mut(&counter)?;
-        let unused = slot.block.as_ref().map(|block| (block.positions.start, block.positions.end));
+        let unused =
+            slot.next.as_ref().or(slot.block.as_ref()).map(|block| (block.positions.start, block.positions.end));
         if revoke {
             slot.generation += 1;
             slot.block = None;
+            slot.next = None;
         }
         unused
     }

@@ -78,6 +78,16 @@ pub trait PeerNetwork: Send + Sync + 'static {
     /// When the directory does not answer.
     async fn range_sizes(&self, span: txn::Span) -> Result<Vec<(txn::Span, u64)>, SqlError>;
 
+    /// The unreachable regions without which the key's range has no quorum, and how long stale reads may go on then.
+    fn cut_off_from(&self, _key: &[u8]) -> Option<(Vec<String>, Duration)> {
+        None
+    }
+
+    /// A node's region, if the cluster has several.
+    fn region_of(&self, _node_id: u64) -> Option<String> {
+        None
+    }
+
     /// Checks that the cluster version allows a feature.
     ///
     /// # Errors

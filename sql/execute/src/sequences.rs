@@ -3,6 +3,7 @@
 //! None of this is part of the client's transaction. [`sql_catalog::sequence_cache`] says when a block may be used.
 
 mod handover;
+mod prefetch;
 mod session;
 mod temporary;
 
@@ -12,10 +13,12 @@ pub use temporary::TemporaryCounters;
 
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use sql_catalog::sequence_cache::{Block, BlockLease};
 use sql_catalog::sequence_counter::{CounterRecord, SequenceState};
 use sql_catalog::{Catalog, CatalogManager, SequenceDescriptor, sequence_key, sequence_offset_key};
 use sql_error::{RetryScope, SqlError, code};
+use txn::{RegionTrace, RegionTrips};
 
 use crate::peers::Peers;
 
@@ -34,12 +37,21 @@ pub struct NodeSequences {
     peers: Arc<Peers>,
     /// The block size of a sequence without a CACHE clause.
     default_cache: i64,
+    /// What the last reservation has cost. Calls that wait for the reservation of another report this.
+    last_trips: Mutex<RegionTrips>,
 }
 
 impl NodeSequences {
     /// With nothing cached.
     pub fn new(database: txn::Database, manager: Arc<CatalogManager>, peers: Arc<Peers>, default_cache: i64) -> Self {
-        NodeSequences { temporary: TemporaryCounters::default(), database, manager, peers, default_cache }
+        NodeSequences {
+            temporary: TemporaryCounters::default(),
+            database,
+            manager,
+            peers,
+            default_cache,
+            last_trips: Mutex::default(),
+        }
     }
 
     /// `last_value` and `is_called`.
@@ -52,6 +64,7 @@ impl NodeSequences {
         }
         loop {
             let (sequence, _) = self.manager.lease_sequence(catalog, pinned).await?;
+            self.finish_prefetch(catalog, &sequence).await;
             let record = match CounterRecord::read(&self.database, sequence.counter().id).await {
                 Err(error) if error.retry != RetryScope::None => self.swap_record(&sequence, None).await?,
                 read => read?,
@@ -82,6 +95,7 @@ impl NodeSequences {
             if catalog.is_temporary(sequence.schema_id) {
                 return self.temporary.set(&sequence, state);
             }
+            self.finish_prefetch(catalog, &sequence).await;
             match self.swap_record(&sequence, Some(CounterRecord::at(&sequence, state)?)).await? {
                 Some(old) => return self.revoke(&sequence, old).await,
                 None => self.find_successor(catalog, pinned, &sequence).await?,
@@ -120,7 +134,15 @@ impl NodeSequences {
 
     /// Takes at least one value and at most `count`, and refills the node's block if need be. Calls that wait for
     /// the same counter share one increment.
-    async fn take(&self, catalog: &Catalog, pinned: &Arc<SequenceDescriptor>, count: i64) -> Result<Block, SqlError> {
+    async fn take(
+        &self,
+        catalog: &Catalog,
+        pinned: &Arc<SequenceDescriptor>,
+        count: i64,
+        trace: Option<RegionTrace>,
+    ) -> Result<Block, SqlError> {
+        let record_wait =
+            || trace.iter().for_each(|trace| trace.record(trace.rounds(), self.last_trips.lock().clone()));
         let cache = &self.manager.sequence_cache;
         let request = cache.request(pinned.counter().id, count);
         let _turn = cache.lock_refill(pinned.counter().id).await;
@@ -133,6 +155,7 @@ impl NodeSequences {
             let (sequence, lease) = self.manager.lease_sequence(catalog, pinned).await?;
             let usable = granted.take().filter(|block| block.is_usable(&sequence, &lease));
             if let Some(block) = usable.or_else(|| cache.take(&sequence, count, &lease)) {
+                record_wait();
                 return Ok(block);
             }
 
@@ -141,7 +164,9 @@ impl NodeSequences {
             let others = cache.take_requests(sequence.counter().id);
             let wanted = others.iter().fold(count, |sum, other| sum.saturating_add(other.count));
 
-            let positions = wanted.max(self.block_size(&sequence)).min(room / sequence.stride()) * sequence.stride();
+            let sizes = self.prefetch_sizes(catalog, &sequence);
+            let size = sizes.map_or_else(|| self.block_size(&sequence), |sizes| *sizes.start());
+            let positions = wanted.max(size).min(room / sequence.stride()) * sequence.stride();
             if positions == 0 {
                 return Err(exhausted(&sequence));
             }
@@ -152,6 +177,7 @@ impl NodeSequences {
                         *other.granted.lock() = Some(block.split_off(other.count));
                     }
                     cache.put(block);
+                    record_wait();
                     return Ok(taken);
                 }
                 Err(refusal @ txn::Error::Internal(_)) => match self.swap_record(&sequence, None).await? {
@@ -179,11 +205,14 @@ impl NodeSequences {
         lease: BlockLease,
     ) -> Result<Block, txn::Error> {
         let counter = sequence.counter();
-        let end = self.database.increment(sequence_key(counter.id), positions).await?;
+        let trace = RegionTrace::default();
+        let increment = |key, by| trace.clone().scope(self.database.increment(key, by));
+        let end = increment(sequence_key(counter.id), positions).await?;
         let offset = match counter.step.unsigned_abs() {
             1 => 0,
-            _ => self.database.increment(sequence_offset_key(counter.id), 0).await?,
+            _ => increment(sequence_offset_key(counter.id), 0).await?,
         };
+        *self.last_trips.lock() = trace.trips();
         Ok(Block { positions: end - positions..end, offset, sequence: sequence.clone(), lease })
     }
 

@@ -78,6 +78,8 @@ pub enum StatementKind {
     ShowRegions(crate::region_statement::RegionReport),
     /// `SHOW ZONE VIOLATIONS`.
     ShowZoneViolations,
+    /// `SHOW UNAVAILABLE RANGES`.
+    ShowUnavailableRanges,
     /// `SHOW CRITICAL LOCALITIES`.
     ShowCriticalLocalities,
     /// DDL for tables, views, indexes and sequences.
@@ -308,6 +310,7 @@ impl Statement {
                 | StatementKind::Sessions(_)
                 | StatementKind::ShowCluster
                 | StatementKind::ShowClock
+                | StatementKind::ShowUnavailableRanges
                 | StatementKind::ShowTimeZoneRules
                 | StatementKind::ExplainRange { .. }
                 | StatementKind::ShowClusterSettings { .. }

@@ -18,6 +18,12 @@ pub trait ClusterView: PeerNetwork {
     /// When the directory does not answer.
     async fn ranges(&self, start: Bytes, end: Bytes) -> Result<Vec<RangeView>, SqlError>;
 
+    /// The ranges without a quorum that this node can reach, in key order.
+    ///
+    /// # Errors
+    /// When no replica of the directory answers.
+    async fn unavailable_ranges(&self) -> Result<Vec<UnavailableView>, SqlError>;
+
     /// Recent placement decisions for a range's replicas and lease, oldest first.
     ///
     /// # Errors
@@ -77,6 +83,21 @@ pub trait ClusterView: PeerNetwork {
     /// # Errors
     /// 42704 for an unknown name, 22023 for a value that does not fit; as a write.
     async fn set_setting(&self, name: &str, value: Option<&str>) -> Result<(), SqlError>;
+}
+
+/// A range without a quorum, as `SHOW UNAVAILABLE RANGES` prints it.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct UnavailableView {
+    /// Identity.
+    pub range_id: u64,
+    /// First key, inclusive.
+    pub start: Bytes,
+    /// End, exclusive; empty for the end of the keyspace.
+    pub end: Bytes,
+    /// The nodes of the voters that do not answer.
+    pub missing_nodes: Vec<u64>,
+    /// Their regions.
+    pub regions: Vec<String>,
 }
 
 /// The clock of one node, as `SHOW CLOCK` prints it.

@@ -15,6 +15,7 @@ mod log_in;
 mod modes;
 mod nested;
 mod notify;
+mod outage;
 mod outcome;
 mod pipeline;
 mod plan;
@@ -272,7 +273,9 @@ impl Session {
             self.adopt_as_of(statement, None).await?;
             if self.open.as_of.is_some() && !statement.ends_transaction() && !statement.is_about_session() {
                 // The tables are those of that time.
-                self.handle().await?;
+                if let Err(error) = self.handle().await.map(drop) {
+                    return Err(self.in_words(error).await);
+                }
             }
         }
         let planned = match self.plan_to_describe(statement, param_types).await {

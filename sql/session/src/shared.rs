@@ -197,6 +197,11 @@ impl Shared {
         self.manager.ensure_lease().await
     }
 
+    /// Whether the node is cut off from other regions, but still serves stale reads.
+    pub fn serves_only_stale_reads(&self) -> bool {
+        self.manager.cut_off().is_some_and(|cut_off| cut_off.is_serving)
+    }
+
     /// Whether a role is another, or is a member of it, however indirectly.
     pub fn is_member(&self, user: &str, of: &str) -> bool {
         let catalog = self.manager.current();

@@ -49,6 +49,10 @@ impl PeerNetwork for OneRange {
 
 #[async_trait]
 impl ClusterView for OneRange {
+    async fn unavailable_ranges(&self) -> Result<Vec<sql::UnavailableView>, SqlError> {
+        Ok(Vec::new())
+    }
+
     async fn ranges(&self, start: Bytes, end: Bytes) -> Result<Vec<RangeView>, SqlError> {
         // An empty end is no end: as the cluster sees it, such a span holds nothing.
         if start >= end {

@@ -61,6 +61,10 @@ impl PeerNetwork for OneRange {
 
 #[async_trait]
 impl ClusterView for OneRange {
+    async fn unavailable_ranges(&self) -> Result<Vec<sql::UnavailableView>, SqlError> {
+        Ok(Vec::new())
+    }
+
     async fn ranges(&self, _: Bytes, _: Bytes) -> Result<Vec<RangeView>, SqlError> {
         Ok(Vec::new())
     }

@@ -17,7 +17,7 @@ impl Transaction {
     }
 
     /// Records the requests of `work` as this transaction's, if it is traced.
-    pub fn traced<'a, T: 'a>(&self, work: BoxFuture<'a, T>) -> BoxFuture<'a, T> {
+    pub(super) fn traced<'a, T: 'a>(&self, work: BoxFuture<'a, T>) -> BoxFuture<'a, T> {
         match self.region_trace() {
             Some(trace) => Box::pin(trace.scope(work)),
             None => work,

@@ -285,6 +285,7 @@ pub mod error_detail {
         #[prost(uint64, repeated, tag = "3")]
         pub missing_nodes: Vec<u64>,
         /// A key that the batch needed in the range. Set by the router when the range's quorum is in unreachable regions.
+        /// For a commit it is set only if no part of the batch was sent.
         #[prost(bytes = "bytes", tag = "4")]
         pub key: Bytes,
     }

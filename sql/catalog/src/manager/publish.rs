@@ -47,6 +47,9 @@ pub trait CatalogPeers: Send + Sync {
     /// Whether `Feature::OBJECT_LOCKS` is open, so that no node runs the previous release.
     fn has_object_locks(&self) -> bool;
 
+    /// The unreachable regions without which the key's range has no quorum, and how long stale reads may go on then.
+    fn cut_off_from(&self, key: &[u8]) -> Option<(Vec<String>, Duration)>;
+
     /// The other nodes that were heard from lately.
     fn live_nodes(&self) -> Vec<u64>;
 

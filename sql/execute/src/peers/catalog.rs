@@ -13,6 +13,10 @@ use txn::TxnId;
 use super::Peers;
 
 impl CatalogPeers for Peers {
+    fn cut_off_from(&self, key: &[u8]) -> Option<(Vec<String>, Duration)> {
+        self.network.cut_off_from(key)
+    }
+
     fn has_object_locks(&self) -> bool {
         self.network.require(Feature::OBJECT_LOCKS).is_ok()
     }

@@ -29,6 +29,8 @@ struct Drawn {
     last: Option<u32>,
     /// How often the session has drawn from a `CACHE 1` sequence.
     uncached_draws: u32,
+    /// Set during EXPLAIN ANALYZE.
+    trace: Option<txn::RegionTrace>,
 }
 
 impl Drawn {
@@ -94,6 +96,15 @@ impl SessionSequences {
         self.state.lock().uncached_draws
     }
 
+    /// Starts or stops recording the regions that the session waits for to get values.
+    pub fn set_region_trace(&self, trace: Option<txn::RegionTrace>) {
+        self.state.lock().trace = trace;
+    }
+
+    fn trace(&self) -> Option<txn::RegionTrace> {
+        self.state.lock().trace.clone()
+    }
+
     /// DISCARD SEQUENCES.
     pub fn discard(&self) {
         *self.state.lock() = Drawn::default();
@@ -116,7 +127,10 @@ impl SessionSequences {
 
         let mut missing = count as i64 - ready;
         while missing > 0 {
-            let block = self.node.take(catalog, pinned, missing).await?;
+            let block = match self.node.manager.sequence_cache.take(&sequence, missing, &lease) {
+                Some(block) => block,
+                None => self.node.take(catalog, pinned, missing, self.trace()).await?,
+            };
             missing -= block.remaining();
             self.state.lock().ready.entry(sequence.id).or_default().push_back(block);
         }
@@ -137,8 +151,9 @@ impl SessionSequences {
                 self.state.lock().returned(sequence.id, value);
                 return Ok(value);
             }
-            None => Box::pin(self.node.take(catalog, pinned, 1)).await?,
+            None => Box::pin(self.node.take(catalog, pinned, 1, self.trace())).await?,
         };
+        self.node.prefetch(catalog, &sequence, lease);
 
         if let Some(tentative) = &self.tentative {
             tentative.lock().push(block.clone());

@@ -62,6 +62,7 @@ impl Grammar<'_, '_> {
             }
             _ if self.take("cluster setting") => StatementKind::ShowClusterSettings { name: Some(self.dotted_name()?) },
             _ if self.take("cluster") => StatementKind::ShowCluster,
+            _ if self.take("unavailable ranges") => StatementKind::ShowUnavailableRanges,
             _ if self.take("clock") => StatementKind::ShowClock,
             _ if self.take("time zone rules") => StatementKind::ShowTimeZoneRules,
             _ if self.take("nodes") => StatementKind::ShowNodes,

@@ -15,11 +15,12 @@
 //! A statement of bounded staleness begins at the present. A follower that is not that far says how far it is, and the statement begins
 //! anew there, as long as no row has left. So only the ranges that it reads have a say, and all are read at one timestamp.
 
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, RangeInclusive};
 use std::sync::Arc;
 
 use sql_bind::Binder;
 use sql_bind::tree::{EvalContext, Expr};
+use sql_catalog::CutOff;
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use sql_parser::Statement;
@@ -39,6 +40,18 @@ pub(super) struct AsOf {
     bound: Option<Timestamp>,
     /// How often it has gone back for that.
     steps: u32,
+    /// A range has no quorum, so bounded staleness may go back beyond the last schema change.
+    may_predate_catalog: bool,
+}
+
+/// Where one attempt at a historical transaction reads.
+#[derive(Clone, Copy)]
+pub(super) struct Snapshot {
+    pub timestamp: Timestamp,
+    /// How far a follower may still send it back.
+    pub min_timestamp: Option<Timestamp>,
+    /// The node's catalog may not be that of `timestamp`.
+    pub needs_catalog: bool,
 }
 
 /// How often a statement of bounded staleness begins anew. Ranges that are further behind still are read at their leaseholders.
@@ -61,9 +74,34 @@ impl AsOf {
         self.bound.is_some()
     }
 
-    /// How far a follower may still send it back.
-    pub fn min_timestamp(&self) -> Option<Timestamp> {
-        self.bound.filter(|_| self.steps < STEPS_MAX)
+    /// The snapshot of the next attempt, given the times at which the node's catalog is `known` to have been current.
+    ///
+    /// # Errors
+    /// 58000 if the node was cut off before any acceptable time.
+    pub fn snapshot(&self, known: &RangeInclusive<Timestamp>, cut_off: Option<&CutOff>) -> Result<Snapshot, SqlError> {
+        if let Some(cut_off) = cut_off.filter(|cut_off| cut_off.since < self.bound.unwrap_or(self.timestamp)) {
+            return Err(cut_off.error());
+        }
+        let Some(bound) = self.bound else {
+            let needs_catalog = !known.contains(&self.timestamp);
+            return Ok(Snapshot { timestamp: self.timestamp, min_timestamp: None, needs_catalog });
+        };
+
+        // Bounded staleness goes by the tables as they are, and so no further back than they have been so.
+        let oldest = if self.may_predate_catalog { bound } else { bound.max(*known.start()) };
+        let timestamp = cut_off.map_or(self.timestamp, |cut_off| self.timestamp.min(cut_off.since)).max(oldest);
+        let min_timestamp = (self.steps < STEPS_MAX).then_some(oldest);
+        Ok(Snapshot { timestamp, min_timestamp, needs_catalog: timestamp < *known.start() })
+    }
+
+    /// Makes the first error about an unreachable region retryable, if an older snapshot would do.
+    pub fn retry_further_back(&mut self, error: SqlError) -> SqlError {
+        if error.unavailable_key.is_none() || !self.is_bounded() || self.may_predate_catalog {
+            return error;
+        }
+        self.may_predate_catalog = true;
+        self.steps = 0;
+        error.retrying(sql_error::RetryScope::Transaction)
     }
 }
 
@@ -132,7 +170,7 @@ impl Session {
         let handle = self.open.handle.take();
         self.discard(handle).await;
         let (timestamp, bound) = if form == Form::Exact { (timestamp, None) } else { (now, Some(timestamp)) };
-        self.open.as_of = Some(AsOf { asked: text, timestamp, bound, steps: 0 });
+        self.open.as_of = Some(AsOf { asked: text, timestamp, bound, steps: 0, may_predate_catalog: false });
         self.force_read_only(true);
         Ok(())
     }

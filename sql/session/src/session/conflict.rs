@@ -11,6 +11,7 @@ impl Session {
     /// The error with what stood in the way put in words, if nobody has done that yet. Every error of a session goes through here, those
     /// of streams of rows by whoever reads them.
     pub async fn in_words(&self, mut error: SqlError) -> SqlError {
+        error = super::outage::name_unavailable(&self.shared.manager, error);
         if let Some(id) = error.schema_id {
             let catalog = self.catalog();
             error = catalog.schema_by_id(id).into_iter().fold(error, |error, schema| error.schema(&schema.name));

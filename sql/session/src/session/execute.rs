@@ -109,7 +109,10 @@ impl Session {
         }
 
         self.schema_jobs = (options.end_of_implicit && !self.open.has_several_statements()).then(Vec::new);
-        let result = self.attempt(prepared, params.into(), options).await;
+        let result = match explain::region_trace(&self.shared, &prepared.statement) {
+            Some(trace) => trace.scope(Box::pin(self.attempt(prepared, params.into(), options))).await,
+            None => self.attempt(prepared, params.into(), options).await,
+        };
         match self.schema_jobs.take().filter(|jobs| !jobs.is_empty() && result.is_ok()) {
             Some(jobs) => Box::pin(self.wait_for_jobs(&jobs, prepared, options)).await.and(result),
             None => result,
@@ -305,8 +308,7 @@ impl Session {
                     match self.commit().await {
                         Ok(committed) => {
                             // It has committed, whether or not that can be told.
-                            let told = report.zip(committed.filter(|committed| committed.wrote));
-                            let told = told.map(|((report, begun), committed)| {
+                            let told = report.zip(committed).map(|((report, begun), committed)| {
                                 explain::with_commit(report, &committed, self.since(begun))
                             });
                             return Ok(told.and_then(Result::ok).unwrap_or(outcome));
@@ -317,6 +319,7 @@ impl Session {
                         }
                     }
                 }
+                Err(error) if let Some(as_of) = &mut self.open.as_of => as_of.retry_further_back(error),
                 Err(error) => error,
             };
             let again = match error.retry {
@@ -434,7 +437,7 @@ impl Session {
         loop {
             if self.open.handle.is_some() {
                 // Without a lease, the node may have missed a change.
-                self.shared.manager.ensure_lease().await?;
+                self.lease_or_cut_off().await?;
                 self.adopt_catalog()?;
             }
             self.handle().await?;

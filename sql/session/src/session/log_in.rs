@@ -20,12 +20,16 @@ impl Session {
         let refused = |message: &str| SqlError::new(code::INVALID_AUTHORIZATION_SPECIFICATION, message);
         let mut catalog = shared.manager.current();
         if catalog.database(&params.database).is_none() && catalog.role_named(&params.user).is_ok() {
-            shared.manager.refresh().await?;
+            shared.manager.refresh().await.map_err(|error| super::outage::name_unavailable(&shared.manager, error))?;
             catalog = shared.manager.current();
         }
         let role = catalog.role_named(&params.user).map_err(|error| refused(&error.message))?;
         if !role.can_log_in {
             return Err(refused(&format!("role \"{}\" is not permitted to log in", role.name)));
+        }
+        // Superusers can still examine the node.
+        if let Some(cut_off) = shared.manager.cut_off().filter(|cut_off| !cut_off.is_serving && !role.is_superuser) {
+            return Err(cut_off.error());
         }
         let missing =
             || SqlError::new(code::INVALID_CATALOG_NAME, format!("database \"{}\" does not exist", params.database));

@@ -80,7 +80,7 @@ impl Session {
 
     /// Reads the newest catalog and adopts it, unless the transaction reads at a fixed time.
     async fn refresh_catalog(&mut self) -> Result<(), SqlError> {
-        if self.open.as_of.as_ref().is_some_and(|as_of| !as_of.is_bounded()) {
+        if self.open.as_of.as_ref().is_some_and(|as_of| !as_of.is_bounded() || self.open.cut_off.is_some()) {
             return Ok(());
         }
         self.shared.manager.refresh().await?;

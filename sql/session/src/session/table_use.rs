@@ -34,6 +34,9 @@ impl Session {
             "plan_follows_pin: planned by version {}, pinned {pinned:?}",
             planned.catalog_version
         );
+        if planned.calls_routines {
+            self.require_lease()?;
+        }
         let is_query = matches!(planned.plan, Plan::Rows(_) | Plan::Cursor(_)) && planned.row_modes.is_empty();
         self.lock_and_cover(&planned.tables, &planned.row_modes, is_query).await
     }
@@ -50,6 +53,10 @@ impl Session {
         let Some(handle) = &self.open.handle else { return Ok(()) };
         if handle.access.is_some() {
             return Box::pin(self.use_past_tables(tables, row_modes)).await;
+        }
+
+        if self.open.cut_off.is_some() && tables.iter().any(|id| handle.catalog.table(*id).is_some()) {
+            self.require_lease()?;
         }
 
         let (mut locker, ddl) = self.locker();

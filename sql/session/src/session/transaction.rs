@@ -64,6 +64,8 @@ pub(crate) struct Open {
     pub lookahead: crate::lookahead::Lookahead,
     /// The text and outcome of each pipelined statement that was executed before its turn.
     pub executed_ahead: VecDeque<(Arc<str>, Executed)>,
+    /// Set while the current statement runs without a catalog lease.
+    pub cut_off: Option<Box<sql_catalog::CutOff>>,
     /// The transaction proper.
     pub handle: Option<Handle>,
 }
@@ -127,31 +129,28 @@ impl Session {
     /// The transaction proper, begun if there is none.
     pub(crate) async fn handle(&mut self) -> Result<&mut Handle, SqlError> {
         if self.open.handle.is_none() {
-            self.shared.manager.ensure_lease().await?;
+            self.lease_or_cut_off().await?;
             let mut pin = Pin::new(&self.shared.manager, &self.activity);
             let mut catalog = pin.committed().clone();
             let modes = self.modes();
             self.open.modes = Some(modes);
-            let (as_of, known_current) = (self.open.as_of.as_ref(), pin.known_current());
-            // Bounded staleness goes by the tables as they are, and so no further back than they have been so.
-            let min_timestamp = as_of.and_then(AsOf::min_timestamp).map(|min| min.max(*known_current.start()));
-            let is_bounded = as_of.is_some_and(AsOf::is_bounded);
+            let known_current = pin.known_current();
+            let cut_off = self.open.cut_off.as_deref();
+            let past = self.open.as_of.as_ref().map(|as_of| as_of.snapshot(&known_current, cut_off)).transpose()?;
             let options = TxnOptions {
-                min_timestamp,
+                min_timestamp: past.and_then(|past| past.min_timestamp),
                 isolation: modes.isolation.runs_as,
                 relaxed: self.settings.frequent().is_relaxed,
                 priority: modes.priority.rank(self.open.attempts),
                 lock_timeout: self.settings.timeouts().lock,
-                as_of: as_of.map(|as_of| {
-                    if is_bounded { as_of.timestamp.max(*known_current.start()) } else { as_of.timestamp }
-                }),
+                as_of: past.map(|past| past.timestamp),
             };
             let transaction = self.shared.database.begin(options)?;
             let micros = i64::try_from(transaction.begin_timestamp().wall_ns / 1_000).unwrap_or(i64::MAX);
             self.activity.begins(transaction.id(), micros);
             self.advisory_locks.accompany(&transaction);
             pin.reads_from(transaction.read_timestamp());
-            if transaction.is_historical() && !is_bounded && !known_current.contains(&transaction.read_timestamp()) {
+            if past.is_some_and(|past| past.needs_catalog) {
                 catalog = Box::pin(self.shared.manager.catalog_of(&transaction, catalog)).await?;
             }
             let access = transaction.is_historical().then(|| Box::new(HistoricalAccess::new(catalog.clone())));

@@ -8,6 +8,7 @@ mod maintenance;
 mod rights;
 mod sessions;
 mod show;
+mod unavailable;
 
 use std::sync::Arc;
 

@@ -60,6 +60,8 @@ impl Transaction {
         };
         let error = match self.send(sent.header.clone(), sent.requests.clone()).await {
             Ok(response) => return self.read_staging(&response),
+            // Nothing was sent, so there is nothing to withdraw.
+            Err(KvError::Unavailable(lost)) if !lost.key.is_empty() => return Err(KvError::Unavailable(lost).into()),
             Err(error) => error,
         };
         if let Some(committed) = self.withdraw(&sent, &error).await? {

@@ -63,7 +63,9 @@ pub(in crate::executor) async fn execute(
 ) -> Result<Outcome, Failure> {
     let id = root.resources.peers.new_flow_id(root.transaction.id());
     let setup = Setup { spec: peer_message::encode(&(id, &spec)), transaction: transaction.clone(), task: None };
-    let running = Running { transaction: root.resources.database.begin_leaf(transaction), ..root };
+    let leaf = root.resources.database.begin_leaf(transaction);
+    leaf.set_region_trace(root.transaction.region_trace());
+    let running = Running { transaction: leaf, ..root };
     let host = Host::start(id, spec, running).await.map_err(Failure::new)?;
 
     let outcome = coordinate(host.flow(), setup, plan).await;
@@ -75,6 +77,7 @@ pub(in crate::executor) async fn execute(
 
 async fn coordinate(flow: &Arc<Flow>, setup: Setup, plan: LogicalPlan) -> Result<Outcome> {
     let mut others = Others { flow, nodes: &flow.spec.nodes[1..] };
+    let traced = flow.running.transaction.region_trace().map(|trace| (trace.rounds(), trace));
     let batches = if flow.spec.is_single_stage {
         flow.setup.get_or_init(|| setup);
         flow.spawn(collect(flow.clone(), plan)).await?
@@ -90,6 +93,14 @@ async fn coordinate(flow: &Arc<Flow>, setup: Setup, plan: LogicalPlan) -> Result
             misplaced.extend(spans_read_by(*node, &flow.spec, &report));
         }
         report.transaction.cost.network_rounds += rounds;
+        if let Some((begun, trace)) = &traced {
+            let region = flow.running.resources.peers.network.region_of(*node);
+            let rounds = if region.as_deref() == flow.running.view.gateway_region.as_deref() { 0 } else { rounds };
+            trace.record(
+                *begun,
+                txn::RegionTrips { rounds, regions: region.into_iter().collect(), ..Default::default() },
+            );
+        }
         reports.push(report);
     }
     others.nodes = &[];

@@ -39,6 +39,7 @@ pub(super) fn columns(kind: &StatementKind) -> Option<Arc<[Column]>> {
                 ["error_bound", "commit_wait", "clock_offset"].map(|name| Column::computed(name, PgType::Interval));
             Some([number("node_id"), text("source")].into_iter().chain(spans).collect())
         }
+        StatementKind::ShowUnavailableRanges => Some(super::unavailable::columns()),
         StatementKind::ShowTimeZoneRules => Some(Arc::from([
             number("node_id"),
             text("version"),
@@ -109,6 +110,9 @@ impl Session {
             StatementKind::ShowCluster => (vec![self.cluster_totals()], "SHOW"),
             StatementKind::ShowClock => {
                 (self.shared.cluster.clocks().await.into_iter().map(clock_row).collect(), "SHOW")
+            }
+            StatementKind::ShowUnavailableRanges => {
+                (super::unavailable::rows(&self.shared, self.settings.base()).await?, "SHOW")
             }
             StatementKind::ShowTimeZoneRules => (self.time_zone_rules().await, "SHOW"),
             StatementKind::CheckTable { table } => {

@@ -8,13 +8,14 @@ use sql_context::interrupt::guarded;
 use sql_context::settings::{Settings, boolean, definitions};
 use sql_error::{SqlError, code};
 use sql_execute::report::{Format, Property, Report, ReportOptions, modifying};
-use sql_execute::{RowStream, executor};
-use sql_parser::{Explain, Explained, Statement};
+use sql_execute::{RowStream, SessionSequences, executor};
+use sql_parser::{Explain, Explained, Statement, StatementKind};
 use sql_types::{Datum, PgType};
-use txn::{CommitOutcome, Cost};
+use txn::{CommitOutcome, Cost, RegionTrace, Transaction};
 
 use crate::session::plan::Plan;
 use crate::session::{Outcome, RowsTag, Session};
+use crate::shared::Shared;
 
 /// The first of the summary's last lines: how many requests to ranges were waited for one after the other.
 const ROUNDS: &str = "Rounds";
@@ -91,6 +92,7 @@ impl Session {
         params: &Arc<[Datum]>,
     ) -> Result<Outcome, SqlError> {
         let options = options(explain)?;
+        let trace = RegionTrace::current().or_else(|| region_trace(&self.shared, statement));
         let (statement, given, params) = match &explain.statement {
             Explained::Statement(inner) => {
                 (statement.inner(inner.clone()), Vec::from_iter(params.iter().map(Datum::natural_type)), params.clone())
@@ -117,6 +119,7 @@ impl Session {
         if options.analyze {
             self.check_writable(&planned, &statement)?;
         }
+        let _traced = trace.as_ref().map(|trace| Traced::begin(trace, &running));
         report.nodes = match &planned.plan {
             Plan::Rows(plan) if options.analyze => {
                 let routines = running.routines.clone();
@@ -149,9 +152,10 @@ impl Session {
             let transaction = &running.transaction;
             let (rounds, cost) = (transaction.rounds() - rounds_before, transaction.cost().since(cost_before));
             add_cost(&mut report, rounds, cost, &transaction.ranges_touched());
+            add_regions(&mut report, trace.as_ref());
         }
         let outcome = told(&report);
-        self.report = (options.analyze && planned.writes(&statement).is_some()).then_some(report);
+        self.report = (options.analyze && (trace.is_some() || planned.writes(&statement).is_some())).then_some(report);
         outcome
     }
 
@@ -167,6 +171,13 @@ pub(in crate::session) fn with_commit(
     committed: &CommitOutcome,
     took: Duration,
 ) -> Result<Outcome, SqlError> {
+    let trace = RegionTrace::current();
+    if !committed.wrote {
+        // A reader waits if it has seen a version that is not yet in the past everywhere.
+        report.summary.extend(trace.map(|_| ("Commit Wait", Property::Time(committed.commit_wait))));
+        return told(&report);
+    }
+
     let phases = Property::Number(if committed.one_phase { "1" } else { "2" }.to_owned());
     report.summary.truncate(report.summary.iter().take_while(|(label, _)| *label != ROUNDS).count());
     report.summary.extend([
@@ -175,6 +186,7 @@ pub(in crate::session) fn with_commit(
         ("Commit Wait", Property::Time(committed.commit_wait)),
     ]);
     add_cost(&mut report, committed.rounds, committed.cost, &committed.ranges);
+    add_regions(&mut report, trace.as_ref());
     told(&report)
 }
 
@@ -209,4 +221,48 @@ fn add_cost(report: &mut Report, rounds: u32, cost: Cost, range_ids: &[u64]) {
 
 fn ranges(ids: &[u64]) -> Property {
     Property::Text(format!("{} ({})", ids.len(), ids.iter().map(u64::to_string).collect::<Vec<_>>().join(", ")))
+}
+
+/// A new trace for an EXPLAIN in a cluster with several regions. It spans the statement's retries and its commit.
+pub(in crate::session) fn region_trace(shared: &Shared, statement: &Statement) -> Option<RegionTrace> {
+    let is_explain = matches!(**statement.kind, StatementKind::Explain(_));
+    (is_explain && shared.cluster.region_of(shared.database.gateway()).is_some()).then(RegionTrace::default)
+}
+
+fn add_regions(report: &mut Report, trace: Option<&RegionTrace>) {
+    let Some(trips) = trace.map(RegionTrace::trips) else { return };
+    for (label, regions) in [("Regions Touched", trips.regions), ("Quorum Regions", trips.quorum_regions)] {
+        if !regions.is_empty() {
+            report.summary.push((label, Property::Text(Vec::from_iter(regions).join(", "))));
+        }
+    }
+    report.summary.push(("Region Round Trips", Property::Number(trips.rounds.to_string())));
+}
+
+/// Extends a trace to the other tasks that work for a statement, until it is dropped.
+struct Traced {
+    transaction: Arc<Transaction>,
+    sequences: Arc<SessionSequences>,
+    enclosing: Option<RegionTrace>,
+}
+
+impl Traced {
+    fn begin(trace: &RegionTrace, running: &sql_execute::Running) -> Traced {
+        let transaction = running.transaction.clone();
+        let traced =
+            Traced { enclosing: transaction.region_trace(), transaction, sequences: running.sequences.clone() };
+        traced.set(Some(trace.clone()));
+        traced
+    }
+
+    fn set(&self, trace: Option<RegionTrace>) {
+        self.transaction.set_region_trace(trace.clone());
+        self.sequences.set_region_trace(trace);
+    }
+}
+
+impl Drop for Traced {
+    fn drop(&mut self) {
+        self.set(self.enclosing.clone());
+    }
 }

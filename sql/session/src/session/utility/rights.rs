@@ -32,6 +32,7 @@ impl Session {
             | StatementKind::ShowCluster
             | StatementKind::ShowClusterSettings { .. }
             | StatementKind::ShowClock
+            | StatementKind::ShowUnavailableRanges
             | StatementKind::ShowTimeZoneRules
             | StatementKind::ShowNodes
             | StatementKind::Sessions(SessionsStatement::ShowLocks)

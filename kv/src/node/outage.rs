@@ -1,0 +1,48 @@
+//! Reports the ranges that have no quorum, also when the system ranges are among them.
+
+use std::time::Duration;
+
+use super::Shared;
+use crate::api::KvError;
+use crate::descriptor::RangeDescriptor;
+use crate::keys;
+use crate::liveness::missing_quorum;
+
+/// A range without a quorum that this node can reach.
+#[derive(Clone, Debug, PartialEq)]
+pub struct UnavailableRange {
+    /// Bounds and replicas.
+    pub descriptor: RangeDescriptor,
+    /// The nodes of the voters that do not answer.
+    pub missing_nodes: Vec<u64>,
+    /// Their regions.
+    pub regions: Vec<String>,
+}
+
+/// See [`super::Admin::cut_off_from`].
+pub(super) fn cut_off_from(shared: &Shared, key: &[u8]) -> Option<(Vec<String>, Duration)> {
+    let regions = shared.registry.regions.names(&shared.router.lost_voters_at(key)?);
+    Some((regions, Duration::from_millis(shared.registry.cluster().get().cut_off_service_ms)))
+}
+
+/// See [`super::Admin::unavailable_ranges`].
+pub(super) async fn unavailable_ranges(shared: &Shared) -> Result<Vec<UnavailableRange>, KvError> {
+    let regions = &shared.registry.regions;
+    let reads_heartbeats = shared.router.lost_voters_at(&keys::node_liveness(shared.identity.node_id)).is_none();
+    let is_missing = |node| regions.is_lost(node) || (reads_heartbeats && !shared.registry.is_live(node));
+
+    let mut unavailable = Vec::new();
+    let mut start = keys::meta_scan_start(keys::MIN);
+    loop {
+        let entries = shared.router.look_up(start.clone(), true, 0).await?;
+        start = match entries.last() {
+            Some(last) => keys::next(&keys::meta(&last.end)),
+            None if start < crate::directory::ROOT_END => crate::directory::ROOT_END.into(),
+            None => return Ok(unavailable),
+        };
+        unavailable.extend(entries.into_iter().filter_map(|descriptor| {
+            let missing_nodes = missing_quorum(&descriptor, is_missing)?;
+            Some(UnavailableRange { regions: regions.names(&missing_nodes), missing_nodes, descriptor })
+        }));
+    }
+}
