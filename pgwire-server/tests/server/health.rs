@@ -73,3 +73,19 @@ async fn a_node_without_a_quorum_is_alive_but_not_ready() -> Result<()> {
     assert!(http(&second, "GET /health/live").await?.contains("200 OK"));
     Ok(())
 }
+
+#[tokio::test]
+async fn a_cut_off_region_is_ready_only_for_stale_reads() -> Result<()> {
+    let (first_data, second_data) = (TempDir::new()?, TempDir::new()?);
+    let first = Node::start_with(first_data.path(), &[&SINGLE_NODE[..], &["--locality=region=us"]].concat()).await?;
+    let join = format!("--join=127.0.0.1:{}", first.sql_port + 1);
+    let second = Node::start_with(second_data.path(), &["start", "--insecure", "--locality=region=eu", &join]).await?;
+    await_health(&second, "200 OK").await?;
+
+    first.kill().await?;
+    let health = await_health(&second, "cut off from region").await?;
+    assert!(health.contains(" 503 "), "{health}");
+    assert!(http(&second, "GET /health/stale-reads").await?.contains("200 OK"));
+    second.connect().await?.batch_execute("SELECT 1").await?;
+    Ok(())
+}
