@@ -15,12 +15,23 @@ pub struct Refuted {
     pub key: Bytes,
 }
 
+/// A key that must be absent while another is inserted. See [`crate::Transaction::find_rivals`].
+#[derive(Clone, Debug)]
+pub struct Rival {
+    /// The key.
+    pub key: Bytes,
+    /// Whether it comes before the inserted key, in an order that all inserters share.
+    pub precedes: bool,
+}
+
 #[derive(Clone, Debug)]
 pub(crate) struct Assumption {
     /// A sequence number of its own, so that it is undone along with the writes of its statement.
     pub id: AssumptionId,
     pub keys: Vec<Bytes>,
     pub are_present: bool,
+    /// The rivals of absent `keys`.
+    pub rivals: Vec<Rival>,
     /// Keys that nobody else can write while `keys` are absent: the other index entries of the new rows.
     pub dependents: Vec<Bytes>,
     /// Its statement may be undone while the transaction goes on.

@@ -38,7 +38,7 @@ mod testing;
 #[cfg(test)]
 mod tests;
 
-pub use assumptions::{AssumptionId, Refuted};
+pub use assumptions::{AssumptionId, Refuted, Rival};
 pub use bulk_batch::BulkBatch;
 pub use counts::{Counts, SharedCounts};
 pub use database::Database;

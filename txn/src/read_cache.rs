@@ -17,6 +17,8 @@ pub(crate) struct CachedRead {
     pub value: Option<Bytes>,
     pub lock: LockStrength,
     pub read_at: Timestamp,
+    /// [`crate::Transaction::find_rivals`] has since found the key absent.
+    pub is_probed: bool,
 }
 
 /// Reads by key.

@@ -39,12 +39,14 @@ mod lock;
 mod nested;
 mod read;
 mod refresh;
+mod rivals;
 mod rollback;
 mod savepoint;
 mod scan_many;
 mod trace;
 mod write;
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
@@ -176,6 +178,8 @@ struct State {
     locks: LockSpans,
     replicated_locks: LockSpans,
     granted: GrantedLocks,
+    /// The keys among `locks` that a search for [rivals] has found absent.
+    vacant_locks: BTreeSet<Bytes>,
     /// The ranges that answered locking reads, in order.
     lock_ranges: Vec<u64>,
     /// Locking reads that were sent and not answered: their locks may be anywhere in `locks`.
@@ -265,6 +269,7 @@ impl Transaction {
             locks: LockSpans::default(),
             replicated_locks: LockSpans::default(),
             granted: GrantedLocks::default(),
+            vacant_locks: BTreeSet::new(),
             lock_ranges: Vec::new(),
             lock_requests_open: 0,
             intents: LockSpans::default(),

@@ -11,30 +11,37 @@ use sql_error::SqlError;
 use sql_storage::{KeyColumn, decode_key, key_keeps_value};
 use sql_types::Datum;
 
-use crate::{IndexColumn, IndexDescriptor, Table};
+use crate::{IndexColumn, IndexDescriptor, RowRegion, Table};
 
 /// Reads the entries of one index.
-pub struct EntryColumns {
+pub struct EntryColumns<'t> {
     prefix_len: usize,
     has_bucket: bool,
+    region_position: Option<usize>,
+    regions: &'t [RowRegion],
     /// Each with its position in the table.
     in_key: Vec<(usize, KeyColumn)>,
     in_value: Vec<(usize, KeyColumn)>,
 }
 
-impl EntryColumns {
+impl<'t> EntryColumns<'t> {
     /// REQUIRES: a secondary index that is not inverted.
-    pub fn of(table: &Table, index: &IndexDescriptor) -> Self {
+    pub fn of(table: &'t Table, index: &IndexDescriptor) -> Self {
+        let region_position = table.region_position();
         let exact = |&IndexColumn { column_id, descending, nulls_first }: &IndexColumn| {
             let position = table.position_of_id(column_id)?;
             let ty = table.columns[position].ty;
             // The row codec restores the padding of a character(n).
             let has_fixed_length = ty.is_blank_padded() && table.columns[position].typmod >= 0;
-            (key_keeps_value(ty) || has_fixed_length).then_some((position, KeyColumn { ty, descending, nulls_first }))
+            let is_region = Some(position) == region_position && !descending;
+            (key_keeps_value(ty) || has_fixed_length || is_region)
+                .then_some((position, KeyColumn { ty, descending, nulls_first }))
         };
         EntryColumns {
             prefix_len: table.keys(index).prefix().len(),
             has_bucket: index.bucket_count.is_some(),
+            region_position,
+            regions: &table.regions,
             in_key: index.columns.iter().map_while(exact).collect(),
             in_value: table.primary.columns.iter().map_while(exact).collect(),
         }
@@ -56,9 +63,19 @@ impl EntryColumns {
         }
         for (columns, mut rest) in [(&self.in_key, key), (&self.in_value, value)] {
             for (position, column) in columns {
-                row[*position] = decode_key(&mut rest, column)?;
+                row[*position] = match Some(*position) == self.region_position {
+                    true => self.take_region(&mut rest)?,
+                    false => decode_key(&mut rest, column)?,
+                };
             }
         }
         Ok(())
+    }
+
+    fn take_region(&self, key: &mut &[u8]) -> Result<Datum, SqlError> {
+        let region = self.regions.iter().find(|region| key.starts_with(&region.key));
+        let region = region.ok_or_else(|| SqlError::new("XX001", "an index entry is in an unknown region"))?;
+        *key = &key[region.key.len()..];
+        Ok(region.value.clone())
     }
 }

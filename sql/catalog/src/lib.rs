@@ -104,7 +104,7 @@ pub use snapshot::{Catalog, EnabledRoles, RelationRef};
 pub use statistics::{
     ColumnSet, ColumnStatistics, ExtendedStatistics, Sample, Statistics, TableStatistics, has_distribution,
 };
-pub use table::{Table, index_span};
+pub use table::{RowRegion, Table, index_span};
 pub use write_path::WritePath;
 
 pub use deadlock::describe_transaction;

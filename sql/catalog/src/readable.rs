@@ -105,7 +105,9 @@ fn key_in_words(catalog: &Catalog, key: &[u8]) -> (String, Option<String>) {
     take_bucket(index, &mut rest);
     let of_primary = index.index_id == table.primary.index_id;
     let (mut names, mut values) = (Vec::new(), Vec::new());
-    for (part, (column, value)) in index.columns.iter().zip(key_columns(table, index, &mut rest)) {
+    for (part, (column, value)) in
+        index.columns.iter().zip(key_columns(table, index, &mut rest)).skip(index.implicit_columns)
+    {
         if let Some(named) = table.columns.iter().find(|named| named.id == part.column_id && !named.is_row_id()) {
             names.push(named.label());
             let text = to_text(&value, column.ty, -1, &TypeSettings::default());
@@ -198,10 +200,11 @@ fn take_bucket(index: &IndexDescriptor, rest: &mut &[u8]) -> Option<u64> {
 
 /// As many columns as the key holds whole; of an index that is not unique also those of the primary key.
 fn key_columns(table: &Table, index: &IndexDescriptor, rest: &mut &[u8]) -> Vec<(KeyColumn, Datum)> {
-    let behind = if index.index_id == table.primary.index_id { &[][..] } else { &table.primary.columns[..] };
+    let behind = if index.index_id == table.primary.index_id { &[][..] } else { table.primary.declared_columns() };
     let mut values = Vec::new();
     // A term is no value of its column.
-    for part in index.columns.iter().chain(behind).filter(|_| !index.is_inverted()) {
+    let readable = if index.is_inverted() { index.implicit_columns } else { usize::MAX };
+    for part in index.columns.iter().chain(behind).take(readable) {
         let Some(position) = table.position_of_id(part.column_id).filter(|_| !rest.is_empty()) else { break };
         let ty = table.columns[position].ty;
         let column = KeyColumn { ty, descending: part.descending, nulls_first: part.nulls_first };

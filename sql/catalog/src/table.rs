@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use sql_context::names::is_named;
-use sql_storage::{RowCodec, StoredColumn};
-use sql_types::{Datum, TypeSettings, parse_text};
+use sql_storage::{KeyColumn, RowCodec, StoredColumn, encode_key};
+use sql_types::{Datum, PgType, TypeSettings, parse_text};
 
 use super::{IndexDescriptor, IndexKeys, TableDescriptor};
 
@@ -19,6 +19,27 @@ pub struct Table {
     pub primary_positions: Vec<usize>,
     /// Positions of the columns that `*` names.
     pub visible_positions: Vec<usize>,
+    /// The regions of its rows, in key order. Empty unless it is REGIONAL BY ROW.
+    pub regions: Vec<RowRegion>,
+}
+
+/// A region of a REGIONAL BY ROW table.
+#[derive(Clone, Debug)]
+pub struct RowRegion {
+    /// Its name.
+    pub name: String,
+    /// Its value in the region column.
+    pub value: Datum,
+    /// That value as the first column of a key.
+    pub key: Vec<u8>,
+}
+
+impl RowRegion {
+    fn new((name, value): (&str, Datum)) -> Self {
+        let mut key = Vec::new();
+        encode_key(&mut key, &value, &KeyColumn::ascending(PgType::Unknown));
+        RowRegion { name: name.to_owned(), value, key }
+    }
 }
 
 impl std::ops::Deref for Table {
@@ -59,7 +80,8 @@ impl Table {
         }))
         .with_types(settings.user_types)
         .only(|position| !descriptor.columns[position].is_virtual());
-        Table { descriptor, codec, absent, primary_positions, visible_positions }
+        let regions = descriptor.row_regions().into_iter().map(RowRegion::new).collect();
+        Table { descriptor, regions, codec, absent, primary_positions, visible_positions }
     }
 
     /// The descriptor.
@@ -85,6 +107,16 @@ impl Table {
     /// Positions (in `columns`) of an index's columns, in its order.
     pub fn index_positions(&self, index: &IndexDescriptor) -> Vec<usize> {
         positions(&self.descriptor, index)
+    }
+
+    /// Whether it is REGIONAL BY ROW. Each of its indexes then begins with the region column.
+    pub fn is_regional(&self) -> bool {
+        !self.regions.is_empty()
+    }
+
+    /// Like [`Table::index_positions`], without an implicit region column.
+    pub fn declared_positions(&self, index: &IndexDescriptor) -> Vec<usize> {
+        index.declared_columns().iter().filter_map(|part| self.position_of_id(part.column_id)).collect()
     }
 
     /// Position (in `columns`) of the region column, if the table is REGIONAL BY ROW.

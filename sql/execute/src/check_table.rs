@@ -23,6 +23,7 @@ use crate::codec::{Entry, decode_row, index_entries, row_key, row_key_of_entry};
 use crate::dml::exclusion::ExclusionCheck;
 use crate::dml::foreign_key::ForeignKey;
 use crate::dml::rules::Rules;
+use crate::regional::Duplicates;
 
 /// How much is read at a time.
 const PAGE_ROWS: u64 = 512;
@@ -56,6 +57,7 @@ pub async fn check_table(running: &Running, table: &Arc<Table>) -> Result<Vec<Ro
             }
             request = request.resumed(rest);
         }
+        check.regions(index).await?;
     }
     Ok(check.problems)
 }
@@ -96,6 +98,25 @@ impl Check<'_> {
             } else {
                 self.report("missing_index_entry", row, format!("it has no entry at {}", self.named(&key)));
             }
+        }
+        Ok(())
+    }
+
+    /// Checks `unique_over_regions`.
+    async fn regions(&mut self, index: &IndexDescriptor) -> Result<(), SqlError> {
+        let table = self.table;
+        let Some(mut duplicates) = Duplicates::of(table, index) else { return Ok(()) };
+        while let Some(entries) = duplicates.next(self.running).await? {
+            let is_primary = index.index_id == table.primary.index_id;
+            let [other, row] =
+                entries.map(|entry| if is_primary { entry.key } else { row_key_of_entry(table, &entry.value) });
+            if self.problems.len() >= PROBLEMS_MAX {
+                self.report("incomplete", &row, "there are too many problems to check on from here".to_owned());
+                break;
+            }
+
+            let detail = format!("{} has the same values in index \"{}\"", self.named(&other), index.name);
+            self.report("unique_violation", &row, detail);
         }
         Ok(())
     }

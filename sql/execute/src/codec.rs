@@ -9,6 +9,8 @@
 //! A row's value holds every column, those of the key included, so that nothing has to be read back from a key. An entry of a
 //! unique index lacks the key columns unless one of its own columns is a distinct NULL, or it is deferrable. An entry's value is the tail of the row's key, so that
 //! the row is found without decoding anything. A hash-sharded index has a bucket before its columns: see [`sql_catalog::IndexKeys`].
+//!
+//! The keys of a [REGIONAL BY ROW](crate::regional) table begin with the region, those of inverted indexes too.
 
 use bytes::Bytes;
 use sql_catalog::{IndexColumn, IndexDescriptor, Table};
@@ -172,8 +174,9 @@ pub(crate) fn row_entry(table: &Table, row: &[Datum], form: JsonbForm) -> Result
 }
 
 /// What the keys of an inverted index begin with whose rows have a term in the index's column at this place.
-pub fn term_prefix(table: &Table, index: &IndexDescriptor, column: usize, term: &[u8]) -> Vec<u8> {
-    let mut key = table.keys(index).prefix();
+/// `prefix` is that of the index, followed by the region if it has one.
+pub fn term_prefix(prefix: &[u8], column: usize, term: &[u8]) -> Vec<u8> {
+    let mut key = prefix.to_vec();
     kv_types::encoding::put_i64(&mut key, column as i64);
     key.extend_from_slice(term);
     key
@@ -186,8 +189,9 @@ fn inverted_entries(table: &Table, index: &IndexDescriptor, row: &[Datum]) -> Re
     let (mut entries, mut value) = (Vec::new(), Vec::new());
     put_key_columns(&mut value, table, &table.primary, row)?;
     let value = Bytes::from(value);
-    for (column, position) in table.index_positions(index).into_iter().enumerate() {
-        let prefix = term_prefix(table, index, column, &[]);
+    let index_prefix = key_prefix(table, index, table.region_position().map(|position| &row[position]))?;
+    for (column, position) in table.declared_positions(index).into_iter().enumerate() {
+        let prefix = term_prefix(&index_prefix, column, &[]);
         for term in terms_of(&row[position]) {
             checkpoint::allocate(value.len());
             let key = [&prefix[..], &term, &value].concat();
@@ -214,7 +218,9 @@ pub(crate) fn index_entry(table: &Table, index: &IndexDescriptor, row: &[Datum])
         .any(|part| table.position_of_id(part.column_id).is_none_or(|position| row[position].is_null()));
     let is_exclusive = index.has_unique_keys() && (!has_null || index.nulls_not_distinct);
     if !is_exclusive {
-        key.extend_from_slice(&value);
+        // Without an implicit region, so that entries sort as in an ordinary table when regions are merged.
+        let mut regions = table.regions.iter().filter(|_| table.primary.implicit_columns > 0);
+        key.extend_from_slice(regions.find_map(|region| value.strip_prefix(&region.key[..])).unwrap_or(&value));
     }
     check_size(&key, table, index)?;
     Ok(Some(Entry { key: key.into(), value: value.into(), is_exclusive }))

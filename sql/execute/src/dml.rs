@@ -30,6 +30,7 @@ pub mod foreign_key;
 pub mod insert;
 pub mod merge;
 pub mod modification;
+mod parent_key;
 pub mod pending;
 mod policies;
 mod references;

@@ -23,7 +23,7 @@ use txn::{KeyValue, LockStrength, ScanRequest, Transaction};
 const BUCKETS_AT_ONCE: usize = 32;
 
 /// A scan under way.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct IndexScan {
     /// Those that have more.
     buckets: Vec<Bucket>,
@@ -63,6 +63,19 @@ impl IndexScan {
             reverse: request.reverse,
             locks: request.lock != LockStrength::None,
         }
+    }
+
+    /// Merges new scans of different regions. Each comes with the length of its region's key, which the order ignores.
+    pub(crate) fn merged(scans: impl IntoIterator<Item = (IndexScan, usize)>) -> Self {
+        let mut merged = IndexScan::default();
+        for (scan, region_len) in scans {
+            (merged.reverse, merged.locks) = (scan.reverse, scan.locks);
+            let buckets = scan.buckets.into_iter();
+            merged
+                .buckets
+                .extend(buckets.map(|bucket| Bucket { prefix_len: bucket.prefix_len + region_len, ..bucket }));
+        }
+        merged
     }
 
     /// Whether all of it was given out.

@@ -29,6 +29,7 @@ pub mod outbox;
 pub mod peers;
 pub mod postponed;
 mod referrers;
+pub mod regional;
 pub mod report;
 pub mod routines;
 mod rows;

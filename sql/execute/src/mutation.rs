@@ -3,4 +3,10 @@
 clock::mutants! {
     /// A stream between two stages of a query that has failed counts as one that has ended.
     FailedStreamEnds = "failed-stream-ends",
+    /// A write checks a unique value only in its row's region.
+    UniqueCheckedLocally = "unique-checked-locally",
+    /// Bulk loads and index builds do not compare the unique values of different regions.
+    LoadSkipsRegions = "load-skips-regions",
+    /// A search that starts in the gateway's region never reads the others.
+    LocalMissIsFinal = "local-miss-is-final",
 }

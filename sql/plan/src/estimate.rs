@@ -87,7 +87,7 @@ fn rows_of_call(call: &Expr) -> f64 {
 /// How many rows the paths of a scan lead to.
 pub(crate) fn rows_read(scan: &Scan) -> f64 {
     let guess = |path: &Path| {
-        let rows = match path.equal.is_empty() && !path.is_search() {
+        let rows = match path.equal_within_region(&scan.table).is_empty() && !path.is_search() {
             true => TABLE_ROWS,
             false if path.is_unique(&scan.table) => 1.0,
             false => INDEXED_ROWS,

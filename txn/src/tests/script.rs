@@ -178,7 +178,7 @@ impl Runner {
                 Ok(String::new())
             }
             "insert" => Ok(transaction.insert(writes(command)?, Vec::new()).await.map(|()| String::new())?),
-            "assume" => Ok(format!("{}\n", transaction.assume_absent(&writes(command)?, &[])?.is_some())),
+            "assume" => Ok(format!("{}\n", transaction.assume_absent(&writes(command)?, Vec::new(), &[])?.is_some())),
             "prefetch" => Ok(transaction.prefetch(&Vec::from_iter(keys()), lock).await.map(|_| String::new())?),
             "delete" => {
                 for key in keys() {

@@ -14,7 +14,7 @@ use kv_types::api::{Isolation, LockStrength};
 
 use super::{GetOptions, ReadKind, State, Transaction};
 use crate::Error;
-use crate::assumptions::{Assumption, AssumptionId, Refuted};
+use crate::assumptions::{Assumption, AssumptionId, Refuted, Rival};
 use crate::buffer::Condition;
 use crate::mutation::{self, Mutant};
 
@@ -24,8 +24,8 @@ const OPEN_MAX: usize = 1_024;
 const KEYS_MAX: usize = 16;
 
 impl Transaction {
-    /// Like [`Transaction::insert`], but assumes that the unique keys are absent. Does nothing and returns `None` if that
-    /// would save no request. Call [`Transaction::limit_assumptions`] afterwards.
+    /// Like [`Transaction::insert`], but assumes that the unique keys and their rivals are absent. Does nothing and
+    /// returns `None` if that would save no request. Call [`Transaction::limit_assumptions`] afterwards.
     ///
     /// REQUIRES: no other transaction writes one of `dependents` without also writing one of `unique`.
     ///
@@ -34,11 +34,12 @@ impl Transaction {
     pub fn assume_absent(
         &self,
         unique: &[(Bytes, Bytes)],
+        rivals: Vec<Rival>,
         dependents: &[(Bytes, Bytes)],
     ) -> Result<Option<AssumptionId>, Error> {
         let keys_of = |writes: &[(Bytes, Bytes)]| Vec::from_iter(writes.iter().map(|(key, _)| key.clone()));
         dependents.iter().chain(unique).try_for_each(|(key, value)| self.check_size(key, Some(value)))?;
-        let Some(id) = self.assume(keys_of(unique), false, keys_of(dependents)) else { return Ok(None) };
+        let Some(id) = self.assume(keys_of(unique), false, rivals, keys_of(dependents)) else { return Ok(None) };
 
         for (key, value) in dependents.iter().chain(unique) {
             self.buffer(key.clone(), Some(value.clone()), Condition::default())?;
@@ -48,27 +49,35 @@ impl Transaction {
 
     /// Assumes that a read of [`ReadKind::Existence`] would find all keys. Otherwise like [`Transaction::assume_absent`].
     pub fn assume_present(&self, keys: Vec<Bytes>) -> Option<AssumptionId> {
-        self.assume(keys, true, Vec::new())
+        self.assume(keys, true, Vec::new(), Vec::new())
     }
 
-    fn assume(&self, mut keys: Vec<Bytes>, are_present: bool, dependents: Vec<Bytes>) -> Option<AssumptionId> {
+    fn assume(
+        &self,
+        mut keys: Vec<Bytes>,
+        are_present: bool,
+        mut rivals: Vec<Rival>,
+        dependents: Vec<Bytes>,
+    ) -> Option<AssumptionId> {
         if keys.len() > KEYS_MAX || self.is_concurrent() {
             return None;
         }
 
         let mut state = self.state.lock();
         let is_contradicted = |key: &Bytes| state.buffer.get(key).is_some_and(|own| own.is_some() != are_present);
-        if keys.iter().any(|key| is_contradicted(key) || self.local_table_of(key).is_some()) {
+        let mut assumed = keys.iter().chain(rivals.iter().map(|rival| &rival.key));
+        if assumed.any(|key| is_contradicted(key) || self.local_table_of(key).is_some()) {
             return None;
         }
         keys.retain(|key| !state.buffer.contains(key));
-        if keys.iter().all(|key| state.cache.get(key).is_some()) {
+        rivals.retain(|rival| !state.buffer.contains(&rival.key) && !state.is_known_absent(&rival.key));
+        if rivals.is_empty() && keys.iter().all(|key| state.cache.get(key).is_some()) {
             return None;
         }
 
         let id = AssumptionId(state.next_sequence());
         let is_undoable = state.buffer.can_be_undone_in_part();
-        state.assumptions.open.push(Assumption { id, keys, are_present, dependents, is_undoable });
+        state.assumptions.open.push(Assumption { id, keys, are_present, rivals, dependents, is_undoable });
         Some(id)
     }
 
@@ -121,12 +130,15 @@ impl Transaction {
             self.are_stored(&absent, self.lock_for_insert(), kind),
             self.are_stored(&present, LockStrength::None, ReadKind::Existence),
         )?;
+        let rivals = Vec::from_iter(open.iter().flat_map(|one| &one.rivals));
+        let mut found_rivals = self.find_stored_rivals(&rivals).await?.into_iter();
 
         let mut state = self.state.lock();
         let mut found = [absent.into_iter(), present.into_iter()];
         for assumption in &open {
             let found = &mut found[usize::from(assumption.are_present)];
-            if let Some(key) = assumption.keys.iter().find(|_| found.next() != Some(assumption.are_present))
+            let rival = assumption.rivals.iter().find(|_| found_rivals.next() == Some(true)).map(|rival| &rival.key);
+            if let Some(key) = assumption.keys.iter().find(|_| found.next() != Some(assumption.are_present)).or(rival)
                 && !mutation::is(Mutant::AssumptionNotVerified)
             {
                 state.assumptions.refuted = Some(Refuted { id: assumption.id, key: key.clone() });

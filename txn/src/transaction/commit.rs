@@ -356,7 +356,7 @@ impl Transaction {
 
     /// Ends the transaction at the gateway, and starts cleaning up behind it.
     pub(super) fn end(&self, phase: Phase, ending: Ending) {
-        let leftovers = {
+        let mut leftovers = {
             let mut state = self.state.lock();
             state.phase = phase;
             state.buffer = crate::buffer::WriteBuffer::default();
@@ -374,6 +374,7 @@ impl Transaction {
         };
         self.gateway.heartbeats.remove(leftovers.meta.id);
         if phase != Phase::Unknown {
+            self.release_vacant_locks(&mut leftovers);
             let release = cleanup::start(&self.gateway, leftovers, ending);
             self.state.lock().release = release;
         }

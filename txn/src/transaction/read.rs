@@ -366,7 +366,9 @@ impl Transaction {
         let values: Vec<_> = response.responses.into_iter().map(into_value).collect::<Result<_, _>>()?;
         if let Some(mut state) = caches.then(|| self.state.lock()).filter(|state| state.spills == spills) {
             for (key, value) in keys.iter().zip(&values) {
-                state.cache.insert(Bytes::clone(key), CachedRead { value: value.clone(), lock, read_at });
+                state
+                    .cache
+                    .insert(Bytes::clone(key), CachedRead { value: value.clone(), lock, read_at, is_probed: false });
             }
         }
         Ok((values, read_at))
@@ -489,7 +491,7 @@ struct CheckTime {
     uncertainty_limit: Timestamp,
 }
 
-fn is_found(answer: &Response) -> bool {
+pub(super) fn is_found(answer: &Response) -> bool {
     matches!(&answer.kind, Some(ResponseKind::Value(value)) if value.value.is_some())
 }
 

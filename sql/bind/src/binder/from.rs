@@ -54,8 +54,16 @@ impl Binder<'_> {
         item.key = table.primary_positions.iter().map(|position| first + position).collect();
         item.lockable = Lockable::Table(table.clone());
         let virtual_columns = self.virtual_columns(table, &item)?;
+        let generated_region = self.generated_region(table, &item, first)?.map(Arc::new);
         let statistics = self.context.catalog.statistics.of(table).filter(|statistics| statistics.rows > 0);
-        let scan = Scan { table: table.clone(), first, statistics, access: Access::default(), virtual_columns };
+        let scan = Scan {
+            table: table.clone(),
+            first,
+            statistics,
+            access: Access::default(),
+            virtual_columns,
+            generated_region,
+        };
         Ok((Rel::leaf(Node::Scan(Box::new(scan))), item))
     }
 

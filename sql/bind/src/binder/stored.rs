@@ -8,6 +8,7 @@ use sql_context::SessionView;
 use sql_error::SqlError;
 use sql_functions::FunctionContext;
 use sql_parser::parse_expression;
+use sql_types::PgType;
 use sqlparser::ast;
 
 use super::expansion::Expander;
@@ -15,7 +16,7 @@ use super::index_functions::{attach_settings, resolves_alike, stored_view};
 use super::scope::Item;
 use super::volatility::{depends_on_session, depends_on_time_zone};
 use super::{Binder, Result};
-use crate::tree::Expr;
+use crate::tree::{ColumnId, Expr, Traits};
 
 impl Binder<'_> {
     /// Binds a stored expression. Its table, if it has one, must be the first item of the current scope.
@@ -81,6 +82,19 @@ impl Binder<'_> {
         Ok(expressions.into())
     }
 
+    /// See [`crate::tree::Scan::generated_region`]. The item's columns are numbered from `first`.
+    pub(super) fn generated_region(&mut self, table: &Table, item: &Item, first: ColumnId) -> Result<Option<Expr>> {
+        // A user function may have been replaced since a row was written.
+        let is_built_in =
+            |column: &&ColumnDescriptor| column.generated.is_some() && column.called_functions().next().is_none();
+        let Some(column) = table.region_column().filter(is_built_in) else { return Ok(None) };
+
+        let session = self.context.session;
+        let value = self.virtual_column(table, item, column, &session.in_default_style(), false)?;
+        let is_exact = |id: ColumnId| table.columns.get(id - first).is_some_and(|input| has_one_form(input.ty));
+        Ok((!value.traits.has(Traits::WAITS | Traits::VOLATILE) && !value.uses(|id| !is_exact(id))).then_some(value))
+    }
+
     /// An index expression that calls user functions, as writers evaluate it. REQUIRES: [`Binder::add_table`] came first.
     pub(crate) fn function_index_column(&mut self, table: &Table, column: &ColumnDescriptor) -> Result<Expr> {
         let item = self.scope().items[0].clone();
@@ -118,6 +132,12 @@ impl Binder<'_> {
         self.view_levels = self.view_levels.max(binder.view_levels);
         bound
     }
+}
+
+/// Whether no expression can tell equal values of a type apart, as one can `1.0` and `1.00`.
+fn has_one_form(ty: PgType) -> bool {
+    use PgType::{Bool, Bytea, Date, Text, Timestamp, TimestampTz, Uuid, Varchar};
+    ty.is_integer() || matches!(ty, Bool | Bytea | Date | Text | Timestamp | TimestampTz | Uuid | Varchar)
 }
 
 fn any_part(expr: &Expr, test: fn(&Expr) -> bool) -> bool {

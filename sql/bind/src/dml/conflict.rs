@@ -36,7 +36,7 @@ pub(super) fn bind(clause: &OnConflict, target: &Target, binder: &mut Binder<'_>
         });
     }
     if named.is_some() {
-        let positions = arbiters.iter().flat_map(|index| table.index_positions(index));
+        let positions = arbiters.iter().flat_map(|index| table.declared_positions(index));
         used.extend(positions.filter(|at| !table.columns[*at].hidden).map(|at| target.row.columns[at]));
     }
 
@@ -112,10 +112,13 @@ fn find_arbiters<'t>(
 
     let Node::Scan(scan) = &rel.node else { return Err(SqlError::internal("a table is not read by a scan")) };
     let fits = |index: &&IndexDescriptor| {
-        let is_among = |expr: &Expr| index.columns.iter().any(|part| scan.is_column(part.column_id, expr));
+        let is_among = |expr: &Expr| index.declared_columns().iter().any(|part| scan.is_column(part.column_id, expr));
         index.unique
             && elements.iter().all(is_among)
-            && index.columns.iter().all(|part| elements.iter().any(|expr| scan.is_column(part.column_id, expr)))
+            && index
+                .declared_columns()
+                .iter()
+                .all(|part| elements.iter().any(|expr| scan.is_column(part.column_id, expr)))
             && scan.is_covered(index, &predicate.iter().collect::<Vec<_>>())
     };
     let message = "there is no unique or exclusion constraint matching the ON CONFLICT specification";

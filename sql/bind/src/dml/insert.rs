@@ -18,12 +18,12 @@ use super::row_exprs::RowExprs;
 use super::rules::BoundRules;
 use super::target::{Target, select_if, written};
 use crate::binder::{Binder, Clause, Query, Written, is_bare};
-use crate::tree::{Expr, Rel};
+use crate::tree::{Expr, Node, Rel};
 
 impl BoundNewRows {
     /// For input rows with values for the columns at `given`.
     pub fn bind(table: &Arc<Table>, given: &[usize], context: FunctionContext<'_>) -> Result<Self, SqlError> {
-        let rules = BoundRules::for_command(table, Command::Insert, given, context)?;
+        let mut rules = BoundRules::for_command(table, Command::Insert, given, context)?;
         if given.iter().copied().eq(0..table.columns.len()) {
             return Ok(BoundNewRows { defaults: None, rules });
         }
@@ -37,7 +37,8 @@ impl BoundNewRows {
                 default_of(column, context.catalog, context.session)
             }
         };
-        let values = table.columns.iter().enumerate().map(value).collect::<Result<_, _>>()?;
+        let values = table.columns.iter().enumerate().map(value).collect::<Result<Vec<_>, _>>()?;
+        values.iter().enumerate().for_each(|(position, value)| rules.note_inserted(position, [value]));
         Ok(BoundNewRows { defaults: Some(RowExprs::new(given.to_vec(), values, &binder)), rules })
     }
 }
@@ -81,6 +82,7 @@ pub(super) fn bind(write: &Write, insert: &Insert, binder: &mut Binder<'_>) -> R
     let mut new_rows = Box::new(BoundNewRows::bind(&table, &input.positions, binder.context)?);
     new_rows.rules.bind_row_checks(&written, Command::Insert, select_if(reads_table), binder)?;
     new_rows.rules.assigned = input.targets();
+    input.note_values(&mut new_rows.rules);
 
     let source = BoundQuery { rel: input.rel, outputs: input.values, columns: binder.columns.clone() };
     Ok(BoundWrite { table, source, action: BoundAction::Insert { new_rows, conflict }, returning })
@@ -170,6 +172,17 @@ impl Input {
             refuse_generated(&table.columns[*position], columns.overrides_system_value)?;
         }
         written.writer().require_on_columns(table, &self.targets(), Privileges::INSERT)
+    }
+
+    fn note_values(&self, rules: &mut BoundRules) {
+        for (position, value) in self.positions.iter().zip(&self.values) {
+            match &self.rel.node {
+                Node::Values(ids, rows) if let Some(at) = ids.iter().position(|id| value.as_column() == Some(*id)) => {
+                    rules.note_inserted(*position, rows.iter().map(|row| &row[at]));
+                }
+                _ => rules.note_inserted(*position, [value]),
+            }
+        }
     }
 
     fn targets(&self) -> Vec<usize> {

@@ -37,6 +37,10 @@ pub struct BoundRules {
     pub check_options: Vec<BoundRowCheck>,
     /// The positions of the statement's target columns.
     pub assigned: Vec<usize>,
+    /// The positions of the columns that determine a generated region, if any do.
+    pub region_inputs: Option<Vec<usize>>,
+    /// The positions of the columns in which each inserted row has a new random UUID.
+    pub random_columns: Vec<usize>,
 }
 
 /// A condition that a policy or a view imposes on a row.
@@ -67,6 +71,8 @@ impl BoundRules {
             policies: None,
             check_options: Vec::new(),
             assigned: Vec::new(),
+            region_inputs: None,
+            random_columns: Vec::new(),
         };
         if table.checks.is_empty() && table.columns.iter().all(|column| column.generated.is_none()) {
             return Ok(rules);
@@ -88,6 +94,7 @@ impl BoundRules {
                 _ => {}
             }
         }
+        rules.region_inputs = scan.generated_region.as_ref().map(|region| Vec::from_iter(region.columns()));
         rules.columns.clone_from(&binder.columns);
         binder.calls_routines = false;
 
@@ -104,6 +111,17 @@ impl BoundRules {
         self.table.names_routines
             || self.triggers.as_ref().is_some_and(BoundTriggers::run_between_rows)
             || self.policies.iter().chain(&self.check_options).any(|check| check.condition.has_side_effects())
+    }
+
+    /// Records that inserted rows get one of `values` for the column at `position`.
+    pub(super) fn note_inserted<'e>(&mut self, position: usize, values: impl IntoIterator<Item = &'e Expr>) {
+        let is_random = |value: &Expr| matches!(&value.op, Op::Call(function) if matches!(function.name, "gen_random_uuid" | "uuid_generate_v4"));
+        let mut row_triggers = self.table.triggers.iter().filter(|trigger| trigger.is_for_each_row);
+        let may_be_replaced =
+            row_triggers.any(|trigger| trigger.is_before && trigger.events.contains(&Command::Insert));
+        if !may_be_replaced && values.into_iter().all(is_random) {
+            self.random_columns.push(position);
+        }
     }
 
     fn of_shadow(table: &Table, context: FunctionContext<'_>) -> Result<Option<Box<Self>>, SqlError> {

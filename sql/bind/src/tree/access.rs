@@ -15,6 +15,8 @@ pub struct Access {
     pub is_rechecked: bool,
     /// All its rows are needed, in whatever order.
     pub is_unordered: bool,
+    /// Its order replaces a sort, so the rows of several regions must be merged.
+    pub is_ordered: bool,
     /// The one secondary index of all its paths, if its entries have all that is asked of the rows: those are not read then.
     pub covering_index: Option<usize>,
     /// How many rows are likely to be asked for, as terms of a sum; empty for all.
@@ -43,6 +45,9 @@ pub enum Equal {
     Rows(Expr),
     /// NULL, for IS NULL.
     Null,
+    /// For the first column of a REGIONAL BY ROW table's index: every region. An expression narrows that to the one which
+    /// it names, unless it fails.
+    Region(Option<Expr>),
 }
 
 /// A limit to the columns behind those that are fixed.
@@ -119,6 +124,7 @@ impl Default for Access {
             reverse: false,
             is_rechecked: true,
             is_unordered: false,
+            is_ordered: false,
             covering_index: None,
             wanted: Vec::new(),
         }
@@ -130,7 +136,7 @@ impl Access {
     pub fn for_each_expr<'a>(&'a self, visit: &mut impl FnMut(&'a Expr)) {
         for path in &self.paths {
             for equal in &path.equal {
-                if let Equal::Value(expr) | Equal::Any(expr) | Equal::Rows(expr) = equal {
+                if let Equal::Value(expr) | Equal::Any(expr) | Equal::Rows(expr) | Equal::Region(Some(expr)) = equal {
                     visit(expr);
                 }
             }
@@ -157,7 +163,19 @@ impl Access {
     /// Whether it finds one row at most.
     pub fn is_point(&self, table: &Table) -> bool {
         let [path] = &self.paths[..] else { return false };
-        path.is_unique(table) && path.equal.iter().all(|equal| matches!(equal, Equal::Value(_)))
+        path.is_unique(table) && path.equal.iter().all(|equal| matches!(equal, Equal::Value(_) | Equal::Region(_)))
+    }
+
+    /// Whether one of its paths is read separately in several regions.
+    pub fn spans_regions(&self, table: &Table) -> bool {
+        self.paths.iter().any(|path| path.spans_regions(table))
+    }
+
+    /// Whether it reads the gateway's region before the others, because that may suffice.
+    pub fn is_home_first(&self, table: &Table) -> bool {
+        self.spans_regions(table)
+            && !self.is_ordered
+            && (!self.wanted.is_empty() || self.paths.iter().all(|path| path.is_unique(table)))
     }
 }
 
@@ -174,7 +192,18 @@ impl Path {
 
     /// Whether it is all of its index.
     pub fn is_whole(&self) -> bool {
-        self.equal.is_empty() && self.bounds.iter().all(|bound| matches!(bound, Bound::NotNull))
+        matches!(self.equal[..], [] | [Equal::Region(None)])
+            && self.bounds.iter().all(|bound| matches!(bound, Bound::NotNull))
+    }
+
+    /// Whether it is read separately in several regions.
+    pub fn spans_regions(&self, table: &Table) -> bool {
+        table.is_regional() && matches!(self.equal[..], [Equal::Region(_) | Equal::Any(_), ..])
+    }
+
+    /// What its columns after the region are fixed to.
+    pub fn equal_within_region(&self, table: &Table) -> &[Equal] {
+        self.equal.get(usize::from(table.is_regional())..).unwrap_or_default()
     }
 
     /// Whether each combination of its values is that of one row at most.
@@ -182,6 +211,7 @@ impl Path {
         let index = self.index_in(table);
         (self.index.is_none() || index.has_unique_keys())
             && self.equal.len() == index.columns.len()
+            && (index.implicit_columns > 0 || !matches!(self.equal[..], [Equal::Region(_), ..]))
             && !self.equal.iter().any(|equal| matches!(equal, Equal::Null))
     }
 }

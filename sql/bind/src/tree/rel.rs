@@ -86,6 +86,8 @@ pub struct Scan {
     pub access: Access,
     /// What its virtual columns stand for, by their IDs in the table. The scan does not give them.
     pub virtual_columns: Arc<[(u32, Expr)]>,
+    /// The expression of a generated region column, if rows with equal inputs are certain to be in one region.
+    pub generated_region: Option<Arc<Expr>>,
 }
 
 /// A table whose rows FOR UPDATE locks.

@@ -12,6 +12,7 @@ use txn::{GetOptions, ReadKind, ScanRequest, Transaction};
 use super::exclusion::unique_violation;
 use super::rules::Rules;
 use crate::codec::{decode_row, index_entries_as, row_key_of_entry};
+use crate::regional::{first_duplicate, is_unique_over_regions};
 use crate::{Duplicate, IndexLoad, Running};
 
 /// A query whose first batch is smaller has mostly no second, and its rows go with the commit.
@@ -42,6 +43,11 @@ impl BulkLoad {
                 true => last_key(&running.transaction, ScanRequest::over(start, end)).await?,
                 false => Bytes::new(),
             };
+            // Each flush reads such an index whole, so there must be only one, and no rows from earlier loads.
+            let refers_to_itself = table.foreign_keys.iter().any(|key| key.referenced_table == table.id);
+            if is_unique_over_regions(table, index) && (refers_to_itself || !greatest.is_empty()) {
+                return Ok(None);
+            }
             indexes.push(IndexLoad::new(running, table.id, index, 1 + table.indexes.len(), &greatest));
         }
         Ok(Some(BulkLoad { indexes }))
@@ -71,6 +77,14 @@ impl BulkLoad {
         for at in 0..self.indexes.len() {
             if let Some(duplicate) = self.indexes[at].flush(running).await? {
                 return Err(self.violation(running, rules, at, duplicate).await?);
+            }
+        }
+
+        for (at, index) in rules.table.all_indexes().enumerate() {
+            if rules.checks_other_regions(index)
+                && let Some(entry) = first_duplicate(running, &rules.table, index).await?
+            {
+                return Err(self.violation(running, rules, at, Duplicate(entry.value)).await?);
             }
         }
         Ok(())

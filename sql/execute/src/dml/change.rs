@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use sql_bind::dml::{BoundChange, CurrentOf};
-use sql_bind::tree::{EvalContext, Node, Traits};
+use sql_bind::tree::{EvalContext, Node, Path, Scan, Traits};
 use sql_catalog::Table;
 use sql_context::Row;
 use sql_error::SqlError;
@@ -26,6 +26,7 @@ use crate::Running;
 use crate::codec::{decode_row, row_key_of};
 use crate::cursor_position::CursorPosition;
 use crate::executor::{Execution, PointRead, Projection, Reader, all_hold, execute};
+use crate::regional::split_stored;
 
 /// A row that is changed is there as it was, as it becomes, and as it is written.
 const COPIES: usize = 3;
@@ -88,15 +89,18 @@ impl ChangePlan {
     ) -> Result<(), SqlError> {
         let (conditions, rel) = self.source.rel.unfiltered();
         let Node::Scan(scan) = &rel.node else { return Err(SqlError::internal("one table is not read by a scan")) };
+        let locks_last = searches_regions_for_keys(scan);
         // Below SERIALIZABLE nobody expects to wait for a row that the conditions leave alone, or to keep others from it.
-        let locks_all = scan.access.is_point(&self.table)
-            || conditions.is_empty()
-            || running.transaction.isolation() == Isolation::Serializable;
+        let locks_all = !locks_last
+            && (scan.access.is_point(&self.table)
+                || conditions.is_empty()
+                || running.transaction.isolation() == Isolation::Serializable);
         let lock = if locks_all { self.change.strength() } else { LockStrength::None };
         let mut reader = Reader::new(scan, lock, &mut Execution::new(running, &self.source)).await?;
         let key = &self.table.primary_positions;
         // Rows that may move in the index they are read along are all found before the first is moved.
-        let stays_put = scan.access.paths.iter().all(|path| path.index.is_none())
+        let stays_put = !locks_last
+            && scan.access.paths.iter().all(|path| path.index.is_none())
             && self.change.assignments.as_ref().is_none_or(|set| {
                 !set.touches(key) && key.iter().all(|position| self.table.columns[*position].generated.is_none())
             });
@@ -110,12 +114,27 @@ impl ChangePlan {
                 found.push(row);
             }
             if stays_put || reader.is_done() {
-                for some in found.chunks(BATCH_ROWS).filter(|_| !locks_all) {
-                    let keys = some.iter().map(|found| found.key.clone()).collect();
-                    running.transaction.get_many(keys, self.change.strength()).await?;
+                if !locks_all {
+                    self.lock(running, &found).await?;
                 }
                 self.assign(running, new_values, &mut found).await?;
                 self.change(running, std::mem::take(&mut found), changed, pending).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Locks rows one region after the other. Gateways that each began with the nearest region would deadlock.
+    async fn lock(&self, running: &Running, found: &[Found]) -> Result<(), SqlError> {
+        let mut by_region = vec![Vec::new(); self.table.regions.len().max(1)];
+        for Found { key, .. } in found {
+            let region = split_stored(&self.table, &self.table.primary, key).map_or(0, |(region, _)| region);
+            by_region[region].push(key.clone());
+        }
+
+        for keys in by_region {
+            for batch in keys.chunks(BATCH_ROWS) {
+                running.transaction.get_many(batch.to_vec(), self.change.strength()).await?;
             }
         }
         Ok(())
@@ -200,6 +219,15 @@ impl ChangePlan {
         }
         Ok(())
     }
+}
+
+/// Whether a scan looks for several complete keys in several regions. Locking as it reads would also lock absent keys, in
+/// an order that depends on the gateway.
+fn searches_regions_for_keys(Scan { table, access, .. }: &Scan) -> bool {
+    let is_by_key = |path: &Path| {
+        path.is_unique(table) || (path.index.is_none() && path.equal.len() == table.primary.columns.len())
+    };
+    access.spans_regions(table) && !access.is_point(table) && access.paths.iter().any(is_by_key)
 }
 
 /// Adds the key of the cursor's row to the statement's parameters. Returns `None` if that row was deleted.

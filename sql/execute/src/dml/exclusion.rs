@@ -35,7 +35,7 @@ impl<'r> ExclusionCheck<'r> {
     /// # Errors
     /// 42883 or 42809 where an operator does not compare the values of its column.
     pub fn bind(rules: &'r Rules, index: &'r IndexDescriptor, context: FunctionContext<'_>) -> Result<Self, SqlError> {
-        let (positions, mut binder) = (rules.table.index_positions(index), Binder::new(context, "", &[]));
+        let (positions, mut binder) = (rules.table.declared_positions(index), Binder::new(context, "", &[]));
         let operator = |place: usize| index.exclusion.as_ref().map_or("=", |exclusion| &exclusion.operators[place]);
         let test = |(place, position): (usize, &usize)| {
             let ty = rules.table.columns[*position].ty;
@@ -119,7 +119,7 @@ pub(super) fn unique_violation(
     row: &[Datum],
     context: FunctionContext<'_>,
 ) -> SqlError {
-    let positions = table.index_positions(index);
+    let positions = table.declared_positions(index);
     let message = format!("duplicate key value violates unique constraint \"{}\"", index.name);
     let error =
         SqlError::new(code::UNIQUE_VIOLATION, message).table_in(table.schema_id, &table.name).constraint(&index.name);

@@ -14,20 +14,21 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::Bytes;
 use sql_catalog::{Catalog, Command, ForeignKeyDescriptor, IndexDescriptor, ReferentialAction, Table};
 use sql_context::Row;
-use sql_context::memory::PIECE_BYTES;
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use sql_storage::{KeyColumn, encode_key};
 use sql_types::{Datum, PgType, compare};
-use txn::{GetOptions, ReadKind};
+use txn::ReadKind;
 
 use super::error_detail;
+use super::parent_key::{ParentKey, are_there};
 use super::pending::{Pending, Reference, Removal};
 use super::search::{PrefixSearch, search_among, values_at};
 use crate::Running;
 use crate::codec::{decode_row, is_possible, key_prefix, row_key, row_key_of_entry};
 use crate::deferred::{Check, Subject, restricted_deferral};
 use crate::referrers::Referrers;
+use crate::regional::{home, rivals_of};
 
 /// A foreign key with the two tables that it joins. Its keys are values in the order of its columns.
 pub struct ForeignKey<'c> {
@@ -63,7 +64,7 @@ impl<'c> ForeignKey<'c> {
                 Err(mixed) => violations.push((at, mixed)),
             }
         }
-        let keys = wanted.iter().map(|(_, key)| self.stored_key(key)).collect::<Result<Vec<_>, _>>()?;
+        let keys = wanted.iter().map(|(_, key)| self.stored_key(running, key)).collect::<Result<Vec<_>, _>>()?;
         let missing =
             wanted.iter().zip(are_there(running, &keys, ReadKind::Unverified).await?).filter(|(_, is_there)| !is_there);
         violations
@@ -73,7 +74,15 @@ impl<'c> ForeignKey<'c> {
 
     /// Fails if one of these keys is not there and a row refers to it.
     pub(super) async fn check(&self, running: &Running, why: Check, keys: &[&Row]) -> Result<(), SqlError> {
-        let stored = keys.iter().map(|key| self.stored_key(key)).collect::<Result<Vec<_>, _>>()?;
+        // Looking for a removed key would wait for all regions, and is needless if nothing refers to it.
+        if why == Check::Removal && self.referenced.is_regional() {
+            let removed = by_key(keys.iter().map(|key| &key[..]), self.positions.len());
+            if self.referring_rows(running, &removed, |_, _| Ok(Some(()))).await?.is_none() {
+                return Ok(());
+            }
+        }
+
+        let stored = keys.iter().map(|key| self.stored_key(running, key)).collect::<Result<Vec<_>, _>>()?;
         let missing =
             keys.iter().zip(are_there(running, &stored, ReadKind::Existence).await?).filter(|(_, is_there)| !is_there);
         let missing = Vec::from_iter(missing.map(|(key, _)| &key[..]));
@@ -117,8 +126,15 @@ impl<'c> ForeignKey<'c> {
 
         let (index, places) = self.best_index();
         let mut prefixes = BTreeMap::new();
-        for key in keys.values() {
-            prefixes.insert(key_prefix(self.table, index, places.iter().map(|place| &key.1[*place]))?, *key);
+        let regions = match lacks_region(self.table, &self.descriptor.columns) {
+            true => self.table.regions.iter().map(|region| Some(&region.value)).collect(),
+            false => vec![None],
+        };
+        for region in regions {
+            for key in keys.values() {
+                let values = region.into_iter().chain(places.iter().map(|place| &key.1[*place]));
+                prefixes.insert(key_prefix(self.table, index, values)?, *key);
+            }
         }
         // Then an entry proves that its row refers to the key.
         let is_exact = self.is_indexed() && self.has_equal_types() && prefixes.keys().all(|prefix| is_possible(prefix));
@@ -187,9 +203,10 @@ impl<'c> ForeignKey<'c> {
     /// The index of the referencing table that begins with the most of the key's columns, and their places in the key. Without any,
     /// the whole table is read, once for all keys.
     fn best_index(&self) -> (&'c IndexDescriptor, Vec<usize>) {
+        let skipped = usize::from(lacks_region(self.table, &self.descriptor.columns));
         let with_places = |index: &'c IndexDescriptor| {
             let place = |id| self.descriptor.columns.iter().position(|own| *own == id);
-            (index, index.columns.iter().map_while(|part| place(part.column_id)).collect::<Vec<_>>())
+            (index, index.columns[skipped..].iter().map_while(|part| place(part.column_id)).collect::<Vec<_>>())
         };
         let others = self
             .table
@@ -213,13 +230,19 @@ impl<'c> ForeignKey<'c> {
     }
 
     /// Where the referenced table has something if it has a key.
-    fn stored_key(&self, key: &[Datum]) -> Result<Bytes, SqlError> {
+    fn stored_key(&self, running: &Running, key: &[Datum]) -> Result<ParentKey, SqlError> {
         let ForeignKeyDescriptor { referenced_index, referenced_columns, .. } = self.descriptor;
         let index = self.referenced.all_indexes().find(|index| index.id == *referenced_index);
         let index = index.ok_or_else(|| lost(self.descriptor))?;
         let values =
             index.column_ids().filter_map(|id| Some(&key[referenced_columns.iter().position(|own| *own == id)?]));
-        Ok(self.referenced.keys(index).stored(key_prefix(self.referenced, index, values)?).into())
+
+        let table = self.referenced;
+        let region =
+            lacks_region(table, referenced_columns).then(|| &table.regions[home(running, table).unwrap_or(0)].value);
+        let first = table.keys(index).stored(key_prefix(table, index, region.into_iter().chain(values))?);
+        let others = if region.is_some() { rivals_of(table, index, &first)? } else { Vec::new() };
+        Ok(ParentKey { first: first.into(), others: others.into_iter().map(|rival| rival.key).collect() })
     }
 
     pub(super) fn violation(&self, context: FunctionContext<'_>, why: Check, key: &[Datum]) -> SqlError {
@@ -256,6 +279,11 @@ pub(super) type Keys<'k> = BTreeMap<Vec<u8>, (usize, &'k [Datum])>;
 
 pub(super) fn by_key<'k>(lists: impl Iterator<Item = &'k [Datum]>, width: usize) -> Keys<'k> {
     lists.enumerate().map(|(at, values)| (comparable(&values[..width]), (at, values))).collect()
+}
+
+/// Whether a table is REGIONAL BY ROW, and its region is not among these columns.
+fn lacks_region(table: &Table, column_ids: &[u32]) -> bool {
+    table.region_column().is_some_and(|region| !column_ids.contains(&region.id))
 }
 
 /// Bytes that are equal for equal values.
@@ -306,7 +334,7 @@ impl<'c> KeyEvents<'c> {
             {
                 refuse_restricted_deferral(self.running, key.descriptor)?;
                 let subject = Subject { table: key.table.id, constraint: key.descriptor.id, check: Check::Reference };
-                pending.look_up_later(Reference { subject, stored: key.stored_key(&values)?, values });
+                pending.look_up_later(Reference { subject, stored: key.stored_key(self.running, &values)?, values });
             }
         }
         Ok(())
@@ -394,20 +422,6 @@ pub fn changed_along(catalog: &Catalog, tables: &[u32]) -> BTreeSet<u32> {
         }
     }
     changed
-}
-
-/// Whether there is something at each of these keys.
-pub(super) async fn are_there(running: &Running, keys: &[Bytes], kind: ReadKind) -> Result<Vec<bool>, SqlError> {
-    const KEYS_MAX: usize = 1024;
-    let (possible, mut found) = (Vec::from_iter(keys.iter().filter(|key| is_possible(key)).cloned()), Vec::new());
-    while found.len() < possible.len() {
-        let next = &possible[found.len()..possible.len().min(found.len() + KEYS_MAX)];
-        let options = GetOptions { kind, ..GetOptions::default() };
-        let values = running.transaction.get_within(next, options, PIECE_BYTES).await?;
-        found.extend(values.iter().map(Option::is_some));
-    }
-    let mut found = found.into_iter();
-    Ok(keys.iter().map(|key| is_possible(key) && found.next() == Some(true)).collect())
 }
 
 fn differ(old: &[Datum], new: &[Datum], positions: &[usize]) -> bool {

@@ -176,7 +176,7 @@ impl InsertPlan {
             self.new_rows.projection.as_ref().map_or_else(|| row.clone(), |defaults| defaults.preview(running, row))
         };
         let rows = Vec::from_iter(given.iter().take(BATCH_ROWS).map(preview));
-        conflict.prefetch(&running.transaction, &rows).await
+        conflict.prefetch(&running.transaction, &self.new_rows.rules, &rows).await
     }
 }
 

@@ -15,6 +15,7 @@ use sql_error::SqlError;
 use sql_types::row_bytes;
 use txn::LockStrength;
 
+use super::parent_key::ParentKey;
 use crate::deferred::{Check, Subject};
 use crate::routines::TriggerCall;
 use crate::step_rows::StepProducer;
@@ -74,7 +75,7 @@ pub(super) struct ConstraintBatch {
 pub(super) struct Reference {
     pub subject: Subject,
     /// The key of the referenced row or index entry.
-    pub stored: Bytes,
+    pub stored: ParentKey,
     pub values: Row,
 }
 

@@ -10,7 +10,8 @@ use sql_error::SqlError;
 use sql_functions::FunctionContext;
 use txn::ReadKind;
 
-use super::foreign_key::{ForeignKey, are_there};
+use super::foreign_key::ForeignKey;
+use super::parent_key::{ParentKey, are_there};
 use super::pending::{Pending, Reference};
 use crate::Running;
 use crate::codec::is_possible;
@@ -44,14 +45,15 @@ pub(super) async fn look_up_last(
         let key = ForeignKey::of(&running.catalog, reference.subject.table, reference.subject.constraint);
         key.is_some_and(|key| !running.deferred.is_deferred(key.descriptor.id, key.descriptor.deferrability))
     };
+    let is_one_key = |parent: &ParentKey| parent.others.is_empty() && is_possible(&parent.first);
     let may_postpone = !running.is_outermost
         && running.routines.as_ref().is_none_or(|routines| !routines.has_written())
         && running.steps.is_empty()
         && !pending.has_events()
-        && references.iter().all(|(_, reference)| is_possible(&reference.stored) && is_immediate(reference))
+        && references.iter().all(|(_, reference)| is_one_key(&reference.stored) && is_immediate(reference))
         && running.deferred.postponed.admits_next();
 
-    let keys = || references.iter().map(|(_, reference)| reference.stored.clone()).collect();
+    let keys = || references.iter().map(|(_, reference)| reference.stored.first.clone()).collect();
     let Some(assumption) = may_postpone.then(|| running.transaction.assume_present(keys())).flatten() else {
         return look_up(running, references, pending).await;
     };
@@ -67,7 +69,8 @@ pub(super) async fn look_up_last(
 }
 
 fn violation(references: &[(usize, Reference)], key: &Bytes, context: FunctionContext<'_>) -> Option<SqlError> {
-    let (_, Reference { subject, values, .. }) = references.iter().find(|(_, reference)| reference.stored == key)?;
+    let (_, Reference { subject, values, .. }) =
+        references.iter().find(|(_, reference)| reference.stored.first == key)?;
     let foreign_key = ForeignKey::of(context.catalog, subject.table, subject.constraint)?;
     Some(foreign_key.violation(context, Check::Reference, values))
 }

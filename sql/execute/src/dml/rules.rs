@@ -8,6 +8,7 @@ use sql_catalog::{IndexDescriptor, Table};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use sql_types::Datum;
+use txn::Rival;
 
 use super::computed::{Computed, verify_entries};
 use super::error_detail::with_failing_row;
@@ -17,6 +18,8 @@ use super::triggers::Triggers;
 use crate::Running;
 use crate::codec::is_indexed;
 use crate::executor::Projection;
+use crate::mutation::{self, Mutant};
+use crate::regional::{is_unique_over_regions, rivals_of};
 
 /// The executable form of [`BoundRules`].
 #[derive(Debug)]
@@ -38,6 +41,8 @@ pub struct Rules {
     check_options: Vec<RowCheck>,
     /// The positions of the columns that the statement names as targets.
     pub(super) assigned: Vec<usize>,
+    region_inputs: Option<Vec<usize>>,
+    random_columns: Vec<usize>,
     is_order_sensitive: bool,
 }
 
@@ -66,6 +71,8 @@ impl Rules {
             policies: bound.policies.map(RowCheck::new),
             check_options: bound.check_options.into_iter().map(RowCheck::new).collect(),
             assigned: bound.assigned,
+            region_inputs: bound.region_inputs,
+            random_columns: bound.random_columns,
         }
     }
 
@@ -74,6 +81,25 @@ impl Rules {
         let is_assigned = |position: usize| self.assigned.contains(&position);
         is_assigned(position)
             || self.generated.iter().any(|column| column.position == position && column.value.uses(is_assigned))
+    }
+
+    /// Whether a new value of a unique index could exist in another region than its row's.
+    pub(super) fn checks_other_regions(&self, index: &IndexDescriptor) -> bool {
+        if !is_unique_over_regions(&self.table, index) || mutation::is(Mutant::UniqueCheckedLocally) {
+            return false;
+        }
+
+        let has = |position: &usize| {
+            index.declared_columns().iter().any(|part| part.column_id == self.table.columns[*position].id)
+        };
+        let determines_region = self.table.region_position().as_ref().is_some_and(has)
+            || self.region_inputs.as_ref().is_some_and(|inputs| inputs.iter().all(has));
+        !determines_region && !self.random_columns.iter().any(has)
+    }
+
+    /// The keys in other regions that must be checked when a row takes a unique key.
+    pub(super) fn rivals(&self, index: &IndexDescriptor, key: &[u8]) -> Result<Vec<Rival>, SqlError> {
+        if self.checks_other_regions(index) { rivals_of(&self.table, index, key) } else { Ok(Vec::new()) }
     }
 
     /// See [`BoundRules::is_order_sensitive`].

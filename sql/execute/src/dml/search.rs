@@ -15,6 +15,7 @@ use txn::{GetOptions, KeyValue, OwnWrites, ReadKind, ScanRequest, Span};
 use crate::Running;
 use crate::codec::{decode_row, key_prefix, possible_span, row_key_of_entry};
 use crate::index_scan::IndexScan;
+use crate::regional::{region_of, scan_all};
 
 /// How many searches are under way at a time.
 const SEARCHES_AT_ONCE: usize = 32;
@@ -28,7 +29,7 @@ const FIRST_PAGE_ROWS: u64 = 2;
 const LARGEST_PAGE_ROWS: u64 = 1024;
 const GROWTH: u64 = 8;
 
-/// The rows whose entries in an index begin with some values.
+/// The rows whose entries in an index begin with some values, after an implicit region.
 pub(super) struct Search<'a> {
     table: &'a Table,
     is_primary: bool,
@@ -42,15 +43,22 @@ pub(super) struct Search<'a> {
 
 impl<'a> Search<'a> {
     pub fn new(table: &'a Table, index: &IndexDescriptor, values: &[Datum]) -> Result<Self, SqlError> {
-        let prefix = key_prefix(table, index, values)?;
-        let end = kv_types::keys::prefix_end(&prefix).to_vec();
-        let (start, end) = possible_span(prefix, end);
-        let request = ScanRequest { kind: ReadKind::Constraint, ..ScanRequest::over(start.into(), end.into()) };
+        let any_region = table.regions.iter().take(index.implicit_columns).map(|region| &region.value);
+        let prefix = key_prefix(table, index, any_region.chain(values))?;
+        let scan = match region_of(table, &prefix).filter(|_| index.implicit_columns > 0) {
+            Some((_, columns)) => scan_all(table, index, columns, ReadKind::Constraint),
+            None => {
+                let end = kv_types::keys::prefix_end(&prefix).to_vec();
+                let (start, end) = possible_span(prefix, end);
+                let request = ScanRequest { kind: ReadKind::Constraint, ..ScanRequest::over(start.into(), end.into()) };
+                IndexScan::new(table.keys(index), request, false)
+            }
+        };
 
         Ok(Search {
             table,
             is_primary: index.id == table.primary.id,
-            scan: IndexScan::new(table.keys(index), request, false),
+            scan,
             page_rows: FIRST_PAGE_ROWS,
             keys: Vec::new(),
             rows: VecDeque::new(),

@@ -74,6 +74,8 @@ impl ShadowWriter<'_> {
         let (mut unique, mut puts) = (Vec::new(), Vec::new());
         let mut claimed = BTreeSet::new();
         let mut rows = Vec::new();
+        // Each with the key that it rivals.
+        let mut rivals = Vec::new();
 
         for (old, new) in writes {
             let mut stale = self.possible_entries(*old).await?;
@@ -86,7 +88,11 @@ impl ShadowWriter<'_> {
                             None if entry.is_exclusive && !claimed.insert(entry.key.clone()) => {
                                 return Err(unique_violation(table, index, &row, self.running.functions()));
                             }
-                            None if entry.is_exclusive => unique.push((entry.key, entry.value)),
+                            None if entry.is_exclusive => {
+                                let own = self.rules.rivals(index, &entry.key)?;
+                                rivals.extend(own.into_iter().map(|rival| (rival, entry.key.clone())));
+                                unique.push((entry.key, entry.value));
+                            }
                             _ => puts.push((entry.key, entry.value)),
                         }
                     }
@@ -100,8 +106,14 @@ impl ShadowWriter<'_> {
         }
 
         match transaction.insert(unique, puts).await {
-            Err(txn::Error::KeyExists(key)) => Err(self.violation(&rows, key)?),
-            inserted => Ok(inserted?),
+            Err(txn::Error::KeyExists(key)) => return Err(self.violation(&rows, key)?),
+            inserted => inserted?,
+        }
+
+        let probed = Vec::from_iter(rivals.iter().map(|(rival, _)| rival));
+        match transaction.find_rivals(&probed).await?.iter().position(|exists| *exists) {
+            Some(at) => Err(self.violation(&rows, rivals[at].1.clone())?),
+            None => Ok(()),
         }
     }
 

@@ -1,5 +1,7 @@
 //! INSERT … ON CONFLICT.
 
+mod regions;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -18,6 +20,7 @@ use super::writer::Writer;
 use crate::Running;
 use crate::codec::{decode_row, index_entry, row_key, row_key_of_entry};
 use crate::executor::Projection;
+use regions::RegionalConflicts;
 
 pub(super) struct OnConflict {
     table: Arc<Table>,
@@ -59,7 +62,7 @@ impl OnConflict {
         rows: Vec<Row>,
         pending: &mut Pending,
     ) -> Result<Vec<Row>, SqlError> {
-        self.prefetch(&running.transaction, &rows).await?;
+        self.prefetch(&running.transaction, rules, &rows).await?;
         let mut written = Vec::with_capacity(rows.len());
         for row in rows {
             written.extend(self.upsert(running, rules, row, pending).await?);
@@ -74,7 +77,7 @@ impl OnConflict {
         row: Row,
         pending: &mut Pending,
     ) -> Result<Option<Row>, SqlError> {
-        let Some((old_key, old)) = self.find_conflict(running, &row).await? else {
+        let Some((old_key, old)) = self.find_conflict(running, rules, &row).await? else {
             pending.touch(&row_key(&self.table, &row)?)?;
             Writer::new(running, rules, pending).insert(std::slice::from_ref(&row)).await?;
             return Ok(Some(row));
@@ -126,13 +129,32 @@ impl OnConflict {
         self.table.primary_key().into_iter().chain(&self.table.indexes).filter(|index| index.unique)
     }
 
+    fn is_arbiter(&self, index: &IndexDescriptor) -> bool {
+        self.arbiters.contains(&index.id)
+    }
+
+    fn regions<'a>(&'a self, transaction: &'a Transaction, rules: &'a Rules) -> Option<RegionalConflicts<'a>> {
+        self.table.is_regional().then_some(RegionalConflicts { clause: self, rules, transaction })
+    }
+
     /// Reads what the rows will ask for unless they conflict with each other. One that has no valid key fails in its turn.
-    pub async fn prefetch(&self, transaction: &Transaction, rows: &[Row]) -> Result<(), SqlError> {
+    pub async fn prefetch(&self, transaction: &Transaction, rules: &Rules, rows: &[Row]) -> Result<(), SqlError> {
+        let regions = self.regions(transaction, rules);
+        let mut has_searched = false;
         let key_in = |index: &IndexDescriptor, at: usize| self.unique_key(index, &rows[at]).ok().flatten();
         let mut is_new = vec![true; rows.len()];
-        for index in self.unique_indexes().filter(|index| self.arbiters.contains(&index.id)) {
-            let (places, keys): (Vec<_>, Vec<_>) =
+        for index in self.unique_indexes().filter(|index| self.is_arbiter(index)) {
+            let (places, mut keys): (Vec<_>, Vec<_>) =
                 (0..rows.len()).filter(|at| is_new[*at]).filter_map(|at| Some((at, key_in(index, at)?))).unzip();
+            if let Some(regions) = regions.as_ref().filter(|_| rules.checks_other_regions(index)) {
+                if !std::mem::replace(&mut has_searched, true) {
+                    Box::pin(regions.prefetch(selected(rows, &is_new))).await?;
+                }
+                for key in &mut keys {
+                    *key = Box::pin(regions.locate(index, key.clone())).await?;
+                }
+            }
+
             let mut conflicting = Vec::new();
             for (at, entry) in places.into_iter().zip(transaction.prefetch(&keys, self.lock()).await?) {
                 is_new[at] = entry.is_none();
@@ -144,7 +166,7 @@ impl OnConflict {
 
         let mut claimed = Vec::new();
         for index in self.unique_indexes() {
-            let is_arbiter = self.arbiters.contains(&index.id);
+            let is_arbiter = self.is_arbiter(index);
             if is_arbiter && self.lock() >= transaction.lock_for_insert() {
                 continue;
             }
@@ -154,13 +176,30 @@ impl OnConflict {
             claimed.extend((0..rows.len()).filter(|at| is_new[*at] || is_updated).filter_map(|at| key_in(index, at)));
         }
         transaction.prefetch(&claimed, transaction.lock_for_insert()).await?;
+
+        if let Some(regions) = &regions {
+            if !has_searched && rows.len() > 1 {
+                Box::pin(regions.prefetch(selected(rows, &is_new))).await?;
+            }
+            if has_searched || rows.len() > 1 {
+                Box::pin(regions.reserve(selected(rows, &is_new))).await?;
+            }
+        }
         Ok(())
     }
 
     /// The row that stands in the way of a new one, as far as ON CONFLICT cares.
-    async fn find_conflict(&self, running: &Running, row: &[Datum]) -> Result<Option<(Bytes, Row)>, SqlError> {
-        for index in self.unique_indexes().filter(|index| self.arbiters.contains(&index.id)) {
+    async fn find_conflict(
+        &self,
+        running: &Running,
+        rules: &Rules,
+        row: &[Datum],
+    ) -> Result<Option<(Bytes, Row)>, SqlError> {
+        for index in self.unique_indexes().filter(|index| self.is_arbiter(index)) {
             let Some(mut key) = self.unique_key(index, row)? else { continue };
+            if let Some(regions) = self.regions(&running.transaction, rules) {
+                key = Box::pin(regions.locate(index, key)).await?;
+            }
             let Some(mut value) = running.transaction.get(key.clone(), self.lock()).await? else { continue };
             if index.id != self.table.primary.id {
                 key = row_key_of_entry(&self.table, &value);
@@ -172,6 +211,10 @@ impl OnConflict {
         }
         Ok(None)
     }
+}
+
+fn selected<'r>(rows: &'r [Row], is_selected: &[bool]) -> Vec<&'r Row> {
+    rows.iter().zip(is_selected).filter_map(|(row, is_selected)| is_selected.then_some(row)).collect()
 }
 
 fn refuse_second_change(key: &Bytes, pending: &Pending) -> Result<(), SqlError> {

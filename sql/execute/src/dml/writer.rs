@@ -9,6 +9,7 @@ use sql_context::Row;
 use sql_error::SqlError;
 use sql_functions::FunctionContext;
 use sql_types::Datum;
+use txn::Rival;
 
 use super::bulk_load::BulkLoad;
 use super::exclusion::unique_violation;
@@ -52,6 +53,15 @@ struct Claim<'r> {
     value: Bytes,
     index: &'r IndexDescriptor,
     row: &'r [Datum],
+    /// The keys that the same value would have in other regions.
+    rivals: Vec<Rival>,
+}
+
+impl Claim<'_> {
+    /// All keys that must be absent.
+    fn keys(&self) -> impl Iterator<Item = &Bytes> {
+        std::iter::once(&self.key).chain(self.rivals.iter().map(|rival| &rival.key))
+    }
 }
 
 impl<'a> Writer<'a> {
@@ -76,6 +86,7 @@ impl<'a> Writer<'a> {
                     .for_each(|entry| add_entry(entry, index, row, &mut claims, &mut puts));
             }
         }
+        self.add_rivals(&mut claims, &[])?;
 
         if self.put_unchecked(&claims, &puts)? {
             self.running.transaction.limit_assumptions().await?;
@@ -121,7 +132,7 @@ impl<'a> Writer<'a> {
         let (mut claimed, mut premature) = (BTreeMap::<Bytes, usize>::new(), None);
         for Replacement { key, old, new } in &*changes {
             let (first_claim, first_stale) = (claims.len(), stale.len());
-            let has_moved = self.add_row(new, Some(key), &mut claims, &mut puts)?;
+            let has_moved = self.add_row(new, Some((key, old)), &mut claims, &mut puts)?;
             if has_moved {
                 stale.push(key.clone());
                 self.tell_cursors(key, Departure::Moved)?;
@@ -141,6 +152,7 @@ impl<'a> Writer<'a> {
                 shifted_down.extend((index.unique && before.peek().is_some()).then_some(index.index_id));
                 stale.extend(before.map(|gone| gone.key));
             }
+            self.add_rivals(&mut claims[first_claim..], &stale[first_stale..])?;
 
             premature = stale[first_stale..].iter().filter_map(|key| claimed.get(key).copied()).chain(premature).min();
             for (at, claim) in claims.iter().enumerate().skip(first_claim) {
@@ -210,11 +222,11 @@ impl<'a> Writer<'a> {
         self.running.cursors.iter().try_for_each(|cursor| cursor.note(self.table, key, departure))
     }
 
-    /// Adds a row's entry in the primary index. Returns whether its key differs from `former`.
+    /// Adds a row's entry in the primary index. Returns whether its key differs from that of the `former` row.
     fn add_row<'r>(
         &mut self,
         row: &'r [Datum],
-        former: Option<&Bytes>,
+        former: Option<(&Bytes, &Row)>,
         claims: &mut Vec<Claim<'r>>,
         puts: &mut Vec<(Bytes, Bytes)>,
     ) -> Result<bool, SqlError>
@@ -222,14 +234,29 @@ impl<'a> Writer<'a> {
         'a: 'r,
     {
         let (table, mut entry) = (self.table, row_entry(self.table, row, self.running.jsonb_form(self.table))?);
+        let is_new = former.is_none_or(|(key, _)| *key != entry.key);
         for index in table.indexes.iter().filter(|index| index.is_checked_afterwards()) {
+            // The check would wait for all regions, and an unchanged entry cannot fail it.
+            if table.is_regional() && !is_new && former.is_some_and(|(_, old)| !self.changes_index(index, old, row)) {
+                continue;
+            }
             let subject = Subject { table: table.id, constraint: index.id, check: Check::Exclusion };
             self.pending.check_later(subject, vec![Datum::Bytea(entry.key.to_vec())])?;
         }
-        let is_new = former != Some(&entry.key);
         entry.is_exclusive &= is_new;
         add_entry(entry, &table.primary, row, claims, puts);
         Ok(is_new)
+    }
+
+    /// Gives claims their rivals. A value that its row has `given_up` in another region only moves, and needs no check.
+    fn add_rivals(&self, claims: &mut [Claim<'_>], given_up: &[Bytes]) -> Result<(), SqlError> {
+        for claim in claims.iter_mut().filter(|_| self.table.is_regional()) {
+            let rivals = self.rules.rivals(claim.index, &claim.key)?;
+            if !rivals.iter().any(|rival| given_up.contains(&rival.key)) {
+                claim.rivals = rivals;
+            }
+        }
+        Ok(())
     }
 
     /// Returns the first claim whose key exists, is claimed twice, or is `known_taken`; the statement must fail then.
@@ -245,13 +272,20 @@ impl<'a> Writer<'a> {
             puts.clear();
         }
 
-        match self.running.transaction.insert(writes_of(claims), puts).await {
-            Ok(()) => Ok(rejected.first()),
-            Err(txn::Error::KeyExists(key)) if let Some(taken) = claims.iter().find(|claim| claim.key == key) => {
-                Ok(Some(taken))
+        let (free, taken) = match self.running.transaction.insert(writes_of(claims), puts).await {
+            Ok(()) => (claims, rejected.first()),
+            Err(txn::Error::KeyExists(key)) if let Some(at) = claims.iter().position(|claim| claim.key == key) => {
+                (&claims[..at], claims.get(at))
             }
-            Err(error) => Err(error.into()),
+            Err(error) => return Err(error.into()),
+        };
+
+        let rivals = Vec::from_iter(free.iter().flat_map(|claim| &claim.rivals));
+        if rivals.is_empty() {
+            return Ok(taken);
         }
+        let mut found = Box::pin(self.running.transaction.find_rivals(&rivals)).await?.into_iter();
+        Ok(free.iter().find(|claim| found.by_ref().take(claim.rivals.len()).any(|exists| exists)).or(taken))
     }
 
     /// Writes claims and [postpones](crate::postponed) their check, if that is possible. `dependents` are the other
@@ -261,13 +295,17 @@ impl<'a> Writer<'a> {
         if claims.is_empty() || !deferred.postponed.admits_next() || first_repeated(claims).is_some() {
             return Ok(false);
         }
-        let Some(assumption) = transaction.assume_absent(&writes_of(claims), dependents)? else { return Ok(false) };
+        let rivals = claims.iter().flat_map(|claim| &claim.rivals).cloned().collect();
+        let Some(assumption) = transaction.assume_absent(&writes_of(claims), rivals, dependents)? else {
+            return Ok(false);
+        };
 
-        let claims = Vec::from_iter(claims.iter().map(|claim| (claim.key.clone(), claim.index.id, claim.row.to_vec())));
+        let owned = |claim: &Claim<'_>| (Vec::from_iter(claim.keys().cloned()), claim.index.id, claim.row.to_vec());
+        let claims = Vec::from_iter(claims.iter().map(owned));
         let (table, catalog, session) = (self.rules.table.clone(), catalog.clone(), view.clone());
         deferred.postponed.add(transaction, assumption, move |key| {
             let (_, index, row) =
-                claims.into_iter().find(|(own, ..)| own == key).expect("the key is one of the claims");
+                claims.into_iter().find(|(own, ..)| own.contains(key)).expect("the key is one of the claims");
             let index = table.indexes.iter().find(|own| own.id == index);
             let context = FunctionContext { catalog: &catalog, session: &session };
             unique_violation(&table, index.unwrap_or(&table.primary), &row, context)
@@ -332,7 +370,7 @@ fn first_repeated(claims: &[Claim<'_>]) -> Option<usize> {
         return None;
     }
     let mut seen = HashSet::with_capacity_and_hasher(claims.len(), foldhash::fast::RandomState::default());
-    claims.iter().position(|claim| !seen.insert(&claim.key))
+    claims.iter().position(|claim| !claim.keys().all(|key| seen.insert(key)))
 }
 
 fn add_entry<'r>(
@@ -342,5 +380,9 @@ fn add_entry<'r>(
     claims: &mut Vec<Claim<'r>>,
     puts: &mut Vec<(Bytes, Bytes)>,
 ) {
-    if is_exclusive { claims.push(Claim { key, value, index, row }) } else { puts.push((key, value)) }
+    if is_exclusive {
+        claims.push(Claim { key, value, index, row, rivals: Vec::new() })
+    } else {
+        puts.push((key, value))
+    }
 }

@@ -4,7 +4,7 @@
 //! so that tests hold the two against each other.
 
 use bytes::Bytes;
-use sql_bind::tree::{Equal, EvalContext, Node, Scan, Traits};
+use sql_bind::tree::{Equal, EvalContext, Expr, Node, Scan, Traits};
 use sql_context::Row;
 use sql_plan::QueryPlan;
 use sql_types::Datum;
@@ -12,9 +12,10 @@ use txn::{KeyValue, LockStrength};
 
 use super::Result;
 use super::expression::{all_hold, values_of};
-use super::spans::put_value;
+use super::spans::{possible_regions, put_value};
 use crate::Running;
 use crate::codec::is_possible;
+use crate::mutation::{self, Mutant};
 
 /// The scan of a plan that finds one row by its primary key, whatever conditions it tests on that.
 #[derive(Clone, Copy)]
@@ -34,15 +35,40 @@ impl<'p> PointRead<'p> {
 
     /// The stored row, locked so. REQUIRES: its statement has written nothing yet.
     pub async fn get(self, lock: LockStrength, running: &Running) -> Result<Option<KeyValue>> {
-        let Some(key) = self.key(running)? else { return Ok(None) };
+        if let Equal::Region(derived) = &self.scan.access.paths[0].equal[0] {
+            return Box::pin(self.search_regions(derived.as_ref(), lock, running)).await;
+        }
+        let Some(key) = self.key(&[], running)? else { return Ok(None) };
         Ok(running.transaction.get(key.clone(), lock).await?.map(|value| KeyValue { key, value }))
     }
 
-    /// `None` if no row can have those values.
-    fn key(self, running: &Running) -> Result<Option<Bytes>> {
+    /// Looks in the gateway's region, and then in all others at once.
+    async fn search_regions(
+        self,
+        derived: Option<&Expr>,
+        lock: LockStrength,
+        running: &Running,
+    ) -> Result<Option<KeyValue>> {
+        let (mut home, mut remote) = (Vec::new(), Vec::new());
+        for region in possible_regions(&self.scan.table, derived, &running.eval_context()) {
+            let is_home = running.view.gateway_region.as_deref() == Some(&region.name);
+            let keys = if is_home { &mut home } else { &mut remote };
+            keys.extend(self.key(&region.key, running)?);
+        }
+
+        match running.transaction.get_any(&home, lock).await? {
+            None if !mutation::is(Mutant::LocalMissIsFinal) => Ok(running.transaction.get_any(&remote, lock).await?),
+            found => Ok(found),
+        }
+    }
+
+    /// `None` if no row can have those values. `region` is the encoded first column, if the path leaves that open.
+    fn key(self, region: &[u8], running: &Running) -> Result<Option<Bytes>> {
         let (table, context) = (&*self.scan.table, running.eval_context());
         let (mut key, mut can_exist) = (table.keys(&table.primary).prefix(), true);
-        for (equal, part) in self.scan.access.paths[0].equal.iter().zip(&table.primary.columns) {
+        key.extend_from_slice(region);
+        let columns = self.scan.access.paths[0].equal.iter().zip(&table.primary.columns);
+        for (equal, part) in columns.skip(usize::from(!region.is_empty())) {
             let Equal::Value(value) = equal else { unreachable!("a point has one value for each column") };
             let value = value.eval(&context)?;
             can_exist &= !value.is_null() && put_value(&mut key, table, part, value, &running.view.types)?.is_some();

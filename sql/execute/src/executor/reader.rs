@@ -8,12 +8,14 @@
 //! Where the entries have all that is asked for, they stand in for the rows. Pages grow, so that the first row comes soon and a long scan takes few requests.
 //! Several spans, such as those of an IN list, are begun side by side and share a page. One page is held at a time.
 
+mod regions;
+
 use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use futures::future::try_join_all;
 use sql_bind::tree::{Path, Scan};
-use sql_catalog::{EntryColumns, Table};
+use sql_catalog::{EntryColumns, IndexKeys, Table};
 use sql_context::memory::PIECE_BYTES;
 use sql_error::{SqlError, code};
 use sql_types::Datum;
@@ -24,6 +26,7 @@ use super::spans::Span;
 use super::{Execution, Result};
 use crate::codec::{possible_span, row_key_of_entry};
 use crate::index_scan::{BatchLimits, IndexScan, fill_together};
+use regions::RegionSearch;
 
 /// Bytes of a scan's first page, and of its largest.
 const FIRST_PAGE_BYTES: u64 = 32 << 10;
@@ -57,11 +60,13 @@ pub struct Reader<'p> {
     /// It is of one row, which is read before its statement writes.
     is_one_get: bool,
     spans: VecDeque<Span>,
+    /// Set if the scan spans regions.
+    regions: Option<Box<RegionSearch<'p>>>,
     /// Searches of inverted indexes, which follow the spans.
     searches: Vec<Intersection>,
-    /// The spans that are being read, all of one index, and whether that is a secondary one.
+    /// The spans that are being read, all of one index, and its place if that is a secondary one.
     scans: VecDeque<IndexScan>,
-    is_secondary: bool,
+    scanned_index: Option<usize>,
     /// How many are begun next.
     spans_at_once: usize,
     /// The place of the index whose entries stand in for the rows.
@@ -88,11 +93,13 @@ impl<'p> Reader<'p> {
             return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint(hint));
         }
         let (mut spans, searches) = run.spans(scan).await?;
+        let mixes_indexes = spans.iter().any(|span| span.index != spans[0].index);
+        let regions = access.spans_regions(table).then(|| Box::new(RegionSearch::begin(scan, &mut spans, run.running)));
         if access.reverse {
             spans.reverse();
         }
         let is_skipping = run.skipping.iter().any(|id| scan.position(*id).is_some());
-        let is_one_intersection = spans.is_empty() && searches.len() == 1;
+        let is_one_intersection = spans.is_empty() && (searches.len() == 1 || access.paths.len() == 1);
         let is_search = access.paths.iter().any(Path::is_search) && !is_one_intersection;
         Ok(Reader {
             kind: if is_skipping { ReadKind::Unverified } else { ReadKind::Snapshot },
@@ -102,15 +109,17 @@ impl<'p> Reader<'p> {
             reverse: access.reverse,
             is_one_get: (run.is_before_writes || lock != LockStrength::None)
                 && !is_skipping
+                && regions.is_none()
                 && searches.is_empty()
                 && matches!(&spans[..], [only] if only.is_row()),
             scans: VecDeque::new(),
-            is_secondary: false,
+            scanned_index: None,
             spans_at_once: if access.wanted.is_empty() { FIRST_SPANS } else { 1 },
             covering_index: access.covering_index,
             keys: VecDeque::new(),
-            seen: (is_search || spans.iter().any(|span| span.index != spans[0].index)).then(BTreeSet::new),
+            seen: (is_search || mixes_indexes).then(BTreeSet::new),
             spans: spans.into(),
+            regions,
             searches,
             page_rows: run.row_count(&access.wanted)?.map_or(u64::MAX, |rows| rows.max(1) as u64),
             page_bytes: FIRST_PAGE_BYTES,
@@ -136,6 +145,7 @@ impl<'p> Reader<'p> {
     pub(super) fn as_one_scan(&self) -> Option<ScanRequest> {
         let is_plain = self.spans.len() == 1
             && self.searches.is_empty()
+            && !self.is_at_home()
             && !self.reverse
             && self.table.primary.bucket_count.is_none();
         self.spans
@@ -146,7 +156,25 @@ impl<'p> Reader<'p> {
 
     /// Whether all rows were given.
     pub fn is_done(&self) -> bool {
-        self.spans.is_empty() && self.scans.is_empty() && self.keys.is_empty() && self.searches.is_empty()
+        let is_done = self.spans.is_empty() && self.is_between_spans() && self.searches.is_empty();
+        assert!(!is_done || !self.is_at_home(), "local_search_is_complete: a scan ends with regions unread");
+        is_done
+    }
+
+    fn is_at_home(&self) -> bool {
+        self.regions.as_ref().is_some_and(|regions| regions.is_at_home())
+    }
+
+    /// Queues the spans of the other regions, if those at home are exhausted.
+    fn leave_home(&mut self) {
+        if self.is_at_home() && self.spans.is_empty() && self.is_between_spans() {
+            self.spans.extend(self.regions.iter_mut().flat_map(|regions| regions.leave_home()));
+        }
+    }
+
+    /// How many adjacent spans may differ only in their region. They are read together.
+    fn fan_out(&self) -> usize {
+        if self.regions.is_none() || self.is_at_home() { 1 } else { self.table.regions.len() }
     }
 
     /// The next rows, perhaps none.
@@ -163,6 +191,24 @@ impl<'p> Reader<'p> {
     ///
     /// With `shares_scans`, adjacent spans are read by one scan. It is cleared if that serves few of them.
     pub(super) async fn next_pages(readers: &mut [Self], shares_scans: &mut bool) -> Result<Vec<Vec<KeyValue>>> {
+        let wanted_at_home =
+            Vec::from_iter(readers.iter().map(|reader| reader.is_at_home().then_some(reader.page_rows)));
+        let mut pages = Self::read_together(readers.iter_mut().collect(), shares_scans).await?;
+
+        // The lookups that found too little at home share one round trip to the other regions.
+        let (mut continuing, mut short_pages) = (Vec::new(), Vec::new());
+        for ((reader, page), wanted) in readers.iter_mut().zip(&mut pages).zip(wanted_at_home) {
+            if wanted.is_some_and(|rows| rows > page.len() as u64) && !reader.is_at_home() && !reader.is_done() {
+                continuing.push(reader);
+                short_pages.push(page);
+            }
+        }
+        let remote = Self::read_together(continuing, shares_scans).await?;
+        short_pages.into_iter().zip(remote).for_each(|(page, more)| page.extend(more));
+        Ok(pages)
+    }
+
+    async fn read_together(mut readers: Vec<&mut Self>, shares_scans: &mut bool) -> Result<Vec<Vec<KeyValue>>> {
         let Some(first) = readers.first() else { return Ok(Vec::new()) };
         let (transaction, options, page_rows) = (first.transaction, first.options(), first.page_rows);
         for reader in readers.iter_mut().filter(|reader| reader.is_between_spans()) {
@@ -181,7 +227,7 @@ impl<'p> Reader<'p> {
             total_bytes: LOOKUP_BATCH_BYTES as u64,
         };
         fill_together(scans, transaction, limits, shares_scans).await?;
-        let pages: Vec<_> = readers.iter_mut().map(Self::take_page).collect::<Result<_>>()?;
+        let pages: Vec<_> = readers.iter_mut().map(|reader| reader.take_page()).collect::<Result<_>>()?;
 
         let keys: Vec<Bytes> = readers.iter().flat_map(|reader| reader.keys.iter().cloned()).collect();
         let mut values = transaction.get_within(&keys, options, LOOKUP_BATCH_BYTES).await?.into_iter();
@@ -189,7 +235,7 @@ impl<'p> Reader<'p> {
             let rows = if reader.keys.is_empty() { scanned } else { reader.rows_of(&mut values) };
             reader.finish_page(rows)
         };
-        Ok(readers.iter_mut().zip(pages).map(finish).collect())
+        Ok(readers.into_iter().zip(pages).map(finish).collect())
     }
 
     fn is_between_spans(&self) -> bool {
@@ -198,7 +244,8 @@ impl<'p> Reader<'p> {
 
     /// Whether the next rows come from one span in which each entry stands for a different row.
     pub(super) fn can_skip(&self) -> bool {
-        let is_one_span = self.scans.len() + self.spans.len() == 1 && !self.spans.iter().any(Span::is_row);
+        let is_one_span = (1..=self.fan_out()).contains(&(self.scans.len() + self.spans.len()))
+            && !self.spans.iter().any(Span::is_row);
         is_one_span && self.seen.is_none() && self.keys.is_empty()
     }
 
@@ -212,6 +259,7 @@ impl<'p> Reader<'p> {
 
         let skipped = self.take_rows(count).len();
         self.page_rows = self.page_rows.saturating_sub(skipped as u64).max(1);
+        self.leave_home();
         Ok(skipped)
     }
 
@@ -236,11 +284,17 @@ impl<'p> Reader<'p> {
     /// Queues the keys of the next rows of a search.
     async fn search(&mut self) -> Result<()> {
         let (count, options) = (self.page_rows.min(KEYS_MAX) as usize, self.options());
-        let Some(search) = self.searches.last_mut() else { return Ok(()) };
-        let rows = search.next(count, self.transaction, options).await?;
+        // The last search is of the gateway's region, which may fill a limit.
+        let starts_at_home = self.page_rows < KEYS_MAX && self.searches.len() == self.fan_out();
+        let at_once = if starts_at_home { 1 } else { self.fan_out() };
+        let mut reads = Vec::new();
+        for search in self.searches.iter_mut().rev().take(at_once) {
+            reads.push(search.next(count, self.transaction, options));
+        }
+        let rows = try_join_all(reads).await?;
 
-        self.keys.extend(rows.iter().map(|row| row_key_of_entry(self.table, row)));
-        self.searches.pop_if(|search| search.is_done());
+        self.keys.extend(rows.iter().flatten().map(|row| row_key_of_entry(self.table, row)));
+        self.searches.retain(|search| !search.is_done());
         sql_context::interrupt::check()
     }
 
@@ -251,13 +305,14 @@ impl<'p> Reader<'p> {
         if let Some(seen) = &mut self.seen {
             rows.retain(|row| seen.insert(Bytes::copy_from_slice(&row.key)));
         }
+        self.leave_home();
         rows
     }
 
     /// Takes up the next spans, while each is the key of a row, or while none is.
     fn begin_spans(&mut self) {
-        let rows =
-            self.spans.iter().take(self.page_rows.min(KEYS_MAX) as usize).take_while(|span| span.is_row()).count();
+        let keys_max = self.page_rows.min(KEYS_MAX) as usize * self.fan_out();
+        let rows = self.spans.iter().take(keys_max).take_while(|span| span.is_row()).count();
         let primary = self.table.keys(&self.table.primary);
         self.keys.extend(self.spans.drain(..rows).map(|span| Bytes::from(primary.stored(span.start))));
         let Some(index) = self.spans.front().filter(|_| rows == 0).map(|span| span.index) else { return };
@@ -265,13 +320,26 @@ impl<'p> Reader<'p> {
             index.map_or((primary, self.lock), |at| (self.table.keys(&self.table.indexes[at]), LockStrength::None));
         // Rows are locked in their order.
         let most = if self.lock == LockStrength::None { self.spans_at_once } else { 1 };
-        self.is_secondary = index.is_some();
+        let most = if lock == LockStrength::None { most * self.fan_out() } else { most };
+        self.scanned_index = index;
         while self.scans.len() < most
             && let Some(span) = self.spans.pop_front_if(|span| span.index == index && !span.is_row())
         {
-            let request = ScanRequest { lock, ..self.request(&span) };
-            self.scans.push_back(IndexScan::new(keys, request, span.end.is_none()));
+            let scan = self.begin_span(span, keys, lock);
+            self.scans.push_back(scan);
         }
+    }
+
+    /// The scan of a span, and of the next spans if they must be merged with it.
+    fn begin_span(&mut self, span: Span, keys: IndexKeys, lock: LockStrength) -> IndexScan {
+        let scan = |span: &Span| IndexScan::new(keys, ScanRequest { lock, ..self.request(span) }, span.end.is_none());
+        let Some(regions) = &self.regions else { return scan(&span) };
+
+        let others = self.spans.iter().take_while(|next| regions.merges(&span, next)).count();
+        let spans = std::iter::once(&span).chain(self.spans.iter().take(others));
+        let merged = IndexScan::merged(spans.map(|span| (scan(span), regions.region_len(span))));
+        self.spans.drain(..others);
+        merged
     }
 
     /// Has the first scans read on side by side, and takes from all the rows that nothing unread comes before.
@@ -291,7 +359,7 @@ impl<'p> Reader<'p> {
 
     /// Whether the scanned entries lead to rows that must be fetched.
     fn fetches(&self) -> bool {
-        self.is_secondary && self.covering_index.is_none()
+        self.scanned_index.is_some() && self.covering_index.is_none()
     }
 
     fn entries_per_page(&self) -> u64 {
@@ -303,7 +371,7 @@ impl<'p> Reader<'p> {
         let mut page = self.take_rows(self.entries_per_page() as usize);
         if self.fetches() {
             self.keys.extend(page.drain(..).map(|entry| row_key_of_entry(self.table, &entry.value)));
-        } else if let Some(index) = self.covering_index.filter(|_| self.is_secondary && !page.is_empty()) {
+        } else if let Some(index) = self.covering_index.filter(|_| self.scanned_index.is_some() && !page.is_empty()) {
             self.entries_to_rows(index, &mut page)?;
         }
         Ok(page)
@@ -323,6 +391,9 @@ impl<'p> Reader<'p> {
             if self.scans.pop_front_if(|scan| scan.is_done()).is_none() {
                 break;
             }
+        }
+        if let Some(regions) = &mut self.regions {
+            regions.note_found(self.scanned_index, &page);
         }
         page
     }
@@ -352,6 +423,10 @@ impl<'p> Reader<'p> {
     /// Takes the first keys and their values, as many as there are of both.
     fn rows_of(&mut self, values: &mut std::vec::IntoIter<Option<Bytes>>) -> Vec<KeyValue> {
         let keys = self.keys.drain(..values.len().min(self.keys.len()));
-        keys.zip(values).filter_map(|(key, value)| Some(KeyValue { key, value: value? })).collect()
+        let rows = Vec::from_iter(keys.zip(values).filter_map(|(key, value)| Some(KeyValue { key, value: value? })));
+        if let Some(regions) = &mut self.regions {
+            regions.note_found(None, &rows);
+        }
+        rows
     }
 }

@@ -2,15 +2,16 @@
 
 use std::cmp::Ordering;
 
-use sql_bind::tree::{Bound, Comparison, Equal, Op, Path, Scan};
-use sql_catalog::{IndexColumn, Table};
+use sql_bind::tree::{Bound, Comparison, Equal, EvalContext, Expr, Op, Path, Scan};
+use sql_catalog::{IndexColumn, RowRegion, Table};
 use sql_context::interrupt::guarded;
-use sql_functions::like_prefix;
+use sql_functions::{FunctionContext, like_prefix};
 use sql_types::{CastContext, Datum, PgType, TypeSettings, cast};
 
 use super::inverted::{Intersection, Requirement, requirements};
 use super::{Execution, Result};
 use crate::codec::{is_possible, put_key, term_prefix};
+use crate::regional::{home, region_of};
 
 /// More spans than these take longer one by one than all that lies between them is likely to; unless the table is known to have so many
 /// rows for each.
@@ -63,9 +64,12 @@ impl<'p> Execution<'p> {
         spans.sort_unstable();
         spans.dedup();
         let most = statistics.as_ref().map_or(0, |table| (table.rows / ROWS_A_SPAN) as usize).max(SPANS_MAX);
+        let most = if access.spans_regions(table) { most * table.regions.len() } else { most };
+        let region = |span: &Span| region_of(table, &span.start).map(|(region, _)| region);
         let are_too_many = access.is_rechecked && spans.iter().filter(|span| !span.is_row()).count() > most;
         spans.dedup_by(|next, kept| {
-            let is_joined = next.index == kept.index && (are_too_many || next.start < kept.end());
+            let is_joined =
+                next.index == kept.index && ((are_too_many && region(next) == region(kept)) || next.start < kept.end());
             if is_joined {
                 kept.end = Some(kept.end().max(next.end()));
             }
@@ -74,9 +78,10 @@ impl<'p> Execution<'p> {
         Ok((spans, searches))
     }
 
-    /// Adds the spans of a search of an inverted index, or returns the intersection that finds its rows.
-    async fn search(&mut self, table: &Table, path: &'p Path, spans: &mut Vec<Span>) -> Result<Option<Intersection>> {
-        let (index, mut required) = (path.index_in(table), Vec::new());
+    /// Adds the spans of a search of an inverted index, or returns the intersections that find its rows: one for each
+    /// region, the gateway's last.
+    async fn search(&mut self, table: &Table, path: &'p Path, spans: &mut Vec<Span>) -> Result<Vec<Intersection>> {
+        let mut required = Vec::new();
         for bound in &path.bounds {
             if let Bound::Search(column, operator, value) = bound {
                 let value = self.eval(value).await?;
@@ -84,27 +89,33 @@ impl<'p> Execution<'p> {
             }
         }
 
+        let mut prefixes = self.prefixes(table, path).await?;
+        let home = home(self.running, table);
+        prefixes.sort_by_key(|prefix| (region_of(table, prefix).map(|(region, _)| region) == home, prefix.clone()));
+        prefixes.dedup();
+
         match &required[..] {
             [] => {
                 let start = table.keys(&table.primary).prefix();
                 spans.push(Span { index: None, end: Some(successor(&start)), start });
             }
             [Requirement { column, terms, needed: 1 }] => {
-                let starts = terms.iter().map(|term| term_prefix(table, index, *column, term));
+                let starts =
+                    prefixes.iter().flat_map(|prefix| terms.iter().map(|term| term_prefix(prefix, *column, term)));
                 spans.extend(starts.map(|start| Span { index: path.index, start, end: None }));
             }
-            _ => return Ok(Some(Intersection::new(table, index, &required))),
+            _ => return Ok(prefixes.iter().map(|prefix| Intersection::new(prefix, &required)).collect()),
         }
-        Ok(None)
+        Ok(Vec::new())
     }
 
-    async fn add_spans(&mut self, table: &Table, path: &'p Path, spans: &mut Vec<Span>) -> Result<()> {
+    /// A key for each combination of the values of a path's fixed columns.
+    async fn prefixes(&mut self, table: &Table, path: &'p Path) -> Result<Vec<Vec<u8>>> {
         let (index, settings) = (path.index_in(table), &self.running.view.types);
-        let (fixed, rest) = index.columns.split_at(path.equal.len());
         let mut prefixes = vec![table.keys(index).prefix()];
-        for (equal, part) in path.equal.iter().zip(fixed) {
+        for (equal, part) in path.equal.iter().zip(&index.columns) {
             let mut longer = Vec::new();
-            for value in self.equal_values(equal).await? {
+            for value in self.equal_values(table, equal).await? {
                 let Some((key, _)) = encode(table, part, value, settings)? else { continue };
                 self.spend(key.len())?;
                 longer
@@ -112,6 +123,12 @@ impl<'p> Execution<'p> {
             }
             prefixes = longer;
         }
+        Ok(prefixes)
+    }
+
+    async fn add_spans(&mut self, table: &Table, path: &'p Path, spans: &mut Vec<Span>) -> Result<()> {
+        let prefixes = self.prefixes(table, path).await?;
+        let rest = &path.index_in(table).columns[path.equal.len()..];
         let Some(limits) = self.limits(table, rest, &path.bounds).await? else { return Ok(()) };
         for prefix in prefixes {
             if rest.is_empty() {
@@ -129,9 +146,13 @@ impl<'p> Execution<'p> {
         Ok(())
     }
 
-    async fn equal_values(&mut self, equal: &'p Equal) -> Result<Vec<Datum>> {
+    async fn equal_values(&mut self, table: &Table, equal: &'p Equal) -> Result<Vec<Datum>> {
         let mut values = match equal {
             Equal::Null => return Ok(vec![Datum::Null]),
+            Equal::Region(derived) => {
+                let regions = possible_regions(table, derived.as_ref(), &self.context(&[]));
+                regions.iter().map(|region| region.value.clone()).collect()
+            }
             Equal::Value(value) => vec![self.eval(value).await?],
             Equal::Any(array) => {
                 if let Datum::Array(array) = self.eval(array).await? {
@@ -181,6 +202,23 @@ impl<'p> Execution<'p> {
         }
         Ok(Some(limits))
     }
+}
+
+/// The regions of an [`Equal::Region`]. Its expression may fail for values that no row has, which is no error of the query.
+pub(super) fn possible_regions<'t>(
+    table: &'t Table,
+    derived: Option<&Expr>,
+    context: &EvalContext<'_>,
+) -> &'t [RowRegion] {
+    let named = derived.and_then(|derived| {
+        // As writers compute it.
+        let functions = FunctionContext { session: &context.functions.session.in_default_style(), ..context.functions };
+        let context = EvalContext { row: context.row, params: context.params, ..EvalContext::new(functions) };
+        let value = guarded(|| derived.eval(&context)).ok()?;
+        let name = if let Datum::Enum(value) = &value { &value.label } else { value.as_str()? };
+        table.regions.iter().find(|region| region.name == name)
+    });
+    named.map_or(&table.regions, std::slice::from_ref)
 }
 
 /// It ends, and lets in what is equal so far, at the first value that the column cannot hold as it is.

@@ -176,8 +176,11 @@ pub(crate) fn rows_of_path(scan: &Scan, path: &Path) -> Option<f64> {
     let mut fixed = Vec::new();
     for (at, equal) in path.equal.iter().enumerate() {
         match equal {
+            // Statistics may predate the region column.
+            _ if at < index.implicit_columns && column(at).is_none() => {}
             Equal::Value(value) => fixed.push((column(at)?, value.as_const())),
             Equal::Any(list) | Equal::Rows(list) => rows *= column(at)?.among(list),
+            Equal::Region(_) => {}
             Equal::Null => rows *= column(at)?.statistics.null_fraction,
         }
     }

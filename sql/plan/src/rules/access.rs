@@ -14,6 +14,8 @@
 //!
 //! The path that fixes most is taken, unless statistics say that another reads far less. They may be old, so they overrule nothing narrowly.
 
+mod regions;
+
 use sql_bind::tree::{Access, Bound, Comparison, Equal, Expr, Op, Path, Scan, SearchOperator, SubqueryKind, Traits};
 use sql_catalog::IndexColumn;
 use sql_types::{Datum, PgType};
@@ -91,7 +93,7 @@ pub(super) fn is_wide(scan: &Scan, path: &Path) -> bool {
     let is_known = |value: &Expr| value.as_const().is_some();
     let is_fixed = |equal: &Equal| match equal {
         Equal::Value(value) | Equal::Any(value) | Equal::Rows(value) => is_known(value),
-        Equal::Null => true,
+        Equal::Null | Equal::Region(_) => true,
     };
     let is_bounded = |bound: &Bound| matches!(bound, Bound::Compare(_, values) if values.iter().all(is_known));
     let Some(table) = scan.statistics.as_ref().filter(|_| path.index.is_some()) else { return false };
@@ -100,10 +102,17 @@ pub(super) fn is_wide(scan: &Scan, path: &Path) -> bool {
         && rows_of_path(scan, path).is_some_and(|rows| rows >= WIDE_ROWS.max(WIDE_FRACTION * table.rows as f64))
 }
 
+/// The whole table, or as much of it as lies in the regions of a path.
+pub(super) fn whole_table(scan: &Scan, path: &Path) -> Access {
+    let region = path.equal.first().filter(|first| scan.table.is_regional() && !matches!(first, Equal::Region(None)));
+    Access { paths: vec![Path { equal: Vec::from_iter(region.cloned()), ..Path::default() }], ..Access::default() }
+}
+
 /// How many rows the best index would lead to under these conditions, if one serves them.
 pub(super) fn rows_by_index(scan: &Scan, conditions: &[&Expr]) -> Option<f64> {
     let (path, _) = best_path(scan, conditions);
-    (!path.is_whole()).then(|| rows_of_path(scan, &path).unwrap_or(INDEXED_ROWS))
+    let is_narrow = !path.equal_within_region(&scan.table).is_empty() || !path.bounds.is_empty();
+    is_narrow.then(|| rows_of_path(scan, &path).unwrap_or(INDEXED_ROWS))
 }
 
 /// The narrowest path, and the places of the conditions that it says exactly.
@@ -124,13 +133,16 @@ fn overrules(scan: &Scan, one: &Path, other: &Path) -> bool {
     !other.is_unique(&scan.table) && rows.is_some_and(|(one, other)| one * OVERRULED_FACTOR + OVERRULED_ROWS < other)
 }
 
-fn score(scan: &Scan, path: &Path) -> (bool, usize, usize, usize, bool) {
-    let single = path.equal.iter().filter(|equal| matches!(equal, Equal::Value(_))).count();
-    let nulls = path.equal.iter().filter(|equal| matches!(equal, Equal::Null)).count();
+fn score(scan: &Scan, path: &Path) -> (bool, usize, usize, usize, bool, bool) {
+    // A region narrows all indexes alike.
+    let columns = path.equal_within_region(&scan.table);
+    let has_region = columns.len() < path.equal.len() && !matches!(path.equal[0], Equal::Region(None));
+    let single = columns.iter().filter(|equal| matches!(equal, Equal::Value(_))).count();
+    let nulls = columns.iter().filter(|equal| matches!(equal, Equal::Null)).count();
     let is_partial = path.index_in(&scan.table).predicate.is_some();
     // A search counts as a list of values does.
-    let fixed = path.equal.len() - nulls + usize::from(path.is_search());
-    (path.is_unique(&scan.table), fixed, single, path.bounds.len().min(2) + nulls, is_partial)
+    let fixed = columns.len() - nulls + usize::from(path.is_search());
+    (path.is_unique(&scan.table), fixed, single, path.bounds.len().min(2) + nulls, is_partial, has_region)
 }
 
 /// The search of an inverted index for all conditions that it serves.
@@ -146,23 +158,33 @@ fn search(scan: &Scan, index: usize, conditions: &[&Expr]) -> Option<Path> {
         if operator == SearchOperator::Matches && key.ty.base != PgType::TsVector {
             return None;
         }
-        let column = scan.table.indexes[index].columns.iter().position(|part| as_key(scan, part, key).is_some())?;
+        let column =
+            scan.table.indexes[index].declared_columns().iter().position(|part| as_key(scan, part, key).is_some())?;
         is_value(scan, value).then(|| Bound::Search(column, operator, value.clone()))
     });
-    Some(Path { index: Some(index), equal: Vec::new(), bounds: bounds.collect() }).filter(Path::is_search)
+    let equal = Vec::from_iter(scan.table.is_regional().then(|| regions::choose(scan, conditions).0));
+    Some(Path { index: Some(index), equal, bounds: bounds.collect() }).filter(Path::is_search)
 }
 
 fn path_along(scan: &Scan, index: Option<usize>, conditions: &[&Expr]) -> (Path, Vec<usize>) {
-    let (mut path, mut exact) = (Path { index, ..Path::default() }, Vec::new());
+    match scan.table.is_regional() {
+        true => regions::path_along(scan, index, conditions),
+        false => extend_path(scan, Path { index, ..Path::default() }, conditions),
+    }
+}
+
+/// Fixes and bounds the next columns of a path.
+fn extend_path(scan: &Scan, mut path: Path, conditions: &[&Expr]) -> (Path, Vec<usize>) {
+    let (given, mut exact) = (path.equal.len(), Vec::new());
     let parts = &path.index_in(&scan.table).columns;
-    for (at, part) in parts.iter().enumerate() {
+    for (at, part) in parts.iter().enumerate().skip(given) {
         let is_list = |equal: &Equal| matches!(equal, Equal::Any(_) | Equal::Rows(_));
         let found =
             conditions.iter().enumerate().filter_map(|(place, condition)| Some((place, equal(scan, part, condition)?)));
         // Two lists would multiply.
         let found = found
             .min_by_key(|(_, (equal, _))| is_list(equal))
-            .filter(|(_, (equal, _))| !is_list(equal) || !path.equal.iter().any(is_list));
+            .filter(|(_, (equal, _))| !is_list(equal) || !path.equal[given..].iter().any(is_list));
         let Some((place, (equal, is_exact))) = found else {
             // The keys of other types may be too long to be bounds as they are, and the spans of a list may be joined.
             let is_short = |part: &IndexColumn| {
@@ -170,7 +192,7 @@ fn path_along(scan: &Scan, index: Option<usize>, conditions: &[&Expr]) -> (Path,
                     .column_by_id(part.column_id)
                     .is_some_and(|column| column.ty.is_integer() || column.ty.category() == 'D')
             };
-            let may_be_exact = parts[..=at].iter().all(is_short) && !path.equal.iter().any(is_list);
+            let may_be_exact = parts[given..=at].iter().all(is_short) && !path.equal[given..].iter().any(is_list);
             for (place, condition) in conditions.iter().enumerate() {
                 let Some(bound) = bound(scan, &parts[at..], condition) else { continue };
                 path.bounds.push(bound);

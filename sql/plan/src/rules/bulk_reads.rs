@@ -3,7 +3,7 @@
 //! A whole table is scanned, perhaps in parallel, instead of much of it through an index. A semi join, anti join or
 //! `IN (SELECT …)` over many rows becomes a hash join.
 
-use sql_bind::tree::{Access, Equal, Expr, JoinKind, Node, Op, Probe, Rel, SubqueryKind, Traits};
+use sql_bind::tree::{Equal, Expr, JoinKind, Node, Op, Probe, Rel, SubqueryKind, Traits};
 use sql_error::stack::level;
 
 use super::{Query, access, indexes};
@@ -27,7 +27,7 @@ fn prefer_bulk(rel: &mut Rel, is_unordered: bool, context: &Context) {
     let is_first_input_unordered = match &mut rel.node {
         Node::Scan(scan) if is_unordered => {
             if scan.access.is_rechecked && matches!(&scan.access.paths[..], [path] if access::is_wide(scan, path)) {
-                scan.access = Access::default();
+                scan.access = access::whole_table(scan, &scan.access.paths[0]);
             }
             scan.access.is_unordered = true;
             return;
@@ -67,10 +67,10 @@ fn take_membership_test(filter: &mut Rel, context: &Context) -> Option<Rel> {
         return None;
     }
 
-    match (&path.equal[..], &path.bounds[..]) {
+    match (path.equal_within_region(&scan.table), &path.bounds[..]) {
         ([], []) => {}
         ([Equal::Rows(own)], []) if own == test && estimate(&subquery.rel) >= rows * LOOKED_UP_FRACTION_MAX => {
-            scan.access = Access::default();
+            scan.access = access::whole_table(scan, &scan.access.paths[0]);
         }
         _ => return None,
     }

@@ -77,7 +77,14 @@ pub(super) fn expect_few(mut rel: &mut Rel, counts: &[Expr]) {
             Node::Scan(scan) if may_reject && scan.access.is_lookup() => {
                 return scan.access.wanted = [counts, &[count(SPARE_ROWS)]].concat();
             }
-            Node::Scan(scan) => return scan.access.wanted = counts.to_vec(),
+            Node::Scan(scan) => {
+                if let [path] = &mut scan.access.paths[..]
+                    && let Some(regional) = by_region(&scan.table, path).filter(|_| !scan.access.is_ordered)
+                {
+                    *path = regional;
+                }
+                return scan.access.wanted = counts.to_vec();
+            }
             Node::Probe(_) if rel.inputs.len() == 2 => 1,
             Node::Filter(_) | Node::Map(_) => 0,
             Node::Lock(_, wanted) => {
@@ -96,6 +103,12 @@ pub(super) fn expect_few(mut rel: &mut Rel, counts: &[Expr]) {
         rel.is_vectorized = false;
         rel = &mut rel.inputs[place];
     }
+}
+
+/// A whole index of a REGIONAL BY ROW table as one span per region, which can be reordered or merged.
+fn by_region(table: &Table, path: &Path) -> Option<Path> {
+    let is_one_span = table.is_regional() && path.equal.is_empty() && path.bounds.is_empty();
+    is_one_span.then(|| Path { equal: vec![Equal::Region(None)], ..path.clone() })
 }
 
 /// Keeps a batch of locks from reaching beyond a LIMIT. Which of two is the lower may not be known yet: then rows are locked one by one.
@@ -150,6 +163,10 @@ fn provide_by_index(scan: &mut Scan, keys: &[SortKey], need: Need) -> bool {
     if path.is_search() {
         return false;
     }
+    if path.spans_regions(table) && path.is_unique(table) {
+        // A merge would wait for all regions, even if the rows are at home.
+        return scan.access.is_point(table) && keys.iter().all(|key| scan.position(key.column).is_some());
+    }
     let fixed = |path: &Path| {
         path.index_in(table).columns.iter().take(path.equal.len()).map(|part| part.column_id).collect::<Vec<_>>()
     };
@@ -162,7 +179,8 @@ fn provide_by_index(scan: &mut Scan, keys: &[SortKey], need: Need) -> bool {
         .filter(|other| fixed(other) == fixed(path));
     let direction =
         |path: Path| Some(([false, true].into_iter().find(|reverse| gives(scan, &path, *reverse, keys, need))?, path));
-    let Some((reverse, mut path)) = std::iter::once(path.clone()).chain(others).find_map(direction) else {
+    let candidates = std::iter::once(path.clone()).chain(others).flat_map(|path| [by_region(table, &path), Some(path)]);
+    let Some((reverse, mut path)) = candidates.flatten().find_map(direction) else {
         return false;
     };
     let next = path.index_in(table).columns.get(path.equal.len()).and_then(|part| table.position_of_id(part.column_id));
@@ -170,12 +188,17 @@ fn provide_by_index(scan: &mut Scan, keys: &[SortKey], need: Need) -> bool {
         path.bounds.push(Bound::NotNull);
     }
     (scan.access.paths, scan.access.reverse) = (vec![path], reverse);
+    scan.access.is_ordered = true;
     true
 }
 
 fn gives(scan: &Scan, path: &Path, reverse: bool, keys: &[SortKey], need: Need) -> bool {
     let is_fixed = |(at, _): &(usize, &IndexColumn)| matches!(path.equal.get(*at), Some(Equal::Value(_) | Equal::Null));
-    let (fixed, sorted): (Vec<_>, Vec<_>) = key_columns(&scan.table, path).enumerate().partition(is_fixed);
+    // Regions are merged by the rest of their keys. Those may tie if the index was declared with the region.
+    let (index, is_merged) = (path.index_in(&scan.table), path.spans_regions(&scan.table));
+    let has_ties = is_merged && index.implicit_columns == 0;
+    let columns = key_columns(&scan.table, path).take(if has_ties { index.columns.len() } else { usize::MAX });
+    let (fixed, sorted): (Vec<_>, Vec<_>) = columns.enumerate().skip(usize::from(is_merged)).partition(is_fixed);
     let mut sorted = sorted.into_iter();
     keys.iter().all(|key| {
         let Some(column) = scan.position(key.column).map(|position| &scan.table.columns[position]) else {
@@ -184,7 +207,7 @@ fn gives(scan: &Scan, path: &Path, reverse: bool, keys: &[SortKey], need: Need) 
         let has_nulls = column.nullable && need != Need::Extreme;
         // Behind the last column of a key no two rows are alike.
         fixed.iter().any(|(_, part)| part.column_id == column.id)
-            || sorted.next().is_none_or(|(_, part)| {
+            || sorted.next().map_or(!has_ties, |(_, part)| {
                 part.column_id == column.id
                     && (part.descending != reverse) == key.descending
                     && (!has_nulls || (part.nulls_first != reverse) == key.nulls_first)
@@ -194,5 +217,5 @@ fn gives(scan: &Scan, path: &Path, reverse: bool, keys: &[SortKey], need: Need) 
 
 /// What the entries of an index are sorted by: its columns, then the primary key.
 fn key_columns<'t>(table: &'t Table, path: &Path) -> impl Iterator<Item = &'t IndexColumn> {
-    path.index_in(table).columns.iter().chain(path.index.into_iter().flat_map(|_| &table.primary.columns))
+    path.index_in(table).columns.iter().chain(path.index.into_iter().flat_map(|_| table.primary.declared_columns()))
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use sql_catalog::{IndexDescriptor, Table};
 use sql_error::SqlError;
 use sql_execute::codec::index_entries_as;
+use sql_execute::regional::first_duplicate;
 use sql_execute::{IndexLoad, Running};
 use sql_types::Datum;
 
@@ -103,7 +104,9 @@ impl<'a> Loader<'a> {
 
     async fn finish(self) -> Result<(), SqlError> {
         for (index, mut load) in self.loads {
-            if load.flush(self.running).await?.is_some() {
+            if load.flush(self.running).await?.is_some()
+                || first_duplicate(self.running, self.table, index).await?.is_some()
+            {
                 return Err(duplicate_error(index));
             }
         }

@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicU64;
 use sql_error::SqlError;
 use sql_execute::Running;
 use sql_execute::codec::index_entries_as;
+use sql_execute::regional::first_duplicate;
 
 use super::context::{JSONB_FORM, JobContext};
 use crate::scan::{IndexedRows, Pages};
@@ -20,7 +21,8 @@ struct Checksum {
 /// Checks that each derived index has exactly the entries of the rows.
 ///
 /// # Errors
-/// 23505 if a unique index has fewer, because rows share a key; XX000 for any other difference.
+/// 23505 if a unique index has fewer, because rows share a key, or has a value in two regions; XX000
+/// for any other difference.
 pub(super) async fn verify_indexes(
     context: &JobContext<'_>,
     running: &Running,
@@ -58,6 +60,9 @@ pub(super) async fn verify_indexes(
             return Err(duplicate_error(index));
         }
         found.require(expected, &index.name)?;
+        if first_duplicate(running, table, index).await?.is_some() {
+            return Err(duplicate_error(index));
+        }
     }
     Ok(())
 }

@@ -10,10 +10,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use sql_catalog::IndexDescriptor;
 use sql_context::Row;
 use sql_error::{RetryScope, SqlError, code};
 use sql_execute::Running;
 use sql_execute::codec::{Entry, decode_row, index_entries_as, moved_key, row_key};
+use sql_execute::regional::rivals_of;
 use txn::{GetOptions, LockStrength, Transaction, TxnOptions};
 
 use super::context::{JSONB_FORM, JobContext};
@@ -148,6 +150,11 @@ impl Replay<'_> {
         }
 
         let row_index = self.context.span(self.context.payload.row_index_id).start;
+        let mut rivals = Vec::new();
+        for (key, _) in &unique {
+            rivals.extend(rivals_of(table, self.index_of(key), key)?);
+        }
+
         for key in stale.into_keys() {
             match self.base.is_some() && key.starts_with(&row_index) {
                 true => puts.push((key, Bytes::new())),
@@ -155,8 +162,11 @@ impl Replay<'_> {
             }
         }
         match transaction.insert(unique, puts).await {
-            Err(txn::Error::KeyExists(key)) => return Err(self.duplicate_at(&key)),
+            Err(txn::Error::KeyExists(key)) => return Err(duplicate_error(self.index_of(&key))),
             inserted => inserted?,
+        }
+        if let Some(at) = transaction.find_rivals(&Vec::from_iter(&rivals)).await?.iter().position(|exists| *exists) {
+            return Err(duplicate_error(self.index_of(&rivals[at].key)));
         }
 
         let written = rows.iter().map(|(_, row)| Ok((row_key(table, row)?, row.clone())));
@@ -200,9 +210,9 @@ impl Replay<'_> {
         Ok(entries)
     }
 
-    fn duplicate_at(&self, key: &[u8]) -> SqlError {
+    fn index_of(&self, key: &[u8]) -> &IndexDescriptor {
         let table = &self.context.additions;
         let index = table.indexes.iter().find(|index| key.starts_with(&table.keys(index).prefix()));
-        duplicate_error(index.unwrap_or(&table.primary))
+        index.unwrap_or(&table.primary)
     }
 }

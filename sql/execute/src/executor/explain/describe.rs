@@ -2,9 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use sql_bind::tree::{JoinKind, Node, Rel, Scan, SetKind};
+use sql_bind::tree::{Access, Equal, JoinKind, Node, Path, Rel, Scan, SetKind};
+use sql_catalog::Table;
 
 use super::Printer;
+use crate::regional::home;
 use crate::report::{PlanNode, Property};
 
 impl Printer<'_, '_> {
@@ -88,7 +90,23 @@ impl Printer<'_, '_> {
             "Index Cond",
             access.paths.iter().map(|path| self.path(table, path)).collect::<Vec<_>>().join(" OR "),
         );
+        if table.is_regional() && !access.paths.is_empty() {
+            node.detail("Region Search", self.region_search(table, access));
+        }
         node
+    }
+
+    /// Which regions of a REGIONAL BY ROW table a scan reads, and in what order.
+    fn region_search(&self, table: &Table, access: &Access) -> String {
+        let is_derived = |path: &Path| matches!(path.equal[..], [Equal::Region(Some(_)), ..]);
+        let is_open = |path: &Path| matches!(path.equal[..], [] | [Equal::Region(None), ..]);
+        match home(self.run.running, table) {
+            _ if access.paths.iter().all(is_derived) => "computed from the conditions".to_owned(),
+            _ if !access.paths.iter().any(is_open) => "named in the conditions".to_owned(),
+            Some(home) if access.is_home_first(table) => format!("{} first, then the others", table.regions[home].name),
+            _ if access.is_ordered && access.spans_regions(table) => "all, merged in index order".to_owned(),
+            _ => "all".to_owned(),
+        }
     }
 }
 

@@ -115,6 +115,7 @@ impl Printer<'_, '_> {
             Equal::Value(value) => format!("({name} = {})", self.expr(value)),
             Equal::Any(array) => format!("({name} = ANY ({}))", self.expr(array)),
             Equal::Rows(test) => self.expr(test),
+            Equal::Region(_) => String::new(),
             Equal::Null => format!("({name} IS NULL)"),
         });
         let bounds = path.bounds.iter().map(|bound| match bound {
@@ -128,6 +129,6 @@ impl Printer<'_, '_> {
             Bound::Search(column, by, value) => format!("({} {} {})", rest[*column], by.symbol(), self.expr(value)),
             Bound::NotNull => format!("({} IS NOT NULL)", rest[0]),
         });
-        equal.chain(bounds).collect::<Vec<_>>().join(" AND ")
+        equal.filter(|text| !text.is_empty()).chain(bounds).collect::<Vec<_>>().join(" AND ")
     }
 }

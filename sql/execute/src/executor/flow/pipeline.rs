@@ -110,6 +110,7 @@ impl Pipeline {
                 statistics: None,
                 access: Access::default(),
                 virtual_columns: Arc::default(),
+                generated_region: None,
             })),
             PipelineStep::Filter(conditions) => Node::Filter(exprs(conditions)?),
             PipelineStep::Map(list) => {

@@ -15,7 +15,6 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use futures::future::try_join_all;
-use sql_catalog::{IndexDescriptor, Table};
 use txn::{GetOptions, LockStrength, Transaction};
 
 use super::Requirement;
@@ -57,9 +56,9 @@ struct Group {
 }
 
 impl Intersection {
-    pub fn new(table: &Table, index: &IndexDescriptor, requirements: &[Requirement]) -> Self {
+    pub fn new(prefix: &[u8], requirements: &[Requirement]) -> Self {
         let group = |Requirement { column, terms, needed }: &Requirement| {
-            let list = |term: &Vec<u8>| PostingList::new(term_prefix(table, index, *column, term), is_whole(term));
+            let list = |term: &Vec<u8>| PostingList::new(term_prefix(prefix, *column, term), is_whole(term));
             Group { lists: terms.iter().map(list).collect(), needed: *needed }
         };
         let groups = requirements.iter().take(REQUIREMENTS_MAX).map(group).collect();
