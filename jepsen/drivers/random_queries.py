@@ -1,12 +1,14 @@
 """Runs random statements on Meridian and on PostgreSQL, and prints those whose answers differ, cut down to what it takes.
 
-usage: random_queries.py MERIDIAN_PORT[,PORT...] POSTGRESQL_PORT SEED COUNT [vectorized | distributed]
+usage: random_queries.py MERIDIAN_PORT[,PORT...] POSTGRESQL_PORT SEED COUNT [regional] [vectorized | distributed]
 
 The tables have NULLs, duplicates, equal values that are written differently, and indexes of several kinds; one is empty. Each statement
 runs on Meridian in every execution mode, or only in the forced one, whose plans are then counted. Odd seeds analyze the tables.
 Compared are the types of the columns and the rows: in order where the statement
 has one, and numbers by value, since of `1.0` and `1.00` either may stand for their group. No statement can fail on its data, and none
 depends on an order that it does not say. It ends with status 1 if answers differ.
+
+With `regional`, the tables are REGIONAL BY ROW, and the gateways take turns at inserting rows and running statements.
 """
 
 import random
@@ -14,6 +16,7 @@ import sys
 
 import psycopg
 from execution_modes import SETTINGS, PlanCounts, remote_gateway
+from regional_tables import add_regions
 
 VALUES = {
     "int": ["0", "1", "2", "3", "5", "(-1)"],
@@ -46,6 +49,7 @@ TABLES = {
     "t4": (0, "id", ["a"]),
     "t5": (40, "id", ["b", "i", "y"]),
 }
+LOCALITY = " LOCALITY REGIONAL BY ROW"
 COMPARISONS = ["=", "=", "=", "<>", "<", "<=", ">", ">="]
 
 
@@ -277,10 +281,11 @@ class Generator(random.Random):
         return self.body(types, [], depth), False
 
     def tables(self):
+        """The statements that create and fill the tables."""
         yield "DROP SCHEMA IF EXISTS random CASCADE; CREATE SCHEMA random; SET search_path = random"
         for name, (rows, key, indexes) in TABLES.items():
             columns = ", ".join(f"{column} {ty}" for column, ty in COLUMNS.items()) + (f", PRIMARY KEY ({key})" if key else "")
-            yield "; ".join([f"CREATE TABLE {name} ({columns})", *(f"CREATE INDEX ON {name} ({index})" for index in indexes)])
+            yield "; ".join([f"CREATE TABLE {name} ({columns}){LOCALITY}", *(f"CREATE INDEX ON {name} ({index})" for index in indexes)])
             for row in range(rows):
                 rest = [self.literal(ty, 0 if column in (key or "").split(", ") else 0.2) for column, ty in COLUMNS.items()][1:]
                 yield f"INSERT INTO {name} VALUES ({row}, {', '.join(rest)})"
@@ -329,16 +334,21 @@ def reductions(statement):
 
 def main():
     ports, (theirs, seed, count) = sys.argv[1].split(","), map(int, sys.argv[2:5])
-    forced = sys.argv[5] if len(sys.argv) > 5 else None
+    forced = next((word for word in sys.argv[5:] if word in SETTINGS), None)
+    is_regional = "regional" in sys.argv[5:]
     connect = lambda port: psycopg.connect(host="127.0.0.1", port=port, user="postgres", autocommit=True)
     postgresql, meridian, generator = connect(theirs), connect(ports[0]), Generator(seed)
-    for statement in generator.tables():
-        postgresql.execute(statement)
-        meridian.execute(statement)
+    writers = [meridian, *(connect(port).execute("SET search_path = random").connection for port in ports[1:] if is_regional)]
+    if is_regional:
+        add_regions(writers)
+    for number, statement in enumerate(generator.tables()):
+        plain = statement.replace(LOCALITY, "")
+        postgresql.execute(plain)
+        writers[number % len(writers)].execute(statement if is_regional else plain)
     postgresql.execute("SET jit = off")
     if seed % 2:
         meridian.execute(f"ANALYZE {', '.join(TABLES)}")
-    if forced == "distributed":
+    if forced == "distributed" and not is_regional:
         meridian.execute("ALTER TABLE t1 SPLIT AT VALUES (3), (6)")
         meridian.execute("ALTER TABLE t3 SPLIT AT VALUES (2)")
 
@@ -347,6 +357,7 @@ def main():
 
     engines = {mode: session(ports[0], mode) for mode in ([forced] if forced else SETTINGS)}
     gateways = [session(port, "distributed") for port in ports if "distributed" in engines]
+    by_region = [{mode: session(port, mode) for mode in engines} for port in ports if is_regional]
     plans = PlanCounts()
 
     def difference(statement, is_ordered, expected):
@@ -357,18 +368,20 @@ def main():
 
     differing, refused, with_rows = [], 0, 0
     for number in range(count):
-        # Leases follow their readers.
-        if gateways and number % 100 == 0:
+        if by_region:
+            engines = by_region[number % len(by_region)]
+        elif gateways and number % 100 == 0:
+            # Leases follow their readers.
             engines["distributed"] = remote_gateway(gateways, list(TABLES))
         statement, is_ordered = generator.statement()
         expected = outcome(postgresql, statement, is_ordered)
         refused += isinstance(expected, str)
         with_rows += not isinstance(expected, str) and bool(expected[1])
         if difference(statement, is_ordered, expected):
-            differing.append((statement, is_ordered))
+            differing.append((statement, is_ordered, engines))
         elif forced and not isinstance(expected, str) and not statement.startswith(("UPDATE", "DELETE")):
             plans.add(engines[forced], statement)
-    for statement, is_ordered in sorted(differing, key=lambda found: len(found[0]))[:5]:
+    for statement, is_ordered, engines in sorted(differing, key=lambda found: len(found[0]))[:5]:
         differs = lambda text: difference(text, is_ordered, outcome(postgresql, text, is_ordered))
         while shorter := next(filter(differs, reductions(statement)), None):
             statement = shorter

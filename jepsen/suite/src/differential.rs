@@ -43,6 +43,10 @@ pub struct DifferentialArguments {
     /// Run every eligible plan in this mode, and report how many random queries did.
     #[arg(long, value_enum)]
     force: Option<Mode>,
+    /// Make the tables REGIONAL BY ROW, with rows in all regions, and query them from every region. Writes against their
+    /// constraints replace the programs.
+    #[arg(long, conflicts_with_all = ["print", "port"])]
+    regional: bool,
     /// Continue with the next seed after a difference.
     #[arg(long)]
     keep_going: bool,
@@ -132,12 +136,17 @@ async fn compare_seeds(
             differing.push(seed);
         };
         if includes(Kind::Queries) {
-            match compare_random(gateways, postgres_port, seed, arguments.force).await {
+            match compare_random(gateways, postgres_port, seed, arguments.force, arguments.regional).await {
                 Ok(summary) => println!("{summary}"),
                 Err(error) => record(format!("{error:#}")),
             }
         }
-        if includes(Kind::Programs)
+        if includes(Kind::Programs) && arguments.regional {
+            match drivers::run("regional_tables.py", driver_arguments(gateways, postgres_port, seed), BOUND).await {
+                Ok(summary) => println!("{summary}"),
+                Err(error) => record(format!("{error:#}")),
+            }
+        } else if includes(Kind::Programs)
             && let Some(report) = programs.compare(seed).await.with_context(|| format!("program {seed}"))?
         {
             record(report);
@@ -147,7 +156,7 @@ async fn compare_seeds(
         }
     }
 
-    if includes(Kind::Programs) {
+    if includes(Kind::Programs) && !arguments.regional {
         println!("from seed {first}: {}", programs.totals);
         programs.clean_up().await?;
     }
@@ -174,7 +183,7 @@ pub(super) async fn check(cluster: &mut Cluster) -> Result<String> {
     let postgres = start_postgres(cluster, "differential").await?;
     let scripts = files_in("differential")?.into_iter().map(|path| path.to_string_lossy().into_owned());
     let said = drivers::run("differential.py", ports(cluster, &postgres).into_iter().chain(scripts), BOUND).await?;
-    Ok(format!("{said}; {}", compare_random(&gateways(cluster), postgres.port(), 1, None).await?))
+    Ok(format!("{said}; {}", compare_random(&gateways(cluster), postgres.port(), 1, None, false).await?))
 }
 
 /// Sessions that take turns, at each isolation level.
@@ -193,9 +202,21 @@ pub(super) async fn isolation(cluster: &mut Cluster) -> Result<String> {
     said
 }
 
-async fn compare_random(gateways: &[u16], postgres_port: u16, seed: u64, forced: Option<Mode>) -> Result<String> {
+fn driver_arguments(gateways: &[u16], postgres_port: u16, seed: u64) -> Vec<String> {
     let mut arguments = vec![Vec::from_iter(gateways.iter().map(u16::to_string)).join(",")];
     arguments.extend([postgres_port.into(), seed, STATEMENTS_A_SEED].map(|number| number.to_string()));
+    arguments
+}
+
+async fn compare_random(
+    gateways: &[u16],
+    postgres_port: u16,
+    seed: u64,
+    forced: Option<Mode>,
+    is_regional: bool,
+) -> Result<String> {
+    let mut arguments = driver_arguments(gateways, postgres_port, seed);
+    arguments.extend(is_regional.then(|| "regional".to_owned()));
     arguments.extend(forced.map(|mode| mode.name().to_owned()));
     drivers::run("random_queries.py", arguments, BOUND).await
 }

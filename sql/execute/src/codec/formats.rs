@@ -59,3 +59,27 @@ fn index_entries_of_every_kind() {
         }
     }
 }
+
+#[test]
+fn index_entries_of_a_regional_table() {
+    let mut golden = golden::open!("regional_index_entries");
+    let mut descriptor = table(index(1, &[3, 1], json!({"unique": true, "implicit_columns": 1}))).descriptor().clone();
+    let labels = json!({"enum": [{"id": 20_002, "label": "eu", "key": [128]}]});
+    let regions = json!([{"id": 20_000, "schema_id": 2200, "name": "regions", "owner": 10, "definition": labels}]);
+    descriptor.types = serde_json::from_value(regions).unwrap();
+    descriptor.columns[2].ty = PgType::User(sql_types::UserKind::Enum, 20_000);
+    descriptor.locality = sql_catalog::TableLocality::ByRow(3);
+    let table = Table::new(descriptor);
+
+    let row = [Datum::Int4(7), Datum::Text("a".to_owned()), table.regions[0].value.clone(), Datum::Null];
+    golden.bytes("row key", &row_key(&table, &row).unwrap());
+    let secondary =
+        [("non-unique", json!({})), ("unique", json!({"unique": true})), ("inverted", json!({"method": "gin"}))];
+    for (kind, mut options) in secondary {
+        options["implicit_columns"] = json!(1);
+        let index = serde_json::from_value(index(2, &[3, 2], options)).unwrap();
+        let entry = index_entries(&table, &index, &row).unwrap().next().unwrap();
+        golden.bytes(&format!("{kind}, key"), &entry.key);
+        golden.bytes(&format!("{kind}, value"), &entry.value);
+    }
+}
