@@ -12,6 +12,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use sql_bind::tree::RoutineCall;
 use sql_catalog::{Command, Table};
@@ -52,10 +53,13 @@ pub struct TriggerCall {
 pub type Reply = oneshot::Sender<Result<KeptRows, SqlError>>;
 
 /// Executes functions on the caller's thread, as long as they only compute.
-#[async_trait::async_trait]
 pub trait LocalCalls: Send {
     /// The values of a call; `None`, without any effect, if it needs the session.
-    async fn try_call(&mut self, call: &Arc<RoutineCall>, args: &[Datum]) -> Result<Option<KeptRows>, SqlError>;
+    fn try_call<'a>(
+        &'a mut self,
+        call: &'a Arc<RoutineCall>,
+        args: &'a [Datum],
+    ) -> BoxFuture<'a, Result<Option<KeptRows>, SqlError>>;
 }
 
 /// Between one statement and its session.

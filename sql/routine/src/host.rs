@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use sql_bind::Variables;
 use sql_catalog::RoutineDescriptor;
 use sql_catalog::pg_catalog::Context;
@@ -20,7 +20,8 @@ use crate::call_stack::CallStack;
 use crate::result::{Fetch, StatementResult};
 
 /// Plans and executes the statements of routines, and owns the transaction and the settings.
-#[async_trait]
+///
+/// Not `#[async_trait]`: its lifetime bounds make rustc prove `Send` anew for each nested future, which takes minutes.
 pub trait Host: Send + Sync + 'static {
     /// An executable statement.
     type Plan: Send + Sync + 'static;
@@ -60,31 +61,35 @@ pub trait Host: Send + Sync + 'static {
     fn leave(&mut self, saved: Self::SavedSettings);
 
     /// Plans a statement that can refer to `variables`. Returns `cached` if that plan is still valid.
-    async fn plan_nested(
-        &mut self,
-        statement: &Statement,
-        variables: &(dyn Fn() -> Variables + Sync),
+    fn plan_nested<'a>(
+        &'a mut self,
+        statement: &'a Statement,
+        variables: &'a (dyn Fn() -> Variables + Sync),
         cached: Option<Arc<StatementPlan<Self::Plan>>>,
-    ) -> Result<Arc<StatementPlan<Self::Plan>>, SqlError>;
+    ) -> BoxFuture<'a, Result<Arc<StatementPlan<Self::Plan>>, SqlError>>;
 
     /// Executes a statement within the current one. In a volatile routine it sees all earlier writes.
-    async fn execute_nested(
-        &mut self,
-        plan: &StatementPlan<Self::Plan>,
-        statement: &Statement,
+    fn execute_nested<'a>(
+        &'a mut self,
+        plan: &'a StatementPlan<Self::Plan>,
+        statement: &'a Statement,
         params: Arc<[Datum]>,
         is_volatile: bool,
         fetch: Fetch,
-    ) -> Result<StatementResult, SqlError>;
+    ) -> BoxFuture<'a, Result<StatementResult, SqlError>>;
 
     /// Computes up to `count` more rows of a query that [`Fetch::Batch`] suspended.
-    async fn fetch_more(&mut self, query: SuspendedQuery, count: usize) -> Result<RowStream, SqlError>;
+    fn fetch_more(&mut self, query: SuspendedQuery, count: usize) -> BoxFuture<'_, Result<RowStream, SqlError>>;
 
     /// Records the session state at the start of a block that has exception handlers.
-    async fn begin_subtransaction(&mut self) -> Result<(Arc<Transaction>, Self::Mark), SqlError>;
+    fn begin_subtransaction(&mut self) -> BoxFuture<'_, Result<(Arc<Transaction>, Self::Mark), SqlError>>;
 
     /// Restores that state, after the caller has undone the block's writes. Returns `cause` as a client would see it.
-    async fn abort_subtransaction(&mut self, mark: &Self::Mark, cause: SqlError) -> Result<SqlError, SqlError>;
+    fn abort_subtransaction<'a>(
+        &'a mut self,
+        mark: &'a Self::Mark,
+        cause: SqlError,
+    ) -> BoxFuture<'a, Result<SqlError, SqlError>>;
 }
 
 /// The session state that routines read.

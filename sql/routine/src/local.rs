@@ -9,7 +9,6 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use async_trait::async_trait;
 use futures::future::BoxFuture;
 use sql_bind::Variables;
 use sql_bind::tree::{EvalContext, Expr, Op, RoutineCall, Step, Traits};
@@ -148,20 +147,24 @@ impl<P: Send + Sync + 'static> LocalHost<P> {
     }
 }
 
-#[async_trait]
 impl<P: Send + Sync + 'static> LocalCalls for LocalHost<P> {
-    async fn try_call(&mut self, call: &Arc<RoutineCall>, args: &[Datum]) -> Result<Option<KeptRows>, SqlError> {
-        if self.refused.contains(&call.routine.id) {
-            return Ok(None);
-        }
+    fn try_call<'a>(
+        &'a mut self,
+        call: &'a Arc<RoutineCall>,
+        args: &'a [Datum],
+    ) -> BoxFuture<'a, Result<Option<KeptRows>, SqlError>> {
+        Box::pin(async move {
+            if self.refused.contains(&call.routine.id) {
+                return Ok(None);
+            }
 
-        let values = unless_refused((self.invoke)(self, Invocation::Routine(call.clone(), args.to_vec())).await)?;
-        self.refused.extend(values.is_none().then_some(call.routine.id));
-        Ok(values)
+            let values = unless_refused((self.invoke)(self, Invocation::Routine(call.clone(), args.to_vec())).await)?;
+            self.refused.extend(values.is_none().then_some(call.routine.id));
+            Ok(values)
+        })
     }
 }
 
-#[async_trait]
 impl<P: Send + Sync + 'static> Host for LocalHost<P> {
     type Plan = P;
     type Mark = Infallible;
@@ -212,35 +215,39 @@ impl<P: Send + Sync + 'static> Host for LocalHost<P> {
         match saved {}
     }
 
-    async fn plan_nested(
-        &mut self,
-        _: &Statement,
-        _: &(dyn Fn() -> Variables + Sync),
+    fn plan_nested<'a>(
+        &'a mut self,
+        _: &'a Statement,
+        _: &'a (dyn Fn() -> Variables + Sync),
         _: Option<Arc<StatementPlan<P>>>,
-    ) -> Result<Arc<StatementPlan<P>>, SqlError> {
-        refuse()
+    ) -> BoxFuture<'a, Result<Arc<StatementPlan<P>>, SqlError>> {
+        Box::pin(async move { refuse() })
     }
 
-    async fn execute_nested(
-        &mut self,
-        _: &StatementPlan<P>,
-        _: &Statement,
+    fn execute_nested<'a>(
+        &'a mut self,
+        _: &'a StatementPlan<P>,
+        _: &'a Statement,
         _: Arc<[Datum]>,
         _: bool,
         _: Fetch,
-    ) -> Result<StatementResult, SqlError> {
-        refuse()
+    ) -> BoxFuture<'a, Result<StatementResult, SqlError>> {
+        Box::pin(async move { refuse() })
     }
 
-    async fn fetch_more(&mut self, _: SuspendedQuery, _: usize) -> Result<RowStream, SqlError> {
-        refuse()
+    fn fetch_more(&mut self, _: SuspendedQuery, _: usize) -> BoxFuture<'_, Result<RowStream, SqlError>> {
+        Box::pin(async move { refuse() })
     }
 
-    async fn begin_subtransaction(&mut self) -> Result<(Arc<Transaction>, Infallible), SqlError> {
-        refuse()
+    fn begin_subtransaction(&mut self) -> BoxFuture<'_, Result<(Arc<Transaction>, Infallible), SqlError>> {
+        Box::pin(async move { refuse() })
     }
 
-    async fn abort_subtransaction(&mut self, mark: &Infallible, _: SqlError) -> Result<SqlError, SqlError> {
-        match *mark {}
+    fn abort_subtransaction<'a>(
+        &'a mut self,
+        mark: &'a Infallible,
+        _: SqlError,
+    ) -> BoxFuture<'a, Result<SqlError, SqlError>> {
+        Box::pin(async move { match *mark {} })
     }
 }

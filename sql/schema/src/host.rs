@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use futures::future::BoxFuture;
 use sql_catalog::{Catalog, Locker, RoutineDescriptor, Table, TableUse};
 use sql_context::{SessionBase, SessionView, User};
@@ -41,10 +40,11 @@ pub struct SubmittedJob {
 }
 
 /// Provides DDL with a transaction, settings and a way to run user code.
-#[async_trait]
+///
+/// Not `#[async_trait]`: its lifetime bounds make rustc prove `Send` anew for each nested future, which takes minutes.
 pub trait Host: Send + Sync {
     /// Begins the transaction, unless it is open.
-    async fn begin(&mut self) -> Result<(), SqlError>;
+    fn begin(&mut self) -> BoxFuture<'_, Result<(), SqlError>>;
 
     /// The transaction. REQUIRES: it has begun.
     fn transaction(&mut self) -> Arc<Transaction>;
@@ -62,7 +62,11 @@ pub trait Host: Send + Sync {
     fn check_not_in_use(&self, table: &Table) -> Result<(), SqlError>;
 
     /// Registers the tables that the statement reads, and those whose rows it locks or changes.
-    async fn use_tables(&mut self, tables: &[u32], row_modes: &[TableUse]) -> Result<(), SqlError>;
+    fn use_tables<'a>(
+        &'a mut self,
+        tables: &'a [u32],
+        row_modes: &'a [TableUse],
+    ) -> BoxFuture<'a, Result<(), SqlError>>;
 
     /// The current roles and settings.
     fn settings(&self) -> &SessionBase;
@@ -98,22 +102,40 @@ pub trait Host: Send + Sync {
     fn may_load(&self, table: &Table) -> bool;
 
     /// Runs work on `tables`, and executes the routines that it calls.
-    async fn serve(&mut self, routines: Option<Arc<Routines>>, tables: &[u32], work: Work<'_>) -> Result<(), SqlError>;
+    fn serve<'a>(
+        &'a mut self,
+        routines: Option<Arc<Routines>>,
+        tables: &'a [u32],
+        work: Work<'a>,
+    ) -> BoxFuture<'a, Result<(), SqlError>>;
 
     /// Like [`Host::serve`], for a table that is being altered and that the routines therefore must not use.
-    async fn serve_alteration(&mut self, running: &Running, table: u32, work: Work<'_>) -> Result<(), SqlError>;
+    fn serve_alteration<'a>(
+        &'a mut self,
+        running: &'a Running,
+        table: u32,
+        work: Work<'a>,
+    ) -> BoxFuture<'a, Result<(), SqlError>>;
 
     /// Refuses a routine body whose meaning depends on `standard_conforming_strings`.
     fn check_strings(&self, body: &str) -> Result<(), SqlError>;
 
     /// Checks the body of a new routine.
-    async fn check_body(&mut self, routine: Arc<RoutineDescriptor>) -> Result<(), SqlError>;
+    fn check_body(&mut self, routine: Arc<RoutineDescriptor>) -> BoxFuture<'_, Result<(), SqlError>>;
 
     /// Plans the query of CREATE TABLE AS. Returns the names and types of its columns.
-    async fn plan_source(&mut self, query: &Statement, params: &[Datum]) -> Result<Vec<(String, Type)>, SqlError>;
+    fn plan_source<'a>(
+        &'a mut self,
+        query: &'a Statement,
+        params: &'a [Datum],
+    ) -> BoxFuture<'a, Result<Vec<(String, Type)>, SqlError>>;
 
     /// Inserts the rows of the query given to [`Host::plan_source`]. Returns their number.
-    async fn insert_source(&mut self, table: Arc<Table>, params: &Arc<[Datum]>) -> Result<u64, SqlError>;
+    fn insert_source<'a>(
+        &'a mut self,
+        table: Arc<Table>,
+        params: &'a Arc<[Datum]>,
+    ) -> BoxFuture<'a, Result<u64, SqlError>>;
 
     /// Announces a temporary object. Fails in a security-restricted operation.
     fn use_temporary_schema(&mut self) -> Result<(), SqlError>;

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Weak};
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use sql_bind::Variables;
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{Catalog, RoutineDescriptor};
@@ -44,7 +44,6 @@ enum Saved {
     Restricted(SettingsMark),
 }
 
-#[async_trait]
 impl Host for Session {
     type Plan = NestedPlan;
     type Mark = Subtransaction;
@@ -118,95 +117,108 @@ impl Host for Session {
         }
     }
 
-    async fn plan_nested(
-        &mut self,
-        statement: &Statement,
-        variables: &(dyn Fn() -> Variables + Sync),
+    fn plan_nested<'a>(
+        &'a mut self,
+        statement: &'a Statement,
+        variables: &'a (dyn Fn() -> Variables + Sync),
         cached: Option<Arc<StatementPlan<NestedPlan>>>,
-    ) -> Result<Arc<StatementPlan<NestedPlan>>, SqlError> {
-        self.handle().await?.transaction.require_sequential()?;
-        self.settings.check_restrictions(statement)?;
-        self.adopt_catalog()?;
-        loop {
-            let catalog = Arc::downgrade(self.handle().await?.catalog());
-            let plan = match cached.as_ref().filter(|cached| cached.executable.is_valid(self, &catalog)) {
-                Some(cached) => cached.clone(),
-                None => NestedPlan::make(self, statement, &variables(), catalog).await?,
-            };
-            if plan.tables.is_empty() || self.open.as_of.is_some() {
-                return Ok(plan);
-            }
+    ) -> BoxFuture<'a, Result<Arc<StatementPlan<NestedPlan>>, SqlError>> {
+        Box::pin(async move {
+            self.handle().await?.transaction.require_sequential()?;
+            self.settings.check_restrictions(statement)?;
+            self.adopt_catalog()?;
+            loop {
+                let catalog = Arc::downgrade(self.handle().await?.catalog());
+                let plan = match cached.as_ref().filter(|cached| cached.executable.is_valid(self, &catalog)) {
+                    Some(cached) => cached.clone(),
+                    None => NestedPlan::make(self, statement, &variables(), catalog).await?,
+                };
+                if plan.tables.is_empty() || self.open.as_of.is_some() {
+                    return Ok(plan);
+                }
 
-            // If a table changes during the wait, only this statement is planned again, and its caller goes on.
-            let locked = self.locker().0.use_tables(&plan.tables, &plan.executable.planned.row_modes).await;
-            match locked {
-                Err(error) if error.retry == RetryScope::Statement && adopts_newer_catalog(self)? => {}
-                locked => return locked.map(|()| plan),
+                // If a table changes during the wait, only this statement is planned again, and its caller goes on.
+                let locked = self.locker().0.use_tables(&plan.tables, &plan.executable.planned.row_modes).await;
+                match locked {
+                    Err(error) if error.retry == RetryScope::Statement && adopts_newer_catalog(self)? => {}
+                    locked => return locked.map(|()| plan),
+                }
             }
-        }
+        })
     }
 
-    async fn execute_nested(
-        &mut self,
-        plan: &StatementPlan<NestedPlan>,
-        statement: &Statement,
+    fn execute_nested<'a>(
+        &'a mut self,
+        plan: &'a StatementPlan<NestedPlan>,
+        statement: &'a Statement,
         params: Arc<[Datum]>,
         is_volatile: bool,
         fetch: Fetch,
-    ) -> Result<StatementResult, SqlError> {
-        let planned = &plan.executable.planned;
-        self.handle().await?.transaction.require_sequential()?;
+    ) -> BoxFuture<'a, Result<StatementResult, SqlError>> {
+        Box::pin(async move {
+            let planned = &plan.executable.planned;
+            self.handle().await?.transaction.require_sequential()?;
 
-        let is_serializable = self.open_handle().transaction.isolation() == txn::Isolation::Serializable;
-        let is_utility = matches!(planned.plan, Plan::Utility);
-        // Below SERIALIZABLE an insert locks its keys, and what is read next may rely on that.
-        let needs_locks = is_volatile && !is_serializable;
-        if is_utility || (planned.reads_tables && (needs_locks || self.deferred.postponed.affects_any(&planned.tables)))
-        {
-            self.deferred.postponed.verify().await?;
-        }
-        let _immediate = is_utility.then(|| self.deferred.postponed.pause());
+            let is_serializable = self.open_handle().transaction.isolation() == txn::Isolation::Serializable;
+            let is_utility = matches!(planned.plan, Plan::Utility);
+            // Below SERIALIZABLE an insert locks its keys, and what is read next may rely on that.
+            let needs_locks = is_volatile && !is_serializable;
+            if is_utility
+                || (planned.reads_tables && (needs_locks || self.deferred.postponed.affects_any(&planned.tables)))
+            {
+                self.deferred.postponed.verify().await?;
+            }
+            let _immediate = is_utility.then(|| self.deferred.postponed.pause());
 
-        if planned.tables.is_empty() && planned.resolves_names_late(statement) {
-            self.shared.manager.refresh().await?;
-            self.adopt_catalog()?;
-        }
+            if planned.tables.is_empty() && planned.resolves_names_late(statement) {
+                self.shared.manager.refresh().await?;
+                self.adopt_catalog()?;
+            }
 
-        let transaction = &self.open_handle().transaction;
-        let has_own_snapshot = is_volatile && transaction.isolation() == txn::Isolation::ReadCommitted;
-        if !(has_own_snapshot || planned.tables.is_empty()) {
-            self.use_planned(planned).await?;
-        }
+            let transaction = &self.open_handle().transaction;
+            let has_own_snapshot = is_volatile && transaction.isolation() == txn::Isolation::ReadCommitted;
+            if !(has_own_snapshot || planned.tables.is_empty()) {
+                self.use_planned(planned).await?;
+            }
 
-        let nested = NestedStatement { planned, statement, params, fetch };
-        let result = if is_volatile { nested.run_volatile(self).await? } else { nested.run(self).await? };
+            let nested = NestedStatement { planned, statement, params, fetch };
+            let result = if is_volatile { nested.run_volatile(self).await? } else { nested.run(self).await? };
 
-        self.report = None;
-        self.take_asked_settings()?;
-        if plan.write_command.is_some() {
-            self.hold_writes().await?;
-        }
-        Ok(result)
+            self.report = None;
+            self.take_asked_settings()?;
+            if plan.write_command.is_some() {
+                self.hold_writes().await?;
+            }
+            Ok(result)
+        })
     }
 
-    async fn fetch_more(&mut self, query: SuspendedQuery, count: usize) -> Result<RowStream, SqlError> {
-        self.resume_query(query, count).await
+    fn fetch_more(&mut self, query: SuspendedQuery, count: usize) -> BoxFuture<'_, Result<RowStream, SqlError>> {
+        Box::pin(self.resume_query(query, count))
     }
 
-    async fn begin_subtransaction(&mut self) -> Result<(Arc<Transaction>, Subtransaction), SqlError> {
-        let transaction = self.handle().await?.transaction.clone();
-        transaction.require_sequential()?;
-        if self.settings.timeouts().lock.is_some() {
-            // Otherwise the block could catch the timeout of an earlier statement's check.
-            self.deferred.postponed.verify().await?;
-        }
-        Ok((transaction, Subtransaction(self.mark())))
+    fn begin_subtransaction(&mut self) -> BoxFuture<'_, Result<(Arc<Transaction>, Subtransaction), SqlError>> {
+        Box::pin(async move {
+            let transaction = self.handle().await?.transaction.clone();
+            transaction.require_sequential()?;
+            if self.settings.timeouts().lock.is_some() {
+                // Otherwise the block could catch the timeout of an earlier statement's check.
+                self.deferred.postponed.verify().await?;
+            }
+            Ok((transaction, Subtransaction(self.mark())))
+        })
     }
 
-    async fn abort_subtransaction(&mut self, mark: &Subtransaction, cause: SqlError) -> Result<SqlError, SqlError> {
-        self.settings.base().asked_settings.take();
-        self.go_back(&mark.0).await;
-        Ok(self.in_words(cause).await)
+    fn abort_subtransaction<'a>(
+        &'a mut self,
+        mark: &'a Subtransaction,
+        cause: SqlError,
+    ) -> BoxFuture<'a, Result<SqlError, SqlError>> {
+        Box::pin(async move {
+            self.settings.base().asked_settings.take();
+            self.go_back(&mark.0).await;
+            Ok(self.in_words(cause).await)
+        })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use sql_catalog::{Catalog, FrozenCatalog, Locker, RoutineDescriptor, Table, TableUse};
 use sql_context::{SessionBase, SessionView};
 use sql_error::SqlError;
@@ -42,10 +42,9 @@ impl<'a> SchemaHost<'a> {
     }
 }
 
-#[async_trait]
 impl Host for SchemaHost<'_> {
-    async fn begin(&mut self) -> Result<(), SqlError> {
-        self.session.handle().await.map(drop)
+    fn begin(&mut self) -> BoxFuture<'_, Result<(), SqlError>> {
+        Box::pin(async move { self.session.handle().await.map(drop) })
     }
 
     fn transaction(&mut self) -> Arc<Transaction> {
@@ -71,8 +70,12 @@ impl Host for SchemaHost<'_> {
         self.session.calls.refuse_if_in_use(table)
     }
 
-    async fn use_tables(&mut self, tables: &[u32], row_modes: &[TableUse]) -> Result<(), SqlError> {
-        self.session.use_tables(tables, row_modes).await
+    fn use_tables<'a>(
+        &'a mut self,
+        tables: &'a [u32],
+        row_modes: &'a [TableUse],
+    ) -> BoxFuture<'a, Result<(), SqlError>> {
+        Box::pin(self.session.use_tables(tables, row_modes))
     }
 
     fn settings(&self) -> &SessionBase {
@@ -132,50 +135,72 @@ impl Host for SchemaHost<'_> {
         self.session.may_load(table)
     }
 
-    async fn serve(&mut self, routines: Option<Arc<Routines>>, tables: &[u32], work: Work<'_>) -> Result<(), SqlError> {
-        sql_routine::serve(self.session, routines, tables, work).await
+    fn serve<'a>(
+        &'a mut self,
+        routines: Option<Arc<Routines>>,
+        tables: &'a [u32],
+        work: Work<'a>,
+    ) -> BoxFuture<'a, Result<(), SqlError>> {
+        Box::pin(async move { sql_routine::serve(self.session, routines, tables, work).await })
     }
 
-    async fn serve_alteration(&mut self, running: &Running, table: u32, work: Work<'_>) -> Result<(), SqlError> {
-        sql_routine::serve_alteration(self.session, running, table, work).await
+    fn serve_alteration<'a>(
+        &'a mut self,
+        running: &'a Running,
+        table: u32,
+        work: Work<'a>,
+    ) -> BoxFuture<'a, Result<(), SqlError>> {
+        Box::pin(async move { sql_routine::serve_alteration(self.session, running, table, work).await })
     }
 
     fn check_strings(&self, body: &str) -> Result<(), SqlError> {
         sql_routine::check_strings(self.session.settings.base(), body)
     }
 
-    async fn check_body(&mut self, routine: Arc<RoutineDescriptor>) -> Result<(), SqlError> {
-        sql_routine::check_body(self.session, routine).await
+    fn check_body(&mut self, routine: Arc<RoutineDescriptor>) -> BoxFuture<'_, Result<(), SqlError>> {
+        Box::pin(async move { sql_routine::check_body(self.session, routine).await })
     }
 
-    async fn plan_source(&mut self, query: &Statement, params: &[Datum]) -> Result<Vec<(String, Type)>, SqlError> {
-        let given: Vec<_> = params.iter().map(Datum::natural_type).collect();
-        let planned = self.session.plan(query, &given).await?;
-        self.session.use_planned(&planned).await?;
+    fn plan_source<'a>(
+        &'a mut self,
+        query: &'a Statement,
+        params: &'a [Datum],
+    ) -> BoxFuture<'a, Result<Vec<(String, Type)>, SqlError>> {
+        Box::pin(async move {
+            let given: Vec<_> = params.iter().map(Datum::natural_type).collect();
+            let planned = self.session.plan(query, &given).await?;
+            self.session.use_planned(&planned).await?;
 
-        let planned = self.source.insert(planned);
-        let (Plan::Rows(source), Some(columns)) = (&planned.plan, &planned.columns) else {
-            return Err(SqlError::internal("the source of a table is not a query"));
-        };
-        Ok(columns
-            .iter()
-            .zip(&source.outputs)
-            .map(|(column, value)| (column.name.to_string(), value.ty.clone()))
-            .collect())
+            let planned = self.source.insert(planned);
+            let (Plan::Rows(source), Some(columns)) = (&planned.plan, &planned.columns) else {
+                return Err(SqlError::internal("the source of a table is not a query"));
+            };
+            Ok(columns
+                .iter()
+                .zip(&source.outputs)
+                .map(|(column, value)| (column.name.to_string(), value.ty.clone()))
+                .collect())
+        })
     }
 
-    async fn insert_source(&mut self, table: Arc<Table>, params: &Arc<[Datum]>) -> Result<u64, SqlError> {
-        let Some(planned @ Planned { plan: Plan::Rows(source), .. }) = self.source.as_deref() else {
-            return Err(SqlError::internal("the source of a table was not planned"));
-        };
-        let mut running = self.session.running_plan(planned, params);
-        running.may_load = !planned.is_eager && self.session.may_load(&table);
+    fn insert_source<'a>(
+        &'a mut self,
+        table: Arc<Table>,
+        params: &'a Arc<[Datum]>,
+    ) -> BoxFuture<'a, Result<u64, SqlError>> {
+        Box::pin(async move {
+            let Some(planned @ Planned { plan: Plan::Rows(source), .. }) = self.source.as_deref() else {
+                return Err(SqlError::internal("the source of a table was not planned"));
+            };
+            let mut running = self.session.running_plan(planned, params);
+            running.may_load = !planned.is_eager && self.session.may_load(&table);
 
-        let tables = [&planned.tables[..], &[table.id]].concat();
-        let insert = Modification::Insert(InsertPlan::of_query(table, source.clone(), running.functions())?);
-        let routines = running.routines.clone();
-        let inserted = Box::pin(planned.with.modify(running, &insert));
-        Ok(sql_routine::serve(self.session, routines, &tables, inserted).await?.rows)
+            let tables = [&planned.tables[..], &[table.id]].concat();
+            let insert = Modification::Insert(InsertPlan::of_query(table, source.clone(), running.functions())?);
+            let routines = running.routines.clone();
+            let inserted = Box::pin(planned.with.modify(running, &insert));
+            Ok(sql_routine::serve(self.session, routines, &tables, inserted).await?.rows)
+        })
     }
 
     fn use_temporary_schema(&mut self) -> Result<(), SqlError> {
