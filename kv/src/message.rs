@@ -29,7 +29,7 @@ pub struct NodeRequest {
     /// Which one. `None` comes only from a newer or broken peer.
     #[prost(
         oneof = "NodeRequestKind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 20, 21, 22, 40, 41"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 20, 21, 22, 35, 40, 41"
     )]
     pub kind: Option<NodeRequestKind>,
 }
@@ -76,6 +76,9 @@ pub enum NodeRequestKind {
     /// Which nodes are there, and how do they do?
     #[prost(message, tag = "13")]
     ListNodes(Ping),
+    /// Read the zone configurations now. The previous release refuses this, and reads them within a second.
+    #[prost(message, tag = "35")]
+    ReadZones(Ping),
     /// Decommission a node, or take it back.
     #[prost(message, tag = "14")]
     SetMembership(SetMembership),
@@ -342,6 +345,9 @@ pub struct Measured {
     /// Milliseconds a second that go into evaluating its requests.
     #[prost(double, tag = "9")]
     pub busy_ms: f64,
+    /// The nodes of the non-voters that have no data yet, if the replica leads.
+    #[prost(uint64, repeated, tag = "10")]
+    pub catching_up: Vec<u64>,
 }
 
 impl NodeRequest {

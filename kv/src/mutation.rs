@@ -112,6 +112,8 @@ clock::mutants! {
     ClosedBeforeApplied = "closed-before-applied",
     /// The victim of a deadlock depends on where the walk along its cycle began.
     VictimByWalk = "victim-by-walk",
+    /// A dead voter is replaced outside the zone's constraints.
+    RepairLeavesDomicile = "repair-leaves-domicile",
     /// A store is used although it has lost votes and entries that it had synced.
     StaleStoreVotes = "stale-store-votes",
     /// Heartbeats, pushes and intent resolution wait in the admission queue.

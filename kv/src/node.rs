@@ -15,6 +15,7 @@
 mod admin;
 mod checker;
 mod clocks;
+mod conformance;
 mod departure;
 mod drain;
 mod explain;
@@ -64,11 +65,11 @@ use tokio::sync::{oneshot, watch};
 pub use admin::{Admin, NodeInfo, RangeInfo, SettingError, StatusInfo};
 pub use checker::{CheckCounts, CheckInfo};
 pub use clocks::{ClockInfo, Solitude, error_bound};
+pub use conformance::Conformance;
 pub use explain::DecisionInfo;
 pub use init::has_cluster;
 pub use outage::UnavailableRange;
 pub use peers::{LISTED_LOCKS_MAX, PeerHandler};
-pub use zones::Conformance;
 
 use crate::Settings;
 use crate::api::Sender;

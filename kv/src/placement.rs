@@ -26,7 +26,8 @@
 //! found again by whoever leads after a crash. `decide` is called until it answers [`Action::Nothing`].
 //!
 //! Invariants: `voters_never_fewer` (no action leaves a range with fewer voters than it had, unless it has more
-//! than its target); an even number of voters is never aimed at.
+//! than its target, or they are outside a restricted home); an even number of voters is never aimed at;
+//! `survival_is_true` (no voluntary move breaks a met goal); `domicile_holds` (no replica is added outside its zone).
 //!
 //! It knows nothing of time, messages, or how its actions are carried out.
 
@@ -38,6 +39,7 @@ mod copies;
 mod leases;
 mod membership;
 mod non_voters;
+pub(crate) mod regions;
 mod shares;
 
 #[cfg(test)]
@@ -55,7 +57,8 @@ pub use shares::{Openings, Shares};
 
 use crate::descriptor::{Freeze, RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 use crate::locality::Locality;
-use crate::zone::Zone;
+use crate::mutation::{self, Mutant};
+use crate::zone::{Survival, Zone};
 
 /// How a node does, as far as its peers can tell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -122,7 +125,7 @@ pub struct RangeView {
     pub bytes: u64,
     /// What holds for its first key.
     pub zone: Arc<Zone>,
-    /// The first key inside it at which another zone begins.
+    /// A key inside it at which another zone begins.
     pub zone_boundary: Option<Bytes>,
     /// The key that would divide what it serves, if that is too much for one range.
     pub load_split_key: Option<Bytes>,
@@ -359,7 +362,49 @@ impl<'v> Look<'v> {
 
     /// Whether it has the voters it should have, all on nodes that live, and no learner.
     fn is_well(&self) -> bool {
-        self.voters.len() == self.range.target && self.is_at_rest()
+        self.voters.len() <= self.range.target && self.is_whole() && self.is_at_rest()
+    }
+
+    /// Whether it has as many voters as the cluster has room for. On four nodes, a target of five means three.
+    fn is_whole(&self) -> bool {
+        let room = || self.cluster.nodes().iter().filter(|node| !choose::loses_copies(self, node)).count();
+        let voters = self.voters.len();
+        voters >= self.range.target || (voters >= 3 && !voters.is_multiple_of(2) && room() == voters + 1)
+    }
+
+    fn voter_localities(&self) -> impl Iterator<Item = &'v Locality> + Clone {
+        self.voters.iter().filter_map(|id| self.view_of(*id)).map(|node| &node.locality)
+    }
+
+    /// How far voters in these places are from what the zone asks.
+    fn misfit<'l>(&self, voters: impl Iterator<Item = &'l Locality> + Clone) -> usize {
+        regions::misfit(&self.range.zone, voters, self.range.target, self.range.non_voters)
+    }
+
+    /// Panics if an action would take a replica out of its zone, or give up a survival goal that is met.
+    fn assert_safe(&self, action: &Action) {
+        let (zone, range_id) = (&self.range.zone, self.range.descriptor.range_id);
+        let (added, replaced) = match action {
+            Action::Add { nodes } => (&nodes[..], None),
+            Action::AddNonVoter { node } => (std::slice::from_ref(node), None),
+            Action::Move { node, replaces } | Action::Relocate { node, replaces } => {
+                (std::slice::from_ref(node), Some(replaces))
+            }
+            _ => return,
+        };
+        let added = added.iter().filter_map(|node| self.cluster.node(*node)).map(|node| &node.locality);
+        assert!(
+            added.clone().all(|node| zone.constraints.allows(node)) || mutation::is(Mutant::RepairLeavesDomicile),
+            "domicile_holds: range {range_id} is to {action}, outside {}",
+            zone.constraints
+        );
+
+        let (Some(goal), Some(replaced)) = (zone.survival_goal, replaced) else { return };
+        let was_met = goal.excess(self.voter_localities(), self.range.target) == 0
+            && (goal == Survival::Region || self.misfit(self.voter_localities()) == 0);
+        let staying = self.voters.iter().filter(|id| *id != replaced).filter_map(|id| self.view_of(*id));
+        let is_met = goal.excess(staying.map(|node| &node.locality).chain(added), self.range.target) == 0;
+        assert!(is_met || !was_met, "survival_is_true: range {range_id} is to {action}, which breaks its goal");
     }
 
     /// Whether it has no learner, and all its voters are on nodes that live.
@@ -381,12 +426,14 @@ impl<'v> Look<'v> {
 /// The next step towards where the range's replicas should be.
 pub fn decide(range: &RangeView, cluster: &ClusterView) -> Decision {
     let look = Look::at(range, cluster);
-    bounds::finish_merge(range)
+    let decision = bounds::finish_merge(range)
         .or_else(|| membership::finish(&look))
         .or_else(|| membership::give_up(&look))
         .or_else(|| membership::promote(&look))
         .or_else(|| bounds::split_between_zones(&look))
+        .or_else(|| leases::bring_home(&look))
         .or_else(|| copies::change(&look))
+        .or_else(|| copies::confine(&look))
         .or_else(|| bounds::split(&look))
         .or_else(|| copies::conform(&look))
         .or_else(|| leases::prefer(&look))
@@ -400,5 +447,7 @@ pub fn decide(range: &RangeView, cluster: &ClusterView) -> Decision {
             } else {
                 Decision::new(Action::Nothing, "as it should be, or as well as it can be")
             }
-        })
+        });
+    look.assert_safe(&decision.action);
+    decision
 }

@@ -88,6 +88,11 @@ impl Registry {
         &self.gates
     }
 
+    /// Whether the node records were read since this node started.
+    pub(crate) fn was_read(&self) -> bool {
+        self.was_read.load(Ordering::Acquire)
+    }
+
     /// Says which of the nodes this is.
     pub fn set_own(&self, node: u64) {
         *self.own.write() = Some(node);

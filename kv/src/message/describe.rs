@@ -29,6 +29,7 @@ fn request_words(kind: &NodeRequestKind) -> String {
     match kind {
         NodeRequestKind::Batch(batch) => batch_words(batch),
         NodeRequestKind::Ping(_) => "ping".to_owned(),
+        NodeRequestKind::ReadZones(_) => "read zones".to_owned(),
         NodeRequestKind::Join(join) => format!("join, from {}", join.address),
         NodeRequestKind::Discover(_) => "who is there?".to_owned(),
         NodeRequestKind::Announce(announce) => format!("here is node {}", announce.node.node_id),

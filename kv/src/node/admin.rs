@@ -14,10 +14,10 @@ use raft_groups::{Class, NodeId};
 use super::Shared;
 use super::checker::{CheckCounts, CheckInfo};
 use super::clocks::{ClockInfo, error_bound};
+use super::conformance::Conformance;
 use super::explain::DecisionInfo;
 use super::peers::PeerHandler;
 use super::upgrade::{PRESERVE_DOWNGRADE, Upgrade, UpgradeError, VERSION};
-use super::zones::Conformance;
 use crate::api::{KvError, LockInfo, Put, RequestKind, ResponseKind, Span, SplitRange, TransferLease, UnsplitRange};
 use crate::descriptor::RangeDescriptor;
 use crate::directory;
@@ -46,6 +46,10 @@ pub struct RangeInfo {
     pub descriptor: RangeDescriptor,
     /// The node that holds the lease, as far as is known.
     pub leaseholder: Option<u64>,
+    /// The node that leads the range, or looks after it while it hibernates, if that answered.
+    pub leader: Option<u64>,
+    /// The nodes whose replicas have not received the range's data yet, according to the leader.
+    pub catching_up: Vec<u64>,
     /// The nodes of the voters that answer the range's leader; `None` when it did not say.
     pub live_voters: Option<Vec<u64>>,
     /// Bytes of keys and values, live and not; `None` when the leaseholder did not answer.
@@ -299,8 +303,10 @@ impl Shared {
                 let descriptor = if newest.generation > descriptor.generation { newest } else { descriptor.clone() };
                 let (bytes, keys) = (Some(measured.bytes), Some(measured.keys));
                 let info = found.get_or_insert(RangeInfo {
-                    descriptor,
+                    descriptor: descriptor.clone(),
                     leaseholder,
+                    leader: None,
+                    catching_up: Vec::new(),
                     live_voters: None,
                     bytes,
                     keys,
@@ -311,6 +317,10 @@ impl Shared {
                 }
                 // Whoever leads hears itself.
                 if !measured.live_voters.is_empty() {
+                    if descriptor.generation >= info.descriptor.generation {
+                        (info.descriptor, info.leaseholder) = (descriptor, leaseholder);
+                    }
+                    (info.leader, info.catching_up) = (Some(node), measured.catching_up);
                     info.live_voters = Some(measured.live_voters);
                     break;
                 }
@@ -319,6 +329,8 @@ impl Shared {
         found.unwrap_or(RangeInfo {
             descriptor,
             leaseholder: believed,
+            leader: None,
+            catching_up: Vec::new(),
             live_voters: None,
             bytes: None,
             keys: None,

@@ -53,6 +53,8 @@ impl Handler for KvHandler {
                 Ok(joined) => NodeAnswerKind::Joined(joined),
                 Err(error) => NodeAnswerKind::Error(WireError { kind: Some(error) }),
             },
+            NodeRequestKind::ReadZones(_) if node.refresh_zones().await => NodeAnswerKind::Done(Pong {}),
+            NodeRequestKind::ReadZones(_) => return Err("failed to read the zone configurations".to_owned()),
             NodeRequestKind::Discover(_) => NodeAnswerKind::Known(node.known()),
             NodeRequestKind::Announce(announce) => {
                 node.meet(&announce.node).await;
@@ -187,7 +189,15 @@ impl Shared {
         };
         let (stats, lease) = (held.replica.stats(), held.replica.lease());
         let count = |count: i64| u64::try_from(count).unwrap_or(0);
+        let catching_up = self.leader_status(&held).map(|status| {
+            let has_data = |id: u64| status.peers.get(&id.into()).is_some_and(|peer| peer.matched.is_some());
+            let range = held.replica.descriptor();
+            Vec::from_iter(
+                range.non_voters().filter(|replica| !has_data(replica.replica_id)).map(|replica| replica.node_id),
+            )
+        });
         Measured {
+            catching_up: catching_up.unwrap_or_default(),
             leaseholder: lease.node,
             bytes: count(stats.total_bytes()),
             keys: count(stats.live_count),

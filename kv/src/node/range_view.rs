@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use raft_groups::{GroupStatus, ReplicaId};
 
 use super::Shared;
@@ -12,6 +13,7 @@ use crate::descriptor::{RangeDescriptor, ReplicaDescriptor};
 use crate::liveness::Membership;
 use crate::placement::{NodeHealth, NodeView, Openings, Origin, RangeLoad, RangeView};
 use crate::store::Held;
+use crate::zone::Zones;
 
 /// A voter that was not heard of for longer, or lags by more entries, is not given a lease only because it would be better there.
 const HEARD_WITHIN: Duration = Duration::from_secs(1);
@@ -56,7 +58,7 @@ pub(super) fn view_of(
         non_voters: shared.non_voters_wanted(&descriptor),
         bytes,
         zone: zones.at(&descriptor.start).clone(),
-        zone_boundary: zones.boundary_in(&descriptor).cloned(),
+        zone_boundary: middle_boundary(&zones, &descriptor),
         load_split_key: held.replica.load_split_key(),
         cold_neighbour: None,
         holds_lease: status.is_leader && held.replica.has_lease_lately(),
@@ -65,6 +67,12 @@ pub(super) fn view_of(
         openings,
         descriptor,
     })
+}
+
+/// Where to split a range that lies in several zones: in the middle, so that both halves go on splitting side by side.
+fn middle_boundary(zones: &Zones, range: &RangeDescriptor) -> Option<Bytes> {
+    let boundaries = Vec::from_iter(zones.overlapping(&range.start, &range.end).skip(1).map(|(key, _)| key));
+    boundaries.get(boundaries.len() / 2).copied().cloned()
 }
 
 /// The other voters that answer, and whose log is nearly as good: one that takes the lease over does so at once.
@@ -97,6 +105,9 @@ fn load_of(shared: &Shared, held: &Held) -> Option<RangeLoad> {
 
 /// How many voters a range should have. Where one's node is to go, no more than the nodes that stay can have: it could not leave.
 fn target_of(shared: &Shared, descriptor: &RangeDescriptor) -> usize {
+    if let Some(voters) = shared.fitted_voters(descriptor) {
+        return voters;
+    }
     let leaves = |replica: &ReplicaDescriptor| shared.registry.membership(replica.node_id) != Membership::Active;
     if descriptor.replicas.iter().any(leaves) {
         let stays = |node: &&NodeView| !node.is_leaving && node.health != NodeHealth::Dead;

@@ -87,6 +87,7 @@ pub(super) fn decision_about(
 pub(super) async fn process(shared: &Shared, held: &Held) {
     let range_id = held.replica.range_id();
     let mut pause = PAUSE_MIN;
+    let mut may_be_outdated = !crate::keys::is_system(&held.replica.descriptor().start);
     let neighbour = shared.cold_neighbour(&held.replica).await;
     if neighbour.is_some() {
         hear_followers(held).await;
@@ -118,9 +119,17 @@ pub(super) async fn process(shared: &Shared, held: &Held) {
                 tokio::time::sleep(pause).await;
                 pause = (pause * 2).min(PAUSE_MAX);
             }
-            Action::Move { .. } | Action::TransferLease { .. }
-                if !shared.take_move(&cluster, &view, &decision.action) =>
+            // Another node may have placed the range by newer zones before it came to be led here.
+            Action::Add { .. } | Action::AddNonVoter { .. } | Action::Move { .. } | Action::Relocate { .. }
+                if std::mem::take(&mut may_be_outdated) =>
             {
+                if !shared.refresh_zones().await
+                    && !view.descriptor.voters().any(|voter| shared.registry.health(voter.node_id) == NodeHealth::Dead)
+                {
+                    break;
+                }
+            }
+            action if is_optional(action, &view, &cluster) && !shared.take_move(&cluster, &view, action) => {
                 break;
             }
             action => {
@@ -146,6 +155,14 @@ pub(super) async fn process(shared: &Shared, held: &Held) {
         // It changes faster than it is entered: the next entry stands for many changes.
         tokio::time::sleep(PAUSE_MAX).await;
     }
+}
+
+/// Whether an action only improves the balance, and so waits for its turn. What a zone asks for does not.
+fn is_optional(action: &Action, range: &RangeView, cluster: &ClusterView) -> bool {
+    let Action::TransferLease { node, .. } = action else { return matches!(action, Action::Move { .. }) };
+    let rank = |node: u64| cluster.node(node).map(|node| range.zone.lease_preferences.rank(&node.locality));
+    let leader = range.descriptor.replicas.iter().find(|replica| replica.replica_id == range.leader);
+    leader.is_none_or(|leader| rank(*node) >= rank(leader.node_id))
 }
 
 /// Gives the followers of a range that was woken for a merge a moment to answer. Without them it is not frozen, and the next look comes
@@ -305,8 +322,11 @@ async fn hand_over(shared: &Shared, descriptor: &RangeDescriptor, may: impl Fn(u
         .filter(|replica| replica.node_id != shared.identity.node_id && may(replica.replica_id))
         .filter(|replica| shared.registry.health(replica.node_id) == NodeHealth::Live)
         .collect();
-    // Rather one that stays.
-    heirs.sort_by_key(|replica| shared.registry.membership(replica.node_id));
+    // Rather one that stays, and that the zone prefers.
+    let zones = shared.zones.get();
+    let rank =
+        |node| Some(zones.as_ref()?.at(&descriptor.start).lease_preferences.rank(&shared.registry.locality(node)?));
+    heirs.sort_by_key(|replica| (shared.registry.membership(replica.node_id), rank(replica.node_id)));
     let heir = heirs.first();
     let Some(heir) = heir else { return Err("nobody is there to hand the lease to".to_owned()) };
     let transfer = TransferLease { key: descriptor.start.clone(), target_node: heir.node_id };

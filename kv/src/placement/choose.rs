@@ -6,6 +6,7 @@
 use super::balance::{Load, WORTH_MIN, copies_on, leases_on};
 use super::{Look, NodeHealth, NodeView, leases};
 use crate::descriptor::ReplicaRole;
+use crate::mutation::{self, Mutant};
 
 /// What it must be worth for leases to move a copy for them, whose bytes have to be sent; and what it may cost in copies. A lease weighs
 /// more than a copy, there being fewer: nodes carry more alike all the same.
@@ -19,7 +20,9 @@ pub(super) fn takes_copies(node: &NodeView) -> bool {
 
 /// Whether the range's copy on a node is to be replaced by another.
 pub(super) fn loses_copies(look: &Look<'_>, node: &NodeView) -> bool {
-    node.health == NodeHealth::Dead || node.is_leaving || !look.range.zone.allows_voter(&node.locality)
+    let is_allowed = look.range.zone.allows_voter(&node.locality)
+        || (mutation::is(Mutant::RepairLeavesDomicile) && look.voters.iter().any(|id| look.is_dead(*id)));
+    node.health == NodeHealth::Dead || node.is_leaving || !is_allowed
 }
 
 /// The nodes that could take a copy.
@@ -62,6 +65,8 @@ pub(super) fn best(look: &Look<'_>, candidates: Vec<&NodeView>, count: usize) ->
                 is_avoided(look, node),
                 misfit(look, node, &taken),
                 shared(node, &taken),
+                // A non-voter becomes a voter without a snapshot.
+                look.range.descriptor.replica_on(node.node_id).is_none(),
                 load(look, node),
                 preference(look, node),
             )
@@ -138,9 +143,9 @@ pub(super) fn mover(look: &Look<'_>, to: &NodeView, is_there: bool) -> Option<u6
 pub(super) fn is_still_better(look: &Look<'_>, voter: u64, to: &NodeView) -> bool {
     let neighbour = look.range.cold_neighbour.as_ref();
     let is_for_merge = neighbour.is_some_and(|left| left.descriptor.replica_on(to.node_id).is_some());
-    is_for_merge
-        || gain(look, voter, to, true)
-            .is_some_and(|gain| gain.place > (0, 0) || gain.place == (0, 0) && gain.worth > -2.0 * LEASE_COST_MAX)
+    gain(look, voter, to, true).is_some_and(|Gain { place, worth }| {
+        place > (0, 0) || (is_for_merge && place.0 == 0) || (place == (0, 0) && worth > -2.0 * LEASE_COST_MAX)
+    })
 }
 
 /// Whether the voters would fit the zone better with one of them on `to`.
@@ -179,7 +184,7 @@ fn one_copy(look: &Look<'_>) -> Load {
 
 /// How far voters on a node and on others are from what the zone asks.
 fn misfit(look: &Look<'_>, node: &NodeView, others: &[&NodeView]) -> usize {
-    look.range.zone.misfit(others.iter().map(|other| &other.locality).chain([&node.locality]), look.range.non_voters)
+    look.misfit(others.iter().map(|other| &other.locality).chain([&node.locality]))
 }
 
 /// How many tiers of locality a node has in common with others, all together.

@@ -35,18 +35,32 @@ pub(super) fn change(look: &Look<'_>) -> Option<Decision> {
     None
 }
 
+/// Voters outside a restricted home that has no node for them at present. Residency outranks the number of replicas.
+pub(super) fn confine(look: &Look<'_>) -> Option<Decision> {
+    let zone = &look.range.zone;
+    if zone.home_region.is_none() || !zone.constraints.is_confining() || !look.learners.is_empty() {
+        return None;
+    }
+    let is_inside = |id: &u64| look.view_of(*id).is_none_or(|node| zone.constraints.allows(&node.locality));
+    let voters = Vec::from_iter(look.voters.iter().copied().filter(is_inside));
+    let live = voters.iter().filter(|id| look.view_of(**id).is_some_and(choose::takes_copies)).count();
+    (voters.len() < look.voters.len() && live > look.range.target / 2).then(|| {
+        Decision::new(Action::ChangeVoters { voters }, format!("no replica may stay outside {}", zone.constraints))
+    })
+}
+
 /// A copy that the zone wants elsewhere, though it may be where it is.
 pub(super) fn conform(look: &Look<'_>) -> Option<Decision> {
     let zone = &look.range.zone;
-    let places = look.voters.iter().filter_map(|id| look.view_of(*id)).map(|node| &node.locality);
-    if zone.misfit(places, look.range.non_voters) == 0 || !look.is_well() {
+    if look.misfit(look.voter_localities()) == 0 || !look.is_well() {
         return None;
     }
     let helps = |node: &&NodeView| node.receiving < RECEIVED_MAX && choose::fits_better(look, node);
     let node = choose::best(look, choose::promising(look).into_iter().filter(helps).collect(), 1).pop()?;
     let replaces = choose::mover(look, look.cluster.node(node)?, false)?;
+    let goal = zone.survival_goal.map(|goal| format!("survival goal {}, ", goal.name())).unwrap_or_default();
     let reason = format!(
-        "the zone has constraints {}, voter constraints {} and lease preferences {}",
+        "the zone has {goal}constraints {}, voter constraints {} and lease preferences {}",
         zone.constraints, zone.voter_constraints, zone.lease_preferences
     );
     Some(Decision::new(Action::Relocate { node, replaces }, reason))

@@ -25,11 +25,17 @@ const JITTER: f64 = 0.5;
 /// clients, and only make another node the busy one.
 const DOMINANT: f64 = 0.75;
 
+/// A lease goes to its home region before the replicas do. Reads are local at once, and snapshots stay within the region.
+pub(super) fn bring_home(look: &Look<'_>) -> Option<Decision> {
+    if look.range.zone.home_region.is_some() && look.is_at_rest() { prefer(look) } else { None }
+}
+
 /// A lease that the zone prefers elsewhere.
 pub(super) fn prefer(look: &Look<'_>) -> Option<Decision> {
     let here = rank(look, look.view_of(look.range.leader)?);
     let better = heirs(look).into_iter().filter(|node| rank(look, node) < here);
-    let node = better.min_by_key(|node| (rank(look, node), node.leases))?.node_id;
+    // Lease counts lag, so all ranges of a table would choose the same node by them.
+    let node = better.min_by_key(|node| (rank(look, node), choose::preference(look, node)))?.node_id;
     let reason = format!("the zone prefers leases in {}", look.range.zone.lease_preferences);
     Some(Decision::new(Action::TransferLease { node, follows: true }, reason))
 }

@@ -85,7 +85,7 @@ pub(super) fn give_up(look: &Look<'_>) -> Option<Decision> {
         order.truncate(count);
         Some(Decision::new(Action::DropLearners { replicas: order }, reason))
     };
-    let most = look.range.target.max(voters.len());
+    let most = if look.is_whole() { voters.len() } else { look.range.target };
     if aim > most && moved(look, learners).is_none() {
         return drop(aim - most, "the voter that the learner was to replace is back");
     }
@@ -126,7 +126,7 @@ fn wanted(look: &Look<'_>, ready: &BTreeSet<u64>) -> BTreeSet<u64> {
 
 /// The voter that leaves because its copy is the one learner's by now.
 fn moved(look: &Look<'_>, learners: &BTreeSet<u64>) -> Option<u64> {
-    let is_whole = look.voters.len() >= look.range.target && look.lost_voters().is_empty();
+    let is_whole = look.is_whole() && look.lost_voters().is_empty();
     let learner = learners.first().filter(|id| learners.len() == 1 && is_whole && !look.is_stuck(**id))?;
     let to = look.view_of(*learner)?;
     match look.replica(*learner)?.replaces {

@@ -138,6 +138,20 @@ fn copies_go_to_nodes_with_fewer_of_them() {
 }
 
 #[test]
+fn three_voters_of_a_wanted_five_still_spread_over_four_nodes() {
+    let nodes = [(1, "region=e"), (2, "region=e"), (3, "region=e"), (4, "region=u")]
+        .map(|(id, at)| node(id, NodeHealth::Live, at));
+    let view = RangeView { target: 5, openings: all_open(), ..range(&[1, 2, 3], &[]) };
+    assert!(matches!(action(&view, &nodes), Action::Move { node: 4, .. }));
+
+    let mut view = RangeView { target: 5, ..range(&[1, 2, 3], &[4]) };
+    view.descriptor.replicas[3].replaces = 3;
+    assert_eq!(action(&view, &nodes), Action::Wait);
+    view.caught_up.insert(4);
+    assert_eq!(action(&view, &nodes), Action::ChangeVoters { voters: vec![1, 2, 4] });
+}
+
+#[test]
 fn five_copies_where_there_are_five_nodes() {
     let mut view = range(&[1, 2, 3], &[]);
     view.target = 5;

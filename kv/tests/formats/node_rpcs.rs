@@ -42,6 +42,7 @@ fn node_rpcs() {
         Measured {
             leaseholder: U64, bytes: U64, keys: U64, descriptor: Some(RangeDescriptor::default()),
             lease_expiration: TIMESTAMP, live_voters: vec![U64], requests: 1.5, gc_threshold: TIMESTAMP, busy_ms: 1.5,
+            catching_up: vec![U64],
         }
         ClosedTimestamp { range_id: U64, index: U64, timestamp: TIMESTAMP }
     }
@@ -50,7 +51,8 @@ fn node_rpcs() {
         Batch(BatchRequest::default()), Ping(Ping {}), Join(Join::default()), Discover(Discover {}),
         Announce(Announce::default()), Removed(Removed::default()), Measure(Measure::default()), Init(Ping {}),
         ReadClock(Ping {}), CheckRange(CheckRange::default()), AskCheck(AskCheck::default()),
-        ReadChecked(ReadChecked::default()), ListNodes(Ping {}), SetMembership(SetMembership::default()),
+        ReadChecked(ReadChecked::default()), ListNodes(Ping {}), ReadZones(Ping {}),
+        SetMembership(SetMembership::default()),
         Drain(DrainRequest::default()), Explain(Explain::default()), PrepareMerge(RangeDescriptor::default()),
         ConfirmIdle(ClosedTimestamps::default()), IdleClosed(ClosedTimestamps::default()),
         Hibernate(Hibernate::default()), AwaitReplicas(AwaitReplicas::default()), Peer(blob()),
