@@ -61,6 +61,7 @@ pub mod peer_message;
 pub mod pg_catalog;
 mod pin;
 mod private;
+pub mod provisional_zones;
 mod readable;
 pub mod sequence_cache;
 pub mod sequence_counter;
@@ -117,7 +118,7 @@ pub use pin::{FrozenCatalog, Pin, table_changed};
 pub use readable::KeyFormatter;
 pub use table_locks::TableLocks;
 pub use writer::{CatalogWriter, Committed};
-pub use zones::NamedZone;
+pub use zones::{NamedZone, TableZones};
 
 /// `pg_catalog`'s OID.
 pub const PG_CATALOG_OID: u32 = 11;

@@ -7,6 +7,10 @@ clock::mutants! {
     AlterAtOldSnapshot = "alter-at-old-snapshot",
     /// DDL does not check whether concurrent commits conflict with its changes.
     DdlIgnoresConflicts = "ddl-ignores-conflicts",
+    /// A new index takes rows before its ranges are where its zone confines them.
+    LoadBeforeZone = "load-before-zone",
+    /// A survival goal counts as met whatever the state of the system ranges.
+    SystemIgnoresGoal = "system-ignores-goal",
     /// A transaction reads a new index at a snapshot from before it was built.
     IndexNewerThanSnapshot = "index-newer-than-snapshot",
     /// DROP REGION does not look for rows in the region.

@@ -74,6 +74,14 @@ pub struct ColumnStatistics {
 }
 
 impl TableStatistics {
+    /// Removes the values that were sampled from rows. The counts stay.
+    pub(crate) fn remove_values(&mut self) {
+        for column in self.columns.values_mut() {
+            (column.common_values, column.common_fractions, column.histogram) = Default::default();
+        }
+        self.extended.values_mut().for_each(|extended| extended.common.clear());
+    }
+
     /// Those of a column, unless it is newer than they are.
     pub fn column(&self, column: &ColumnDescriptor) -> Option<&ColumnStatistics> {
         self.columns.get(&column.id).filter(|found| found.ty == column.ty)

@@ -338,6 +338,9 @@ impl CatalogWriter {
         let ids = BTreeSet::from_iter(self.changes.keys().chain(&self.touched).copied());
         claims::assert_consistent(&newest, &self.catalog, &ids);
         zones::publish(transaction, &newest, &self.catalog, &ids).await?;
+        for id in &ids {
+            crate::provisional_zones::follow(transaction, &newest, &self.catalog, *id).await?;
+        }
         for part in &self.guards {
             store::write_counter(transaction, keys::guard_key(*part), newest.version + 1).await?;
         }

@@ -8,14 +8,19 @@
 //! A database's spans are worked out anew in each transaction that changes it, so that they follow whatever is created, dropped or
 //! rewritten, and commit with it. The lock on the catalog version keeps other writers away from the row.
 
+mod derive;
+
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use kv_types::zone::{SpanConfig, SpanConfigs, ZoneOptions};
+use kv_types::zone::{SURVIVAL_GOAL, SpanConfig, SpanConfigs, Survival, ZoneOptions};
 use sql_error::SqlError;
 use txn::{LockStrength, ReadKind, ScanRequest, Transaction};
 
-use super::{Catalog, IndexDescriptor, Table};
+pub use derive::TableZones;
+
+use super::{Catalog, IndexDescriptor, Table, TableDescriptor};
+use crate::mutation::{self, Mutant};
 
 /// A zone that belongs to no database. The numbers own rows, as the OIDs of databases do, which are higher.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,64 +69,90 @@ pub(super) async fn publish(
         databases.extend(zoned_database(old, id).into_iter().chain(zoned_database(new, id)));
     }
     for database in databases {
-        publish_database(transaction, new, database).await?;
+        write(transaction, database.into(), database_spans(new, database)).await?;
     }
     Ok(())
 }
 
 /// The database whose spans depend on an object.
 fn zoned_database(catalog: &Catalog, id: u32) -> Option<u32> {
-    let table = catalog.table(id);
-    let database_id =
-        table.and_then(|table| catalog.schema_by_id(table.schema_id)).map_or(id, |schema| schema.database_id);
-    let is_inherited = !catalog.database_by_id(database_id)?.zone.is_empty();
-    (is_inherited || table.is_some_and(|table| has_own_zone(table))).then_some(database_id)
-}
-
-fn has_own_zone(table: &Table) -> bool {
-    !table.zone.is_empty()
-        || table
-            .all_indexes()
-            .chain(table.shadow_indexes())
-            .any(|index| !index.zone.is_empty() || !index.partitions.is_empty())
-}
-
-async fn publish_database(transaction: &Transaction, catalog: &Catalog, database_id: u32) -> Result<(), SqlError> {
-    let inherited = catalog.database_by_id(database_id).map(|database| database.zone.clone()).unwrap_or_default();
-    let mut spans = Vec::new();
-    let has_zone = |table: &Table| !inherited.is_empty() || has_own_zone(table);
-    for table in catalog.tables_of(database_id).filter(|table| table.kind().has_storage() && has_zone(table)) {
-        spans.push(span(table.span(), inherited.clone().into_iter().chain(table.zone.clone()).collect()));
-        spans.extend(
-            table
-                .all_indexes()
-                .chain(table.shadow_indexes())
-                .flat_map(|index| of_index(table, index, ZoneOptions::new())),
-        );
+    match catalog.table(id) {
+        Some(table) => catalog.zones_of(table).filter(|zones| zones.is_configured()).map(|zones| zones.database.id),
+        None => catalog
+            .database_by_id(id)
+            .filter(|database| !database.zone.is_empty() || database.regions.is_some())
+            .map(|_| id),
     }
-    write(transaction, database_id.into(), spans).await
+}
+
+fn database_spans(catalog: &Catalog, database_id: u32) -> Vec<SpanConfig> {
+    let Some(database) = catalog.database_by_id(database_id) else { return Vec::new() };
+    let mut spans = Vec::new();
+
+    // The system ranges take the strongest goal of any span. This one gives it to them before there is a table.
+    if database.regions.as_ref().is_some_and(|regions| regions.goal() == Survival::Region) {
+        spans.push(span(system_span(), [(SURVIVAL_GOAL.to_owned(), Survival::Region.name().to_owned())].into()));
+    }
+
+    for table in catalog.stored_tables(database_id) {
+        let zones = TableZones { database, table };
+        if !zones.is_configured() {
+            continue;
+        }
+        if let Some(column) = table.region_column() {
+            let leads =
+                |index: &IndexDescriptor| index.columns.first().is_some_and(|first| first.column_id == column.id);
+            assert!(
+                table.all_indexes().all(leads),
+                "zones_follow_locality: an index of table {} lacks the region",
+                table.id
+            );
+        }
+
+        spans.push(span(table.span(), zones.options()));
+        spans.extend(table.all_indexes().flat_map(|index| zones.index_spans(index, ZoneOptions::new())));
+        if let Some(shadow) = table.shadow() {
+            // It may have another locality than the public table.
+            let zones = TableZones { database, table: &shadow.table };
+            spans.extend(table.shadow_indexes().flat_map(|index| zones.of_index(index)));
+        }
+    }
+    spans
 }
 
 /// The spans of an index with all that it inherits in its database, for when that is gone.
 pub(super) fn of_index_alone(catalog: &Catalog, table_id: u32, index_id: u32) -> Option<Vec<SpanConfig>> {
     let table = catalog.table(table_id)?;
-    let database = catalog.database_by_id(catalog.schema_by_id(table.schema_id)?.database_id)?;
-    let inherited = database.zone.clone().into_iter().chain(table.zone.clone()).collect();
-    Some(of_index(table, table.all_indexes().find(|index| index.index_id == index_id)?, inherited))
+    Some(catalog.zones_of(table)?.of_index(table.all_indexes().find(|index| index.index_id == index_id)?))
 }
 
-/// The span of an index, and those of its partitions in each bucket.
-fn of_index(table: &Table, index: &IndexDescriptor, mut inherited: ZoneOptions) -> Vec<SpanConfig> {
-    inherited.extend(index.zone.clone());
-    let mut spans = vec![span(table.index_span(index), inherited)];
-    for partition in &index.partitions {
-        for prefix in table.keys(index).bucket_prefixes() {
-            let key = |behind: &[u8]| Bytes::from([&prefix, behind].concat());
-            let end = |end: &[u8]| if end.is_empty() { kv_types::keys::prefix_end(&prefix) } else { key(end) };
-            spans.extend(partition.spans.iter().map(|(from, to)| span((key(from), end(to)), partition.zone.clone())));
-        }
+impl Catalog {
+    /// The zones of a version of a table; `None` if its database is gone.
+    pub fn zones_of<'a>(&'a self, table: &'a TableDescriptor) -> Option<TableZones<'a>> {
+        let database = self.database_by_id(self.schema_by_id(table.schema_id)?.database_id)?;
+        Some(TableZones { database, table })
     }
-    spans
+
+    /// Whether some of a table's data is forbidden on some nodes, so that its values must not be stored outside its ranges.
+    pub fn is_confined(&self, table: &TableDescriptor) -> bool {
+        self.zones_of(table).is_some_and(TableZones::is_confined)
+    }
+
+    /// The spans that must be available for a database to work, each with its table, or `None` for the system ranges.
+    pub fn spans_needed_by(&self, database_id: u32) -> Vec<(Option<&Table>, (Bytes, Bytes))> {
+        let system = (!mutation::is(Mutant::SystemIgnoresGoal)).then(|| (None, system_span()));
+        system.into_iter().chain(self.stored_tables(database_id).map(|table| (Some(table), table.span()))).collect()
+    }
+
+    fn stored_tables(&self, database_id: u32) -> impl Iterator<Item = &Table> {
+        self.tables_of(database_id)
+            .map(|table| &**table)
+            .filter(|table| table.kind().has_storage() && !self.is_private(table.id))
+    }
+}
+
+fn system_span() -> (Bytes, Bytes) {
+    (kv_types::keys::MIN.into(), Bytes::from_static(&[kv_types::keys::TABLE]))
 }
 
 fn span((start, end): (Bytes, Bytes), options: ZoneOptions) -> SpanConfig {

@@ -11,7 +11,13 @@ impl CatalogManager {
     ///
     /// # Errors
     /// As any write.
-    pub async fn publish_statistics(&self, table: u32, statistics: TableStatistics) -> Result<(), SqlError> {
+    pub async fn publish_statistics(&self, table: u32, mut statistics: TableStatistics) -> Result<(), SqlError> {
+        // They are stored in the system ranges, and cached by every node.
+        let catalog = self.current();
+        if catalog.table(table).is_none_or(|table| catalog.is_confined(table)) {
+            statistics.remove_values();
+        }
+
         let (encoded, taken_ns) = (&store::encode(&statistics)?, statistics.taken_ns);
         let written = self.retrying(|transaction| async move {
             transaction.put(keys::statistics_key(table), encoded.clone()).await?;
