@@ -92,7 +92,7 @@ struct ClusterArguments {
 #[derive(Debug, Args)]
 struct CheckArguments {
     /// Whose history it is.
-    #[arg(long, value_parser = clap::builder::PossibleValuesParser::new(workload::names()))]
+    #[arg(long, value_parser = clap::builder::PossibleValuesParser::new(workload::names_with_regional()))]
     workload: String,
     /// The level that its clients asked for.
     #[arg(long, value_enum, default_value = "serializable")]

@@ -23,7 +23,7 @@ use crate::run::{self, RunArguments, parse_time};
 #[derive(Clone, Debug, Args)]
 pub struct MatrixArguments {
     /// Only these workloads, with commas between them; all if none is given.
-    #[arg(long, value_delimiter = ',', value_parser = clap::builder::PossibleValuesParser::new(workload::names()))]
+    #[arg(long, value_delimiter = ',', value_parser = clap::builder::PossibleValuesParser::new(workload::names_with_regional()))]
     workload: Vec<String>,
     /// Only these levels, likewise.
     #[arg(long, value_enum, value_delimiter = ',')]

@@ -21,6 +21,9 @@
 //! | `replace` | a node is killed, its data is removed, and it joins as a new one |
 //! | `mixed` | any of these that can be done here |
 //! | `overload` | other clients offer four times the capacity, beside a bulk load |
+//! | `region-kill`, `region-pause` | `kill` or `pause`, for all nodes of a region |
+//! | `region-cut`, `region-one-way` | a region is cut off, in both directions or in one |
+//! | `region-mixed` | any of these four, `clock` or `restart` |
 //!
 //! At most a minority of the nodes is broken at any time, and one fault after another; with more nodes than copies a range may still
 //! lose its quorum until the fault is healed.
@@ -75,6 +78,16 @@ pub enum Fault {
     Mixed,
     /// Other clients offer four times the capacity, beside a bulk load.
     Overload,
+    /// All nodes of a region are killed, and started again.
+    RegionKill,
+    /// All nodes of a region are stopped, and continued.
+    RegionPause,
+    /// A region is cut off.
+    RegionCut,
+    /// A region is cut off in one direction.
+    RegionOneWay,
+    /// Any fault of a region, clock jumps or a rolling restart.
+    RegionMixed,
 }
 
 impl Fault {
@@ -95,6 +108,18 @@ impl Fault {
         Fault::Replace,
     ];
 
+    /// The faults of [`Fault::RegionMixed`].
+    const REGIONAL: [Fault; 6] =
+        [Fault::RegionKill, Fault::RegionPause, Fault::RegionCut, Fault::RegionOneWay, Fault::Clock, Fault::Restart];
+
+    /// Whether it strikes whole regions.
+    pub(crate) fn needs_regions(self) -> bool {
+        matches!(
+            self,
+            Fault::RegionKill | Fault::RegionPause | Fault::RegionCut | Fault::RegionOneWay | Fault::RegionMixed
+        )
+    }
+
     /// Its name on the command line.
     pub fn name(self) -> String {
         use clap::ValueEnum;
@@ -109,11 +134,12 @@ impl Fault {
     /// Whether nodes need network namespaces to have it done by the kernel.
     pub fn cuts_links(self) -> bool {
         matches!(self, Fault::Partition | Fault::OneWay | Fault::CutLink | Fault::Mixed)
+            || matches!(self, Fault::RegionCut | Fault::RegionOneWay | Fault::RegionMixed)
     }
 
     /// Whether nodes need clocks that may be wrong.
     pub fn needs_clock_error(self) -> bool {
-        matches!(self, Fault::Clock | Fault::Mixed)
+        matches!(self, Fault::Clock | Fault::Mixed) || self.needs_regions()
     }
 }
 
@@ -145,6 +171,7 @@ pub async fn run(cluster: &mut Cluster, plan: Plan, recorder: &Recorder) -> Resu
     }
     let kinds: Vec<Fault> = match plan.fault {
         Fault::Mixed => Fault::SINGLE.into_iter().filter(|kind| is_possible(cluster, &plan, *kind)).collect(),
+        Fault::RegionMixed => Fault::REGIONAL.to_vec(),
         one => vec![one],
     };
     // A shorter fault cannot exceed the bound.
@@ -154,12 +181,13 @@ pub async fn run(cluster: &mut Cluster, plan: Plan, recorder: &Recorder) -> Resu
         availability::set_up(&database).await?;
     }
     let rest = plan.hold.min(Duration::from_secs(3));
+    skew_clocks(cluster, &plan, &random).await?;
     tokio::time::sleep(rest).await;
     ensure!(!is_probed || tokio::time::Instant::now() + plan.hold < end, "--time leaves no room for one fault");
     while tokio::time::Instant::now() + plan.hold < end {
         let kind = kinds[random.range(0, kinds.len() as u64) as usize];
         let leaseholder = if is_probed { cluster.leaseholder(availability::TABLE).await.ok() } else { None };
-        let injury = Injury::choose(kind, cluster.len(), leaseholder, &random);
+        let injury = Injury::choose(kind, cluster, leaseholder, &random);
         let (name, detail) = (kind.name(), injury.to_string());
         tracing::info!(fault = name, detail, "begins");
         recorder.fault_begins(&name, detail.as_str());
@@ -174,10 +202,23 @@ pub async fn run(cluster: &mut Cluster, plan: Plan, recorder: &Recorder) -> Resu
         injury.heal(cluster).await?;
         recorder.fault_ends(&name, detail.as_str());
         tracing::info!(fault = name, detail, "healed");
+        skew_clocks(cluster, &plan, &random).await?;
         tokio::time::sleep(rest).await;
     }
     tokio::time::sleep_until(end).await;
     fault::check_all_run(cluster).await
+}
+
+/// Beside faults of regions, puts each clock near one end of its bound. A restart resets it.
+async fn skew_clocks(cluster: &Cluster, plan: &Plan, random: &Random) -> Result<()> {
+    if !plan.fault.needs_regions() {
+        return Ok(());
+    }
+    let offset_us = plan.clock_error.as_micros() as i64 * 9 / 10;
+    for node in 0..cluster.len() {
+        cluster.node(node).set_clock_offset(if random.chance(0.5) { offset_us } else { -offset_us }).await?;
+    }
+    Ok(())
 }
 
 fn is_possible(cluster: &Cluster, plan: &Plan, kind: Fault) -> bool {

@@ -19,6 +19,7 @@ use jepsen_workloads::client::{AtIsolation, Database, Isolation};
 use jepsen_workloads::history::{History, Recorder};
 use jepsen_workloads::report;
 use jepsen_workloads::workload::{self, Load, Workload};
+use topology::Topology;
 
 use crate::cluster::{Cluster, ClusterConfig, Confinement, Namespaces, Volume};
 use crate::database::{ProcessDatabase, UrlDatabase};
@@ -37,7 +38,7 @@ const LIBFAKETIME: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1
 #[derive(Clone, Debug, Args)]
 pub struct RunArguments {
     /// What clients do.
-    #[arg(long, value_parser = clap::builder::PossibleValuesParser::new(workload::names()))]
+    #[arg(long, value_parser = clap::builder::PossibleValuesParser::new(workload::names_with_regional()))]
     pub workload: String,
     /// What is done to the cluster meanwhile.
     #[arg(long, value_enum, default_value = "none")]
@@ -190,6 +191,10 @@ fn config(arguments: &RunArguments, directory: &Path) -> Result<ClusterConfig> {
     let fault = arguments.nemesis;
     let mut config =
         ClusterConfig { nodes: arguments.nodes, regions: arguments.nodes, ..ClusterConfig::in_directory(directory)? };
+    if fault.needs_regions() || workload::regional::is_regional(&arguments.workload) {
+        ensure!(arguments.nodes >= 3, "three regions need at least three nodes");
+        config = config.with_topology(Topology { nodes: arguments.nodes, ..Topology::global() });
+    }
     let mut more = |name: &str, value: String| config.arguments.extend([name.to_owned(), value]);
     more("--clock-error", format!("{}us", clock_error(arguments).as_micros()));
     more("--node-dead-after", DEAD_AFTER.to_owned());

@@ -478,6 +478,12 @@ impl SimCluster {
         self.shared.settings.topology.as_ref().expect("this run has a topology")
     }
 
+    /// The most voters that a range can have with at most two in each region.
+    pub(crate) fn spread_voters_max(&self) -> usize {
+        let Some(topology) = &self.shared.settings.topology else { return usize::MAX };
+        topology.regions().iter().map(|region| topology.nodes_in(region).len().min(2)).sum()
+    }
+
     /// The monitor over the run.
     pub fn monitor(&self) -> &Monitor {
         &self.shared.monitor

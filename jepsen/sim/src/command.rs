@@ -33,6 +33,9 @@ pub struct SimArguments {
     /// Run every script in jepsen/scenarios once, with fresh seeds.
     #[arg(long, conflicts_with_all = ["seed", "seeds", "kept", "workload", "grey", "faults"])]
     pub scenarios: bool,
+    /// Run the regional workloads in turn, instead of the others.
+    #[arg(long, conflicts_with_all = ["seed", "kept", "scenarios", "workload", "grey"])]
+    pub regional: bool,
     /// Runs at a time.
     #[arg(long, default_value_t = 1)]
     pub jobs: usize,
@@ -74,6 +77,9 @@ pub struct SimArguments {
 
 impl SimArguments {
     fn options(&self, seed: u64, workload: &str) -> Result<RunOptions> {
+        if has_own_faults(workload) && (self.grey.is_some() || self.plain) {
+            bail!("--grey and --plain do not apply to {workload}");
+        }
         let faults = match self.faults.as_deref() {
             None => None,
             Some("none") => Some(Vec::new()),
@@ -93,6 +99,10 @@ impl SimArguments {
             prints_steps: !self.json,
         })
     }
+}
+
+fn has_own_faults(workload: &str) -> bool {
+    scenario::is_scenario(workload) || workload::regional::is_regional(workload)
 }
 
 /// Runs what was asked for.
@@ -212,7 +222,7 @@ fn fresh(arguments: &SimArguments) -> Result<Vec<RunOptions>> {
         return scenario::names()?.iter().map(|name| arguments.options(fresh.next_u64() >> 32, name)).collect();
     }
 
-    let names = workload::names();
+    let names = if arguments.regional { workload::regional::names() } else { workload::names() };
     let mut runs = Vec::new();
     for number in 0..arguments.seeds {
         let in_turn = names[usize::try_from(number)? % names.len()];
@@ -220,7 +230,7 @@ fn fresh(arguments: &SimArguments) -> Result<Vec<RunOptions>> {
     }
     if arguments.grey.is_none() && arguments.faults.is_none() && !arguments.plain {
         for (run, kind) in runs.iter_mut().skip(4).step_by(5).zip(GreyFault::value_variants().iter().cycle()) {
-            run.grey = Some(*kind).filter(|_| !scenario::is_scenario(&run.workload));
+            run.grey = Some(*kind).filter(|_| !has_own_faults(&run.workload));
         }
     }
     Ok(runs)

@@ -115,6 +115,7 @@ fn begin_fault(cluster: &SimCluster, planned: &Planned) {
     let count = cluster.len();
     match &planned.fault {
         Fault::Partition(side) => cut(between(count, |from, to| side.contains(&from) != side.contains(&to))),
+        Fault::CutRegion(nodes, direction) => cut(direction.cuts(nodes, count)),
         Fault::Ring => cut_partly(between(count, |from, to| {
             let apart = from.abs_diff(to);
             apart != 1 && apart != count - 1
@@ -161,10 +162,7 @@ fn begin_fault(cluster: &SimCluster, planned: &Planned) {
         Fault::Starved(node) => cluster.set_starved(*node, true),
         Fault::Split(choice) => split(cluster, *choice),
         Fault::TransferLease(which, to) => transfer_lease(cluster, *which, *to),
-        Fault::AddNode => {
-            let index = cluster.add_slot();
-            restart(cluster, index);
-        }
+        Fault::AddNode => restart(cluster, cluster.add_slot()),
         Fault::Strike(node, strike) => {
             cluster.set_strike(*node, Some(*strike));
             restart(cluster, *node);

@@ -61,7 +61,7 @@ pub(super) async fn start(parts: &Parts) -> Result<Node> {
     let begin = if parts.is_founder { Begin::Bootstrap } else { Begin::Join(others) };
     let locality = match &parts.settings.topology {
         Some(topology) => topology.locality(index),
-        None => format!("region=r{}", index + 1),
+        None => format!("{}=r{}", parts.settings.tier, index + 1),
     };
     let config = NodeConfig {
         log_dir: Arc::new(parts.log.clone()),

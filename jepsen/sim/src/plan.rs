@@ -10,11 +10,13 @@
 pub mod founding;
 pub mod grey;
 pub mod harsh;
+pub(crate) mod regional;
 
 use std::time::Duration;
 
 use clock::Random;
 
+use super::links::Direction;
 use super::strike::Strike;
 
 pub use founding::Founding;
@@ -37,6 +39,8 @@ pub struct Planned {
 pub enum Fault {
     /// Both ways, between those in the set and the others.
     Partition(Vec<usize>),
+    /// The nodes of a region are cut off from the others, in one direction or both.
+    CutRegion(Vec<usize>, Direction),
     /// Each node hears its two neighbours only: every node sees a majority, no two the same.
     Ring,
     /// Two halves that only one node hears both of.

@@ -14,6 +14,7 @@ mod job_leftovers;
 mod job_takeover;
 mod liveness;
 mod progress;
+mod regional;
 mod stale_store;
 
 use std::time::{Duration, Instant};
@@ -155,7 +156,8 @@ struct Ran {
 /// Accepts the name of a workload or of a scenario.
 pub(crate) fn workload_name(name: &str) -> anyhow::Result<String> {
     if !scenario::is_scenario(name) && workload::named(name).is_none() {
-        anyhow::bail!("there is no workload {name} [possible values: {}, scenario:NAME]", workload::names().join(", "));
+        let names = workload::names_with_regional().join(", ");
+        anyhow::bail!("there is no workload {name} [possible values: {names}, scenario:NAME]");
     }
     Ok(name.to_owned())
 }
@@ -194,15 +196,20 @@ async fn run_workload(options: &RunOptions, monitor: Monitor) -> Ran {
     let faults = plan.len()
         + usize::from(options.grey.is_some())
         + founding.as_ref().map_or(0, |founding| founding.faults.len());
+    let is_regional = workload::regional::is_regional(&options.workload);
     let mut verdict = None;
     let whole = async {
         let founded = match &founding {
             Some(founding) => founding::disturbed(&cluster, founding).await,
+            None if is_regional => founding::together(&cluster).await,
             None => founding::in_order(&cluster).await,
         };
         match (founded, workload::named(&options.workload)) {
             (Err(problem), _) => monitor.report("start", &problem),
             (Ok(()), None) => monitor.report("start", &format!("there is no workload {}", options.workload)),
+            (Ok(()), Some(workload)) if is_regional => {
+                verdict = regional::run(options, &*workload, &cluster, &plan).await;
+            }
             (Ok(()), Some(workload)) => verdict = safety_and_liveness(options, &*workload, &cluster, &plan).await,
         }
     };

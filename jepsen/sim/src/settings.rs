@@ -9,8 +9,10 @@ use crate::topology::Topology;
 pub struct SimSettings {
     /// How many nodes found it.
     pub nodes: usize,
-    /// Their regions and zones. Without it, each node is a region of its own, close to the others.
+    /// Their regions and zones. Without it, each node has a locality of its own, close to the others.
     pub topology: Option<Topology>,
+    /// The name of that locality's only tier.
+    pub tier: &'static str,
     /// The bound on clock errors; nodes' clocks are skewed within it.
     pub clock_error: Duration,
     /// The numbers of the layers below SQL.
@@ -46,6 +48,7 @@ impl Default for SimSettings {
         SimSettings {
             nodes: 3,
             topology: None,
+            tier: "region",
             clock_error: Duration::from_millis(2),
             kv: kv::Settings::default(),
             groups: raft_groups::GroupConfig::default(),

@@ -17,7 +17,7 @@ pub struct Topology {
     /// Overrides of the default round trips, by pair of regions, the lower index first.
     round_trips: BTreeMap<(usize, usize), Duration>,
     /// The fraction by which a message may take longer.
-    jitter: f64,
+    pub(crate) jitter: f64,
 }
 
 impl Topology {

@@ -12,6 +12,7 @@
 //! | [`long_fork`] | write keys, and read groups of them | all readers agree on an order of the writes |
 //! | [`monotonic`] | add the highest number plus one | numbers rise with real time |
 //! | [`online_ddl`] | write rows beside online schema changes, which are paused and canceled | rows and schema match the acknowledged statements |
+//! | [`regional`] | four of these workloads and one on uniqueness, over tables of all localities | the same, while rows move between regions |
 //! | [`register`] | read, write, compare-and-set single rows | linearizability of each row |
 //! | [`scan`] | insert rows and read all of them while ranges split | every row is in every scan, once and in order |
 //! | [`sequence`] | call `nextval` and `setval`, and alter the sequence | no value twice, and none from before a `setval` |
@@ -41,6 +42,7 @@ pub mod locks;
 pub mod long_fork;
 pub mod monotonic;
 pub mod online_ddl;
+pub mod regional;
 pub mod register;
 pub mod scan;
 pub mod sequence;
@@ -85,6 +87,14 @@ pub trait Workload: Send + Sync {
     /// What the database says.
     async fn set_up(&self, database: &dyn Database) -> Result<(), Failure>;
 
+    /// Like [`Workload::set_up`], for a workload whose schema depends on the seed.
+    ///
+    /// # Errors
+    /// The database's error.
+    async fn set_up_from(&self, database: &dyn Database, _seed: u64) -> Result<(), Failure> {
+        self.set_up(database).await
+    }
+
     /// Lets clients work for as long as the load says, whatever happens to the database.
     async fn run(&self, database: &dyn Database, load: Load, recorder: &Recorder);
 
@@ -121,17 +131,22 @@ const REGISTRY: &[(&str, fn() -> Box<dyn Workload>)] = &[
     ("write-skew", || Box::new(write_skew::WriteSkew)),
 ];
 
-/// The names of all workloads.
+/// The names of all workloads, including those that need a cluster with regions.
+pub fn names_with_regional() -> Vec<&'static str> {
+    [names(), regional::names()].concat()
+}
+
+/// The names of the workloads that run on any database.
 pub fn names() -> Vec<&'static str> {
     REGISTRY.iter().map(|(name, _)| *name).collect()
 }
 
 /// A workload by its name.
 pub fn named(name: &str) -> Option<Box<dyn Workload>> {
-    REGISTRY.iter().find(|(known, _)| *known == name).map(|(_, make)| make())
+    REGISTRY.iter().find(|(known, _)| *known == name).map(|(_, make)| make()).or_else(|| regional::named(name))
 }
 
-/// All workloads.
+/// The workloads that run on any database.
 pub fn all() -> Vec<Box<dyn Workload>> {
     REGISTRY.iter().map(|(_, make)| make()).collect()
 }
@@ -150,7 +165,7 @@ pub async fn drive(
     nemesis: impl Future<Output = anyhow::Result<()>>,
 ) -> anyhow::Result<(History, Verdict)> {
     workload
-        .set_up(database)
+        .set_up_from(database, load.seed)
         .await
         .map_err(|failure| anyhow::anyhow!("{} was not set up: {failure}", workload.name()))?;
     let ((), healed) = tokio::join!(workload.run(database, load, recorder), nemesis);

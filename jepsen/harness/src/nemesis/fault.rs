@@ -52,8 +52,12 @@ impl fmt::Display for Injury {
 }
 
 impl Injury {
-    pub fn choose(kind: Fault, nodes: usize, victim: Option<usize>, random: &Random) -> Injury {
+    pub fn choose(kind: Fault, cluster: &Cluster, victim: Option<usize>, random: &Random) -> Injury {
+        let nodes = cluster.len();
         let victim = victim.unwrap_or_else(|| random.range(0, nodes as u64) as usize);
+        let config = cluster.config();
+        let region = Vec::from_iter((0..nodes).filter(|node| config.region_of(*node) == config.region_of(victim)));
+        let others = Vec::from_iter((0..nodes).filter(|node| !region.contains(node)));
         let between = |(least, most): (u64, u64)| Duration::from_millis(random.range(least, most + 1));
         let mut injury = Injury { kind, victims: vec![victim], cuts: Cuts::new(), shape: "", amount: Duration::ZERO };
         match kind {
@@ -65,6 +69,15 @@ impl Injury {
             Fault::Partition => (injury.shape, injury.cuts) = shapes::partition(nodes, random),
             Fault::OneWay => (injury.shape, injury.cuts) = shapes::one_way(nodes, random),
             Fault::CutLink => (injury.shape, injury.cuts) = ("link", shapes::single_link(victim, nodes, random)),
+            Fault::RegionKill => (injury.kind, injury.victims) = (Fault::Kill, region),
+            Fault::RegionPause => (injury.kind, injury.victims) = (Fault::Pause, region),
+            Fault::RegionCut => {
+                (injury.shape, injury.cuts) = ("region", &links(&region, &others) | &links(&others, &region))
+            }
+            Fault::RegionOneWay if random.chance(0.5) => {
+                (injury.shape, injury.cuts) = ("outgoing", links(&region, &others))
+            }
+            Fault::RegionOneWay => (injury.shape, injury.cuts) = ("incoming", links(&others, &region)),
             Fault::Latency => injury.amount = between(DELAY_MS),
             Fault::DiskSlow => injury.amount = between(SYNC_MS),
             Fault::Clock | Fault::Restart | Fault::NarrowLink => injury.victims = (0..nodes).collect(),
@@ -179,6 +192,10 @@ impl Injury {
         }
         Ok(())
     }
+}
+
+fn links(senders: &[usize], receivers: &[usize]) -> Cuts {
+    senders.iter().flat_map(|from| receivers.iter().map(move |to| (*from, *to))).collect()
 }
 
 async fn slow_down(cluster: &mut Cluster, victim: usize, delay: Duration) -> Result<()> {

@@ -12,6 +12,9 @@ use crate::invariants::{NodeSample, Sample};
 /// How often the stores are looked at, in virtual time.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 
+/// How long replicas may take to catch up.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
+
 impl SimCluster {
     /// Looks at the stores of all nodes that run.
     pub fn sample(&self) -> Sample {
@@ -23,6 +26,21 @@ impl SimCluster {
             NodeSample { index, node_id: self.node(index).map(|node| node.node_id()), engine, ranges }
         });
         Sample { nodes: nodes.collect(), is_complete }
+    }
+
+    /// Waits until every replica has applied what its range has now, then runs the invariants' final checks.
+    pub(crate) async fn check_caught_up(&self) -> Result<(), String> {
+        let deadline = tokio::time::Instant::now() + CATCH_UP_TIMEOUT;
+        let target = self.sample();
+        while let Some(lagging) = self.sample().replica_behind(&target) {
+            if tokio::time::Instant::now() > deadline {
+                return Err(format!("replicas do not catch up: {lagging}"));
+            }
+            tokio::time::sleep(SAMPLE_INTERVAL).await;
+        }
+
+        self.monitor().look_back(&self.sample());
+        Ok(())
     }
 
     /// Shows the monitor the stores from now on.

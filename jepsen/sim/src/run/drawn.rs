@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clock::Random;
-use jepsen_workloads::workload::online_ddl;
+use jepsen_workloads::workload::{online_ddl, regional};
 
 use super::RunOptions;
 use crate::plan::harsh::{has_merges, has_returning, has_starved};
@@ -18,7 +18,11 @@ pub fn plan_of(options: &RunOptions, nodes: usize) -> Vec<Planned> {
     if options.grey.is_some() {
         return Vec::new();
     }
-    let mut plan = plan::draw(options.seed, nodes, options.duration, options.plain);
+    let mut plan = if regional::is_regional(&options.workload) {
+        plan::regional::draw(options.seed, options.duration)
+    } else {
+        plan::draw(options.seed, nodes, options.duration, options.plain)
+    };
     if options.workload == online_ddl::NAME {
         // A change takes dozens of consecutive commits, so under all faults few would get past their first step.
         let random = Random::from_seed(options.seed).fork("faults beside jobs");
@@ -31,7 +35,7 @@ pub fn plan_of(options: &RunOptions, nodes: usize) -> Vec<Planned> {
 
 /// How the cluster of a run is founded, where something disturbs it.
 pub fn founding_of(options: &RunOptions, nodes: usize) -> Option<Founding> {
-    if options.plain || options.grey.is_some() {
+    if options.plain || options.grey.is_some() || regional::is_regional(&options.workload) {
         return None;
     }
     let mut founding = plan::founding::draw(options.seed, nodes)?;
@@ -47,6 +51,10 @@ fn retain(options: &RunOptions, faults: &mut Vec<Planned>) {
 
 /// The numbers of a run: mostly the usual ones, sometimes far from them, so that what is rare in production is not here.
 pub fn settings_of(options: &RunOptions) -> SimSettings {
+    if regional::is_regional(&options.workload) {
+        return regional_settings(options);
+    }
+
     let random = Random::from_seed(options.seed).fork("settings");
     let one_of = |choices: &[u64]| choices[usize::try_from(random.range(0, choices.len() as u64)).unwrap_or(0)];
     let usual = kv::Settings::default();
@@ -76,6 +84,8 @@ pub fn settings_of(options: &RunOptions) -> SimSettings {
         kv,
         groups,
         rate: Some(options.rate),
+        // Nodes probe other regions and treat their loss specially, so both kinds of cluster need seeds.
+        tier: if !options.plain && random.fork("tier").chance(0.25) { "region" } else { "rack" },
         has_backfills: options.workload == online_ddl::NAME,
         ..SimSettings::default()
     };
@@ -85,6 +95,36 @@ pub fn settings_of(options: &RunOptions) -> SimSettings {
     }
     if settings.has_backfills && options.grey.is_none() {
         stress_jobs(options, &mut settings);
+    }
+    settings
+}
+
+/// Production timing, except that replicas are placed and ranges merge sooner.
+fn regional_settings(options: &RunOptions) -> SimSettings {
+    let random = Random::from_seed(options.seed).fork("regional settings");
+    let one_of = |choices: &[u64]| choices[random.range(0, choices.len() as u64) as usize];
+    let topology = plan::regional::topology(options.seed);
+    let mut settings = SimSettings {
+        nodes: topology.node_count(),
+        topology: Some(topology),
+        clock_error: Duration::from_millis(one_of(&[1, 5, 20, 20, 100, 100, 250])),
+        rate: None,
+        has_backfills: options.workload == regional::UNIQUE,
+        follower_reads: options.workload != regional::UNIQUE && random.chance(0.25),
+        stalled_commits: if random.chance(0.15) { 0.05 } else { 0.0 },
+        ..SimSettings::default()
+    };
+
+    let kv = &mut settings.kv;
+    kv.disk_floor_bytes = 64 << 10;
+    kv.disk_ballast_bytes = 16 << 10;
+    kv.placement_interval_ms = 250;
+    kv.merge_after_ms = random.range(200, 1_500);
+    kv.hibernate_after_ms = one_of(&[500, kv.hibernate_after_ms]);
+    settings.groups.quiesce_above_leaders = one_of(&[0, 0, 64]) as usize;
+    if random.chance(0.25) {
+        // Others meet every write as an intent.
+        settings.transactions.write_buffer_bytes = 0;
     }
     settings
 }

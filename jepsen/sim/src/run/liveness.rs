@@ -68,6 +68,22 @@ pub(super) async fn liveness(cluster: &SimCluster, database: &dyn Database) {
     }
 }
 
+/// A shorter check for regional runs: every node and range serves, and replicas catch up.
+pub(super) async fn between_regions(cluster: &SimCluster, database: &dyn Database) {
+    let recovered = async {
+        everybody_runs(cluster).await?;
+        makes_progress(cluster).await?;
+        for node in 0..cluster.len() {
+            let answer = async { database.connect(node).await?.run("SELECT 1").await };
+            answer.await.map_err(|failure| format!("node {} refuses once all is healed: {failure}", node + 1))?;
+        }
+        cluster.check_caught_up().await
+    };
+    if let Err(problem) = recovered.await {
+        cluster.monitor().report("liveness", &problem);
+    }
+}
+
 /// Asked, the nodes compare all replicas of all ranges, and find them alike; where nodes are gone for good, those that are left.
 async fn all_are_alike(cluster: &SimCluster) -> Result<(), String> {
     let end = tokio::time::Instant::now() + LIVENESS_BOUND;

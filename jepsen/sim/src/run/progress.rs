@@ -77,7 +77,10 @@ fn check_range(cluster: &SimCluster, range: &RangeDescriptor, usable: &[u64]) ->
     let is_on = |node: &u64| range.replicas.iter().any(|copy| copy.node_id == *node);
     let has_spare = usable.iter().any(|node| !is_on(node));
     let settings = cluster.kv_settings();
-    let wanted = voters_wanted(settings.voters_of(range, settings.replication_target), usable.len());
+    let wanted = voters_wanted(
+        settings.voters_of(range, settings.replication_target),
+        usable.len().min(cluster.spread_voters_max()),
+    );
     let (mut leader, mut sound): (Option<(u64, GroupStatus)>, Vec<u64>) = (None, Vec::new());
     let mut hibernating = Vec::new();
     for copy in &range.replicas {

@@ -1,17 +1,11 @@
 //! The `check` steps of a script, which look inside the nodes.
 
-use std::time::Duration;
-
 use anyhow::{Result, bail, ensure};
 use kv::engine::Engine;
-use tokio::time::{Instant, sleep};
 
 use super::faults::nodes_of;
 use super::script::first_word;
 use crate::cluster::SimCluster;
-
-/// How long replicas may take to catch up.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs `check NAME ARGUMENTS`.
 pub(super) async fn run(cluster: &SimCluster, name: &str, arguments: &str) -> Result<()> {
@@ -24,7 +18,7 @@ pub(super) async fn run(cluster: &SimCluster, name: &str, arguments: &str) -> Re
             Some(place) => bail!("the text is stored {place}"),
             None => Ok(()),
         },
-        "replicas" => replicas(cluster).await,
+        "replicas" => cluster.check_caught_up().await.map_err(anyhow::Error::msg),
         _ => bail!("unknown check {name}"),
     }
 }
@@ -46,16 +40,4 @@ fn find_stored(cluster: &SimCluster, arguments: &str) -> Result<Option<String>> 
         }
     }
     Ok(None)
-}
-
-async fn replicas(cluster: &SimCluster) -> Result<()> {
-    let deadline = Instant::now() + CATCH_UP_TIMEOUT;
-    let target = cluster.sample();
-    while let Some(lagging) = cluster.sample().replica_behind(&target) {
-        ensure!(Instant::now() < deadline, "replicas do not catch up: {lagging}");
-        sleep(Duration::from_millis(50)).await;
-    }
-
-    cluster.monitor().look_back(&cluster.sample());
-    Ok(())
 }

@@ -9,7 +9,7 @@ use crate::client::Isolation;
 
 /// The beginnings of the names that a level permits.
 fn permitted(workload: &str, isolation: Isolation) -> &'static [&'static str] {
-    match (workload, isolation) {
+    match (workload.trim_start_matches("regional-"), isolation) {
         (_, Isolation::Serializable) => &[],
         // "internal" is where a read is not repeatable.
         ("append" | "register-txn", Isolation::ReadCommitted) => {

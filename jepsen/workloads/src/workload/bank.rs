@@ -70,9 +70,7 @@ impl Workload for Bank {
     }
 
     async fn run(&self, database: &dyn Database, load: Load, recorder: &Recorder) {
-        let is_meridian = database.dialect() == Dialect::Meridian;
-        let bankers = Bankers { bank: *self, is_meridian, begun: tokio::time::Instant::now() };
-        clients::work(&bankers, database, load, recorder).await;
+        clients::work(&*self.clients(database.dialect(), 1), database, load, recorder).await;
     }
 
     async fn finish(&self, database: &dyn Database, recorder: &Recorder) {
@@ -101,6 +99,12 @@ fn balances(rows: &Rows) -> Value {
 }
 
 impl Bank {
+    /// Clients for accounts that are spread over so many tables. With several, `bank` must be a view of them all.
+    pub(super) fn clients(self, dialect: Dialect, tables: u64) -> Box<dyn Clients> {
+        let is_meridian = dialect == Dialect::Meridian;
+        Box::new(Bankers { bank: self, tables, is_meridian, begun: tokio::time::Instant::now() })
+    }
+
     fn check_read(&self, read: &Value) -> Result<(), String> {
         let accounts = read.as_array().map(Vec::as_slice).unwrap_or_default();
         let total: i64 = accounts.iter().filter_map(|account| account[1].as_i64()).sum();
@@ -115,6 +119,7 @@ impl Bank {
 
 struct Bankers {
     bank: Bank,
+    tables: u64,
     is_meridian: bool,
     begun: tokio::time::Instant,
 }
@@ -164,16 +169,18 @@ impl Clients for Bankers {
         }
         let (from, to) = (&step.value["from"], &step.value["to"]);
         let amount = step.value["amount"].as_i64().expect("a transfer has an amount");
+        let table = |id: &Value| clients::table_of("bank", id, self.tables);
+        let read = |id: &Value| format!("SELECT balance FROM {} WHERE id = {id}", table(id));
         let mut transaction = Transaction::begin(client).await?;
         let balance_of = |rows: Rows| rows.first().and_then(|row| number(row, 0)).unwrap_or(0);
-        let rich = balance_of(transaction.run(&format!("SELECT balance FROM bank WHERE id = {from}")).await?);
+        let rich = balance_of(transaction.run(&read(from)).await?);
         if rich < amount {
             transaction.roll_back().await?;
             return Ok(Done::Nothing("too poor"));
         }
-        let other = balance_of(transaction.run(&format!("SELECT balance FROM bank WHERE id = {to}")).await?);
+        let other = balance_of(transaction.run(&read(to)).await?);
         for (id, balance) in [(from, rich - amount), (to, other + amount)] {
-            transaction.run(&format!("UPDATE bank SET balance = {balance} WHERE id = {id}")).await?;
+            transaction.run(&format!("UPDATE {} SET balance = {balance} WHERE id = {id}", table(id))).await?;
         }
         transaction.commit().await?;
         Ok(Done::Ok(step.value.clone()))

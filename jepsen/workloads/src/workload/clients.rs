@@ -53,7 +53,7 @@ impl From<Failure> for Trouble {
 
 /// What all clients of a workload do.
 #[async_trait]
-pub(super) trait Clients: Sync {
+pub(super) trait Clients: Send + Sync {
     /// What client `number` does next.
     fn next(&self, number: usize, random: &Random) -> Step;
 
@@ -64,7 +64,18 @@ pub(super) trait Clients: Sync {
 /// Lets clients work until the time is up.
 pub(super) async fn work(clients: &dyn Clients, database: &dyn Database, load: Load, recorder: &Recorder) {
     let end = tokio::time::Instant::now() + load.duration;
-    join_all((0..load.clients).map(|number| one(clients, database, load, recorder, number, end))).await;
+    work_until(clients, database, load, recorder, &|| tokio::time::Instant::now() >= end).await;
+}
+
+/// Lets clients work until a condition holds, which each evaluates between its operations.
+pub(super) async fn work_until(
+    clients: &dyn Clients,
+    database: &dyn Database,
+    load: Load,
+    recorder: &Recorder,
+    is_over: &(dyn Fn() -> bool + Sync),
+) {
+    join_all((0..load.clients).map(|number| one(clients, database, load, recorder, number, is_over))).await;
 }
 
 async fn one(
@@ -73,12 +84,12 @@ async fn one(
     load: Load,
     recorder: &Recorder,
     number: usize,
-    end: tokio::time::Instant,
+    is_over: &(dyn Fn() -> bool + Sync),
 ) {
     let random = Random::from_seed(load.seed).fork(&format!("client {number}"));
     let mut roaming = Roaming::new(database, number);
     let mut process = number as u64;
-    while tokio::time::Instant::now() < end {
+    while !is_over() {
         let Some(client) = roaming.client().await else { continue };
         let step = clients.next(number, &random);
         recorder.record(Kind::Invoke, process, step.f, step.value.clone(), None);
@@ -130,6 +141,11 @@ impl<'a> Transaction<'a> {
         self.client.run(sql).await.map_err(|failure| Trouble { failure, is_definite: true })
     }
 
+    /// Runs `COPY … FROM STDIN`.
+    pub async fn copy_in(&mut self, sql: &str, data: &str) -> Result<(), Trouble> {
+        self.client.copy_in(sql, data).await.map_err(|failure| Trouble { failure, is_definite: true })
+    }
+
     pub async fn roll_back(mut self) -> Result<(), Trouble> {
         self.run("ROLLBACK").await.map(drop)
     }
@@ -145,6 +161,15 @@ pub(super) fn any_level(random: &Random) -> &'static str {
         0 => Isolation::Serializable.sql(),
         1 => Isolation::RepeatableRead.sql(),
         _ => Isolation::ReadCommitted.sql(),
+    }
+}
+
+/// The table that holds a key, if keys are spread over so many tables.
+pub(super) fn table_of(prefix: &str, key: &Value, tables: u64) -> String {
+    if tables == 1 {
+        prefix.to_owned()
+    } else {
+        format!("{prefix}{}", key.as_u64().expect("keys are numbers") % tables)
     }
 }
 

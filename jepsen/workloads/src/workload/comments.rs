@@ -54,11 +54,17 @@ impl Workload for Comments {
     }
 
     async fn run(&self, database: &dyn Database, load: Load, recorder: &Recorder) {
-        clients::work(&Commenters { shape: *self, next: AtomicU64::new(0) }, database, load, recorder).await;
+        clients::work(&*self.clients(), database, load, recorder).await;
     }
 
     fn check(&self, history: &History) -> Verdict {
         check(history)
+    }
+}
+
+impl Comments {
+    pub(super) fn clients(self) -> Box<dyn Clients> {
+        Box::new(Commenters { shape: self, next: AtomicU64::new(0) })
     }
 }
 

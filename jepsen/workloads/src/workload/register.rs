@@ -53,8 +53,7 @@ impl Workload for Registers {
     }
 
     async fn run(&self, database: &dyn Database, load: Load, recorder: &Recorder) {
-        let clients = RegisterClients { keys: self.keys, next_value: AtomicU64::new(INITIAL + 1) };
-        clients::work(&clients, database, load, recorder).await;
+        clients::work(&*self.clients(1), database, load, recorder).await;
     }
 
     fn check(&self, history: &History) -> Verdict {
@@ -62,7 +61,15 @@ impl Workload for Registers {
     }
 }
 
+impl Registers {
+    /// Clients for registers that are spread over so many tables.
+    pub(super) fn clients(self, tables: u64) -> Box<dyn Clients> {
+        Box::new(RegisterClients { tables, keys: self.keys, next_value: AtomicU64::new(INITIAL + 1) })
+    }
+}
+
 struct RegisterClients {
+    tables: u64,
     keys: u64,
     next_value: AtomicU64,
 }
@@ -82,8 +89,9 @@ impl Clients for RegisterClients {
 
     async fn execute(&self, client: &mut dyn Client, step: &Step) -> Result<Done, Trouble> {
         let (key, value) = (&step.value[0], &step.value[1]);
-        let read = format!("SELECT value FROM registers WHERE id = {key}");
-        let write = |value: &Value| format!("UPDATE registers SET value = {value} WHERE id = {key}");
+        let table = clients::table_of("registers", key, self.tables);
+        let read = format!("SELECT value FROM {table} WHERE id = {key}");
+        let write = |value: &Value| format!("UPDATE {table} SET value = {value} WHERE id = {key}");
         match step.f {
             "read" => {
                 let rows = client.run(&read).await?;

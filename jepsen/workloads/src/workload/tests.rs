@@ -2,7 +2,7 @@ use super::*;
 
 #[test]
 fn every_workload_is_found_by_the_name_it_gives_itself() {
-    for name in names() {
+    for name in names_with_regional() {
         assert_eq!(named(name).expect("it is registered").name(), name);
     }
     assert!(named("no such workload").is_none());

@@ -50,6 +50,10 @@ impl Transactions {
         Transactions { model, keys: 8, writes_a_key: 32, steps_max: 4 }
     }
 
+    pub(super) fn clients(self) -> Box<dyn Clients> {
+        Box::new(Transactors { shape: self, next: AtomicU64::new(1) })
+    }
+
     fn prefix(self) -> &'static str {
         match self.model {
             Model::Append => "append",
@@ -91,7 +95,7 @@ impl Workload for Transactions {
     }
 
     async fn run(&self, database: &dyn Database, load: Load, recorder: &Recorder) {
-        clients::work(&Transactors { shape: *self, next: AtomicU64::new(1) }, database, load, recorder).await;
+        clients::work(&*self.clients(), database, load, recorder).await;
     }
 
     fn check(&self, history: &History) -> Verdict {
