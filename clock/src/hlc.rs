@@ -214,6 +214,58 @@ impl Hlc {
         }
     }
 
+    /// How far a timestamp lies ahead of this clock. If that is zero, every later [`Hlc::now`] is above it.
+    ///
+    /// Unlike [`Hlc::absorb`], it never advances the wall time (`future_is_not_clock`).
+    ///
+    /// # Errors
+    /// As [`Hlc::now`].
+    pub fn time_until(&self, timestamp: Timestamp) -> Result<Duration, HlcError> {
+        self.check_fence()?;
+        let newest = self.state.lock().newest;
+        if timestamp <= newest {
+            return Ok(Duration::ZERO);
+        }
+
+        let ahead_ns = timestamp.wall_ns.saturating_sub(newest.wall_ns.max(self.source.now().latest_ns));
+        if ahead_ns == 0 {
+            self.absorb(timestamp)?;
+        }
+        Ok(Duration::from_nanos(ahead_ns))
+    }
+
+    /// Whether a timestamp lies ahead of this clock, fenced or not.
+    pub fn is_future(&self, timestamp: Timestamp) -> bool {
+        let newest = self.state.lock().newest;
+        timestamp.wall_ns > newest.wall_ns && timestamp.wall_ns > self.source.now().latest_ns
+    }
+
+    /// Returns once [`Hlc::now`] is above the timestamp. Other clocks may still be below it.
+    ///
+    /// # Errors
+    /// As [`Hlc::now`].
+    pub async fn reach(&self, timestamp: Timestamp) -> Result<(), HlcError> {
+        loop {
+            match self.time_until(timestamp)? {
+                Duration::ZERO => return Ok(()),
+                left => Box::pin(tokio::time::sleep(left.min(LOOK_AGAIN))).await,
+            }
+        }
+    }
+
+    /// Makes the clock start above a future timestamp after a restart. The running clock does not move.
+    ///
+    /// # Errors
+    /// [`HlcError::Ceiling`].
+    pub async fn reserve(self: &Arc<Self>, future: Timestamp, tasks: &Tasks) -> Result<(), HlcError> {
+        if future > self.state.lock().ceiling {
+            let clock = self.clone();
+            tasks.blocking(move || clock.raise_ceiling(future.minus(CEILING_AHEAD / 2))).await?;
+        }
+        assert!(future <= self.state.lock().ceiling, "definitions_cover_future: a restart would begin below {future}");
+        Ok(())
+    }
+
     /// The upper end of the uncertainty interval of a snapshot taken now: `latest + 2M`.
     pub fn uncertainty_limit(&self) -> Timestamp {
         Timestamp::new(self.source.now().latest_ns, u32::MAX).plus(2 * self.max_clock_error)
@@ -247,7 +299,20 @@ impl Hlc {
         if self.is_past_for_all(effect) || effect.wall_ns < self.source.now().earliest_ns {
             return self.check_fence().map(|()| Duration::ZERO);
         }
-        Box::pin(self.wait_until_past(effect)).await
+        Box::pin(self.wait_for_all(effect)).await
+    }
+
+    async fn wait_for_all(&self, effect: Timestamp) -> Result<Duration, HlcError> {
+        let mut waited = Duration::ZERO;
+        if self.is_shared() && self.is_future(effect) {
+            let beyond = effect.plus(Duration::from_nanos(1));
+            waited = self.time_until(beyond)?;
+            self.reach(beyond).await?;
+            if self.is_past_for_all(effect) {
+                return Ok(waited);
+            }
+        }
+        Ok(waited + self.wait_until_past(effect).await?)
     }
 
     /// Returns once true time is strictly past the timestamp's wall time. Answers how long that was to take.

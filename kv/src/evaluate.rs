@@ -406,7 +406,7 @@ impl<'a> Evaluation<'a> {
             observed_strict: (self.observed_strict < self.observed).then_some(self.observed_strict),
             ranges: vec![self.input.descriptor.range_id],
             read_timestamp: self.stand.read,
-            cost: Cost::default(),
+            ..BatchResponse::default()
         };
         out.final_timestamp = out.final_timestamp.max(self.stand.read).max(write_timestamp);
         let trigger = self.trigger;

@@ -50,6 +50,10 @@ pub struct Lease {
     /// Its holder may extend it by itself for as long as a quorum confirms that it leads in `term`.
     #[prost(bool, tag = "7")]
     pub is_leader_lease: bool,
+    /// The holder serves or closes a timestamp ahead of its clock only below this, which is at most the expiration.
+    /// `None` if the range has never done so. Requires cluster version 5.
+    #[prost(message, optional, tag = "8")]
+    pub future_limit: Option<Timestamp>,
 }
 
 /// A change of the lease, as a command carries it.
@@ -89,6 +93,13 @@ impl Lease {
         self.holder == replica && self.start <= at && at < self.expiration
     }
 
+    /// Where the holder's next sequence starts at the earliest, after a restart, a split or an election
+    /// (`handover_covers_promises`). Its clock covers all that was not served in the future.
+    pub(crate) fn earliest_reacquisition(&self) -> Timestamp {
+        let forgets = self.term > 0 && mutation::is(Mutant::RestartForgetsFuture);
+        self.start.max(self.future_limit.filter(|_| !forgets).unwrap_or_default())
+    }
+
     /// Judges a change against this, the applied lease, and returns the new one.
     ///
     /// # Errors
@@ -100,7 +111,8 @@ impl Lease {
         }
         if next.sequence == self.sequence {
             let is_leader_lease = self.is_leader_lease || next.is_leader_lease;
-            let extends = Lease { expiration: next.expiration, is_leader_lease, ..*self } == next
+            let future_limit = self.future_limit.max(next.future_limit);
+            let extends = Lease { expiration: next.expiration, is_leader_lease, future_limit, ..*self } == next
                 && next.expiration >= self.expiration;
             return if extends && self.sequence > 0 { Ok(next) } else { Err(LeaseRefusal::NotAnExtension) };
         }
@@ -108,7 +120,12 @@ impl Lease {
             return Err(LeaseRefusal::OtherSequence);
         }
         let by_holder = (self.sequence > 0 && change.proposer == self.holder) || mutation::is(Mutant::LeaseOverlaps);
-        let earliest_start = if by_holder { self.start } else { self.expiration };
+        let earliest_start = match by_holder {
+            // A transfer comes from the process that knows exactly what it has promised.
+            true if next.term == 0 => self.start,
+            true => self.earliest_reacquisition(),
+            false => self.expiration,
+        };
         let is_unaware = self.is_leader_lease && !change.follows_leader_lease && !by_holder;
         if is_unaware || next.start < earliest_start || next.expiration <= next.start {
             return Err(LeaseRefusal::Overlap);

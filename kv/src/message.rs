@@ -29,7 +29,7 @@ pub struct NodeRequest {
     /// Which one. `None` comes only from a newer or broken peer.
     #[prost(
         oneof = "NodeRequestKind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 20, 21, 22, 35, 40, 41"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 20, 21, 22, 23, 35, 40, 41"
     )]
     pub kind: Option<NodeRequestKind>,
 }
@@ -109,6 +109,9 @@ pub enum NodeRequestKind {
     /// Which timestamps of these ranges are closed? Close later ones.
     #[prost(message, tag = "22")]
     AskClosed(AskClosed),
+    /// These timestamps are closed. Requires cluster version 5.
+    #[prost(message, tag = "23")]
+    PushClosed(ClosedTimestamps),
 }
 
 /// An answer from node to node.

@@ -130,4 +130,18 @@ clock::mutants! {
     FinalizeSkipsAbsent = "finalize-skips-absent",
     /// What a replica applies depends on the cluster version that its node knows.
     ApplyReadsGate = "apply-reads-gate",
+    /// A leaseholder advances its clock towards a request's future timestamp.
+    FutureAbsorbed = "future-absorbed",
+    /// A transferred lease starts at the clock, below future timestamps that were served or closed.
+    TransferForgetsFuture = "transfer-forgets-future",
+    /// So does the lease of a restarted holder.
+    RestartForgetsFuture = "restart-forgets-future",
+    /// So does the first lease of a split's right side.
+    SplitForgetsFuture = "split-forgets-future",
+    /// A merged range accepts writes below future timestamps that its right side served or closed.
+    MergeForgetsFuture = "merge-forgets-future",
+    /// A lock is granted before the future commit of its last holder is visible.
+    LockAheadOfCommit = "lock-ahead-of-commit",
+    /// An idle GLOBAL range stops closing timestamps.
+    GlobalHibernates = "global-hibernates",
 }

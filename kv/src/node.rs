@@ -22,6 +22,7 @@ mod explain;
 mod fence;
 mod founding;
 mod gc_queue;
+mod global_ranges;
 mod handler;
 mod heartbeat;
 mod hibernation;
@@ -336,6 +337,7 @@ impl Node {
         drop(tasks.spawn("maintenance", maintenance::run(shared.clone())));
         drop(tasks.spawn("hibernation", hibernation::run(shared.clone())));
         drop(tasks.spawn("newborn", hibernation::confirm_newborn(shared.clone())));
+        drop(tasks.spawn("global ranges", global_ranges::run(shared.clone())));
         drop(tasks.spawn("side transport", side_transport::run(shared.clone())));
         drop(tasks.spawn("checker", checker::run(shared.clone())));
         drop(tasks.spawn("stalls", stalls::run(shared.clone())));

@@ -26,6 +26,7 @@ mod spans;
 mod trace;
 
 use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -40,7 +41,7 @@ use self::circuit_breaker::CircuitBreaker;
 use self::request_state::RequestState;
 pub(crate) use self::spans::span_of;
 use crate::Settings;
-use crate::api::{BatchRequest, BatchResponse, KvError, Sender};
+use crate::api::{BatchRequest, BatchResponse, GlobalRange, KvError, Sender};
 use crate::descriptor::RangeDescriptor;
 use crate::directory;
 use crate::keys;
@@ -67,6 +68,8 @@ pub struct Router {
     settings: Settings,
     local: OnceLock<Weak<dyn LocalRanges>>,
     cache: Mutex<RangeCache>,
+    /// It has heard of a GLOBAL range.
+    knows_global: AtomicBool,
     breaker: CircuitBreaker,
     first_range: RwLock<Option<RangeDescriptor>>,
     /// One directory lookup at a time, as long as each is short: the others find what it brought.
@@ -106,6 +109,7 @@ impl Router {
             settings,
             local: OnceLock::new(),
             cache: Mutex::default(),
+            knows_global: AtomicBool::new(false),
             breaker: CircuitBreaker::default(),
             first_range: RwLock::default(),
             lookup: tokio::sync::Mutex::default(),
@@ -126,6 +130,7 @@ impl Router {
                 *first = Some(descriptor.clone());
             }
         }
+        self.knows_global.fetch_or(descriptor.lead_ms > 0, Ordering::Relaxed);
         self.cache.lock().insert(descriptor.clone());
     }
 
@@ -249,6 +254,19 @@ impl Router {
 
 #[async_trait]
 impl Sender for Router {
+    fn global_range(&self, key: &[u8]) -> Option<GlobalRange> {
+        if !self.knows_global.load(Ordering::Relaxed) {
+            return None;
+        }
+        let CachedRange { descriptor, leaseholder } = self.cache.lock().get(key)?;
+        descriptor.lead()?;
+
+        let round_trips = descriptor.replicas.iter().filter_map(|replica| self.registry.round_trip(replica.node_id));
+        let longest_round_trip = round_trips.max().unwrap_or_default();
+        let round_trip = leaseholder.and_then(|node| self.registry.round_trip(node)).unwrap_or(longest_round_trip);
+        Some(GlobalRange { descriptor, round_trip, longest_round_trip })
+    }
+
     async fn send(&self, mut batch: BatchRequest) -> Result<BatchResponse, KvError> {
         let timeout = match batch.header.timeout_ms {
             0 => self.settings.request_timeout(),

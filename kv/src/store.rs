@@ -209,7 +209,8 @@ impl Store {
 
     /// What they have done.
     pub fn request_counts(&self) -> RequestCounts {
-        RequestCounts { admission: self.load.read_counts(), ..*self.counts.lock() }
+        let global_lead = self.global_ranges().iter().filter_map(|held| held.replica.lead()).max().unwrap_or_default();
+        RequestCounts { admission: self.load.read_counts(), global_lead, ..*self.counts.lock() }
     }
 
     /// The CPU load of its node.

@@ -101,6 +101,10 @@ pub(crate) fn start(gateway: &Arc<Gateway>, leftovers: Leftovers, ending: Ending
     let gateway = gateway.clone();
     let trace = RegionTrace::default();
     match ending {
+        // Followers never see marks, and need the intents gone before they come due.
+        Ending::Staged(at) if gateway.hlc.is_future(at) => {
+            tasks.spawn("transaction cleanup", async move { clean_up(&gateway, leftovers, ending, holding).await })
+        }
         // A mark takes away neither a replicated lock, nor more than one intent.
         Ending::Staged(at) if holding.is_none() && leftovers.intents.iter().all(|span| span.end.is_empty()) => {
             tasks.spawn("transaction cleanup", async move { clean_up_together(&gateway, leftovers, at).await })

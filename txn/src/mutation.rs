@@ -29,4 +29,14 @@ clock::mutants! {
     AssumptionNotVerified = "assumption-not-verified",
     /// At READ COMMITTED, the statements of a volatile routine read at their caller's snapshot.
     RoutineKeepsSnapshot = "routine-keeps-snapshot",
+    /// A commit at a future timestamp is acknowledged without commit wait.
+    FutureWriterHurries = "future-writer-hurries",
+    /// A transaction that read a GLOBAL range at a follower does not wait for the versions that are just coming due.
+    FutureReaderHurries = "future-reader-hurries",
+    /// A statement moves its snapshot to a future version without waiting for it.
+    FutureSnapshotUnwaited = "future-snapshot-unwaited",
+    /// A restarted gateway lets schema changes read below the future commits of its former life.
+    BackfillBelowFuture = "backfill-below-future",
+    /// A load into a GLOBAL range commits below a timestamp that was closed before its rows were written.
+    LoadBelowClosed = "load-below-closed",
 }

@@ -29,6 +29,7 @@ mod cached;
 mod commit;
 mod concurrent;
 mod fence;
+mod global;
 mod insert;
 mod isolation;
 mod kept_alive;
@@ -197,6 +198,8 @@ struct State {
     observed: Timestamp,
     /// The newest of those that a strict transaction may have written.
     observed_strict: Timestamp,
+    /// See [`BatchResponse::visible_at`].
+    visible_at: Option<Timestamp>,
     /// The ranges that took part, in order.
     ranges: Vec<u64>,
 }
@@ -279,6 +282,7 @@ impl Transaction {
             loaded: false,
             observed: Timestamp::MIN,
             observed_strict: Timestamp::MIN,
+            visible_at: None,
             ranges: Vec::new(),
         };
         Arc::new_cyclic(|this| Transaction {
@@ -472,6 +476,7 @@ impl Transaction {
             }
             self.keep_alive(&mut state);
         }
+        self.assert_present(&state);
         let non_blocking = state.non_blocking && lock == LockStrength::None;
         Ok((BatchHeader { non_blocking, ..self.header(&state) }, state.moves))
     }
@@ -480,6 +485,7 @@ impl Transaction {
     fn header(&self, state: &State) -> BatchHeader {
         let mut header = self.gateway.header(Some(state.meta.clone()));
         header.companion = state.companion.clone();
+        header.min_closed = state.visible_at;
         let holds_locks = state.spills > 0 || !state.lock_ranges.is_empty() || !state.replicated_locks.is_empty();
         if holds_locks || state.phase == Phase::Committing {
             header.set_work_class(WorkClass::LockHolder);
@@ -544,6 +550,7 @@ impl State {
         self.meta.write_timestamp = self.meta.write_timestamp.max(response.write_timestamp);
         self.observed = self.observed.max(response.observed_timestamp);
         self.observed_strict = self.observed_strict.max(response.strict_bound());
+        self.visible_at = self.visible_at.max(response.visible_at);
         merge_ranges(&mut self.ranges, &response.ranges);
     }
 

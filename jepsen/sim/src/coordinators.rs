@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use clock::Random;
-use kv::api::{BatchRequest, BatchResponse, KvError, Request, RequestKind, Sender, TxnId};
+use kv::api::{BatchRequest, BatchResponse, GlobalRange, KvError, Request, RequestKind, Sender, TxnId};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -62,6 +62,10 @@ impl Coordinators {
 
 #[async_trait]
 impl Sender for Coordinators {
+    fn global_range(&self, key: &[u8]) -> Option<GlobalRange> {
+        self.sender.global_range(key)
+    }
+
     async fn send(&self, mut batch: BatchRequest) -> Result<BatchResponse, KvError> {
         // Only the periodic ones: a commit waits for the others, by the router's timeout.
         let is_heartbeat = |request: &Request| match &request.kind {

@@ -190,6 +190,7 @@ impl ConcurrencyManager {
     /// Takes every key as read up to the timestamp: another replica may have served it so far.
     pub fn assume_read_until(&self, timestamp: Timestamp) {
         self.timestamp_cache.raise_low_water(timestamp);
+        self.timestamp_cache.note_release(timestamp);
     }
 
     /// Returns once no write can land at or below the timestamp any more: later ones are placed above it, and those under way are over.

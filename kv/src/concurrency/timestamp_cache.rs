@@ -65,6 +65,8 @@ struct Page {
 #[derive(Debug)]
 struct Inner {
     low_water: Timestamp,
+    /// No transaction whose replicated locks are gone has committed above this.
+    released: Timestamp,
     /// A page that holds nothing is not there: most ranges are not read.
     current: Option<Box<Page>>,
     former: Option<Box<Page>>,
@@ -84,7 +86,7 @@ impl TimestampCache {
     }
 
     fn with_page_entries(low_water: Timestamp, page_entries: usize) -> Self {
-        let inner = Inner { low_water, current: None, former: None };
+        let inner = Inner { low_water, released: Timestamp::MIN, current: None, former: None };
         TimestampCache { inner: Mutex::new(inner), page_entries }
     }
 
@@ -121,7 +123,6 @@ impl TimestampCache {
     }
 
     /// The newest read of a key.
-    #[cfg(test)]
     pub fn newest_read(&self, key: &[u8]) -> ReadMark {
         let inner = self.inner.lock();
         let low = ReadMark { timestamp: inner.low_water, owner: None };
@@ -161,6 +162,23 @@ impl TimestampCache {
     #[cfg(test)]
     pub fn remembered(&self) -> usize {
         self.inner.lock().pages().map(Page::len).sum()
+    }
+
+    /// Every later write lands above this.
+    pub fn low_water(&self) -> Timestamp {
+        self.inner.lock().low_water
+    }
+
+    /// Notes that a commit at or below the timestamp may have released replicated locks.
+    pub fn note_release(&self, committed: Timestamp) {
+        let mut inner = self.inner.lock();
+        inner.released = inner.released.max(committed);
+    }
+
+    /// An upper bound of the commit timestamps of a key's former lock holders.
+    pub fn released_at(&self, key: &[u8]) -> Timestamp {
+        let released = self.inner.lock().released;
+        released.min(self.newest_read(key).timestamp)
     }
 
     /// Takes everything as read up to the timestamp.

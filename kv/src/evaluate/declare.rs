@@ -110,8 +110,8 @@ pub(crate) fn check_shape(batch: &BatchRequest) -> Result<(), KvError> {
     if batch.header.non_blocking && !batch.only_reads() {
         return refuse("only reads without locks are non-blocking");
     }
-    if batch.header.follower_read && !(batch.header.historical && batch.only_reads()) {
-        return refuse("a follower serves nothing but historical reads");
+    if batch.header.follower_read && !batch.suits_follower() {
+        return refuse("a follower serves nothing but reads at a given timestamp, without locks");
     }
     Ok(())
 }

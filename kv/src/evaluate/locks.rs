@@ -53,6 +53,11 @@ impl Evaluation<'_> {
             return Err(KvError::LockUnavailable(conflict).into());
         }
         self.grant(key, Holding { replicated: lock.strength(), ..Holding::default() })?;
+        // The new holder expects to see what the last one wrote, which may still lie in the future.
+        let released = self.input.cache.released_at(key);
+        if released > self.input.now && !mutation::is(Mutant::LockAheadOfCommit) {
+            self.observe(released, false);
+        }
         if !mutation::is(Mutant::LocksNotReplicated) {
             mvcc::acquire_lock(&mut self.overlay, key, txn, lock.strength(), lock.sequence)?;
         }
@@ -133,6 +138,7 @@ impl Evaluation<'_> {
         let (held, left) = mvcc::resolve_locks(&mut self.overlay, key, resolution)?;
         if held != LockStrength::None && resolution.status == TxnStatus::Committed {
             self.keep_writes_above(key, resolution.timestamp);
+            self.input.cache.note_release(resolution.timestamp);
         }
         Ok(left)
     }

@@ -15,6 +15,7 @@ fn lease(sequence: u64, holder: u64, start: u64, expiration: u64) -> Lease {
         expiration: at(expiration),
         term: 1,
         is_leader_lease: false,
+        future_limit: None,
     }
 }
 

@@ -90,6 +90,7 @@ impl Handler for KvHandler {
                 NodeAnswerKind::Done(Pong {})
             }
             NodeRequestKind::Peer(question) => NodeAnswerKind::Peer(node.answer_peer(question).await?),
+            NodeRequestKind::PushClosed(closed) => node.learn_closed(closed),
             NodeRequestKind::AskClosed(ask) => NodeAnswerKind::Closed(node.answer_closed(&ask)),
             NodeRequestKind::Explain(explain) => NodeAnswerKind::Explained(node.explain(explain.range_id)),
             NodeRequestKind::PrepareMerge(right) => {

@@ -8,7 +8,8 @@
 //! ```
 //!
 //! A range does not hibernate while a voter lags: that one would lag until the range is next used, and count as a copy all the same.
-//! The node that had the lease last stands in for the leader, or else the first that lives. The first range never hibernates.
+//! The node that had the lease last stands in for the leader, or else the first that lives.
+//! The first range and GLOBAL ranges never hibernate.
 //!
 //! Sources: CockroachDB's quiescence; TiKV's hibernated regions.
 
@@ -58,7 +59,8 @@ impl Shared {
             after_ms.saturating_mul(room.pow(2)) / awake.pow(2)
         };
         let is_unused = lease.expiration.plus(Duration::from_millis(idle_ms)) < now && held.replica.is_idle();
-        if after_ms == 0 || range_id == FIRST_RANGE_ID || !is_unused || self.zones.get().is_none() {
+        let stays_awake = range_id == FIRST_RANGE_ID || held.replica.lead().is_some();
+        if after_ms == 0 || stays_awake || !is_unused || self.zones.get().is_none() {
             return None;
         }
         let status = held.log.status();
@@ -152,7 +154,8 @@ impl Shared {
                 asking += usize::from(self.look_after_membership(held, rarely));
             }
             let Some(decision) = replicate_queue::decision_about(self, held, &cluster, &openings) else { continue };
-            if decision.action != Action::Nothing || self.is_merge_due(&held.replica) {
+            let becomes_global = self.lead_change(&held.replica.descriptor()).is_some();
+            if decision.action != Action::Nothing || becomes_global || self.is_merge_due(&held.replica) {
                 held.log.wake();
                 woken += 1;
             } else if walked < WALKED_MAX && gc_queue::is_due(self, held) {

@@ -220,6 +220,8 @@ impl Shared {
                     // What another replica serves is not known here.
                     self.maintenance.forget_cold(range_id);
                 }
+            } else if self.lead_change(&held.replica.descriptor()).is_some() {
+                self.spawn_for(&held, |shared, held| async move { shared.change_lead(&held).await });
             } else if replicate_queue::has_something_to_do(self, &held, &cluster, &openings) {
                 self.spawn_for(&held, |shared, held| async move { replicate_queue::process(&shared, &held).await });
             } else if let Some(index) = self.hibernation_due(&held) {
@@ -233,6 +235,7 @@ impl Shared {
     pub(super) fn age_replica(&self, held: &Held) {
         let now = self.wall_now();
         held.replica.forget_reads_before(Timestamp::new(now.wall_ns.saturating_sub(READS_KEPT_NS), 0));
+        self.store.note_if_global(held);
         held.replica.measure_load(now, &self.registry.cluster().get());
         if let Some(zones) = self.zones.get() {
             held.replica.set_max_bytes(zones.at(&held.replica.descriptor().start).range_max_bytes);

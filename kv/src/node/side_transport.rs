@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Shared;
-use crate::message::{AskClosed, ClosedTimestamps, NodeAnswerKind, NodeRequestKind};
+use crate::message::{AskClosed, ClosedTimestamps, NodeAnswerKind, NodeRequestKind, Pong};
 use crate::replica::Proposer;
 use crate::store::Held;
 
@@ -39,12 +39,19 @@ impl Shared {
 
     async fn ask_closed(&self, node: u64, ask: AskClosed) {
         let answer = self.ask_node(node, NodeRequestKind::AskClosed(ask), ANSWER_TIMEOUT).await;
-        let Ok(NodeAnswerKind::Closed(closed)) = answer else { return };
+        if let Ok(NodeAnswerKind::Closed(closed)) = answer {
+            self.learn_closed(closed);
+        }
+    }
+
+    /// Passes another node's promises to the replicas here. Returns the answer to a push.
+    pub(super) fn learn_closed(&self, closed: ClosedTimestamps) -> NodeAnswerKind {
         for promise in closed.ranges {
             if let Some(held) = self.store.held(promise.range_id) {
                 held.replica.learn_closed(promise);
             }
         }
+        NodeAnswerKind::Done(Pong {})
     }
 }
 

@@ -160,6 +160,8 @@ impl Replica {
         let spans = match next.freeze {
             // The locks of a frozen range are exported, so none may be granted while it freezes.
             Some(_) => whole(),
+            // A write that follows in the log must have been evaluated as one to a GLOBAL range.
+            None if next.lead_ms > 0 && self.lead().is_none() => whole(),
             None => {
                 vec![LatchSpan::key(keys::range_descriptor(&next.start), LatchAccess::Write(clock::Timestamp::MIN))]
             }

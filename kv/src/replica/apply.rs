@@ -111,7 +111,8 @@ impl StateMachine for Replica {
     }
 
     fn is_urgent(&self, command: &[u8]) -> bool {
-        Command::has_trigger(command)
+        // The followers of a GLOBAL range can use a closed timestamp only once they have applied all before it.
+        self.view.try_read().is_some_and(|view| view.descriptor.lead_ms > 0) || Command::has_trigger(command)
     }
 
     fn leadership(&self, status: &GroupStatus) {
@@ -305,11 +306,12 @@ impl Replica {
         if self.events.before_split(&split.right, &mut staged.batch).await? {
             let voters: Vec<(ReplicaId, NodeId)> =
                 split.right.voters().map(|replica| (ReplicaId(replica.replica_id), NodeId(replica.node_id))).collect();
+            let future_limit = left.lease.future_limit.filter(|_| !mutation::is(Mutant::SplitForgetsFuture));
             let right = RangeState {
                 descriptor: split.right.clone(),
                 applied: initial_state(&voters),
                 // Received: its holder serves under a sequence of its own, acquired in the right group's term.
-                lease: crate::lease::Lease { term: 0, ..left.lease },
+                lease: crate::lease::Lease { term: 0, future_limit, ..left.lease },
                 gc_threshold: left.gc_threshold,
                 stats: split.right_stats,
             };

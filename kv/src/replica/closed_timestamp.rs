@@ -17,7 +17,8 @@
 //!
 //! Whoever holds the lease later writes above its start, which is above all that an earlier lease covered.
 //!
-//! Timestamps are closed only while a follower asks for it. That keeps the lease alive and pushes transactions that take longer than
+//! GLOBAL ranges close timestamps [ahead](super::future) all the time.
+//! Others are closed only while a follower asks for it. That keeps the lease alive and pushes transactions that take longer than
 //! the lag, and a range that no follower is read at pays for neither. They are kept in memory: a replica that was restarted, or split
 //! off, asks anew.
 //!
@@ -111,13 +112,18 @@ impl Replica {
         let _ = tokio::time::timeout(LEASE_PATIENCE, self.keep_lease()).await;
         // Below a timestamp that this clock has issued, and so below the start of a lease that is handed on from here.
         let target = self.settings.closable(self.hlc.interval()).min(self.clock_now()?);
+        self.close_until(target).await
+    }
+
+    /// Closes a timestamp, if the lease covers it once the writes in flight have applied.
+    pub(super) async fn close_until(&self, target: Timestamp) -> Result<(), KvError> {
         if mutation::is(Mutant::ClosedAboveWrites) {
             self.concurrency.assume_read_until(target);
         } else {
             self.concurrency.close_writes_until(target).await;
         }
         let covered = if mutation::is(Mutant::ClosedBeyondLease) { Timestamp::MIN } else { target };
-        if self.lease.lock().serve(covered).is_none() {
+        if self.covering_lease(covered).is_none() {
             return Err(self.not_leaseholder(0));
         }
         self.advance_closed(target);

@@ -26,6 +26,12 @@ pub struct RequestCounts {
     pub follower_reads: u64,
     /// Those that could not be, and went on to the leaseholder.
     pub follower_redirects: u64,
+    /// Current reads of GLOBAL ranges that were served below the closed timestamp.
+    pub global_reads: u64,
+    /// Those that a follower sent on to the leaseholder.
+    pub global_redirects: u64,
+    /// The longest lead time of the store's GLOBAL ranges.
+    pub global_lead: Duration,
     /// What admission control has done.
     pub admission: AdmissionCounts,
 }

@@ -1,4 +1,4 @@
-//! Reads of the past at a replica without the lease.
+//! Reads at a replica without the lease: of the past, or of the present in a GLOBAL range.
 //!
 //! ```text
 //!   at or below the closed timestamp, and no intent in the way ─▶ answered here: no latch, no lock, no message
@@ -36,6 +36,10 @@ impl Replica {
         if batch.header.inconsistent {
             return self.inconsistent_read(batch).await;
         }
+        if !batch.header.historical {
+            return self.global_read(batch).await;
+        }
+
         let at = batch.header.read_timestamp;
         let leads = self
             .proposer
@@ -67,6 +71,33 @@ impl Replica {
             return Err(KvError::NotClosed(error_detail::Conflict { actual: servable, ..Default::default() }));
         }
         self.events.count(|counts| counts.follower_redirects += 1);
+        Ok(None)
+    }
+
+    /// Serves a transaction's read or refresh. The leaseholder does so too, which spares the wait for latches.
+    async fn global_read(&self, batch: &BatchRequest) -> Result<Option<BatchResponse>, KvError> {
+        let times = self.times(batch)?;
+        let needed = times.read.max(batch.header.min_closed.unwrap_or_default());
+        let is_follower = !self.is_leaseholder();
+
+        // The uncertainty interval need not be closed: whoever writes above the closed timestamp waits that out.
+        if self.lead().is_some() && needed <= self.closed_timestamp() {
+            match self.evaluate_fairly(batch, times, &[]).await {
+                Ok(mut evaluated) => {
+                    self.audit_reads("follower_read", batch, &evaluated);
+                    self.events.count(|counts| counts.global_reads += 1);
+                    evaluated.response.cost.follower_reads = u32::from(is_follower);
+                    return Ok(Some(BatchResponse { observed_strict: None, ..evaluated.response }));
+                }
+                Err(Refusal::Error(error @ (KvError::Uncertain(_) | KvError::RefreshFailed(_)))) => return Err(error),
+                Err(Refusal::Engine(error)) => return Err(self.engine_failed(&error)),
+                Err(_) => {}
+            }
+        }
+
+        if is_follower {
+            self.events.count(|counts| counts.global_redirects += 1);
+        }
         Ok(None)
     }
 }

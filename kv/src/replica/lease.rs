@@ -63,6 +63,10 @@ pub(super) struct LeaseState {
     changing: bool,
     /// The newest term that this replica has led in, and a reading of its clock from after that election.
     elected: (u64, Timestamp),
+    /// Above every future timestamp that this process has served or closed.
+    promised: Timestamp,
+    /// The highest future timestamp that a request has asked for.
+    wanted: Timestamp,
 }
 
 /// The right to evaluate: which sequence, in which term, and up to when.
@@ -83,6 +87,8 @@ impl LeaseState {
             transferred_to: None,
             changing: false,
             elected: (0, Timestamp::MIN),
+            promised: Timestamp::MIN,
+            wanted: Timestamp::MIN,
         }
     }
 
@@ -101,6 +107,21 @@ impl LeaseState {
     pub fn serve(&self, at: Timestamp) -> Option<HeldLease> {
         let held = self.held()?;
         (at < held.limit || mutation::is(Mutant::LeaseNeverEnds)).then_some(held)
+    }
+
+    /// The same for a timestamp ahead of the clock, which counts as promised from now on.
+    pub fn serve_future(&mut self, at: Timestamp) -> Option<HeldLease> {
+        self.wanted = self.wanted.max(at);
+        let held = self.serve(at).filter(|_| Some(at) < self.applied.future_limit)?;
+        self.promised = self.promised.max(at.next());
+        Some(held)
+    }
+
+    /// The future limit for the next change of the lease. `global` is the one that a GLOBAL range needs.
+    fn next_future_limit(&self, now: Timestamp, global: Option<Timestamp>) -> Option<Timestamp> {
+        // No margin: a split starts its right side at the limit, so margins would add up over many splits.
+        let wanted = (self.wanted > now).then(|| Timestamp::new(self.wanted.wall_ns + 1, 0));
+        self.applied.future_limit.max(wanted).max(global)
     }
 
     /// The lease, if this process holds it, whatever timestamps it still covers.
@@ -138,6 +159,7 @@ impl LeaseState {
         let next = change.lease;
         if next.sequence == self.applied.sequence {
             self.applied.is_leader_lease = next.is_leader_lease;
+            self.applied.future_limit = next.future_limit;
             self.extend_to(next.expiration);
             return;
         }
@@ -150,6 +172,7 @@ impl LeaseState {
             next.sequence,
             next.start
         );
+        assert!(self.promised <= next.start, "handover_covers_promises: a lease starts below {}", self.promised);
         self.applied = next;
         self.own = acquired.then_some(next.sequence);
         self.limit = if acquired { next.expiration } else { Timestamp::MIN };
@@ -172,7 +195,7 @@ enum Step {
 impl Replica {
     /// The lease, if it covers the timestamp already.
     pub(super) fn lease_at_once(&self, at: Timestamp) -> Option<HeldLease> {
-        let held = self.lease.lock().serve(at)?;
+        let held = self.covering_lease(at)?;
         self.extend_when_due(held);
         Some(held)
     }
@@ -276,16 +299,19 @@ impl Replica {
     }
 
     /// How long a lease lasts: long enough to be renewed two clock errors early, twice over.
-    fn lease_duration(&self) -> Duration {
+    pub(super) fn lease_duration(&self) -> Duration {
         self.settings.lease_duration().max(4 * self.hlc.max_clock_error())
     }
 
     fn extend_when_due(&self, held: HeldLease) {
         let early = (self.lease_duration() / 2).max(2 * self.hlc.max_clock_error() + Duration::from_millis(50));
         let latest = Timestamp::new(self.hlc.interval().latest_ns, 0);
-        if latest.plus(early) < held.limit {
-            return;
+        if latest.plus(early) >= held.limit {
+            self.extend_in_background(held);
         }
+    }
+
+    pub(super) fn extend_in_background(&self, held: HeldLease) {
         if self.proposer.get().and_then(|proposer| proposer.leader_term()) == Some(held.term) {
             let _ = self.begin_extension();
         }
@@ -338,12 +364,16 @@ impl Replica {
 
     fn begin_extension(&self) -> Result<(), KvError> {
         let now = self.clock_now()?;
+        let global = self.global_reach().map(|reach| now.plus(reach));
         let mut state = self.lease.lock();
         let Some(held) = state.held().filter(|held| !state.changing && held.limit == state.applied.expiration) else {
             return Ok(());
         };
         let (former, duration) = (state.applied, self.lease_duration());
         let confirmed = self.proposer.get().and_then(|proposer| proposer.confirmed(held.term));
+        // Only the log can raise the future limit.
+        let future_limit = state.next_future_limit(now, global);
+        let confirmed = confirmed.filter(|_| future_limit == former.future_limit && global.is_none());
         let supported = confirmed.map(|at| at.plus(duration)).filter(|until| now.plus(duration / 4) < *until);
         // A split on its way would give a part of the range to a group whose elections no confirmation speaks of.
         if let Some(until) = supported.filter(|_| former.is_leader_lease && !self.has_open_proposals()) {
@@ -359,7 +389,8 @@ impl Replica {
         // Everything waits for the system's ranges when a node is lost, and they are few.
         let is_leader_lease =
             former.is_leader_lease || (supported.is_some() && !keys::is_system(&self.view.read().descriptor.start));
-        let lease = Lease { expiration: now.plus(duration).max(former.expiration), is_leader_lease, ..former };
+        let expiration = now.plus(duration).max(former.expiration).max(future_limit.unwrap_or_default());
+        let lease = Lease { expiration, is_leader_lease, future_limit, ..former };
         self.spawn_lease_change(self.lease_change(former, lease), None);
         Ok(())
     }
@@ -380,6 +411,7 @@ impl Replica {
     /// Takes a new sequence. REQUIRES: this replica leads in `term`, and holds the applied lease or its
     /// clock's `earliest` has passed the expiration.
     fn begin_acquisition(&self, term: u64) -> Result<(), KvError> {
+        let reach = self.global_reach();
         let mut state = self.lease.lock();
         if state.changing || state.transferred_to.is_some() {
             return Ok(());
@@ -396,7 +428,9 @@ impl Replica {
         };
         let own = former.sequence > 0 && former.holder == self.replica_id;
         let may_overlap = own || mutation::is(Mutant::LeaseOverlaps);
-        let start = now.max(if may_overlap { former.start } else { state.end(term, now, self.lease_duration()) });
+        let duration = self.lease_duration();
+        let start = now.max(if may_overlap { former.earliest_reacquisition() } else { state.end(term, now, duration) });
+        let future_limit = state.next_future_limit(now, reach.map(|reach| now.plus(reach)));
         // Below the expiration in any case: an extension of a former term that applies only now must not bring it past the start.
         state.limit = restore.min(start).min(former.expiration.prev());
         state.changing = true;
@@ -406,7 +440,8 @@ impl Replica {
             holder: self.replica_id,
             node: self.node_id,
             start,
-            expiration: start.plus(self.lease_duration()),
+            expiration: now.plus(duration).max(start.next()).max(future_limit.unwrap_or_default()),
+            future_limit,
             term,
             is_leader_lease: false,
         };
@@ -474,13 +509,15 @@ impl Replica {
                 state.own = None;
                 state.transferred_to = None;
             })?;
-            let start = now.max(state.applied.start);
+            let promised = if mutation::is(Mutant::TransferForgetsFuture) { now } else { state.promised };
+            let start = now.max(state.applied.start).max(promised);
             let lease = Lease {
                 sequence: held.sequence + 1,
                 holder: target.replica_id,
                 node: target_node,
                 start,
-                expiration: start.plus(self.lease_duration()),
+                expiration: now.plus(self.lease_duration()).max(start.next()),
+                future_limit: state.applied.future_limit.map(|limit| limit.min(start)),
                 term: 0,
                 is_leader_lease: false,
             };

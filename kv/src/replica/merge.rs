@@ -17,6 +17,7 @@
 //!   was split again.
 //! - `read_protected`: what the right range served lies below the clocks of its nodes once they are frozen. Each has answered since,
 //!   and clocks ride on all messages; so the left leaseholder lets nothing be written below its own.
+//!   Timestamps ahead of those clocks lie below the right lease's future limit (`handover_covers_promises`).
 //!
 //! Sources: CockroachDB's technical note on range merges; TiKV's PrepareMerge and CommitMerge.
 
@@ -80,14 +81,16 @@ impl Replica {
         self.lease_for(self.clock_now()?).await?;
         // The threshold may rise: no write may be under way (`write_above_threshold`).
         let latches = self.concurrency.latch(whole()).await;
-        let now = self.clock_now()?;
-        let held = self.lease_to_write(now).await?;
+        // This lease takes on the right side's promises, so that its successors keep them too.
+        let promised = right.future_limit.filter(|_| !mutation::is(Mutant::MergeForgetsFuture));
+        let served = self.clock_now()?.max(promised.unwrap_or_default());
+        let held = self.lease_to_write(served).await?;
         if !self.merge_keeps_protection(&right) {
             // The threshold rose during the wait for the latches. The right range asks again, and is then thawed.
             return Err(KvError::invalid("the merge would pass a protected timestamp"));
         }
         if !mutation::is(Mutant::MergeForgetsReads) {
-            self.concurrency.assume_read_until(now);
+            self.concurrency.assume_read_until(served);
         }
         let mut command = Command::default();
         command.batch.put(record, right.descriptor.generation.to_be_bytes().to_vec());

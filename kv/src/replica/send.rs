@@ -1,12 +1,11 @@
 //! The leaseholder's side: a batch from arrival to answer.
 //!
 //! ```text
-//!   absorb its timestamps ▶ ┌ lease ▶ latches ▶ lease ▶ lock table ▶ evaluate ▶ lease on the final timestamp ▶ propose ┐
+//!    check its timestamps ▶ ┌ lease ▶ latches ▶ lease ▶ lock table ▶ evaluate ▶ lease on the final timestamp ▶ propose ┐
 //!                           └──────────◀ blocked: wait, push; intents met; lease moved; command rejected ◀─────────────┘
 //! ```
 //!
-//! Timestamps are absorbed before the lease is looked at, so that whoever takes a start from this clock afterwards
-//! takes one above everything served.
+//! A timestamp may lie [ahead of the clock](super::future), and never advances it.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -21,7 +20,6 @@ use super::log_progress::LogProgress;
 use super::propose::ProposalOutcome;
 use super::{Replica, merge, resolve, size_limits};
 use crate::api::*;
-use crate::clock_error::clock_error;
 use crate::concurrency::heartbeats::plain_heartbeat;
 use crate::concurrency::latches::LatchGuard;
 use crate::concurrency::lock_table::{Blocked, Holding, LockAccess};
@@ -55,7 +53,7 @@ impl Phase {
 /// Where a batch stands in time at this replica.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Times {
-    read: Timestamp,
+    pub read: Timestamp,
     write: Timestamp,
     uncertainty_limit: Timestamp,
 }
@@ -112,7 +110,7 @@ impl Replica {
     pub async fn serve(&self, batch: &BatchRequest) -> Result<BatchResponse, KvError> {
         evaluate::check_shape(batch)?;
         size_limits::check_request(batch)?;
-        self.absorb(batch)?;
+        let is_ahead = self.check_timestamps(batch)?;
         let heartbeat = plain_heartbeat(batch);
         if let Some((txn, at)) = heartbeat {
             let retention = Duration::from_millis(self.settings.txn_heartbeat_ms) * MISSED_HEARTBEATS;
@@ -130,7 +128,12 @@ impl Replica {
         };
 
         let result = progress::timeout(timeout, progress::sample(run, is_moving)).await;
-        result.unwrap_or_else(|| Err(self.timed_out(std::mem::replace(&mut phase.lock(), Phase::Begun), timeout)))
+        let timed_out = || self.timed_out(std::mem::replace(&mut phase.lock(), Phase::Begun), timeout);
+        let mut response = result.ok_or_else(timed_out)??;
+        if is_ahead || self.lead().is_some() {
+            response.descriptor = Some(Box::new(self.descriptor()));
+        }
+        Ok(response)
     }
 
     pub(crate) fn timeout_of(&self, batch: &BatchRequest) -> Duration {
@@ -192,6 +195,10 @@ impl Replica {
             return Ok(BatchResponse { responses, cost, ranges: vec![self.range_id], ..BatchResponse::default() });
         }
         let mut response = self.run_rounds(batch, phase).await?;
+        if batch.header.txn.is_none() {
+            // No coordinator waits for it if it was pushed into the future.
+            self.hlc.reach(response.write_timestamp).await.map_err(|error| self.ambiguous(&error.to_string()))?;
+        }
         for answer in &mut response.responses {
             if let Some(ResponseKind::Record(record @ TxnRecord { needs_recovery: true, .. })) = &mut answer.kind {
                 *record = Box::pin(self.recover(record)).await?;
@@ -263,7 +270,7 @@ impl Replica {
             let _ = Box::pin(tokio::time::timeout(self.timeout_of(batch) / 2, self.touched.unwatched())).await;
             return Ok(Round::Again);
         }
-        let held = self.lease.lock().serve(at).or(attempt.trusted_lease());
+        let held = self.covering_lease(at).or(attempt.trusted_lease());
         // A commit resolves the intents that the range has, and has latched those that it had before a merge.
         let Some(held) = held.filter(|_| self.view.read().rewrites == view.rewrites) else { return Ok(Round::Again) };
         attempt.held = Some(held);
@@ -285,7 +292,6 @@ impl Replica {
                 // The reads moved up, past where their latches reach: a write on its way there would have been missed.
                 let moved = evaluated.response.read_timestamp;
                 attempt.floor = moved;
-                self.hlc.absorb(moved).map_err(|error| clock_error(self.range_id, &error))?;
                 Ok(Round::Again)
             }
             Ok(evaluated) => self.conclude(batch, evaluated, held, guard, phase, &mut attempt.cost).await,
@@ -417,10 +423,8 @@ impl Replica {
         phase: &Mutex<Phase>,
         cost: &mut Cost,
     ) -> Result<Round, KvError> {
-        // Absorbed before the lease is looked at, as on arrival: evaluation may have moved up.
-        self.hlc.absorb(evaluated.final_timestamp).map_err(|error| clock_error(self.range_id, &error))?;
-        // To where the lease no longer reaches, even; and the lease may have moved meanwhile.
-        let still = self.lease.lock().serve(evaluated.final_timestamp);
+        // Evaluation may have moved up to where the lease no longer reaches, and the lease may have moved meanwhile.
+        let still = self.covering_lease(evaluated.final_timestamp);
         let moved = still.is_none_or(|still| still.sequence != held.sequence);
         if moved && !mutation::is(Mutant::LeaseCheckedOnce) {
             drop(guard);
@@ -433,7 +437,8 @@ impl Replica {
         if let (Some(txn), false) = (&batch.header.txn, evaluated.locks.is_empty()) {
             self.concurrency.acquire_locks(&evaluated.locks, txn, self.clock_now()?);
         }
-        let Evaluated { response, command, mut lock_updates, rest, too_old, .. } = evaluated;
+        let Evaluated { mut response, command, mut lock_updates, rest, too_old, .. } = evaluated;
+        self.note_promises(batch, &mut response);
         if let Some(conflict) = too_old {
             return Err(KvError::WriteTooOld(conflict));
         }
@@ -471,7 +476,7 @@ impl Replica {
         }
     }
 
-    fn times(&self, batch: &BatchRequest) -> Result<Times, KvError> {
+    pub(super) fn times(&self, batch: &BatchRequest) -> Result<Times, KvError> {
         let header = &batch.header;
         Ok(match &header.txn {
             Some(txn) => Times {
@@ -485,21 +490,6 @@ impl Replica {
             }
             None => Times::historical(header.read_timestamp),
         })
-    }
-
-    fn absorb(&self, batch: &BatchRequest) -> Result<(), KvError> {
-        let header = &batch.header;
-        let newest = match &header.txn {
-            Some(txn) => txn.read_timestamp.max(txn.write_timestamp),
-            None => header.read_timestamp,
-        };
-        if newest.is_min() {
-            return Ok(());
-        }
-        if header.historical && newest > self.clock_now()? {
-            return Err(KvError::invalid("AS OF SYSTEM TIME lies in the future"));
-        }
-        self.hlc.absorb(newest).map_err(|error| clock_error(self.range_id, &error))
     }
 
     fn plain(&self, kind: ResponseKind) -> BatchResponse {

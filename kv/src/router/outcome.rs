@@ -107,7 +107,8 @@ pub(super) fn committed_before(
         responses,
         write_timestamp: commit_timestamp,
         observed_timestamp: commit_timestamp,
-        observed_strict: Some(Timestamp::MIN),
+        // The lost answer may have been that of a GLOBAL range, so a relaxed transaction waits too.
+        observed_strict: None,
         ranges,
         read_timestamp: batch.header.txn.as_ref().map_or(batch.header.read_timestamp, |txn| txn.read_timestamp),
         ..BatchResponse::default()

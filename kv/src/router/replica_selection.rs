@@ -13,7 +13,7 @@ use super::circuit_breaker::Approach;
 use super::outcome::{self, commit_of};
 use super::request_state::{Backoff, RequestState};
 use super::{GRACE, Routed, Router, Verdict, spans, trace};
-use crate::api::{BatchHeader, BatchRequest, BatchResponse, KvError, RegionTrace, Request, RequestKind, error_detail};
+use crate::api::{BatchRequest, BatchResponse, KvError, RegionTrace, Request, RequestKind, error_detail};
 use crate::descriptor::RangeDescriptor;
 use crate::directory;
 use crate::keys;
@@ -47,7 +47,7 @@ impl Router {
         batch: &mut BatchRequest,
         state: &RequestState,
     ) -> Result<BatchResponse, Routed> {
-        let (mut backoff, mut nearest) = (Backoff::new(), self.nearest_follower(&range, &batch.header));
+        let (mut backoff, mut nearest) = (Backoff::new(), self.nearest_follower(&range, batch));
         let mut network_rounds = 0;
         let mut extending_attempts = 0;
         loop {
@@ -84,6 +84,11 @@ impl Router {
                 match verdict {
                     Verdict::Answer(mut response) => {
                         response.cost.network_rounds = network_rounds;
+                        if let Some(newer) =
+                            response.descriptor.take().filter(|it| it.generation > range.descriptor.generation)
+                        {
+                            self.learn(&newer);
+                        }
                         if range.leaseholder != Some(node) && response.cost.follower_reads == 0 {
                             self.cache.lock().set_leaseholder(&range.descriptor, Some(node));
                         }
@@ -103,13 +108,21 @@ impl Router {
         }
     }
 
-    /// The nearest replica, for a read so far in the past that its timestamp may be closed: the leaseholder where none is nearer.
-    fn nearest_follower(&self, range: &CachedRange, header: &BatchHeader) -> Option<u64> {
+    /// The nearest replica, for a read whose timestamp may be closed: the leaseholder where none is nearer.
+    fn nearest_follower(&self, range: &CachedRange, batch: &BatchRequest) -> Option<u64> {
+        let header = &batch.header;
         if header.inconsistent {
             return self.reachable_replicas(&range.descriptor).first().copied();
         }
         let oldest = header.min_timestamp.unwrap_or(header.read_timestamp);
-        if !header.historical || oldest > self.settings.closable(self.hlc.interval()) {
+        let may_be_closed = match range.descriptor.lead() {
+            Some(lead) => {
+                let at = header.txn.as_ref().map_or(oldest, |txn| txn.read_timestamp);
+                batch.suits_follower() && !self.hlc.is_future(at.minus(lead))
+            }
+            None => header.historical && oldest <= self.settings.closable(self.hlc.interval()),
+        };
+        if !may_be_closed {
             return None;
         }
         let own = self.transport.node_id().0;

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use raft_groups::{Class, Handler, NetworkError, NodeId, Transport, WireVersions};
 
 use super::monitor::StallMonitor;
-use crate::api::{BatchRequest, BatchResponse, KvError, Sender};
+use crate::api::{BatchRequest, BatchResponse, GlobalRange, KvError, Sender};
 
 /// How long a local request waits for the stall to end. This also paces callers that retry immediately.
 const RECOVERY_WAIT: Duration = Duration::from_secs(1);
@@ -79,6 +79,10 @@ impl<T: Handler + ?Sized> Handler for Gated<T> {
 
 #[async_trait]
 impl<T: Sender + ?Sized> Sender for Gated<T> {
+    fn global_range(&self, key: &[u8]) -> Option<GlobalRange> {
+        self.inner.global_range(key)
+    }
+
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
         if self.monitor.check().is_err() {
             tokio::time::sleep(RECOVERY_WAIT).await;

@@ -1,6 +1,6 @@
-//! Which replicas were lately asked for follower reads, and so want closed timestamps.
+//! Which replicas were lately asked for follower reads, or are GLOBAL, and so want closed timestamps.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -11,6 +11,8 @@ use super::{Held, Store};
 #[derive(Default)]
 pub(super) struct FollowerReads {
     asked_ns: Mutex<BTreeMap<u64, u64>>,
+    /// Ranges that were GLOBAL when they were last looked at.
+    global: Mutex<BTreeSet<u64>>,
     added: Notify,
 }
 
@@ -32,5 +34,27 @@ impl Store {
         };
         let range_ids = clock::wait_for(&self.follower_reads.added, lately).await;
         range_ids.into_iter().filter_map(|range_id| self.held(range_id)).collect()
+    }
+
+    /// Registers a replica if its range is GLOBAL.
+    pub(crate) fn note_if_global(&self, held: &Held) {
+        if held.replica.lead().is_some() && self.follower_reads.global.lock().insert(held.replica.range_id()) {
+            self.follower_reads.added.notify_waiters();
+        }
+    }
+
+    /// The replicas of GLOBAL ranges.
+    pub(super) fn global_ranges(&self) -> Vec<Held> {
+        let mut found = Vec::new();
+        self.follower_reads.global.lock().retain(|range_id| {
+            let held = self.held(*range_id).filter(|held| held.replica.lead().is_some());
+            held.map(|held| found.push(held)).is_some()
+        });
+        found
+    }
+
+    /// The same, once there are any.
+    pub(crate) async fn wait_for_global_ranges(&self) -> Vec<Held> {
+        clock::wait_for(&self.follower_reads.added, || Some(self.global_ranges()).filter(|all| !all.is_empty())).await
     }
 }

@@ -18,6 +18,7 @@ fn requests() {
             max_bytes: U64, no_wait: true, historical: true, lock_timeout_ms: U64,
             companion: Some(Box::<TxnMeta>::default()), follower_read: true, min_timestamp: Some(TIMESTAMP),
             non_blocking: true, work_class: WorkClass::Bulk.into(), backfill: true, inconsistent: true,
+            min_closed: Some(TIMESTAMP),
         }
         Request { kind: Some(RequestKind::Get(Get::default())) }
         Get { key: blob(), lock: LockStrength::KeyShare.into() }
@@ -66,7 +67,7 @@ fn requests() {
         FrozenRange {
             descriptor: RangeDescriptor { range_id: U64, ..Default::default() },
             stats: MvccStats { key_count: I64, ..Default::default() }, gc_threshold: TIMESTAMP,
-            locks: vec![CarriedLocks::default()],
+            locks: vec![CarriedLocks::default()], future_limit: Some(TIMESTAMP),
         }
         TransferLease { key: blob(), target_node: U64 }
         Increment { key: blob(), by: I64 }
@@ -105,7 +106,8 @@ fn responses() {
         BatchResponse {
             responses: vec![Response::default()], write_timestamp: TIMESTAMP, observed_timestamp: TIMESTAMP,
             ranges: vec![U64], read_timestamp: TIMESTAMP, cost: Cost { network_rounds: U32, ..Default::default() },
-            observed_strict: Some(TIMESTAMP),
+            observed_strict: Some(TIMESTAMP), visible_at: Some(TIMESTAMP),
+            descriptor: Some(Box::<RangeDescriptor>::default()),
         }
         Response { kind: Some(ResponseKind::Done(Done {})) }
         Value { value: Some(blob()) }

@@ -49,13 +49,13 @@ fn ranges() {
     golden::fields! { golden:
         RangeDescriptor {
             range_id: U64, start: blob(), end: blob(), generation: U64, replicas: vec![ReplicaDescriptor::default()],
-            next_replica_id: U64, is_sticky: true, freeze: Some(Box::<Freeze>::default()),
+            next_replica_id: U64, is_sticky: true, freeze: Some(Box::<Freeze>::default()), lead_ms: U32,
         }
         Freeze { left_range_id: U64, left_start: blob(), left_generation: U64 }
         ReplicaDescriptor { replica_id: U64, node_id: U64, role: ReplicaRole::Learner.into(), replaces: U64 }
         Lease {
             sequence: U64, holder: U64, node: U64, start: TIMESTAMP, expiration: TIMESTAMP, term: U64,
-            is_leader_lease: true,
+            is_leader_lease: true, future_limit: Some(TIMESTAMP),
         }
         LeaseChange {
             expected_sequence: U64, proposer: U64, lease: Lease { sequence: U64, ..Default::default() },

@@ -56,7 +56,7 @@ fn node_rpcs() {
         Drain(DrainRequest::default()), Explain(Explain::default()), PrepareMerge(RangeDescriptor::default()),
         ConfirmIdle(ClosedTimestamps::default()), IdleClosed(ClosedTimestamps::default()),
         Hibernate(Hibernate::default()), AwaitReplicas(AwaitReplicas::default()), Peer(blob()),
-        AskClosed(AskClosed::default()),
+        AskClosed(AskClosed::default()), PushClosed(ClosedTimestamps::default()),
     };
     golden.oneof(|kind| NodeRequest { kind }, variants);
 

@@ -38,18 +38,35 @@ pub use responses::*;
 pub use txn_meta::{Isolation, SequenceSpan, TxnId, TxnMeta, TxnStatus};
 pub use validator::Validator;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 
+use crate::descriptor::RangeDescriptor;
+
 /// How far closed timestamps trail true time, where the settings say nothing else.
 pub const CLOSED_TIMESTAMP_LAG: Duration = Duration::from_secs(3);
+
+/// The longest lead time of a GLOBAL range, and the most that a gateway adds for its commit to get there.
+pub const LEAD_MAX: Duration = Duration::from_secs(5);
 
 /// Heartbeats that a coordinator may miss before its transaction may be aborted.
 pub const MISSED_HEARTBEATS: u32 = 5;
 
 /// The most unreplicated locks that a range keeps for one transaction.
 pub const UNREPLICATED_LOCKS_MAX: usize = 1 << 17;
+
+/// A GLOBAL range, as a gateway last heard of it. Only performance may depend on this being current.
+#[derive(Clone, Debug)]
+pub struct GlobalRange {
+    /// Its bounds and lead time.
+    pub descriptor: Arc<RangeDescriptor>,
+    /// The round trip to its leaseholder.
+    pub round_trip: Duration,
+    /// The round trip to its farthest replica.
+    pub longest_round_trip: Duration,
+}
 
 /// Sends batches to wherever their keys live.
 #[async_trait]
@@ -59,4 +76,9 @@ pub trait Sender: Send + Sync + 'static {
     /// # Errors
     /// Any [`KvError`]; routing errors (`NotLeaseholder`, `RangeMismatch`) only from senders that do not route.
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError>;
+
+    /// The range of a key, if that is known to be GLOBAL. Sends nothing.
+    fn global_range(&self, _key: &[u8]) -> Option<GlobalRange> {
+        None
+    }
 }

@@ -1,5 +1,7 @@
 //! What a range is: its bounds, and who holds copies of it.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 
 /// A range's identity, bounds and replicas.
@@ -29,6 +31,9 @@ pub struct RangeDescriptor {
     /// It serves nothing, and does not change, until it is known whether it was merged.
     #[prost(message, optional, boxed, tag = "8")]
     pub freeze: Option<Box<Freeze>>,
+    /// How far ahead of the present a GLOBAL range closes timestamps; 0 for any other. Requires cluster version 5.
+    #[prost(uint32, tag = "9")]
+    pub lead_ms: u32,
 }
 
 /// Which range a frozen one may be merged into.
@@ -85,6 +90,11 @@ impl RangeDescriptor {
     /// Whether it is that of a replica with data: one that neither waits for its first snapshot, nor has given its keys to a neighbour.
     pub fn is_initialized(&self) -> bool {
         !self.replicas.is_empty()
+    }
+
+    /// The lead time of a GLOBAL range.
+    pub fn lead(&self) -> Option<Duration> {
+        (self.lead_ms > 0).then(|| Duration::from_millis(self.lead_ms.into()))
     }
 
     /// Whether the key lies in the range.

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use kv::replica::RequestCounts;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
 /// Counters that one label tells apart.
@@ -22,6 +23,8 @@ pub(super) struct TransactionMetrics {
     pushes: Counter,
     recoveries: Counter,
     follower_reads: Labelled,
+    global_reads: Labelled,
+    global_lead_seconds: Gauge<f64, AtomicU64>,
 }
 
 impl TransactionMetrics {
@@ -40,6 +43,11 @@ impl TransactionMetrics {
                 "Historical reads received without the lease: served, or redirected to the leaseholder",
                 &self.follower_reads,
             ),
+            (
+                "global_reads",
+                "Current reads of GLOBAL tables: served, or redirected to the leaseholder",
+                &self.global_reads,
+            ),
         ] {
             registry.register(name, help, counters.clone());
         }
@@ -50,6 +58,11 @@ impl TransactionMetrics {
         ] {
             registry.register(name, help, counter.clone());
         }
+        registry.register(
+            "global_lead_seconds",
+            "Longest lead time of the GLOBAL ranges on this node",
+            self.global_lead_seconds.clone(),
+        );
         registry.register("txn_commit_wait_seconds", "Time spent in commit wait", self.commit_wait_seconds.clone());
     }
 
@@ -69,6 +82,9 @@ impl TransactionMetrics {
         set_of(&self.refreshes, "result", "changed", gateway.failed_refreshes);
         set_of(&self.follower_reads, "result", "served", store.follower_reads);
         set_of(&self.follower_reads, "result", "redirected", store.follower_redirects);
+        set_of(&self.global_reads, "result", "served", store.global_reads);
+        set_of(&self.global_reads, "result", "redirected", store.global_redirects);
+        self.global_lead_seconds.set(store.global_lead.as_secs_f64());
         set(&self.commit_waits, gateway.commit_waits);
         set(&self.pushes, store.pushes);
         set(&self.recoveries, store.recoveries);

@@ -42,7 +42,8 @@ impl IndexBackfill {
     /// As [`IndexBackfill::put`].
     pub async fn finish(mut self) -> Result<(), SqlError> {
         self.sort.end();
-        self.write_sorted().await
+        self.write_sorted().await?;
+        Ok(self.snapshot.finish_backfill().await?)
     }
 
     async fn write_sorted(&mut self) -> Result<(), SqlError> {

@@ -14,6 +14,7 @@ use tokio::task::JoinHandle;
 
 use super::Transaction;
 use crate::gateway::Gateway;
+use crate::mutation::{self, Mutant};
 use crate::{BulkBatch, Error};
 
 /// Rows on their way.
@@ -110,7 +111,21 @@ impl Transaction {
         let meta = self.state.lock().meta.clone();
         let header = BatchHeader { backfill: true, ..self.gateway.header(Some(meta)) };
         let runs = self.gateway.tasks.blocking(|| into_runs(batch)).await;
-        self.traced(self.gateway.send(header, runs)).await?;
+        let response = self.traced(self.gateway.send(header, runs)).await?;
+        let visible_at = &mut self.state.lock().visible_at;
+        *visible_at = response.visible_at.max(*visible_at);
+        Ok(())
+    }
+
+    /// Returns once every later transaction finds the backfilled entries, also at the followers of GLOBAL ranges.
+    ///
+    /// # Errors
+    /// [`Error::Clock`].
+    pub async fn finish_backfill(&self) -> Result<(), Error> {
+        let visible_at = self.state.lock().visible_at;
+        if let Some(visible_at) = visible_at.filter(|_| !mutation::is(Mutant::LoadBelowClosed)) {
+            self.gateway.hlc.commit_wait(visible_at).await?;
+        }
         Ok(())
     }
 
@@ -176,6 +191,9 @@ impl Transaction {
             let latest = Timestamp::new(self.gateway.hlc.interval().latest_ns, 1);
             let open = latest.minus(self.gateway.settings.closed_timestamp_lag);
             state.meta.write_timestamp = state.meta.write_timestamp.max(open);
+            if let Some(visible_at) = state.visible_at.filter(|_| !mutation::is(Mutant::LoadBelowClosed)) {
+                state.meta.write_timestamp = state.meta.write_timestamp.max(visible_at);
+            }
         }
     }
 

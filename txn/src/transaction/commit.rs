@@ -59,12 +59,21 @@ struct Committed {
     is_resolved: bool,
     /// The record is STAGING still.
     is_implicit: bool,
+    /// The answers to all of its writes have arrived.
+    is_answered: bool,
 }
 
 impl Committed {
     /// As an earlier attempt, or a retry on the way, has left it.
     fn already(timestamp: Timestamp, one_phase: bool) -> Self {
-        Committed { timestamp, one_phase, locks_released: false, is_resolved: false, is_implicit: false }
+        Committed {
+            timestamp,
+            one_phase,
+            locks_released: false,
+            is_resolved: false,
+            is_implicit: false,
+            is_answered: false,
+        }
     }
 }
 
@@ -156,7 +165,9 @@ impl Transaction {
     }
 
     async fn commit_writes(&self, spilled: bool) -> Result<CommitOutcome, Error> {
+        let loaded_by = self.state.lock().visible_at;
         self.rise_above_closed();
+        self.aim_ahead(Duration::ZERO)?;
         self.catch_up().await?;
         let in_one =
             if spilled || !self.state.lock().buffer.fits_one_command() { None } else { self.one_phase().await? };
@@ -173,7 +184,16 @@ impl Transaction {
                 committed.timestamp,
                 state.meta.read_timestamp
             );
+            assert!(
+                !state.loaded || loaded_by <= Some(committed.timestamp),
+                "definitions_cover_future: a load commits at {}, where followers may lack its rows",
+                committed.timestamp
+            );
             state.observed = state.observed.max(committed.timestamp);
+            if !committed.is_answered {
+                // The lost answer may have been that of a GLOBAL range.
+                state.observed_strict = state.observed;
+            }
             if committed.locks_released {
                 state.locks.clear();
             }
@@ -231,6 +251,7 @@ impl Transaction {
     /// `None` when the writes are not all in one range, or readers push the commit again and again: they wait for writes that lie there.
     async fn one_phase(&self) -> Result<Option<Committed>, Error> {
         let mut attempts = Attempts::default();
+        let mut late_by = Duration::ZERO;
         for _ in 0..PUSHED_COMMITS_MAX {
             let end = EndTxn { one_phase: true, ..self.prepare_commit().await? };
             let (header, requests, moves) = {
@@ -246,6 +267,11 @@ impl Transaction {
             match self.send(sent.header.clone(), sent.requests.clone()).await {
                 Err(KvError::NotOnePhase(_)) => return Ok(None),
                 answer => {
+                    if let Err(KvError::CommitPushed(pushed)) = &answer {
+                        let late_ns = pushed.actual.wall_ns.saturating_sub(self.read_timestamp().wall_ns);
+                        late_by += Duration::from_nanos(late_ns);
+                        self.aim_ahead(late_by)?;
+                    }
                     if let Some(committed) = self.after_commit_request(answer, sent, moves, &mut attempts).await? {
                         return Ok(Some(committed));
                     }
@@ -263,6 +289,7 @@ impl Transaction {
     /// Shows what must hold at the snapshot for a commit there, beside the reads. Answers what every request to commit says.
     async fn prepare_commit(&self) -> Result<EndTxn, Error> {
         self.verify_checks().await?;
+        self.reserve_commit_timestamp().await?;
         let deadline = [self.deadline().await?, self.fence_deadline().await?].into_iter().flatten().min();
         let state = self.state.lock();
         let (can_forward_timestamp, locks) = (state.has_read_nothing(), state.replicated_locks.to_sorted());
@@ -345,7 +372,7 @@ impl Transaction {
         match ended.status() {
             TxnStatus::Committed => {
                 let committed = Committed::already(ended.commit_timestamp, ended.one_phase);
-                Ok(Committed { locks_released, is_resolved: ended.is_resolved, ..committed })
+                Ok(Committed { locks_released, is_resolved: ended.is_resolved, is_answered: true, ..committed })
             }
             _ => Err(Error::Retry(Box::new(Conflict {
                 reason: RetryReason::Aborted,
@@ -398,10 +425,19 @@ impl Transaction {
     /// Commit wait; answers how much was left of it. Having found nothing is an answer too, which a fenced clock must not give.
     pub(super) async fn wait_for_effect(&self) -> Result<Duration, HlcError> {
         let (effect, relaxed) = {
-            let state = self.state.lock();
+            let mut state = self.state.lock();
+            // Only up to the clock is a relaxed transaction's version uncertain to later readers.
+            if state.meta.relaxed && self.gateway.hlc.is_future(state.observed) {
+                state.observed_strict = state.observed;
+            }
             (state.effect(), state.meta.relaxed)
         };
         if (relaxed && mutation::is(Mutant::RelaxedReaderSkipsWait)) || mutation::is(Mutant::NoCommitWait) {
+            return Ok(Duration::ZERO);
+        }
+        if (mutation::is(Mutant::FutureWriterHurries) && self.gateway.hlc.is_future(effect))
+            || (mutation::is(Mutant::FutureReaderHurries) && self.cost().follower_reads > 0)
+        {
             return Ok(Duration::ZERO);
         }
         let left = self.gateway.hlc.commit_wait(effect).await?;
@@ -418,10 +454,13 @@ impl super::State {
     /// The timestamp that must be in the past before the client is answered. Even a relaxed transaction waits for the
     /// versions of strict writers: those are not uncertain to a later reader with a slower clock, who would miss them.
     fn effect(&self) -> Timestamp {
-        if self.meta.relaxed { self.observed_strict } else { self.observed }
+        let observed = if self.meta.relaxed { self.observed_strict } else { self.observed };
+        // A follower that lacks a write cannot tell that it is uncertain.
+        let must_be_visible = self.phase == Phase::Committed && (self.meta.relaxed || self.loaded);
+        observed.max(self.visible_at.filter(|_| must_be_visible).unwrap_or_default())
     }
 
-    fn has_read_nothing(&self) -> bool {
+    pub(super) fn has_read_nothing(&self) -> bool {
         self.reads.is_empty() && self.statement_reads.is_empty() && self.checks.is_empty()
     }
 

@@ -59,6 +59,9 @@ impl Transaction {
     pub async fn confirm_alive(&self, holder: &Transaction) -> Result<(), Error> {
         let now = self.gateway.hlc.now()?.max(self.read_timestamp());
         if holder.alive_until() < now {
+            // A heartbeat vouches for a limited time, which may end before a future commit.
+            let vouched = self.gateway.settings.heartbeat_interval * (MISSED_HEARTBEATS - 1);
+            self.gateway.hlc.reach(now.minus(vouched)).await?;
             beat_once(holder, &self.gateway.sender, &self.gateway.hlc).await;
         }
         if now <= holder.alive_until() && holder.failure().is_none() {

@@ -83,7 +83,8 @@ impl Transaction {
             Ok(now) => {
                 let meta = &mut state.meta;
                 meta.write_timestamp = meta.write_timestamp.max(now);
-                meta.read_timestamp = meta.write_timestamp;
+                let is_due = self.gateway.hlc.time_until(meta.write_timestamp).is_ok_and(|left| left.is_zero());
+                meta.read_timestamp = if is_due { meta.write_timestamp } else { meta.read_timestamp.max(now) };
                 meta.uncertainty_limit = self.gateway.hlc.uncertainty_limit().max(meta.read_timestamp);
                 state.moves += 1;
                 state.forget_reads();

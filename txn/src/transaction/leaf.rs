@@ -40,6 +40,8 @@ pub struct LeafInput {
     non_blocking: bool,
     #[prost(uint64, tag = "3")]
     lock_timeout_ms: u64,
+    #[prost(message, optional, tag = "4")]
+    visible_at: Option<Timestamp>,
 }
 
 /// What the root must know of a leaf.
@@ -65,6 +67,7 @@ impl Transaction {
         {
             let mut state = leaf.state.lock();
             (state.is_leaf, state.non_blocking) = (true, input.non_blocking);
+            state.visible_at = input.visible_at;
             state.statement_sequence = state.meta.sequence;
         }
         leaf
@@ -82,9 +85,11 @@ impl Transaction {
         }
     }
 
-    /// Whether a leaf can read a span for it. Buffered writes are known to the root alone, and the past is read at the nearest replica.
+    /// Whether a leaf can read a span for it. Buffered writes are known to the root alone. The past and GLOBAL
+    /// ranges are read at the nearest replica.
     pub fn may_delegate(&self, span: &Span) -> bool {
         !self.historical
+            && !self.is_global(&span.start)
             && !self.is_concurrent()
             && self.local_table_of(&span.start).is_none()
             && !self.state.lock().buffer.has_any((&span.start, &span.end))
@@ -133,6 +138,7 @@ impl Transaction {
         let input = LeafInput {
             meta: TxnMeta { sequence: state.statement_sequence, ..state.meta.clone() },
             non_blocking: state.non_blocking,
+            visible_at: state.visible_at,
             lock_timeout_ms: state.lock_timeout.unwrap_or(LOCK_TIMEOUT).min(LOCK_TIMEOUT).as_millis() as u64,
         };
         Ok((input, state.moves))

@@ -76,6 +76,8 @@ impl Transaction {
             match self.send(header, keys.iter().map(acquire).collect()).await {
                 Ok(response) => {
                     self.state.lock().absorb(&response);
+                    // The last holder may have committed in the future, and the next snapshot must see its writes.
+                    self.wait_to_read_at(response.observed_timestamp).await?;
                     std::mem::forget(unanswered);
                     return Ok(HeldLocks { sequence });
                 }

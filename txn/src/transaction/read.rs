@@ -338,6 +338,19 @@ impl Transaction {
         options: GetOptions,
         is_prefetch: bool,
     ) -> Result<(Vec<Option<Bytes>>, Timestamp), Error> {
+        let locks_references = options.kind == ReadKind::Existence && options.lock == LockStrength::KeyShare;
+        if locks_references && keys.iter().any(|key| self.is_global(key)) {
+            return Box::pin(self.get_referenced(keys, options)).await;
+        }
+        self.get_batch(keys, options, is_prefetch).await
+    }
+
+    pub(super) async fn get_batch(
+        &self,
+        keys: &[&Bytes],
+        options: GetOptions,
+        is_prefetch: bool,
+    ) -> Result<(Vec<Option<Bytes>>, Timestamp), Error> {
         let GetOptions { lock, own_writes, kind } = options;
         let (sequence, spills, caches) = {
             let state = self.state.lock();
@@ -397,7 +410,8 @@ impl Transaction {
             let (mut header, moves) = self.open(lock, &lock_spans)?;
             adjust(&mut header);
             if let (Some(txn), Some(check)) = (&mut header.txn, &mut check) {
-                check.at = check.at.max(txn.write_timestamp);
+                let is_ahead = self.gateway.hlc.is_future(txn.write_timestamp);
+                check.at = check.at.max(if is_ahead { txn.read_timestamp } else { txn.write_timestamp });
                 (txn.read_timestamp, txn.write_timestamp) = (check.at, check.at);
                 txn.uncertainty_limit = check.uncertainty_limit;
             }
@@ -432,6 +446,7 @@ impl Transaction {
             self.state.lock().check_active()?;
             match (&mut check, error) {
                 (Some(check), KvError::WriteTooOld(newer) | KvError::Uncertain(newer)) if attempts.count() => {
+                    Box::pin(self.wait_to_read_at(newer.actual)).await?;
                     check.at = newer.actual;
                 }
                 (_, error) => Box::pin(self.recover(error, moves, &mut attempts)).await?,
@@ -447,10 +462,10 @@ impl Transaction {
             ReadKind::Snapshot | ReadKind::Unverified => None,
             _ if state.is_serializable() || self.historical => None,
             // The lock tells of a deletion since. Those of one statement are then all of one timestamp, and mostly the commit's.
-            ReadKind::Existence => {
+            ReadKind::Existence if locks => {
                 Some(CheckTime { at: Timestamp::MIN, uncertainty_limit: state.meta.uncertainty_limit })
             }
-            ReadKind::Constraint | ReadKind::Newest => {
+            ReadKind::Existence | ReadKind::Constraint | ReadKind::Newest => {
                 Some(CheckTime { at: self.gateway.hlc.now()?, uncertainty_limit: self.gateway.hlc.uncertainty_limit() })
             }
         })

@@ -65,6 +65,11 @@ impl Transaction {
                 self.observe(found.actual);
                 return Err(Error::KeyExists(found.key));
             }
+            KvError::Overwritten(ref newer) if self.gateway.hlc.is_future(newer.actual) => {
+                self.observe(newer.actual);
+                self.wait_to_read_at(newer.actual).await?;
+                return Err(self.fail(error.into()));
+            }
             // Reads and intents may be sent twice. A commit's ambiguity never comes here.
             KvError::Ambiguous(_) if attempts.lost < MAX_LOST_ANSWERS => return Ok(()),
             KvError::Ambiguous(detail) => return Err(unanswered(detail).into()),
@@ -119,6 +124,7 @@ impl Transaction {
             };
             let Some(planned) = planned else { return Ok(true) };
 
+            self.wait_to_read_at(planned.meta.read_timestamp).await?;
             let spans = planned.earlier.iter().chain(&planned.statement);
             match self.refresh(&planned.meta, planned.from, spans).await {
                 Ok(()) if self.state.lock().move_to(&planned) => return Ok(true),
@@ -153,6 +159,7 @@ impl Transaction {
         let _turn = self.moving.lock().await;
         loop {
             let Some(planned) = self.state.lock().plan_move(&conflict, moves) else { return Ok(()) };
+            self.wait_to_read_at(planned.meta.read_timestamp).await?;
             let all = planned.earlier.iter().chain(&planned.statement);
             match self.refresh(&planned.meta, planned.from, all).await {
                 Ok(()) => {
@@ -209,6 +216,11 @@ impl Transaction {
                     }
                 }
                 Err(error) => {
+                    if let KvError::RefreshFailed(found) = &error
+                        && self.gateway.hlc.is_future(found.actual)
+                    {
+                        self.observe(found.actual);
+                    }
                     self.gateway.counts.lock().failed_refreshes +=
                         u64::from(matches!(error, KvError::RefreshFailed(_)));
                     return Err(error);

@@ -183,6 +183,7 @@ impl Transaction {
     /// Sees to all that must be so before what is buffered is sent as intents.
     pub(super) fn expect_intents(&self, state: &mut super::State) {
         state.assumptions.assert_verified();
+        self.written_global_ranges(state);
         state.choose_anchor();
         state.spilled_through = state.meta.sequence;
 

@@ -76,7 +76,7 @@ pub enum KvError {
     #[error("no disk space is left: {}", .0.message)]
     #[prost(message, tag = "15")]
     DiskFull(error_detail::Ended),
-    /// The request makes no sense, comes from a clock too far ahead, or from a newer version.
+    /// The request makes no sense, or comes from a newer version.
     #[error("invalid request: {}", .0.message)]
     #[prost(message, tag = "16")]
     Invalid(error_detail::Ended),

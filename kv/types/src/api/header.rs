@@ -39,7 +39,7 @@ pub struct BatchHeader {
     /// Another transaction of the same client, which cannot go on while this batch waits: a deadlock may run through its locks.
     #[prost(message, optional, boxed, tag = "11")]
     pub companion: Option<Box<TxnMeta>>,
-    /// The replica that is asked may serve this historical read without the lease. Set by the router, for the nearest one.
+    /// The replica that is asked may serve this read without the lease. Set by the router, for the nearest one.
     #[prost(bool, tag = "12")]
     pub follower_read: bool,
     /// Bounded staleness: a follower that cannot serve this historical read, but could at or above this timestamp, says so by
@@ -60,6 +60,9 @@ pub struct BatchHeader {
     /// redirect it to the leaseholder.
     #[prost(bool, tag = "20")]
     pub inconsistent: bool,
+    /// A follower has the transaction's own writes once it has closed this: see [`super::BatchResponse::visible_at`].
+    #[prost(message, optional, tag = "17")]
+    pub min_closed: Option<Timestamp>,
 }
 
 /// The priority of a batch in admission control. Requests that bypass admission are recognized by their kind instead.

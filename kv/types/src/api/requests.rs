@@ -162,6 +162,14 @@ impl BatchRequest {
     pub fn only_refreshes(&self) -> bool {
         self.requests.iter().all(|request| matches!(request.kind, Some(RequestKind::Refresh(_))))
     }
+
+    /// Whether a follower can serve it once its timestamp is closed.
+    pub fn suits_follower(&self) -> bool {
+        let is_plain_refresh =
+            |request: &Request| matches!(request.kind, Some(RequestKind::Refresh(Refresh { locked_at: None, .. })));
+        (self.header.historical || self.header.txn.is_some())
+            && (self.only_reads() || self.requests.iter().all(is_plain_refresh))
+    }
 }
 
 impl Request {
@@ -531,6 +539,9 @@ pub struct FrozenRange {
     /// Its unreplicated locks.
     #[prost(message, repeated, tag = "4")]
     pub locks: Vec<CarriedLocks>,
+    /// Above every future timestamp that it has served or closed.
+    #[prost(message, optional, tag = "5")]
+    pub future_limit: Option<Timestamp>,
 }
 
 /// See [`RequestKind::TransferLease`].

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use clock::Timestamp;
 
 use super::{Cost, Span, TxnMeta, TxnStatus, Validator, WaitEdge};
+use crate::descriptor::RangeDescriptor;
 
 /// The answer to a batch.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -29,6 +30,13 @@ pub struct BatchResponse {
     /// The newest observed version that a strict transaction wrote, if that is known to be below `observed_timestamp`.
     #[prost(message, optional, tag = "7")]
     pub observed_strict: Option<Timestamp>,
+    /// Of writes to a range that has made promises about the future: a follower whose closed timestamp is below this
+    /// may lack them, whatever their own timestamps are.
+    #[prost(message, optional, tag = "8")]
+    pub visible_at: Option<Timestamp>,
+    /// The range, if it is GLOBAL or the sender may think so. The router takes it out.
+    #[prost(message, optional, boxed, tag = "9")]
+    pub descriptor: Option<Box<RangeDescriptor>>,
 }
 
 impl BatchResponse {
@@ -42,6 +50,7 @@ impl BatchResponse {
         let strict = self.strict_bound().max(part.strict_bound());
         self.observed_timestamp = self.observed_timestamp.max(part.observed_timestamp);
         self.observed_strict = (strict < self.observed_timestamp).then_some(strict);
+        self.visible_at = self.visible_at.max(part.visible_at);
     }
 }
 

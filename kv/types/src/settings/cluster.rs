@@ -51,6 +51,8 @@ pub struct ClusterValues {
     pub node_dead_after_ms: u64,
     /// How long a node that is cut off from the other regions accepts log-ins and serves stale reads, in milliseconds.
     pub cut_off_service_ms: u64,
+    /// The lead time of GLOBAL ranges, in milliseconds; 0 to derive it from measurements.
+    pub global_lead_ms: u64,
 }
 
 /// A name that no setting has, or a value that does not fit it.
@@ -167,6 +169,16 @@ const DEFINITIONS: &[Definition] = &[
         set: |values, text| text.to_ascii_lowercase().parse().ok().map(|is_on| values.lease_rebalancing = is_on),
     },
     Definition {
+        name: GLOBAL_LEAD,
+        description: "how far ahead GLOBAL tables close timestamps: a duration, 0 to derive it from measured latency",
+        expected: "expected a duration up to 5s; 0 to derive it from measured latency",
+        show: |values| words_of_milliseconds(values.global_lead_ms),
+        set: |values, text| {
+            let lead_ms = parse_milliseconds(text).filter(|ms| u128::from(*ms) <= crate::api::LEAD_MAX.as_millis());
+            lead_ms.map(|lead_ms| values.global_lead_ms = lead_ms)
+        },
+    },
+    Definition {
         name: CUT_OFF_SERVICE,
         description: "how long a cut-off region accepts log-ins and serves stale reads: a duration, 0 for not at all",
         expected: DURATION_EXPECTED,
@@ -189,7 +201,7 @@ const DEFINITIONS: &[Definition] = &[
 pub fn feature_of(name: &str) -> Option<Feature> {
     match name {
         TIME_UNTIL_STORE_DEAD => Some(Feature::TIME_UNTIL_STORE_DEAD),
-        CUT_OFF_SERVICE => Some(Feature::REGIONS),
+        CUT_OFF_SERVICE | GLOBAL_LEAD => Some(Feature::REGIONS),
         _ => None,
     }
 }
@@ -200,6 +212,8 @@ pub const REPLICATION_FACTOR: &str = "cluster.replication_factor";
 pub const CHECK_INTERVAL: &str = "server.consistency_check.interval";
 /// The name of [`ClusterValues::check_bytes_a_second`].
 pub const CHECK_MAX_RATE: &str = "server.consistency_check.max_rate";
+/// The name of [`ClusterValues::global_lead_ms`].
+const GLOBAL_LEAD: &str = "kv.closed_timestamp.lead_for_global_reads_override";
 /// The name of [`ClusterValues::merge_after_ms`].
 pub const MERGE_AFTER: &str = "kv.range_merge.cold_after";
 /// The name of [`ClusterValues::node_dead_after_ms`].
@@ -222,6 +236,7 @@ impl ClusterValues {
             hibernate_after_ms: settings.hibernate_after_ms,
             lease_rebalancing: settings.lease_rebalancing,
             node_dead_after_ms: 0,
+            global_lead_ms: 0,
             cut_off_service_ms: 3_600_000,
         }
     }

@@ -79,7 +79,9 @@ impl Transaction {
         let is_above = response.write_timestamp > ended.commit_timestamp && !mutation::is(Mutant::StagedBelowWrite);
         Ok(match ended.status() {
             TxnStatus::Committed => Staged::Committed(committed),
-            TxnStatus::Staging if !is_above => Staged::Committed(Committed { is_implicit: true, ..committed }),
+            TxnStatus::Staging if !is_above => {
+                Staged::Committed(Committed { is_implicit: true, is_answered: true, ..committed })
+            }
             _ => Staged::Written,
         })
     }
