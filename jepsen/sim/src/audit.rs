@@ -23,6 +23,8 @@ pub enum Audited {
     Read(Read),
     /// A follower does.
     FollowerRead(Read),
+    /// A replica of a GLOBAL range does, below its closed timestamp.
+    GlobalRead(Read),
     /// A strict transaction has its snapshot.
     Began {
         /// Its gateway.
@@ -206,6 +208,7 @@ impl Fields {
             "served" => Audited::Served { node, range, sequence: self.number("sequence"), at },
             "read" => Audited::Read(read()),
             "follower_read" => Audited::FollowerRead(read()),
+            "global_read" => Audited::GlobalRead(read()),
             "applies" => {
                 let (replica, index) = (self.number("replica"), self.number("index"));
                 Audited::Applies { range, replica, index, synced: self.number("synced") }

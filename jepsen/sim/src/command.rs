@@ -60,6 +60,9 @@ pub struct SimArguments {
     /// Leave out the rolling upgrade that some seeds draw.
     #[arg(long)]
     pub no_upgrade: bool,
+    /// Also make random spans of rows GLOBAL and ordinary again, with changing lead times.
+    #[arg(long, conflicts_with_all = ["grey", "kept"])]
+    pub global: bool,
     /// Inject only one long fault of this kind, and check that clients are served during it. Every fifth fresh seed does
     /// this by default.
     #[arg(long, value_enum, conflicts_with_all = ["faults", "plain", "kept"])]
@@ -94,6 +97,7 @@ impl SimArguments {
             faults,
             plain: self.plain,
             no_upgrade: self.no_upgrade,
+            global: self.global,
             grey: self.grey,
             log,
             prints_steps: !self.json,
@@ -203,6 +207,7 @@ fn kept(arguments: &SimArguments) -> Result<Vec<RunOptions>> {
             for word in words {
                 match word {
                     "plain" => options.plain = true,
+                    "global" => options.global = true,
                     "upgrade" => options.no_upgrade = false,
                     kind if GreyFault::named(kind).is_some() => options.grey = GreyFault::named(kind),
                     time => options.duration = parse_duration(time).map_err(anyhow::Error::msg)?,
@@ -228,7 +233,7 @@ fn fresh(arguments: &SimArguments) -> Result<Vec<RunOptions>> {
         let in_turn = names[usize::try_from(number)? % names.len()];
         runs.push(arguments.options(fresh.next_u64() >> 32, arguments.workload.as_deref().unwrap_or(in_turn))?);
     }
-    if arguments.grey.is_none() && arguments.faults.is_none() && !arguments.plain {
+    if arguments.grey.is_none() && arguments.faults.is_none() && !arguments.plain && !arguments.global {
         for (run, kind) in runs.iter_mut().skip(4).step_by(5).zip(GreyFault::value_variants().iter().cycle()) {
             run.grey = Some(*kind).filter(|_| !has_own_faults(&run.workload));
         }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clock::{Random, Timestamp};
-use kv::api::{BatchHeader, BatchRequest, KvError, RequestKind, Scan};
+use kv::api::{BatchHeader, BatchRequest, KvError, RequestKind, Scan, TxnMeta};
 use kv::descriptor::RangeDescriptor;
 use kv::keys;
 use kv::node::Node;
@@ -44,12 +44,17 @@ pub(super) async fn run(node: Arc<Node>, is_on: Arc<AtomicBool>, random: Random)
 async fn read(node: &Node, range: &RangeDescriptor, at: Timestamp) -> Result<(), KvError> {
     let end = if range.end.is_empty() { Bytes::from_static(&[keys::TABLE + 1]) } else { range.end.clone() };
     let scan = Scan { start: range.start.clone(), end, ..Scan::default() };
-    let header = BatchHeader {
+    let mut header = BatchHeader {
         read_timestamp: at,
         historical: true,
         min_timestamp: Some(Timestamp::MIN.next()),
         timeout_ms: TIMEOUT_MS,
         ..BatchHeader::default()
     };
+    if range.lead().is_some() && node.hlc().is_future(at) {
+        // Only a transaction can read what a GLOBAL range has closed ahead of the clock.
+        let txn = TxnMeta { read_timestamp: at, write_timestamp: at, uncertainty_limit: at, ..TxnMeta::default() };
+        header = BatchHeader { txn: Some(txn), timeout_ms: TIMEOUT_MS, ..BatchHeader::default() };
+    }
     node.sender().send(BatchRequest { header, requests: vec![RequestKind::Scan(scan).into()] }).await.map(drop)
 }

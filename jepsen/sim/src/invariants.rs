@@ -130,7 +130,7 @@ pub fn all(clock_error: Duration, record_retention: Duration, has_backfills: boo
         Box::new(implicit_commit_stable::ImplicitCommitStable::default()),
         Box::new(push_stands::PushStands::new(record_retention)),
         Box::new(read_protected::ReadProtected::new(has_backfills)),
-        Box::new(closed_ts_final::ClosedTsFinal::default()),
+        Box::new(closed_ts_final::ClosedTsFinal::new(has_backfills)),
         Box::new(clock_fencing::ClockFencing::default()),
     ]
 }

@@ -258,7 +258,7 @@ fn transfer_lease(cluster: &SimCluster, which: u64, to: u64) {
 }
 
 /// A key of some table that is in use, and a node that runs.
-fn somewhere(cluster: &SimCluster, choice: u64) -> Option<(Bytes, std::sync::Arc<dyn kv::node::Admin>)> {
+pub(crate) fn somewhere(cluster: &SimCluster, choice: u64) -> Option<(Bytes, std::sync::Arc<dyn kv::node::Admin>)> {
     let random = Random::from_seed(choice);
     let running: Vec<usize> = (0..cluster.len()).filter(|index| cluster.standing(*index) == Standing::Up).collect();
     let index = *running.get(pick(random.next_u64(), running.len())?)?;

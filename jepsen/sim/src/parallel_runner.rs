@@ -230,6 +230,9 @@ pub fn arguments(options: &RunOptions) -> Vec<String> {
     if let Some(kind) = options.grey {
         add("--grey", kind.name());
     }
+    if options.global {
+        arguments.push("--global".to_owned());
+    }
     if options.no_upgrade {
         arguments.push("--no-upgrade".to_owned());
     }

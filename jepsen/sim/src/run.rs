@@ -9,6 +9,7 @@ mod boundedness;
 mod drawn;
 mod extreme_keys;
 mod founding;
+mod global;
 mod grey;
 mod job_leftovers;
 mod job_takeover;
@@ -51,6 +52,8 @@ pub struct RunOptions {
     pub plain: bool,
     /// Leave out the rolling upgrade that some seeds draw.
     pub no_upgrade: bool,
+    /// Also make random spans of rows GLOBAL and ordinary again, with changing lead times.
+    pub global: bool,
     /// Replaces the planned faults by one long fault of this kind, during which clients must be served.
     pub grey: Option<GreyFault>,
     /// What to log, as for meridian's --log.
@@ -71,6 +74,7 @@ impl RunOptions {
             faults: None,
             plain: false,
             no_upgrade: false,
+            global: false,
             grey: None,
             log,
             prints_steps: false,
@@ -257,7 +261,7 @@ async fn safety_and_liveness(
                 cluster.monitor().report("majority_serves", &format!("{problem:#}"));
             }
         };
-        futures::future::join(faults, cluster.roll_upgrade(options.duration)).await;
+        futures::future::join3(faults, cluster.roll_upgrade(options.duration), global::shuffle(cluster, options)).await;
         cluster.set_reads_followers(false);
         Ok(())
     };

@@ -62,6 +62,9 @@ impl Shared {
         }
         let (live, wanted) = (self.live_places(descriptor.voters()), self.voters_wanted(descriptor));
         let mut found = Vec::new();
+        if descriptor.lead().is_some() != (zone.global_reads && !crate::keys::is_system(&descriptor.start)) {
+            found.push(format!("global_reads = {} has not taken effect yet", zone.global_reads));
+        }
         if live.len() != wanted {
             found.push(format!("it has {} live voters, and should have {wanted}", live.len()));
         }

@@ -54,7 +54,8 @@ impl Replica {
         if at <= servable {
             match self.evaluate_fairly(batch, Times::historical(at), &[]).await {
                 Ok(mut evaluated) => {
-                    self.audit_reads("follower_read", batch, &evaluated);
+                    let event = if self.lead().is_some() { "global_read" } else { "follower_read" };
+                    self.audit_reads(event, batch, &evaluated);
                     self.events.count(|counts| counts.follower_reads += 1);
                     evaluated.response.cost.follower_reads = 1;
                     return Ok(Some(evaluated.response));
@@ -84,7 +85,7 @@ impl Replica {
         if self.lead().is_some() && needed <= self.closed_timestamp() {
             match self.evaluate_fairly(batch, times, &[]).await {
                 Ok(mut evaluated) => {
-                    self.audit_reads("follower_read", batch, &evaluated);
+                    self.audit_reads("global_read", batch, &evaluated);
                     self.events.count(|counts| counts.global_reads += 1);
                     evaluated.response.cost.follower_reads = u32::from(is_follower);
                     return Ok(Some(BatchResponse { observed_strict: None, ..evaluated.response }));

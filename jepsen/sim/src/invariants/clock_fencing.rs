@@ -39,6 +39,7 @@ impl Invariant for ClockFencing {
             // A failed call serves nothing.
             Audited::Unreachable { .. } => return Ok(()),
             Audited::Read(Read { node, .. })
+            | Audited::GlobalRead(Read { node, .. })
             | Audited::FollowerRead(Read { node, .. })
             | Audited::Served { node, .. }
             | Audited::Began { node, .. }

@@ -5,9 +5,17 @@ use super::{Invariant, Sample};
 use crate::audit::{Audited, Read};
 
 /// See the module.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct ClosedTsFinal {
     reads: Vec<Read>,
+    has_backfills: bool,
+}
+
+impl ClosedTsFinal {
+    /// With online backfills, reads of GLOBAL ranges are not checked: see [`super::read_protected::ReadProtected::new`].
+    pub fn new(has_backfills: bool) -> Self {
+        ClosedTsFinal { reads: Vec::new(), has_backfills }
+    }
 }
 
 impl Invariant for ClosedTsFinal {
@@ -16,8 +24,10 @@ impl Invariant for ClosedTsFinal {
     }
 
     fn audited(&mut self, audited: &Audited, _true_ns: u64) -> Result<(), String> {
-        if let Audited::FollowerRead(read) = audited {
-            self.reads.push(read.clone());
+        match audited {
+            Audited::FollowerRead(read) => self.reads.push(read.clone()),
+            Audited::GlobalRead(read) if !self.has_backfills => self.reads.push(read.clone()),
+            _ => {}
         }
         Ok(())
     }

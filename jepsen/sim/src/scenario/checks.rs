@@ -19,8 +19,19 @@ pub(super) async fn run(cluster: &SimCluster, name: &str, arguments: &str) -> Re
             None => Ok(()),
         },
         "replicas" => cluster.check_caught_up().await.map_err(anyhow::Error::msg),
+        "global-reads-local" => global_reads_stay_local(cluster),
         _ => bail!("unknown check {name}"),
     }
+}
+
+fn global_reads_stay_local(cluster: &SimCluster) -> Result<()> {
+    let nodes = (0..cluster.len()).filter_map(|index| cluster.node(index));
+    let counts = Vec::from_iter(nodes.map(|node| node.store().request_counts()));
+    let served: u64 = counts.iter().map(|counts| counts.global_reads).sum();
+    let redirected: u64 = counts.iter().map(|counts| counts.global_redirects).sum();
+
+    ensure!(served > 99 * redirected, "global_reads_stay_local: {served} reads were served, {redirected} redirected");
+    Ok(())
 }
 
 /// Searches keys and values, given `TARGET TEXT`, and describes the first match.

@@ -213,7 +213,7 @@ pub const CHECK_INTERVAL: &str = "server.consistency_check.interval";
 /// The name of [`ClusterValues::check_bytes_a_second`].
 pub const CHECK_MAX_RATE: &str = "server.consistency_check.max_rate";
 /// The name of [`ClusterValues::global_lead_ms`].
-const GLOBAL_LEAD: &str = "kv.closed_timestamp.lead_for_global_reads_override";
+pub const GLOBAL_LEAD: &str = "kv.closed_timestamp.lead_for_global_reads_override";
 /// The name of [`ClusterValues::merge_after_ms`].
 pub const MERGE_AFTER: &str = "kv.range_merge.cold_after";
 /// The name of [`ClusterValues::node_dead_after_ms`].
