@@ -2,7 +2,9 @@
 
 pub(crate) mod constraint;
 pub(crate) mod index;
+mod placement;
 pub(crate) mod routine;
+mod sequence;
 pub(crate) mod table;
 
 use std::sync::Arc;

@@ -28,6 +28,7 @@ impl Grammar<'_, '_> {
         let columns = self.tuple(Self::index_column)?;
         let sharding = self.sharding()?;
         let include = self.behind("include", |grammar| grammar.tuple(Self::name))?.unwrap_or_default();
+        let sharding = if sharding.is_some() { sharding } else { self.sharding()? };
         let nulls_not_distinct = self.nulls_distinct()? == Some(false);
         let with = self.behind("with", Self::storage_parameters)?.unwrap_or_default();
         let sharding = if sharding.is_some() { sharding } else { self.sharding()? };

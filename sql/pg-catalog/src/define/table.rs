@@ -5,42 +5,72 @@ use sql_catalog::pg_catalog::context::shown_columns;
 use sql_catalog::{ColumnDescriptor, Identity, IndexMethod, Table};
 use sql_context::names::quote_identifier;
 
-use super::{column_names, constraint, index, with_clause};
+use super::{column_names, constraint, index, placement, sequence, with_clause};
 use crate::Printer;
 use crate::deparse::Style;
 
 const STYLE: Style = Style::Pretty(0);
 
-/// The statements that create a table or view and its indexes.
+/// The statements that create a table or view with its sequences, indexes, partitions and zones.
 pub fn create_statement(context: &Context, table: &Table) -> String {
     let name = quote_identifier(&table.name);
-    let persistence = if table.is_unlogged { "UNLOGGED " } else { "" };
-    let mut text = format!("CREATE {persistence}{} {name}", table.kind().name().to_uppercase());
-
-    if let Some(view) = &table.view {
-        let columns = column_names(table, &Vec::from_iter(shown_columns(table).map(|column| column.id)));
-        let query = Printer(context).query(view, table, STYLE);
-        text += &format!(" ({columns}){} AS {}", with_clause(&table.options), query.trim_start());
-    } else {
-        text += &format!(" (\n    {}\n)", elements(context, table).join(",\n    "));
-        if !table.options.is_empty() {
-            let options = Vec::from_iter(table.options.iter().map(|(name, value)| format!("{name}={value}")));
-            text += &format!(" WITH ({})", options.join(", "));
-        }
-    }
+    let (mut statements, ownerships) = separate_sequences(context, table);
+    statements.push(relation(context, table));
+    statements.extend(ownerships);
 
     for index in table.indexes.iter().filter(|index| !index.constraint) {
         let method = match index.method {
             IndexMethod::Btree => String::new(),
             method => format!("USING {} ", method.name()),
         };
-        text += &format!(";\n{} {name} {method}{}", index::head(index), index::body(context, table, index, STYLE));
+        statements.push(format!("{} {name} {method}{}", index::head(index), index::body(context, table, index, STYLE)));
     }
-    text
+
+    statements.extend(placement::statements(table));
+    statements.join(";\n")
+}
+
+fn relation(context: &Context, table: &Table) -> String {
+    let persistence = if table.is_unlogged { "UNLOGGED " } else { "" };
+    let head = format!("CREATE {persistence}{} {}", table.kind().name().to_uppercase(), quote_identifier(&table.name));
+    let catalog = &context.catalog;
+    let has_locality =
+        catalog.regions_of(table).is_some() && table.kind().has_storage() && !catalog.is_temporary(table.schema_id);
+    let locality = if has_locality { placement::locality_clause(table) } else { String::new() };
+
+    if let Some(view) = &table.view {
+        let columns = column_names(table, &Vec::from_iter(shown_columns(table).map(|column| column.id)));
+        let query = Printer(context).query(view, table, STYLE);
+        return format!("{head} ({columns}){}{locality} AS {}", with_clause(&table.options), query.trim_start());
+    }
+
+    let mut text = format!("{head} (\n    {}\n)", elements(context, table).join(",\n    "));
+    if !table.options.is_empty() {
+        let options = Vec::from_iter(table.options.iter().map(|(name, value)| format!("{name}={value}")));
+        text += &format!(" WITH ({})", options.join(", "));
+    }
+    text + &locality
+}
+
+/// CREATE SEQUENCE and OWNED BY for the table's sequences that no column definition implies.
+fn separate_sequences(context: &Context, table: &Table) -> (Vec<String>, Vec<String>) {
+    let mut statements = Vec::new();
+    for column in shown_columns(table).filter(|column| column.identity.is_none()) {
+        for owned in context.catalog.owned_sequences(table.id, Some(column.id)) {
+            if sequence::serial_type(column, owned).is_none() {
+                let [name, table, column] = [&owned.name, &table.name, &column.name].map(|name| quote_identifier(name));
+                let create =
+                    format!("CREATE SEQUENCE IF NOT EXISTS {name} AS {}{}", owned.ty, sequence::options(owned));
+                statements.push((create, format!("ALTER SEQUENCE {name} OWNED BY {table}.{column}")));
+            }
+        }
+    }
+    statements.into_iter().unzip()
 }
 
 fn elements(context: &Context, table: &Table) -> Vec<String> {
-    let columns = shown_columns(table).map(|column| column_definition(context, table, column));
+    let columns = table.columns.iter().filter(|column| column.is_nameable());
+    let columns = columns.map(|column| column_definition(context, table, column));
     let constraints = table.constraints().filter_map(|(id, name, _)| {
         Some(format!("CONSTRAINT {} {}", quote_identifier(name), constraint::of_table(context, table, id, STYLE)?))
     });
@@ -48,16 +78,26 @@ fn elements(context: &Context, table: &Table) -> Vec<String> {
 }
 
 fn column_definition(context: &Context, table: &Table, column: &ColumnDescriptor) -> String {
+    let owned = column.sequence_id.and_then(|id| context.catalog.sequence(id));
+    if let Some(serial) = owned.and_then(|owned| sequence::serial_type(column, owned)) {
+        return format!("{} {serial} NOT NULL", quote_identifier(&column.name));
+    }
+    let options = owned.map(|owned| sequence::options(owned)).filter(|options| !options.is_empty());
+    let options = options.map(|options| format!(" ({})", options.trim_start())).unwrap_or_default();
+
     let mut ty = context.type_declaration(column.full_type().declared(), column.typmod);
     if !column.collation.is_default() {
         ty += &format!(" COLLATE {}", quote_identifier(column.collation.name()));
+    }
+    if column.hidden {
+        ty += " NOT VISIBLE";
     }
 
     let printer = Printer(context);
     let value = match (&column.generated, column.identity, &column.default) {
         (Some(value), ..) => format!(" GENERATED ALWAYS AS ({}) STORED", printer.styled(value, Some(table), STYLE)),
-        (_, Some(Identity::Always), _) => " GENERATED ALWAYS AS IDENTITY".to_owned(),
-        (_, Some(Identity::ByDefault), _) => " GENERATED BY DEFAULT AS IDENTITY".to_owned(),
+        (_, Some(Identity::Always), _) => format!(" GENERATED ALWAYS AS IDENTITY{options}"),
+        (_, Some(Identity::ByDefault), _) => format!(" GENERATED BY DEFAULT AS IDENTITY{options}"),
         // Not pretty: a default with AND or IS needs its parentheses.
         (.., Some(default)) => format!(" DEFAULT {}", printer.expression(default, None)),
         _ => String::new(),
