@@ -343,6 +343,11 @@ pub fn shown_columns(table: &Table) -> impl Iterator<Item = &ColumnDescriptor> {
     table.columns.iter().filter(|column| !column.hidden)
 }
 
+/// The columns in `pg_attribute`, which must include all that other definitions name.
+pub fn listed_columns<'a>(context: &'a Context, table: &'a Table) -> impl Iterator<Item = &'a ColumnDescriptor> {
+    table.columns.iter().filter(move |column| context.catalog.lists_column(table, column))
+}
+
 /// The columns of an index, virtual ones too; and behind them those that it includes.
 pub fn index_columns<'a>(table: &'a Table, index: &'a IndexDescriptor) -> Vec<&'a ColumnDescriptor> {
     let ids = index.declared_columns().iter().map(|part| part.column_id).chain(index.included.iter().copied());

@@ -75,7 +75,7 @@ fn with_privileges_of(mut object: Descriptor, now: &Descriptor) -> Descriptor {
 
 /// A grant on a table covers its current columns only. If some were dropped, turns SELECT into grants on the others.
 fn withhold_dropped_columns(table: &mut TableDescriptor, now: &TableDescriptor) {
-    if table.columns.iter().all(|column| column.hidden || now.column_by_id(column.id).is_some()) {
+    if table.columns.iter().all(|column| !column.is_nameable() || now.column_by_id(column.id).is_some()) {
         return;
     }
 

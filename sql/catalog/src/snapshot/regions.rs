@@ -22,6 +22,17 @@ impl Catalog {
         !column.hidden || (column.is_hidden_region() && self.is_column_named(table.id, column.id))
     }
 
+    /// Whether a type is a region enum that only unlisted columns use, so that a dump can do without it.
+    pub fn is_unlisted_type(&self, id: u32) -> bool {
+        let is_unlisted = |user: ObjectAddress| match (user.part, self.table(user.descriptor)) {
+            (Part::Column(column) | Part::Default(column), Some(table)) => {
+                table.column_by_id(column).is_some_and(|column| !self.lists_column(table, column))
+            }
+            _ => user.descriptor == id,
+        };
+        self.is_region_type(id) && self.edges_to(id).iter().all(|edge| is_unlisted(edge.dependent))
+    }
+
     fn is_column_named(&self, table_id: u32, column_id: u32) -> bool {
         let own_default = ObjectAddress::new(table_id, Part::Default(column_id));
         let edges = self.dependents(ObjectAddress::new(table_id, Part::Column(column_id)));

@@ -14,8 +14,26 @@ pub(crate) fn definition(context: &Context, id: u32, style: Style) -> Option<Str
     let mut domain_checks = context.types().filter_map(|ty| ty.domain()).flat_map(|domain| &domain.checks);
     match domain_checks.find(|check| check.id == id) {
         Some(found) => Some(check(context, found, None, style)),
-        None => context.tables().find_map(|table| of_table(context, table, id, style)),
+        None => context.tables().find_map(|table| match table.foreign_keys.iter().find(|key| key.id == id) {
+            Some(key) => foreign_key(context, table, &without_implicit_columns(context, key)?),
+            None => of_table(context, table, id, style),
+        }),
     }
+}
+
+/// A dumped index has no implicit region column, so a dumped foreign key cannot reference one.
+fn without_implicit_columns(context: &Context, key: &ForeignKeyDescriptor) -> Option<ForeignKeyDescriptor> {
+    let referenced = context.catalog.table(key.referenced_table)?;
+    let index = referenced.all_indexes().find(|index| index.id == key.referenced_index);
+    let is_implicit = |id: &u32| index.is_some_and(|index| index.declared_column_ids().all(|own| own != *id));
+
+    let mut key = key.clone();
+    if let Some(place) = key.referenced_columns.iter().position(is_implicit) {
+        key.referenced_columns.remove(place);
+        let column = key.columns.remove(place);
+        key.set_on_delete.retain(|id| *id != column);
+    }
+    Some(key)
 }
 
 pub(super) fn of_table(context: &Context, table: &Table, id: u32, style: Style) -> Option<String> {

@@ -35,6 +35,8 @@ pub(super) struct Entry {
     pub name: String,
     /// The columns that it has now, in order. For a join, only the merged ones.
     pub columns: Vec<Column>,
+    /// Hidden region columns, which have no place in an alias list.
+    hidden: Vec<Column>,
 }
 
 pub(super) struct Column {
@@ -53,7 +55,7 @@ impl<'a> Namespace<'a> {
             let owner = owner?;
             let name = range.alias.as_ref().unwrap_or(&owner.name).clone();
             let columns = owner.columns.iter().map(|column| Column::new(column.id, &column.name)).collect();
-            Some((RangeId(index), Entry { name, columns }))
+            Some((RangeId(index), Entry { name, columns, hidden: Vec::new() }))
         });
         Namespace { outer: None, entries: entries.collect() }
     }
@@ -75,12 +77,13 @@ impl<'a> Namespace<'a> {
     }
 
     pub fn entry(&self, range: RangeId) -> &Entry {
-        static UNKNOWN: Entry = Entry { name: String::new(), columns: Vec::new() };
+        static UNKNOWN: Entry = Entry { name: String::new(), columns: Vec::new(), hidden: Vec::new() };
         self.levels().find_map(|level| level.entries.get(&range)).unwrap_or(&UNKNOWN)
     }
 
     pub fn column(&self, column: ColumnRef) -> Option<&str> {
-        let found = self.entry(column.range).columns.iter().find(|known| known.id == column.column);
+        let entry = self.entry(column.range);
+        let found = entry.columns.iter().chain(&entry.hidden).find(|known| known.id == column.column);
         found.map(|column| column.name.as_str())
     }
 
@@ -182,7 +185,14 @@ impl Builder<'_> {
 
         let name = range.alias.as_deref().or_else(|| default_name(self.tree, self.catalog, range));
         let name = name.map(|name| unique(name, |name| self.names.all_entries().any(|entry| entry.name == *name)));
-        self.names.entries.insert(id, Entry { name: name.unwrap_or_default(), columns });
+        let hidden = self.hidden_columns(range);
+        self.names.entries.insert(id, Entry { name: name.unwrap_or_default(), columns, hidden });
+    }
+
+    fn hidden_columns(&self, range: &Range) -> Vec<Column> {
+        let RangeKind::Relation { id, .. } = range.kind else { return Vec::new() };
+        let columns = self.catalog.table(id).into_iter().flat_map(|table| &table.columns);
+        columns.filter(|column| column.is_hidden_region()).map(|column| Column::new(column.id, &column.name)).collect()
     }
 
     fn name_columns(&self, id: RangeId, enclosing: &[String]) -> Vec<Column> {

@@ -1,6 +1,6 @@
 //! Columns and their defaults.
 
-use sql_catalog::pg_catalog::context::{collation_id, index_columns, shown_columns, shown_indexes};
+use sql_catalog::pg_catalog::context::{collation_id, index_columns, listed_columns, shown_columns, shown_indexes};
 use sql_catalog::pg_catalog::{Context, SystemTable};
 use sql_catalog::{Acl, ColumnDescriptor, ColumnTuning, Identity};
 use sql_context::Row;
@@ -64,9 +64,10 @@ impl<'a> Attribute<'a> {
     }
 }
 
-/// Whether PostgreSQL would show a default: an identity column's sequence is not one.
+/// Whether PostgreSQL would show a default: an identity column's sequence is not one. A hidden region column's
+/// default is left out, because PostgreSQL could not restore it.
 pub(crate) fn has_default(column: &ColumnDescriptor) -> bool {
-    column.default.is_some() && column.identity.is_none()
+    column.default.is_some() && column.identity.is_none() && !column.hidden
 }
 
 const ATTRIBUTE_COLUMNS: [&str; 22] = [
@@ -135,8 +136,10 @@ fn dropped(table: &SystemTable, context: &Context, selection: &Selection) -> Vec
         ["attrelid", "attname", "attnum", "atttypmod", "attalign", "attstorage", "attisdropped", "attislocal"],
     );
     for user in selection.tables(context) {
-        let last = shown_columns(user).map(|column| column.id).max().unwrap_or(0);
-        for id in (1..last).filter(|id| user.column_by_id(*id).is_none_or(|column| column.hidden)) {
+        let last = listed_columns(context, user).map(|column| column.id).max().unwrap_or(0);
+        for id in (1..last)
+            .filter(|id| user.column_by_id(*id).is_none_or(|column| !context.catalog.lists_column(user, column)))
+        {
             let name = text(format!("........pg.dropped.{id}........"));
             rows.push([oid(user.id), name, int2(id as usize), Datum::Int4(-1), char('i'), char('p'), TRUE, TRUE]);
         }
@@ -151,7 +154,7 @@ fn attributes<'c>(context: &'c Context, selection: &Selection) -> Vec<Attribute<
         all.extend(columns.map(|(at, column)| Attribute::plain(system.oid, at + 1, column.name, column.ty)));
     }
     for table in selection.tables(context) {
-        all.extend(shown_columns(table).map(|column| Attribute::of(table.id, column)));
+        all.extend(listed_columns(context, table).map(|column| Attribute::of(table.id, column)));
         for index in shown_indexes(table) {
             let columns = index_columns(table, index).into_iter().enumerate();
             all.extend(columns.map(|(at, column)| {

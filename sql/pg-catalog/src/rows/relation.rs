@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sql_catalog::pg_catalog::context::{index_columns, shown_columns, shown_indexes, system_schema_id};
+use sql_catalog::pg_catalog::context::{index_columns, listed_columns, shown_columns, shown_indexes, system_schema_id};
 use sql_catalog::pg_catalog::{Context, SystemTable};
 use sql_catalog::{ColumnDescriptor, FIRST_INDEX_ID, IndexMethod, SUPERUSER_OID, Table};
 use sql_context::Row;
@@ -147,7 +147,7 @@ fn has_triggers(context: &Context, id: u32) -> bool {
 fn classes<'c>(context: &'c Context, selection: &Selection) -> Vec<Class<'c>> {
     let mut classes: Vec<Class<'_>> = selection.system_tables().map(system).collect();
     for table in selection.tables(context) {
-        classes.push(user_table(table));
+        classes.push(user_table(context, table));
         classes.extend(shown_indexes(table).map(|index| Class {
             id: index.id,
             place: if index.index_id == FIRST_INDEX_ID { index.id } else { index.index_id },
@@ -213,7 +213,7 @@ fn system(table: &'static SystemTable) -> Class<'static> {
     }
 }
 
-fn user_table(table: &Table) -> Class<'_> {
+fn user_table<'c>(context: &Context, table: &'c Table) -> Class<'c> {
     Class {
         id: table.id,
         place: match table.primary.index_id {
@@ -226,7 +226,7 @@ fn user_table(table: &Table) -> Class<'_> {
         owner: table.owner,
         access_method: if table.kind().has_storage() { HEAP } else { 0 },
         kind: table.kind().code(),
-        columns: shown_columns(table).map(|column| column.id as usize).max().unwrap_or(0),
+        columns: listed_columns(context, table).map(|column| column.id as usize).max().unwrap_or(0),
         checks: table.checks.len(),
         has_indexes: shown_indexes(table).next().is_some(),
         options: option_list(&table.options),

@@ -2,7 +2,7 @@
 
 use sql_catalog::pg_catalog::context::collation_id;
 use sql_catalog::pg_catalog::{Context, SystemTable};
-use sql_catalog::{TypeDefinition, TypeDescriptor};
+use sql_catalog::{PG_CATALOG_OID, TypeDefinition, TypeDescriptor};
 use sql_context::Row;
 use sql_types::{Datum, PgType, Type};
 
@@ -97,7 +97,8 @@ fn type_row(
     [
         oid(declared.oid()),
         text(context.type_place(declared).1),
-        oid(ty.schema_id),
+        // Dump and migration tools skip system types.
+        oid(if context.catalog.is_unlisted_type(ty.id) { PG_CATALOG_OID } else { ty.schema_id }),
         oid(ty.owner),
         Datum::Int2(base.typlen()),
         Datum::Bool(by_value),

@@ -71,6 +71,11 @@ pub(super) async fn release(
 
     let mut released = Vec::new();
     for table in &alteration.tables {
+        assert!(
+            table.region_column().is_none() || table.row_regions().len() == alteration.ty.labels().len(),
+            "region_outlives_rows: table {} has other regions than its database",
+            table.id
+        );
         if table.kind().has_storage() && !mutation::is(Mutant::RegionDroppedUnchecked) {
             check_region_is_empty(&running, table, region).await?;
             check_other_columns(&running, table, region).await?;

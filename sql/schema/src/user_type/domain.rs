@@ -226,6 +226,7 @@ fn unsupported_option(option: &ColumnOption) -> SqlError {
         ColumnOption::Unique(_) => "unique",
         ColumnOption::PrimaryKey(_) => "primary key",
         ColumnOption::ForeignKey(_) => "foreign key",
+        ColumnOption::NotVisible => return SqlError::unsupported("NOT VISIBLE in a domain"),
         _ => return SqlError::unsupported("GENERATED in a domain"),
     };
     SqlError::syntax(format!("{kind} constraints not possible for domains"))

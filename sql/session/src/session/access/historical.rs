@@ -143,7 +143,7 @@ impl HistoricalAccess {
 
 /// Whether the same names lead to the same stored values in both versions of a relation.
 fn has_same_layout(old: &Table, now: &Table) -> bool {
-    let mut columns = old.columns.iter().filter(|column| !column.hidden);
+    let mut columns = old.columns.iter().filter(|column| column.is_nameable());
 
     (old.schema_id, &old.name, old.primary.index_id) == (now.schema_id, &now.name, now.primary.index_id)
         && old.view == now.view

@@ -236,6 +236,7 @@ fn about_table(table: &Table, what: &str, context: &sql_catalog::pg_catalog::Con
                 let columns: Vec<String> = table
                     .index_positions(index)
                     .iter()
+                    .skip(index.implicit_columns)
                     .map(|at| Printer(context).column_label(table, &table.columns[*at]))
                     .collect();
                 let unique = if index.unique { "t" } else { "f" };
