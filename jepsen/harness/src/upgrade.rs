@@ -28,7 +28,9 @@ const HOLD_TIME: Duration = Duration::from_secs(19);
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Statements that need the new cluster version.
-const GATED: [&str; 4] = [
+const GATED: [&str; 6] = [
+    "CREATE DATABASE regional PRIMARY REGION r1 REGIONS r2, r3",
+    "CREATE VIEW gateway AS SELECT gateway_region()",
     "CREATE FUNCTION twice(n int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 2 * n'; \
      CREATE TABLE doubled (n int, m int GENERATED ALWAYS AS (twice(n)) STORED)",
     "CREATE TABLE item_history (was s1.items)",
