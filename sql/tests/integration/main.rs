@@ -3,6 +3,7 @@
 
 mod batched_writes;
 mod beneath;
+mod catalog_caches;
 mod column_cache;
 mod constraints;
 mod contention_queue;
