@@ -48,5 +48,9 @@ pub use sql_session::{
 pub use sql_types as types;
 
 /// The names of the mutants in the SQL crates.
-pub const MUTANTS: [&[&str]; 3] =
-    [sql_jobs::mutation::NAMES, sql_catalog::mutation::NAMES, sql_execute::mutation::NAMES];
+pub const MUTANTS: [&[&str]; 4] = [
+    sql_jobs::mutation::NAMES,
+    sql_catalog::mutation::NAMES,
+    sql_execute::mutation::NAMES,
+    sql_session::mutation::NAMES,
+];

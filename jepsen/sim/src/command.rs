@@ -227,7 +227,7 @@ fn fresh(arguments: &SimArguments) -> Result<Vec<RunOptions>> {
         return scenario::names()?.iter().map(|name| arguments.options(fresh.next_u64() >> 32, name)).collect();
     }
 
-    let names = if arguments.regional { workload::regional::names() } else { workload::names() };
+    let names = if arguments.regional { workload::regional::names() } else { workload::simulated_names() };
     let mut runs = Vec::new();
     for number in 0..arguments.seeds {
         let in_turn = names[usize::try_from(number)? % names.len()];

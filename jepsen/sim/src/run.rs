@@ -160,7 +160,7 @@ struct Ran {
 /// Accepts the name of a workload or of a scenario.
 pub(crate) fn workload_name(name: &str) -> anyhow::Result<String> {
     if !scenario::is_scenario(name) && workload::named(name).is_none() {
-        let names = workload::names_with_regional().join(", ");
+        let names = [workload::simulated_names(), workload::regional::names()].concat().join(", ");
         anyhow::bail!("there is no workload {name} [possible values: {names}, scenario:NAME]");
     }
     Ok(name.to_owned())

@@ -144,6 +144,13 @@ impl Database for SimDatabase {
     }
 }
 
+/// How the statements of a text are sent.
+enum Delivery {
+    /// One after the other, with the data for a COPY among them.
+    Simple(Bytes),
+    Pipeline,
+}
+
 struct SimClient {
     database: SimDatabase,
     node: usize,
@@ -168,13 +175,13 @@ impl SimClient {
         self.database.life(self.node).is_some_and(|life| life.number == self.life.number)
     }
 
-    async fn send(&mut self, sql: &str, copy_data: Bytes) -> Result<Rows, Failure> {
+    async fn send(&mut self, sql: &str, delivery: Delivery) -> Result<Rows, Failure> {
         self.begin_turn().await;
         let Some(mut session) = self.session.take() else { return Err(broken("the connection is broken")) };
         let (answer_to, answer) = oneshot::channel();
         let text = sql.to_owned();
         drop(self.life.tasks.spawn("statement", async move {
-            let result = run(&mut session, &text, copy_data).await;
+            let result = run(&mut session, &text, delivery).await;
             if let Err((session, _)) = answer_to.send((session, result)) {
                 session.close().await;
             }
@@ -198,11 +205,21 @@ impl SimClient {
 #[async_trait]
 impl Client for SimClient {
     async fn run(&mut self, sql: &str) -> Result<Rows, Failure> {
-        self.send(sql, Bytes::new()).await
+        self.send(sql, Delivery::Simple(Bytes::new())).await
     }
 
     async fn copy_in(&mut self, sql: &str, data: &str) -> Result<(), Failure> {
-        self.send(sql, Bytes::from(data.to_owned())).await.map(drop)
+        self.send(sql, Delivery::Simple(Bytes::from(data.to_owned()))).await.map(drop)
+    }
+
+    async fn run_pipeline(&mut self, sql: &str) -> Result<Rows, Failure> {
+        self.send(sql, Delivery::Pipeline).await
+    }
+
+    fn take_notifications(&mut self) -> Result<Vec<String>, Failure> {
+        let session = self.session.as_ref().filter(|session| self.is_alive() && session.termination_reason().is_none());
+        let session = session.ok_or_else(|| broken("the connection is broken"))?;
+        Ok(std::iter::from_fn(|| session.take_notification()).map(|heard| heard.message.payload.clone()).collect())
     }
 }
 
@@ -223,8 +240,11 @@ fn failure(error: SqlError) -> Failure {
     Failure { code: Some(error.code.to_owned()), message: parts.into_iter().flatten().collect::<Vec<_>>().join(" / ") }
 }
 
-async fn run(session: &mut Session, text: &str, copy_data: Bytes) -> Result<Rows, SqlError> {
-    let result = run_all(session, text, copy_data).await;
+async fn run(session: &mut Session, text: &str, delivery: Delivery) -> Result<Rows, SqlError> {
+    let result = match delivery {
+        Delivery::Simple(copy_data) => run_all(session, text, copy_data).await,
+        Delivery::Pipeline => Box::pin(run_pipeline(session, text)).await,
+    };
     match result {
         Ok(rows) => Ok(rows),
         Err(error) => {
@@ -247,22 +267,49 @@ async fn run_all(session: &mut Session, text: &str, copy_data: Bytes) -> Result<
         if let Outcome::CopyIn(mut copy) = outcome {
             Box::pin(session.write_copy(&mut copy, copy_data.clone(), &cancel)).await?;
             Box::pin(session.finish_copy(*copy, &cancel)).await?;
-        } else if let Outcome::Rows { columns, mut rows, .. } = outcome {
-            let settings = session.view().types.clone();
-            answer.clear();
-            while let Some(batch) = rows.next().await? {
-                for row in batch {
-                    let text = |(datum, column): (&types::Datum, &sql::Column)| match datum {
-                        types::Datum::Null => None,
-                        datum => Some(types::to_text(datum, column.ty, column.typmod, &settings)),
-                    };
-                    answer.push(row.iter().zip(columns.iter()).map(text).collect());
-                }
-            }
+        } else if let Some(rows) = rows_of(outcome, session).await? {
+            answer = rows;
         }
     }
     if session.transaction_status() == TransactionStatus::Idle {
         session.sync().await?;
     }
     Ok(answer)
+}
+
+/// Executes statements ahead of their turn whenever the session offers to, as a connection does.
+async fn run_pipeline(session: &mut Session, text: &str) -> Result<Rows, SqlError> {
+    let options = || ExecuteOptions { end_of_implicit: false, ..ExecuteOptions::default() };
+    let mut statements = Vec::new();
+    for statement in session.parse(text)? {
+        statements.push(session.prepare(&statement, &[], &options()).await?);
+    }
+
+    let mut answer = Rows::new();
+    for (at, prepared) in statements.iter().enumerate() {
+        let ahead = statements[at..].iter().take(session.lookahead()).take_while(|next| next.may_execute_ahead(false));
+        let ahead = Vec::from_iter(ahead.map(|next| (next.clone(), Vec::new())));
+        session.execute_ahead(ahead, &options()).await?;
+
+        let outcome = session.execute(prepared, Vec::new(), options()).await?;
+        answer.extend(rows_of(outcome, session).await?.unwrap_or_default());
+    }
+    Ok(answer)
+}
+
+/// The rows of a statement as text, if it returns any.
+async fn rows_of(outcome: Outcome, session: &mut Session) -> Result<Option<Rows>, SqlError> {
+    let Outcome::Rows { columns, mut rows, .. } = outcome else { return Ok(None) };
+    let settings = session.view().types.clone();
+    let mut answer = Rows::new();
+    while let Some(batch) = rows.next().await? {
+        for row in batch {
+            let text = |(datum, column): (&types::Datum, &sql::Column)| match datum {
+                types::Datum::Null => None,
+                datum => Some(types::to_text(datum, column.ty, column.typmod, &settings)),
+            };
+            answer.push(row.iter().zip(columns.iter()).map(text).collect());
+        }
+    }
+    Ok(Some(answer))
 }

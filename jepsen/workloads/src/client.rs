@@ -64,6 +64,26 @@ pub trait Client: Send {
     /// # Errors
     /// The database's error, or that the connection broke.
     async fn copy_in(&mut self, sql: &str, data: &str) -> Result<(), Failure>;
+
+    /// Sends the statements of a text as one pipeline, within a transaction. Returns the rows of all of them.
+    ///
+    /// # Errors
+    /// As [`Client::run`]; 0A000 outside the simulator.
+    async fn run_pipeline(&mut self, _sql: &str) -> Result<Rows, Failure> {
+        Err(only_simulated("pipelines"))
+    }
+
+    /// Takes the payloads of the notifications that have arrived.
+    ///
+    /// # Errors
+    /// When the connection is broken; 0A000 outside the simulator.
+    fn take_notifications(&mut self) -> Result<Vec<String>, Failure> {
+        Err(only_simulated("notifications"))
+    }
+}
+
+fn only_simulated(feature: &str) -> Failure {
+    Failure { code: Some("0A000".to_owned()), message: format!("only the simulator's clients support {feature}") }
 }
 
 /// All nodes of a database.

@@ -11,7 +11,9 @@
 //! | [`locks`] | count and add rows under row, advisory and table locks, at READ COMMITTED | no holder of an exclusive lock overlaps another |
 //! | [`long_fork`] | write keys, and read groups of them | all readers agree on an order of the writes |
 //! | [`monotonic`] | add the highest number plus one | numbers rise with real time |
+//! | [`notify`] | send notifications and listen; only in simulation | all listeners hear them once, in commit order |
 //! | [`online_ddl`] | write rows beside online schema changes, which are paused and canceled | rows and schema match the acknowledged statements |
+//! | [`pipeline`] | send dependent statements in pipelines; only in simulation | the results of running them in order |
 //! | [`regional`] | four of these workloads and one on uniqueness, over tables of all localities | the same, while rows move between regions |
 //! | [`register`] | read, write, compare-and-set single rows | linearizability of each row |
 //! | [`scan`] | insert rows and read all of them while ranges split | every row is in every scan, once and in order |
@@ -41,7 +43,9 @@ pub mod foreign_keys;
 pub mod locks;
 pub mod long_fork;
 pub mod monotonic;
+pub mod notify;
 pub mod online_ddl;
+pub mod pipeline;
 pub mod regional;
 pub mod register;
 pub mod scan;
@@ -136,6 +140,15 @@ pub fn names_with_regional() -> Vec<&'static str> {
     [names(), regional::names()].concat()
 }
 
+/// The workloads that need the simulator's clients.
+const SIMULATED: &[(&str, fn() -> Box<dyn Workload>)] =
+    &[(notify::NAME, || Box::new(notify::Notify)), (pipeline::NAME, || Box::new(pipeline::Pipelines))];
+
+/// [`names`], and those of the workloads that only the simulator can run.
+pub fn simulated_names() -> Vec<&'static str> {
+    names().into_iter().chain(SIMULATED.iter().map(|(name, _)| *name)).collect()
+}
+
 /// The names of the workloads that run on any database.
 pub fn names() -> Vec<&'static str> {
     REGISTRY.iter().map(|(name, _)| *name).collect()
@@ -143,7 +156,8 @@ pub fn names() -> Vec<&'static str> {
 
 /// A workload by its name.
 pub fn named(name: &str) -> Option<Box<dyn Workload>> {
-    REGISTRY.iter().find(|(known, _)| *known == name).map(|(_, make)| make()).or_else(|| regional::named(name))
+    let known = REGISTRY.iter().chain(SIMULATED).find(|(known, _)| *known == name);
+    known.map(|(_, make)| make()).or_else(|| regional::named(name))
 }
 
 /// The workloads that run on any database.

@@ -19,6 +19,7 @@
 mod connection_limits;
 mod contention_queue;
 mod lookahead;
+pub mod mutation;
 mod notifications;
 mod plan_cache;
 mod session;

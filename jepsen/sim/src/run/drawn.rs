@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clock::Random;
-use jepsen_workloads::workload::{online_ddl, regional};
+use jepsen_workloads::workload::{notify, online_ddl, pipeline, regional};
 
 use super::RunOptions;
 use crate::plan::harsh::{has_merges, has_returning, has_starved};
@@ -96,6 +96,12 @@ pub fn settings_of(options: &RunOptions) -> SimSettings {
     if settings.has_backfills && options.grey.is_none() {
         stress_jobs(options, &mut settings);
     }
+    match options.workload.as_str() {
+        pipeline::NAME => share_write_buffers(options, &mut settings),
+        // Several notifications should be pending at once.
+        notify::NAME => settings.rate = settings.rate.map(|rate| 3 * rate),
+        _ => {}
+    }
     settings
 }
 
@@ -127,6 +133,19 @@ fn regional_settings(options: &RunOptions) -> SimSettings {
         settings.transactions.write_buffer_bytes = 0;
     }
     settings
+}
+
+/// In some runs a transaction counts as large after a few writes. It borrows from its gateway's buffer, which has room for
+/// one or two of them, and commits more than one batch.
+fn share_write_buffers(options: &RunOptions, settings: &mut SimSettings) {
+    let random = Random::from_seed(options.seed).fork("shared buffer");
+    if random.chance(0.6) {
+        settings.transactions.write_buffer_bytes = random.range(0, 400) as usize;
+        settings.transactions.shared_buffer_bytes = (random.range(1, 3) as usize) << 20;
+        if random.chance(0.5) {
+            settings.transactions.write_batch_bytes = 256;
+        }
+    }
 }
 
 /// Old versions go after a second and ranges merge quickly, so that jobs depend on their protected timestamps.

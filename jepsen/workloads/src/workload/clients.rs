@@ -146,6 +146,14 @@ impl<'a> Transaction<'a> {
         self.client.copy_in(sql, data).await.map_err(|failure| Trouble { failure, is_definite: true })
     }
 
+    /// Runs statements as a pipeline. Returns `None` if one fails with this SQLSTATE.
+    pub async fn run_pipeline(&mut self, sql: &str, expected_code: &str) -> Result<Option<Rows>, Trouble> {
+        match self.client.run_pipeline(sql).await {
+            Err(failure) if failure.code.as_deref() == Some(expected_code) => Ok(None),
+            result => result.map(Some).map_err(|failure| Trouble { failure, is_definite: true }),
+        }
+    }
+
     pub async fn roll_back(mut self) -> Result<(), Trouble> {
         self.run("ROLLBACK").await.map(drop)
     }

@@ -14,6 +14,7 @@ use sql_error::{RetryScope, SqlError};
 use txn::{Database, ScanRequest, Timestamp, Transaction, TxnOptions};
 
 use super::queue::{append_from, pending_key};
+use crate::mutation::{self, Mutant};
 
 /// Limits on the entries that one transaction moves.
 const BATCH_ENTRIES: u64 = 1_000;
@@ -62,6 +63,9 @@ async fn try_move_batch(database: &Database, through: Timestamp) -> Result<(Opti
 
     // For its commit wait: a client that hears of a transaction finds its rows on any node.
     transaction.commit().await?;
-    let keys = Vec::from_iter(page.rows.into_iter().map(|row| row.key));
+    let mut keys = Vec::from_iter(page.rows.into_iter().map(|row| row.key));
+    if mutation::is(Mutant::NotificationsReordered) {
+        keys.reverse();
+    }
     Ok((Some(append_from(database, &keys).await?), page.resume.is_some()))
 }

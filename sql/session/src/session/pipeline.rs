@@ -24,6 +24,7 @@ use super::plan::{Plan, Planned};
 use super::row_limit::RowLimit;
 use super::{ExecuteOptions, Outcome, Prepared, Session};
 use crate::lookahead::{Lookahead, Waits};
+use crate::mutation::{self, Mutant};
 
 /// Attempts at a group, or at its first statements.
 const ATTEMPTS: usize = 3;
@@ -156,7 +157,8 @@ impl Session {
 
         let failed =
             results.iter().position(|result| result.as_ref().is_err_and(|error| error.retry != RetryScope::Statement));
-        let mut count = failed.into_iter().chain(concurrent.first_dependent()).fold(results.len(), usize::min);
+        let dependent = concurrent.first_dependent().filter(|_| !mutation::is(Mutant::PipelineIgnoresDependencies));
+        let mut count = failed.into_iter().chain(dependent).fold(results.len(), usize::min);
         let mut is_kept =
             count == group.len() && results.iter().all(Result::is_ok) && SessionSequences::are_in_order(&sequences);
 

@@ -1,0 +1,8 @@
+//! The known bugs that a debug build can switch on in this crate. See [`clock::mutation`].
+
+clock::mutants! {
+    /// Pipelined statements that ran at once are kept although one depends on another.
+    PipelineIgnoresDependencies = "pipeline-ignores-dependencies",
+    /// Pending notifications enter the queue newest first.
+    NotificationsReordered = "notifications-reordered",
+}
