@@ -73,14 +73,28 @@ fn volatile_values_agree_in_all_indexes() {
 
 #[test]
 fn a_unique_key_may_move_between_replay_batches() {
+    for change in
+        ["ALTER TABLE t ALTER n TYPE text, ADD UNIQUE (u)", "ALTER TABLE t DROP CONSTRAINT t_pkey, ADD PRIMARY KEY (u)"]
+    {
+        in_runtime(async {
+            let mut cluster = Cluster::start().await;
+            let writes = [
+                ("INSERT INTO t SELECT -i, -i FROM generate_series(1, 1100) i", ""),
+                ("UPDATE t SET u = CASE id WHEN 30 THEN 0 ELSE 30 END WHERE id IN (-1100, 30)", ""),
+            ];
+            cluster.during(change, &writes).await.expect("no duplicate");
+            assert_eq!(cluster.ok("SELECT FROM t").await.len(), 1130);
+        });
+    }
+}
+
+#[test]
+fn a_new_primary_key_writes_no_temporary_copy() {
     in_runtime(async {
         let mut cluster = Cluster::start().await;
-        let writes = [
-            ("INSERT INTO t SELECT -i, -i FROM generate_series(1, 1100) i", ""),
-            ("UPDATE t SET u = CASE id WHEN 30 THEN 0 ELSE 30 END WHERE id IN (-1100, 30)", ""),
-        ];
-        cluster.during("ALTER TABLE t ALTER n TYPE text, ADD UNIQUE (u)", &writes).await.expect("no duplicate");
-        assert_eq!(cluster.ok("SELECT FROM t").await.len(), 1130);
+        let before = cluster.stored_indexes().await.len();
+        cluster.during("ALTER TABLE t DROP CONSTRAINT t_pkey, ADD PRIMARY KEY (u)", &[]).await.expect("changed");
+        assert_eq!(cluster.stored_indexes().await.len(), before + 2);
     });
 }
 

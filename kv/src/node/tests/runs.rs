@@ -176,3 +176,24 @@ fn a_load_leaves_nearly_full_ranges_behind_and_what_lies_ahead_in_another() {
         });
     }
 }
+
+#[test]
+fn a_large_commit_stays_above_a_read_of_its_last_key() {
+    simulate(629, async {
+        let cluster = Cluster::of(629, 1).await;
+        let write_all = |txn| {
+            let put = |number| Put { key: row(&format!("{number:04}")), sequence: 1, ..Put::default() };
+            let end = RequestKind::EndTxn(EndTxn { commit: true, one_phase: true, ..EndTxn::default() });
+            let requests = (0..5_000).map(put).map(RequestKind::Put).chain([end]).map(Request::from).collect();
+            let header = BatchHeader { txn: Some(txn), no_wait: true, ..BatchHeader::default() };
+            cluster.send_batch(1, BatchRequest { header, requests })
+        };
+
+        cluster.put(1, "z", "warm").await.expect("written");
+        let early = transaction(&cluster, 1);
+        cluster.get(1, "4999").await.expect("read");
+        assert!(matches!(write_all(early).await, Err(KvError::CommitPushed(conflict)) if conflict.key == row("4999")));
+        pass(1).await;
+        write_all(transaction(&cluster, 2)).await.expect("committed");
+    });
+}
