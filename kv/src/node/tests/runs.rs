@@ -197,3 +197,24 @@ fn a_large_commit_stays_above_a_read_of_its_last_key() {
         write_all(transaction(&cluster, 2)).await.expect("committed");
     });
 }
+
+#[test]
+fn a_long_locking_scan_finds_a_replicated_lock_on_its_first_or_last_row() {
+    let lock = LockStrength::Exclusive as i32;
+    for (key, reverse) in [("0000", false), ("0499", false), ("0000", true), ("0499", true)] {
+        simulate(630, async {
+            let mut cluster = Cluster::of(630, 1).await;
+            let load = RequestKind::Ingest(run_of(0..500, b"old"));
+            send(&cluster, &transaction(&cluster, 1), load).await.expect("loaded");
+            let acquire = AcquireLock { key: row(key), strength: lock, ..AcquireLock::default() };
+            send(&cluster, &transaction(&cluster, 2), RequestKind::AcquireLock(acquire)).await.expect("granted");
+            // The lock table forgets it.
+            cluster.stop(1).await;
+            cluster.start(1).await;
+
+            let scan = RequestKind::Scan(Scan { start: row("0"), end: row("9"), reverse, lock, ..Scan::default() });
+            let answer = send(&cluster, &transaction(&cluster, 3), scan).await;
+            assert!(matches!(answer, Err(KvError::LockUnavailable(found)) if found.key == row(key)));
+        });
+    }
+}
