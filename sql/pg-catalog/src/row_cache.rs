@@ -1,4 +1,4 @@
-//! A node's cache of the large system tables, by catalog snapshot.
+//! A node's cache of system tables, by catalog snapshot.
 //!
 //! A snapshot is identified by its address, which a weak reference keeps from being reused. `Arc::make_mut` moves a value
 //! that has weak references, so DDL within a transaction also gives a new address.
@@ -10,15 +10,33 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 use sql_catalog::Catalog;
 use sql_catalog::pg_catalog::{Context, SystemTable};
-use sql_context::Row;
+use sql_context::{Row, Users};
 use sql_types::{Datum, row_bytes};
 
 use crate::Selection;
 
-/// The tables whose rows depend on no setting and no privilege. The first column of each is an OID.
+/// The tables whose rows depend on no setting and no privilege.
 const TABLES: [&str; 3] = ["pg_attribute", "pg_class", "pg_depend"];
+/// The tables that are cached for one combination of users and settings, since they may print names and constants.
+const SESSION_TABLES: [&str; 15] = [
+    "pg_attrdef",
+    "pg_constraint",
+    "pg_default_acl",
+    "pg_description",
+    "pg_enum",
+    "pg_extension",
+    "pg_index",
+    "pg_namespace",
+    "pg_opclass",
+    "pg_opfamily",
+    "pg_policy",
+    "pg_rewrite",
+    "pg_statistic_ext",
+    "pg_trigger",
+    "pg_type",
+];
 const BYTES_MAX: usize = 16 << 20;
-const ENTRIES_MAX: usize = 64;
+const ENTRIES_MAX: usize = 128;
 
 /// The most recently built tables.
 #[derive(Default)]
@@ -27,11 +45,13 @@ pub struct RowCache(Mutex<VecDeque<Entry>>);
 struct Entry {
     catalog: Weak<Catalog>,
     key: Key,
+    /// For one of [`SESSION_TABLES`]: the users, and the changed settings.
+    session: Option<(Users, Vec<(String, String)>)>,
     rows: Arc<CachedRows>,
     bytes: usize,
 }
 
-/// Everything besides the catalog that the rows depend on.
+/// What the rows of any table depend on, besides the catalog.
 #[derive(PartialEq, Eq)]
 struct Key {
     table: u32,
@@ -44,13 +64,13 @@ struct Key {
 pub struct CachedRows {
     /// The rows.
     pub rows: Vec<Row>,
-    /// The first column and the position of each row, sorted.
+    /// Each OID in a lookup column with the position of its row, sorted.
     index: Vec<(u32, usize)>,
 }
 
 impl Key {
     fn of(table: &SystemTable, Context { catalog, session }: &Context) -> Option<Key> {
-        TABLES.contains(&table.name).then(|| Key {
+        (TABLES.contains(&table.name) || SESSION_TABLES.contains(&table.name)).then(|| Key {
             table: table.oid,
             database_id: session.database_id,
             temporary_schema: catalog.schema(session.database_id, &session.temporary_schema).map(|schema| schema.id),
@@ -59,11 +79,21 @@ impl Key {
     }
 }
 
+impl Entry {
+    fn is_for(&self, Context { catalog, session }: &Context) -> bool {
+        self.catalog.as_ptr() == Arc::as_ptr(catalog)
+            && self.session.as_ref().is_none_or(|(users, settings)| {
+                let settings = settings.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+                *users == session.users && settings.eq(session.settings.all_changed())
+            })
+    }
+}
+
 impl RowCache {
     /// A table's rows, if they are cached.
     pub fn get(&self, table: &SystemTable, context: &Context) -> Option<Arc<CachedRows>> {
         let key = Key::of(table, context)?;
-        let matches = |entry: &&Entry| entry.key == key && entry.catalog.as_ptr() == Arc::as_ptr(&context.catalog);
+        let matches = |entry: &&Entry| entry.key == key && entry.is_for(context);
         self.0.lock().iter().find(matches).map(|entry| entry.rows.clone())
     }
 
@@ -71,16 +101,32 @@ impl RowCache {
     pub fn build(&self, table: &SystemTable, context: &Context) -> Option<Arc<CachedRows>> {
         let key = Key::of(table, context)?;
         let rows = Vec::from_iter(crate::rows(table, context, &Selection::All).into_iter().map(Cow::into_owned));
-        let bytes: usize = rows.iter().map(|row| row_bytes(row)).sum();
-        let oids = rows.iter().map(|row| if let Datum::Oid(oid) = row[0] { oid } else { 0 });
-        let mut index = Vec::from_iter(oids.zip(0..));
+        let bytes = rows.iter().map(|row| row_bytes(row)).sum::<usize>() + context.session.settings.held_bytes();
+        let mut index = Vec::new();
+        for column in (0..table.columns.len()).filter(|column| table.is_lookup_column(*column)) {
+            for (position, row) in rows.iter().enumerate() {
+                if let Datum::Oid(oid) = row[column] {
+                    index.push((oid, position));
+                }
+            }
+        }
         index.sort_unstable();
 
         let rows = Arc::new(CachedRows { rows, index });
         if bytes <= BYTES_MAX {
+            let settings =
+                context.session.settings.all_changed().map(|(name, value)| (name.to_owned(), value.to_owned()));
+            let session =
+                SESSION_TABLES.contains(&table.name).then(|| (context.session.users.clone(), settings.collect()));
             let mut entries = self.0.lock();
             entries.retain(|entry| entry.catalog.strong_count() > 0);
-            entries.push_back(Entry { catalog: Arc::downgrade(&context.catalog), key, rows: rows.clone(), bytes });
+            entries.push_back(Entry {
+                catalog: Arc::downgrade(&context.catalog),
+                key,
+                session,
+                rows: rows.clone(),
+                bytes,
+            });
             while entries.len() > ENTRIES_MAX || entries.iter().map(|entry| entry.bytes).sum::<usize>() > BYTES_MAX {
                 entries.pop_front();
             }
@@ -99,6 +145,7 @@ impl CachedRows {
             positions.extend(rest.iter().take_while(|(own, _)| own == oid).map(|(_, position)| *position));
         }
         positions.sort_unstable();
+        positions.dedup();
         positions
     }
 }

@@ -55,6 +55,11 @@ fn cached_plans_follow_the_role_the_search_path_and_the_clock() {
         assert_eq!(value(&mut a, WIDTH).await, Datum::Int2(1));
         assert_eq!(value(&mut b, WIDTH).await, Datum::Int2(2));
 
+        run(&mut a, "CREATE TABLE s.numbered (id serial)").await.expect("created");
+        let default = "SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef";
+        assert_eq!(value(&mut a, default).await, Datum::from("nextval('s.numbered_id_seq'::regclass)"));
+        assert_eq!(value(&mut b, default).await, Datum::from("nextval('numbered_id_seq'::regclass)"));
+
         let earlier = value(&mut a, NOW).await;
         run(&mut a, "SELECT pg_sleep(0.01)").await.expect("slept");
         assert_ne!(value(&mut a, NOW).await, earlier);

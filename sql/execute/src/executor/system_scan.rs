@@ -45,7 +45,7 @@ pub(super) async fn open<'p>(
 
 /// A table's rows, if the node has them cached.
 pub(super) fn cached(table: &SystemTable, run: &Execution<'_>) -> Option<Arc<CachedRows>> {
-    run.running.resources.system_rows.get(table, &run.running.functions().to_owned())
+    run.running.resources.system_rows.get(table, &run.running.with_current_settings().functions().to_owned())
 }
 
 async fn build(table: &SystemTable, selection: &Selection, run: &mut Execution<'_>) -> Result<Source> {

@@ -34,7 +34,20 @@ pub(super) fn applies(rel: &Rel, run: &Execution<'_>) -> bool {
         Node::SetOperation(set) if set.kind == SetKind::Union => false,
         _ => !run.plan.traits.has(Traits::EFFECTS) && run.running.routines.is_none(),
     };
-    may_read_ahead && vectorized::takes(rel, run.plan)
+    may_read_ahead
+        && !(run.plan.traits.has(Traits::SYSTEM) && sorts_or_joins_catalog(rel))
+        && vectorized::takes(rel, run.plan)
+}
+
+/// System tables have no batches and few rows, so reading them ahead would only copy them once more for each operator.
+fn sorts_or_joins_catalog(top: &Rel) -> bool {
+    let (mut has_system, mut has_other) = (false, false);
+    top.walk(&mut |rel| match rel.node {
+        Node::System(..) => has_system = true,
+        Node::Functions(..) => {}
+        _ => has_other |= rel.inputs.is_empty(),
+    });
+    has_system && !has_other && matches!(top.node, Node::Sort(..) | Node::Join(..))
 }
 
 pub(super) async fn open<'p>(rel: &'p Rel, run: &mut Execution<'p>) -> Result<Opened<'p>> {
