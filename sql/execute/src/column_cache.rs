@@ -199,6 +199,11 @@ impl ColumnCache {
         }
     }
 
+    /// The same for a page that must not be written to this node's disk.
+    pub fn offer_to_memory(&self, page: CachedPage) {
+        self.keep(page, self.capacity_bytes - self.capacity_bytes / 8);
+    }
+
     /// Gives the page back unless all fit into so many bytes of memory with it. Then no idle page is left, in the file either.
     fn keep(&self, mut page: CachedPage, capacity_bytes: usize) -> Option<CachedPage> {
         let mut pages = self.pages.lock();

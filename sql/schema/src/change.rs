@@ -76,8 +76,8 @@ impl Change {
 
     /// Does the row work that the changed descriptors need, or leaves it and them to a job.
     pub async fn finish(self, ddl: &mut Ddl<'_>, statement: &Statement, mapping: RowMapping) -> Result<(), SqlError> {
-        ddl.planned_table = None;
         let plan = plan(ddl, &self.source, mapping).await?;
+        ddl.planned_table = None;
         let Some(savepoint) = &self.savepoint else { return Box::pin(blocking::run(ddl, &plan)).await };
 
         let Some(reason) = reason_to_block(ddl, &self, &plan) else {

@@ -230,4 +230,14 @@ impl NodeView {
     pub fn region(&self) -> Option<&str> {
         self.locality.split(',').find_map(|tier| tier.strip_prefix("region="))
     }
+
+    /// Its locality, parsed.
+    pub(crate) fn place(&self) -> kv_types::locality::Locality {
+        self.locality.parse().unwrap_or_default()
+    }
+
+    /// Whether it is to stay in the cluster.
+    pub(crate) fn is_active(&self) -> bool {
+        self.membership == "active"
+    }
 }

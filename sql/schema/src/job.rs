@@ -57,6 +57,7 @@ const CONCURRENT_SCANS: usize = 4;
 pub fn register_schema_changes(node: &Node, sessions: Arc<dyn DetachedSessions>, activities: Arc<Sessions>) {
     let services = Services {
         database: node.database.clone(),
+        cluster: node.cluster.clone(),
         manager: node.manager.clone(),
         sequences: node.sequences.clone(),
         sessions,

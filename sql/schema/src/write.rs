@@ -23,6 +23,7 @@ impl Ddl<'_> {
         }
 
         let context = self.context();
+        let former = context.catalog.table(descriptor.id()).cloned();
         let is_new = context.catalog.descriptor(descriptor.id()).is_none();
         definitions::summarize(&mut descriptor, &context.catalog);
         if let Descriptor::Table(table) = &mut descriptor
@@ -47,6 +48,11 @@ impl Ddl<'_> {
         let (id, schema_id) = (descriptor.id(), descriptor.schema_id());
         Box::pin(state.writer.put(&transaction, descriptor)).await?;
         self.note_if_temporary(id, schema_id);
+
+        if self.planned_table != Some(id) {
+            let former = former.as_ref().map(|table| table.descriptor());
+            Box::pin(crate::residency::place_new_indexes(self, id, former)).await?;
+        }
         Ok(())
     }
 

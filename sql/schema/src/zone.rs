@@ -2,9 +2,15 @@
 
 use std::sync::Arc;
 
-use kv_types::zone::{InvalidZone, NUM_REPLICAS, NUM_VOTERS, SYSTEM_REPLICAS, Zone, ZoneOptions};
+use kv_types::version::Feature;
+use kv_types::zone::{
+    Constraints, GLOBAL_READS, HOME_REGION, InvalidZone, NUM_REPLICAS, NUM_VOTERS, SURVIVAL_GOAL, SYSTEM_REPLICAS,
+    Survival, Zone, ZoneOptions,
+};
 use sql_bind::normalize;
-use sql_catalog::{CatalogPart, DatabaseDescriptor, Descriptor, IndexDescriptor, NamedZone, Table};
+use sql_catalog::{
+    CatalogPart, DatabaseDescriptor, DatabaseRegions, Descriptor, IndexDescriptor, NamedZone, Table, TableLocality,
+};
 use sql_context::Row;
 use sql_context::names::quote_identifier;
 use sql_error::{SqlError, code};
@@ -33,6 +39,9 @@ pub async fn configure_zone(
     target: &ZoneTarget,
     change: &ZoneChange,
 ) -> Result<CommandTag, SqlError> {
+    if region_partition(ddl, target).is_some() {
+        return Err(SqlError::unsupported("CONFIGURE ZONE for one region of a REGIONAL BY ROW table"));
+    }
     match zone_owner(ddl, target)? {
         Owner::Range(named) => {
             ddl.begin_ddl_of(CatalogPart::Databases).await?;
@@ -53,6 +62,14 @@ pub async fn configure_zone(
         ZoneChange::Discard => ZoneOptions::new(),
         ZoneChange::Using(variables) => changed_zone(ddl, &owner, variables).await?,
     };
+    let is_surviving =
+        |database: &Arc<DatabaseDescriptor>| database.regions.iter().any(|all| all.goal() == Survival::Region);
+    if let Owner::Range(named) = owner
+        && ddl.catalog().databases().any(is_surviving)
+    {
+        check_system_survives(ddl, Some((named, &zone))).await?;
+    }
+
     match owner {
         Owner::Range(named) => named.write(&ddl.host.transaction(), zone).await?,
         Owner::Database(database) => {
@@ -78,14 +95,33 @@ async fn changed_zone(
     variables: &[(String, Option<String>)],
 ) -> Result<ZoneOptions, SqlError> {
     let mut levels = zone_levels(ddl, owner).await?;
+    let derived = derived_level(ddl, owner);
     let (base, own) = (ddl.node.cluster.base_zone()?, &mut levels[0].1);
     for (at, (name, value)) in variables.iter().enumerate() {
         if variables[..at].iter().any(|(earlier, _)| earlier == name) {
             return Err(SqlError::syntax(format!("zone configuration variable \"{name}\" is given twice")));
         }
+        if let Some((source, _)) = derived.as_ref().filter(|(_, options)| options.contains_key(name)) {
+            let message = format!("cannot set zone configuration variable \"{name}\" in a multi-region database");
+            return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+                .detail(format!("It is derived from {source}."))
+                .hint(
+                    "Use ALTER TABLE ... SET LOCALITY, or change the database's regions, survival goal or placement.",
+                ));
+        }
+        match name.as_str() {
+            SURVIVAL_GOAL | HOME_REGION => return Err(InvalidZone::Unsupported(name.clone()).into()),
+            GLOBAL_READS if matches!(owner, Owner::Range(_)) => {
+                return Err(
+                    InvalidZone::Impossible("global_reads cannot be set on the system ranges".to_owned()).into()
+                );
+            }
+            GLOBAL_READS => ddl.node.cluster.require(Feature::REGIONS)?,
+            _ => {}
+        }
         match value {
             Some(value) => own.insert(name.clone(), value.clone()),
-            None if base.variables().iter().any(|(known, _)| known == name) => own.remove(name),
+            None if name == GLOBAL_READS || base.variables().iter().any(|(known, _)| known == name) => own.remove(name),
             None => return Err(InvalidZone::Unknown(name.clone()).into()),
         };
     }
@@ -95,10 +131,112 @@ async fn changed_zone(
     Ok(levels.swap_remove(0).1)
 }
 
+/// The variables that follow from a locality, if the owner is in a multi-region database.
+fn derived_level(ddl: &Ddl<'_>, owner: &Owner) -> Option<Level> {
+    let catalog = ddl.catalog();
+    let (regions, locality) = match owner {
+        Owner::Range(_) => return None,
+        Owner::Database(database) => (database.regions.as_ref()?, &TableLocality::PrimaryRegion),
+        Owner::Table(table) | Owner::Index(table, _) | Owner::Partition(table, ..) => {
+            (catalog.regions_of(table)?, &table.locality)
+        }
+    };
+    let clause = match locality {
+        TableLocality::PrimaryRegion => "REGIONAL BY TABLE IN PRIMARY REGION".to_owned(),
+        TableLocality::Region(region) => format!("REGIONAL BY TABLE IN {}", quote_identifier(region)),
+        TableLocality::ByRow(_) => "REGIONAL BY ROW".to_owned(),
+        TableLocality::Global => "GLOBAL".to_owned(),
+    };
+    Some((format!("LOCALITY {clause}"), regions.zone(locality)))
+}
+
+/// The index and the derived zone of a target that names a region of a REGIONAL BY ROW table as its partition.
+fn region_partition(ddl: &Ddl<'_>, target: &ZoneTarget) -> Option<(Owner, Level)> {
+    let (catalog, ZoneTarget::Partition(name, relation)) = (ddl.catalog(), target) else { return None };
+    let (region, (table, index)) = (normalize(name), table_or_index(&catalog, &ddl.view(), relation).ok()?);
+    let regions =
+        catalog.regions_of(&table).filter(|regions| table.region_column().is_some() && regions.contains(&region))?;
+
+    let level = ("LOCALITY REGIONAL BY ROW".to_owned(), regions.zone(&TableLocality::Region(region)));
+    let index = index.unwrap_or_else(|| table.primary.clone());
+    Some((Owner::Index(table, index), level))
+}
+
+/// Refuses regions whose zones would contradict what was configured by hand.
+pub(crate) async fn check_against_regions(
+    ddl: &mut Ddl<'_>,
+    database: &DatabaseDescriptor,
+    regions: &DatabaseRegions,
+) -> Result<(), SqlError> {
+    if regions.goal() == Survival::Region {
+        check_system_survives(ddl, None).await?;
+    }
+
+    let derived = regions.zone(&TableLocality::PrimaryRegion);
+    let mut owners = owners_in(ddl, database.id);
+    owners.push(Owner::Database(Arc::new(database.clone())));
+    for owner in owners {
+        let (target, options) = zone_level(ddl, &owner).await?;
+        if let Some(name) = options.keys().find(|name| derived.contains_key(*name)) {
+            let message =
+                format!("cannot give database \"{}\" regions: the zone of {target} sets {name}", database.name);
+            return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+                .hint(format!("Regions decide the placement. Run ALTER {target} CONFIGURE ZONE DISCARD first.")));
+        }
+    }
+    Ok(())
+}
+
+/// Refuses constraints that keep the system ranges from surviving a region, with one named zone about to be replaced.
+async fn check_system_survives(ddl: &mut Ddl<'_>, replaced: Option<(NamedZone, &ZoneOptions)>) -> Result<(), SqlError> {
+    let mut levels = zone_levels(ddl, &Owner::Range(NamedZone::System)).await?;
+    if let Some((named, options)) = replaced {
+        levels[usize::from(named == NamedZone::Default)].1.clone_from(options);
+    }
+    let zone = effective(ddl.node.cluster.base_zone()?, &Owner::Range(NamedZone::System), &levels)?;
+    if zone.constraints == Constraints::default() && zone.voter_constraints == Constraints::default() {
+        return Ok(());
+    }
+
+    // A count is met within the goal only by a minority of the voters in each region.
+    let minority = zone.voters(SYSTEM_REPLICAS) / 2;
+    let nodes = ddl.node.cluster.nodes();
+    let places = Vec::from_iter(nodes.iter().map(|node| node.place()).filter(|place| zone.allows_voter(place)));
+    let has_room = zone.voter_constraints.shortfalls(std::iter::empty()).all(|(filter, count)| {
+        count <= Survival::Region.capacity(places.iter().filter(|place| filter.matches(place)), minority)
+    });
+    if has_room && Survival::Region.capacity(places.iter(), 1) >= 3 {
+        return Ok(());
+    }
+    Err(SqlError::new(code::INVALID_PARAMETER_VALUE, "the zone of RANGE system contradicts SURVIVE REGION FAILURE")
+        .detail(format!(
+            "The system ranges need voters in 3 regions, and a majority in none. They would have constraints {} and voter constraints {}.",
+            zone.constraints, zone.voter_constraints
+        )))
+}
+
+/// The tables of a database, with their indexes and partitions.
+fn owners_in(ddl: &Ddl<'_>, database_id: u32) -> Vec<Owner> {
+    let mut owners = Vec::new();
+    for table in ddl.catalog().tables_of(database_id) {
+        owners.push(Owner::Table(table.clone()));
+        for index in table.all_indexes() {
+            owners.push(Owner::Index(table.clone(), index.clone()));
+            owners.extend((0..index.partitions.len()).map(|at| Owner::Partition(table.clone(), index.clone(), at)));
+        }
+    }
+    owners
+}
+
 /// Every variable of a zone, its value, and the zone that sets it; NULL where none does.
 pub async fn show_zone(ddl: &mut Ddl<'_>, target: &ZoneTarget) -> Result<Vec<Row>, SqlError> {
-    let owner = zone_owner(ddl, target)?;
-    let levels = zone_levels(ddl, &owner).await?;
+    let (owner, derived) = match region_partition(ddl, target) {
+        Some((owner, level)) => (owner, Some(level)),
+        None => (zone_owner(ddl, target)?, None),
+    };
+    let mut levels = Vec::from_iter(derived.or_else(|| derived_level(ddl, &owner)));
+    levels.extend(zone_levels(ddl, &owner).await?);
+
     let row = |(name, value): (&str, String)| {
         let source = levels.iter().find(|(_, options)| options.contains_key(name));
         vec![
@@ -115,13 +253,7 @@ pub async fn show_zones(ddl: &mut Ddl<'_>) -> Result<Vec<Row>, SqlError> {
     let (catalog, view) = (ddl.catalog(), ddl.view());
     let mut owners = vec![Owner::Range(NamedZone::Default), Owner::Range(NamedZone::System)];
     owners.extend(catalog.databases().cloned().map(Owner::Database));
-    for table in catalog.tables_of(view.database_id) {
-        owners.push(Owner::Table(table.clone()));
-        for index in table.all_indexes() {
-            owners.push(Owner::Index(table.clone(), index.clone()));
-            owners.extend((0..index.partitions.len()).map(|at| Owner::Partition(table.clone(), index.clone(), at)));
-        }
-    }
+    owners.extend(owners_in(ddl, view.database_id));
     let mut rows = Vec::new();
     for owner in owners {
         let (target, options) = zone_level(ddl, &owner).await?;

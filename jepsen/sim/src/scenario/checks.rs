@@ -1,5 +1,7 @@
 //! The `check` steps of a script, which look inside the nodes.
 
+mod placement;
+
 use anyhow::{Result, bail, ensure};
 use kv::engine::Engine;
 
@@ -14,6 +16,11 @@ pub(super) async fn run(cluster: &SimCluster, name: &str, arguments: &str) -> Re
             ensure!(find_stored(cluster, arguments)?.is_some(), "none of these nodes stores the text");
             Ok(())
         }
+        "never-stored" => match find_stored(cluster, arguments)? {
+            Some(place) => bail!("domicile_holds: the text is stored {place}"),
+            None => placement::not_logged(cluster, arguments),
+        },
+        "survives" => placement::survives(cluster, arguments),
         "not-stored" => match find_stored(cluster, arguments)? {
             Some(place) => bail!("the text is stored {place}"),
             None => Ok(()),

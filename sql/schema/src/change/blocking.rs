@@ -23,6 +23,8 @@ pub(super) async fn run(ddl: &mut Ddl<'_>, plan: &ChangePlan) -> Result<(), SqlE
         ddl.host.use_tables(&[key.referenced_table], &[]).await?;
     }
 
+    Box::pin(crate::residency::place_new_indexes(ddl, plan.target.id, Some(&plan.source))).await?;
+
     let table = &Arc::new(Table::new(plan.additions()));
     if plan.validates_rows() {
         let running = with_routines(ddl);

@@ -15,6 +15,7 @@ use tokio::sync::Semaphore;
 use txn::{Span, Timestamp, TxnOptions};
 
 use super::payload::{Checkpoint, Payload};
+use crate::residency;
 use crate::scan::{Pages, span_of};
 
 /// Jobs exist only at cluster versions that read binary jsonb. A fixed form lets any node repeat or verify a chunk.
@@ -23,6 +24,7 @@ pub(super) const JSONB_FORM: JsonbForm = JsonbForm::Binary;
 /// The node's services.
 pub(super) struct Services {
     pub database: txn::Database,
+    pub cluster: Arc<dyn crate::cluster::ClusterView>,
     pub manager: Arc<CatalogManager>,
     pub sequences: Arc<NodeSequences>,
     pub sessions: Arc<dyn DetachedSessions>,
@@ -73,6 +75,22 @@ impl<'a> JobContext<'a> {
             counted_rows: OnceLock::new(),
             holds_lock: AtomicBool::new(false),
         })
+    }
+
+    /// Moves the new indexes to where their zones confine them, and likewise a span with the keys of the source's rows.
+    pub async fn place_new_spans(&self, keyed_like_source: u32) -> Result<(), SqlError> {
+        let (catalog, plan) = (self.node.manager.current(), &self.payload.plan);
+        let temporary = IndexDescriptor { index_id: keyed_like_source, ..plan.source.primary.clone() };
+        let mut indexes = residency::confined_zones(&catalog, &plan.target, plan.new_indexes());
+        if !plan.target.has_index_at(keyed_like_source) {
+            indexes.extend(residency::confined_zones(&catalog, &plan.source, [&temporary]));
+        }
+
+        let tables = [(self.source.id, indexes)];
+        if let Some(warning) = Box::pin(residency::place(&self.node.database, &*self.node.cluster, &tables)).await? {
+            tracing::warn!(%warning, job = %self.job.id(), "a schema change cannot keep rows within their constraints");
+        }
+        Ok(())
     }
 
     pub async fn checkpoint(&self) -> Result<Checkpoint, SqlError> {

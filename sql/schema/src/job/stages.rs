@@ -61,6 +61,7 @@ pub(super) async fn revert(context: &JobContext<'_>) -> Result<(), SqlError> {
 
 async fn start(context: &JobContext<'_>, publisher: &mut Publisher<'_>) -> Result<(), SqlError> {
     let (plan, initial) = (&context.payload.plan, Checkpoint::default());
+    context.place_new_spans(context.payload.row_index_id).await?;
     if plan.is_rewrite() {
         start_change_log(context, publisher, initial.at(Stage::Copying)).await.map(drop)
     } else if plan.new_indexes().next().is_some() {
@@ -79,6 +80,7 @@ async fn start_change_log(
     mut checkpoint: Checkpoint,
 ) -> Result<u32, SqlError> {
     let change_log = context.node.manager.allocate_id().await?;
+    context.place_new_spans(change_log).await?;
     checkpoint.change_logs.push(change_log);
     publisher.commit(Transition::Attach(ShadowState::Logged(change_log)), checkpoint).await.map(|()| change_log)
 }

@@ -100,8 +100,11 @@ async fn put_regions(
     database: &DatabaseDescriptor,
     mut regions: DatabaseRegions,
 ) -> Result<(), SqlError> {
+    Box::pin(crate::survival::check_possible(ddl, database, &regions)).await?;
     region_type::ensure(ddl, database.id, &mut regions).await?;
+
     let database = DatabaseDescriptor { regions: Some(regions), ..database.clone() };
+    Box::pin(crate::residency::place_new_regions(ddl, &database)).await?;
     ddl.put_descriptor(Descriptor::Database(database)).await
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use kv_types::locality::Locality;
 use sql_bind::normalize;
-use sql_catalog::{DatabaseDescriptor, DatabaseRegions, SurvivalGoal};
+use sql_catalog::{DatabaseDescriptor, DatabaseRegions};
 use sql_context::{Column, Row};
 use sql_error::SqlError;
 use sql_parser::RegionReport;
@@ -34,7 +34,9 @@ pub fn region_report_columns(report: &RegionReport) -> Arc<[Column]> {
         RegionReport::AllDatabases => {
             &[("database_name", Text), ("regions", TextArray), ("primary_region", Text), ("secondary_region", Text)]
         }
-        RegionReport::SurvivalGoal(_) => &[("database", Text), ("survival_goal", Text)],
+        RegionReport::SurvivalGoal(_) => {
+            &[("database", Text), ("survival_goal", Text), ("met", Bool), ("missing", Text)]
+        }
     };
     columns.iter().map(|(name, ty)| Column::computed(*name, *ty)).collect()
 }
@@ -56,11 +58,12 @@ pub async fn region_report(ddl: &mut Ddl<'_>, report: &RegionReport) -> Result<V
         RegionReport::Database(name) => region_rows(&reported_database(ddl, name.as_ref())?, &cluster),
         RegionReport::SurvivalGoal(name) => {
             let database = reported_database(ddl, name.as_ref())?;
-            let goal = database.regions.map_or(Datum::Null, |regions| match regions.survival {
-                SurvivalGoal::Zone => text("zone"),
-                SurvivalGoal::Region => text("region"),
-            });
-            vec![vec![text(&database.name), goal]]
+            let Some(regions) = &database.regions else {
+                return Ok(vec![vec![text(&database.name), Datum::Null, Datum::Null, Datum::Null]]);
+            };
+            let missing = Box::pin(crate::survival::missing(ddl, database.id, regions)).await?;
+            let reasons = if missing.is_empty() { Datum::Null } else { text(&missing.join("; ")) };
+            vec![vec![text(&database.name), text(regions.goal().name()), Datum::Bool(missing.is_empty()), reasons]]
         }
     })
 }

@@ -50,7 +50,8 @@ impl Shared {
                 tracing::info!(%error, ?index, "a dropped index is not cleared yet");
             }
         }
-        staged::drop_abandoned(&self.database).await
+        staged::drop_abandoned(&self.database).await?;
+        sql_catalog::provisional_zones::sweep(&self.database).await
     }
 
     async fn clear_if_expired(&self, index: DroppedIndex) -> Result<(), SqlError> {

@@ -108,7 +108,8 @@ impl Source {
             let mut columns = BTreeMap::from_iter(self.keys.iter().cloned().zip(columns.clone()));
             columns.extend(unasked.filter(|(_, column)| column.bytes() <= UNASKED_BYTES_A_ROW_MAX * rows.len()));
             let columns = columns.into_iter().map(|(key, column)| (key, Kept::Memory(column))).collect();
-            cache.offer(CachedPage { span: Span { start, end }, keys, validator, rows: rows.len(), columns }).await;
+            let page = CachedPage { span: Span { start, end }, keys, validator, rows: rows.len(), columns };
+            if running.catalog.is_confined(&self.table) { cache.offer_to_memory(page) } else { cache.offer(page).await }
         }
         Ok(Some(ColumnPage { rows: rows.len(), columns, was_cached: false, selected: None }))
     }

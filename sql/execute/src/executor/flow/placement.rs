@@ -69,7 +69,11 @@ impl<'p> Placement<'p> {
             Node::Aggregate(_) => estimate(rel) > GATHERED_GROUPS_MAX,
             _ => matches!(rel.node, Node::Join(..)),
         };
-        let spec = FlowSpec::new(resources.database.gateway(), partitions, !operators.iter().any(shuffles), specs);
+        let is_single_stage = !operators.iter().any(shuffles);
+        if !is_single_stage && may_read_confined(top, run) {
+            return None;
+        }
+        let spec = FlowSpec::new(resources.database.gateway(), partitions, is_single_stage, specs);
         let pushed_down = pushed_down(operators, scans.first()?);
         Some(Placement { spec, scans, ordered_span, pushed_down })
     }
@@ -131,6 +135,18 @@ fn pushed_down(operators: &[&Rel], leaf: &Rel) -> &'static str {
     });
     let is_filtered = pipeline_steps(leaf).any(|rel| matches!(rel.node, Node::Filter(_)));
     lowest.unwrap_or(if is_filtered { "Filter" } else { "Projection" })
+}
+
+/// Whether the subtree scans a table with a restricted placement. A shuffle would send its rows to third nodes.
+fn may_read_confined(top: &Rel, run: &Execution<'_>) -> bool {
+    let mut pending = vec![top];
+    while let Some(rel) = pending.pop() {
+        if matches!(&rel.node, Node::Scan(scan) if run.running.catalog.is_confined(&scan.table)) {
+            return true;
+        }
+        pending.extend(&rel.inputs);
+    }
+    false
 }
 
 fn can_distribute(top: &Rel, operators: &[&Rel], run: &Execution<'_>) -> bool {
