@@ -2,15 +2,19 @@
 
 use std::sync::Arc;
 
+use sql_bind::Site;
 use sql_catalog::definition::{Constant, Definition, NodeKind, Root, Tree};
+use sql_catalog::pg_catalog::Context;
 use sql_catalog::{Catalog, ColumnDescriptor, Table, TableDescriptor, TableLocality};
 use sql_error::{SqlError, code};
 use sql_parser::{LocalityClause, Statement};
+use sqlparser::ast::{Expr, Ident};
 
 use crate::build::table_builder;
 use crate::context::Ddl;
+use crate::definitions::{draft, resolve_expression};
 use crate::foreign_key::is_key_of;
-use crate::plan::RowMapping;
+use crate::plan::{Conversion, RowMapping};
 
 pub(super) async fn set_locality(
     ddl: &mut Ddl<'_>,
@@ -25,14 +29,38 @@ pub(super) async fn set_locality(
     check_foreign_keys(&catalog, &builder.table)?;
 
     if let Some(added) = builder.table.region_column().filter(|column| table.column_by_id(column.id).is_none()) {
-        let home =
-            current_home(&catalog, table).ok_or_else(|| SqlError::internal("a table's home region is missing"))?;
-        mapping.computed.push(ColumnDescriptor { default: Some(home.into()), ..added.clone() });
+        keep_rows_at_home(&ddl.context(), statement, table, added, mapping)?;
     }
     ddl.put_table(builder.table).await
 }
 
-/// The region of the existing rows when a hidden column is added: the table's own, or else the primary region.
+/// Fills a new hidden column with each row's current region, so that the change moves no row out of it.
+fn keep_rows_at_home(
+    context: &Context,
+    statement: &Statement,
+    table: &Table,
+    added: &ColumnDescriptor,
+    mapping: &mut RowMapping,
+) -> Result<(), SqlError> {
+    let Some(old) = table.region_column() else {
+        let home = current_home(&context.catalog, table)
+            .ok_or_else(|| SqlError::internal("a table's home region is missing"))?;
+        mapping.computed.push(ColumnDescriptor { default: Some(home.into()), ..added.clone() });
+        return Ok(());
+    };
+
+    let value = Expr::Identifier(Ident::with_quote('"', &old.name));
+    let using = resolve_expression(context, statement, &value, Site::Transform(&draft(table), added))?;
+    mapping.conversions.push(Conversion {
+        column_id: added.id,
+        using: Some(using.into()),
+        preserves_values: false,
+        needs_rewrite: true,
+    });
+    Ok(())
+}
+
+/// The table's own region, or else the primary region, as a constant.
 fn current_home(catalog: &Catalog, table: &Table) -> Option<Definition> {
     let regions = catalog.regions_of(table)?;
     let home = if let TableLocality::Region(region) = &table.locality { region } else { &regions.primary };
