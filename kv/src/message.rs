@@ -29,7 +29,7 @@ pub struct NodeRequest {
     /// Which one. `None` comes only from a newer or broken peer.
     #[prost(
         oneof = "NodeRequestKind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 20, 21, 22, 23, 35, 40, 41"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 20, 21, 22, 23, 35, 40"
     )]
     pub kind: Option<NodeRequestKind>,
 }
@@ -100,9 +100,6 @@ pub enum NodeRequestKind {
     /// Which of your logs end at the indexes of these promises? Requires cluster version 5.
     #[prost(message, tag = "40")]
     ConfirmIdle(ClosedTimestamps),
-    /// These timestamps are closed. Requires cluster version 5.
-    #[prost(message, tag = "41")]
-    IdleClosed(ClosedTimestamps),
     /// A question of the SQL layer, for yours.
     #[prost(bytes = "bytes", tag = "21")]
     Peer(Bytes),

@@ -47,7 +47,6 @@ fn request_words(kind: &NodeRequestKind) -> String {
         NodeRequestKind::Hibernate(at) => format!("range {} hibernates at {}", at.range_id, at.index),
         NodeRequestKind::AwaitReplicas(wanted) => format!("have you replicas of {:?}?", wanted.range_ids),
         NodeRequestKind::ConfirmIdle(asked) => format!("are {} ranges idle?", asked.ranges.len()),
-        NodeRequestKind::IdleClosed(closed) => format!("{} ranges have closed timestamps", closed.ranges.len()),
         NodeRequestKind::PushClosed(closed) => format!("closed timestamps of {} ranges", closed.ranges.len()),
         NodeRequestKind::AskClosed(ask) => format!("what is closed of {:?}?", ask.range_ids),
         NodeRequestKind::Drain(_) => "drain".to_owned(),

@@ -85,10 +85,6 @@ impl Handler for KvHandler {
                 Err(error) => NodeAnswerKind::Error(WireError { kind: Some(error) }),
             },
             NodeRequestKind::ConfirmIdle(asked) => NodeAnswerKind::Closed(super::idle_closing::confirm(&node, asked)),
-            NodeRequestKind::IdleClosed(closed) => {
-                super::idle_closing::learn(&node, closed);
-                NodeAnswerKind::Done(Pong {})
-            }
             NodeRequestKind::Peer(question) => NodeAnswerKind::Peer(node.answer_peer(question).await?),
             NodeRequestKind::PushClosed(closed) => node.learn_closed(closed),
             NodeRequestKind::AskClosed(ask) => NodeAnswerKind::Closed(node.answer_closed(&ask)),

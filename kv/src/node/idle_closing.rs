@@ -59,15 +59,6 @@ pub(super) fn confirm(shared: &Shared, mut asked: ClosedTimestamps) -> ClosedTim
     asked
 }
 
-/// Takes in another node's promises.
-pub(super) fn learn(shared: &Shared, closed: ClosedTimestamps) {
-    for promise in closed.ranges {
-        if let Some(held) = shared.store.held(promise.range_id) {
-            held.replica.learn_closed(promise);
-        }
-    }
-}
-
 async fn close_all(shared: &Arc<Shared>, zones: &Zones) {
     let ranges = targets(shared, zones);
     let promises = join_all(ranges.iter().map(|(held, target)| prepare(held, *target))).await;
@@ -85,7 +76,7 @@ async fn close_all(shared: &Arc<Shared>, zones: &Zones) {
         let sender = shared.clone();
         shared.tasks.spawn("tell closed", async move {
             // The next round makes up for a lost message.
-            let _ = sender.ask_node(node, NodeRequestKind::IdleClosed(closed), INTERVAL).await;
+            let _ = sender.ask_node(node, NodeRequestKind::PushClosed(closed), INTERVAL).await;
         });
     }
 }
@@ -103,7 +94,7 @@ fn targets(shared: &Shared, zones: &Zones) -> Vec<(Held, Timestamp)> {
     let registry = &shared.registry;
     let closable = shared.settings.closable(shared.hlc.interval()).min(now);
 
-    // Closing pushes older transactions, which may then fail. Only multi-region databases have asked for that trade.
+    // Closing pushes older transactions, which may then fail. Only zones with a survival goal accept that.
     let live = registry.members().into_iter().filter(|member| registry.is_live(member.descriptor.node_id));
     let snapshots = live.filter_map(|member| member.status?.protected);
     let below_snapshots = snapshots.map(|oldest| oldest.minus(Duration::from_nanos(1))).fold(closable, Ord::min);
@@ -120,7 +111,7 @@ fn targets(shared: &Shared, zones: &Zones) -> Vec<(Held, Timestamp)> {
         }
 
         if holder == own {
-            targets.push((held, if zone.home_region.is_some() { closable } else { below_snapshots }));
+            targets.push((held, if zone.survival_goal.is_some() { closable } else { below_snapshots }));
         } else if takeovers > 0
             && (range.replica_on(holder).is_none() || !registry.is_live(holder))
             && shared.leader_status(&held).is_some()

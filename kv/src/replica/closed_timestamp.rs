@@ -17,7 +17,8 @@
 //!
 //! Whoever holds the lease later writes above its start, which is above all that an earlier lease covered.
 //!
-//! GLOBAL ranges close timestamps [ahead](super::future) all the time.
+//! GLOBAL ranges close timestamps [ahead](super::future) all the time, and ranges that span regions do so
+//! [in the background](super::idle_closing).
 //! Others are closed only while a follower asks for it. That keeps the lease alive and pushes transactions that take longer than
 //! the lag, and a range that no follower is read at pays for neither. They are kept in memory: a replica that was restarted, or split
 //! off, asks anew.

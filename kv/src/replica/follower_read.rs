@@ -16,7 +16,10 @@ use crate::evaluate::Refusal;
 impl Replica {
     /// Answers a directory lookup from the applied state, since entries may lag anyway; `None` if the leaseholder has to.
     async fn inconsistent_read(&self, batch: &BatchRequest) -> Result<Option<BatchResponse>, KvError> {
-        let is_lookup = |request: &Request| matches!(&request.kind, Some(RequestKind::Scan(scan)) if !scan.end.is_empty() && scan.end <= crate::keys::meta_end());
+        let is_lookup = |request: &Request| match &request.kind {
+            Some(RequestKind::Scan(scan)) => !scan.end.is_empty() && scan.end <= crate::keys::meta_end(),
+            _ => false,
+        };
         if batch.header.txn.is_some() || !batch.only_reads() || !batch.requests.iter().all(is_lookup) {
             return Err(KvError::invalid("only directory lookups may be inconsistent"));
         }

@@ -54,7 +54,7 @@ fn node_rpcs() {
         ReadChecked(ReadChecked::default()), ListNodes(Ping {}), ReadZones(Ping {}),
         SetMembership(SetMembership::default()),
         Drain(DrainRequest::default()), Explain(Explain::default()), PrepareMerge(RangeDescriptor::default()),
-        ConfirmIdle(ClosedTimestamps::default()), IdleClosed(ClosedTimestamps::default()),
+        ConfirmIdle(ClosedTimestamps::default()),
         Hibernate(Hibernate::default()), AwaitReplicas(AwaitReplicas::default()), Peer(blob()),
         AskClosed(AskClosed::default()), PushClosed(ClosedTimestamps::default()),
     };
