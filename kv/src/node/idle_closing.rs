@@ -22,6 +22,9 @@ use crate::zone::Zones;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
+/// A node with at most this many replicas halves the interval. Even a first read at `follower_read_timestamp()` is then local.
+const FEW_REPLICAS: usize = 256;
+
 /// How long a round waits for writes under way. A range that takes longer is left to the next round.
 const WRITES_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -40,7 +43,7 @@ struct Unconfirmed {
 pub(super) async fn run(shared: Arc<Shared>) {
     let registry = &shared.registry;
     loop {
-        let next = sleep(INTERVAL);
+        let next = sleep(if shared.store.count() <= FEW_REPLICAS { INTERVAL / 2 } else { INTERVAL });
         if registry.regions.are_several()
             && registry.gates().active() >= Feature::REGIONS.since
             && registry.cluster().get().cut_off_service_ms > 0

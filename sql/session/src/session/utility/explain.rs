@@ -173,6 +173,7 @@ pub(in crate::session) fn with_commit(
 ) -> Result<Outcome, SqlError> {
     let trace = RegionTrace::current();
     if !committed.wrote {
+        add_regions(&mut report, trace.as_ref());
         // A reader waits if it has seen a version that is not yet in the past everywhere.
         report.summary.extend(trace.map(|_| ("Commit Wait", Property::Time(committed.commit_wait))));
         return told(&report);
@@ -229,14 +230,17 @@ pub(in crate::session) fn region_trace(shared: &Shared, statement: &Statement) -
     (is_explain && shared.cluster.region_of(shared.database.gateway()).is_some()).then(RegionTrace::default)
 }
 
+/// Ends the summary with the regions that were waited for, in place of earlier figures.
 fn add_regions(report: &mut Report, trace: Option<&RegionTrace>) {
     let Some(trips) = trace.map(RegionTrace::trips) else { return };
-    for (label, regions) in [("Regions Touched", trips.regions), ("Quorum Regions", trips.quorum_regions)] {
+    let labels @ [touched, quorum, rounds] = ["Regions Touched", "Quorum Regions", "Region Round Trips"];
+    report.summary.retain(|(label, _)| !labels.contains(label));
+    for (label, regions) in [(touched, trips.regions), (quorum, trips.quorum_regions)] {
         if !regions.is_empty() {
             report.summary.push((label, Property::Text(Vec::from_iter(regions).join(", "))));
         }
     }
-    report.summary.push(("Region Round Trips", Property::Number(trips.rounds.to_string())));
+    report.summary.push((rounds, Property::Number(trips.rounds.to_string())));
 }
 
 /// Extends a trace to the other tasks that work for a statement, until it is dropped.
