@@ -298,6 +298,7 @@ impl<'a> Evaluation<'a> {
                 responses.push(self.request(kind)?.into());
             }
         }
+        self.observe_former_holders();
         Ok(responses)
     }
 

@@ -222,7 +222,9 @@ async fn run_workload(options: &RunOptions, monitor: Monitor) -> Ran {
         () = monitor.broken() => {}
         () = whole => {}
     }
-    if let Some(verdict) = &verdict {
+    if let Some(verdict) = &mut verdict {
+        // A foreign-key check takes no lock on a GLOBAL parent.
+        verdict.anomalies.retain(|anomaly| !options.global || anomaly.name != workload::locks::REFERENCE_NOT_LOCKED);
         tell(&monitor, &options.workload, verdict);
     }
     monitor.note(&format!("delivered {} in {:?}", cluster.delivered(), cluster.elapsed()));

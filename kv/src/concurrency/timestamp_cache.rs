@@ -65,7 +65,7 @@ struct Page {
 #[derive(Debug)]
 struct Inner {
     low_water: Timestamp,
-    /// No transaction whose replicated locks are gone has committed above this.
+    /// See [`TimestampCache::newest_release`].
     released: Timestamp,
     /// A page that holds nothing is not there: most ranges are not read.
     current: Option<Box<Page>>,
@@ -169,16 +169,15 @@ impl TimestampCache {
         self.inner.lock().low_water
     }
 
-    /// Notes that a commit at or below the timestamp may have released replicated locks.
+    /// Notes that a commit at or below the timestamp may release locks on keys that it does not write.
     pub fn note_release(&self, committed: Timestamp) {
         let mut inner = self.inner.lock();
         inner.released = inner.released.max(committed);
     }
 
-    /// An upper bound of the commit timestamps of a key's former lock holders.
-    pub fn released_at(&self, key: &[u8]) -> Timestamp {
-        let released = self.inner.lock().released;
-        released.min(self.newest_read(key).timestamp)
+    /// An upper bound of the commit timestamps of former lock holders that left no version.
+    pub fn newest_release(&self) -> Timestamp {
+        self.inner.lock().released
     }
 
     /// Takes everything as read up to the timestamp.

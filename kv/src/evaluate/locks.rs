@@ -53,15 +53,27 @@ impl Evaluation<'_> {
             return Err(KvError::LockUnavailable(conflict).into());
         }
         self.grant(key, Holding { replicated: lock.strength(), ..Holding::default() })?;
-        // The new holder expects to see what the last one wrote, which may still lie in the future.
-        let released = self.input.cache.released_at(key);
-        if released > self.input.now && !mutation::is(Mutant::LockAheadOfCommit) {
-            self.observe(released, false);
-        }
         if !mutation::is(Mutant::LocksNotReplicated) {
             mvcc::acquire_lock(&mut self.overlay, key, txn, lock.strength(), lock.sequence)?;
         }
         Ok(())
+    }
+
+    /// Reports the future commits of those who held the granted locks before: the new holder must see their writes.
+    pub(super) fn observe_former_holders(&mut self) {
+        if self.out.locks.is_empty() || mutation::is(Mutant::LockAheadOfCommit) {
+            return;
+        }
+
+        // A commit that relied on a lock has marked its key as read.
+        let (cache, now) = (self.input.cache, self.input.now);
+        let released = cache.newest_release();
+        if released > now
+            && let Some(read) = self.out.locks.iter().map(|(key, _)| cache.newest_read(key).timestamp).max()
+            && read > now
+        {
+            self.observe(read.min(released), false);
+        }
     }
 
     fn grant(&mut self, key: &Bytes, holding: Holding) -> Result<(), Refusal> {
@@ -109,9 +121,18 @@ impl Evaluation<'_> {
     }
 
     /// The newest version above a snapshot that such a lock would have kept away.
-    fn changed_after(&self, key: &[u8], after: Timestamp, lock: LockStrength) -> Result<Option<Timestamp>, Refusal> {
+    fn changed_after(
+        &mut self,
+        key: &[u8],
+        after: Timestamp,
+        lock: LockStrength,
+    ) -> Result<Option<Timestamp>, Refusal> {
         let newest = mvcc::newest_version(&self.overlay, key)?.filter(|newest| *newest > after);
         let Some(to) = newest.filter(|_| lock == LockStrength::KeyShare) else { return Ok(newest) };
+        if to > self.input.now {
+            // Its writer may have held a conflicting lock, to delete the key and insert it again.
+            self.observe(to, false);
+        }
         let found = mvcc::refresh(
             &self.overlay,
             key,

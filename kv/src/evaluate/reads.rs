@@ -124,6 +124,9 @@ impl Evaluation<'_> {
         match mvcc::refresh(&self.overlay, &start, &end, refresh.from, &self.read_at(), changes)? {
             RefreshOutcome::Unchanged => {
                 self.check_lock_held(&start, LockStrength::KeyShare, refresh.locked_at)?;
+                if refresh.locked_at.is_some() {
+                    self.input.cache.note_release(self.stand.read);
+                }
                 let end = (!refresh.span.end.is_empty()).then_some(end);
                 self.served(start, end);
                 Ok(())

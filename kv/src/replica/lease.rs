@@ -241,7 +241,7 @@ impl Replica {
             match proposer.leader_term() {
                 Some(term) if term == held.term => return Ok(held),
                 Some(term) => {
-                    self.begin_acquisition(term)?;
+                    self.begin_acquisition(term, self.global_reach())?;
                     let _ = tokio::time::timeout(LOOK_AGAIN, changed).await;
                 }
                 // Reads may go on here until the lease runs out; writes need the leader, who then acquires.
@@ -337,14 +337,16 @@ impl Replica {
             self.begin_extension()?;
             return Ok(Step::AwaitChange);
         }
-        if lease.sequence > 0 && lease.holder != self.replica_id {
+        // A GLOBAL range need not wait: its writers land above the old lease's end, and wait that out themselves.
+        let reach = self.global_reach();
+        if lease.sequence > 0 && lease.holder != self.replica_id && reach.is_none() {
             let (now, earliest_ns) = (self.clock_now()?, self.hlc.interval().earliest_ns);
             let end = self.lease.lock().end(term, now, self.lease_duration());
             if earliest_ns <= end.wall_ns && !mutation::is(Mutant::LeaseOverlaps) {
                 return Ok(Step::AwaitExpiry(Duration::from_nanos(end.wall_ns - earliest_ns + 1)));
             }
         }
-        self.begin_acquisition(term)?;
+        self.begin_acquisition(term, reach)?;
         Ok(Step::AwaitChange)
     }
 
@@ -398,7 +400,7 @@ impl Replica {
     /// Begins to replace a leader lease by an ordinary one, if this replica leads: whoever is elected after that has run out need not wait.
     pub(crate) fn end_leader_lease(&self) -> Result<(), KvError> {
         match self.proposer.get().and_then(|proposer| proposer.leader_term()) {
-            Some(term) if self.lease().holder == self.replica_id => self.begin_acquisition(term),
+            Some(term) if self.lease().holder == self.replica_id => self.begin_acquisition(term, self.global_reach()),
             _ => self.lease_step().map(drop),
         }
     }
@@ -409,9 +411,8 @@ impl Replica {
     }
 
     /// Takes a new sequence. REQUIRES: this replica leads in `term`, and holds the applied lease or its
-    /// clock's `earliest` has passed the expiration.
-    fn begin_acquisition(&self, term: u64) -> Result<(), KvError> {
-        let reach = self.global_reach();
+    /// clock's `earliest` has passed the expiration, or the range is GLOBAL and has a [`reach`](Self::global_reach).
+    fn begin_acquisition(&self, term: u64, reach: Option<Duration>) -> Result<(), KvError> {
         let mut state = self.lease.lock();
         if state.changing || state.transferred_to.is_some() {
             return Ok(());
@@ -430,7 +431,7 @@ impl Replica {
         let may_overlap = own || mutation::is(Mutant::LeaseOverlaps);
         let duration = self.lease_duration();
         let start = now.max(if may_overlap { former.earliest_reacquisition() } else { state.end(term, now, duration) });
-        let future_limit = state.next_future_limit(now, reach.map(|reach| now.plus(reach)));
+        let future_limit = state.next_future_limit(now, reach.map(|reach| now.plus(reach).max(start)));
         // Below the expiration in any case: an extension of a former term that applies only now must not bring it past the start.
         state.limit = restore.min(start).min(former.expiration.prev());
         state.changing = true;

@@ -240,7 +240,8 @@ impl Replica {
         let mut times = self.times(batch)?;
         times.read = times.read.max(attempt.floor);
         phase.lock().begin_round(batch);
-        let at = times.read.max(times.write);
+        // Below `min_closed`, a former holder of a GLOBAL range may lack the transaction's own writes.
+        let at = times.read.max(times.write).max(batch.header.min_closed.unwrap_or_default());
         if attempt.trusted_lease().is_none() && self.lease_at_once(at).is_none() {
             attempt.cost.lease_waits += 1;
             Box::pin(self.lease_for(at)).await?;

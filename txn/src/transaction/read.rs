@@ -411,12 +411,16 @@ impl Transaction {
             adjust(&mut header);
             if let (Some(txn), Some(check)) = (&mut header.txn, &mut check) {
                 let is_ahead = self.gateway.hlc.is_future(txn.write_timestamp);
-                check.at = check.at.max(if is_ahead { txn.read_timestamp } else { txn.write_timestamp });
+                check.at = check.at.max(if is_ahead { self.gateway.hlc.now()? } else { txn.write_timestamp });
                 (txn.read_timestamp, txn.write_timestamp) = (check.at, check.at);
                 txn.uncertainty_limit = check.uncertainty_limit;
             }
             let error = match self.send(header, build()).await {
                 Ok(response) => {
+                    if locks {
+                        // The last holder may have committed in the future.
+                        self.wait_to_read_at(response.observed_timestamp).await?;
+                    }
                     let mut state = self.state.lock();
                     state.check_active()?;
                     state.absorb(&response);

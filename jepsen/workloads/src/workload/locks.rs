@@ -53,6 +53,12 @@ const LOCKS: &[Lock] = &[
 /// Resources below this are rows of `gates`.
 const GATES: u64 = 4;
 
+/// The resource that foreign-key checks lock.
+const REFERENCED_GATE: usize = 3;
+
+/// The name of an anomaly on that resource. It is expected where the parent table is GLOBAL.
+pub const REFERENCE_NOT_LOCKED: &str = "referenced row not locked";
+
 const ALL_TURNS: &str = "SELECT resource, is_shared::int, exclusive_before, shared_before FROM turns";
 
 /// How often, once all is healed, a range is split under a lock. A lease may still fail over once or twice then.
@@ -160,9 +166,12 @@ impl Workload for Locks {
             }
             if event.f == clients::FINAL_READ {
                 match serde_json::from_value::<Vec<Turn>>(event.value.clone()) {
-                    Ok(turns) => overlaps(&turns)
-                        .into_iter()
-                        .for_each(|overlap| verdict.found("lock not held", overlap, vec![event.index])),
+                    Ok(turns) => {
+                        for (resource, overlap) in overlaps(&turns) {
+                            let name = if resource == REFERENCED_GATE { REFERENCE_NOT_LOCKED } else { "lock not held" };
+                            verdict.found(name, overlap, vec![event.index]);
+                        }
+                    }
                     Err(error) => verdict.cannot_tell(format!("the final read is malformed: {error}")),
                 }
             }
@@ -186,8 +195,8 @@ fn turns(rows: &Rows) -> Value {
     rows.iter().map(|row| (0..4).map(|column| json!(number(row, column))).collect::<Value>()).collect()
 }
 
-/// Describes each exclusive turn that overlapped another turn on its resource.
-fn overlaps(turns: &[Turn]) -> Vec<String> {
+/// Describes each exclusive turn that overlapped another turn, with its resource.
+fn overlaps(turns: &[Turn]) -> Vec<(usize, String)> {
     let mut found = Vec::new();
     for &[resource, _, position, shared_seen] in turns.iter().filter(|[_, is_shared, ..]| *is_shared == 0) {
         // A turn that did not see this one must have ended before this one began.
@@ -196,9 +205,12 @@ fn overlaps(turns: &[Turn]) -> Vec<String> {
         };
         let (exclusive, shared) = (earlier(0) - 1, earlier(1));
         if (exclusive, shared) != (position, shared_seen) {
-            found.push(format!(
-                "a holder of resource {resource} saw {position} exclusive and {shared_seen} shared turns, \
+            found.push((
+                resource,
+                format!(
+                    "a holder of resource {resource} saw {position} exclusive and {shared_seen} shared turns, \
                  but {exclusive} and {shared} did not see it"
+                ),
             ));
         }
     }
