@@ -25,6 +25,7 @@ mod quiescence;
 pub mod recovery;
 mod runtime;
 mod serve;
+mod silent_nodes;
 mod snapshot;
 mod start;
 mod state_machine_adapter;

@@ -101,7 +101,7 @@ impl MultiRaft {
             transport: transport.clone(),
             hlc,
             batching: NodeBatching::default(),
-            heartbeats: Heartbeats::new(transport.clone(), tasks.clone()),
+            heartbeats: Heartbeats::new(transport.clone(), tasks.clone(), &config),
             tasks,
             random,
             config,
@@ -323,7 +323,7 @@ impl MultiRaft {
             let (mut by_node, timeout) = (BTreeMap::new(), Duration::from_millis(self.config.election_ms_max));
             groups.retain(|group| !group.quiesce(round, &mut by_node));
             for (node, probes) in by_node {
-                self.tasks.spawn("probes", probes.send(self.transport.clone(), node, round, timeout));
+                self.tasks.spawn("probes", probes.send(self.heartbeats.clone(), node, round, timeout));
             }
         }
         groups.iter().for_each(Group::heartbeat);

@@ -11,6 +11,8 @@ clock::mutants! {
     CutLinkNotForwarded = "cut-link-not-forwarded",
     /// A request that was in flight on a failed link is reported as never sent.
     AbandonedIsUnsent = "abandoned-is-unsent",
+    /// A leader that receives nothing goes on sending heartbeats.
+    DeafLeaderStays = "deaf-leader-stays",
     /// A vote is acknowledged, and not written.
     VoteForgotten = "vote-forgotten",
     /// Entries are applied before this node's log has synced them.

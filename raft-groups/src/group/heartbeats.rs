@@ -19,8 +19,10 @@ use parking_lot::Mutex;
 use prost::Message;
 use tokio::sync::oneshot;
 
+use super::silent_nodes::SilentNodes;
 use super::wire::{RaftAnswer, RaftOutcome, RaftRequest};
-use crate::network::{Class, Transport};
+use crate::config::GroupConfig;
+use crate::network::Transport;
 use crate::{GroupId, NodeId};
 
 /// How long the first heartbeat of a tick waits for the others.
@@ -33,14 +35,15 @@ type Queued = (RaftRequest, oneshot::Sender<Option<RaftOutcome>>);
 
 /// The heartbeats that a node is about to send.
 pub(crate) struct Heartbeats {
-    transport: Arc<dyn Transport>,
+    pub(super) silent_nodes: Arc<SilentNodes>,
     tasks: Tasks,
     queued: Mutex<BTreeMap<NodeId, Vec<Queued>>>,
 }
 
 impl Heartbeats {
-    pub fn new(transport: Arc<dyn Transport>, tasks: Tasks) -> Arc<Self> {
-        Arc::new(Heartbeats { transport, tasks, queued: Mutex::default() })
+    pub fn new(transport: Arc<dyn Transport>, tasks: Tasks, config: &GroupConfig) -> Arc<Self> {
+        let silent_nodes = SilentNodes::new(transport, tasks.clone(), Duration::from_millis(config.election_ms_min));
+        Arc::new(Heartbeats { silent_nodes, tasks, queued: Mutex::default() })
     }
 
     /// Sends one with the others for its node; `None` when no answer comes.
@@ -63,7 +66,7 @@ impl Heartbeats {
         tokio::time::sleep(GATHERING).await;
         let (heartbeats, waiting): (_, Vec<_>) = self.queued.lock().remove(&to).into_iter().flatten().unzip();
         let body = RaftRequest { heartbeats, ..RaftRequest::default() }.encode_to_vec();
-        let Ok(answer) = self.transport.call(to, Class::RaftControl, body.into(), timeout).await else { return };
+        let Some(answer) = self.silent_nodes.call(to, body.into(), timeout).await else { return };
         for (tell, answer) in waiting.into_iter().zip(RaftAnswer::decode(answer).unwrap_or_default().heartbeats) {
             // Its group may have stopped waiting.
             let _ = tell.send(answer.outcome);

@@ -115,6 +115,10 @@ impl PeerClient {
             let outcome = self.context.heartbeats.send(self.node, request, timeout).await;
             return outcome.ok_or_else(|| unreachable("the heartbeat was not answered"));
         }
+        if matches!(kind, RPCTypes::AppendEntries) && !self.context.heartbeats.silent_nodes.admits(self.node) {
+            return Err(unreachable("the node does not answer"));
+        }
+
         // A transfer of leadership must not overtake the entries that its target needs.
         let class = if matches!(kind, RPCTypes::Vote) { Class::RaftControl } else { Class::Raft };
         let body = Bytes::from({ request }.encode_to_vec());

@@ -23,9 +23,9 @@ use tokio::time::Instant;
 
 use super::Group;
 use super::contact::{Confirmation, Round};
+use super::heartbeats::Heartbeats;
 use super::wire::{Probe, ProbeAnswer, RaftAnswer, RaftRequest};
 use crate::NodeId;
-use crate::network::{Class, Transport};
 
 /// What one round asks of one node.
 #[derive(Default)]
@@ -37,9 +37,9 @@ pub(crate) struct Probes {
 
 impl Probes {
     /// A node that does not answer wakes nobody: it would not answer heartbeats either.
-    pub async fn send(self, transport: Arc<dyn Transport>, to: NodeId, round: Round, timeout: Duration) {
+    pub async fn send(self, heartbeats: Arc<Heartbeats>, to: NodeId, round: Round, timeout: Duration) {
         let request = RaftRequest { probes: self.probes, ..RaftRequest::default() };
-        let Ok(answer) = transport.call(to, Class::RaftControl, request.encode_to_vec().into(), timeout).await else {
+        let Some(answer) = heartbeats.silent_nodes.call(to, request.encode_to_vec().into(), timeout).await else {
             return;
         };
         let mut answers = RaftAnswer::decode(answer).unwrap_or_default().probes.into_iter();
