@@ -29,6 +29,7 @@ mod silent_nodes;
 mod snapshot;
 mod start;
 mod state_machine_adapter;
+mod tie_break;
 mod transfers;
 mod types;
 mod wire;
@@ -147,6 +148,7 @@ struct Inner {
     longest_silence: Duration,
     /// Locked after `metrics`, and before `vote`.
     contact: Arc<Mutex<Contact>>,
+    tie_break: Arc<Mutex<tie_break::TieBreak>>,
     vote: Arc<Mutex<Option<Vote>>>,
     transfers: Arc<Mutex<transfers::Transfers>>,
     /// Set when the group stops, which ends its large appends.

@@ -28,12 +28,14 @@ use openraft::type_config::alias::SnapshotOf;
 use parking_lot::Mutex;
 use prost::Message;
 use tokio::sync::OwnedMutexGuard;
+use tokio::time::Instant;
 
 use super::batching::{Follower, NodeBatching, batched, last_of};
 use super::contact::Contact;
 use super::heartbeats::Heartbeats;
 use super::snapshot;
 use super::state_machine_adapter::SnapshotHandle;
+use super::tie_break::{Rank, TieBreak};
 use super::transfers::Transfers;
 use super::types::{LogId, Types, Vote, command_bytes};
 use super::wire::{RaftAnswer, RaftCall, RaftOutcome, RaftRequest};
@@ -56,6 +58,7 @@ pub(crate) struct PeerContext {
     pub heartbeats: Arc<Heartbeats>,
     pub batching: NodeBatching,
     pub contact: Arc<Mutex<Contact>>,
+    pub tie_break: Arc<Mutex<TieBreak>>,
     pub vote: Arc<Mutex<Option<Vote>>>,
     pub transfers: Arc<Mutex<Transfers>>,
     pub is_stopping: Arc<AtomicBool>,
@@ -319,8 +322,20 @@ impl RaftNetworkV2<Types> for PeerClient {
     }
 
     async fn pre_vote(&mut self, request: VoteRequest<Types>, option: RPCOption) -> RpcResult<VoteResponse<Types>> {
+        let yielded = || unreachable("this replica supports another candidate");
+        if !self.context.tie_break.lock().stand(Rank::of(&request, self.context.group), Instant::now()) {
+            return Err(yielded());
+        }
+
         let outcome = self.call(RPCTypes::Vote, RaftCall::PreVote((&request).into()), option.soft_ttl()).await?;
-        outcome.into_vote().ok_or_else(|| unreachable("the answer is of another kind"))
+        let response = outcome.into_vote().ok_or_else(|| unreachable("the answer is of another kind"))?;
+        let mut tie_break = self.context.tie_break.lock();
+        if !response.vote_granted {
+            tie_break.withdraw();
+        } else if tie_break.supports_another(Instant::now()) {
+            return Err(yielded());
+        }
+        Ok(response)
     }
 
     async fn full_snapshot(

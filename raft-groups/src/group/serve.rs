@@ -1,9 +1,13 @@
 //! Requests of other replicas, answered.
 
+use openraft::raft::VoteRequest;
 use openraft::storage::Snapshot;
+use tokio::time::Instant;
 
 use super::Group;
 use super::state_machine_adapter::SnapshotHandle;
+use super::tie_break::Rank;
+use super::types::Types;
 use super::wire::{RaftCall, RaftOutcome, SnapshotAnswer, SnapshotStep};
 use crate::{NodeId, ReplicaId};
 
@@ -21,15 +25,24 @@ impl Group {
                 response.map(|response| RaftOutcome::from_vote(&response)).map_err(|error| error.to_string())
             }
             RaftCall::PreVote(_) if self.has_quiescent_leader() => Err("the group has a leader".to_owned()),
-            RaftCall::PreVote(ask) => {
-                let response = raft.pre_vote(ask.into()).await;
-                response.map(|response| RaftOutcome::from_vote(&response)).map_err(|error| error.to_string())
-            }
+            RaftCall::PreVote(ask) => self.serve_pre_vote(ask.into()).await,
             RaftCall::Transfer(transfer) => {
                 let response = raft.handle_transfer_leader(transfer.into()).await;
                 response.map(|response| RaftOutcome::from_transfer(&response)).map_err(|error| error.to_string())
             }
         }
+    }
+
+    async fn serve_pre_vote(&self, request: VoteRequest<Types>) -> Result<RaftOutcome, String> {
+        let (candidate, last_log_id) = (Rank::of(&request, self.inner.group), request.last_log_id);
+        let mut response = self.inner.raft.pre_vote(request).await.map_err(|error| error.to_string())?;
+        if response.vote_granted {
+            response.vote_granted = self.inner.tie_break.lock().grant(candidate, Instant::now());
+        } else if last_log_id < response.last_log_id && self.inner.tie_break.lock().is_idle(Instant::now()) {
+            // This replica has the better log, and need not wait for its own timer. Raft ignores this while it hears a leader.
+            self.pre_campaign().await.map_err(|error| error.to_string())?;
+        }
+        Ok(RaftOutcome::from_vote(&response))
     }
 
     /// Notes that the sender of a snapshot is still transferring a chunk.

@@ -19,6 +19,7 @@ use super::peer::{PeerContext, PeerFactory};
 use super::runtime::GroupRuntime;
 use super::snapshot::{Receiver, sender_patience};
 use super::state_machine_adapter::StateMachineAdapter;
+use super::tie_break::TieBreak;
 use super::{Group, GroupError, Inner, Raft};
 use crate::config::GroupConfig;
 use crate::network::Transport;
@@ -92,7 +93,11 @@ async fn open(parts: GroupParts, raft_config: Arc<Config>) -> Result<Group, Grou
     let adapter = StateMachineAdapter::new(replica, state_machine.clone(), &log_store, applied.clone(), cause.clone());
     let seed = random.next_u64();
     let election_ms_max = config.election_ms_max;
-    let longest_silence = Duration::from_millis(election_ms_max + random.range(0, config.election_ms_min));
+    // By then the other followers, which may have heard the leader a little later, grant pre-votes too.
+    let longest_silence =
+        Duration::from_millis(election_ms_max + random.range(config.election_ms_min / 8, config.election_ms_min / 2));
+    let window = Duration::from_millis(config.election_ms_min * 3 / 4);
+    let tie_break = Arc::new(Mutex::new(TieBreak::new(window, tokio::time::Instant::now())));
     let (transfers, is_stopping) = (Arc::default(), Arc::default());
     let network = PeerFactory(Arc::new(PeerContext {
         group,
@@ -101,6 +106,7 @@ async fn open(parts: GroupParts, raft_config: Arc<Config>) -> Result<Group, Grou
         heartbeats,
         batching,
         contact: Arc::clone(&contact),
+        tie_break: Arc::clone(&tie_break),
         vote: Arc::clone(&vote),
         transfers: Arc::clone(&transfers),
         is_stopping: Arc::clone(&is_stopping),
@@ -128,6 +134,7 @@ async fn open(parts: GroupParts, raft_config: Arc<Config>) -> Result<Group, Grou
         election_ms_max,
         longest_silence,
         contact,
+        tie_break,
         vote,
         transfers,
         is_stopping,
@@ -136,18 +143,20 @@ async fn open(parts: GroupParts, raft_config: Arc<Config>) -> Result<Group, Grou
         watcher: Mutex::new(None),
     };
     let group = Group { inner: Arc::new(inner) };
-    let (watched, patience) = (group.clone(), sender_patience(&config));
-    let watcher = tasks.spawn("group watcher", async move {
-        let (leadership, log_length) =
-            (watch_leadership(watched.clone()), compaction::keep_short(watched.clone(), applied, config));
-        tokio::select! {
-            biased;
-            _ = async { tokio::join!(leadership, log_length) } => {}
-            () = watched.inner.receiver.drop_abandoned(patience) => {}
-        }
-    });
-    *group.inner.watcher.lock() = Some(watcher);
+    *group.inner.watcher.lock() = Some(tasks.spawn("group watcher", watch(group.clone(), applied, config)));
     Ok(group)
+}
+
+/// The group's background work.
+async fn watch(group: Group, applied: Arc<Applied>, config: GroupConfig) {
+    let patience = sender_patience(&config);
+    let (leadership, log_length) =
+        (watch_leadership(group.clone()), compaction::keep_short(group.clone(), applied, config));
+    tokio::select! {
+        biased;
+        _ = async { tokio::join!(leadership, log_length) } => {}
+        () = group.inner.receiver.drop_abandoned(patience) => {}
+    }
 }
 
 /// Tells the state machine of each change of term, leader or membership.
