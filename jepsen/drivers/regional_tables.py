@@ -23,7 +23,8 @@ CREATE TABLE parent (id int, r crdb_internal_region NOT NULL, u int, a int, s te
 CREATE UNIQUE INDEX ON parent (lower(s)) WHERE a = 0;
 CREATE INDEX ON parent (a DESC) ⟦USING HASH WITH (bucket_count = 2)⟧;
 CREATE INDEX ON parent USING gin (tags);
-CREATE TABLE child (id int PRIMARY KEY, r crdb_internal_region NOT NULL, u int REFERENCES parent (u),
+CREATE TABLE child (id int PRIMARY KEY, r crdb_internal_region NOT NULL,
+    u int REFERENCES parent (u) DEFERRABLE INITIALLY DEFERRED,
     a int REFERENCES parent ON UPDATE CASCADE ON DELETE CASCADE, s text, tags int[]) «LOCALITY REGIONAL BY ROW AS r»;
 CREATE INDEX ON child (a);
 CREATE TABLE derived (id int PRIMARY KEY, u int UNIQUE NULLS NOT DISTINCT, a int, s text, tags int[],
@@ -150,8 +151,10 @@ def outcome(connection: psycopg.Connection, level: str, statements: list[str]) -
                 results.append((cursor.statusmessage, rows if "ORDER BY" in statement else sorted(rows)))
     except psycopg.DatabaseError as error:
         # Which row and constraint an UPDATE, DELETE or commit reports depends on the order of the rows.
-        is_insert = len(results) < len(statements) and statements[len(results)].startswith("INSERT")
-        details = (error.diag.message_primary, error.diag.message_detail) if is_insert else ()
+        # Meridian checks the foreign keys of several rows one constraint at a time.
+        failed = [*statements, "COMMIT"][len(results)]
+        is_exact = failed.startswith("INSERT") and (error.sqlstate != "23503" or "), (" not in failed)
+        details = (error.diag.message_primary, error.diag.message_detail) if is_exact else ()
         results.append([str(error.sqlstate)[:2], *details])
     return results
 

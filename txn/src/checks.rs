@@ -18,12 +18,16 @@ use crate::spans::SpanSet;
 /// What an entry costs besides its keys.
 const ENTRY_BYTES: usize = 96;
 
+/// The separate room for absent rivals: about 250,000 short keys.
+const RIVAL_BYTES_MAX: usize = 32 << 20;
+
 /// Spans, each with the timestamp up to which it is known to hold.
 #[derive(Debug, Default)]
 pub(crate) struct Checks {
     /// By whether only deletions count.
     exact: BTreeMap<(bool, Span), Timestamp>,
     bytes: usize,
+    rival_bytes: usize,
     /// Those that there was no room for, likewise: wider than what was read, and from the earliest of their timestamps.
     condensed: BTreeMap<bool, (SpanSet, Timestamp)>,
 }
@@ -46,6 +50,16 @@ impl Checks {
             *from = at.min(*from);
             spans.insert(key.1, cap_bytes);
         }
+    }
+
+    /// Adds an absent [rival](crate::Rival). A large insert has many, between keys that others write.
+    pub fn insert_rival(&mut self, span: Span, at: Timestamp, cap_bytes: usize) {
+        self.rival_bytes += ENTRY_BYTES + span.start.len();
+        if self.rival_bytes > RIVAL_BYTES_MAX {
+            return self.insert(span, at, false, cap_bytes);
+        }
+        let from = self.exact.entry((false, span)).or_insert(at);
+        *from = at.min(*from);
     }
 
     /// What shows that all of them hold at a timestamp.

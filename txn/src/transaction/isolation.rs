@@ -19,6 +19,9 @@ use super::{State, Transaction};
 use crate::mutation::{self, Mutant};
 use crate::{Conflict, Error};
 
+/// The most checks that one request verifies.
+const CHECKS_A_REQUEST: usize = 8_192;
+
 impl Transaction {
     /// Its level now.
     pub fn isolation(&self) -> Isolation {
@@ -105,7 +108,13 @@ impl Transaction {
             state.granted.mark_checks(&mut refreshes);
             (state.meta.clone(), refreshes)
         };
-        match Box::pin(self.send_refreshes(&meta, refreshes)).await {
+        let verified = async {
+            for batch in refreshes.chunks(CHECKS_A_REQUEST) {
+                self.send_refreshes(&meta, batch.to_vec()).await?;
+            }
+            Ok::<(), KvError>(())
+        };
+        match Box::pin(verified).await {
             Ok(()) => {
                 self.state.lock().checks.hold_at(meta.read_timestamp);
                 Ok(())

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use clock::Timestamp;
 use kv_types::api::{
-    BatchHeader, BatchResponse, Get, KeyValue, KvError, LockStrength, Request, RequestKind, Response, ResponseKind,
-    Rows, Scan, Span, Validator,
+    BatchHeader, BatchResponse, Get, Isolation, KeyValue, KvError, LockStrength, Request, RequestKind, Response,
+    ResponseKind, Rows, Scan, Span, Validator,
 };
 
 use super::{State, Transaction};
@@ -466,7 +466,8 @@ impl Transaction {
             ReadKind::Snapshot | ReadKind::Unverified => None,
             _ if state.is_serializable() || self.historical => None,
             // The lock tells of a deletion since. Those of one statement are then all of one timestamp, and mostly the commit's.
-            ReadKind::Existence if locks => {
+            // A READ COMMITTED snapshot is recent even without a lock, and a later time would outdate the other checks.
+            ReadKind::Existence if locks || state.meta.isolation() == Isolation::ReadCommitted => {
                 Some(CheckTime { at: Timestamp::MIN, uncertainty_limit: state.meta.uncertainty_limit })
             }
             ReadKind::Existence | ReadKind::Constraint | ReadKind::Newest => {

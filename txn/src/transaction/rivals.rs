@@ -85,13 +85,20 @@ impl Transaction {
             let gets = rivals.iter().map(|rival| Get { key: rival.key.clone(), lock: strength(rival.precedes) as i32 });
             gets.map(|get| RequestKind::Get(get).into()).collect()
         };
-        // Below SERIALIZABLE, nothing that commits depends on a rival that exists.
-        let is_serializable = self.state.lock().is_serializable();
+        // Condensed read spans would conflict with every writer in between, so absent keys mostly become checks.
+        let (is_serializable, has_room) = {
+            let state = self.state.lock();
+            (
+                state.is_serializable(),
+                state.has_room_for_reads(rivals.iter().map(|rival| &rival.key), &self.gateway.settings),
+            )
+        };
+        let is_read_span = |exists: bool| is_serializable && (has_room || exists);
         let covered = |response: &BatchResponse| {
-            let answers =
-                rivals.iter().zip(&response.responses).filter(|(_, answer)| is_serializable || !is_found(answer));
+            let answers = rivals.iter().zip(&response.responses).filter(|(_, answer)| is_read_span(is_found(answer)));
             Vec::from_iter(answers.map(|(rival, _)| point(rival.key.clone())))
         };
+
         let spills = self.state.lock().spills;
         let response = self.read(how, locked, build, |_| (), covered).await?;
         if response.responses.len() != rivals.len() {
@@ -101,6 +108,13 @@ impl Transaction {
         let found = Vec::from_iter(response.responses.iter().map(is_found));
         let mut state = self.state.lock();
         for (rival, _) in rivals.iter().zip(&found).filter(|(_, exists)| !**exists) {
+            if !is_read_span(false) {
+                state.checks.insert_rival(
+                    point(rival.key.clone()),
+                    response.read_timestamp,
+                    self.gateway.settings.read_span_bytes,
+                );
+            }
             if takes_turns && rival.precedes {
                 state.note_vacant_lock(&rival.key);
             }

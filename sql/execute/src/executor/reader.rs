@@ -26,7 +26,7 @@ use super::spans::Span;
 use super::{Execution, Result};
 use crate::codec::{possible_span, row_key_of_entry};
 use crate::index_scan::{BatchLimits, IndexScan, fill_together};
-use regions::RegionSearch;
+use regions::{RegionSearch, split_whole_index};
 
 /// Bytes of a scan's first page, and of its largest.
 const FIRST_PAGE_BYTES: u64 = 32 << 10;
@@ -311,6 +311,10 @@ impl<'p> Reader<'p> {
 
     /// Takes up the next spans, while each is the key of a row, or while none is.
     fn begin_spans(&mut self) {
+        if self.table.is_regional() && self.page_rows == u64::MAX && !self.reverse {
+            split_whole_index(self.table, &mut self.spans);
+        }
+
         let keys_max = self.page_rows.min(KEYS_MAX) as usize * self.fan_out();
         let rows = self.spans.iter().take(keys_max).take_while(|span| span.is_row()).count();
         let primary = self.table.keys(&self.table.primary);

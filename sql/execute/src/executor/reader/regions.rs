@@ -8,8 +8,9 @@
 //!
 //! Only spans are reordered or dropped. All rows pass the same filters, and a miss is a read like any other.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
+use kv_types::keys::prefix_end;
 use sql_bind::tree::Scan;
 use sql_catalog::Table;
 use txn::KeyValue;
@@ -89,6 +90,20 @@ impl<'p> RegionSearch<'p> {
             spans.clear();
         }
         spans
+    }
+}
+
+/// If the first span is a whole index, replaces it with one for each region, in key order. They can start concurrently.
+pub(super) fn split_whole_index(table: &Table, spans: &mut VecDeque<Span>) {
+    let is_whole = |span: &mut Span| {
+        let prefix = table.keys(span.index.map_or(&table.primary, |at| &table.indexes[at])).prefix();
+        span.start == prefix && span.end()[..] == prefix_end(&prefix)[..]
+    };
+    let Some(whole) = spans.pop_front_if(is_whole) else { return };
+
+    for region in table.regions.iter().rev() {
+        let start = [&whole.start[..], &region.key[..]].concat();
+        spans.push_front(Span { index: whole.index, end: Some(prefix_end(&start).to_vec()), start });
     }
 }
 
