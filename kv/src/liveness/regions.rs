@@ -31,12 +31,16 @@ impl Regions {
 
         let former = std::mem::replace(&mut *self.lost.write(), lost.clone());
         self.is_any_lost.store(!lost.is_empty(), Ordering::Relaxed);
-        for region in former.difference(&lost) {
-            tracing::info!(region, "region is reachable again");
-        }
         for region in lost.difference(&former) {
             tracing::warn!(region, "region is unreachable");
             self.newly_lost.notify_waiters();
+        }
+    }
+
+    /// Notes that a node has answered, without waiting for the next update.
+    pub fn note_answer(&self, node: u64) {
+        if let Some(region) = self.of(node).filter(|region| self.lost.write().remove(region)) {
+            tracing::info!(region, "region is reachable again");
         }
     }
 
@@ -45,7 +49,7 @@ impl Regions {
         self.are_several.load(Ordering::Relaxed)
     }
 
-    /// Whether a region is unreachable.
+    /// Whether a region was unreachable at the last update.
     pub fn is_any_lost(&self) -> bool {
         self.is_any_lost.load(Ordering::Relaxed)
     }

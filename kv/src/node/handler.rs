@@ -45,7 +45,7 @@ impl Handler for KvHandler {
         let kind = request.kind.ok_or("a request of an unknown kind; is a node of a newer version about?")?;
         let answer = match kind {
             NodeRequestKind::Batch(batch) => match node.serve_remote(from, batch).await {
-                Ok(response) => NodeAnswerKind::Batch(response),
+                Ok(response) => NodeAnswerKind::Batch(node.with_descriptor(from, response)),
                 Err(error) => NodeAnswerKind::Error(WireError { kind: Some(error) }),
             },
             NodeRequestKind::Ping(_) => NodeAnswerKind::Done(Pong {}),
@@ -136,6 +136,20 @@ impl Shared {
             .receive(served)
             .await
             .unwrap_or_else(|ended| Err(KvError::ambiguous(format!("the request was cut short: {ended}"))))
+    }
+
+    /// Tells a gateway in another region where the range's replicas are. As long as it gets answers, nothing else would
+    /// make it notice a nearer one.
+    fn with_descriptor(&self, gateway: NodeId, mut response: BatchResponse) -> BatchResponse {
+        let regions = &self.registry.regions;
+        if regions.are_several()
+            && regions.are_apart(self.identity.node_id, gateway.0)
+            && let Some(held) = response.ranges.first().and_then(|range_id| self.store.held(*range_id))
+            && held.is_initialized()
+        {
+            response.descriptor = Some(Box::new(held.replica.descriptor()));
+        }
+        response
     }
 
     /// Gives a new node its identity.

@@ -57,5 +57,6 @@ async fn ping(shared: Arc<Shared>, node: u64, silence: Arc<AtomicU32>) {
     let ping = NodeRequest::encode_kind(NodeRequestKind::Ping(Ping {}));
     if shared.transport.call(NodeId(node), Class::KvControl, ping, INTERVAL * SILENT_INTERVALS).await.is_ok() {
         silence.store(0, Ordering::Relaxed);
+        shared.registry.regions.note_answer(node);
     }
 }

@@ -57,8 +57,10 @@ impl Router {
         }
 
         // The cached replicas may have moved away before the outage.
-        let range = self.relearn(range, state).await?;
-        self.check_quorum(&range.descriptor, needed_key(batch, &range.descriptor)).await.map_err(Routed::Failed)?;
+        let newest = self.relearn(range, state).await?.descriptor;
+        if newest.generation <= range.descriptor.generation {
+            self.check_quorum(&newest, needed_key(batch, &newest)).await.map_err(Routed::Failed)?;
+        }
         Err(Routed::Replan)
     }
 

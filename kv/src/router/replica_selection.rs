@@ -203,7 +203,9 @@ impl Router {
                 if let Some((begun, traced)) = traced {
                     let cost = answer.as_ref().map(|response| response.cost).unwrap_or_default();
                     let own = self.transport.node_id().0;
-                    traced.record(begun, trace::trips(&self.registry, own, node, &range.descriptor, cost));
+                    let newest = answer.as_ref().ok().and_then(|response| response.descriptor.as_deref());
+                    let descriptor = newest.unwrap_or(&*range.descriptor);
+                    traced.record(begun, trace::trips(&self.registry, own, node, descriptor, cost));
                 }
                 if let Err(error) = &answer {
                     tracing::debug!(node, range_id, %error, "a replica refused");

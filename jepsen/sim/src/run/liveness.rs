@@ -127,6 +127,13 @@ async fn everybody_answers(cluster: &SimCluster, database: &dyn Database) -> Res
                     tokio::time::sleep(Duration::from_millis(kv::Settings::default().disk_interval_ms)).await;
                     client.run(&insert).await?
                 }
+                // It learns that a region is reachable again from its next ping.
+                Err(failure)
+                    if ["cut off", "unreachable region"].iter().any(|words| failure.to_string().contains(words)) =>
+                {
+                    tokio::time::sleep(Duration::from_secs(2)).await;
+                    client.run(&insert).await?
+                }
                 answer => answer?,
             };
         }
