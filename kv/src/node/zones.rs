@@ -12,7 +12,7 @@ use parking_lot::RwLock;
 use tokio::time::Instant;
 
 use super::Shared;
-use crate::api::{BatchRequest, KvError, RequestKind, ResponseKind, Scan, Sender, Span};
+use crate::api::{BatchRequest, KvError, RequestKind, ResponseKind, Rows, Scan, Sender, Span, Validator};
 use crate::descriptor::RangeDescriptor;
 use crate::keys;
 use crate::liveness::Membership;
@@ -26,6 +26,9 @@ pub(super) const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
 /// Round trips are rounded down to this many milliseconds, so that jitter rarely makes the zones be fitted anew.
 const ROUND_TRIP_STEP_MS: u32 = 5;
 
+/// Zone rows of this size are sent again only if they have changed. Each regional table adds to them.
+const CONDITIONAL_BYTES_MIN: usize = 4 << 10;
+
 /// The zones that were read last.
 #[derive(Default)]
 pub(super) struct KnownZones {
@@ -38,6 +41,7 @@ pub(super) struct KnownZones {
 struct Reading {
     begun: Instant,
     rows: Vec<Bytes>,
+    validator: Option<Validator>,
     /// `None` if no zone has a survival goal.
     topology: Option<Topology>,
     zones: Arc<Zones>,
@@ -51,33 +55,62 @@ impl KnownZones {
 }
 
 impl Shared {
-    /// Reads the zone configurations and, in the same batch, the protected timestamps.
+    /// Reads the zone configurations and the protected timestamps.
     pub(super) async fn read_zones(&self) -> Result<Arc<Zones>, KvError> {
         let begun = Instant::now();
-        let scan = |Span { start, end }| RequestKind::Scan(Scan { start, end, ..Scan::default() }).into();
-        let requests = vec![scan(keys::system_span(b'p')), scan(keys::system_span(b'z'))];
         let read_at = Timestamp::new(self.hlc.interval().earliest_ns, 0);
-        let mut responses =
-            self.router.send(BatchRequest { requests, ..BatchRequest::default() }).await?.responses.into_iter();
-        let mut next_values = || match responses.next().and_then(|response| response.kind) {
-            Some(ResponseKind::Rows(rows)) => Ok(Vec::from_iter(rows.rows.into_iter().map(|row| row.value))),
-            _ => Err(KvError::invalid("a scan was answered with something else")),
+        let known = self.zones.newest.read().as_ref().map(|known| (known.rows.clone(), known.validator));
+        let (known_rows, validator) = known.unwrap_or_default();
+
+        let (protections, zones) = if known_rows.iter().map(Bytes::len).sum::<usize>() < CONDITIONAL_BYTES_MIN {
+            let [protections, zones] = self.scan_all([system_scan(b'p'), system_scan(b'z')]).await?;
+            (protections, zones)
+        } else {
+            // A conditional scan must be alone in its batch.
+            let conditional = Scan { wants_validator: true, cached: validator.map(Box::new), ..system_scan(b'z') };
+            let ([protections], [mut zones]) =
+                futures::try_join!(self.scan_all([system_scan(b'p')]), self.scan_all([conditional]))?;
+            if zones.resume.is_some() {
+                [zones] = self.scan_all([system_scan(b'z')]).await?;
+            }
+            (protections, zones)
         };
 
-        let records = next_values()?.into_iter().map(ProtectionRecord::from_value).collect::<Option<_>>();
+        let records =
+            protections.rows.into_iter().map(|row| ProtectionRecord::from_value(row.value)).collect::<Option<_>>();
         let records = records.ok_or_else(|| KvError::invalid("a protected timestamp record is malformed"))?;
         self.store.protections.write().update(read_at, records);
 
-        self.adopt_zones(begun, next_values()?)
+        if zones.is_unchanged {
+            return self.adopt_zones(begun, known_rows, validator);
+        }
+        self.adopt_zones(begun, zones.rows.into_iter().map(|row| row.value).collect(), zones.validator.map(|new| *new))
     }
 
-    fn adopt_zones(&self, begun: Instant, rows: Vec<Bytes>) -> Result<Arc<Zones>, KvError> {
+    async fn scan_all<const N: usize>(&self, scans: [Scan; N]) -> Result<[Rows; N], KvError> {
+        let requests = scans.into_iter().map(|scan| RequestKind::Scan(scan).into()).collect();
+        let responses = self.router.send(BatchRequest { requests, ..BatchRequest::default() }).await?.responses;
+        let pages = responses.into_iter().filter_map(|response| match response.kind {
+            Some(ResponseKind::Rows(rows)) => Some(rows),
+            _ => None,
+        });
+        <[Rows; N]>::try_from(Vec::from_iter(pages))
+            .map_err(|_| KvError::invalid("a scan was answered with something else"))
+    }
+
+    fn adopt_zones(
+        &self,
+        begun: Instant,
+        rows: Vec<Bytes>,
+        validator: Option<Validator>,
+    ) -> Result<Arc<Zones>, KvError> {
         let topology = self.topology();
         if let Some(known) = &mut *self.zones.newest.write()
             && known.rows == rows
             && known.topology.as_ref().is_none_or(|known| *known == topology)
         {
             known.begun = known.begun.max(begun);
+            known.validator = validator;
             return Ok(known.zones.clone());
         }
 
@@ -90,11 +123,12 @@ impl Shared {
             // Zones that are fitted to too few nodes would cost ranges their replicas.
             return Err(KvError::unavailable(0, "this node has not read the list of nodes yet".to_owned(), Vec::new()));
         }
-        let zones = Arc::new(zones.map(|zone| topology.fit(zone)));
+        let zones = Arc::new(if has_goal { zones.map(|zone| topology.fit(zone)) } else { zones });
 
         let mut newest = self.zones.newest.write();
         if newest.as_ref().is_none_or(|known| known.begun <= begun) {
-            *newest = Some(Reading { begun, rows, topology: has_goal.then_some(topology), zones: zones.clone() });
+            *newest =
+                Some(Reading { begun, rows, validator, topology: has_goal.then_some(topology), zones: zones.clone() });
             self.store.changed.notify_one();
         }
         Ok(zones)
@@ -169,6 +203,11 @@ impl Shared {
             self.settings.voters_wanted(range, self.replication_factor(range), self.registry.active())
         })
     }
+}
+
+fn system_scan(kind: u8) -> Scan {
+    let Span { start, end } = keys::system_span(kind);
+    Scan { start, end, ..Scan::default() }
 }
 
 /// The loop: reads them as often as heartbeats.

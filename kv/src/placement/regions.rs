@@ -41,9 +41,9 @@ pub(crate) struct Topology {
 }
 
 impl Topology {
-    /// The closest that this cluster can come to a zone; `None` for a zone without a survival goal.
+    /// The closest that this cluster can come to a zone, once any zone has a survival goal; `None` if it stays as it is.
     pub fn fit(&self, zone: &Zone) -> Option<Zone> {
-        let goal = zone.survival_goal?;
+        let Some(goal) = zone.survival_goal else { return self.fit_unconfigured(zone) };
         Some(match &zone.home_region {
             None => self.fit_system(zone),
             Some(_) if zone.constraints.is_confining() => self.fit_restricted(zone),
@@ -51,12 +51,19 @@ impl Topology {
         })
     }
 
+    /// New tables begin in ranges of the default zone. Those would spread over the regions anyway, but only slowly.
+    fn fit_unconfigured(&self, zone: &Zone) -> Option<Zone> {
+        let can_spread = is_unconstrained(zone)
+            && zone.num_voters.is_none()
+            && regions_of(&Vec::from_iter(&self.staying)).len() >= 3;
+        can_spread.then(|| Zone { survival_goal: Some(Survival::Region), ..zone.clone() })
+    }
+
     /// The system ranges survive a region wherever they can, and have a replica in each for the time when it is cut off.
     fn fit_system(&self, zone: &Zone) -> Zone {
         let nodes = Vec::from_iter(self.staying.iter().filter(|node| zone.allows_voter(node)));
         let wanted = zone.voters(self.system_voters).max(self.system_voters);
-        let is_unconstrained =
-            zone.constraints == Constraints::default() && zone.voter_constraints == Constraints::default();
+        let is_unconstrained = is_unconstrained(zone);
         let surviving = surviving_voters(&nodes, wanted)
             .filter(|_| is_unconstrained || zone.survival_goal == Some(Survival::Region));
         let voters = surviving.unwrap_or_else(|| largest_odd(wanted.min(self.staying.len())));
@@ -150,6 +157,10 @@ fn surviving_voters(nodes: &[&Locality], wanted: usize) -> Option<usize> {
         .step_by(2)
         .filter(|voters| Survival::Region.capacity(nodes.iter().copied(), voters / 2) >= *voters)
         .max()
+}
+
+fn is_unconstrained(zone: &Zone) -> bool {
+    zone.constraints == Constraints::default() && zone.voter_constraints == Constraints::default()
 }
 
 fn regions_of<'l>(nodes: &[&'l Locality]) -> BTreeSet<&'l str> {

@@ -119,7 +119,7 @@ fn risks_of(range: &RangeView, nodes: &[NodeView], goal: Survival) -> Vec<String
         .filter(|node| node.live && answering.contains(&node.node_id) && range.voters.contains(&node.node_id));
     let live = Vec::from_iter(live.map(NodeView::place));
     if live.len() <= range.voters.len() / 2 {
-        return vec!["there is no quorum for".to_owned()];
+        return vec!["too few voters are known to be live for".to_owned()];
     }
 
     let is_critical = |lost: &&Locality| {
