@@ -150,7 +150,10 @@ impl<S: Stream<Item = Append> + Unpin, F: Fn(&[u8]) -> bool> Batcher<S, F> {
             let later = timeout_at(deadline, self.appends.next()).await;
             now = Instant::now();
             let Ok(Some(mut later)) = later else {
-                self.spare_until.take_if(|_| deadline < due);
+                // It is needed again. A more distant follower may still beat these delayed entries, which must not count.
+                if deadline < due {
+                    self.spare_until = Some(now);
+                }
                 break;
             };
             assert_eq!(later.prev_log_id, last_of(&append), "log_consecutive: the appends of a session join up");

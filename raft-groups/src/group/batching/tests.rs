@@ -56,6 +56,12 @@ async fn a_spare_one_is_needed_again_when_the_others_do_not_commit() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_follower_is_not_judged_by_the_entries_that_were_held_back_from_it() {
+    let offered = [[("put", 0)].as_slice(), &[("put", 1); 11], &[("put", 2)]].concat();
+    assert_eq!(sent(&offered, 0, &known_as_spare()).await.last(), Some(&(13, 1, 0)));
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_urgent_command_takes_along_what_was_held_back() {
     let offered = [("put", 0), ("put", 1), ("split", 2), ("", 3)];
     assert_eq!(sent(&offered, 0, &known_as_spare()).await, [(1, 1, 0), (3, 2, 2), (4, 0, 3)]);
