@@ -49,7 +49,12 @@ fn cluster_settings(page: &mut Page) {
 fn zone_options(page: &mut Page) -> Result<()> {
     let zone = Zone { num_replicas: Some(kv::Settings::default().replication_target), ..Zone::default() };
     let row = |(name, value): (&str, String)| Ok([code(name), code(&value), zone_description(name)?.to_owned()]);
-    let rows = zone.variables().into_iter().map(row).collect::<Result<Vec<_>>>()?;
+    let rows = zone
+        .variables()
+        .into_iter()
+        .chain([(kv::zone::GLOBAL_READS, zone.global_reads.to_string())])
+        .map(row)
+        .collect::<Result<Vec<_>>>()?;
 
     page.block("## Zone options");
     page.block(
@@ -70,6 +75,7 @@ fn zone_description(name: &str) -> Result<&'static str> {
         }
         "voter_constraints" => "Additional constraints for voting replicas, in the same notation.",
         "lease_preferences" => "Preferred leaseholder localities, best first, such as `[[+region=eu], [+region=us]]`.",
+        "global_reads" => "Every replica serves current reads, and writes take longer. `LOCALITY GLOBAL` sets it.",
         "gc.ttlseconds" => "Seconds for which overwritten row versions stay readable.",
         "range_min_bytes" => "A smaller range may be merged. Unless set, it is a quarter of `range_max_bytes`.",
         "range_max_bytes" => "A larger range is split. At least 1 MiB. Unless set, it follows `--range-split-mib`.",

@@ -77,11 +77,12 @@ impl<'a> JobContext<'a> {
         })
     }
 
-    /// Moves the new indexes to where their zones confine them, and likewise a span with the keys of the source's rows.
+    /// Moves a change log, or the row index with all new indexes, to where the table's zones confine them.
     pub async fn place_new_spans(&self, keyed_like_source: u32) -> Result<(), SqlError> {
         let (catalog, plan) = (self.node.manager.current(), &self.payload.plan);
         let temporary = IndexDescriptor { index_id: keyed_like_source, ..plan.source.primary.clone() };
-        let mut indexes = residency::confined_zones(&catalog, &plan.target, plan.new_indexes());
+        let new_indexes = Vec::from_iter(plan.new_indexes().filter(|_| keyed_like_source == self.payload.row_index_id));
+        let mut indexes = residency::confined_zones(&catalog, &plan.target, new_indexes);
         if !plan.target.has_index_at(keyed_like_source) {
             indexes.extend(residency::confined_zones(&catalog, &plan.source, [&temporary]));
         }
