@@ -32,7 +32,10 @@ pub enum LogFormat {
 
 /// Libraries that report routine events, such as a peer that has not started yet, as warnings or errors.
 const QUIET_LIBRARIES: [(&str, &str); 3] = [
-    ("openraft", "openraft=error,openraft::raft::raft_inner=off,openraft::core::heartbeat=off"),
+    (
+        "openraft",
+        "openraft=error,openraft::raft::raft_inner=off,openraft::raft::api::management=off,openraft::core::heartbeat=off",
+    ),
     ("fjall", "fjall=warn"),
     ("lsm_tree", "lsm_tree=warn"),
 ];
