@@ -180,18 +180,14 @@ impl Binder<'_> {
             let before = self.last_round(&step.rel, round)?;
             step = self.traversing(step, &names, traversal, &before[names.len()..])?;
         }
-        // Earlier releases stored views without this check.
-        let changed_modifier = changed_modifier(terms[0], &first, &step).filter(|_| !self.is_within_view());
         let query = self.set_operation(SetKind::Recursive(round), quantifier, [first, step])?;
         let Named { name, columns, .. } = &self.named[own];
         reads_work_table(&query.rel.inputs[1], round).map_err(|how| misplaced(name, how))?;
         for (number, ((_, first), overall)) in (1..).zip(columns.iter().zip(&query.outputs)) {
             let overall = &overall.expr.ty;
             let is_same = first.base == overall.base || (first.fields.is_some() && first.fields == overall.fields);
-            if !is_same || (first.fields.is_some() && overall.fields.is_none()) || changed_modifier == Some(number - 1)
-            {
-                let [first, overall] =
-                    [first, overall].map(|ty| self.context.session.types.type_name(ty.base, ty.typmod));
+            if !is_same || (first.fields.is_some() && overall.fields.is_none()) {
+                let (first, overall) = (first.base, overall.base);
                 let message = format!(
                     "recursive query \"{name}\" column {number} has type {first} in non-recursive term but type {overall} overall"
                 );
@@ -201,22 +197,6 @@ impl Binder<'_> {
         }
         Ok(query)
     }
-}
-
-/// The first column that the non-recursive term casts to a length or precision which the recursive term does not keep.
-///
-/// Only written casts count. A bound `x::varchar` still has the modifier of `x`, which it loses in PostgreSQL.
-fn changed_modifier(term: &SetExpr, first: &Query, step: &Query) -> Option<usize> {
-    let SetExpr::Select(select) = term else { return None };
-    let written = select.projection.iter().map_while(|item| match item {
-        ast::SelectItem::UnnamedExpr(expr) | ast::SelectItem::ExprWithAlias { expr, .. } => Some(expr),
-        _ => None,
-    });
-    written.zip(first.outputs.iter().zip(&step.outputs)).position(|(written, (first, step))| {
-        let is_declared = matches!(written, ast::Expr::Cast { data_type, .. } if data_type.to_string().contains('('));
-        let is_known = step.expr.ty.typmod >= 0 || matches!(step.expr.op, Op::Cast(_) | Op::Arithmetic(_));
-        is_declared && is_known && first.expr.ty.typmod >= 0 && first.expr.ty.typmod != step.expr.ty.typmod
-    })
 }
 
 fn columns_of(query: &Query, cte: &ast::Cte) -> Result<Vec<(String, Type)>> {
