@@ -54,6 +54,10 @@ pub struct Lease {
     /// `None` if the range has never done so. Requires cluster version 5.
     #[prost(message, optional, tag = "8")]
     pub future_limit: Option<Timestamp>,
+    /// A confirmation extends this leader lease by half the usual time, so its successor waits half as long. It is fixed
+    /// when the lease becomes a leader lease. Requires cluster version 5.
+    #[prost(bool, tag = "9")]
+    pub is_short: bool,
 }
 
 /// A change of the lease, as a command carries it.
@@ -112,7 +116,9 @@ impl Lease {
         if next.sequence == self.sequence {
             let is_leader_lease = self.is_leader_lease || next.is_leader_lease;
             let future_limit = self.future_limit.max(next.future_limit);
-            let extends = Lease { expiration: next.expiration, is_leader_lease, future_limit, ..*self } == next
+            let is_short = if self.is_leader_lease { self.is_short } else { next.is_short };
+            let extends = Lease { expiration: next.expiration, is_leader_lease, is_short, future_limit, ..*self }
+                == next
                 && next.expiration >= self.expiration;
             return if extends && self.sequence > 0 { Ok(next) } else { Err(LeaseRefusal::NotAnExtension) };
         }

@@ -15,6 +15,7 @@ fn lease(sequence: u64, holder: u64, start: u64, expiration: u64) -> Lease {
         expiration: at(expiration),
         term: 1,
         is_leader_lease: false,
+        is_short: false,
         future_limit: None,
     }
 }
@@ -90,4 +91,14 @@ fn a_leader_lease_stays_one_and_is_taken_only_by_who_knows_of_it() {
     assert_eq!(made.check_change(&change(1, 1, lease(1, 1, 10, 40))), Err(LeaseRefusal::NotAnExtension));
     assert_eq!(made.check_change(&taken), Err(LeaseRefusal::Overlap));
     assert_eq!(made.check_change(&LeaseChange { follows_leader_lease: true, ..taken }), Ok(taken.lease));
+}
+
+#[test]
+fn a_leader_lease_keeps_the_length_that_its_successor_waits_for() {
+    for is_short in [false, true] {
+        let made = Lease { is_leader_lease: true, is_short, ..lease(1, 1, 10, 30) };
+        assert_eq!(lease(1, 1, 10, 20).check_change(&change(1, 1, made)), Ok(made));
+        let other = change(1, 1, Lease { is_short: !is_short, ..made });
+        assert_eq!(made.check_change(&other), Err(LeaseRefusal::NotAnExtension));
+    }
 }

@@ -22,6 +22,7 @@ use crate::keys;
 use crate::placement::{Action, ClusterView, Decision, Openings, RangeView, Shares};
 use crate::replica::Proposer;
 use crate::store::Held;
+use crate::zone::Survival;
 
 /// At most so many times `replica_silent_after_ms` pass between a replica's questions whether it is a member.
 const ASK_RARELY: u32 = 12;
@@ -238,7 +239,10 @@ impl Shared {
         self.store.note_if_global(held);
         held.replica.measure_load(now, &self.registry.cluster().get());
         if let Some(zones) = self.zones.get() {
-            held.replica.set_max_bytes(zones.at(&held.replica.descriptor().start).range_max_bytes);
+            let zone = zones.at(&held.replica.descriptor().start);
+            held.replica.set_max_bytes(zone.range_max_bytes);
+            // Elections between regions take longer, which leaves less time to wait for the lease.
+            held.replica.prefer_short_leases(zone.survival_goal == Some(Survival::Region));
         }
     }
 

@@ -67,6 +67,8 @@ pub(super) struct LeaseState {
     promised: Timestamp,
     /// The highest future timestamp that a request has asked for.
     wanted: Timestamp,
+    /// The next leader lease is to be [short](Lease::is_short).
+    prefers_short: bool,
 }
 
 /// The right to evaluate: which sequence, in which term, and up to when.
@@ -89,6 +91,7 @@ impl LeaseState {
             elected: (0, Timestamp::MIN),
             promised: Timestamp::MIN,
             wanted: Timestamp::MIN,
+            prefers_short: false,
         }
     }
 
@@ -147,7 +150,8 @@ impl LeaseState {
     }
 
     /// Below what another replica that holds the applied lease has served, and ever will. REQUIRES: as [`Self::elected_by`].
-    fn end(&mut self, term: u64, now: Timestamp, duration: Duration) -> Timestamp {
+    fn end(&mut self, term: u64, now: Timestamp, support: impl Fn(bool) -> Duration) -> Timestamp {
+        let duration = support(self.applied.is_short);
         match self.applied.is_leader_lease && !mutation::is(Mutant::LeaderLeaseCutShort) {
             true => self.applied.expiration.max(self.elected_by(term, now).plus(duration)),
             false => self.applied.expiration,
@@ -159,6 +163,7 @@ impl LeaseState {
         let next = change.lease;
         if next.sequence == self.applied.sequence {
             self.applied.is_leader_lease = next.is_leader_lease;
+            self.applied.is_short = next.is_short;
             self.applied.future_limit = next.future_limit;
             self.extend_to(next.expiration);
             return;
@@ -303,6 +308,21 @@ impl Replica {
         self.settings.lease_duration().max(4 * self.hlc.max_clock_error())
     }
 
+    /// How long a leader lease lasts after a quorum's confirmation.
+    fn support(&self, is_short: bool) -> Duration {
+        (self.lease_duration() / if is_short { 2 } else { 1 }).max(4 * self.hlc.max_clock_error())
+    }
+
+    /// Chooses the length of leader leases, and replaces a long one that should be [short](Lease::is_short).
+    pub(crate) fn prefer_short_leases(&self, is_short: bool) {
+        self.lease.lock().prefers_short = is_short;
+        let lease = self.lease();
+        if is_short && lease.is_leader_lease && !lease.is_short && self.is_leaseholder() {
+            // The next call tries again.
+            let _ = self.end_leader_lease();
+        }
+    }
+
     fn extend_when_due(&self, held: HeldLease) {
         let early = (self.lease_duration() / 2).max(2 * self.hlc.max_clock_error() + Duration::from_millis(50));
         let latest = Timestamp::new(self.hlc.interval().latest_ns, 0);
@@ -341,7 +361,7 @@ impl Replica {
         let reach = self.global_reach();
         if lease.sequence > 0 && lease.holder != self.replica_id && reach.is_none() {
             let (now, earliest_ns) = (self.clock_now()?, self.hlc.interval().earliest_ns);
-            let end = self.lease.lock().end(term, now, self.lease_duration());
+            let end = self.lease.lock().end(term, now, |is_short| self.support(is_short));
             if earliest_ns <= end.wall_ns && !mutation::is(Mutant::LeaseOverlaps) {
                 return Ok(Step::AwaitExpiry(Duration::from_nanos(end.wall_ns - earliest_ns + 1)));
             }
@@ -376,7 +396,9 @@ impl Replica {
         // Only the log can raise the future limit.
         let future_limit = state.next_future_limit(now, global);
         let confirmed = confirmed.filter(|_| future_limit == former.future_limit && global.is_none());
-        let supported = confirmed.map(|at| at.plus(duration)).filter(|until| now.plus(duration / 4) < *until);
+        let is_short = if former.is_leader_lease { former.is_short } else { state.prefers_short };
+        let support = self.support(is_short);
+        let supported = confirmed.map(|at| at.plus(support)).filter(|until| now.plus(support / 4) < *until);
         // A split on its way would give a part of the range to a group whose elections no confirmation speaks of.
         if let Some(until) = supported.filter(|_| former.is_leader_lease && !self.has_open_proposals()) {
             state.extend_to(until);
@@ -392,7 +414,8 @@ impl Replica {
         let is_leader_lease =
             former.is_leader_lease || (supported.is_some() && !keys::is_system(&self.view.read().descriptor.start));
         let expiration = now.plus(duration).max(former.expiration).max(future_limit.unwrap_or_default());
-        let lease = Lease { expiration, is_leader_lease, future_limit, ..former };
+        let lease =
+            Lease { expiration, is_leader_lease, is_short: is_leader_lease && is_short, future_limit, ..former };
         self.spawn_lease_change(self.lease_change(former, lease), None);
         Ok(())
     }
@@ -430,7 +453,11 @@ impl Replica {
         let own = former.sequence > 0 && former.holder == self.replica_id;
         let may_overlap = own || mutation::is(Mutant::LeaseOverlaps);
         let duration = self.lease_duration();
-        let start = now.max(if may_overlap { former.earliest_reacquisition() } else { state.end(term, now, duration) });
+        let start = now.max(if may_overlap {
+            former.earliest_reacquisition()
+        } else {
+            state.end(term, now, |is_short| self.support(is_short))
+        });
         let future_limit = state.next_future_limit(now, reach.map(|reach| now.plus(reach).max(start)));
         // Below the expiration in any case: an extension of a former term that applies only now must not bring it past the start.
         state.limit = restore.min(start).min(former.expiration.prev());
@@ -445,6 +472,7 @@ impl Replica {
             future_limit,
             term,
             is_leader_lease: false,
+            is_short: false,
         };
         self.spawn_lease_change(self.lease_change(former, lease), Some(restore));
         Ok(())
@@ -521,6 +549,7 @@ impl Replica {
                 future_limit: state.applied.future_limit.map(|limit| limit.min(start)),
                 term: 0,
                 is_leader_lease: false,
+                is_short: false,
             };
             (self.lease_change(state.applied, lease), held.term)
         };

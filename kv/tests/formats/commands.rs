@@ -55,7 +55,7 @@ fn ranges() {
         ReplicaDescriptor { replica_id: U64, node_id: U64, role: ReplicaRole::Learner.into(), replaces: U64 }
         Lease {
             sequence: U64, holder: U64, node: U64, start: TIMESTAMP, expiration: TIMESTAMP, term: U64,
-            is_leader_lease: true, future_limit: Some(TIMESTAMP),
+            is_leader_lease: true, future_limit: Some(TIMESTAMP), is_short: true,
         }
         LeaseChange {
             expected_sequence: U64, proposer: U64, lease: Lease { sequence: U64, ..Default::default() },
