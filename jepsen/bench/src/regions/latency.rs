@@ -27,7 +27,7 @@ enum Cost {
     Nothing,
     /// A round trip to the primary region.
     PrimaryRead,
-    /// Replication in the primary region, after a round trip there.
+    /// Replication in the primary region, and round trips there to check the key and to commit.
     PrimaryWrite,
     /// Unless the row is at home, a round trip to all regions at once.
     Search,
@@ -125,7 +125,7 @@ impl Cost {
         Some(match self {
             Cost::Nothing => Duration::ZERO,
             Cost::PrimaryRead => primary,
-            Cost::PrimaryWrite => write(primary + replication(0)),
+            Cost::PrimaryWrite => write(2 * primary + replication(0)),
             Cost::Search if gateway == 0 => Duration::ZERO,
             Cost::Search => farthest,
             Cost::HomeWrite => write(replication(gateway)),
