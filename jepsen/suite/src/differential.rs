@@ -23,6 +23,9 @@ const BOUND: Duration = Duration::from_secs(600);
 /// How many random statements one seed makes, on tables of its own.
 const STATEMENTS_A_SEED: u64 = 1_000;
 
+/// The same for queries on regional tables, where each scan asks all nodes.
+const REGIONAL_QUERIES_A_SEED: u64 = 300;
+
 /// The programs that the suite runs.
 const SUITE_SEEDS: std::ops::RangeInclusive<u64> = 1..=12;
 
@@ -142,7 +145,13 @@ async fn compare_seeds(
             }
         }
         if includes(Kind::Programs) && arguments.regional {
-            match drivers::run("regional_tables.py", driver_arguments(gateways, postgres_port, seed), BOUND).await {
+            match drivers::run(
+                "regional_tables.py",
+                driver_arguments(gateways, postgres_port, seed, STATEMENTS_A_SEED),
+                BOUND,
+            )
+            .await
+            {
                 Ok(summary) => println!("{summary}"),
                 Err(error) => record(format!("{error:#}")),
             }
@@ -202,9 +211,9 @@ pub(super) async fn isolation(cluster: &mut Cluster) -> Result<String> {
     said
 }
 
-fn driver_arguments(gateways: &[u16], postgres_port: u16, seed: u64) -> Vec<String> {
+fn driver_arguments(gateways: &[u16], postgres_port: u16, seed: u64, count: u64) -> Vec<String> {
     let mut arguments = vec![Vec::from_iter(gateways.iter().map(u16::to_string)).join(",")];
-    arguments.extend([postgres_port.into(), seed, STATEMENTS_A_SEED].map(|number| number.to_string()));
+    arguments.extend([postgres_port.into(), seed, count].map(|number| number.to_string()));
     arguments
 }
 
@@ -215,7 +224,8 @@ async fn compare_random(
     forced: Option<Mode>,
     is_regional: bool,
 ) -> Result<String> {
-    let mut arguments = driver_arguments(gateways, postgres_port, seed);
+    let count = if is_regional { REGIONAL_QUERIES_A_SEED } else { STATEMENTS_A_SEED };
+    let mut arguments = driver_arguments(gateways, postgres_port, seed, count);
     arguments.extend(is_regional.then(|| "regional".to_owned()));
     arguments.extend(forced.map(|mode| mode.name().to_owned()));
     drivers::run("random_queries.py", arguments, BOUND).await

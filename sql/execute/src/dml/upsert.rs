@@ -113,6 +113,12 @@ impl OnConflict {
         if self.update.is_some() { LockStrength::NoKeyUpdate } else { LockStrength::None }
     }
 
+    /// The lock on an arbiter's key. Moving a row between regions locks it before its entries, so the opposite order would
+    /// deadlock. The row's lock keeps its entries as they are.
+    fn key_lock(&self, index: &IndexDescriptor) -> LockStrength {
+        if self.table.is_regional() && index.id != self.table.primary.id { LockStrength::None } else { self.lock() }
+    }
+
     /// The key that no other row may have in an index.
     fn unique_key(&self, index: &IndexDescriptor, row: &[Datum]) -> Result<Option<Bytes>, SqlError> {
         match index.id == self.table.primary.id {
@@ -156,7 +162,7 @@ impl OnConflict {
             }
 
             let mut conflicting = Vec::new();
-            for (at, entry) in places.into_iter().zip(transaction.prefetch(&keys, self.lock()).await?) {
+            for (at, entry) in places.into_iter().zip(transaction.prefetch(&keys, self.key_lock(index)).await?) {
                 is_new[at] = entry.is_none();
                 let secondary = entry.filter(|_| index.id != self.table.primary.id);
                 conflicting.extend(secondary.map(|entry| row_key_of_entry(&self.table, &entry)));
@@ -167,7 +173,7 @@ impl OnConflict {
         let mut claimed = Vec::new();
         for index in self.unique_indexes() {
             let is_arbiter = self.is_arbiter(index);
-            if is_arbiter && self.lock() >= transaction.lock_for_insert() {
+            if is_arbiter && self.key_lock(index) >= transaction.lock_for_insert() {
                 continue;
             }
             // An update that assigns to a unique column mostly takes the proposed value.
@@ -200,7 +206,7 @@ impl OnConflict {
             if let Some(regions) = self.regions(&running.transaction, rules) {
                 key = Box::pin(regions.locate(index, key)).await?;
             }
-            let Some(mut value) = running.transaction.get(key.clone(), self.lock()).await? else { continue };
+            let Some(mut value) = running.transaction.get(key.clone(), self.key_lock(index)).await? else { continue };
             if index.id != self.table.primary.id {
                 key = row_key_of_entry(&self.table, &value);
                 value = running.transaction.get(key.clone(), self.lock()).await?.ok_or_else(|| {

@@ -1,7 +1,7 @@
 //! ON CONFLICT in a REGIONAL BY ROW table, where the conflicting row may be in another region than the proposed one.
 //!
 //! ```text
-//!   read without locks: the row's region, then the others ─┬─ found ──▶ lock that key
+//!   read without locks: the row's region, then the others ─┬─ found ──▶ lock that row
 //!                                                          └─ absent ─▶ lock the row's key, and check its rivals
 //! ```
 //!
