@@ -12,7 +12,7 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, ValueEnum, value_parser};
 use futures::future::try_join_all;
 use jepsen_harness::cluster::{Cluster, Signal};
-use jepsen_harness::parse_duration;
+use jepsen_harness::{Latency, parse_duration};
 use tokio::time::{sleep, timeout};
 use tokio_postgres::Client;
 
@@ -22,10 +22,13 @@ use crate::samples::Summary;
 /// Bounds each wait, so that a range that never recovers fails the run.
 const TIMEOUT: Duration = Duration::from_secs(90);
 
+/// Tables are first split into pieces of this many slots. Balancing those takes far fewer moves than balancing all ranges.
+const PIECE_SLOTS: usize = 24;
+
 #[derive(Clone, Debug, Args)]
 pub(super) struct LossArguments {
     /// The number of ranges under SURVIVE REGION FAILURE.
-    #[arg(long, default_value_t = 1_000, value_parser = value_parser!(u16).range(30..))]
+    #[arg(long, default_value_t = 1_000, value_parser = value_parser!(u16).range(300..))]
     ranges: u16,
     /// How many of the lost region's ranges get a writer.
     #[arg(long, default_value_t = 40, value_parser = value_parser!(u16).range(1..))]
@@ -70,7 +73,17 @@ impl Fault {
 pub(super) async fn run(cluster: &mut Cluster, arguments: &LossArguments) -> Result<()> {
     let slots = usize::from(arguments.ranges).div_ceil(cluster.config().regions);
     let begun = Instant::now();
-    create(cluster, slots).await?;
+    let latency = cluster.config().latency.clone();
+    create(cluster).await?;
+    split(cluster, (PIECE_SLOTS..slots).step_by(PIECE_SLOTS)).await?;
+    wait_for_balance(cluster).await?;
+
+    cluster.set_latency(Latency::NONE).await?;
+    for offset in (1..PIECE_SLOTS).rev() {
+        split(cluster, (offset..slots).step_by(PIECE_SLOTS)).await?;
+    }
+    cluster.set_latency(latency).await?;
+    wait_for_balance(cluster).await?;
     println!("{slots} ranges for each region were placed in {:.0?}", begun.elapsed());
 
     let mut longest: f64 = 0.0;
@@ -88,7 +101,7 @@ pub(super) async fn run(cluster: &mut Cluster, arguments: &LossArguments) -> Res
     Ok(())
 }
 
-async fn create(cluster: &Cluster, slots: usize) -> Result<()> {
+async fn create(cluster: &Cluster) -> Result<()> {
     const COLUMNS: &str = "(slot int, id uuid DEFAULT gen_random_uuid(), PRIMARY KEY (slot, id))";
     let homes = regions(cluster).into_iter().enumerate();
     let tables: String = homes
@@ -100,14 +113,31 @@ async fn create(cluster: &Cluster, slots: usize) -> Result<()> {
         .await?
         .batch_execute(&format!("{tables} CREATE TABLE everywhere {COLUMNS} LOCALITY GLOBAL"))
         .await?;
-    wait_for_placement(cluster).await?;
+    wait_for_placement(cluster).await
+}
 
-    let keys = Vec::from_iter((1..slots).map(|slot| format!("({slot})"))).join(", ");
+async fn split(cluster: &Cluster, slots: impl Iterator<Item = usize>) -> Result<()> {
+    let keys = Vec::from_iter(slots.map(|slot| format!("({slot})"))).join(", ");
     let split = async |region| {
         let client = Goal::Region.connect(cluster, region).await?;
         anyhow::Ok(client.batch_execute(&format!("ALTER TABLE home_{region} SPLIT AT VALUES {keys}")).await?)
     };
-    try_join_all((0..cluster.config().regions).map(split)).await?;
+    try_join_all((0..cluster.config().regions).map(split)).await.map(drop)
+}
+
+/// Waits for a while until no replica moves, and then until all zones are met.
+async fn wait_for_balance(cluster: &Cluster) -> Result<()> {
+    let (client, begun) = (cluster.connect(0).await?, Instant::now());
+    let mut before = Vec::new();
+    while begun.elapsed() < TIMEOUT / 2 {
+        let ranges = client.query("SHOW RANGES", &[]).await?;
+        let voters: Vec<String> = ranges.iter().map(|range| range.get("voting_replicas")).collect();
+        if voters == before {
+            break;
+        }
+        before = voters;
+        sleep(Duration::from_secs(5)).await;
+    }
     wait_for_placement(cluster).await
 }
 
@@ -153,7 +183,7 @@ async fn use_only(cluster: &Cluster, region: usize, slots: usize) -> Result<()> 
     let client = Goal::Region.connect(cluster, region).await?;
     client.batch_execute("SET CLUSTER SETTING kv.range_hibernation.idle_after = '1s'").await?;
     let begun = Instant::now();
-    while hibernating_percent(cluster).await? < 85 && begun.elapsed() < TIMEOUT / 3 {
+    while hibernating_percent(cluster).await? < 85 && begun.elapsed() < TIMEOUT / 6 {
         sleep(Duration::from_secs(1)).await;
     }
     client.batch_execute("SET CLUSTER SETTING kv.range_hibernation.idle_after = '5m'").await?;

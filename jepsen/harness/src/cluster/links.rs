@@ -64,6 +64,18 @@ impl Cluster {
         self.set_hook(from, to).await
     }
 
+    /// Changes the distances between the regions.
+    ///
+    /// # Errors
+    /// When a node's fault hook refuses.
+    pub async fn set_latency(&mut self, latency: topology::Latency) -> Result<()> {
+        self.config.latency = latency;
+        for from in 0..self.len() {
+            self.set_hooks(from).await?;
+        }
+        Ok(())
+    }
+
     /// Limits the bandwidth of each link from a node, or lifts the limit.
     ///
     /// # Errors
