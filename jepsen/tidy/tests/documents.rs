@@ -15,9 +15,13 @@ const CODE_INDEX: &str = "docs/internals/code-index.md";
 fn every_invariant_is_checked_by_its_name() {
     let scripts: Vec<PathBuf> =
         all_files().into_iter().filter(|file| file.iter().any(|part| part == "scripts")).collect();
+    let is_scenario = |file: &&PathBuf| file.extension().is_some_and(|extension| extension == "scenario");
+    let scenarios: Vec<String> = all_files().iter().filter(is_scenario).map(|file| read(&root().join(file))).collect();
+
     let mut checked: BTreeSet<&str> = sources().iter().flat_map(asserted_names).collect();
     checked.extend(sources().iter().flat_map(test_names));
     checked.extend(scripts.iter().filter_map(|script| script.file_name()?.to_str()));
+    checked.extend(scenarios.iter().filter_map(|text| Some(text.strip_prefix("# ")?.split_once(':')?.0)));
     let unchecked: Vec<String> = invariants()
         .into_iter()
         .filter(|name| !checked.contains(name.as_str()))
