@@ -47,7 +47,8 @@ impl CutOff {
                 kv_types::settings::cluster::CUT_OFF_SERVICE
             ),
         };
-        let detail = format!("It last reached the catalog at {since}. Tables and privileges may have changed since.");
+        let detail =
+            format!("This node last reached the catalog at {since}. Tables and privileges may have changed since.");
         SqlError::new(code::SYSTEM_ERROR, message).detail(detail).hint(hint)
     }
 }
