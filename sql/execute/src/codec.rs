@@ -17,7 +17,7 @@ use sql_catalog::{IndexColumn, IndexDescriptor, Table};
 use sql_context::interrupt::guarded;
 use sql_error::{SqlError, checkpoint, code};
 use sql_storage::{KeyColumn, encode_key, terms_of};
-use sql_types::{Datum, JsonbForm, Numeric, PgType, format_type};
+use sql_types::{Datum, JsonbForm, Numeric, PgType, format_type, json};
 
 /// What a key may take in the engine, whose keys end at 65,535 bytes: the rest is for what else is kept by key, such as a range's place in
 /// the directory, the record of a transaction, a version's timestamp.
@@ -103,6 +103,36 @@ pub fn check_size(key: &[u8], table: &Table, index: &IndexDescriptor) -> Result<
         .constraint(name))
 }
 
+/// Fails with 54001 if a new row has [too deep](is_too_deep) a value for an index. Old rows are not checked, so that
+/// those of earlier releases can be deleted.
+pub(crate) fn check_indexable(table: &Table, index: &IndexDescriptor, row: &[Datum]) -> Result<(), SqlError> {
+    let mut positions = index.columns.iter().filter_map(|part| table.position_of_id(part.column_id));
+    if positions.any(|at| is_too_deep(&row[at])) && is_indexed(table, index, row) {
+        return Err(depth_error(&format!("index \"{}\"", index.name)));
+    }
+    Ok(())
+}
+
+/// Fails with 54001 if a value's key would sort wrongly.
+#[inline]
+pub(crate) fn check_sortable(value: &Datum) -> Result<(), SqlError> {
+    if is_too_deep(value) { Err(depth_error("a sort or an index search")) } else { Ok(()) }
+}
+
+/// Whether a value holds jsonb that is deeper than input may be. Its key is unordered, and it has no GIN terms.
+fn is_too_deep(value: &Datum) -> bool {
+    match value {
+        Datum::Jsonb(value) => json::check_depth(value.root().depth().into()).is_err(),
+        Datum::Record(record) => record.values.iter().any(is_too_deep),
+        other => other.elements().iter().any(is_too_deep),
+    }
+}
+
+fn depth_error(purpose: &str) -> SqlError {
+    SqlError::new(code::STATEMENT_TOO_COMPLEX, format!("jsonb value is nested too deeply for {purpose}"))
+        .hint("The limit is 127 levels. Use a part of the value, or cast it to text.")
+}
+
 /// The key of the row that an index entry with this value belongs to.
 pub fn row_key_of_entry(table: &Table, entry_value: &[u8]) -> Bytes {
     let mut key = table.keys(&table.primary).prefix();
@@ -146,11 +176,22 @@ pub fn index_entries(
     index: &IndexDescriptor,
     row: &[Datum],
 ) -> Result<impl Iterator<Item = Entry> + use<>, SqlError> {
-    index_entries_as(table, index, row, JsonbForm::Text)
+    unchecked_entries(table, index, row, JsonbForm::Text)
 }
 
 /// Like [`index_entries`], with the form of jsonb for an entry of the primary index. Other entries do not depend on it.
+/// It is for new entries, so it also fails with 54001 if jsonb is too deep to index.
 pub fn index_entries_as(
+    table: &Table,
+    index: &IndexDescriptor,
+    row: &[Datum],
+    form: JsonbForm,
+) -> Result<impl Iterator<Item = Entry> + use<>, SqlError> {
+    check_indexable(table, index, row)?;
+    unchecked_entries(table, index, row, form)
+}
+
+fn unchecked_entries(
     table: &Table,
     index: &IndexDescriptor,
     row: &[Datum],

@@ -14,7 +14,7 @@ use super::exclusion::unique_violation;
 use super::pending::Pending;
 use super::rules::Rules;
 use crate::Running;
-use crate::codec::{decode_row, index_entries, moved_key, row_key, row_value};
+use crate::codec::{check_indexable, decode_row, index_entries, moved_key, row_key, row_value};
 use crate::deferred::{Check, Subject};
 
 /// A row before and after a write; `None` where it does not exist.
@@ -82,6 +82,7 @@ impl ShadowWriter<'_> {
             if let Some(new) = new {
                 let row = self.admit(new, pending).await?;
                 for index in &table.indexes {
+                    check_indexable(table, index, &row)?;
                     for entry in index_entries(table, index, &row)? {
                         match stale.remove(&entry.key) {
                             Some(value) if value == entry.value => {}

@@ -20,7 +20,7 @@ use super::rules::Rules;
 use super::shadow;
 use super::triggers::Turn;
 use crate::Running;
-use crate::codec::{Entry, index_entries, row_entry};
+use crate::codec::{Entry, check_indexable, index_entries, row_entry};
 use crate::cursor_position::Departure;
 use crate::deferred::{Check, Subject};
 
@@ -235,6 +235,13 @@ impl<'a> Writer<'a> {
     {
         let (table, mut entry) = (self.table, row_entry(self.table, row, self.running.jsonb_form(self.table))?);
         let is_new = former.is_none_or(|(key, _)| *key != entry.key);
+        for index in table.all_indexes() {
+            if let Err(error) = check_indexable(table, index, row)
+                && former.is_none_or(|(_, old)| self.changes_index(index, old, row))
+            {
+                return Err(error);
+            }
+        }
         for index in table.indexes.iter().filter(|index| index.is_checked_afterwards()) {
             // The check would wait for all regions, and an unchanged entry cannot fail it.
             if table.is_regional() && !is_new && former.is_some_and(|(_, old)| !self.changes_index(index, old, row)) {

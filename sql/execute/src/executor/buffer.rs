@@ -10,7 +10,7 @@ use sql_types::{Datum, PgType};
 
 use super::cursor::{Opened, Operator};
 use super::{Execution, Result};
-use crate::codec::encode_guarded;
+use crate::codec::{check_sortable, encode_guarded};
 use crate::spill::{HashFile, PagedBytes, Value};
 
 /// A hash table by keys. It is never walked, so that its order decides nothing.
@@ -169,6 +169,7 @@ pub(super) fn put_key<'v>(key: &mut Vec<u8>, values: impl IntoIterator<Item = &'
 
 pub(super) fn put_sort_key(key: &mut Vec<u8>, keys: &[SortKey], row: &[Datum]) -> Result<()> {
     for &SortKey { column, descending, nulls_first } in keys {
+        check_sortable(&row[column])?;
         encode_guarded(key, &row[column], &KeyColumn { ty: PgType::Unknown, descending, nulls_first })?;
     }
     Ok(())

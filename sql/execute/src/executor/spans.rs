@@ -10,7 +10,7 @@ use sql_types::{CastContext, Datum, PgType, TypeSettings, cast};
 
 use super::inverted::{Intersection, Requirement, requirements};
 use super::{Execution, Result};
-use crate::codec::{is_possible, put_key, term_prefix};
+use crate::codec::{check_sortable, is_possible, put_key, term_prefix};
 use crate::regional::{home, region_of};
 
 /// More spans than these take longer one by one than all that lies between them is likely to; unless the table is known to have so many
@@ -245,6 +245,7 @@ fn limit(
 
 /// What [`put_value`] appends and answers.
 fn encode(table: &Table, part: &IndexColumn, value: Datum, settings: &TypeSettings) -> Result<Option<(Vec<u8>, bool)>> {
+    check_sortable(&value)?;
     let mut key = Vec::new();
     Ok(put_value(&mut key, table, part, value, settings)?.map(|is_exact| (key, is_exact)))
 }
