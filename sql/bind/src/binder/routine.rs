@@ -24,6 +24,9 @@ use crate::tree::{Expr, Op, Rel, RoutineCall};
 /// Stands for the name of the argument behind VARIADIC. No parameter is called so.
 const SPREAD: &str = "";
 
+/// Built-in functions that PostgreSQL and earlier releases lack. A user's function that takes the arguments is preferred.
+const OVERRIDABLE: [&str; 2] = ["gateway_region", "default_to_database_primary_region"];
+
 /// An argument, with its name if it has one.
 type Argument = (Option<String>, Expr);
 
@@ -91,6 +94,7 @@ impl Binder<'_> {
         let is_built_in = is_built_in(own) && parts[..parts.len() - 1].iter().all(|schema| schema == "pg_catalog");
         // What a table keeps means the same under every search path: there, a routine's name has its schema.
         let is_passed = is_built_in
+            && !OVERRIDABLE.contains(&own.as_str())
             && !(sql_functions::exists(own)
                 && (self.rights.checks_names || self.is_defining_view() || self.is_within_view()));
         let found = if is_passed { Vec::new() } else { self.routines_of(&parts)? };
@@ -100,7 +104,10 @@ impl Binder<'_> {
         let mut args = self.named_arguments(args)?;
         // JDBC sends a parameter of type void in the place of each output, and PostgreSQL passes over those.
         args.retain(|(_, value)| !(matches!(value.op, Op::Param(_)) && value.ty.base == PgType::Void));
-        match (choose(own, found, &args, is_built_in || extension.is_some(), self.context)?, extension) {
+        let is_overridden = OVERRIDABLE.contains(&own.as_str())
+            && matches!(choose(own, found.clone(), &args, false, self.context), Ok(Some(_)));
+        let with_built_in = (is_built_in && !is_overridden) || extension.is_some();
+        match (choose(own, found, &args, with_built_in, self.context)?, extension) {
             (Some(((routine, _), _)), _) if routine.is_procedure => {
                 Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("{} is a procedure", written(&parts, &args)))
                     .hint("To call a procedure, use CALL."))
