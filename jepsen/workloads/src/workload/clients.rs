@@ -54,6 +54,11 @@ impl From<Failure> for Trouble {
 /// What all clients of a workload do.
 #[async_trait]
 pub(super) trait Clients: Send + Sync {
+    /// Whether a client that has failed over to another node tries its first one again.
+    fn returns_home(&self) -> bool {
+        false
+    }
+
     /// What client `number` does next.
     fn next(&self, number: usize, random: &Random) -> Step;
 
@@ -109,6 +114,9 @@ async fn one(
                     roaming.lose();
                 }
             }
+        }
+        if clients.returns_home() && roaming.node != number % database.nodes() && random.chance(0.5) {
+            roaming = Roaming::new(database, number);
         }
         if !load.pause.is_zero() {
             tokio::time::sleep(load.pause.mul_f64(random.range(0, 2_000) as f64 / 1_000.0)).await;

@@ -125,7 +125,10 @@ fn check(history: &History) -> Verdict {
 
 fn check_read(read: &Operation<'_>, seen: &[u64], writes: &BTreeMap<u64, &Operation<'_>>, verdict: &mut Verdict) {
     let event = read.last_event();
-    for id in seen {
+    for (at, id) in seen.iter().enumerate() {
+        if seen[..at].contains(id) {
+            verdict.found("duplicate read", format!("comment {id} was seen twice"), vec![event.index]);
+        }
         match writes.get(id) {
             Some(write) if write.outcome() == Kind::Fail => {
                 verdict.found("aborted read", format!("comment {id} was seen, and had failed"), vec![event.index]);

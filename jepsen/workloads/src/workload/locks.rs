@@ -56,7 +56,7 @@ const GATES: u64 = 4;
 /// The resource that foreign-key checks lock.
 const REFERENCED_GATE: usize = 3;
 
-/// The name of an anomaly on that resource. It is expected where the parent table is GLOBAL.
+/// The anomaly of a foreign-key check that overlaps an exclusive lock. It is expected where the parent table is GLOBAL.
 pub const REFERENCE_NOT_LOCKED: &str = "referenced row not locked";
 
 const ALL_TURNS: &str = "SELECT resource, is_shared::int, exclusive_before, shared_before FROM turns";
@@ -167,8 +167,7 @@ impl Workload for Locks {
             if event.f == clients::FINAL_READ {
                 match serde_json::from_value::<Vec<Turn>>(event.value.clone()) {
                     Ok(turns) => {
-                        for (resource, overlap) in overlaps(&turns) {
-                            let name = if resource == REFERENCED_GATE { REFERENCE_NOT_LOCKED } else { "lock not held" };
+                        for (name, overlap) in overlaps(&turns) {
                             verdict.found(name, overlap, vec![event.index]);
                         }
                     }
@@ -195,8 +194,8 @@ fn turns(rows: &Rows) -> Value {
     rows.iter().map(|row| (0..4).map(|column| json!(number(row, column))).collect::<Value>()).collect()
 }
 
-/// Describes each exclusive turn that overlapped another turn, with its resource.
-fn overlaps(turns: &[Turn]) -> Vec<(usize, String)> {
+/// Describes each exclusive turn that overlapped another turn, with the anomaly's name.
+fn overlaps(turns: &[Turn]) -> Vec<(&'static str, String)> {
     let mut found = Vec::new();
     for &[resource, _, position, shared_seen] in turns.iter().filter(|[_, is_shared, ..]| *is_shared == 0) {
         // A turn that did not see this one must have ended before this one began.
@@ -205,8 +204,9 @@ fn overlaps(turns: &[Turn]) -> Vec<(usize, String)> {
         };
         let (exclusive, shared) = (earlier(0) - 1, earlier(1));
         if (exclusive, shared) != (position, shared_seen) {
+            let is_only_reference = resource == REFERENCED_GATE && exclusive == position;
             found.push((
-                resource,
+                if is_only_reference { REFERENCE_NOT_LOCKED } else { "lock not held" },
                 format!(
                     "a holder of resource {resource} saw {position} exclusive and {shared_seen} shared turns, \
                  but {exclusive} and {shared} did not see it"
@@ -294,5 +294,11 @@ mod tests {
     fn an_exclusive_turn_may_overlap_nothing() {
         assert_eq!(overlaps(&[[0, 0, 0, 0], [0, 0, 0, 0]]).len(), 2);
         assert_eq!(overlaps(&[[0, 0, 0, 0], [0, 1, 0, 0]]).len(), 1);
+    }
+
+    #[test]
+    fn exclusive_locks_on_a_referenced_row_are_never_excused() {
+        assert_eq!(overlaps(&[[3, 0, 0, 0], [3, 1, 0, 0]])[0].0, REFERENCE_NOT_LOCKED);
+        assert_eq!(overlaps(&[[3, 0, 0, 0], [3, 0, 0, 0]])[0].0, "lock not held");
     }
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use clock::Random;
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use super::clients::{self, Clients, Done, Step, Trouble};
 use super::{Load, Workload};
@@ -22,6 +23,8 @@ pub const NAME: &str = "notify";
 const LISTENERS: usize = 2;
 /// The time between two reads of a listener.
 const READ_INTERVAL: Duration = Duration::from_secs(2);
+/// How much longer than asked clients may work until a notification is heard.
+const OVERTIME: Duration = Duration::from_secs(60);
 
 /// LISTEN and NOTIFY on one channel.
 #[derive(Clone, Copy, Debug)]
@@ -45,11 +48,17 @@ impl Workload for Notify {
     }
 
     async fn run(&self, database: &dyn Database, load: Load, recorder: &Recorder) {
-        clients::work(&Notifiers(AtomicU64::new(0)), database, load, recorder).await;
+        let end = Instant::now() + load.duration;
+        let is_over = || Instant::now() >= end && (end.elapsed() > OVERTIME || has_delivery(&recorder.history()));
+        clients::work_until(&Notifiers(AtomicU64::new(0)), database, load, recorder, &is_over).await;
     }
 
     fn check(&self, history: &History) -> Verdict {
         let mut verdict = Verdict::on(history);
+        if !has_delivery(history) {
+            verdict.cannot_tell("no notification was ever heard");
+        }
+
         let mut sent = BTreeMap::new();
         for operation in history.operations().iter().filter(|operation| operation.outcome() != Kind::Fail) {
             let (invoked, acknowledged) = (operation.invoked.index, operation.acknowledged().unwrap_or(u64::MAX));
@@ -67,6 +76,10 @@ impl Workload for Notify {
         }
         verdict
     }
+}
+
+fn has_delivery(history: &History) -> bool {
+    history.events().iter().any(|event| event.f == "read" && event.value.get(0).is_some())
 }
 
 /// Describes the first fault in one read.

@@ -31,6 +31,8 @@ use layout::Layout;
 use mixed_clients::MixedClients;
 use variant::{TABLES, Variant};
 
+pub use placement::wait_for_zones;
+
 /// The regional workload that builds indexes online.
 pub const UNIQUE: &str = "regional-unique";
 

@@ -26,3 +26,11 @@ async fn a_concurrent_comment_may_be_missed_and_an_acknowledged_one_may_not() {
     record(&recorder, 3, "read", json!([0, null]), json!([0, [1]]));
     assert_eq!(check(&recorder.history()).names(), ["stale read"]);
 }
+
+#[tokio::test]
+async fn a_comment_is_seen_only_once() {
+    let recorder = Recorder::new();
+    record(&recorder, 0, "write", json!([0, 1]), json!([0, 1]));
+    record(&recorder, 1, "read", json!([0, null]), json!([0, [1, 1]]));
+    assert_eq!(check(&recorder.history()).names(), ["duplicate read"]);
+}

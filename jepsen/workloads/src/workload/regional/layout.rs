@@ -40,9 +40,10 @@ impl Layout {
         let primary = random.range(0, regions.len() as u64) as usize;
         regions.swap(0, primary);
 
-        // Surviving a region takes five voters, at most two of them in one region.
+        // The goals differ most where there is room for five voters, at most two of them in one region.
         let voters = |region: &String| node_regions.iter().filter(|own| *own == region).count().min(2);
-        let survives_region = regions.iter().map(voters).sum::<usize>() >= 5 && random.chance(0.8);
+        let share = if regions.iter().map(voters).sum::<usize>() >= 5 { 0.8 } else { 0.3 };
+        let survives_region = regions.len() >= 3 && random.chance(share);
 
         let (by_row, step) = (variant.by_row_table(&random), random.range(1, TABLES));
         Ok(Layout {

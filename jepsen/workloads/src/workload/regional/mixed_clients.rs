@@ -70,14 +70,24 @@ impl<'a> MixedClients<'a> {
 
         let id = *choose(&self.random, &ids);
         let mut transaction = Transaction::begin_at(client, &step.value["level"]).await?;
-        transaction.run(&format!("UPDATE {table} SET crdb_region = '{region}' WHERE id = {id}")).await?;
+        let update = format!("UPDATE {table} SET crdb_region = '{region}' WHERE id = {id} RETURNING id");
+        let moved = transaction.run(&update).await?.len();
         transaction.commit().await?;
-        Ok(Done::Ok(json!({ "id": id, "to": region })))
+
+        if moved == 0 && self.variant.deletes_rows() {
+            return Ok(Done::Nothing("the row is gone"));
+        }
+        Ok(Done::Ok(json!({ "id": id, "to": region, "rows": moved })))
     }
 }
 
 #[async_trait]
 impl Clients for MixedClients<'_> {
+    /// Otherwise a region that was killed would never serve a client again.
+    fn returns_home(&self) -> bool {
+        true
+    }
+
     fn next(&self, number: usize, random: &Random) -> Step {
         if number == 1 && random.chance(0.15) {
             return Step { f: ALTER, value: json!(self.alteration(random)) };

@@ -32,7 +32,10 @@ pub(super) async fn wait_for_local_reads(layout: &Layout, database: &dyn Databas
 }
 
 /// Waits until all replicas are where their zones put them.
-pub(super) async fn wait_for_zones(database: &dyn Database) -> Result<(), Failure> {
+///
+/// # Errors
+/// When a violation remains after two minutes.
+pub async fn wait_for_zones(database: &dyn Database) -> Result<(), Failure> {
     poll(database.connect(0).await?.as_mut(), "SHOW ZONE VIOLATIONS", Rows::is_empty).await
 }
 

@@ -64,3 +64,12 @@ async fn internal_errors_and_corruption_are_anomalies() {
 
     assert_eq!(verdict_on(&recorder).names(), ["corrupt table", "unexpected error"]);
 }
+
+#[tokio::test]
+async fn a_move_updates_exactly_one_row() {
+    for (rows, anomaly) in [(0, "wrong row count"), (1, ""), (2, "wrong row count")] {
+        let recorder = busy_history(&[0, 1, 2]);
+        acknowledge(&recorder, mixed_clients::MOVE, Value::Null, json!({ "rows": rows }));
+        assert_eq!(verdict_on(&recorder).names().join(", "), anomaly);
+    }
+}

@@ -53,6 +53,10 @@ impl Variant for Unique {
         Vec::from_iter(value["table"].as_u64())
     }
 
+    fn deletes_rows(&self) -> bool {
+        true
+    }
+
     /// Violated constraints, and an index that an earlier, unanswered attempt has built.
     fn expected_errors(&self) -> &'static [&'static str] {
         &["23503", "23505", "42P07"]

@@ -40,6 +40,11 @@ pub(super) trait Variant: Sync {
         false
     }
 
+    /// Whether a row that was read may be gone later.
+    fn deletes_rows(&self) -> bool {
+        false
+    }
+
     /// SQLSTATEs that its statements may raise even without faults or contention.
     fn expected_errors(&self) -> &'static [&'static str] {
         &[]

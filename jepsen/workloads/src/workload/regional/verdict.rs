@@ -37,6 +37,9 @@ pub(super) fn check(variant: &dyn Variant, history: &History) -> Verdict {
         {
             verdict.found("unexpected error", format!("{} {}: {error}", event.f, event.value), vec![event.index]);
         }
+        if event.f == MOVE && event.value["rows"].as_u64().is_some_and(|rows| rows != 1) {
+            verdict.found("wrong row count", format!("a move must update one row: {}", event.value), vec![event.index]);
+        }
         if event.f == CHECK_TABLE && event.kind == Kind::Ok {
             checked_tables += 1;
             if let Some(problem) = event.value.get(0) {
