@@ -470,6 +470,11 @@ impl SimCluster {
         i64::try_from(self.shared.settings.clock_error.as_nanos()).unwrap_or(i64::MAX)
     }
 
+    /// Whether the run is a scenario or a regional workload.
+    pub(crate) fn has_topology(&self) -> bool {
+        self.shared.settings.topology.is_some()
+    }
+
     /// Where the nodes are.
     ///
     /// # Panics

@@ -80,8 +80,8 @@ pub struct SimArguments {
 
 impl SimArguments {
     fn options(&self, seed: u64, workload: &str) -> Result<RunOptions> {
-        if has_own_faults(workload) && (self.grey.is_some() || self.plain) {
-            bail!("--grey and --plain do not apply to {workload}");
+        if has_own_faults(workload) && (self.grey.is_some() || self.plain || self.global) {
+            bail!("--global, --grey and --plain do not apply to {workload}");
         }
         let faults = match self.faults.as_deref() {
             None => None,

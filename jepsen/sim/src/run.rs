@@ -15,7 +15,6 @@ mod job_leftovers;
 mod job_takeover;
 mod liveness;
 mod progress;
-mod regional;
 mod stale_store;
 
 use std::time::{Duration, Instant};
@@ -107,10 +106,7 @@ pub struct Outcome {
     pub broken: Vec<(String, String)>,
 }
 
-/// How many clients work.
-const CLIENTS: usize = 6;
-
-/// How long they go on without faults where nothing was acknowledged amid them.
+/// How long clients go on without faults where nothing was acknowledged amid them.
 const CALM: Duration = Duration::from_secs(5);
 
 /// Runs a seed in a runtime of its own, in virtual time.
@@ -200,20 +196,16 @@ async fn run_workload(options: &RunOptions, monitor: Monitor) -> Ran {
     let faults = plan.len()
         + usize::from(options.grey.is_some())
         + founding.as_ref().map_or(0, |founding| founding.faults.len());
-    let is_regional = workload::regional::is_regional(&options.workload);
     let mut verdict = None;
     let whole = async {
         let founded = match &founding {
             Some(founding) => founding::disturbed(&cluster, founding).await,
-            None if is_regional => founding::together(&cluster).await,
+            None if cluster.has_topology() => founding::together(&cluster).await,
             None => founding::in_order(&cluster).await,
         };
         match (founded, workload::named(&options.workload)) {
             (Err(problem), _) => monitor.report("start", &problem),
             (Ok(()), None) => monitor.report("start", &format!("there is no workload {}", options.workload)),
-            (Ok(()), Some(workload)) if is_regional => {
-                verdict = regional::run(options, &*workload, &cluster, &plan).await;
-            }
             (Ok(()), Some(workload)) => verdict = safety_and_liveness(options, &*workload, &cluster, &plan).await,
         }
     };
@@ -250,7 +242,7 @@ async fn safety_and_liveness(
     plan: &[Planned],
 ) -> Option<Verdict> {
     let database = &*cluster.database();
-    let load = Load { clients: CLIENTS, duration: options.duration, seed: options.seed, pause: Duration::ZERO };
+    let load = drawn::load_of(options);
     let recorder = Recorder::new();
     let nemesis = async {
         // Not while tables are set up: what is loaded into one that nobody can see yet may land below any read.
@@ -273,6 +265,11 @@ async fn safety_and_liveness(
     }
     let (_, verdict) = workload::drive(workload, database, load, &recorder, nemesis).await.map_err(failed).ok()?;
     liveness::liveness(cluster, database).await;
+    if cluster.has_topology() {
+        // Regional clients have already worked past the faults, and the remaining checks do not depend on regions.
+        return Some(verdict);
+    }
+
     cluster.expect_finalization().await;
     if verdict.counts.ok > 0 {
         if options.workload == workload::online_ddl::NAME && options.grey.is_none() {
@@ -285,7 +282,7 @@ async fn safety_and_liveness(
         return Some(verdict);
     }
     // Everything fell to the faults, which may be so. Now that they are over, it may not.
-    let load = Load { clients: CLIENTS, duration: CALM, seed: options.seed, pause: Duration::ZERO };
+    let load = Load { duration: CALM, ..load };
     let calm = workload::drive(workload, database, load, &Recorder::new(), async { Ok(()) }).await;
     calm.map_err(failed).ok().map(|(_, verdict)| verdict)
 }

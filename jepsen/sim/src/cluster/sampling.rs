@@ -28,8 +28,8 @@ impl SimCluster {
         Sample { nodes: nodes.collect(), is_complete }
     }
 
-    /// Waits until every replica has applied what its range has now, then runs the invariants' final checks.
-    pub(crate) async fn check_caught_up(&self) -> Result<(), String> {
+    /// Waits until every replica has applied what its range has now.
+    pub(crate) async fn wait_for_replicas(&self) -> Result<(), String> {
         let deadline = tokio::time::Instant::now() + CATCH_UP_TIMEOUT;
         let target = self.sample();
         while let Some(lagging) = self.sample().replica_behind(&target) {
@@ -38,8 +38,6 @@ impl SimCluster {
             }
             tokio::time::sleep(SAMPLE_INTERVAL).await;
         }
-
-        self.monitor().look_back(&self.sample());
         Ok(())
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clock::Random;
-use jepsen_workloads::workload::{notify, online_ddl, pipeline, regional};
+use jepsen_workloads::workload::{Load, notify, online_ddl, pipeline, regional};
 
 use super::RunOptions;
 use crate::plan::harsh::{has_merges, has_returning, has_starved};
@@ -31,6 +31,18 @@ pub fn plan_of(options: &RunOptions, nodes: usize) -> Vec<Planned> {
     }
     retain(options, &mut plan);
     plan
+}
+
+/// The clients of a run. Regional ones pace themselves; the others share [`SimSettings::rate`].
+pub(super) fn load_of(options: &RunOptions) -> Load {
+    let load = Load { clients: 6, duration: options.duration, seed: options.seed, pause: Duration::ZERO };
+    if !regional::is_regional(&options.workload) {
+        return load;
+    }
+
+    let clients = 2 * load.clients;
+    // Operations take about as long again as the pause.
+    Load { clients, pause: Duration::from_millis(500 * clients as u64 / options.rate.max(1)), ..load }
 }
 
 /// How the cluster of a run is founded, where something disturbs it.

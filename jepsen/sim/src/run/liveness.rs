@@ -8,7 +8,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use jepsen_workloads::client::{Database, run_anywhere};
+use jepsen_workloads::client::{Database, Failure, run_anywhere};
+use jepsen_workloads::workload::regional;
 use kv::api::Span;
 use kv::consistency::CheckStatus;
 use kv::keys;
@@ -24,6 +25,9 @@ const LIVENESS_BOUND: Duration = Duration::from_secs(60);
 
 /// How often it is looked whether what must come has come.
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// A node refuses statements that need a lost region until its next ping is answered: one interval and a round trip.
+const REGION_PING_BOUND: Duration = Duration::from_secs(1);
 
 fn in_time(what: &str) -> String {
     format!("{what} within {LIVENESS_BOUND:?} after all was healed")
@@ -60,7 +64,7 @@ pub(super) async fn liveness(cluster: &SimCluster, database: &dyn Database) {
     if !report("liveness", everybody_answers(cluster, database).await) {
         return;
     }
-    if !report("progress", makes_progress(cluster).await) {
+    if !report("progress", makes_progress(cluster).await) || !report("progress", meets_zones(cluster, database).await) {
         return;
     }
     if report("replica_checks", all_are_alike(cluster).await) && report("boundedness", shrinks(cluster).await) {
@@ -68,20 +72,12 @@ pub(super) async fn liveness(cluster: &SimCluster, database: &dyn Database) {
     }
 }
 
-/// A shorter check for regional runs: every node and range serves, and replicas catch up.
-pub(super) async fn between_regions(cluster: &SimCluster, database: &dyn Database) {
-    let recovered = async {
-        everybody_runs(cluster).await?;
-        makes_progress(cluster).await?;
-        for node in 0..cluster.len() {
-            let answer = async { database.connect(node).await?.run("SELECT 1").await };
-            answer.await.map_err(|failure| format!("node {} refuses once all is healed: {failure}", node + 1))?;
-        }
-        cluster.check_caught_up().await
-    };
-    if let Err(problem) = recovered.await {
-        cluster.monitor().report("liveness", &problem);
+/// In a regional run, replicas and leases return to where the localities put them.
+async fn meets_zones(cluster: &SimCluster, database: &dyn Database) -> Result<(), String> {
+    if !cluster.has_topology() {
+        return Ok(());
     }
+    regional::wait_for_zones(database).await.map_err(|failure| failure.message)
 }
 
 /// Asked, the nodes compare all replicas of all ranges, and find them alike; where nodes are gone for good, those that are left.
@@ -127,22 +123,22 @@ async fn everybody_answers(cluster: &SimCluster, database: &dyn Database) -> Res
                     tokio::time::sleep(Duration::from_millis(kv::Settings::default().disk_interval_ms)).await;
                     client.run(&insert).await?
                 }
-                // It learns that a region is reachable again from its next ping.
-                Err(failure)
-                    if ["cut off", "unreachable region"].iter().any(|words| failure.to_string().contains(words)) =>
-                {
-                    tokio::time::sleep(Duration::from_secs(2)).await;
+                Err(failure) if blames_region(&failure) => {
+                    tokio::time::sleep(REGION_PING_BOUND).await;
                     client.run(&insert).await?
                 }
                 answer => answer?,
             };
         }
-        Ok::<_, jepsen_workloads::client::Failure>(())
+        Ok::<_, Failure>(())
     };
     match tokio::time::timeout_at(end, answer).await {
         Err(_) => return Err(in_time("not every node answers")),
         Ok(Err(failure)) => return Err(format!("a node refuses once all is healed: {failure}")),
         Ok(Ok(())) => {}
+    }
+    if cluster.has_topology() {
+        return cluster.wait_for_replicas().await;
     }
     while let Some(lagging) = cluster.sample().lagging_replica() {
         if tokio::time::Instant::now() > end {
@@ -151,6 +147,11 @@ async fn everybody_answers(cluster: &SimCluster, database: &dyn Database) -> Res
         tokio::time::sleep(LOOK_INTERVAL / 5).await;
     }
     Ok(())
+}
+
+fn blames_region(failure: &Failure) -> bool {
+    failure.code.as_deref() == Some("58000")
+        && ["cut off from region", "unreachable region"].iter().any(|words| failure.message.contains(words))
 }
 
 /// `progress`, which is not asked for where nodes are gone that nobody takes for dead within a run.

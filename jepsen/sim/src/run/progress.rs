@@ -77,6 +77,7 @@ fn check_range(cluster: &SimCluster, range: &RangeDescriptor, usable: &[u64]) ->
     let is_on = |node: &u64| range.replicas.iter().any(|copy| copy.node_id == *node);
     let has_spare = usable.iter().any(|node| !is_on(node));
     let settings = cluster.kv_settings();
+    // A region with three of five voters would take the quorum with it, so on 3 + 1 + 1 nodes system ranges have three.
     let wanted = voters_wanted(
         settings.voters_of(range, settings.replication_target),
         usable.len().min(cluster.spread_voters_max()),

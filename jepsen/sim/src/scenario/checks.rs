@@ -25,7 +25,11 @@ pub(super) async fn run(cluster: &SimCluster, name: &str, arguments: &str) -> Re
             Some(place) => bail!("the text is stored {place}"),
             None => Ok(()),
         },
-        "replicas" => cluster.check_caught_up().await.map_err(anyhow::Error::msg),
+        "replicas" => {
+            cluster.wait_for_replicas().await.map_err(anyhow::Error::msg)?;
+            cluster.monitor().look_back(&cluster.sample());
+            Ok(())
+        }
         "global-reads-local" => global_reads_stay_local(cluster),
         _ => bail!("unknown check {name}"),
     }
