@@ -3,6 +3,7 @@
 
 mod abandoned;
 mod costs;
+mod regions;
 mod scenarios;
 
 use std::path::PathBuf;
