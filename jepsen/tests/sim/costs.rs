@@ -136,11 +136,8 @@ fn a_follower_read_sends_no_message() {
     in_three_regions(Duration::from_millis(1), async |cluster, near, far| {
         let sum = |time: &str| format!("SELECT sum(n) FROM t AS OF SYSTEM TIME {time}");
         let (exact, bounded) = (sum("follower_read_timestamp()"), sum("with_max_staleness('10s')"));
-        assert_eq!(
-            Measured::of(far, &exact).await.count("Follower Reads"),
-            0,
-            "nobody had asked for closed timestamps"
-        );
+        let first = Measured::of(far, &exact).await;
+        assert_eq!(first.count("Follower Reads"), 4, "ranges that span regions close timestamps without being asked");
         sleep(Duration::from_secs(1)).await;
         for statement in [&exact, &bounded] {
             let read = Measured::of(far, statement).await;
