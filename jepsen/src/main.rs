@@ -111,7 +111,7 @@ fn main() -> Result<()> {
     }
     pgwire_server::logging::start(pgwire_server::logging::LogFormat::Text, "warn,jepsen=info");
     // Each client of a check with many is a file.
-    pgwire_server::cli::raise_file_limit();
+    pgwire_server::file_limit::raise_file_limit();
     tokio::runtime::Runtime::new()?.block_on(async {
         // On a signal everything is dropped, which ends what was started; then the program ends.
         tokio::select! {

@@ -18,7 +18,7 @@ const KNOWN_CYCLES: &[&str] = &[
     "kv::replica::{lease, propose}",
     "kv::replica::{resolve, send}",
     "kv::store::{cleanup, hibernation, lifecycle, log, merge}",
-    "pgwire-server::wire::{framed, frontend}",
+    "meridian-node::wire::{framed, frontend}",
     "raft-groups::group::{peer, snapshot}",
     "raft-groups::wal::{group_log, queue}",
     "sql-bind::binder::{call, expression, lock, order, query, scope, window}",

@@ -1,0 +1,65 @@
+//! The command line.
+//!
+//! ```text
+//!   meridian demo                  a whole cluster in this process, to try things on
+//!   meridian start-single-node     one node by itself
+//!   meridian start --join …        one node of a cluster, a process each
+//!   meridian init                  makes nodes that were started with --join into a cluster
+//!   meridian node …                status, drain, decommission, recommission
+//!   meridian cert …                makes certificates for nodes and clients
+//!   meridian debug recover …       goes on after most replicas of a range were lost for good
+//! ```
+//!
+//! A command parses its arguments, assembles what it runs from [`pgwire_server::node`], and waits for a signal.
+
+mod args;
+mod demo;
+mod init;
+mod node;
+mod permissions;
+mod recover;
+mod reference;
+mod remote;
+mod signals;
+mod start;
+mod time_zones;
+
+use std::process::ExitCode;
+
+use clap::Parser;
+
+use args::{Arguments, CertCommand, Command, DebugCommand};
+
+use pgwire_server::access::certificates::{create_authority, create_client, create_node};
+
+/// Runs the command that the process's arguments name.
+pub fn main() -> ExitCode {
+    let arguments = Arguments::parse();
+    pgwire_server::logging::start(arguments.log_format, &arguments.log_directives());
+    pgwire_server::mutants::check_selected();
+    sql::install_meter(pgwire_server::allocator::held_bytes);
+    let result = match arguments.command {
+        Command::Demo(demo) => demo::run(&demo),
+        Command::StartSingleNode(start) => start::run_single(start),
+        Command::Start(start) => start::run(start),
+        Command::Init(init) => init::run(&init),
+        Command::Node(command) => node::run(command),
+        Command::Cert(CertCommand::Authority(authority)) => create_authority(&authority.certs_dir, &authority.ca_key),
+        Command::Cert(CertCommand::Node { hosts, authority }) => {
+            create_node(&authority.certs_dir, &authority.ca_key, &hosts)
+        }
+        Command::Cert(CertCommand::Client { user, authority }) => {
+            create_client(&authority.certs_dir, &authority.ca_key, &user)
+        }
+        Command::Debug(DebugCommand::Recover(command)) => recover::run(command),
+        Command::Debug(DebugCommand::Reference { page }) => reference::run(page),
+    };
+    pgwire_server::logging::flush();
+    match result {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("meridian: {error:#}");
+            ExitCode::FAILURE
+        }
+    }
+}

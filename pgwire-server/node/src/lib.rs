@@ -1,0 +1,22 @@
+//! The PostgreSQL protocol, and the node that serves it.
+//!
+//! ```text
+//!   meridian (cli) ─▶ node: kv node ◀─ txn ◀─ sql ◀─ connections ◀─ clients
+//!                      └─ http: /health, /metrics
+//! ```
+//!
+//! [`node`] assembles a node from all the crates; [`connection`] serves one client; [`wire`] is the protocol; [`access`] says who comes in.
+
+pub mod access;
+pub mod admission;
+pub mod allocator;
+pub mod connection;
+pub mod faults;
+pub mod file_limit;
+pub mod http;
+pub mod logging;
+pub mod metrics;
+pub mod mutants;
+pub mod node;
+pub mod version;
+pub mod wire;

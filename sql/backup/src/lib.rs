@@ -1,0 +1,1 @@
+//! Backups: their format, and the job that writes them.

@@ -1,0 +1,1 @@
+//! Restoring and verifying backups.
