@@ -252,7 +252,7 @@ impl Transaction {
     async fn one_phase(&self) -> Result<Option<Committed>, Error> {
         let mut attempts = Attempts::default();
         let mut late_by = Duration::ZERO;
-        for _ in 0..PUSHED_COMMITS_MAX {
+        for attempt in 0..PUSHED_COMMITS_MAX {
             let end = EndTxn { one_phase: true, ..self.prepare_commit().await? };
             let (header, requests, moves) = {
                 let mut state = self.state.lock();
@@ -269,7 +269,7 @@ impl Transaction {
                 answer => {
                     if let Err(KvError::CommitPushed(pushed)) = &answer {
                         let late_ns = pushed.actual.wall_ns.saturating_sub(self.read_timestamp().wall_ns);
-                        late_by += Duration::from_nanos(late_ns);
+                        late_by += super::global::expected_delay(attempt == 0, Duration::from_nanos(late_ns));
                         self.aim_ahead(late_by)?;
                     }
                     if let Some(committed) = self.after_commit_request(answer, sent, moves, &mut attempts).await? {

@@ -23,6 +23,15 @@ use crate::mutation::{self, Mutant};
 /// Time for evaluation and scheduling on a commit's way to its range.
 const TRAVEL_MARGIN: Duration = Duration::from_millis(20);
 
+/// How much of a commit's first delay is expected to recur.
+const FIRST_DELAY_MAX: Duration = Duration::from_millis(50);
+
+/// The delay to allow for after an attempt to commit came late. A long first one is usually a failover or a lock wait.
+/// Allowing for it would only make the client wait for as long again.
+pub(super) fn expected_delay(is_first: bool, late_by: Duration) -> Duration {
+    if is_first { late_by.min(FIRST_DELAY_MAX) } else { late_by }
+}
+
 impl Transaction {
     /// Whether a key is known to lie in a GLOBAL range.
     pub(super) fn is_global(&self, key: &[u8]) -> bool {
