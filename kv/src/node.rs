@@ -361,6 +361,11 @@ impl Node {
         self.shared.identity.cluster_id()
     }
 
+    /// The measured round-trip time to a node; `None` until it has answered.
+    pub fn round_trip(&self, node_id: u64) -> Option<Duration> {
+        self.shared.registry.round_trip(node_id)
+    }
+
     /// The way to all ranges.
     pub fn sender(&self) -> Arc<dyn Sender> {
         Gated::new(self.shared.router.clone(), &self.shared.stalls)

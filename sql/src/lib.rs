@@ -32,7 +32,7 @@ pub use sql_context::settings;
 pub use sql_context::{CancelToken, Column, Deadline, Row, SessionView, Timeouts};
 pub use sql_error::{SqlError, code};
 pub use sql_execute::copy::{CopyChunk, CopyFormat, CopyIn, CopyStream};
-pub use sql_execute::peers::{Peer, PeerHandler, PeerNetwork};
+pub use sql_execute::peers::{Peer, PeerHandler, PeerNetwork, Service};
 pub use sql_execute::{Cell, ColumnCacheSize, ColumnFileRoom, RowStream, Rows};
 pub use sql_functions::{aggregate_names, signatures};
 pub use sql_jobs as jobs;

@@ -40,6 +40,11 @@ impl SqlNode {
         &self.shared.jobs
     }
 
+    /// The way to the services of other nodes.
+    pub fn peers(&self) -> &sql_execute::peers::Peers {
+        &self.shared.resources.peers
+    }
+
     /// How many sessions are open.
     pub fn session_count(&self) -> usize {
         self.shared.sessions.all().len()

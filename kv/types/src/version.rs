@@ -74,6 +74,9 @@ impl Feature {
     /// Older nodes can read stored `jsonb` values only as text.
     pub const BINARY_JSONB: Feature = Feature { name: "storing jsonb in binary form", since: ClusterVersion(5) };
 
+    /// Older nodes have no console, and cannot decode the reports that nodes exchange for it.
+    pub const CONSOLE_REPORTS: Feature = Feature { name: "the exchange of console reports", since: ClusterVersion(5) };
+
     /// Older nodes cannot run the stages of these plans.
     pub const PLANNED_EXCHANGE: Feature = Feature { name: "a distributed query plan", since: ClusterVersion(5) };
 

@@ -25,6 +25,8 @@ pub enum Service {
     FlowSetup,
     /// A flow that is under way.
     Flow(FlowId),
+    /// Receives the reports that nodes send to each other's web console.
+    Console,
 }
 
 impl Service {
@@ -33,6 +35,7 @@ impl Service {
             Service::Retired => [&[0], request].concat(),
             Service::FlowSetup => [&[3], request].concat(),
             Service::Flow(FlowId(id)) => [&[2], &id[..], request].concat(),
+            Service::Console => [&[9], request].concat(),
         }
         .into()
     }
@@ -43,6 +46,7 @@ impl Service {
             (0 | 1, request) => (Service::Retired, request),
             (3, request) => (Service::FlowSetup, request),
             (2, rest) => rest.split_first_chunk().map(|(id, request)| (Service::Flow(FlowId(*id)), request))?,
+            (9, request) => (Service::Console, request),
             _ => return None,
         };
         Some((service, message.slice_ref(request)))
@@ -86,7 +90,7 @@ impl Peers {
     }
 
     /// Asks a service of a node, which may be this one, once.
-    pub(crate) async fn call(
+    pub async fn call(
         &self,
         node_id: u64,
         service: Service,
@@ -105,6 +109,7 @@ impl Peers {
             Service::Retired => "it runs a newer version",
             Service::FlowSetup => "it runs no queries yet",
             Service::Flow(_) => "its flow has ended",
+            Service::Console => "its console has not started",
         };
         handler.ok_or(absence)?(request).await
     }
