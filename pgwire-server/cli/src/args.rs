@@ -11,14 +11,14 @@ use pgwire_server::logging::LogFormat;
 
 /// A distributed SQL database that speaks PostgreSQL's protocol.
 ///
-/// To try it: run `meridian demo`, then `psql -h 127.0.0.1 -p 7432 -U postgres` in another terminal.
+/// To try it: run `meridian demo`.
 #[derive(Debug, Parser)]
 #[command(name = "meridian", version = pgwire_server::version::long(), max_term_width = 100)]
 pub(super) struct Arguments {
     #[command(subcommand)]
     pub command: Command,
     /// Log filter: a level (error, warn, info, debug, trace) or directives such as `info,kv=debug`. [default: warn for
-    /// demo and debug, otherwise info]
+    /// demo and debug, off in the demo's shell, otherwise info]
     #[arg(long, value_name = "FILTER", global = true, env = "MERIDIAN_LOG")]
     pub log: Option<String>,
     /// Format of the log, which goes to standard error.
@@ -29,7 +29,11 @@ pub(super) struct Arguments {
 impl Arguments {
     /// What to log: as told, or what suits the command.
     pub fn log_directives(&self) -> String {
-        let default = if matches!(self.command, Command::Demo(_) | Command::Debug(_)) { "warn" } else { "info" };
+        let default = match &self.command {
+            Command::Demo(demo) if demo.opens_shell() => "off",
+            Command::Demo(_) | Command::Debug(_) => "warn",
+            _ => "info",
+        };
         pgwire_server::logging::with_quiet_libraries(self.log.as_deref().unwrap_or(default))
     }
 }
@@ -38,8 +42,10 @@ impl Arguments {
 pub(super) enum Command {
     /// Run a temporary, insecure cluster in one process.
     ///
-    /// It listens on loopback only. Its data is deleted on exit unless --data is given.
+    /// It listens on loopback only. Its data is deleted on exit unless --data is given. On a terminal, it opens a SQL shell.
     Demo(Demo),
+    /// Open a SQL shell, or run statements from an argument, a file or standard input.
+    Sql(meridian_shell::SqlArguments),
     /// Start a one-node cluster.
     ///
     /// It needs no `meridian init` and takes no --join. Other nodes can join it later.
@@ -242,6 +248,12 @@ pub(super) struct Demo {
     /// Start nine nodes in three regions that are 66 to 150 ms apart, with the multi-region sample database `shop`.
     #[arg(long)]
     pub global: bool,
+    /// Keep reads and writes running on every node: in `shop` with --global, otherwise in the sample database `bank`.
+    #[arg(long)]
+    pub with_load: bool,
+    /// Do not open a SQL shell, even on a terminal.
+    #[arg(long)]
+    pub no_shell: bool,
     /// Number of nodes, from 1 to 9. [default: 3, or one for each zone]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=9))]
     pub nodes: Option<u16>,

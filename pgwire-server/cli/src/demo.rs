@@ -2,33 +2,35 @@
 //!
 //! The nodes are whole nodes, with logs, engines and a network of their own; they share the process, its clock and the runtimes.
 
+mod cluster;
+mod load;
+mod member;
 mod sample;
+mod shell;
 
+use std::future::pending;
 use std::io::Write;
-use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use kv::locality::Locality;
-use raft_groups::NodeId;
+use futures::future::{join_all, select_all};
+use pgwire_server::file_limit::raise_file_limit;
+use pgwire_server::node::{FileBudget, Runtimes, machine_bytes};
 use topology::{Latency, Topology};
 
 use super::args::Demo;
-use super::signals::{self, stop_signal};
-use pgwire_server::access::Access;
-use pgwire_server::faults::LinkFault;
-use pgwire_server::file_limit::raise_file_limit;
-use pgwire_server::node::{
-    Beginning, FileBudget, MemoryBudget, NodeOptions, NodeTime, RunningNode, Runtimes, SecurityMode, StartingNode,
-    machine_bytes,
-};
-
-/// Names of regions, until there are more of them than names.
-const REGIONS: [&str; 5] = ["amsterdam", "frankfurt", "dublin", "paris", "milan"];
+use super::signals::{self, stop_signal, terminate_signal};
+use cluster::Cluster;
+use member::Member;
 
 const NODES_MAX: usize = 9;
+
+impl Demo {
+    pub fn opens_shell(&self) -> bool {
+        !self.no_shell && shell::has_terminal()
+    }
+}
 
 pub(super) fn run(demo: &Demo) -> Result<()> {
     let topology = &topology_of(demo)?;
@@ -36,21 +38,22 @@ pub(super) fn run(demo: &Demo) -> Result<()> {
     let terminal_closed = signals::terminal_closed(&runtimes)?;
     super::permissions::create_private_files();
     let (path, temporary) = directory(demo)?;
+    let files = FileBudget::of(raise_file_limit(), machine_bytes(), topology.nodes);
+    let cluster = Cluster { demo, topology, path: &path, files, runtimes: &runtimes };
     let result = runtimes.clients.block_on(async {
-        let nodes = start(demo, topology, &path, &runtimes).await?;
+        let members = &cluster.start().await?;
+        let supervise =
+            |index: usize| Box::pin(members[index].supervise(async move || cluster.reopen(members, index).await));
         let mut outcome = Ok(());
-        let fenced = futures::future::select_all(nodes.iter().map(|node| Box::pin(node.fenced())));
-        let failed = futures::future::select_all(nodes.iter().map(|node| Box::pin(node.failed())));
         tokio::select! {
-            signal = stop_signal() => signal?,
-            Err(error) = prepare(demo, topology, &nodes, temporary) => outcome = Err(error),
+            served = serve(cluster, members, temporary) => outcome = served,
+            signal = terminate_signal() => signal?,
             () = terminal_closed => {}
-            (fault, _, _) = fenced => println!("\nthe clock must not be relied on: {fault}"),
-            (failure, index, _) = failed => println!("\nnode {}: {failure}", index + 1),
+            (failure, _, _) = select_all((0..members.len()).map(supervise)) => println!("\n{failure}"),
         }
         // The terminal may be gone.
         let _ = writeln!(std::io::stdout(), "stopping");
-        for node in nodes {
+        for node in members.iter().filter_map(Member::take_node) {
             // Each hands its leases to those that are left.
             node.shutdown().await?;
         }
@@ -74,17 +77,40 @@ fn topology_of(demo: &Demo) -> Result<Topology> {
     Ok(topology)
 }
 
-/// Loads the sample before the regions are put apart, which is much quicker, and then says how to connect.
-async fn prepare(demo: &Demo, topology: &Topology, nodes: &[RunningNode], temporary: bool) -> Result<()> {
-    if demo.global {
-        println!("Preparing the sample database \"{}\".", sample::DATABASE);
-        let regions = Vec::from_iter((0..topology.regions.min(nodes.len())).map(|index| region(topology, index)));
-        sample::load(nodes[0].sql_addr(), &regions).await.context("cannot create the sample database")?;
+/// Runs until the user ends the demo. The sample is loaded before the regions are put apart, which is much quicker.
+async fn serve(cluster: Cluster<'_>, members: &[Member], temporary: bool) -> Result<()> {
+    let Cluster { demo, topology, .. } = cluster;
+    let sample = if demo.global { Some(&sample::SHOP) } else { demo.with_load.then_some(&sample::BANK) };
+    let regions = Vec::from_iter(members.iter().take(topology.regions).map(|member| member.region.as_str()));
+    let prepare = async {
+        let Some(sample) = sample else { return Ok(()) };
+        println!("Preparing the sample database \"{}\".", sample.database);
+        sample::create(members[0].sql_addr, sample, &regions).await.context("cannot create the sample database")
+    };
+    let mut stopped = std::pin::pin!(stop_signal());
+    tokio::select! {
+        biased;
+        signal = &mut stopped => return signal,
+        prepared = prepare => prepared?,
     }
 
-    set_latency(topology, nodes);
-    println!("{}", welcome(demo, topology, nodes, temporary));
-    Ok(())
+    for (index, node) in members.iter().filter_map(Member::node).enumerate() {
+        cluster.set_latency(members, index, &node);
+    }
+    println!("{}", welcome(demo, topology, members, temporary));
+
+    let load = async {
+        if let Some(sample) = sample.filter(|_| demo.with_load) {
+            join_all(members.iter().map(|member| member.load.run(member.sql_addr, sample))).await;
+        }
+        pending().await
+    };
+    // In the shell, Ctrl-C cancels a statement.
+    tokio::select! {
+        ended = shell::run(members, sample.map_or("postgres", |sample| sample.database)), if demo.opens_shell() => ended,
+        signal = stopped, if !demo.opens_shell() => signal,
+        never = load => never,
+    }
 }
 
 /// Where the data goes, and whether it is to be removed at the end.
@@ -104,92 +130,17 @@ fn remove(path: &std::path::Path) {
     }
 }
 
-fn region(topology: &Topology, index: usize) -> String {
-    let number = index % topology.regions;
-    let name = topology.latency.regions().get(number).map(String::as_str).or(REGIONS.get(number).copied());
-    name.map_or_else(|| format!("region-{}", number + 1), str::to_owned)
-}
-
-fn options(
-    demo: &Demo,
-    topology: &Topology,
-    index: usize,
-    path: &std::path::Path,
-    files: FileBudget,
-    beginning: Beginning,
-) -> Result<NodeOptions> {
-    let local = |port: u16| SocketAddr::from(([127, 0, 0, 1], port));
-    let locality: Locality =
-        topology::locality(&region(topology, index), index / topology.regions, topology.zones).parse()?;
-    let data = path.join(format!("n{}", index + 1));
-    super::permissions::protect_store(&data);
-
-    Ok(NodeOptions {
-        data,
-        sql_addr: local(demo.sql_port + index as u16),
-        rpc_addr: local(0),
-        advertise_addr: None,
-        http_addr: local(demo.http_port + index as u16),
-        security: SecurityMode::Insecure,
-        access: Arc::new(Access::load(None, None)?),
-        reload_requests: Arc::default(),
-        files,
-        locality,
-        time: Arc::new(NodeTime::configured(topology.clock_error)),
-        settings: kv::Settings::default(),
-        memory: MemoryBudget::of(machine_bytes() / topology.nodes),
-        stalls: Arc::default(),
-        drain_grace: Duration::ZERO,
-        faulty: topology.latency != Latency::NONE,
-        fault_hooks: false,
-        beginning,
-    })
-}
-
-async fn start(
-    demo: &Demo,
-    topology: &Topology,
-    path: &std::path::Path,
-    runtimes: &Runtimes,
-) -> Result<Vec<RunningNode>> {
-    let files = FileBudget::of(raise_file_limit(), machine_bytes(), topology.nodes);
-    let first = StartingNode::open(options(demo, topology, 0, path, files, Beginning::Bootstrap)?, runtimes).await?;
-    let address = first.rpc_address().to_owned();
-    let others = (1..topology.nodes).map(|index| {
-        let join = Beginning::Join(vec![address.clone()]);
-        async move {
-            let node = StartingNode::open(options(demo, topology, index, path, files, join)?, runtimes).await?;
-            node.serve().await
-        }
-    });
-    let (first, others) = tokio::join!(first.serve(), futures::future::try_join_all(others));
-    let mut nodes = vec![first?];
-    nodes.extend(others?);
-    Ok(nodes)
-}
-
-fn set_latency(topology: &Topology, nodes: &[RunningNode]) {
-    for (from, node) in nodes.iter().enumerate() {
-        for (to, peer) in nodes.iter().enumerate() {
-            let delay = topology.latency.round_trip(from % topology.regions, to % topology.regions) / 2;
-            if let Some(faults) = node.faults() {
-                faults.set(NodeId(peer.node_id()), LinkFault { delay, cut: false });
-            }
-        }
-    }
-}
-
-fn welcome(demo: &Demo, topology: &Topology, nodes: &[RunningNode], temporary: bool) -> String {
+fn welcome(demo: &Demo, topology: &Topology, nodes: &[Member], temporary: bool) -> String {
     let mut lines = vec![format!("\nMeridian {}: {} nodes in this process\n", env!("CARGO_PKG_VERSION"), nodes.len())];
-    for (index, node) in nodes.iter().enumerate() {
-        let (sql, http) = (node.sql_addr(), node.http_addr());
-        lines.push(format!(
+    for node in nodes {
+        let (sql, http) = (node.sql_addr, node.http_addr);
+        lines.push(if demo.opens_shell() { node.status() } else { format!(
             "  node {} in {:<10} psql -h {} -p {} -U postgres    postgresql://postgres@{sql}/postgres    http://{http}/metrics",
-            node.node_id(),
-            region(topology, index),
+            node.id,
+            node.region,
             sql.ip(),
             sql.port(),
-        ));
+        )});
     }
     lines.push(match &topology.latency {
         Latency::Uniform(Duration::ZERO) => {
@@ -201,15 +152,20 @@ fn welcome(demo: &Demo, topology: &Topology, nodes: &[RunningNode], temporary: b
         let error = topology.clock_error;
         lines.push(format!("  Clock error: {error:?}, so a commit takes at least {:?}.", 2 * error));
     }
-    if demo.global {
+    if demo.global && !demo.opens_shell() {
         lines.push(format!(
             "  The database \"{0}\" has tables of each locality. In psql, enter: \\c {0}",
-            sample::DATABASE
+            sample::SHOP.database
         ));
     }
     lines
         .push("  INSECURE: every connection from this machine is trusted, as any role, without a password.".to_owned());
-    if temporary {
+    if demo.opens_shell() {
+        lines.extend(temporary.then(|| "  The data is deleted when you quit.".to_owned()));
+        lines.push(format!("\n  Console: http://{}/", nodes[0].http_addr));
+        lines.push(format!("  Drivers: postgresql://postgres@{}/postgres", nodes[0].sql_addr));
+        lines.extend(nodes.last().map(|last| format!("  To lose a region, enter: \\demo stop {}\n", last.region)));
+    } else if temporary {
         lines.push("  The data is gone when this ends. Ctrl-C ends it.".to_owned());
     }
     lines.join("\n")

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   meridian demo                  a whole cluster in this process, to try things on
+//!   meridian sql                   a SQL shell
 //!   meridian start-single-node     one node by itself
 //!   meridian start --join …        one node of a cluster, a process each
 //!   meridian init                  makes nodes that were started with --join into a cluster
@@ -40,6 +41,7 @@ pub fn main() -> ExitCode {
     sql::install_meter(pgwire_server::allocator::held_bytes);
     let result = match arguments.command {
         Command::Demo(demo) => demo::run(&demo),
+        Command::Sql(sql) => meridian_shell::run(&sql, None),
         Command::StartSingleNode(start) => start::run_single(start),
         Command::Start(start) => start::run(start),
         Command::Init(init) => init::run(&init),

@@ -12,11 +12,15 @@ use pgwire_server::node::Runtimes;
 
 /// Returns when the process is asked to stop.
 pub(super) async fn stop_signal() -> Result<()> {
-    let mut terminate = signal(SignalKind::terminate()).context("signals cannot be received")?;
     tokio::select! {
-        _ = terminate.recv() => {}
-        interrupted = tokio::signal::ctrl_c() => interrupted.context("signals cannot be received")?,
+        terminated = terminate_signal() => terminated,
+        interrupted = tokio::signal::ctrl_c() => interrupted.context("signals cannot be received"),
     }
+}
+
+/// Returns on SIGTERM.
+pub(super) async fn terminate_signal() -> Result<()> {
+    signal(SignalKind::terminate()).context("signals cannot be received")?.recv().await;
     Ok(())
 }
 

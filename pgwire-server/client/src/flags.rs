@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
-use tokio_postgres::config::SslMode;
-use tokio_postgres::{AsyncMessage, Client, Config};
-use tokio_postgres_rustls::MakeRustlsConnect;
+use clock::Tasks;
+use tokio_postgres::config::{Host, SslMode, TargetSessionAttrs};
+use tokio_postgres::{AsyncMessage, Client, Config, NoTls};
 
-use crate::Target;
+use crate::target::Target;
 
 const DEFAULT_PORT: u16 = 7432;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -42,15 +42,21 @@ impl ConnectionFlags {
     /// Opens a session whose warnings go to standard error.
     ///
     /// # Errors
-    /// As [`ConnectionFlags::target`] and [`Target::connect`].
+    /// When a flag is invalid, or the server cannot be reached or refuses the log-in.
     pub async fn connect(&self) -> Result<Client> {
-        let warn = |message| match message {
-            AsyncMessage::Notice(notice) if notice.severity() == "WARNING" => {
-                eprintln!("WARNING: {}", notice.message().replace(char::is_control, " "));
+        let log_in = async |config: &Config, socket| config.connect_raw(socket, NoTls).await;
+        let (client, mut connection) = self.target()?.connect(log_in).await?;
+        drop(Tasks::on(tokio::runtime::Handle::current()).spawn("sql connection", async move {
+            // After an error the client's requests fail, which reports it.
+            while let Some(Ok(message)) = std::future::poll_fn(|context| connection.poll_message(context)).await {
+                if let AsyncMessage::Notice(notice) = message
+                    && notice.severity() == "WARNING"
+                {
+                    eprintln!("WARNING: {}", notice.message().replace(char::is_control, " "));
+                }
             }
-            _ => {}
-        };
-        self.target()?.connect(warn).await
+        }));
+        Ok(client)
     }
 
     /// Applies the defaults and reads the certificates.
@@ -71,7 +77,7 @@ impl ConnectionFlags {
         let database = self.database.as_deref().or(config.get_dbname()).unwrap_or("postgres").to_owned();
         let application = config.get_application_name().unwrap_or("meridian").to_owned();
         let timeout = config.get_connect_timeout().copied().unwrap_or(CONNECT_TIMEOUT);
-        config.user(&user).dbname(database).application_name(application).connect_timeout(timeout);
+        config.user(&user).dbname(database).application_name(application);
         if let (None, Ok(password)) = (config.get_password(), std::env::var("PGPASSWORD")) {
             config.password(password);
         }
@@ -81,10 +87,23 @@ impl ConnectionFlags {
             [SslMode::Prefer, mode].contains(&config.get_ssl_mode()),
             "the URL's sslmode does not fit: TLS is used if and only if --certs-dir is given"
         );
-        config.ssl_mode(mode);
-        let tls = MakeRustlsConnect::new(crate::tls::config(self.certs_dir.as_deref(), &user)?);
-        Ok(Target { config, tls })
+        // The driver gets a socket that is encrypted already.
+        config.ssl_mode(SslMode::Disable);
+        let tls = self.certs_dir.as_deref().map(|directory| crate::tls::connector(directory, &user)).transpose()?;
+        Ok(Target { servers: servers(&config)?, config, tls, timeout })
     }
+}
+
+fn servers(config: &Config) -> Result<Vec<(String, u16)>> {
+    ensure!(
+        config.get_hostaddrs().is_empty() && config.get_target_session_attrs() == TargetSessionAttrs::Any,
+        "--url does not support hostaddr or target_session_attrs"
+    );
+    let server = |(host, port): (&Host, &u16)| match host {
+        Host::Tcp(host) => Ok((host.clone(), *port)),
+        Host::Unix(_) => bail!("Meridian does not listen on Unix sockets"),
+    };
+    config.get_hosts().iter().zip(config.get_ports().iter().cycle()).map(server).collect()
 }
 
 /// Takes `db1`, `db1:7432`, `::1` and `[::1]:7432`.

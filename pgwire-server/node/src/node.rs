@@ -471,6 +471,7 @@ impl RunningNode {
             self.kv.halt().await;
             self.connections.stop().await;
             self.http_tasks.stop().await;
+            self.query_tasks.stop().await;
             self.client_tasks.stop().await;
             self.transport.close();
             self.raft_tasks.stop().await;
