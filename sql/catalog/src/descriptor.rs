@@ -223,6 +223,9 @@ pub struct TableDescriptor {
     /// What COMMENT ON has said of it and of its parts.
     #[serde(rename = "comments", default, skip_serializing_if = "Vec::is_empty")]
     pub comments: Vec<(TablePart, String)>,
+    /// Set by RESTORE: new row IDs count from this time or later, so they are above the restored ones.
+    #[serde(rename = "row_id_floor_ns", default, skip_serializing_if = "Option::is_none")]
+    pub row_id_floor_ns: Option<u64>,
     /// The schema change job that is working on it.
     #[serde(rename = "pending", default, skip_serializing_if = "Option::is_none")]
     pub pending: Option<PendingChange>,

@@ -113,6 +113,16 @@ impl JobStep {
         self.writer.put(&self.transaction, descriptor).await.map_err(retry_waits)
     }
 
+    /// Writes objects, and takes all their locks in one request.
+    pub async fn put_all(&mut self, descriptors: Vec<Descriptor>) -> Result<(), SqlError> {
+        self.writer.gather_locks();
+        for descriptor in descriptors {
+            self.put(descriptor).await?;
+            tokio::task::yield_now().await;
+        }
+        self.writer.lock_gathered(&self.transaction, false).await.map_err(retry_waits)
+    }
+
     /// Removes an object.
     pub async fn delete(&mut self, id: u32) -> Result<(), SqlError> {
         self.writer.delete(&self.transaction, id).await.map_err(retry_waits)

@@ -45,6 +45,15 @@ pub async fn write(database: &Database, table_id: u32, indexes: &IndexZones) -> 
     Ok(transaction.commit().await.map(drop)?)
 }
 
+/// Replaces the zones of tables that a job loads before they have descriptors. The sweep ignores them: the job removes them
+/// by writing no spans. REQUIRES: `owner` is an OID that was allocated for no database.
+///
+/// # Errors
+/// As any write.
+pub async fn write_owned(transaction: &Transaction, owner: u32, spans: Vec<SpanConfig>) -> Result<(), SqlError> {
+    zones::write(transaction, owner.into(), spans).await
+}
+
 /// Follows a commit's change to a table: public indexes lose their provisional zones, and detached ones get some.
 pub(crate) async fn follow(
     transaction: &Transaction,

@@ -41,6 +41,8 @@ pub struct Catalog {
     pub explicit_locks: Vec<ExplicitLock>,
     /// The node's own, the same for all versions; they change by themselves.
     pub statistics: Arc<crate::Statistics>,
+    /// At least the [`crate::TableDescriptor::row_id_floor_ns`] of every table.
+    pub row_id_floor_ns: u64,
     /// The version that last revoked all cached sequence values.
     pub(crate) sequence_epoch: u64,
     /// In a transaction's own copy: the sequences that it has created or changed.
@@ -363,6 +365,7 @@ impl Catalog {
         self.index_legacy_text(table.id, table.stored_definitions());
         self.function_indexed.extend(table.function_index_columns().next().map(|_| table.id));
         self.reserved.extend(table.has_pending_change().then_some(table.id));
+        self.row_id_floor_ns = self.row_id_floor_ns.max(table.row_id_floor_ns.unwrap_or(0));
         self.tables.insert(table.id, table);
     }
 

@@ -113,12 +113,23 @@ impl RowIds {
     /// IDs for rows written through this node, above all it has given in a former life, as long as it gave fewer than a
     /// million a second since.
     pub fn new(node: u64, now_ns: u64) -> Self {
-        let micros = (now_ns / 1_000) & ((1 << (63 - NODE_BITS)) - 1);
-        RowIds { node: node % (1 << NODE_BITS), newest: AtomicU64::new(micros) }
+        RowIds { node: node % (1 << NODE_BITS), newest: AtomicU64::new(Self::count_at(now_ns)) }
     }
 
-    /// The next one.
-    pub fn next(&self) -> i64 {
+    /// The lowest floor that puts new IDs above this one, in nanoseconds since the Unix epoch.
+    pub fn floor_above(id: i64) -> u64 {
+        (id.max(0).cast_unsigned() >> NODE_BITS) * 1_000
+    }
+
+    fn count_at(time_ns: u64) -> u64 {
+        (time_ns / 1_000) & ((1 << (63 - NODE_BITS)) - 1)
+    }
+
+    /// The next one, as if the node had started no earlier than `floor_ns`. REQUIRES: that time is in the past.
+    pub fn next(&self, floor_ns: u64) -> i64 {
+        if self.newest.load(Ordering::Relaxed) < Self::count_at(floor_ns) {
+            self.newest.fetch_max(Self::count_at(floor_ns), Ordering::Relaxed);
+        }
         let count = self.newest.fetch_add(1, Ordering::Relaxed) + 1;
         ((count << NODE_BITS) | self.node) as i64
     }

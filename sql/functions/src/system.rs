@@ -80,8 +80,10 @@ pub(super) fn register(r: &mut Registry) {
     r.set("pg_partition_tree", &[Arg::Is(Regclass)], Ret::Columns(PARTITION), |_, _| Ok(Box::new(std::iter::empty())));
     settings(r);
     connection(r);
-    r.strict("unique_rowid", &[], PgType::Int8, |call, _| Ok(Datum::Int8(call.context.session.row_ids.next())))
-        .volatile();
+    r.strict("unique_rowid", &[], PgType::Int8, |call, _| {
+        Ok(Datum::Int8(call.context.session.row_ids.next(call.context.catalog.row_id_floor_ns)))
+    })
+    .volatile();
     r.polymorphic("num_nulls", &[Arg::Any; 2], Ret::Is(Int4), |_, a| Ok(count_nulls(a, true)))
         .variadic()
         .called_on_null();

@@ -57,7 +57,7 @@ pub(crate) fn calls_routine(expression: &Definition) -> bool {
 /// Updates the lists of types that a descriptor uses, and whether writing a table's rows calls routines.
 ///
 /// Legacy text has no edges, so a descriptor that has some also keeps its previous entries.
-pub(crate) fn summarize(object: &mut Descriptor, catalog: &Catalog) {
+pub fn summarize(object: &mut Descriptor, catalog: &Catalog) {
     // A domain also lists the row types that it uses, so that a cycle through a table is found.
     let is_type = matches!(object, Descriptor::Type(_));
     let type_id = |ObjectAddress { descriptor, part }| match catalog.row_type(descriptor) {

@@ -77,6 +77,7 @@ mod write;
 mod zone;
 
 pub use context::{Ddl, Node};
+pub use definitions::summarize;
 pub use dispatch::execute;
 pub use host::{Host, Scope, SubmittedJob, Work};
 pub use job::{register_schema_changes, wait_for_jobs};
@@ -85,6 +86,7 @@ pub use migration::start_migration;
 pub use names::table_or_index;
 pub use partition::{partition_by, show_partitions};
 pub use region::show::{region_report, region_report_columns};
+pub use residency::wait_for_placement;
 pub use schema_usage::require_schema_usage;
 pub use setting_value::{dotted_name, setting_text, setting_value};
 pub use split::split_at;

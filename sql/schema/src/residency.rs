@@ -102,7 +102,18 @@ pub(crate) async fn place(
     for (table_id, indexes) in tables {
         provisional_zones::write(database, *table_id, indexes).await?;
     }
+    wait_for_placement(database, cluster, tables).await
+}
 
+/// Waits until no replica of some indexes is on a node that their committed zones forbid. May return a warning.
+///
+/// # Errors
+/// 55000 if the ranges do not move within a minute.
+pub async fn wait_for_placement(
+    database: &Database,
+    cluster: &dyn ClusterView,
+    tables: &[(u32, IndexZones)],
+) -> Result<Option<SqlError>, SqlError> {
     let mut base = cluster.base_zone()?;
     for (name, value) in NamedZone::Default.read(&*database.begin(TxnOptions::default())?).await? {
         base.set(&name, &value)?;

@@ -41,6 +41,7 @@ pub fn table(golden: &mut Golden, user_type: TypeDescriptor) -> TableDescriptor 
         skips_foreign_keys: true,
         row_security: row_security(golden, view.clone()),
         names_routines: true,
+        row_id_floor_ns: None,
         pending: None,
         view: Some(view),
         on_commit: Some(OnCommit::Drop),
@@ -53,6 +54,8 @@ pub fn table(golden: &mut Golden, user_type: TypeDescriptor) -> TableDescriptor 
         lock: Some(TableLock { node: 5, incarnation: 6, number: 7 }),
     };
     golden.json("TableDescriptor, unlogged", TableDescriptor { is_unlogged: true, ..TableDescriptor::default() });
+    golden
+        .json("TableDescriptor, restored", TableDescriptor { row_id_floor_ns: Some(1), ..TableDescriptor::default() });
     golden.json_variants(variants!(ShadowState: DeleteOnly, WriteOnly, Logged(1)));
     let shadow = Some(golden.json("Shadow", Shadow { table: Box::default(), state: ShadowState::WriteOnly }));
     let pending = Some(golden.json("PendingChange", PendingChange { job: 1, uses: vec![2], shadow }));
