@@ -86,7 +86,8 @@ impl Constraints {
         self.counted.iter().map(|(_, count)| usize::from(*count)).sum()
     }
 
-    pub(super) fn filters(&self) -> impl Iterator<Item = &Filter> {
+    /// Every filter that it mentions.
+    pub fn filters(&self) -> impl Iterator<Item = &Filter> {
         let all = Some(&self.all).filter(|all| !all.0.is_empty());
         all.into_iter().chain(self.counted.iter().map(|(filter, _)| filter))
     }
@@ -132,7 +133,8 @@ impl LeasePreferences {
         self.0.iter().take_while(|filter| !filter.matches(locality)).count()
     }
 
-    pub(super) fn filters(&self) -> impl Iterator<Item = &Filter> {
+    /// Every filter that it mentions.
+    pub fn filters(&self) -> impl Iterator<Item = &Filter> {
         self.0.iter()
     }
 

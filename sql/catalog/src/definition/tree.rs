@@ -21,8 +21,9 @@ pub struct Definition(Arc<Tree>);
 /// A resolved expression or query. It can be indexed by each kind of ID.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Tree {
+    /// The format version.
     #[serde(rename = "format", deserialize_with = "supported_format")]
-    format: u32,
+    pub format: u32,
     /// The top of the tree.
     #[serde(rename = "root")]
     pub root: Root,
