@@ -14,6 +14,9 @@ use crate::samples::Summary;
 /// Executions that fill the caches and are not measured.
 const WARM_UP: u16 = 2;
 
+/// The fixed parts of a GLOBAL range's lead time and of a commit's travel time.
+const GLOBAL_MARGINS: Duration = Duration::from_millis(320);
+
 #[derive(Clone, Debug, Args)]
 pub(super) struct LatencyArguments {
     /// The number of executions that each median is taken from.
@@ -29,13 +32,11 @@ enum Cost {
     PrimaryRead,
     /// Replication in the primary region, and round trips there to check the key and to commit.
     PrimaryWrite,
-    /// Unless the row is at home, a round trip to all regions at once.
-    Search,
     /// Replication at home.
     HomeWrite,
     /// Replication at home, and a round trip to all regions at once.
     UniqueWrite,
-    /// The lead of the closed timestamp, which the range derives from its own measurements.
+    /// The range's lead time, round trips to the primary region to refresh and to commit, and commit wait.
     Lead,
 }
 
@@ -49,7 +50,7 @@ const STATEMENTS: [(&str, &str, Cost); 10] = [
     ),
     ("BY TABLE: insert", "INSERT INTO by_table VALUES ({new}, 0)", Cost::PrimaryWrite),
     ("BY ROW: read a local row", "SELECT n FROM by_row WHERE id = {own}", Cost::Nothing),
-    ("BY ROW: read a row of the primary region", "SELECT n FROM by_row WHERE id = 0", Cost::Search),
+    ("BY ROW: read a row of the primary region", "SELECT n FROM by_row WHERE id = 0", Cost::PrimaryRead),
     ("BY ROW: update a local row", "UPDATE by_row SET n = n + 1 WHERE id = {own}", Cost::HomeWrite),
     ("BY ROW: insert with a generated UUID", "INSERT INTO by_uuid (parent) VALUES ({own})", Cost::HomeWrite),
     ("BY ROW: insert with a given key", "INSERT INTO by_row VALUES ({new}, 0)", Cost::UniqueWrite),
@@ -91,8 +92,7 @@ pub(super) async fn run(cluster: &Cluster, arguments: &LatencyArguments) -> Resu
             // Staggered, so that short statements do not compete for the processors.
             tokio::time::sleep(Duration::from_millis(150) * index as u32).await;
             let measured = median_ms(client, sql, *region, arguments.samples).await.context(sql)?;
-            let theory = cost.theory(cluster.config(), *goal, *region);
-            let theory = theory.map_or("lead".to_owned(), |time| time.as_millis().to_string());
+            let theory = cost.theory(cluster.config(), *goal, *region).as_millis();
             anyhow::Ok(format!(" {measured:.0} ({theory}) |"))
         });
         println!("| {name} |{}", try_join_all(cells).await?.concat());
@@ -114,7 +114,7 @@ async fn median_ms(client: &Client, sql: &str, region: usize, samples: u16) -> R
 }
 
 impl Cost {
-    fn theory(self, config: &ClusterConfig, goal: Goal, gateway: usize) -> Option<Duration> {
+    fn theory(self, config: &ClusterConfig, goal: Goal, gateway: usize) -> Duration {
         let trips =
             |from| (0..config.regions).filter(move |to| *to != from).map(move |to| config.latency.round_trip(from, to));
         let replication = |home| trips(home).min().filter(|_| goal == Goal::Region).unwrap_or_default();
@@ -122,15 +122,16 @@ impl Cost {
         // Commit wait runs beside the round trips.
         let write = |time: Duration| time.max(2 * config.clock_error);
 
-        Some(match self {
+        match self {
             Cost::Nothing => Duration::ZERO,
             Cost::PrimaryRead => primary,
             Cost::PrimaryWrite => write(2 * primary + replication(0)),
-            Cost::Search if gateway == 0 => Duration::ZERO,
-            Cost::Search => farthest,
             Cost::HomeWrite => write(replication(gateway)),
             Cost::UniqueWrite => write(farthest + replication(gateway)),
-            Cost::Lead => return None,
-        })
+            Cost::Lead => {
+                let delivery = trips(0).max().unwrap_or_default() / 2;
+                GLOBAL_MARGINS + replication(0) + delivery + 2 * primary + 4 * config.clock_error
+            }
+        }
     }
 }
