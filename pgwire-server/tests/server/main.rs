@@ -16,6 +16,7 @@ mod optimizer;
 mod privacy;
 mod reference;
 mod reload;
+mod shell;
 mod spilling;
 mod startup;
 mod statement_log;

@@ -62,9 +62,6 @@ pub(super) async fn create(node: SocketAddr, sample: &Sample, regions: &[&str]) 
         with_session(node, UNFINISHED, async |client| fill(client, sample.script).await).await?;
         admin.batch_execute(&format!("ALTER DATABASE {UNFINISHED} RENAME TO {database}")).await?;
 
-        if !sample.is_multi_region {
-            return Ok(());
-        }
         tokio::time::timeout(PLACEMENT_TIMEOUT, wait_for_placement(admin)).await.unwrap_or_else(|_| {
             println!("Some replicas are not in place yet. SHOW ZONE VIOLATIONS lists them.");
             Ok(())
