@@ -288,7 +288,7 @@ pub(super) struct Start {
     /// Address that other nodes use to reach this one. [default: --rpc-addr]
     #[arg(long, value_name = "ADDR")]
     pub advertise_addr: Option<String>,
-    /// Listen address for /health and /metrics.
+    /// Listen address for the web console, /health and /metrics.
     #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:7480")]
     pub http_addr: SocketAddr,
     /// Comma-separated RPC addresses of some nodes of the cluster, which may include this one. Required by `start`,

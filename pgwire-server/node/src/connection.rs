@@ -18,7 +18,7 @@
 //! Knows nothing of what statements mean. Source: the PostgreSQL manual, "Message Flow".
 
 mod admit;
-mod authentication;
+pub(crate) mod authentication;
 mod copy;
 mod disconnect;
 mod extended;
@@ -60,6 +60,7 @@ pub use refusal::refuse;
 use rows::Scratch;
 pub use shutdown::Shutdown;
 use shutdown::ShutdownListener;
+pub(crate) use startup::Socket;
 
 /// What the connections of a node share.
 pub struct Shared {

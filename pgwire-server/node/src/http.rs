@@ -1,10 +1,12 @@
-//! The HTTP port: `/health` for load balancers, `/health/live` for process supervisors, `/metrics` for Prometheus, and,
-//! only with fault hooks switched on, `POST /faults/…` for tests.
+//! The HTTP port: `/health` for load balancers, `/health/live` for process supervisors, `/metrics` for Prometheus, the web
+//! console at `/`, and, only with fault hooks switched on, `POST /faults/…` for tests.
 
+mod console;
 mod faults;
+mod listener;
 mod probe;
+mod reports;
 
-use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
 use axum::Router;
@@ -12,15 +14,21 @@ use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
+use axum::serve::ListenerExt;
 use clock::Tasks;
 use kv::node::Waiting;
-use raft_groups::network::{AcceptedSocket, BoundedListener};
+use meridian_console::{Client, Exposure, Monitor};
+use raft_groups::network::BoundedListener;
 use tokio::task::JoinHandle;
 
+use crate::access::Access;
 use crate::faults::Hooks;
 use crate::metrics::{Metrics, Readings};
+use console::ConsoleBackend;
+use listener::HttpListener;
 pub use probe::NodeProbe;
 use probe::Observation;
+pub(crate) use reports::exchange_reports;
 
 /// What the HTTP port answers from.
 #[derive(Clone)]
@@ -33,6 +41,8 @@ pub struct HttpState {
     pub waiting: Waiting,
     /// Its counters.
     pub metrics: Arc<Metrics>,
+    /// The reports of all nodes, for the console.
+    pub monitor: Arc<Monitor>,
     /// What the node may be made to suffer, where that may be set from outside.
     pub faults: Option<Hooks>,
 }
@@ -55,7 +65,15 @@ impl HttpState {
 }
 
 /// Serves on a bound listener until the task is ended.
-pub fn serve(listener: BoundedListener, state: HttpState, tasks: &Tasks) -> JoinHandle<()> {
+pub fn serve(
+    listener: BoundedListener,
+    state: HttpState,
+    access: Arc<Access>,
+    exposure: Exposure,
+    tasks: &Tasks,
+) -> JoinHandle<()> {
+    let backend = Arc::new(ConsoleBackend::new(state.clone(), listener.address()));
+    let console = meridian_console::router(backend, Arc::clone(&state.monitor), exposure);
     let router = Router::new()
         .route("/health", get(health))
         .route("/health/live", get(live))
@@ -65,28 +83,16 @@ pub fn serve(listener: BoundedListener, state: HttpState, tasks: &Tasks) -> Join
         .route("/faults/clock", post(faults::set_clock))
         .route("/faults/disk", post(faults::set_disk))
         .route("/faults/engine", post(faults::set_engine))
-        .with_state(state);
+        .with_state(state)
+        .merge(console);
+
+    // axum passes a custom listener's address type to handlers only through this wrapper.
+    let listener = HttpListener::new(listener, access).tap_io(|_| ());
     tasks.spawn("http", async move {
-        if let Err(error) = axum::serve(HttpListener(listener), router).await {
+        if let Err(error) = axum::serve(listener, router.into_make_service_with_connect_info::<Client>()).await {
             tracing::error!(%error, "the HTTP port stopped");
         }
     })
-}
-
-/// Admits no socket, so the oldest connections make room when the port is full.
-struct HttpListener(BoundedListener);
-
-impl axum::serve::Listener for HttpListener {
-    type Io = AcceptedSocket;
-    type Addr = SocketAddr;
-
-    async fn accept(&mut self) -> (AcceptedSocket, SocketAddr) {
-        self.0.accept().await
-    }
-
-    fn local_addr(&self) -> std::io::Result<SocketAddr> {
-        Ok(self.0.address())
-    }
 }
 
 /// Always 200: a node that needs a restart exits by itself.
@@ -143,11 +149,15 @@ async fn metrics(State(state): State<HttpState>) -> Response {
         }
         Err(answer) => return answer,
     };
+    rendered(&state.metrics, readings(&state, observation))
+}
+
+fn readings(state: &HttpState, observation: Observation) -> Readings {
     let ready = observation.problem().is_none();
     let Observation { status, live_nodes, jobs, .. } = observation;
     let count = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
     let as_gauge = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
-    let readings = Readings {
+    Readings {
         replicas: count(status.replicas),
         leases: count(status.leases),
         requests: as_gauge(status.requests),
@@ -170,8 +180,7 @@ async fn metrics(State(state): State<HttpState>) -> Response {
             ("indeterminate", as_gauge(status.checks.indeterminate)),
             ("inconsistent", as_gauge(status.checks.inconsistent)),
         ],
-    };
-    rendered(&state.metrics, readings)
+    }
 }
 
 fn rendered(metrics: &Metrics, readings: Readings) -> Response {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   meridian (cli) ─▶ node: kv node ◀─ txn ◀─ sql ◀─ connections ◀─ clients
-//!                      └─ http: /health, /metrics
+//!                      └─ http: /health, /metrics, the web console
 //! ```
 //!
 //! [`node`] assembles a node from all the crates; [`connection`] serves one client; [`wire`] is the protocol; [`access`] says who comes in.

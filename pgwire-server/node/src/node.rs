@@ -25,7 +25,7 @@ mod watchdog;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -266,6 +266,25 @@ impl StartingNode {
         SqlPort::start(listener, startup, Arc::clone(access), Arc::clone(metrics), tasks)
     }
 
+    /// Starts answering health checks and serving the console's pages, which do not wait for the cluster either.
+    fn start_http_port(&self, listener: BoundedListener, waiting: &Waiting, metrics: &Arc<Metrics>) -> HttpState {
+        let state = HttpState {
+            node: Arc::default(),
+            transactions: Arc::default(),
+            waiting: waiting.clone(),
+            metrics: Arc::clone(metrics),
+            monitor: Arc::default(),
+            faults: self.hooks.clone(),
+        };
+        let exposure = meridian_console::Exposure {
+            requires_tls: self.options.access.client_tls().is_some(),
+            is_local_only: self.options.sql_addr.ip().to_canonical().is_loopback(),
+            advertised_address: self.rpc_address.clone(),
+        };
+        drop(http::serve(listener, state.clone(), Arc::clone(&self.options.access), exposure, &self.http));
+        state
+    }
+
     /// Becomes part of a cluster, and serves clients.
     ///
     /// # Errors
@@ -276,18 +295,11 @@ impl StartingNode {
         let transport = self.seen_transport();
         let settings = self.options.sql_settings(&*self.storage.dir);
         // From here on those who watch the node hear what it waits for.
-        let (metrics, waiting, probe) = (Metrics::new(), Waiting::default(), Arc::new(OnceLock::new()));
-        let (connections, transactions) = (self.clients.scope(), Arc::new(OnceLock::new()));
+        let (metrics, waiting) = (Metrics::new(), Waiting::default());
+        let connections = self.clients.scope();
         let sql_port = self.start_sql_port(sql_listener, &waiting, &metrics, &connections);
+        let http_state = self.start_http_port(http_listener, &waiting, &metrics);
         let begin = begin(self.options.beginning, &self.rpc_address, &transport, &self.storage);
-        let state = HttpState {
-            node: Arc::clone(&probe),
-            transactions: Arc::clone(&transactions),
-            waiting: waiting.clone(),
-            metrics: Arc::clone(&metrics),
-            faults: self.hooks,
-        };
-        drop(http::serve(http_listener, state, &self.http));
         let hlc = Arc::clone(&self.storage.hlc);
         let (time, memory) = (self.options.time, self.options.memory);
         let config = NodeConfig {
@@ -317,11 +329,12 @@ impl StartingNode {
         let admission = Admission::new(kv.store().load().clone(), connections.clone(), Arc::clone(&metrics));
         let shared = Arc::new(Shared { sql, admission, access, tasks, metrics, shutdown: Shutdown::default() });
         // The first and only word on them.
-        let _ = transactions.set(counts);
-        let _ = probe.set(NodeProbe::new(&kv, &shared));
+        let _ = http_state.transactions.set(counts);
+        let _ = http_state.node.set(NodeProbe::new(&kv, &shared));
         sql_port.open(Arc::clone(&shared));
         drop(connections.spawn("pg_reload_conf", reload::forward(shared.sql.clone(), self.options.reload_requests)));
         let kv = Arc::new(kv);
+        drop(connections.spawn("reports", http::exchange_reports(http_state, Arc::clone(&kv), shared.sql.clone())));
         drop(connections.spawn("compare time zone rules", time_zones::watch(Arc::clone(&shared))));
         drop(connections.spawn("drain", drain(Arc::clone(&kv), Arc::clone(&shared), self.options.drain_grace)));
         Ok(RunningNode {

@@ -31,6 +31,64 @@ pub(super) struct Channel {
     pub end_point: Option<Vec<u8>>,
 }
 
+/// What a client that the rules do not reject must still prove.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Proof {
+    /// It is trusted, or its certificate suffices.
+    Nothing,
+    Password,
+    Scram,
+}
+
+/// Applies the authentication rules, for the SQL port and for the console. `certified` is the certificate's user.
+///
+/// # Errors
+/// 28000 when no password would help.
+pub(crate) fn required_proof(
+    shared: &Shared,
+    visitor: Visitor<'_>,
+    certified: Option<&str>,
+) -> Result<Proof, SqlError> {
+    let Visitor { address, is_encrypted, database, user } = visitor;
+    let is_certified = certified == Some(user);
+    let refused = |message: String| Err(SqlError::new(code::INVALID_AUTHORIZATION_SPECIFICATION, message));
+    let whom = || {
+        format!(
+            "host \"{address}\", user \"{user}\", database \"{database}\", {}",
+            if is_encrypted { "SSL encryption" } else { "no encryption" }
+        )
+    };
+
+    let requirement = shared.access.rules().requirement(visitor, |role| shared.sql.is_member(user, role));
+    let lacks_certificate = match requirement.and_then(|requirement| requirement.certificate) {
+        Some(ClientCertificate::VerifyCa) => certified.is_none(),
+        Some(ClientCertificate::VerifyFull) => !is_certified,
+        None => false,
+    };
+    if lacks_certificate {
+        return refused(format!("connection requires a valid client certificate for user \"{user}\""));
+    }
+
+    match requirement.map(|requirement| requirement.method) {
+        None => refused(format!("no authentication rule for {}", whom())),
+        Some(Method::Reject) => refused(format!("an authentication rule rejects the connection for {}", whom())),
+        Some(Method::Trust) => Ok(Proof::Nothing),
+        Some(Method::Certificate | Method::CertificateOrScram) if is_certified => Ok(Proof::Nothing),
+        Some(Method::Certificate) => refused(format!("certificate authentication failed for user \"{user}\"")),
+        Some(Method::Password) => Ok(Proof::Password),
+        Some(Method::Scram | Method::CertificateOrScram) => Ok(Proof::Scram),
+    }
+}
+
+/// The user's password verifier, or one that matches nothing.
+pub(crate) fn verifier(shared: &Shared, user: &str) -> Verifier {
+    shared.sql.password_of(user).unwrap_or_else(|| Verifier::unmatchable(&shared.access.secret, user))
+}
+
+pub(crate) fn wrong_password(user: &str) -> SqlError {
+    SqlError::new(code::INVALID_PASSWORD, format!("password authentication failed for user \"{user}\""))
+}
+
 /// Returns once the client has shown that it is the user it says. `false`: it has left, as psql does to ask for a password.
 pub(super) async fn authenticate<S>(
     framed: &mut Framed<S>,
@@ -41,50 +99,19 @@ pub(super) async fn authenticate<S>(
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let (&Channel { address, is_encrypted, .. }, SessionParams { user, database, .. }) = (channel, params);
-    let refused = |message: String| Err(SqlError::new(code::INVALID_AUTHORIZATION_SPECIFICATION, message));
-    let whom = || {
-        format!(
-            "host \"{address}\", user \"{user}\", database \"{database}\", {}",
-            if is_encrypted { "SSL encryption" } else { "no encryption" }
-        )
-    };
-    let verifier =
-        || shared.sql.password_of(user).unwrap_or_else(|| Verifier::unmatchable(&shared.access.secret, user));
-
-    let visitor = Visitor { address, is_encrypted, database, user };
-    let requirement = shared.access.rules().requirement(visitor, |role| shared.sql.is_member(user, role));
-    let lacks_certificate = match requirement.and_then(|requirement| requirement.certificate) {
-        Some(ClientCertificate::VerifyCa) => channel.certified.is_none(),
-        Some(ClientCertificate::VerifyFull) => channel.certified.as_ref() != Some(user),
-        None => false,
-    };
-    if lacks_certificate {
-        return refused(format!("connection requires a valid client certificate for user \"{user}\""));
-    }
-
-    let is_proved = match requirement.map(|requirement| requirement.method) {
-        None => return refused(format!("no authentication rule for {}", whom())),
-        Some(Method::Reject) => {
-            return refused(format!("an authentication rule rejects the connection for {}", whom()));
-        }
-        Some(Method::Trust) => return Ok(true),
-        Some(Method::Certificate | Method::CertificateOrScram) if channel.certified.as_ref() == Some(user) => {
-            return Ok(true);
-        }
-        Some(Method::Certificate) => return refused(format!("certificate authentication failed for user \"{user}\"")),
-        Some(Method::Password) => {
+    let SessionParams { user, database, .. } = params;
+    let visitor = Visitor { address: channel.address, is_encrypted: channel.is_encrypted, database, user };
+    let is_proved = match required_proof(shared, visitor, channel.certified.as_deref())? {
+        Proof::Nothing => return Ok(true),
+        Proof::Password => {
             let password = ask(framed, Authentication::CleartextPassword).await?;
-            password.map(|password| password.strip_suffix(&[0]).is_some_and(|password| verifier().matches(password)))
+            let matches = |password: &[u8]| verifier(shared, user).matches(password);
+            password.map(|password| password.strip_suffix(&[0]).is_some_and(matches))
         }
-        Some(Method::Scram | Method::CertificateOrScram) => {
-            scram(framed, &verifier(), channel.end_point.as_deref()).await?
-        }
+        Proof::Scram => scram(framed, &verifier(shared, user), channel.end_point.as_deref()).await?,
     };
     match is_proved {
-        Some(false) => {
-            Err(SqlError::new(code::INVALID_PASSWORD, format!("password authentication failed for user \"{user}\"")))
-        }
+        Some(false) => Err(wrong_password(user)),
         proved => Ok(proved.is_some()),
     }
 }

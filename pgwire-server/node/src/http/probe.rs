@@ -83,6 +83,11 @@ impl NodeProbe {
         }
     }
 
+    /// What the node's SQL clients share. `None` once it has stopped.
+    pub(super) fn clients(&self) -> Option<Arc<Shared>> {
+        self.clients.upgrade()
+    }
+
     /// The current state, with the previous figures if the node does not respond. `None` once it has stopped.
     pub(super) async fn observe(&self) -> Option<Observation> {
         let admin = self.admin.upgrade()?;

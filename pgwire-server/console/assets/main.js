@@ -1,0 +1,56 @@
+// The frame around the pages, and routing by the URL's fragment.
+//
+// A page is a function that returns DOM nodes for the current data. It is called again whenever anything changes.
+
+import { currentSession, logOut } from "./lib/api.js";
+import { h, mount, redraw } from "./lib/dom.js";
+import { loadCluster } from "./model/cluster.js";
+import { loadProblems } from "./model/problems.js";
+import { jobsPage } from "./pages/jobs.js";
+import { loginPage } from "./pages/login.js";
+import { metricsPage } from "./pages/metrics.js";
+import { overviewPage } from "./pages/overview.js";
+import { problemsPage } from "./pages/problems.js";
+import { rangesPage } from "./pages/ranges.js";
+import { sessionsPage } from "./pages/sessions.js";
+import { statementsPage } from "./pages/statements.js";
+import { badge } from "./ui/widgets.js";
+
+const PAGES = [
+  { path: "#/", title: "Overview", view: overviewPage },
+  { path: "#/metrics", title: "Metrics", view: metricsPage },
+  { path: "#/ranges", title: "Ranges", view: rangesPage },
+  { path: "#/statements", title: "Statements", view: statementsPage },
+  { path: "#/sessions", title: "Sessions", view: sessionsPage },
+  { path: "#/jobs", title: "Jobs", view: jobsPage },
+  { path: "#/problems", title: "Problems", view: problemsPage },
+];
+
+function app() {
+  const session = currentSession();
+  if (!session) return loginPage();
+
+  const page = PAGES.find(({ path }) => path === location.hash) ?? PAGES[0];
+  document.title = `${page.title} · Meridian`;
+  return [topBar(page, session), h("main", { key: page.path }, page.view())];
+}
+
+function topBar(current, session) {
+  const cluster = loadCluster().data;
+  const problems = cluster ? loadProblems(cluster).problems : [];
+  const link = (page) =>
+    h("a", { href: page.path, "aria-current": page === current && "page" }, page.title,
+      page.view === problemsPage && problems.length > 0 && badge(problems.length, problems[0].tone));
+
+  return h("header.top-bar",
+    h("a.brand", { href: "#/" }, h("img", { src: "console/logo.svg", alt: "" }), "Meridian"),
+    h("nav", PAGES.map(link)),
+    h("div.account",
+      h("span.muted", session.user, cluster?.local && ` on node ${cluster.local.id}`),
+      h("button", { onclick: logOut }, "Log out")));
+}
+
+mount(document.getElementById("app"), app);
+addEventListener("hashchange", redraw);
+// Drawing refreshes the data that is due. A hidden tab is not drawn, so it sends no requests.
+setInterval(redraw, 1000);

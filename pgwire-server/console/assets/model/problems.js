@@ -1,0 +1,108 @@
+// The cluster's current problems. Each is `{ alert, tone, title, details, action }`; `alert` names its runbook entry.
+
+import * as format from "../lib/format.js";
+import { pollQuery } from "../lib/resources.js";
+import { sum } from "../lib/values.js";
+import { NODE_CHECKS } from "./node-checks.js";
+
+const HOUR = 3600;
+const BACKUP_AGE_MAX = 26 * HOUR;
+
+/** The problems, worst first; the checks that could not run; and whether some are still loading. */
+export function loadProblems(cluster) {
+  const skipped = [];
+  let isLoading = false;
+  const rows = (subject, { data, error }) => {
+    if (error) skipped.push(`${subject} could not be checked: ${error.message}`);
+    else if (!data) isLoading = true;
+    return error || !data ? [] : data.rows;
+  };
+
+  const silent = cluster.nodes.filter((node) => !node.isDown && !node.report);
+  if (silent.length > 0) skipped.push(`${nodeList(silent)} could not be checked: no recent report`);
+
+  const problems = [
+    ...cluster.regions.map(nodesDown),
+    unavailableRanges(rows("Ranges", pollQuery("unavailable-ranges", 5)), cluster),
+    underreplicatedRanges(cluster),
+    ...NODE_CHECKS.map((check) => checkNodes(check, cluster)),
+    failedJobs(rows("Jobs", pollQuery("jobs", 20)), cluster),
+    missingBackups(cluster.local?.report?.gauges ?? {}),
+  ].filter(Boolean);
+  problems.sort((a, b) => (b.tone === "bad") - (a.tone === "bad"));
+  return { problems, skipped, isLoading };
+}
+
+const nodeList = (nodes) => `${nodes.length === 1 ? "Node" : "Nodes"} ${format.list(nodes.map((node) => node.id))}`;
+const rangesAre = (count) => `${format.count(count, "range")} ${count === 1 ? "is" : "are"}`;
+
+function nodesDown(region) {
+  const down = region.nodes.filter((node) => node.isDown);
+  const lastSeen = Math.max(...down.map((node) => node.lastReport?.time ?? 0));
+
+  return down.length > 0 && {
+    alert: "NodeDown",
+    tone: "bad",
+    title: region.isDown && region.name
+      ? `Region ${region.name} is unreachable`
+      : `${nodeList(down)} ${down.length === 1 ? "is" : "are"} down`,
+    details: [`${nodeList(down)}: ${lastSeen ? `last heard at ${format.time(lastSeen)}` : "no heartbeat"}`],
+    action: "Check the machines and the network, and restart stopped nodes. For a node that will not return, run `meridian node decommission`.",
+  };
+}
+
+/** The query names the tables, but needs a replica of the range directory. The gauge is the fallback. */
+function unavailableRanges(rows, cluster) {
+  const listed = new Set(rows.map((row) => row.range_id)).size;
+  const count = listed || Math.max(...cluster.nodes.map((node) => node.report?.gauges.ranges_unavailable ?? 0));
+  const tables = rows.filter((row) => row.table_name).map((row) => `${row.database_name}.${row.table_name}`);
+
+  return count > 0 && {
+    alert: "RangesUnavailable",
+    tone: "bad",
+    title: `${listed ? "" : "At least "}${rangesAre(count)} unavailable`,
+    details: [tables.length > 0 ? `No quorum for data in ${format.list(tables)}` : "Too few voters are reachable for a quorum"],
+    action: "Bring back the missing nodes; the ranges then recover by themselves. If the nodes are lost for good, follow the disaster recovery guide.",
+  };
+}
+
+function underreplicatedRanges(cluster) {
+  const count = sum(cluster.nodes.map((node) => node.report?.gauges.ranges_underreplicated));
+
+  return count > 0 && {
+    alert: "RangesUnderreplicated",
+    tone: "warn",
+    title: `${rangesAre(count)} under-replicated`,
+    details: ["Fewer voters are live than configured"],
+    action: "Stop no more nodes. Restart the missing ones or add new ones; `SHOW ZONE VIOLATIONS` lists unmet constraints.",
+  };
+}
+
+/** One problem for all nodes that fail a check, with a line for each distinct finding. */
+function checkNodes({ find, ...problem }, cluster) {
+  const findings = Map.groupBy(cluster.nodes, (node) => node.report && find(node.report));
+  const details = [...findings].filter(([finding]) => finding).map(([finding, nodes]) => `${nodeList(nodes)}: ${finding}`);
+  return details.length > 0 && { ...problem, details };
+}
+
+function failedJobs(jobs, cluster) {
+  const failed = jobs.filter((job) => job.status === "failed" && job.finished > cluster.local?.lastReport.time - HOUR);
+
+  return failed.length > 0 && {
+    alert: "JobFailed",
+    tone: "warn",
+    title: `${format.count(failed.length, "job")} failed in the last hour`,
+    details: failed.slice(0, 3).map((job) => `Job ${job.job_id}: ${job.error}`),
+    action: "A failed job has been reverted. Correct the cause shown on the Jobs page, and run its statement again.",
+  };
+}
+
+function missingBackups({ backup_age_seconds: age, backup_schedules_failing: failing }) {
+  return (failing > 0 || age > BACKUP_AGE_MAX) && {
+    alert: "BackupTooOld",
+    tone: "warn",
+    title: failing > 0 ? `${format.count(failing, "backup schedule")} failed` : "The newest backup is old",
+    details: [age === undefined ? "No backup has succeeded" : `The newest backup is ${format.seconds(age)} old`],
+    action: "Find failing or paused schedules on the Jobs page. Check the destination and its credentials, then run `BACKUP`.",
+  };
+}

@@ -1,0 +1,100 @@
+// Sessions and lock waits on all nodes, with cancellation.
+
+import { h } from "../lib/dom.js";
+import * as format from "../lib/format.js";
+import { pollQuery } from "../lib/resources.js";
+import { integers } from "../lib/values.js";
+import { actionButton } from "../ui/action.js";
+import { codeColumn, column, filterInput, numberColumn, table, tableState } from "../ui/table.js";
+import { badge, heading, loaded, panel } from "../ui/widgets.js";
+
+const sessionState = tableState();
+const waitState = tableState();
+
+const isRunning = (session) => !session.state.startsWith("idle");
+
+/** Any client can set the application name, so sessions are hidden only while they look like one of our own polls. */
+const isConsolePoll = (session) =>
+  session.application_name === "meridian console" && /^(SHOW [A-Z ]+)?$/.test(session.statement) && session.statement_age < 1;
+
+const SESSION_COLUMNS = [
+  column("PID", "pid"),
+  column("Node", "node_id"),
+  column("User", "user_name"),
+  column("Database", "database"),
+  column("Application", "application_name"),
+  column("State", "state", stateBadge),
+  codeColumn("Last statement", "statement"),
+  numberColumn("Age", "statement_age", format.seconds),
+  column("", null, (session) => h("div.actions", isRunning(session) && cancelButton(session), terminateButton(session))),
+];
+
+export function sessionsPage() {
+  const sessions = pollQuery("sessions", 2);
+
+  return [
+    heading("Sessions", "Clients of all nodes, and the locks that they wait for.", filterInput(sessionState, "Filter sessions")),
+    panel("Lock waits", null, loaded(pollQuery("locks", 2), ({ rows }) => waitTable(rows, sessions.data?.rows ?? []))),
+    panel("Open sessions", null, loaded(sessions, ({ rows }) =>
+      table(sessionState, {
+        rows: rows.filter((session) => !isConsolePoll(session)),
+        columns: SESSION_COLUMNS,
+        emptyText: "No clients are connected.",
+        key: (session) => session.pid,
+        detail: (session) => h("pre", session.statement),
+      }))),
+  ];
+}
+
+function stateBadge(session) {
+  if (isRunning(session)) return badge(session.state, "busy");
+  return badge(session.state, session.state !== "idle" && "warn");
+}
+
+function waitTable(locks, sessions) {
+  const byPid = new Map(sessions.map((session) => [session.pid, session]));
+  const party = (lock, button) => {
+    const session = byPid.get(lock.pid);
+    if (!session) return h("p", lock.pid ? `PID ${lock.pid}` : `Transaction ${lock.transaction_id}`);
+    return h("div.party",
+      h("div", h("b", session.pid), ` ${session.user_name} `, stateBadge(session), h("code.clamp", session.statement)),
+      button(session));
+  };
+
+  const holders = locks.filter((lock) => lock.granted && lock.waiters !== "{}");
+  const blockers = (wait) => {
+    const found = holders.filter((lock) => lock.key === wait.key && integers(lock.waiters).includes(wait.pid));
+    return found.length > 0 ? found.map((lock) => party(lock, terminateButton)) : "–";
+  };
+
+  return table(waitState, {
+    rows: locks.filter((lock) => !lock.granted).sort((a, b) => b.age - a.age),
+    columns: [
+      { ...column("Waiting", "pid", (wait) => party(wait, cancelButton)), style: "third" },
+      { ...column("Blocked by", null, blockers), style: "third" },
+      { ...column("Lock", "table_name", (wait) => [wait.table_name, " ", badge(wait.mode), h("code.clamp", wait.key)]), style: "third" },
+      numberColumn("Wait", "age", format.seconds),
+    ],
+    emptyText: "No session is waiting for a lock.",
+  });
+}
+
+const cancelButton = ({ pid, user_name, statement }) =>
+  actionButton({
+    label: "Cancel query",
+    query: "cancel-query",
+    id: pid,
+    question: `Cancel the query of session ${pid} (${user_name})?`,
+    consequence: "Whichever statement the session is running when you confirm will fail. The client stays connected.",
+    statement,
+  });
+
+const terminateButton = ({ pid, user_name, statement }) =>
+  actionButton({
+    label: "End session",
+    query: "cancel-session",
+    id: pid,
+    question: `End session ${pid} (${user_name})?`,
+    consequence: "The client is disconnected. Its open transaction rolls back and releases its locks.",
+    statement,
+  });

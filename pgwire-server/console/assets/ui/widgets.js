@@ -1,0 +1,40 @@
+// Small parts that all pages share. A tone is "good", "warn", "bad" or "busy"; without one, a part is grey.
+
+import { h, update } from "../lib/dom.js";
+import * as format from "../lib/format.js";
+
+export const badge = (text, tone) => h("span.badge", { class: tone }, text);
+
+export const notice = (text, tone) => h("p.notice", { class: tone, role: "status" }, text);
+
+export const empty = (text) => h("p.empty", text);
+
+export const heading = (title, summary, ...controls) =>
+  h("div.heading", h("div", h("h1", title), h("p.muted", summary)), h("div.controls", controls));
+
+export const panel = (title, aside, ...content) =>
+  h("section.panel", { "aria-label": title }, h("header", h("h2", title), h("div.muted", aside)), content);
+
+/** Labelled values, from an object. */
+export const facts = (values) =>
+  h("dl.facts", Object.entries(values).map(([label, value]) => h("div", h("dt", label), h("dd", value))));
+
+/** A value with a bar for its share of the largest. */
+export const bar = (text, value, max) => h("span.bar", text, h("progress", { value: value ?? 0, max: max || 1 }));
+
+/** Buttons that set `state[field]`. Options are `[value, label]`. */
+export function choice(label, state, field, options) {
+  const button = ([value, text]) =>
+    h("button", { "aria-pressed": String(state[field] === value), onclick: () => update(state, { [field]: value }) }, text);
+  return h("div.choice", { role: "group", "aria-label": label }, options.map(button));
+}
+
+/** Shows a polled resource: `view(data)`, below any error or warnings. */
+export function loaded({ data, error, loadedAt }, view) {
+  const staleness = data ? ` Showing data from ${format.time(loadedAt)}.` : "";
+  const notices = h("div.notices",
+    error && notice(format.sentence(error.message) + staleness, error.status === 403 ? null : "bad"),
+    data?.warnings?.map((warning) => notice(format.sentence(warning), "warn")));
+
+  return [notices, data ? view(data) : !error && empty("Loading…")];
+}

@@ -1,0 +1,19 @@
+//! Golden bytes of the report between nodes.
+
+use golden::samples::*;
+
+use super::report::{NodeReport, TrafficRates};
+
+#[test]
+fn reports() {
+    let mut golden = golden::open!("reports");
+
+    golden::fields! { golden:
+        NodeReport {
+            node_id: U64, region: text(), unix_seconds: U64, status: text(), reason: text(),
+            round_trip_seconds: [(U64, 0.5)].into(), gauges: [(text(), 0.5)].into(), increases: [(text(), 0.5)].into(),
+            traffic: Some(TrafficRates::default()),
+        }
+        TrafficRates { latency: [(U64, 0.5)].into(), errors: [(text(), 0.5)].into() }
+    }
+}

@@ -1,0 +1,39 @@
+//! Every statement that the console can run. The only input from the browser is an integer or a listed column name.
+
+use crate::error::Error;
+
+/// Needs no quorum. Its privilege check also protects the monitor's data.
+pub(crate) const NODES: &str = "SHOW NODES";
+
+/// The columns by which the top statements can be chosen.
+const STATEMENT_ORDERS: [&str; 5] = ["total_exec_time", "calls", "p99_exec_time", "retries", "errors"];
+
+/// The text of a named query.
+pub(crate) fn statement(name: &str, argument: &str) -> Result<String, Error> {
+    let invalid = || Error::Invalid(format!("invalid argument {argument:?} for query {name:?}"));
+    let with_id = |verb: &str| argument.parse::<u64>().map(|id| format!("{verb} {id}")).map_err(|_| invalid());
+
+    Ok(match name {
+        "hot-ranges" => "SHOW HOT RANGES".to_owned(),
+        "ranges" => "SHOW RANGES".to_owned(),
+        "unavailable-ranges" => "SHOW UNAVAILABLE RANGES".to_owned(),
+        "range-decisions" => with_id("SHOW RANGE")? + " WHY",
+        "statements" => {
+            let order = STATEMENT_ORDERS.iter().find(|order| **order == argument).ok_or_else(invalid)?;
+            format!(
+                "SELECT * FROM pg_catalog.pg_statement_statistics WHERE queryid IS NOT NULL \
+                 ORDER BY {order} DESC NULLS LAST LIMIT 500"
+            )
+        }
+        "sessions" => "SHOW SESSIONS".to_owned(),
+        "locks" => "SHOW LOCKS".to_owned(),
+        "cancel-query" => with_id("CANCEL QUERY")?,
+        "cancel-session" => with_id("CANCEL SESSION")?,
+        "jobs" => "SELECT * FROM pg_catalog.pg_jobs ORDER BY finished DESC NULLS FIRST, created LIMIT 500".to_owned(),
+        "pause-job" => with_id("PAUSE JOB")?,
+        "resume-job" => with_id("RESUME JOB")?,
+        "cancel-job" => with_id("CANCEL JOB")?,
+        "schedules" => "SHOW SCHEDULES".to_owned(),
+        _ => return Err(Error::Invalid(format!("unknown query {name:?}"))),
+    })
+}

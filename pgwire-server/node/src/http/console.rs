@@ -1,0 +1,171 @@
+//! The node's side of the web console: log-ins and statements, under the rules of the SQL port.
+//!
+//! Each statement gets a new session, and its user is authenticated again. A changed password, rule or role therefore
+//! applies to the next request. Statements skip admission control, so that an overloaded node can be examined.
+
+mod statement;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use meridian_console::{Backend, Client, Error, Identity, QueryResult};
+use sql::{SessionParams, SqlError, code};
+use tokio::sync::Mutex;
+
+use super::HttpState;
+use crate::access::Visitor;
+use crate::connection::Shared;
+use crate::connection::authentication::{self, Proof};
+
+const STATEMENT_TIMEOUT: &str = "5s";
+
+/// Bounds a request even if the threads that serve clients hang.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// The superuser and the database that every cluster starts with.
+const BOOTSTRAP_NAME: &str = "postgres";
+
+pub(super) struct ConsoleBackend {
+    state: HttpState,
+    address: SocketAddr,
+    /// Held while a password is hashed, so that log-in attempts use at most one CPU.
+    hashing: Arc<Mutex<()>>,
+}
+
+impl ConsoleBackend {
+    pub fn new(state: HttpState, address: SocketAddr) -> Self {
+        ConsoleBackend { state, address, hashing: Arc::default() }
+    }
+
+    fn node(&self) -> Result<Arc<Shared>, Error> {
+        let Some(probe) = self.state.node.get() else {
+            let reason = self.state.waiting.told();
+            let reason = reason.as_deref().unwrap_or("it may be waiting for a quorum, or for `meridian init`");
+            return Err(Error::Unavailable(format!("the node is starting: {reason}")));
+        };
+        probe.clients().ok_or_else(|| Error::Unavailable("the node has stopped".to_owned()))
+    }
+
+    async fn authenticate(
+        &self,
+        node: &Arc<Shared>,
+        client: &Client,
+        mut identity: Identity,
+        password: String,
+    ) -> Result<Identity, SqlError> {
+        if needs_password(node, client, &identity.user, &identity.database)? {
+            let verifier = authentication::verifier(node, &identity.user);
+            identity.password_hash = Some(verifier.to_string());
+
+            let turn = Arc::clone(&self.hashing).lock_owned().await;
+            let matches = move || {
+                let _turn = turn;
+                !password.is_empty() && verifier.matches(password.as_bytes())
+            };
+            if !node.tasks.blocking(matches).await {
+                return Err(authentication::wrong_password(&identity.user));
+            }
+        }
+
+        // Opening a session checks LOGIN, CONNECT and the connection limits.
+        on_client_runtime(node, self.in_session(node, client, &identity, None)).await?;
+        Ok(identity)
+    }
+
+    /// Opens a session, runs the statement if there is one, and closes the session.
+    fn in_session(
+        &self,
+        node: &Arc<Shared>,
+        client: &Client,
+        identity: &Identity,
+        text: Option<String>,
+    ) -> BoxFuture<'static, Result<QueryResult, SqlError>> {
+        let params = SessionParams {
+            user: identity.user.clone(),
+            database: identity.database.clone(),
+            application_name: "meridian console".to_owned(),
+            settings: vec![("statement_timeout".to_owned(), STATEMENT_TIMEOUT.to_owned())],
+            has_tls: client.is_encrypted,
+        };
+        let sql = node.sql.clone();
+        let (client_address, server_address) = (client.address, self.address);
+
+        async move {
+            let mut session = sql.open_session(params).await?;
+            session.set_addresses(client_address, server_address);
+            let result = match text {
+                Some(text) => statement::run(&mut session, &text).await,
+                None => Ok(QueryResult::default()),
+            };
+            session.close().await;
+            result
+        }
+        .boxed()
+    }
+}
+
+#[async_trait]
+impl Backend for ConsoleBackend {
+    fn default_user(&self, client: &Client) -> Result<Option<String>, Error> {
+        let node = self.node()?;
+        let user = client.certified_user.as_deref().unwrap_or(BOOTSTRAP_NAME);
+        Ok((needs_password(&node, client, user, BOOTSTRAP_NAME) == Ok(false)).then(|| user.to_owned()))
+    }
+
+    async fn log_in(&self, client: &Client, user: &str, database: &str, password: &str) -> Result<Identity, Error> {
+        let node = self.node()?;
+        let claimed = Identity { user: user.to_owned(), database: database.to_owned(), password_hash: None };
+        let result = self.authenticate(&node, client, claimed, password.to_owned()).await;
+
+        if let Err(error) = &result {
+            node.metrics.clients.refused(error.code);
+            tracing::info!(%error, address = %client.address, "console log-in failed");
+        }
+        result.map_err(console_error)
+    }
+
+    async fn query(&self, client: &Client, identity: &Identity, statement: &str) -> Result<QueryResult, Error> {
+        let node = self.node()?;
+        if needs_password(&node, client, &identity.user, &identity.database).map_err(console_error)?
+            && identity.password_hash != Some(authentication::verifier(&node, &identity.user).to_string())
+        {
+            return Err(Error::Unauthenticated("the credentials have changed or expired".to_owned()));
+        }
+
+        let work = self.in_session(&node, client, identity, Some(statement.to_owned()));
+        on_client_runtime(&node, work).await.map_err(console_error)
+    }
+}
+
+fn needs_password(node: &Shared, client: &Client, user: &str, database: &str) -> Result<bool, SqlError> {
+    let visitor = Visitor { address: client.address.ip(), is_encrypted: client.is_encrypted, database, user };
+    Ok(authentication::required_proof(node, visitor, client.certified_user.as_deref())? != Proof::Nothing)
+}
+
+/// Keeps SQL off the thread that answers health checks. The work runs to its end even if the browser leaves.
+async fn on_client_runtime(
+    node: &Shared,
+    work: BoxFuture<'static, Result<QueryResult, SqlError>>,
+) -> Result<QueryResult, SqlError> {
+    match tokio::time::timeout(RESPONSE_TIMEOUT, node.tasks.spawn("console session", work)).await {
+        Ok(Ok(result)) => result,
+        Ok(Err(_)) => Err(SqlError::terminated()),
+        Err(_) => Err(SqlError::new(code::SYSTEM_ERROR, "the statement did not finish in time")),
+    }
+}
+
+fn console_error(error: SqlError) -> Error {
+    let message = error.message.clone();
+    match error.code {
+        code::INVALID_AUTHORIZATION_SPECIFICATION | code::INVALID_PASSWORD | code::INVALID_CATALOG_NAME => {
+            Error::Unauthenticated(message)
+        }
+        code::INSUFFICIENT_PRIVILEGE => Error::Forbidden(message),
+        other if matches!(other.get(..2), Some("22" | "42" | "55")) => Error::Invalid(message),
+        _ => Error::Unavailable(message),
+    }
+}
