@@ -7,6 +7,7 @@
 mod call_limits;
 mod cli;
 mod connections;
+mod console;
 mod corpus;
 mod health;
 mod long_keys;

@@ -16,9 +16,6 @@ const hasStatus = (...statuses) => ({ status, reason }) => statuses.includes(sta
 const nearLimit = (used, limit, fraction, unit = format.number) => ({ gauges }) =>
   gauges[limit] > 0 && gauges[used] > fraction * gauges[limit] && `${unit(gauges[used])} of ${unit(gauges[limit])} in use`;
 
-const increased = (counter, noun) => ({ increases }) =>
-  increases[counter] > 0 && `${format.count(increases[counter], noun)} in the last minute`;
-
 export const NODE_CHECKS = [
   {
     alert: "NodeNotReady",
@@ -86,6 +83,13 @@ export const NODE_CHECKS = [
     action: "Cancel large statements on the Sessions page, or give the node more memory.",
   },
   {
+    alert: "ClockErrorHigh",
+    tone: "warn",
+    title: "The clock error bound is high",
+    find: ({ gauges: { clock_error_seconds: error } }) => error > 0.05 && `commits wait up to ${format.seconds(2 * error)}`,
+    action: "Run `SHOW CLOCK` to see where the bound comes from, and check the machine's time synchronization.",
+  },
+  {
     alert: "CertificateExpiring",
     tone: "warn",
     title: "A certificate needs renewal",
@@ -120,14 +124,18 @@ export const NODE_CHECKS = [
     alert: "Overloaded",
     tone: "warn",
     title: "Nodes are overloaded",
-    find: increased("admission_sql_refused_total", "refused transaction"),
+    find: ({ increases: { admission_sql_wait_seconds_total: waited } }) =>
+      waited > 60 && `transactions queued for a total of ${format.seconds(waited)} in the last minute`,
     action: "Find the expensive statements and the hot ranges. Reduce the load or add nodes.",
   },
   {
     alert: "InternalErrors",
     tone: "warn",
     title: "Statements hit internal errors",
-    find: increased('sql_errors_total{code="XX000"}', "error"),
+    find: ({ increases }) =>
+      format.list(series(increases, "sql_errors_total")
+        .filter(({ label }) => label.startsWith("XX"))
+        .map(({ label, value }) => `${format.count(value, "error")} with SQLSTATE ${label} in the last minute`)),
     action: "Report a bug, with the node's log and the output of `meridian debug zip`.",
   },
   {

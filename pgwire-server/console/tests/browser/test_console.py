@@ -1,0 +1,217 @@
+"""Uses the console in headless Chromium, against real nodes. Run by `.ci/full console`."""
+
+import http.client
+import json
+import re
+import ssl
+import subprocess
+import tempfile
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import psycopg
+from playwright.sync_api import Locator, expect
+from support import BINARY, TIMEOUT_SECONDS, Node, chromium, new_page
+
+MARKUP = "<u>x</u>&amp;"
+PAGES = ["Overview", "Metrics", "Ranges", "Statements", "Sessions", "Jobs", "Problems"]
+
+
+class ConsoleTest(unittest.TestCase):
+    """Every test also fails on a script error, a policy violation or a request to another origin."""
+
+    def setUp(self) -> None:
+        self.home = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.pool = self.enterContext(ThreadPoolExecutor())
+        self.page = new_page(self.enterContext(chromium()))
+        self.messages: list[str] = []
+        self.hosts: set[str] = set()
+        self.page.on("pageerror", lambda error: self.messages.append(error.stack))
+        self.page.on("console", lambda message: self.messages.append(message.text))
+        self.page.on("request", lambda request: self.hosts.add(request.url.split("/")[2]))
+
+    def tearDown(self) -> None:
+        # Chromium logs each refused API call, and gives hints about forms.
+        self.assertEqual([text for text in self.messages if not text.startswith(("Failed to load", "[DOM]"))], [])
+        self.assertEqual(len(self.hosts), 1)
+
+    def start(self, *arguments: str) -> Node:
+        node = Node(self.home, *arguments)
+        self.addCleanup(node.kill)
+        return node
+
+    def connect(self, node: Node, **options: str) -> psycopg.Connection:
+        connection = node.connect(**options)
+        self.addCleanup(connection.close)
+        return connection
+
+    def visit(self, title: str) -> None:
+        self.page.get_by_role("link", name=title).click()
+        expect(self.page).to_have_title(f"{title} · Meridian")
+
+    def panel(self, title: str) -> Locator:
+        return self.page.get_by_role("region", name=title, exact=True)
+
+    def confirm(self, within: Locator, label: str) -> None:
+        within.get_by_role("button", name=label).click()
+        self.page.get_by_role("dialog").get_by_role("button", name=label).click()
+
+    def shows(self, text: str) -> None:
+        expect(self.page.locator("body")).to_contain_text(text)
+
+    def shows_markup_as_text(self, where: Locator) -> None:
+        expect(where).to_contain_text(MARKUP)
+        self.assertEqual(self.page.locator("u").count(), 0)
+
+    def log_in(self, user: str, password: str) -> None:
+        self.page.get_by_label("User").fill(user)
+        self.page.get_by_label("Password").fill(password)
+        self.page.get_by_role("button", name="Log in").click()
+
+    def test_pages_show_names_as_text(self) -> None:
+        node = self.start("start-single-node", "--insecure", f"--locality=region={MARKUP}")
+        sql = self.connect(node, application_name=MARKUP)
+        sql.execute(f'CREATE TABLE "{MARKUP}" (id int PRIMARY KEY, note text)')
+        sql.execute(f'ALTER TABLE "{MARKUP}" SPLIT AT VALUES (1)')
+        sql.execute(f'INSERT INTO "{MARKUP}" VALUES (1, %s), (2, %s)', [MARKUP, MARKUP])
+        self.page.goto(f"http://{node.http}/")
+        self.shows_markup_as_text(self.panel("Cluster map"))
+
+        with self.assertRaises(psycopg.errors.UniqueViolation):
+            sql.execute(f'CREATE UNIQUE INDEX CONCURRENTLY ON "{MARKUP}" (note)')
+        self.visit("Metrics")
+        self.shows_markup_as_text(self.panel("Throughput"))
+        expect(self.panel("Errors")).to_contain_text("23505")
+        expect(self.panel("Throughput").locator("path.line").first).to_be_attached()
+
+        for _ in range(1000):
+            sql.execute(f'SELECT note FROM "{MARKUP}" WHERE id = 1')
+        self.visit("Ranges")
+        self.shows_markup_as_text(self.panel("Hot ranges").locator("code").first)
+
+        self.visit("Statements")
+        self.page.get_by_label("Filter statements").fill("SELECT note")
+        self.page.get_by_role("row").filter(has_text="1,000").get_by_label("Details").click()
+        self.shows_markup_as_text(self.page.locator(".plan"))
+
+        for title, panel in [("Sessions", "Open sessions"), ("Jobs", "Jobs"), ("Problems", "Current problems")]:
+            self.visit(title)
+            self.shows_markup_as_text(self.panel(panel))
+
+        self.page.set_viewport_size({"width": 390, "height": 800})
+        for title in PAGES:
+            self.visit(title)
+            expect(self.page.get_by_text("Loading…")).to_have_count(0)
+            expect(self.page.locator(".notice.bad")).to_have_count(0)
+            expect(self.page.locator("html")).to_have_js_property("scrollWidth", 390)
+
+    def test_lock_waits_can_be_ended(self) -> None:
+        node = self.start("start-single-node", "--insecure")
+        holder, waiter = self.connect(node), self.connect(node)
+        holder.execute("CREATE TABLE t (id text PRIMARY KEY)")
+        holder.execute("INSERT INTO t VALUES (%s)", [MARKUP])
+        holder.execute("BEGIN; SELECT * FROM t FOR UPDATE")
+        self.page.goto(f"http://{node.http}/#/sessions")
+
+        waiting = self.pool.submit(waiter.execute, "DELETE FROM t")
+        self.shows_markup_as_text(self.panel("Lock waits"))
+        self.confirm(self.panel("Lock waits"), "Cancel query")
+        self.assertIsInstance(waiting.exception(TIMEOUT_SECONDS), psycopg.errors.QueryCanceled)
+
+        waiting = self.pool.submit(waiter.execute, "DELETE FROM t")
+        self.confirm(self.panel("Lock waits"), "End session")
+        self.assertEqual(waiting.result(TIMEOUT_SECONDS).rowcount, 1)
+
+    def test_jobs_can_be_controlled(self) -> None:
+        node = self.start("start-single-node", "--insecure")
+        sql = self.connect(node)
+        sql.execute("CREATE TABLE t AS SELECT generate_series(1, 1000) AS id")
+        sql.execute("CREATE FUNCTION slow(n int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT pg_sleep(1); SELECT n'")
+        building = self.pool.submit(sql.execute, "CREATE INDEX CONCURRENTLY ON t (slow(id))")
+
+        self.page.goto(f"http://{node.http}/#/jobs")
+        for label in ["Pause job", "Resume job", "Cancel job"]:
+            self.confirm(self.panel("Jobs"), label)
+        self.assertIsInstance(building.exception(TIMEOUT_SECONDS), psycopg.errors.QueryCanceled)
+
+    def test_loads_without_a_quorum(self) -> None:
+        for lost_region, headline in [("us", "Region us is unreachable"), ("eu", "Node 1 is down")]:
+            # With two nodes, every range needs the first.
+            first = self.start("start-single-node", "--insecure", f"--locality=region={lost_region}")
+            self.connect(first)
+            second = self.start("start", "--insecure", "--locality=region=eu", f"--join={first.rpc}")
+            self.connect(second)
+            self.page.goto("about:blank")
+            self.hosts.clear()
+            self.page.goto(f"http://{second.http}/")
+            expect(self.panel("Cluster map")).to_contain_text(re.compile(r"\d ms"))
+            expect(self.panel("Problems")).not_to_contain_text("no recent report")
+
+            first.kill()
+            self.shows("Nodes cannot run statements")
+            self.page.get_by_role("button", name="Log out").click()
+            self.log_in("postgres", "")
+            expect(self.page.locator("h1")).to_have_text(headline)
+            expect(self.page.locator(".node.is-down")).to_contain_text("Node 1")
+            expect(self.panel("Throughput").locator("path.line").first).to_be_attached()
+            self.shows("What to do")
+            self.visit("Sessions")
+            expect(self.panel("Open sessions").get_by_role("row").nth(1)).to_contain_text("postgres")
+            self.visit("Jobs")
+            expect(self.panel("Jobs").locator(".notice.bad")).to_be_visible()
+
+            second.kill()
+            self.visit("Overview")
+            self.shows("This node does not respond")
+
+    def test_secure_cluster(self) -> None:
+        certs = f"--certs-dir={self.home}"
+        for command in [["create-ca"], ["create-node", "127.0.0.1"], ["create-client", "postgres"]]:
+            subprocess.run([BINARY, "cert", *command, certs, f"--ca-key={self.home}/ca.key"], check=True)
+        certificate, key = (f"{self.home}/client.postgres.{suffix}" for suffix in ["crt", "key"])
+        node = self.start("start-single-node", certs)
+        sql = self.connect(node, sslcert=certificate, sslkey=key)
+        sql.execute("CREATE USER ann PASSWORD 'right'")
+
+        self.page.goto(f"http://{node.http}/")
+        expect(self.page).to_have_url(f"https://{node.http}/")
+        self.log_in("ann", "wrong")
+        self.shows("Password authentication failed")
+        self.log_in("ann", "right")
+        self.shows("privileges of pg_read_all_stats")
+
+        self.visit("Sessions")
+        superuser = self.page.get_by_role("row").filter(has_text="<insufficient privilege>")
+        self.confirm(superuser, "End session")
+        expect(self.page.get_by_role("dialog")).to_contain_text("superuser")
+        self.page.get_by_role("button", name="Back").click()
+
+        sql.execute("GRANT pg_monitor TO ann")
+        self.visit("Overview")
+        expect(self.panel("Cluster map")).to_contain_text("Node 1")
+        sql.execute("ALTER USER ann PASSWORD 'new'")
+        expect(self.page.get_by_label("Password")).to_be_visible()
+
+        tls = ssl.create_default_context(cafile=self.home / "ca.crt")
+        for path in ["/health", "/health/live", "/metrics"]:
+            self.assertEqual([status(node, None, path), status(node, tls, path)], [200, 200])
+        credentials = {"user": "postgres", "database": "postgres", "password": ""}
+        self.assertEqual(status(node, None, "/api/login", credentials), 403)
+        self.assertEqual(status(node, tls, "/api/login", credentials), 401)
+        tls.load_cert_chain(certificate, key)
+        self.assertEqual(status(node, tls, "/api/login", credentials), 200)
+        self.assertEqual(status(node, tls, "/api/login", credentials | {"user": "ann"}), 401)
+
+
+def status(node: Node, tls: ssl.SSLContext | None, path: str, body: dict[str, str] | None = None) -> int:
+    connection = http.client.HTTPSConnection(node.http, context=tls) if tls else http.client.HTTPConnection(node.http)
+    try:
+        connection.request("POST" if body else "GET", path, body and json.dumps(body), {"Content-Type": "application/json"})
+        return connection.getresponse().status
+    finally:
+        connection.close()
+
+
+if __name__ == "__main__":
+    unittest.main()
