@@ -30,6 +30,7 @@ pub use sql_catalog as catalog;
 pub use sql_context::memory::{ClientMemory, Hold, Meter, install_meter};
 pub use sql_context::settings;
 pub use sql_context::{CancelToken, Column, Deadline, Row, SessionView, Timeouts};
+pub use sql_destination as destination;
 pub use sql_error::{SqlError, code};
 pub use sql_execute::copy::{CopyChunk, CopyFormat, CopyIn, CopyStream};
 pub use sql_execute::peers::{Peer, PeerHandler, PeerNetwork, Service};

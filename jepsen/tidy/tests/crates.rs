@@ -34,6 +34,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ("sql-jobs", &["kv-types", "txn"]),
     ("sql-storage", &["kv-types"]),
     ("sql-catalog", &["kv-types", "txn", "sql-storage"]),
+    ("sql-destination", &["sql-catalog"]),
     ("sql-functions", &["sql-storage", "sql-catalog"]),
     ("sql-bind", &["sql-parser", "sql-catalog", "sql-functions"]),
     ("sql-pg-catalog", &["sql-jobs", "kv-types", "sql-parser", "sql-catalog", "sql-functions", "sql-bind"]),
@@ -73,6 +74,7 @@ const EDGES: &[(&str, &[&str])] = &[
     (
         "sql-session",
         &[
+            "sql-destination",
             "sql-jobs",
             "kv-types",
             "txn",
@@ -87,7 +89,19 @@ const EDGES: &[(&str, &[&str])] = &[
             "sql-schema",
         ],
     ),
-    ("sql", &["sql-schema", "sql-jobs", "sql-parser", "sql-catalog", "sql-functions", "sql-execute", "sql-session"]),
+    (
+        "sql",
+        &[
+            "sql-destination",
+            "sql-schema",
+            "sql-jobs",
+            "sql-parser",
+            "sql-catalog",
+            "sql-functions",
+            "sql-execute",
+            "sql-session",
+        ],
+    ),
     ("meridian-client", &[]),
     ("meridian-shell", &["meridian-client"]),
     ("meridian-transfer", &["meridian-client"]),

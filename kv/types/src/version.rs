@@ -65,6 +65,9 @@ impl Feature {
     /// Older nodes neither adopt jobs nor respect their protected timestamps.
     pub const JOBS: Feature = Feature { name: "a background job", since: ClusterVersion(5) };
 
+    /// Older nodes would answer an export as a plain scan.
+    pub const BACKUP: Feature = Feature { name: "BACKUP or RESTORE", since: ClusterVersion(5) };
+
     /// Older nodes would not maintain the indexes that are being built.
     pub const ONLINE_SCHEMA_CHANGES: Feature = Feature { name: "an online schema change", since: ClusterVersion(5) };
 

@@ -279,6 +279,9 @@ pub(super) struct Start {
     /// Data directory, created if missing.
     #[arg(long, value_name = "DIR", default_value = "meridian-data", env = "MERIDIAN_DATA")]
     pub data: PathBuf,
+    /// Directory for `nodelocal://` backups on this node, or `disabled`. [default: `extern` in the data directory]
+    #[arg(long, value_name = "DIR", env = "MERIDIAN_EXTERNAL_IO_DIR")]
+    pub external_io_dir: Option<PathBuf>,
     /// Listen address for SQL clients.
     #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:7432")]
     pub sql_addr: SocketAddr,

@@ -167,6 +167,7 @@ fn options(start: Start, beginning: Beginning, reload_requests: Arc<Notify>) -> 
     let maintained = start.maintained_clock.then(|| Arc::new(Adjtimex) as _);
     Ok(NodeOptions {
         data: start.data,
+        external_io_dir: start.external_io_dir,
         sql_addr: start.sql_addr,
         rpc_addr: start.rpc_addr,
         advertise_addr: start.advertise_addr,

@@ -37,6 +37,7 @@ use kv::stall::StallMonitor;
 use raft_groups::disk::Dir;
 use raft_groups::network::{BoundedListener, GrpcConfig, GrpcTransport};
 use raft_groups::{GroupConfig, NodeId, Transport, WalOptions};
+use sql::destination::Root;
 use sql::{ColumnCacheSize, ColumnFileRoom, SqlError, SqlNode, SqlNodeConfig, SqlSettings};
 use tokio::runtime::Runtime;
 use tokio::sync::Notify;
@@ -72,6 +73,8 @@ pub enum Beginning {
 pub struct NodeOptions {
     /// Where its data is.
     pub data: PathBuf,
+    /// The root of `nodelocal://` destinations: `extern` in the data directory by default, and none if it is `disabled`.
+    pub external_io_dir: Option<PathBuf>,
     /// Where clients connect.
     pub sql_addr: SocketAddr,
     /// Where other nodes connect.
@@ -120,6 +123,11 @@ impl NodeOptions {
             query_memory_bytes: self.memory.sql,
             column_cache: ColumnCacheSize { memory_bytes: self.memory.column_cache, file: Some(file) },
             connections: self.files.connections,
+            external_io: match &self.external_io_dir {
+                Some(path) if path.as_os_str() == "disabled" => Root::Disabled,
+                Some(path) => Root::Directory(path.clone()),
+                None => Root::Directory(self.data.join("extern")),
+            },
             ..SqlSettings::default()
         }
     }

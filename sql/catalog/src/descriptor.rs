@@ -37,8 +37,8 @@ pub use locale::Locale;
 pub use pending::{PendingChange, Shadow, ShadowState};
 pub use region::{DatabaseRegions, Placement, REGION_COLUMN, REGION_TYPE, SurvivalGoal, TableLocality};
 pub use role::{
-    DATABASE_OWNER_OID, Membership, READ_ALL_DATA_OID, READ_ALL_STATS_OID, RoleDescriptor, SIGNAL_BACKEND_OID,
-    SUPERUSER_OID, WRITE_ALL_DATA_OID,
+    DATABASE_OWNER_OID, Membership, READ_ALL_DATA_OID, READ_ALL_STATS_OID, READ_SERVER_FILES_OID, RoleDescriptor,
+    SIGNAL_BACKEND_OID, SUPERUSER_OID, WRITE_ALL_DATA_OID, WRITE_SERVER_FILES_OID,
 };
 pub use routine::{
     EXTENSIONS, Extension, ExtensionDescriptor, Language, PG_TRGM, PLPGSQL, Parameter, ParameterMode, PlannerHints,

@@ -99,6 +99,8 @@ pub mod code {
     pub const WITH_CHECK_OPTION_VIOLATION: &str = "44000";
     pub const DISK_FULL: &str = "53100";
     pub const IO_ERROR: &str = "58030";
+    pub const UNDEFINED_FILE: &str = "58P01";
+    pub const DATA_CORRUPTED: &str = "XX001";
     pub const TOO_MANY_CONNECTIONS: &str = "53300";
     pub const PROGRAM_LIMIT_EXCEEDED: &str = "54000";
     pub const STATEMENT_TOO_COMPLEX: &str = "54001";

@@ -4,9 +4,11 @@
 
 use std::sync::Arc;
 
+use kv_types::version::Feature;
 use sql_bind::normalize;
 use sql_catalog::{
-    Catalog, Descriptor, ObjectKind, PUBLIC, Privileges, RoleDescriptor, SUPERUSER_OID, Securable, revoke,
+    Catalog, Descriptor, ObjectKind, PUBLIC, Privileges, READ_SERVER_FILES_OID, RoleDescriptor, SUPERUSER_OID,
+    Securable, WRITE_SERVER_FILES_OID, revoke,
 };
 use sql_error::{SqlError, code};
 use sqlparser::ast::Owner;
@@ -183,4 +185,18 @@ pub(crate) fn check_roles_exist(object: &mut Descriptor, catalog: &Catalog) -> R
 
 fn dropped(role: u32) -> SqlError {
     SqlError::new(code::UNDEFINED_OBJECT, format!("role {role} was concurrently dropped"))
+}
+
+/// Refuses to store a built-in role that the previous release lacks, until the upgrade is finalized.
+pub(crate) fn check_gated_roles(ddl: &Ddl<'_>, object: &mut Descriptor) -> Result<(), SqlError> {
+    let mut roles = object.named_roles();
+    if let Descriptor::Role(role) = object {
+        roles.push(role.id);
+        roles.extend(role.memberships.iter().flat_map(|membership| [membership.role, membership.grantor]));
+    }
+
+    if roles.contains(&READ_SERVER_FILES_OID) || roles.contains(&WRITE_SERVER_FILES_OID) {
+        ddl.node.cluster.require(Feature::BACKUP)?;
+    }
+    Ok(())
 }

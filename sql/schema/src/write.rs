@@ -36,6 +36,7 @@ impl Ddl<'_> {
         }
         ownership::check_roles_exist(&mut descriptor, &context.catalog)?;
         drop(context);
+        ownership::check_gated_roles(self, &mut descriptor)?;
         Box::pin(row_type::admit_uses(self, &descriptor)).await?;
 
         self.lock_for_write(descriptor.id(), Some(&descriptor)).await?;

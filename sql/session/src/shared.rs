@@ -1,5 +1,6 @@
 //! What all sessions of a node share.
 
+mod destinations;
 mod garbage;
 mod job_cluster;
 mod statistics;
@@ -11,6 +12,7 @@ use sql_catalog::{CatalogManager, CatalogSettings};
 use sql_context::activity::{Activity, Sessions};
 use sql_context::names::TEMPORARY_SCHEMA_PREFIX;
 use sql_context::{RowIds, User};
+use sql_destination::{Destinations, MemoryStore, Root};
 use sql_error::SqlError;
 use sql_execute::peers::Peers;
 use sql_execute::{ColumnCacheSize, NodeSequences, Resources};
@@ -65,6 +67,8 @@ pub struct SqlSettings {
     pub notification_poll_ms: u64,
     /// How long a notification is kept at least, for nodes that cannot read it at once.
     pub notification_retention_ms: u64,
+    /// Where the node keeps the files of `nodelocal://` destinations.
+    pub external_io: Root,
 }
 
 impl Default for SqlSettings {
@@ -80,6 +84,7 @@ impl Default for SqlSettings {
             connections: ConnectionLimits::default(),
             notification_poll_ms: 1_000,
             notification_retention_ms: 600_000,
+            external_io: Root::Memory(MemoryStore::default()),
         }
     }
 }
@@ -90,6 +95,8 @@ pub struct Shared {
     pub resources: Arc<Resources>,
     /// The job registry.
     pub jobs: Arc<Jobs>,
+    /// Opens backup destinations.
+    pub destinations: Arc<Destinations>,
     /// Those that are open.
     pub sessions: Arc<Sessions>,
     pub(crate) connection_slots: Arc<ConnectionSlots>,
@@ -124,6 +131,7 @@ impl Shared {
         let row_ids = Arc::new(RowIds::new(node_id, database.now()?.wall_ns));
         let sessions = Arc::<Sessions>::default();
         let peers = Peers::start(node_id, cluster.clone(), sessions.clone(), manager.clone(), tasks.clone());
+        let destinations = destinations::start(node_id, settings.external_io, &peers, cluster.clone(), tasks.clone());
         let poll_interval = Duration::from_millis(settings.notification_poll_ms);
         let retention = Duration::from_millis(settings.notification_retention_ms);
         let shared = Arc::new(Shared {
@@ -146,6 +154,7 @@ impl Shared {
             jobs: Jobs::new(database.clone(), Arc::new(job_cluster::Adapter(cluster.clone()))),
             contention_queues: Arc::default(),
             row_ids,
+            destinations,
             region: cluster
                 .nodes()
                 .iter()

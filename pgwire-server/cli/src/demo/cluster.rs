@@ -73,6 +73,7 @@ impl Cluster<'_> {
 
         Ok(NodeOptions {
             data,
+            external_io_dir: None,
             sql_addr: local(demo.sql_port + index as u16),
             rpc_addr: local(0),
             advertise_addr: None,

@@ -18,6 +18,10 @@ pub const SIGNAL_BACKEND_OID: u32 = 4200;
 pub const READ_ALL_STATS_OID: u32 = 3375;
 /// A member of that one.
 const MONITOR_OID: u32 = 3373;
+/// Its members may read backup destinations. No descriptor mentions it before cluster version 5.
+pub const READ_SERVER_FILES_OID: u32 = 4569;
+/// Its members may write to them, from the same version on.
+pub const WRITE_SERVER_FILES_OID: u32 = 4570;
 
 /// A role.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -106,6 +110,8 @@ impl RoleDescriptor {
             (WRITE_ALL_DATA_OID, "pg_write_all_data"),
             (SIGNAL_BACKEND_OID, "pg_signal_backend"),
             (READ_ALL_STATS_OID, "pg_read_all_stats"),
+            (READ_SERVER_FILES_OID, "pg_read_server_files"),
+            (WRITE_SERVER_FILES_OID, "pg_write_server_files"),
         ];
         let monitor = RoleDescriptor {
             memberships: vec![Membership { role: READ_ALL_STATS_OID, grantor: SUPERUSER_OID, is_admin: false }],

@@ -21,6 +21,8 @@ pub enum Service {
     /// The fragments and flows of cluster version 4, whose batches have other types. They are refused, after which
     /// their gateway reads the rows itself.
     Retired,
+    /// Reads and writes the files of `nodelocal://` destinations.
+    Files,
     /// Sets flows up.
     FlowSetup,
     /// A flow that is under way.
@@ -33,6 +35,7 @@ impl Service {
     fn address(self, request: &[u8]) -> Bytes {
         match self {
             Service::Retired => [&[0], request].concat(),
+            Service::Files => [&[12], request].concat(),
             Service::FlowSetup => [&[3], request].concat(),
             Service::Flow(FlowId(id)) => [&[2], &id[..], request].concat(),
             Service::Console => [&[9], request].concat(),
@@ -44,6 +47,7 @@ impl Service {
     pub(super) fn of(message: &Bytes) -> Option<(Service, Bytes)> {
         let (service, request) = match message.split_first()? {
             (0 | 1, request) => (Service::Retired, request),
+            (12, request) => (Service::Files, request),
             (3, request) => (Service::FlowSetup, request),
             (2, rest) => rest.split_first_chunk().map(|(id, request)| (Service::Flow(FlowId(*id)), request))?,
             (9, request) => (Service::Console, request),
@@ -107,6 +111,7 @@ impl Peers {
         let handler = self.services.lock().handlers.get(&service).cloned();
         let absence = match service {
             Service::Retired => "it runs a newer version",
+            Service::Files => "it serves no files yet",
             Service::FlowSetup => "it runs no queries yet",
             Service::Flow(_) => "its flow has ended",
             Service::Console => "its console has not started",
