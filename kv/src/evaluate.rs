@@ -306,6 +306,7 @@ impl<'a> Evaluation<'a> {
         let done = || ResponseKind::Done(Done {});
         match kind {
             RequestKind::Get(get) => self.get(get),
+            RequestKind::Scan(scan @ Scan { export: Some(export), .. }) => self.export(scan, **export),
             RequestKind::Scan(scan) => self.scan(scan),
             RequestKind::Refresh(refresh) => self.refresh(refresh).map(|()| done()),
             RequestKind::Ingest(run) => self.ingest(run).map(|()| done()),

@@ -142,6 +142,8 @@ clock::mutants! {
     MergeForgetsFuture = "merge-forgets-future",
     /// A lock is granted before the future commit of its last holder is visible.
     LockAheadOfCommit = "lock-ahead-of-commit",
+    /// An export ignores intents, even those of committed transactions.
+    ExportSkipsIntents = "export-skips-intents",
     /// An idle GLOBAL range stops closing timestamps.
     GlobalHibernates = "global-hibernates",
 }

@@ -27,6 +27,7 @@
 
 mod cache;
 mod clear;
+mod export;
 mod gc;
 mod get;
 mod ingest;
@@ -51,6 +52,7 @@ use crate::api::TxnMeta;
 
 pub use cache::CachedEngine;
 pub use clear::clear_span;
+pub(crate) use export::export;
 pub use gc::{Garbage, GarbageLimits, find_garbage, remove_garbage};
 pub use get::{GetOutcome, get, newest_version};
 pub use ingest::{Ingested, first_key, is_vacant};

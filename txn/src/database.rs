@@ -6,7 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use clock::{Hlc, Random, Tasks, Timestamp};
 use kv_types::api::{
-    BatchResponse, ClearSpan, Increment, KvError, Request, RequestKind, ResponseKind, Sender, Span, TxnId, TxnMeta,
+    BatchHeader, BatchResponse, ClearSpan, Export, Exported, Increment, KvError, Request, RequestKind, ResponseKind,
+    Scan, Sender, Span, TxnId, TxnMeta,
 };
 
 use crate::gateway::Gateway;
@@ -138,6 +139,36 @@ impl Database {
     pub async fn clear_span(&self, span: Span, unused_since: Timestamp) -> Result<(), Error> {
         self.send_alone(RequestKind::ClearSpan(ClearSpan { span, unused_since }).into()).await?;
         Ok(())
+    }
+
+    /// Reads one page of a span's versions, up to `read_timestamp`. Writers in its way are pushed above that.
+    ///
+    /// REQUIRES: the cluster version is at least 5.
+    ///
+    /// # Errors
+    /// Those of the range; [`Error::BelowGcThreshold`] if the versions since [`Export::since`] are no longer complete.
+    pub async fn export(
+        &self,
+        Span { start, end }: Span,
+        export: Export,
+        read_timestamp: Timestamp,
+        max_bytes: u64,
+    ) -> Result<Exported, Error> {
+        self.gateway.hlc.reach(read_timestamp).await?;
+
+        let header = BatchHeader {
+            read_timestamp,
+            max_bytes,
+            historical: true,
+            non_blocking: true,
+            ..self.gateway.header(None)
+        };
+        let scan = Scan { start, end, export: Some(Box::new(export)), ..Scan::default() };
+        let response = self.gateway.send(header, vec![RequestKind::Scan(scan).into()]).await?;
+        match response.responses.into_iter().next().and_then(|response| response.kind) {
+            Some(ResponseKind::Exported(page)) => Ok(page),
+            _ => Err(Error::Internal("an export was answered with another kind of response".into())),
+        }
     }
 
     async fn send_alone(&self, request: Request) -> Result<BatchResponse, KvError> {

@@ -77,6 +77,11 @@ pub(crate) fn check_shape(batch: &BatchRequest) -> Result<(), KvError> {
             RequestKind::EndTxn(end) if end.stage && (!end.commit || end.one_phase) => {
                 return refuse("only a commit in two phases is staged");
             }
+            RequestKind::Scan(Scan { export: Some(_), reverse, .. })
+                if *reverse || last > 0 || !batch.header.historical || batch.header.max_bytes == 0 =>
+            {
+                return refuse("an export must be a single historical forward scan with a byte limit");
+            }
             RequestKind::Get(Get { lock, .. })
             | RequestKind::Scan(Scan { lock, .. })
             | RequestKind::AcquireLock(AcquireLock { strength: lock, .. }) => match LockStrength::try_from(*lock) {

@@ -99,6 +99,22 @@ impl Evaluation<'_> {
         Ok(ResponseKind::Rows(Rows { rows: found.rows, resume: found.resume, validator, is_unchanged: false }))
     }
 
+    pub(super) fn export(&mut self, scan: &Scan, export: Export) -> Result<ResponseKind, Refusal> {
+        if export.since < self.input.gc_threshold {
+            let conflict = error_detail::Conflict { key: Bytes::new(), actual: self.input.gc_threshold, other: None };
+            return Err(Refusal::Error(KvError::BelowGcThreshold(conflict)));
+        }
+
+        let max_bytes = self.input.batch.header.max_bytes;
+        let page = mvcc::export(&self.overlay, (&scan.start, &scan.end), &self.read_at(), export, max_bytes)?;
+        let page = page.map_err(Refusal::Intents)?;
+
+        // The next page does not look at the intent of a key that this one has begun.
+        let end = if page.next.newest.is_some() { keys::next(&page.next.key) } else { page.next.key.clone() };
+        self.served(scan.start.clone(), Some(end));
+        Ok(ResponseKind::Exported(page))
+    }
+
     /// Answers a scan whose rows the client has. It counts as read all the same.
     fn unchanged(&mut self, Scan { start, end, .. }: &Scan, cached: &Validator) -> Result<ResponseKind, Refusal> {
         if cfg!(debug_assertions) {

@@ -43,6 +43,15 @@ pub(super) async fn send(
     spans: &[Span],
     state: &RequestState,
 ) -> Result<BatchResponse, KvError> {
+    if let [request] = &batch.requests[..]
+        && let Some(scan) = spans::scan_of(request).filter(|scan| scan.export.is_some())
+    {
+        // A page of an export ends with its first range, and says where that is.
+        let range = router.range_of(&scan.start, state).await?.descriptor;
+        let first = BatchRequest { header: batch.header.clone(), requests: vec![spans::within(request, &range)] };
+        return route_again(router, first, state).await;
+    }
+
     let mut batch = Cow::Borrowed(batch);
     let reads = !batch.requests.iter().all(spans::is_write);
     if reads && batch.header.txn.is_none() && batch.header.read_timestamp.is_min() {

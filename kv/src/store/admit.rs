@@ -7,7 +7,7 @@ use prost::Message;
 
 use super::{Held, Store};
 use crate::admission::{BulkWindow, classify};
-use crate::api::{BatchRequest, BatchResponse, KvError, WorkClass};
+use crate::api::{BatchRequest, BatchResponse, KvError, ResponseKind, WorkClass};
 use crate::pace::now;
 use crate::replica::Proposer;
 
@@ -67,7 +67,10 @@ pub(super) async fn serve(
         held.replica.bulk_window.record(held.log.status().last_log.unwrap_or(0), bulk_bytes);
     }
     if is_bulk {
-        let bytes = (bulk_bytes + response.encoded_len()) as u64;
+        let bytes = match response.responses.first().and_then(|response| response.kind.as_ref()) {
+            Some(ResponseKind::Exported(page)) => page.examined_bytes,
+            _ => (bulk_bytes + response.encoded_len()) as u64,
+        };
         let worked = admitted.elapsed().min(Duration::from_nanos(bytes * WORK_NS_PER_BYTE_MAX));
         // Holding the response back delays the job's next batch, on whichever node the job runs.
         let _ = tokio::time::timeout(time_left() / 2, store.load.yield_after(worked)).await;

@@ -24,7 +24,7 @@ fn requests() {
         Get { key: blob(), lock: LockStrength::KeyShare.into() }
         Scan {
             start: blob(), end: blob(), reverse: true, lock: LockStrength::KeyShare.into(), wants_validator: true,
-            cached: Some(Box::<Validator>::default()),
+            cached: Some(Box::<Validator>::default()), export: Some(Box::<Export>::default()),
         }
         Put {
             key: blob(), value: blob(), sequence: U32, expects_lock: true, read_at: Some(TIMESTAMP),
@@ -132,7 +132,7 @@ fn responses() {
     let variants = golden::variants! { ResponseKind:
         Done(Done {}), Value(Value::default()), Rows(Rows::default()), Ended(Ended::default()),
         Record(TxnRecord::default()), IntentFound(IntentFound::default()), Counter(Counter::default()),
-        Split(SplitDone::default()), NotBegun(NotBegun {}), Merged(true),
+        Split(SplitDone::default()), NotBegun(NotBegun {}), Merged(true), Exported(Exported::default()),
     };
     golden.oneof(|kind| Response { kind }, variants);
 }
@@ -162,4 +162,25 @@ fn transactions() {
     golden.enumeration(golden::variants!(Isolation: Serializable, RepeatableRead, ReadCommitted));
 
     golden.enumeration(golden::variants!(LockStrength: None, KeyShare, Share, NoKeyUpdate, Exclusive));
+}
+
+#[test]
+fn exports() {
+    let mut golden = golden::open!("exports");
+    golden::fields! { golden:
+        Export { since: TIMESTAMP, includes_base: true, all_versions: true, resume_at: Some(TIMESTAMP) }
+        ExportPosition { key: blob(), newest: Some(TIMESTAMP) }
+        Exported { versions: blob(), count: U64, next: ExportPosition::before(blob()), examined_bytes: U64 }
+    }
+
+    for (label, timestamp, value) in [
+        ("ExportedVersion, value", None, Some(&b"value"[..])),
+        ("ExportedVersion, empty value", None, Some(&b""[..])),
+        ("ExportedVersion, tombstone with timestamp", Some(TIMESTAMP), None),
+    ] {
+        let version = ExportedVersion { key: b"key", timestamp, value };
+        let mut encoded = Vec::new();
+        version.encode(&mut encoded);
+        assert_eq!(ExportedVersion::take(&mut &golden.bytes(label, encoded)[..]), Some(version));
+    }
 }

@@ -16,6 +16,7 @@
 
 mod cost;
 mod error;
+mod export;
 mod header;
 mod ingest;
 mod locking;
@@ -28,6 +29,7 @@ mod validator;
 
 pub use cost::Cost;
 pub use error::{KvError, RetryReason, WireError, error_detail};
+pub use export::{Export, ExportPosition, Exported, ExportedVersion};
 pub use header::{BatchHeader, WorkClass};
 pub use ingest::{Ingest, PutRun};
 pub use locking::{AcquireLock, CarriedLock, CarriedLocks, LockInfo, LockStrength};

@@ -111,7 +111,7 @@ pub use write_path::WritePath;
 pub use deadlock::describe_transaction;
 pub use descriptor::FIRST_INDEX_ID;
 pub use job_locks::{JobLocks, JobStep};
-pub use keys::{locked_object, sequence_key, sequence_offset_key};
+pub use keys::{descriptor_span, locked_object, sequence_key, sequence_offset_key};
 pub use locker::Locker;
 pub use manager::{CatalogManager, CatalogPeers, CatalogSettings, CutOff};
 pub use pin::{FrozenCatalog, Pin, table_changed};

@@ -56,6 +56,16 @@ impl CounterRecord {
         Self::read_locked(&transaction, counter, LockStrength::Share).await
     }
 
+    /// Reads a counter as it was at a timestamp.
+    pub async fn read_as_of(
+        database: &txn::Database,
+        counter: u32,
+        timestamp: txn::Timestamp,
+    ) -> Result<Option<Self>, SqlError> {
+        let transaction = database.begin(txn::TxnOptions { as_of: Some(timestamp), ..txn::TxnOptions::default() })?;
+        Self::read_locked(&transaction, counter, LockStrength::None).await
+    }
+
     async fn read_locked(
         transaction: &Transaction,
         counter: u32,

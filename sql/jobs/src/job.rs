@@ -20,7 +20,7 @@ use crate::store;
 pub(crate) const PROTECTION_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
 
 /// Each renewal adds this much more, so that few checkpoints need one.
-const PROTECTION_SLACK: Duration = Duration::from_secs(3_600);
+pub(crate) const PROTECTION_SLACK: Duration = Duration::from_secs(3_600);
 
 /// The code of one kind of job.
 ///

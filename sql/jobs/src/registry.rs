@@ -6,16 +6,17 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use kv_types::protection::ProtectionRecord;
 use parking_lot::Mutex;
 use sql_error::SqlError;
 use sql_error::stack::contained_async;
 use tokio::time::{Instant, sleep, timeout};
-use txn::{Database, Transaction};
+use txn::{Database, Span, Timestamp, Transaction};
 
 use crate::cluster::JobCluster;
 use crate::control::JobCommand;
 use crate::failure::is_transient;
-use crate::job::JobKind;
+use crate::job::{JobKind, PROTECTION_LIFETIME, PROTECTION_SLACK};
 use crate::record::{JobId, JobRecord, JobStatus, NewJob};
 use crate::store;
 use crate::worker::{JobCounts, POLL_INTERVAL, Worker};
@@ -79,6 +80,27 @@ impl Jobs {
         store::write(transaction, &mut record).await?;
         transaction.put(store::key(store::PAYLOAD, id), store::encode(&job.payload)?).await?;
         Ok(id)
+    }
+
+    /// Gives a job a protected timestamp in the transaction that creates it, so that a late start loses no history.
+    /// Unlike [`Job::protect`](crate::Job::protect), it leaves the verification to the job's reads.
+    ///
+    /// # Errors
+    /// As any write.
+    pub async fn protect_from_creation(
+        &self,
+        transaction: &Transaction,
+        id: JobId,
+        spans: Vec<Span>,
+        read_timestamp: Timestamp,
+    ) -> Result<(), SqlError> {
+        let expiration = self.database().now()?.plus(PROTECTION_LIFETIME + PROTECTION_SLACK);
+        let mut record = store::read(transaction, id, txn::LockStrength::None).await?;
+        record.protected_until_ns = Some(expiration.wall_ns);
+        store::write(transaction, &mut record).await?;
+
+        let protection = ProtectionRecord { spans, read_timestamp, expiration };
+        Ok(transaction.put(kv_types::keys::protection(id.0), protection.to_value()).await?)
     }
 
     /// Creates and starts a job, unless an unfinished one of its kind exists. Returns the ID of either.

@@ -300,7 +300,9 @@ impl Transaction {
             let build = || {
                 let (Span { start, end }, cached) = (whole.clone(), cached.map(Box::new));
                 let (reverse, lock) = (request.reverse, request.lock as i32);
-                vec![RequestKind::Scan(Scan { start, end, reverse, lock, wants_validator, cached }).into()]
+                vec![
+                    RequestKind::Scan(Scan { start, end, reverse, lock, wants_validator, cached, export: None }).into(),
+                ]
             };
             let spills = self.state.lock().spills;
             let response = self.read(how, || vec![whole.clone()], build, limit, remembered).await?;

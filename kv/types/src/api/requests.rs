@@ -4,8 +4,8 @@ use bytes::Bytes;
 use clock::Timestamp;
 
 use super::{
-    AcquireLock, BatchHeader, CarriedLocks, Ingest, LockStrength, MvccStats, PutRun, SequenceSpan, TxnId, TxnMeta,
-    TxnStatus, Validator,
+    AcquireLock, BatchHeader, CarriedLocks, Export, Ingest, LockStrength, MvccStats, PutRun, SequenceSpan, TxnId,
+    TxnMeta, TxnStatus, Validator,
 };
 use crate::descriptor::RangeDescriptor;
 
@@ -135,6 +135,7 @@ impl BatchRequest {
         let keys = self.requests.iter().map(|request| match &request.kind {
             Some(RequestKind::EndTxn(end)) => 1 + end.intents.len() + end.locks.len(),
             Some(RequestKind::Ingest(_) | RequestKind::PutRun(_)) => usize::MAX,
+            Some(RequestKind::Scan(Scan { export: Some(_), .. })) => usize::MAX,
             _ => request.span_resolution().map_or(1, |_| usize::MAX),
         });
         keys.fold(0, usize::saturating_add) > limit
@@ -224,6 +225,9 @@ pub struct Scan {
     /// The client has the rows of the span, under this validator: they need not be sent while it holds.
     #[prost(message, optional, boxed, tag = "6")]
     pub cached: Option<Box<Validator>>,
+    /// Return versions instead of rows.
+    #[prost(message, optional, boxed, tag = "7")]
+    pub export: Option<Box<Export>>,
 }
 
 /// See [`RequestKind::Put`].

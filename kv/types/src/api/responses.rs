@@ -58,7 +58,7 @@ impl BatchResponse {
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Response {
     /// Which one.
-    #[prost(oneof = "ResponseKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
+    #[prost(oneof = "ResponseKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
     pub kind: Option<ResponseKind>,
 }
 
@@ -95,6 +95,9 @@ pub enum ResponseKind {
     /// To [`super::DecideMerge`]: whether the range is merged. If not, that freeze will never lead to a merge.
     #[prost(bool, tag = "10")]
     Merged(bool),
+    /// To a scan with [`super::Export`].
+    #[prost(message, tag = "11")]
+    Exported(super::export::Exported),
 }
 
 impl From<ResponseKind> for Response {

@@ -23,6 +23,10 @@ pub enum Service {
     Retired,
     /// Reads and writes the files of `nodelocal://` destinations.
     Files,
+    /// Runs the tasks of BACKUP jobs.
+    Backup,
+    /// Runs the tasks of RESTORE jobs.
+    Restore,
     /// Sets flows up.
     FlowSetup,
     /// A flow that is under way.
@@ -36,6 +40,8 @@ impl Service {
         match self {
             Service::Retired => [&[0], request].concat(),
             Service::Files => [&[12], request].concat(),
+            Service::Backup => [&[16], request].concat(),
+            Service::Restore => [&[17], request].concat(),
             Service::FlowSetup => [&[3], request].concat(),
             Service::Flow(FlowId(id)) => [&[2], &id[..], request].concat(),
             Service::Console => [&[9], request].concat(),
@@ -48,6 +54,8 @@ impl Service {
         let (service, request) = match message.split_first()? {
             (0 | 1, request) => (Service::Retired, request),
             (12, request) => (Service::Files, request),
+            (16, request) => (Service::Backup, request),
+            (17, request) => (Service::Restore, request),
             (3, request) => (Service::FlowSetup, request),
             (2, rest) => rest.split_first_chunk().map(|(id, request)| (Service::Flow(FlowId(*id)), request))?,
             (9, request) => (Service::Console, request),
@@ -112,6 +120,7 @@ impl Peers {
         let absence = match service {
             Service::Retired => "it runs a newer version",
             Service::Files => "it serves no files yet",
+            Service::Backup | Service::Restore => "it runs no jobs yet",
             Service::FlowSetup => "it runs no queries yet",
             Service::Flow(_) => "its flow has ended",
             Service::Console => "its console has not started",
