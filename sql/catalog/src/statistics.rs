@@ -73,6 +73,13 @@ pub struct ColumnStatistics {
     pub histogram: Vec<Datum>,
 }
 
+impl ColumnStatistics {
+    /// Whether only counts are known of its values, as in a confined table.
+    pub fn lacks_values(&self) -> bool {
+        self.distinct.is_some() && self.common_values.is_empty() && self.histogram.is_empty()
+    }
+}
+
 impl TableStatistics {
     /// Removes the values that were sampled from rows. The counts stay.
     pub(crate) fn remove_values(&mut self) {

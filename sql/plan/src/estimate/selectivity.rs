@@ -237,6 +237,10 @@ impl<'a> Column<'a> {
         else {
             return guess;
         };
+        if self.statistics.lacks_values() {
+            return (self.rest() * self.part_by_width(&bounds).unwrap_or(guess)).max(self.equal(None));
+        }
+
         let holds = |value| bounds.iter().all(|(by, bound)| order(value, bound).is_some_and(|order| by.holds(order)));
         let common: f64 = self.common().filter(|(value, _)| holds(value)).map(|(_, fraction)| fraction).sum();
         let part = bounds.iter().try_fold((0.0_f64, 1.0_f64), |(from, to), (by, bound)| {
@@ -244,6 +248,20 @@ impl<'a> Column<'a> {
             Some(if by.holds(Ordering::Less) { (from, to.min(at)) } else { (from.max(at), to) })
         });
         (common + self.rest() * part.map_or(guess, |(from, to)| (to - from).max(0.0))).max(1.0 / self.rows)
+    }
+
+    /// The fraction of a column's integers or dates that lies between two bounds, if its values are consecutive.
+    fn part_by_width(self, bounds: &[(Comparison, &Datum)]) -> Option<f64> {
+        let (mut first, mut last) = (f64::NEG_INFINITY, f64::INFINITY);
+        for (by, bound) in bounds {
+            let at = if let Datum::Date(days) = bound { f64::from(*days) } else { bound.as_i64()? as f64 };
+            let excluded = if by.holds(Ordering::Equal) { 0.0 } else { 1.0 };
+            if by.holds(Ordering::Less) { last = last.min(at - excluded) } else { first = first.max(at + excluded) }
+        }
+
+        // The more a range exceeds the number of values, the likelier it is that they are sparse.
+        let part = (last - first + 1.0).max(0.0) / self.statistics.distinct?;
+        part.is_finite().then(|| if part <= 1.0 { part } else { part.recip().max(BETWEEN) })
     }
 
     /// From 0 at its first bound to 1 at its last.

@@ -17,7 +17,7 @@
 mod regions;
 
 use sql_bind::tree::{Access, Bound, Comparison, Equal, Expr, Op, Path, Scan, SearchOperator, SubqueryKind, Traits};
-use sql_catalog::IndexColumn;
+use sql_catalog::{ColumnStatistics, IndexColumn};
 use sql_types::{Datum, PgType};
 
 use crate::estimate::{INDEXED_ROWS, rows_of_path};
@@ -97,7 +97,17 @@ pub(super) fn is_wide(scan: &Scan, path: &Path) -> bool {
     };
     let is_bounded = |bound: &Bound| matches!(bound, Bound::Compare(_, values) if values.iter().all(is_known));
     let Some(table) = scan.statistics.as_ref().filter(|_| path.index.is_some()) else { return false };
+
+    // Counts alone cannot tell a rare value or a short range from an average one.
+    let is_guessed = |(at, part): (usize, &IndexColumn)| {
+        let column = scan.table.column_by_id(part.column_id).and_then(|column| table.column(column));
+        !matches!(path.equal.get(at), Some(Equal::Null | Equal::Region(_)))
+            && column.is_some_and(ColumnStatistics::lacks_values)
+    };
+    let used_columns = path.equal.len() + usize::from(!path.bounds.is_empty());
+
     path.equal.iter().all(is_fixed)
+        && !path.index_in(&scan.table).columns.iter().take(used_columns).enumerate().any(is_guessed)
         && path.bounds.iter().all(is_bounded)
         && rows_of_path(scan, path).is_some_and(|rows| rows >= WIDE_ROWS.max(WIDE_FRACTION * table.rows as f64))
 }
