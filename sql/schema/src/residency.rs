@@ -21,7 +21,7 @@ use txn::{Database, TxnOptions};
 use crate::cluster::{ClusterView, RangeView};
 use crate::context::Ddl;
 
-/// How long empty ranges may take to move.
+/// How long one empty range may take to move.
 const PLACEMENT_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -143,8 +143,15 @@ impl NewSpan<'_> {
         // This has all nodes read the new zones.
         self.cluster.conformance(self.start.clone(), self.end.clone()).await?;
 
-        let deadline = Instant::now() + PLACEMENT_TIMEOUT;
-        while let Some(obstacle) = self.obstacle(&self.cluster.ranges(self.start.clone(), self.end.clone()).await?) {
+        let mut deadline = Instant::now() + PLACEMENT_TIMEOUT;
+        let mut reached = self.start.clone();
+        while let Some((key, obstacle)) =
+            self.obstacle(&self.cluster.ranges(self.start.clone(), self.end.clone()).await?)
+        {
+            if key > reached {
+                reached = key;
+                deadline = Instant::now() + PLACEMENT_TIMEOUT;
+            }
             if Instant::now() >= deadline {
                 return Err(SqlError::new(
                     code::OBJECT_NOT_IN_PREREQUISITE_STATE,
@@ -163,10 +170,15 @@ impl NewSpan<'_> {
         }))
     }
 
-    /// Why the span cannot take rows yet.
-    fn obstacle(&self, ranges: &[RangeView]) -> Option<String> {
-        let localities: BTreeMap<u64, Locality> =
-            self.cluster.nodes().iter().map(|node| (node.node_id, node.place())).collect();
+    /// The first key that cannot take rows yet, and the reason.
+    fn obstacle(&self, ranges: &[RangeView]) -> Option<(Bytes, String)> {
+        let nodes = self.cluster.nodes();
+        let localities: BTreeMap<u64, Locality> = nodes.iter().map(|node| (node.node_id, node.place())).collect();
+        let has_quorum = |range: &RangeView| {
+            nodes.iter().filter(|node| node.live && range.voters.contains(&node.node_id)).count()
+                > range.voters.len() / 2
+        };
+
         let mut covered = &self.start;
         for range in ranges {
             if range.start > *covered {
@@ -178,19 +190,19 @@ impl NewSpan<'_> {
                 }
                 let is_outside = |node: &&u64| localities.get(node).is_none_or(|place| !zone.constraints.allows(place));
                 if let Some(node) = range.replicas.iter().find(is_outside) {
-                    return Some(format!(
-                        "Range {} has a replica on node {node}, outside {}.",
-                        range.range_id, zone.constraints
-                    ));
+                    let reason =
+                        format!("Range {} has a replica on node {node}, outside {}.", range.range_id, zone.constraints);
+                    return Some((covered.clone(), reason));
                 }
-                // Only the leader is certain to know all replicas.
-                if range.live_voters.is_none() {
-                    return Some(format!("Range {} has no leader.", range.range_id));
+                // Only the leader is certain to know all replicas. If there can be none, the directory must do for a zone that
+                // was configured by hand: DDL on such tables has never needed their ranges to be available.
+                if range.live_voters.is_none() && (zone.home_region.is_some() || has_quorum(range)) {
+                    return Some((covered.clone(), format!("Range {} has no leader.", range.range_id)));
                 }
             }
             covered = if range.end.is_empty() { &self.end } else { &range.end };
         }
-        (*covered < self.end).then(|| "The range directory does not list all ranges.".to_owned())
+        (*covered < self.end).then(|| (covered.clone(), "The range directory does not list all ranges.".to_owned()))
     }
 
     fn lacks_nodes(&self, zone: &Zone) -> bool {
