@@ -43,7 +43,9 @@ pub struct TriggerCall {
     pub place: usize,
     /// What is done to the table.
     pub event: Command,
-    /// The row as it was, of its visible columns; NULL if there is none.
+    /// The table's hidden region columns, if it has any. Both rows carry their values.
+    pub hidden: Option<Arc<[Field]>>,
+    /// The row as it was; NULL if there is none.
     pub old: Datum,
     /// The same as it becomes.
     pub new: Datum,

@@ -26,7 +26,11 @@ pub(crate) enum Usage {
     /// With the settings of an index.
     Index,
     /// With the row type of this table.
-    Trigger(u32),
+    Trigger {
+        table: u32,
+        /// They have variables, which shift the indexes of the others.
+        hidden_columns: usize,
+    },
 }
 
 /// A session's routine state. `P` is the host's plan type.

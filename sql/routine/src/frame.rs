@@ -3,13 +3,14 @@
 //! Variables form a stack, so each has the same index whenever a statement is reached, and plans can be cached.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
-use sql_bind::{VariableName, Variables};
+use sql_bind::{HiddenFields, VariableName, Variables};
 use sql_catalog::pg_catalog::Context;
 use sql_context::memory::{ClientMemory, Hold, PIECE_BYTES};
 use sql_error::{SqlError, code};
 use sql_parser::plpgsql::NameConflict;
-use sql_types::{Datum, Dimension, PgType, Type};
+use sql_types::{Datum, Dimension, Field, PgType, RecordValue, Type};
 
 use crate::values::{convert, fields_of_type, has_current_fields, same_fields, with_current_fields};
 
@@ -23,6 +24,7 @@ pub(crate) struct Frame<'a> {
     values: Vec<Datum>,
     slots: Vec<Slot>,
     conflict: NameConflict,
+    hidden: Vec<HiddenFields>,
 }
 
 /// A [`VariableName`] that borrows from the routine, so that a call does not allocate it.
@@ -73,6 +75,7 @@ impl<'a> Frame<'a> {
             values: Vec::with_capacity(USUAL_VARIABLES),
             slots: Vec::with_capacity(USUAL_VARIABLES),
             conflict,
+            hidden: Vec::new(),
         }
     }
 
@@ -84,7 +87,12 @@ impl<'a> Frame<'a> {
             variable: known.variable,
         };
         let types = self.slots.iter().map(|slot| slot.ty.clone()).collect();
-        Variables { names: self.names.iter().map(owned).collect(), types, conflict: self.conflict }
+        Variables {
+            names: self.names.iter().map(owned).collect(),
+            types,
+            conflict: self.conflict,
+            hidden: self.hidden.clone(),
+        }
     }
 
     /// Whether variables still have the types that a plan was made for.
@@ -124,6 +132,32 @@ impl<'a> Frame<'a> {
         let variable = self.add(ty.into(), value);
         self.name(variable, label, name);
         variable
+    }
+
+    /// Adds variables for the hidden columns of a trigger's row.
+    pub fn declare_hidden(&mut self, row: usize, fields: Arc<[Field]>) {
+        let first = self.slots.len();
+        for field in fields.iter() {
+            self.add(field.ty.clone(), Datum::Null);
+        }
+        self.hidden.push(HiddenFields { row, fields, variables: first..self.slots.len() });
+        self.sync_hidden(row);
+    }
+
+    /// Makes a trigger's row and the variables of its hidden columns agree, after one of them was assigned. Assigning a row
+    /// that carries no hidden columns leaves them unchanged.
+    fn sync_hidden(&mut self, assigned: usize) {
+        let is_affected = |hidden: &&HiddenFields| hidden.row == assigned || hidden.variables.contains(&assigned);
+        let Some(HiddenFields { row, fields, variables }) = self.hidden.iter().find(is_affected) else { return };
+        let (earlier, values) = self.values[..variables.end].split_at_mut(variables.start);
+        let Datum::Record(record) = &mut earlier[*row] else { return };
+
+        for (field, value) in fields.iter().zip(values.iter_mut()) {
+            if let Some(carried) = record.hidden_value(&field.name).filter(|_| assigned == *row) {
+                *value = carried.clone();
+            }
+        }
+        record.hidden = Some(Box::new(RecordValue { fields: fields.clone(), values: values.to_vec(), hidden: None }));
     }
 
     /// Marks a variable as CONSTANT or NOT NULL.
@@ -211,6 +245,9 @@ impl<'a> Frame<'a> {
         if path.is_empty() {
             return Ok(self.whole(variable));
         }
+        if let Some(hidden) = HiddenFields::find(&self.hidden, variable, path) {
+            return Ok(self.whole(hidden));
+        }
 
         let mut place = Place { variable, fields: Vec::new(), ty: self.slots[variable].ty.clone() };
         for name in path {
@@ -265,14 +302,15 @@ impl<'a> Frame<'a> {
         let whole = &mut self.values[place.variable];
         if !place.fields.is_empty() {
             slot.reserve(memory, value.heap_bytes() + whole.heap_bytes())?;
-            return set_field(context, whole, &slot.ty, &place.fields, value);
+            set_field(context, whole, &slot.ty, &place.fields, value)?;
+        } else {
+            slot.reserve(memory, value.heap_bytes())?;
+            if slot.is_record {
+                slot.ty = type_of_row(&value);
+            }
+            *whole = value;
         }
-
-        slot.reserve(memory, value.heap_bytes())?;
-        if slot.is_record {
-            slot.ty = type_of_row(&value);
-        }
-        *whole = value;
+        self.sync_hidden(place.variable);
         Ok(())
     }
 
@@ -343,13 +381,14 @@ fn set_field(context: &Context, whole: &mut Datum, ty: &Type, path: &[usize], va
         return Ok(());
     };
 
-    let mut values = if let Datum::Record(row) = with_current_fields(context, std::mem::take(whole), ty.base)? {
-        row.values
+    let (mut values, hidden) = if let Datum::Record(row) = with_current_fields(context, std::mem::take(whole), ty.base)?
+    {
+        (row.values, row.hidden)
     } else {
-        Vec::new()
+        (Vec::new(), None)
     };
     values.resize(fields.len(), Datum::Null);
     set_field(context, &mut values[*at], &fields[*at].ty, rest, value)?;
-    *whole = Datum::record(fields, values)?;
+    *whole = Datum::record_with_hidden(fields, values, hidden)?;
     Ok(())
 }

@@ -159,7 +159,13 @@ fn invoke<H: Host>(host: &mut H, invocation: Invocation) -> BoxFuture<'_, Result
             Invocation::Trigger(call) => {
                 let dropped = || SqlError::new(code::UNDEFINED_FUNCTION, "the function of a trigger was dropped");
                 let routine = catalog.routine(call.table.triggers[call.place].function).ok_or_else(dropped)?;
-                (routine.clone(), Usage::Trigger(call.table.id))
+                (
+                    routine.clone(),
+                    Usage::Trigger {
+                        table: call.table.id,
+                        hidden_columns: call.hidden.as_ref().map_or(0, |fields| fields.len()),
+                    },
+                )
             }
         };
 

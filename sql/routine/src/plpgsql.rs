@@ -107,9 +107,7 @@ pub(crate) async fn run_trigger<H: Host>(
     // Only the result of a BEFORE ROW trigger is used.
     let result = if trigger.is_before && trigger.is_for_each_row { row.clone() } else { PgType::Record.into() };
     let arguments = trigger.arguments.iter().map(|text| Datum::from(&**text)).collect::<Vec<_>>();
-    let variables = [
-        ("new", row.clone(), call.new),
-        ("old", row, call.old),
+    let variables: [(&str, Type, Datum); 10] = [
         ("tg_name", PgType::Name.into(), Datum::from(&*trigger.name)),
         ("tg_when", PgType::Text.into(), trigger.timing().into()),
         ("tg_level", PgType::Text.into(), trigger.level().into()),
@@ -123,6 +121,12 @@ pub(crate) async fn run_trigger<H: Host>(
     ];
 
     let mut interpreter = Interpreter::new(host, invoke, body, Some(routine), result)?;
+    for (name, value) in [("new", call.new), ("old", call.old)] {
+        let variable = interpreter.frame.declare(Some(&routine.name), name, row.clone(), value);
+        if let Some(fields) = &call.hidden {
+            interpreter.frame.declare_hidden(variable, fields.clone());
+        }
+    }
     for (name, ty, value) in variables {
         interpreter.frame.declare(Some(&routine.name), name, ty, value);
     }

@@ -173,7 +173,7 @@ pub(crate) fn with_current_fields(context: &Context, value: Datum, ty: PgType) -
             None => Datum::Null,
         });
     }
-    Datum::record(new.clone(), values)
+    Datum::record_with_hidden(new.clone(), values, row.hidden)
 }
 
 /// Converts a value by an assignment cast if there is one, and otherwise through its text form.
@@ -202,7 +202,8 @@ fn convert_any(context: &Context, value: Datum, from: &Type, to: &Type) -> Resul
             let field = |(value, (actual, expected)): (Datum, (&Field, &Field))| {
                 if actual.ty == expected.ty { Ok(value) } else { convert(context, value, &actual.ty, &expected.ty) }
             };
-            let row = Datum::record(expected.clone(), pairs.map(field).collect::<Result<_, _>>()?)?;
+            let row =
+                Datum::record_with_hidden(expected.clone(), pairs.map(field).collect::<Result<_, _>>()?, row.hidden)?;
             return if to.domain.is_some() { convert(context, row, &to.base.into(), to) } else { Ok(row) };
         }
         (value @ (Datum::Record(_) | Datum::Null), _) if to.base == PgType::Record => return Ok(value),

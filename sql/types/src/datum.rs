@@ -131,7 +131,9 @@ impl Datum {
             Datum::Bits(bits) => bits.len(),
             Datum::Special(value) => value.bytes(),
             Datum::TsVector(vector) => vector.size_bytes() + vector.words().len() * 2 * size_of::<String>(),
-            Datum::Record(record) => row_bytes(&record.values),
+            Datum::Record(record) => {
+                row_bytes(&record.values) + record.hidden.as_ref().map_or(0, |hidden| row_bytes(&hidden.values))
+            }
             Datum::Array(array) => row_bytes(&array.values),
             Datum::Range(range) => {
                 range.cuts().map(|cut| size_of::<Cut>() + cut.value().map_or(0, Datum::heap_bytes)).sum()
@@ -196,7 +198,19 @@ impl Datum {
     /// # Errors
     /// 54000 when rows are nested too deeply.
     pub fn record(fields: std::sync::Arc<[Field]>, values: Vec<Datum>) -> Result<Datum, sql_error::SqlError> {
-        RecordValue::check_depth(&values, 1).map(|()| Datum::Record(Box::new(RecordValue { fields, values })))
+        Self::record_with_hidden(fields, values, None)
+    }
+
+    /// A row that may carry [hidden columns](RecordValue::hidden).
+    ///
+    /// # Errors
+    /// As [`Datum::record`].
+    pub fn record_with_hidden(
+        fields: std::sync::Arc<[Field]>,
+        values: Vec<Datum>,
+        hidden: Option<Box<RecordValue>>,
+    ) -> Result<Datum, sql_error::SqlError> {
+        RecordValue::check_depth(&values, 1).map(|()| Datum::Record(Box::new(RecordValue { fields, values, hidden })))
     }
 
     /// The value of one of the types that share [`Datum::Special`].

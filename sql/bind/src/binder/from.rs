@@ -70,10 +70,9 @@ impl Binder<'_> {
     /// A row of a table, under these columns.
     pub(super) fn item_of(&self, table: &Table, columns: &[ColumnId]) -> Item {
         let output = |at: &usize| Output { name: table.columns[*at].name.clone(), expr: self.column(columns[*at]) };
-        let hidden = (0..table.columns.len()).filter(|at| table.columns[*at].is_hidden_region());
         Item {
             columns: table.visible_positions.iter().map(output).collect(),
-            hidden: hidden.map(|at| output(&at)).collect(),
+            hidden: table.hidden_regions().map(|(at, _)| output(&at)).collect(),
             relation: Some(table.id),
             ..Item::default()
         }

@@ -63,7 +63,12 @@ impl Binder<'_> {
 
         let [statement] = <[Statement; 1]>::try_from(parse(&routine.body).ok()?).ok()?;
         let types = args.iter().map(|arg| arg.ty.clone()).collect();
-        let variables = Variables { names: VariableName::of_inputs(routine), types, conflict: NameConflict::UseColumn };
+        let variables = Variables {
+            names: VariableName::of_inputs(routine),
+            types,
+            conflict: NameConflict::UseColumn,
+            hidden: Vec::new(),
+        };
         statement.as_of.is_none().then(|| Inlinable {
             levels: statement.levels() + largest,
             statement,

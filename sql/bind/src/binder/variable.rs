@@ -1,12 +1,13 @@
 //! The parameters and variables of the routine that a statement is part of.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use sql_context::Column;
 use sql_error::{SqlError, code};
 use sql_parser::Statement;
 use sql_parser::plpgsql::NameConflict;
-use sql_types::Type;
+use sql_types::{Field, Type};
 use sqlparser::ast;
 
 use super::expression::field_named;
@@ -23,6 +24,28 @@ pub struct Variables {
     pub types: Vec<Type>,
     /// What a name means that a column has too.
     pub conflict: NameConflict,
+    /// The hidden columns of NEW and OLD.
+    pub hidden: Vec<HiddenFields>,
+}
+
+/// The hidden columns of a trigger's row. Its type lacks them, so each is a variable that is named like a field.
+#[derive(Clone, Debug)]
+pub struct HiddenFields {
+    /// The variable of the row.
+    pub row: usize,
+    /// The columns.
+    pub fields: Arc<[Field]>,
+    /// Their variables.
+    pub variables: Range<usize>,
+}
+
+impl HiddenFields {
+    /// The variable that `path` names within the variable `row`, if it is a hidden column.
+    pub fn find(all: &[HiddenFields], row: usize, path: &[String]) -> Option<usize> {
+        let hidden = all.iter().find(|hidden| hidden.row == row)?;
+        let [name] = path else { return None };
+        Some(hidden.variables.start + hidden.fields.iter().position(|field| field.name == *name)?)
+    }
 }
 
 /// A name of a variable, which may have several, such as `$1`.
@@ -107,6 +130,9 @@ impl<'a> Binder<'a> {
             }
             _ => {}
         }
+
+        let (variable, fields) = HiddenFields::find(&variables.hidden, variable, fields)
+            .map_or((variable, fields), |hidden| (hidden, &[][..]));
         let ty = &variables.types[variable];
         if !fields.is_empty() && self.with_fields(ty).fields.is_none() {
             return fail(

@@ -98,6 +98,11 @@ impl TableLocality {
 }
 
 impl TableDescriptor {
+    /// The hidden region columns, with their positions.
+    pub fn hidden_regions(&self) -> impl Iterator<Item = (usize, &ColumnDescriptor)> {
+        self.columns.iter().enumerate().filter(|(_, column)| column.is_hidden_region())
+    }
+
     /// The column that holds each row's region, if the table is REGIONAL BY ROW.
     pub fn region_column(&self) -> Option<&ColumnDescriptor> {
         let TableLocality::ByRow(id) = self.locality else { return None };

@@ -8,7 +8,7 @@ use sql_bind::dml::BoundTriggers;
 use sql_catalog::{BuiltInTrigger, Command, RoutineType, Table};
 use sql_error::SqlError;
 use sql_functions::FunctionContext;
-use sql_types::Datum;
+use sql_types::{Datum, Field, RecordValue};
 
 use super::built_in_trigger;
 use super::pending::Pending;
@@ -36,6 +36,8 @@ pub struct Triggers {
     assigned: Vec<usize>,
     /// Their places in the table, each with its WHEN over the old row and the new.
     firing: Vec<(usize, Option<Projection>)>,
+    /// See [`TriggerCall::hidden`].
+    hidden: Option<Arc<[Field]>>,
 }
 
 impl Triggers {
@@ -56,7 +58,10 @@ impl Triggers {
 
     pub(super) fn new(BoundTriggers { table, event, assigned, firing }: BoundTriggers) -> Self {
         let firing = firing.into_iter().map(|(place, condition)| (place, condition.map(Projection::from))).collect();
-        Triggers { table, event, assigned, firing }
+        let hidden = Vec::from_iter(
+            table.hidden_regions().map(|(_, column)| Field { name: column.name.clone(), ty: column.full_type() }),
+        );
+        Triggers { table, event, assigned, firing, hidden: (!hidden.is_empty()).then(|| hidden.into()) }
     }
 
     fn built_in(&self, place: usize) -> Option<BuiltInTrigger> {
@@ -112,6 +117,11 @@ impl Triggers {
 
             let Some(Datum::Record(record)) = fire(running, call).await? else { return Ok(false) };
             if let Some(new) = &mut new {
+                for (at, column) in self.table.hidden_regions() {
+                    if let Some(value) = record.hidden_value(&column.name) {
+                        new[at] = value.clone();
+                    }
+                }
                 self.table.visible_positions.iter().zip(record.values).for_each(|(at, value)| new[*at] = value);
             }
         }
@@ -161,16 +171,24 @@ impl Triggers {
             }
         }
         let fields = running.catalog.type_of(RoutineType::Row(table.id))?.fields.unwrap_or_default();
-        let record = |row: Option<&[Datum]>| {
-            row.map_or(Ok(Datum::Null), |row| Datum::record(fields.clone(), values_at(row, &table.visible_positions)))
-        };
+        let record = |row: Option<&[Datum]>| row.map_or(Ok(Datum::Null), |row| self.record(fields.clone(), row));
         Ok(Some(TriggerCall {
             table: table.clone(),
             place: *place,
             event: self.event,
+            hidden: self.hidden.clone(),
             old: record(old)?,
             new: record(new)?,
         }))
+    }
+
+    /// A row as a value of the table's row type.
+    fn record(&self, fields: Arc<[Field]>, row: &[Datum]) -> Result<Datum, SqlError> {
+        let hidden = self.hidden.clone().map(|fields| {
+            let values = self.table.hidden_regions().map(|(at, _)| row[at].clone()).collect();
+            Box::new(RecordValue { fields, values, hidden: None })
+        });
+        Datum::record_with_hidden(fields, values_at(row, &self.table.visible_positions), hidden)
     }
 }
 

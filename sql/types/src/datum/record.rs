@@ -8,15 +8,29 @@ use super::Datum;
 use crate::Field;
 
 /// A value of the type `record`, or of a composite type.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug)]
 pub struct RecordValue {
     /// What it consists of.
     pub fields: Arc<[Field]>,
     /// One for each field.
     pub values: Vec<Datum>,
+    /// In a trigger's row and its copies: the hidden columns, which the row type lacks. They are not compared or stored.
+    pub hidden: Option<Box<RecordValue>>,
+}
+
+impl PartialEq for RecordValue {
+    fn eq(&self, other: &Self) -> bool {
+        self.fields == other.fields && self.values == other.values
+    }
 }
 
 impl RecordValue {
+    /// The value of a hidden column, if the row carries it.
+    pub fn hidden_value(&self, name: &str) -> Option<&Datum> {
+        let hidden = self.hidden.as_ref()?;
+        hidden.values.get(hidden.fields.iter().position(|field| field.name == name)?)
+    }
+
     /// Whether rows within it are few enough levels deep to be written: each level doubles the quotes of those within.
     pub(super) fn check_depth(values: &[Datum], depth: usize) -> Result<(), SqlError> {
         const DEPTH_MAX: usize = 12;
