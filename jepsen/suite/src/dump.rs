@@ -26,6 +26,12 @@ pub(super) async fn check(cluster: &mut Cluster) -> Result<String> {
     same(&expected, &load_and_dump(theirs, "dump_exported", &own, folder).await?)?;
     let imported = load_and_dump(ours, "dump_imported", &expected, folder).await?;
     let lines = same(&expected, &load_and_dump(theirs, "dump_returned", &imported, folder).await?)?;
+
+    let extended = load_and_dump(ours, "dump_extended", &crate::data_path("dump/meridian-only.sql"), folder).await?;
+    let stand_ins = std::fs::read(crate::data_path("../scripts/postgresql-compat.sql"))?;
+    std::fs::write(&extended, [stand_ins, std::fs::read(&extended)?].concat())?;
+    load_and_dump(theirs, "dump_portable", &extended, folder).await?;
+
     postgres.stop().await;
     Ok(format!("{lines} lines are equal after each way"))
 }

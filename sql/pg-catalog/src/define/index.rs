@@ -43,7 +43,8 @@ pub(super) fn body(context: &Context, table: &Table, index: &IndexDescriptor, st
         "({}){}{}{}{}{}",
         keys(context, table, index, style).join(", "),
         include_clause(table, index),
-        index.sharding_clause(),
+        // pg_dump uses the plain style, and PostgreSQL must be able to restore its output.
+        if style == Style::Plain { String::new() } else { index.sharding_clause() },
         nulls_clause(index),
         with_clause(&index.options),
         condition.map(|condition| format!(" WHERE {condition}")).unwrap_or_default(),
