@@ -80,6 +80,7 @@ pub(crate) struct Parsed {
     pub kind: StatementKind,
     /// Where it stands, without its semicolon.
     pub bytes: Range<usize>,
+    pub fingerprint: u64,
     pub as_of: Option<Expr>,
     pub annotations: Annotations,
 }
@@ -130,7 +131,8 @@ impl<'g> Grammar<'g, '_> {
         let [from, to] = [first, behind].map(|token| lexemes.truncated.partition_point(|(at, _)| *at < token));
         annotations.truncated_names = lexemes.truncated[from..to].iter().map(|(_, name)| name.clone()).collect();
         let bytes = start..lexemes.bytes(behind - 1).map_or(start, |last| last.end);
-        Ok(Some(Parsed { kind, bytes, as_of: self.dialect.as_of.take(), annotations }))
+        let fingerprint = crate::fingerprint::of(&self.dialect.text, lexemes, first..behind);
+        Ok(Some(Parsed { kind, bytes, fingerprint, as_of: self.dialect.as_of.take(), annotations }))
     }
 
     /// An expression that is the whole text.

@@ -37,6 +37,7 @@ mod copy_statement;
 mod cursor_statement;
 pub mod ddl;
 pub mod dml;
+mod fingerprint;
 mod grammar;
 mod job_statement;
 mod levels;
@@ -44,6 +45,7 @@ mod lexer;
 mod object_statement;
 mod parse;
 pub mod plpgsql;
+mod redact;
 mod region_statement;
 mod routine_statement;
 mod session_statement;
@@ -58,6 +60,7 @@ pub use access_statement::{AccessStatement, GrantClauses, GrantObjects, NamedPri
 pub use annotations::{Annotations, BETWEEN_SYMMETRIC, Cycle, FrameExclusion, ROWS_FROM, Search, Traversal};
 pub use copy_statement::{CopyHeader, CopyOption, CopySource, CopyStatement};
 pub use cursor_statement::{CursorOptions, CursorStatement, Direction};
+pub use fingerprint::without_constants;
 pub use grammar::{select_from, syntax};
 pub use job_statement::{JobAction, JobStatement};
 pub use levels::check_kept;
@@ -69,6 +72,7 @@ pub use parse::{
     called_names, parse, parse_counted, parse_expression, parse_plpgsql, parse_view, position_of, string_literals,
     with_standard_strings,
 };
+pub use redact::{redact_secrets, redacted_statement};
 pub use region_statement::{LocalityClause, RegionChange, RegionClauses, RegionReport};
 pub use routine_statement::{
     NewRoutine, NewTrigger, ObjectClass, ParameterSyntax, RoutineChange, RoutineName, RoutineOption, RoutineStatement,

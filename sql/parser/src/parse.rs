@@ -34,7 +34,7 @@ pub fn parse_counted(
     let whole: Arc<str> = Arc::from(text);
     grammar::read(whole.clone(), Origin::Client, &mut admit, |grammar| {
         let mut statements = Vec::new();
-        while let Some(Parsed { kind, bytes, as_of, annotations }) = grammar.next_statement()? {
+        while let Some(Parsed { kind, bytes, fingerprint, as_of, annotations }) = grammar.next_statement()? {
             as_of.iter().try_for_each(check_kept)?;
             statements.push(Statement {
                 text: whole.clone(),
@@ -42,6 +42,7 @@ pub fn parse_counted(
                 kind: Arc::new(Deep::new(levels::of_statement(&kind)?, kind)),
                 annotations: Arc::new(annotations),
                 as_of: as_of.map(Arc::new),
+                fingerprint,
                 hold: None,
             });
         }

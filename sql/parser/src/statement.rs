@@ -19,6 +19,8 @@ pub struct Statement {
     pub text: Arc<str>,
     /// Its text, without the semicolon.
     pub sql: Arc<str>,
+    /// The same for statements that differ only in constants, letter case, spacing and comments.
+    pub fingerprint: u64,
     /// What it says.
     pub kind: Arc<Deep<StatementKind>>,
     /// What it says beside its tree.
@@ -254,6 +256,7 @@ impl Statement {
             kind: Arc::new(Deep::new(0, StatementKind::Empty)),
             annotations: Arc::default(),
             as_of: None,
+            fingerprint: 0,
             hold: None,
         }
     }
