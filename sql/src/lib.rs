@@ -27,6 +27,7 @@ mod node;
 
 pub use node::SqlNode;
 pub use sql_catalog as catalog;
+pub use sql_context::activity::TlsDetails;
 pub use sql_context::memory::{ClientMemory, Hold, Meter, install_meter};
 pub use sql_context::settings;
 pub use sql_context::{CancelToken, Column, Deadline, Row, SessionView, Timeouts};
@@ -43,8 +44,8 @@ pub use sql_schema::cluster::{
 };
 pub use sql_schema::password;
 pub use sql_session::{
-    ConnectionLimits, ExecuteOptions, Notice, Notification, Outcome, Prepared, RowsTag, Session, SessionParams,
-    SqlNodeConfig, SqlSettings, TransactionStatus,
+    ConnectionLimits, Disconnect, ExecuteOptions, Notice, Notification, Outcome, Prepared, RowsTag, Session,
+    SessionParams, SqlNodeConfig, SqlSettings, SuspendedStatement, TransactionStatus,
 };
 pub use sql_types as types;
 

@@ -31,17 +31,22 @@ const EDGES: &[(&str, &[&str])] = &[
     ("sql-types", &[]),
     ("sql-context", &["txn"]),
     ("sql-parser", &[]),
+    ("sql-stats", &[]),
     ("sql-jobs", &["kv-types", "txn"]),
     ("sql-storage", &["kv-types"]),
     ("sql-catalog", &["kv-types", "txn", "sql-storage"]),
     ("sql-destination", &["sql-catalog"]),
     ("sql-functions", &["sql-storage", "sql-catalog"]),
     ("sql-bind", &["sql-parser", "sql-catalog", "sql-functions"]),
-    ("sql-pg-catalog", &["sql-jobs", "kv-types", "sql-parser", "sql-catalog", "sql-functions", "sql-bind"]),
+    (
+        "sql-pg-catalog",
+        &["sql-stats", "sql-jobs", "kv-types", "sql-parser", "sql-catalog", "sql-functions", "sql-bind"],
+    ),
     ("sql-plan", &["sql-storage", "sql-catalog", "sql-functions", "sql-bind"]),
     (
         "sql-execute",
         &[
+            "sql-stats",
             "sql-jobs",
             "kv-types",
             "txn",
@@ -75,6 +80,7 @@ const EDGES: &[(&str, &[&str])] = &[
         "sql-session",
         &[
             "sql-destination",
+            "sql-stats",
             "sql-jobs",
             "kv-types",
             "txn",

@@ -68,6 +68,9 @@ impl Feature {
     /// Older nodes would answer an export as a plain scan.
     pub const BACKUP: Feature = Feature { name: "BACKUP or RESTORE", since: ClusterVersion(5) };
 
+    /// Older nodes do not know the extension, its views or its functions.
+    pub const STATEMENT_STATISTICS: Feature = Feature { name: "pg_stat_statements", since: ClusterVersion(5) };
+
     /// Older nodes would not maintain the indexes that are being built.
     pub const ONLINE_SCHEMA_CHANGES: Feature = Feature { name: "an online schema change", since: ClusterVersion(5) };
 

@@ -31,6 +31,7 @@ mod simple;
 mod startup;
 #[cfg(test)]
 mod testing;
+mod tls_details;
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -46,7 +47,7 @@ use futures::{FutureExt, StreamExt};
 use pgwire::messages::response::{NotificationResponse, ReadyForQuery, TransactionStatus as WireStatus};
 use pgwire::messages::startup::ParameterStatus;
 use raft_groups::network::SocketHandle;
-use sql::{CancelToken, Session, SqlError, SqlNode, TransactionStatus};
+use sql::{CancelToken, Disconnect, Session, SqlError, SqlNode, TransactionStatus};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::access::Access;
@@ -141,6 +142,8 @@ struct Connection<S> {
     skipping: bool,
     /// The client was told that it may go on, and has not.
     is_ready: bool,
+    /// How the session counts if it ends now.
+    disconnect: Disconnect,
 }
 
 /// Serves the client at an address until it leaves. `tcp` refers to the socket, if it came from a listener.
@@ -154,7 +157,7 @@ pub async fn serve(
     let is_disconnected = disconnect::probe(tcp.clone());
     let mut shutdown_listener = shared.shutdown.listen();
     let started = Box::pin(startup::start(Box::new(socket), client.ip(), &shared, &mut shutdown_listener)).await;
-    let Some((mut framed, session)) = started else { return };
+    let Some((mut framed, mut session)) = started else { return };
     let keepalive = tcp.inspect(SocketHandle::admit).map(|tcp| Keepalive::start(tcp, &session, &shared));
     session.set_addresses(client, server);
     session.watch_client(is_disconnected);
@@ -180,11 +183,13 @@ pub async fn serve(
         begun: tokio::time::Instant::now(),
         skipping: false,
         is_ready: false,
+        disconnect: Disconnect::Abandoned,
     };
     if let Err(error) = connection.run().await {
         connection.say_goodbye(error).await;
     }
     connection.portals.clear();
+    connection.session.count_disconnect(connection.disconnect);
     connection.session.close().await;
     connection.framed.close().await;
 }
@@ -205,6 +210,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             }
             was_sent_ahead = self.framed.has_input();
             if matches!(message, Frontend::Terminate) {
+                self.disconnect = Disconnect::Requested;
                 return Ok(());
             }
             if self.skipping && !matches!(message, Frontend::Sync) {
@@ -237,6 +243,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
 
     /// Tells the client of an error that ends its connection.
     async fn end_with(&mut self, error: &SqlError) -> Result<(), WireError> {
+        self.disconnect = Disconnect::Fatal;
         self.shared.metrics.statement_failed(error.code);
         self.framed.send(&backend::error("FATAL", error));
         Ok(self.framed.flush().await?)
@@ -252,6 +259,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
 
     /// Tells the client which of the two it is.
     async fn dismiss(&mut self) -> Result<(), WireError> {
+        self.disconnect = Disconnect::Killed;
         let reason = self.session.termination_reason().unwrap_or_else(SqlError::terminated);
         self.framed.send(&backend::error("FATAL", &reason));
         Ok(self.framed.flush().await?)
@@ -418,6 +426,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             WireError::Encoding(error) => error.code,
             _ => PROTOCOL_VIOLATION,
         };
+        self.disconnect = Disconnect::Fatal;
         tracing::info!(%error, "a client broke the protocol");
         self.framed.send(&backend::error("FATAL", &SqlError::new(code, error.to_string())));
         let _ = self.framed.flush().await;

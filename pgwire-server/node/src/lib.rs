@@ -10,6 +10,7 @@
 pub mod access;
 pub mod admission;
 pub mod allocator;
+mod audit;
 pub mod connection;
 pub mod faults;
 pub mod file_limit;

@@ -90,8 +90,8 @@ pub use descriptor::{
 };
 pub use descriptor::{DatabaseRegions, Placement, REGION_COLUMN, REGION_TYPE, SurvivalGoal, TableLocality};
 pub use descriptor::{
-    EXTENSIONS, Extension, ExtensionDescriptor, Language, PG_TRGM, PLPGSQL, Parameter, ParameterMode, PlannerHints,
-    RoutineDescriptor, RoutineType, RoutineVolatility,
+    EXTENSIONS, Extension, ExtensionDescriptor, Language, PG_STAT_STATEMENTS, PG_TRGM, PLPGSQL, Parameter,
+    ParameterMode, PlannerHints, RoutineDescriptor, RoutineType, RoutineVolatility,
 };
 pub use descriptor::{PendingChange, Shadow, ShadowState};
 pub use drop_plan::DropPlan;

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use sql_context::activity::Activity;
+use sql_context::activity::{Activity, State};
 use txn::TxnId;
 
 use crate::locks::NodeLocks;
@@ -197,6 +197,38 @@ pub struct SessionReport {
     /// The beginning of its last statement.
     #[serde(rename = "statement")]
     pub statement: String,
+    /// `None` for an internal session, and from nodes of cluster version 4.
+    #[serde(rename = "client", default, skip_serializing_if = "Option::is_none")]
+    pub client: Option<ClientReport>,
+}
+
+/// The connection of a session.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClientReport {
+    /// The client's end.
+    #[serde(rename = "address")]
+    pub address: std::net::SocketAddr,
+    /// When it logged in, in microseconds since the Unix epoch.
+    #[serde(rename = "started_micros")]
+    pub started_micros: Option<i64>,
+    /// The TLS version, cipher suite and key length.
+    #[serde(rename = "tls")]
+    pub tls: Option<(String, String, i32)>,
+    /// The subject, serial number and issuer of the client's certificate.
+    #[serde(rename = "certificate")]
+    pub certificate: [Option<String>; 3],
+}
+
+impl ClientReport {
+    fn of(state: &State) -> Option<Self> {
+        let tls = state.tls.as_deref();
+        Some(ClientReport {
+            address: state.addresses?[0],
+            started_micros: state.started_micros,
+            tls: tls.map(|tls| (tls.version.clone(), tls.cipher.clone(), tls.bits)),
+            certificate: tls.cloned().map(|tls| [tls.client_dn, tls.client_serial, tls.issuer_dn]).unwrap_or_default(),
+        })
+    }
 }
 
 impl SessionReport {
@@ -216,6 +248,7 @@ impl SessionReport {
             transaction_micros: state.transaction_micros,
             statement_micros: state.statement_micros,
             statement: state.statement.as_deref().unwrap_or_default().to_owned(),
+            client: ClientReport::of(&state),
         }
     }
 

@@ -135,6 +135,11 @@ impl Statistics {
         self.tables.lock().get(&table.id).filter(|found| found.index_id == table.primary.index_id).cloned()
     }
 
+    /// A number that changes when a table is analyzed, truncated or rewritten.
+    pub fn generation(&self, table: &TableDescriptor) -> u64 {
+        self.of(table).map_or(table.primary.index_id.into(), |known| known.taken_ns)
+    }
+
     /// Rises whenever a table gets new ones: plans of before are made anew.
     pub fn version(&self) -> u64 {
         self.version.load(Ordering::Acquire)

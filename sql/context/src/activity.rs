@@ -89,8 +89,29 @@ pub struct State {
     pub warnings: Vec<SqlError>,
     /// The client's and the server's end of its connection.
     pub addresses: Option<[std::net::SocketAddr; 2]>,
+    /// When its client logged in, in microseconds since the Unix epoch. `None` for an internal session.
+    pub started_micros: Option<i64>,
+    /// How its connection is encrypted, if it is.
+    pub tls: Option<Box<TlsDetails>>,
     /// How many functions of triggers run, one within the other.
     pub trigger_depth: u16,
+}
+
+/// An encrypted connection, as `pg_stat_ssl` shows it.
+#[derive(Clone, Debug, Default)]
+pub struct TlsDetails {
+    /// The protocol version, such as `TLSv1.3`.
+    pub version: String,
+    /// The cipher suite.
+    pub cipher: String,
+    /// The length of the cipher's key.
+    pub bits: i32,
+    /// The subject of the client's certificate.
+    pub client_dn: Option<String>,
+    /// The certificate's serial number, in decimal.
+    pub client_serial: Option<String>,
+    /// The certificate's issuer.
+    pub issuer_dn: Option<String>,
 }
 
 /// `pg_stat_activity.state`.

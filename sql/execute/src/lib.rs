@@ -13,6 +13,7 @@ pub mod codec;
 mod column_cache;
 mod columns;
 pub mod copy;
+pub mod counting;
 mod cursor_position;
 pub mod deferred;
 pub mod detached;

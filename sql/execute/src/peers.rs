@@ -18,6 +18,7 @@ mod catalog;
 mod locks;
 mod sequences;
 mod service;
+mod statistics;
 mod time_zones;
 
 pub use service::{FlowId, Service};
@@ -309,7 +310,7 @@ impl Peers {
     }
 
     async fn answer(&self, question: &Question) -> Answer {
-        let report = |session: &Arc<Activity>| SessionReport::of(self.node_id, session);
+        let report = |session: &Arc<Activity>| redacted(SessionReport::of(self.node_id, session));
         match *question {
             Question::Sessions => Answer::Sessions(self.sessions.all().iter().map(report).collect()),
             Question::HasOpenBlock(database_id) => {
@@ -361,7 +362,14 @@ fn give(session: &Activity, signal: Signal) {
 }
 
 fn into_sessions(answer: Answer) -> Vec<SessionReport> {
-    if let Answer::Sessions(sessions) = answer { sessions } else { Vec::new() }
+    let Answer::Sessions(sessions) = answer else { return Vec::new() };
+    // Nodes of cluster version 4, which report no client, do not redact.
+    sessions.into_iter().map(|session| if session.client.is_none() { redacted(session) } else { session }).collect()
+}
+
+fn redacted(mut session: SessionReport) -> SessionReport {
+    session.statement = sql_parser::redact_secrets(&session.statement).into_owned();
+    session
 }
 
 fn warning(message: String) -> SqlError {

@@ -24,6 +24,15 @@ pub enum Format {
     Yaml,
 }
 
+/// Whether a plan is printed with its constants.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Constants {
+    /// As EXPLAIN does.
+    Shown,
+    /// Each is `_`, for a plan that other users may see.
+    Hidden,
+}
+
 /// The options of EXPLAIN.
 #[derive(Clone, Copy, Debug)]
 pub struct ReportOptions {

@@ -11,6 +11,7 @@ use sql_context::apart::Apart;
 use sql_context::memory::{ClientMemory, Pool};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
+use sql_stats::NodeStats;
 use sql_types::{Datum, JsonbForm, PgType};
 use tokio::sync::{Notify, Semaphore};
 use txn::Transaction;
@@ -42,6 +43,8 @@ pub struct Resources {
     pub peers: Arc<Peers>,
     /// Where work runs that outlives its statement.
     pub tasks: clock::Tasks,
+    /// The node's cumulative statistics.
+    pub stats: Arc<NodeStats>,
     /// Notified by `pg_reload_conf()`.
     pub reload_requests: Notify,
     pub(crate) engine: Engine,
@@ -66,9 +69,13 @@ impl Resources {
     ) -> Result<Self, SqlError> {
         let memory = Pool::new(memory_bytes);
         let engine = Engine::new(SpillSpace::new(memory.clone(), memory_bytes))?;
+        let apart = Apart::new(query_tasks).with_pool(&memory);
+        let stats = Arc::new(NodeStats::new((database.now()?.wall_ns / 1_000).cast_signed()));
+        peers.serve_statistics(stats.clone(), database.clone(), apart.clone());
         Ok(Resources {
             database,
-            apart: Apart::new(query_tasks).with_pool(&memory),
+            apart,
+            stats,
             memory,
             peers,
             reload_requests: Notify::new(),

@@ -16,8 +16,10 @@ use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use sql_context::SessionBase;
 use sql_context::memory::Pool;
 use sql_error::{SqlError, code};
+use sql_stats::{Counter, NodeStats};
 
 type Result<T> = std::result::Result<T, SqlError>;
 
@@ -37,6 +39,8 @@ pub(crate) struct SpillSpace {
     memory_bytes: usize,
     /// The node's, and the query's if it has one.
     quotas: Vec<Arc<Quota>>,
+    /// Where files are counted, and for which database.
+    counted: Option<(Arc<NodeStats>, u32)>,
 }
 
 #[derive(Debug)]
@@ -48,7 +52,7 @@ struct Quota {
 impl SpillSpace {
     /// For a node whose statements share a pool of `memory_bytes`.
     pub fn new(memory: Arc<Pool>, memory_bytes: usize) -> Self {
-        SpillSpace { memory, memory_bytes, quotas: Vec::new() }.limited(Some(NODE_BYTES_MAX))
+        SpillSpace { memory, memory_bytes, quotas: Vec::new(), counted: None }.limited(Some(NODE_BYTES_MAX))
     }
 
     /// A part of this space with a limit of its own.
@@ -56,6 +60,12 @@ impl SpillSpace {
         let mut part = self.clone();
         part.quotas.extend(limit_bytes.map(|limit_bytes| Arc::new(Quota { limit_bytes, used_bytes: 0.into() })));
         part
+    }
+
+    /// The same space, with its files counted in `pg_stat_database`.
+    pub fn counted(self, stats: &Arc<NodeStats>, session: &SessionBase) -> Self {
+        let counted = session.settings.frequent.tracks_counts.then(|| (stats.clone(), session.database_id));
+        SpillSpace { counted, ..self }
     }
 
     /// The memory that no statement has reserved.
@@ -70,13 +80,14 @@ impl SpillSpace {
 
     /// An empty claim on disk space.
     pub fn usage(&self) -> DiskUsage {
-        DiskUsage { quotas: self.quotas.clone(), bytes: 0.into() }
+        DiskUsage { quotas: self.quotas.clone(), counted: self.counted.clone(), bytes: 0.into() }
     }
 }
 
 /// Disk space that counts against the quotas until this is dropped.
 pub(crate) struct DiskUsage {
     quotas: Vec<Arc<Quota>>,
+    counted: Option<(Arc<NodeStats>, u32)>,
     bytes: AtomicU64,
 }
 
@@ -100,6 +111,12 @@ impl Drop for DiskUsage {
     fn drop(&mut self) {
         for quota in &self.quotas {
             quota.used_bytes.fetch_sub(self.bytes(), Ordering::Relaxed);
+        }
+        if let Some((stats, database_id)) = self.counted.as_ref().filter(|_| self.bytes() > 0) {
+            stats
+                .counters
+                .recorder(0, *database_id)
+                .add(&[(Counter::TempFiles, 1), (Counter::TempBytes, self.bytes())]);
         }
     }
 }

@@ -80,6 +80,7 @@ pub(super) fn register(r: &mut Registry) {
     r.set("pg_partition_tree", &[Arg::Is(Regclass)], Ret::Columns(PARTITION), |_, _| Ok(Box::new(std::iter::empty())));
     settings(r);
     connection(r);
+    monitoring(r);
     r.strict("unique_rowid", &[], PgType::Int8, |call, _| {
         Ok(Datum::Int8(call.context.session.row_ids.next(call.context.catalog.row_id_floor_ns)))
     })
@@ -106,6 +107,30 @@ fn connection(r: &mut Registry) {
     r.strict("inet_client_port", &[], Int4, |call, _| end(call, 0)).stable();
     r.strict("inet_server_addr", &[], PgType::Inet, |call, _| end(call, 1)).stable();
     r.strict("inet_server_port", &[], Int4, |call, _| end(call, 1)).stable();
+}
+
+fn monitoring(r: &mut Registry) {
+    // Monitors call these for each standby and replication slot, of which there are none.
+    for function in ["pg_current_wal_lsn", "pg_current_wal_insert_lsn", "pg_current_wal_flush_lsn"] {
+        r.strict(function, &[], PgType::Lsn, |_, _| {
+            Err(SqlError::unsupported("a cluster-wide WAL position").detail("Each range has its own Raft log."))
+        })
+        .volatile();
+    }
+
+    // As on a primary server.
+    for (function, result) in [
+        ("pg_last_wal_receive_lsn", PgType::Lsn),
+        ("pg_last_wal_replay_lsn", PgType::Lsn),
+        ("pg_last_xact_replay_timestamp", PgType::TimestampTz),
+    ] {
+        r.strict(function, &[], result, |_, _| Ok(Datum::Null)).volatile();
+    }
+
+    // Statistics are neither buffered by the session nor cached by its transaction.
+    for function in ["pg_stat_force_next_flush", "pg_stat_clear_snapshot"] {
+        r.strict(function, &[], PgType::Void, |_, _| name("")).volatile();
+    }
 }
 
 fn settings(r: &mut Registry) {

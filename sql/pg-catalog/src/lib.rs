@@ -31,7 +31,10 @@ pub use functions::print;
 pub use object_description::describe_object;
 pub use printer::Printer;
 pub use row_cache::{CachedRows, RowCache};
-pub use rows::{constant_rows, pg_jobs, pg_locks, pg_stat_activity, pg_stat_progress_create_index, rows};
+pub use rows::{
+    StatisticsMaker, constant_rows, pg_jobs, pg_locks, pg_stat_activity, pg_stat_progress_create_index, pg_stat_ssl,
+    rows, statistics_view,
+};
 pub use selection::Selection;
 
 #[cfg(test)]

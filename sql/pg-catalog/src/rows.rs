@@ -7,6 +7,7 @@ mod attribute;
 mod cluster;
 mod comment;
 mod constraint;
+mod counters;
 mod depend;
 mod index;
 mod information;
@@ -18,13 +19,14 @@ mod roles;
 mod routine;
 mod sequence;
 mod shared_depend;
+mod statements;
 mod statistics;
 mod time_zones;
 mod user_types;
 
 pub(crate) use attribute::default_id;
 use attribute::has_default;
-pub use cluster::pg_stat_activity;
+pub use cluster::{pg_stat_activity, pg_stat_ssl};
 pub use jobs::{pg_jobs, pg_stat_progress_create_index};
 pub use locks::pg_locks;
 
@@ -33,6 +35,7 @@ use std::borrow::Cow;
 use sql_catalog::pg_catalog::row_builder::{Rows, optional, text};
 use sql_catalog::pg_catalog::{Context, SystemTable, builtin, layout, pg_settings};
 use sql_context::Row;
+use sql_stats::{Report, Request};
 use sql_types::{Datum, PgType};
 
 use crate::Selection;
@@ -76,6 +79,35 @@ pub fn rows(table: &SystemTable, context: &Context, selection: &Selection) -> Ve
 pub fn constant_rows(table: &SystemTable) -> Option<&'static [Row]> {
     let is_constant = table.kind == 'r' && lookup_maker(table).is_none() && maker(table).is_none();
     is_constant.then(|| builtin::rows(table))
+}
+
+/// Builds a view's rows from the merged reports of the nodes.
+pub type StatisticsMaker = fn(&SystemTable, &Context, Report) -> Vec<Row>;
+
+/// For a view of cumulative statistics: what to ask the nodes, and how to build its rows.
+pub fn statistics_view(table: &SystemTable, context: &Context) -> Option<(Request, StatisticsMaker)> {
+    let relations = Request::Relations(context.session.database_id);
+    let view = |request, make: StatisticsMaker| Some((request, make));
+    match table.name {
+        "pg_stat_statements" | "pg_statement_statistics" => view(Request::Statements, statements::pg_stat_statements),
+        "pg_stat_statements_info" => view(Request::StatementsInfo, statements::pg_stat_statements_info),
+        "pg_stat_database" => view(Request::Databases, counters::pg_stat_database),
+        "pg_stat_bgwriter" | "pg_stat_archiver" => view(Request::Databases, counters::absent_process),
+        "pg_stat_user_tables" | "pg_stat_all_tables" => view(relations, counters::pg_stat_tables),
+        "pg_stat_user_indexes" | "pg_stat_all_indexes" => view(relations, counters::pg_stat_indexes),
+        _ => None,
+    }
+}
+
+/// A row of statistics, by column name. Other counters are 0, since they count things that Meridian never does.
+fn statistics_row(table: &SystemTable, value_of: impl Fn(&str) -> Option<Datum>) -> Row {
+    let zero = |ty| match ty {
+        PgType::Int8 => Datum::Int8(0),
+        PgType::Float8 => Datum::Float8(0.0),
+        PgType::Numeric => Datum::Numeric(sql_types::Numeric::new(0, 0)),
+        _ => Datum::Null,
+    };
+    table.columns.iter().map(|column| value_of(column.name).unwrap_or_else(|| zero(column.ty))).collect()
 }
 
 type LookupMaker = fn(&SystemTable, &Context, &Selection) -> Vec<Row>;
@@ -136,16 +168,12 @@ fn maker(table: &SystemTable) -> Option<Maker> {
         "pg_cursors" => cluster::pg_cursors,
         "pg_timezone_names" => time_zones::pg_timezone_names,
         "pg_timezone_abbrevs" => time_zones::pg_timezone_abbrevs,
-        "pg_stat_user_indexes" | "pg_stat_all_indexes" | "pg_statio_user_indexes" | "pg_statio_all_indexes" => {
-            index::pg_stat_indexes
-        }
+        "pg_statio_user_indexes" | "pg_statio_all_indexes" => index::pg_statio_indexes,
         "pg_statistic_ext" => statistics::pg_statistic_ext,
         "pg_stats_ext" => statistics::pg_stats_ext,
         "pg_stats" => statistics::pg_stats,
-        "pg_stat_database" => cluster::pg_stat_database,
-        "pg_stat_user_tables" | "pg_stat_all_tables" | "pg_statio_user_tables" | "pg_statio_all_tables" => {
-            relation::pg_stat_tables
-        }
+        "pg_stat_database_conflicts" => counters::pg_stat_database_conflicts,
+        "pg_statio_user_tables" | "pg_statio_all_tables" => relation::pg_statio_tables,
         _ => return None,
     })
 }
@@ -165,6 +193,10 @@ fn int2(value: usize) -> Datum {
 
 fn int4(value: usize) -> Datum {
     Datum::Int4(i32::try_from(value).unwrap_or(i32::MAX))
+}
+
+fn int8(value: u64) -> Datum {
+    Datum::Int8(i64::try_from(value).unwrap_or(i64::MAX))
 }
 
 fn char(value: char) -> Datum {

@@ -51,7 +51,7 @@ impl Selection {
         })
     }
 
-    pub(crate) fn system_tables(&self) -> impl Iterator<Item = &'static SystemTable> {
-        layout::tables().filter(|table| self.includes(table.oid, table.name))
+    pub(crate) fn system_tables(&self, context: &Context) -> impl Iterator<Item = &'static SystemTable> {
+        layout::tables().filter(|table| self.includes(table.oid, table.name) && context.has_system_table(table))
     }
 }

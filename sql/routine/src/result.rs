@@ -32,7 +32,7 @@ pub struct StatementResult {
     pub(crate) fields: Option<Arc<[Field]>>,
     pub(crate) rows: Vec<Row>,
     /// The number of rows returned or changed.
-    pub(crate) count: Option<u64>,
+    pub count: Option<u64>,
     /// For CALL, the variable that receives each output.
     pub(crate) targets: Option<Vec<Option<usize>>>,
     /// The variables that the statement used, if it should have returned one row and did not.

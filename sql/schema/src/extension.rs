@@ -35,6 +35,12 @@ pub(crate) async fn create_extension(
         return Err(SqlError::unsupported(format!("version {version} of the extension \"{name}\"")));
     }
     require_on_database(ddl, Privileges::CREATE)?;
+    if !extension.is_trusted() {
+        ddl.roles().require_superuser(&format!("create extension \"{name}\""))?;
+    }
+    if name == sql_catalog::PG_STAT_STATEMENTS {
+        ddl.node.cluster.require(kv_types::version::Feature::STATEMENT_STATISTICS)?;
+    }
     if schema.is_some_and(|schema| normalize(schema) == "pg_catalog") {
         return Err(SqlError::unsupported("an extension in pg_catalog"));
     }

@@ -16,6 +16,7 @@
 // Proving that a statement is `Send` descends through the futures of every layer below.
 #![recursion_limit = "256"]
 
+mod audit;
 mod connection_limits;
 mod contention_queue;
 mod lookahead;
@@ -27,5 +28,8 @@ mod shared;
 
 pub use connection_limits::ConnectionLimits;
 pub use notifications::Notification;
-pub use session::{ExecuteOptions, Notice, Outcome, Prepared, RowsTag, Session, SessionParams, TransactionStatus};
+pub use session::{
+    Disconnect, ExecuteOptions, Notice, Outcome, Prepared, RowsTag, Session, SessionParams, SuspendedStatement,
+    TransactionStatus,
+};
 pub use shared::{Shared, SqlNodeConfig, SqlSettings};

@@ -5,6 +5,7 @@ mod advisory;
 mod as_of;
 mod conflict;
 mod constraints;
+mod control;
 mod copy;
 mod cursor;
 mod detached;
@@ -29,6 +30,7 @@ mod signals;
 mod statement_log;
 mod table_use;
 mod temporary;
+mod tracking;
 mod transaction;
 mod turns;
 mod utility;
@@ -44,6 +46,7 @@ use sql_parser::Statement;
 
 pub use outcome::{Outcome, RowsTag};
 pub use prepared::Prepared;
+pub use tracking::{Disconnect, SuspendedStatement};
 
 pub(crate) use utility::done;
 
@@ -56,6 +59,7 @@ use sql_execute::SessionSequences;
 use sql_execute::deferred::DeferredChecks;
 use sql_types::PgType;
 
+use crate::audit::AuditTrail;
 use crate::connection_limits::ConnectionSlot;
 use crate::notifications::Listener;
 use crate::shared::Shared;
@@ -159,6 +163,8 @@ pub struct Session {
     schema_jobs: Option<Vec<sql_schema::SubmittedJob>>,
     /// The running statement, if its duration may have to be logged.
     timed_statement: Option<Box<statement_log::TimedStatement>>,
+    tracker: tracking::Tracker,
+    audit: AuditTrail,
 }
 
 impl Session {
@@ -194,6 +200,8 @@ impl Session {
             has_committed_writes: false,
             schema_jobs: None,
             timed_statement: None,
+            tracker: tracking::Tracker::default(),
+            audit: AuditTrail::default(),
             parameter_changes: Vec::new(),
         })
     }
@@ -251,6 +259,7 @@ impl Session {
         param_types: &[Option<PgType>],
         options: &ExecuteOptions,
     ) -> Result<Arc<Prepared>, SqlError> {
+        self.tracker.is_in_transaction = true;
         self.activity.runs(&statement.sql, None, self.open.has_several_statements());
         self.time_transaction(options.begun);
         let mut deadline = self.deadline(options);

@@ -11,6 +11,7 @@ mod notifications;
 mod priorities;
 mod round_trips;
 mod sessions;
+mod statistics;
 mod table_locks;
 
 use crate::support::{in_runtime, run, session, two_nodes};

@@ -240,9 +240,15 @@ pub async fn run_until(session: &mut Session, text: &str, cancel: &CancelToken) 
             let options =
                 ExecuteOptions { end_of_implicit: at == last, cancel: cancel.clone(), ..ExecuteOptions::default() };
             let prepared = session.prepare(statement, &[], &options).await?;
-            if let Outcome::Rows { rows: stream, .. } = session.execute(&prepared, Vec::new(), options).await? {
-                rows = stream.collect().await?;
-            }
+            let tag = match session.execute(&prepared, Vec::new(), options).await? {
+                Outcome::Rows { rows: stream, tag, .. } => {
+                    rows = stream.collect().await?;
+                    tag.render(rows.len() as u64)
+                }
+                Outcome::Command { tag } => tag,
+                _ => String::new(),
+            };
+            session.complete_statement(&tag, tokio::time::Instant::now());
         }
         session.sync().await?;
         Ok(rows)

@@ -53,12 +53,24 @@ struct Running {
     returned: u64,
     is_exhausted: bool,
     tag: RowsTag,
+    /// Its statistics so far, while it is suspended.
+    measured: Option<sql::SuspendedStatement>,
 }
 
 impl Running {
     fn new(columns: Arc<[Column]>, formats: &[i16], rows: RowStream, tag: RowsTag) -> Result<Self, SqlError> {
         let formats = Formats::of(formats, columns.len())?;
-        Ok(Running { columns, formats, rows, held: Rows::default(), sent: 0, returned: 0, is_exhausted: false, tag })
+        Ok(Running {
+            columns,
+            formats,
+            rows,
+            held: Rows::default(),
+            sent: 0,
+            returned: 0,
+            is_exhausted: false,
+            tag,
+            measured: None,
+        })
     }
 }
 
@@ -227,6 +239,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             Box::pin(self.wait_for_admission(cancel)).await?;
         }
 
+        if let Progress::Running(running) = &mut portal.progress
+            && let Some(measured) = running.measured.take()
+        {
+            self.session.resume_statement(measured);
+        }
+
         // A statement that is directly followed by Sync may commit with its own work, in one round.
         let end_of_implicit = self.framed.peek_kind() == Some(b'S');
         let row_limit = (max_rows > 0).then_some(max_rows as usize);
@@ -302,6 +320,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         }
         running.returned += count;
         if left == 0 {
+            running.measured = self.session.suspend_statement(count);
             self.framed.send(&PortalSuspended::new());
             return Ok(());
         }
@@ -315,10 +334,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         Ok(())
     }
 
-    fn complete(&mut self, tag: String) {
+    pub(super) fn complete(&mut self, tag: String) {
+        let now = tokio::time::Instant::now();
+        self.session.complete_statement(&tag, now);
         self.send_notices();
         self.framed.send(&CommandComplete::new(tag));
-        self.shared.metrics.statement_done(self.begun.elapsed());
+        self.shared.metrics.statement_done(now - self.begun);
     }
 
     pub(super) fn close(&mut self, target: Target) {

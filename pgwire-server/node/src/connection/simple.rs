@@ -3,7 +3,7 @@
 use std::pin::pin;
 
 use clock::TimeSlice;
-use pgwire::messages::response::{CommandComplete, EmptyQueryResponse};
+use pgwire::messages::response::EmptyQueryResponse;
 use sql::{ExecuteOptions, Outcome, SqlError, Statement};
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -101,9 +101,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             // A client that has heard the last tag may take the transaction for committed.
             self.session.sync().await?;
         }
-        self.send_notices();
-        self.framed.send(&CommandComplete::new(tag));
-        self.shared.metrics.statement_done(self.begun.elapsed());
+        self.complete(tag);
         Ok(self.framed.flush_if_full().await?)
     }
 

@@ -43,6 +43,7 @@ pub(super) async fn start(
 ) -> Option<(Client, Session)> {
     let (mut channel, deadline) =
         (Channel { address, is_encrypted: false, certified: None, end_point: None }, Instant::now() + STARTUP_TIMEOUT);
+    let mut tls_details = None;
     loop {
         let mut framed = Framed::new(socket, &shared.sql.client_memory());
         let wish = tokio::select! {
@@ -55,7 +56,10 @@ pub(super) async fn start(
                 framed.close().await;
                 return None;
             }
-            Ok(Wish::Session(session)) => return Some((framed, *session)),
+            Ok(Wish::Session(session)) => {
+                session.set_tls(tls_details);
+                return Some((framed, *session));
+            }
             Ok(Wish::Tls) => {
                 let tls = shared.access.client_tls()?;
                 let handshake = timeout_at(deadline, tls.acceptor.accept(framed.into_socket()?)).await.ok()?;
@@ -65,13 +69,11 @@ pub(super) async fn start(
                 let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
                 let certified = certificate.map(|certificate| user_of(certificate).unwrap_or_default());
                 channel = Channel { address, is_encrypted: true, certified, end_point: tls.end_point };
+                tls_details = Some(super::tls_details::describe(stream.get_ref().1));
                 socket = Box::new(stream);
             }
             Err(error) => {
                 shared.metrics.clients.refused(error.code);
-                if error.code.starts_with("28") {
-                    tracing::info!(%error, %address, "a client was not let in");
-                }
                 framed.send(&backend::error("FATAL", &error));
                 let _ = timeout_at(deadline, framed.flush()).await;
                 framed.close().await;
@@ -104,10 +106,14 @@ async fn negotiate(framed: &mut Client, shared: &Shared, channel: &Channel) -> R
             Ok(Some(StartupPacket::Start { minor, parameters })) => {
                 negotiate_version(framed, minor, &parameters);
                 let params = SessionParams { has_tls, ..session_params(parameters)? };
-                if !authenticate(framed, shared, channel, &params).await? {
-                    return Ok(Wish::Nothing);
-                }
-                return shared.sql.open_session(params).await.map(|session| Wish::Session(Box::new(session)));
+                let session = match authenticate(framed, shared, channel, &params).await {
+                    Ok(false) => return Ok(Wish::Nothing),
+                    Ok(true) => shared.sql.open_session(params.clone()).await,
+                    Err(error) => Err(error),
+                };
+                let via = if channel.is_encrypted { "tls" } else { "tcp" };
+                crate::audit::log_in(&params.user, &params.database, channel.address, via, session.as_ref().err());
+                return session.map(|session| Wish::Session(Box::new(session)));
             }
             Ok(None) | Err(WireError::Io(_)) => return Ok(Wish::Nothing),
             Err(error @ WireError::UnsupportedProtocol { .. }) => {

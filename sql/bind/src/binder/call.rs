@@ -28,7 +28,14 @@ pub(super) struct CallSyntax<'s> {
 }
 
 /// The functions that the executor computes itself: name, arguments, result.
-const EFFECTS: [(&str, &[PgType], PgType, Effect); 16] = [
+const EFFECTS: [(&str, &[PgType], PgType, Effect); 23] = [
+    ("pg_stat_reset", &[], PgType::Void, Effect::ResetCounters),
+    ("pg_stat_reset_single_table_counters", &[PgType::Oid], PgType::Void, Effect::ResetCounters),
+    ("pg_statement_statistics_reset", &[], PgType::Void, Effect::ResetStatements),
+    ("pg_stat_statements_reset", &[], PgType::Void, Effect::ResetStatements),
+    ("pg_stat_statements_reset", &[PgType::Oid], PgType::Void, Effect::ResetStatements),
+    ("pg_stat_statements_reset", &[PgType::Oid, PgType::Oid], PgType::Void, Effect::ResetStatements),
+    ("pg_stat_statements_reset", &[PgType::Oid, PgType::Oid, PgType::Int8], PgType::Void, Effect::ResetStatements),
     ("pg_reload_conf", &[], PgType::Bool, Effect::ReloadConfig),
     ("pg_export_snapshot", &[], PgType::Text, Effect::ExportSnapshot),
     ("clock_timestamp", &[], PgType::TimestampTz, Effect::ClockTimestamp),
@@ -369,7 +376,12 @@ pub fn is_built_in(name: &str) -> bool {
         || Advisory::named(name).is_some()
         || SizeFunction::named(name).is_some();
     let needs_extension = Extension::of_function(name).is_some() && !Extension::is_always_there(name);
-    is_special || EFFECTS.iter().any(|(known, ..)| *known == name) || (sql_functions::exists(name) && !needs_extension)
+    is_special || (is_implemented(name) && !needs_extension)
+}
+
+/// Whether the registry or the executor computes a function of this name.
+pub(super) fn is_implemented(name: &str) -> bool {
+    EFFECTS.iter().any(|(known, ..)| *known == name) || sql_functions::exists(name)
 }
 
 pub(super) fn trim_function(side: Option<TrimWhereField>) -> &'static str {

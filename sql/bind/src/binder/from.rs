@@ -323,7 +323,7 @@ impl Binder<'_> {
             [.., schema, last] if self.is_stored_text => pg_catalog::table(schema, last),
             _ => None,
         };
-        if let Some(table) = system {
+        if let Some(table) = system.filter(|table| table.extension().is_none()) {
             return self.system_scan(table);
         }
         if let [.., schema, _] = parts[..] {
@@ -351,10 +351,19 @@ impl Binder<'_> {
             }
             Some(RelationRef::Sequence(id)) => Ok(self.sequence_row(id, name)),
             None => match path.iter().find_map(|schema| pg_catalog::table(schema, parts[0])) {
-                Some(table) if parts.len() == 1 => self.system_scan(table),
+                Some(table) if parts.len() == 1 && table.extension().is_none() => self.system_scan(table),
+                _ if let Some(view) = self.extension_view(&parts) => self.system_scan(view),
                 _ => Err(undefined_table(&parts.join("."))),
             },
         }
+    }
+
+    /// The view of this name, if an extension of the database provides it.
+    fn extension_view(&self, parts: &[&str]) -> Option<&'static SystemTable> {
+        let (name, qualifiers) = parts.split_last()?;
+        let view = pg_catalog::table("pg_catalog", name)?;
+        let home = self.schema_name(self.context.to_owned().extension_schema(view)?)?;
+        qualifiers.last().is_none_or(|schema| [view.schema, home.as_str()].contains(schema)).then_some(view)
     }
 
     /// The schemas to search for a relation of this name.

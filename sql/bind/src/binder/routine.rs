@@ -116,7 +116,9 @@ impl Binder<'_> {
                 self.record_callee(candidate.0.id);
                 self.routine_call(candidate, args, &types).map(Some)
             }
-            (None, Some(_)) if !sql_functions::exists(own) => Err(SqlError::unsupported(format!("the function {own}"))),
+            (None, Some(_)) if !super::call::is_implemented(own) => {
+                Err(SqlError::unsupported(format!("the function {own}")))
+            }
             (None, _) if (is_built_in || extension.is_some()) && args.iter().all(|(name, _)| name.is_none()) => {
                 extension.into_iter().for_each(|id| self.record_callee(id));
                 self.built_in_call(own, args.into_iter().map(|(_, value)| value).collect()).map(Some)

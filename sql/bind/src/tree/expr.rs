@@ -177,6 +177,10 @@ pub enum Effect {
     ExportSnapshot,
     /// `pg_reload_conf`.
     ReloadConfig,
+    /// `pg_stat_statements_reset`.
+    ResetStatements,
+    /// `pg_stat_reset` and `pg_stat_reset_single_table_counters`.
+    ResetCounters,
     /// `pg_advisory_lock` and its kin.
     Advisory(Advisory),
 }

@@ -271,14 +271,23 @@ pub const PLPGSQL: (Extension, u32) =
 /// The name of the extension that brings trigrams.
 pub const PG_TRGM: &str = "pg_trgm";
 
+/// The name of the extension that shows statement statistics.
+pub const PG_STAT_STATEMENTS: &str = "pg_stat_statements";
+
 /// Those that CREATE EXTENSION takes besides.
-pub const EXTENSIONS: [Extension; 4] = [
+pub const EXTENSIONS: [Extension; 5] = [
     // What it is for, equality in an exclusion constraint, needs nothing here.
     Extension {
         name: "btree_gist",
         version: "1.7",
         comment: "support for indexing common datatypes in GiST",
         functions: "",
+    },
+    Extension {
+        name: PG_STAT_STATEMENTS,
+        version: "1.10",
+        comment: "track planning and execution statistics of all SQL statements executed",
+        functions: "pg_stat_statements pg_stat_statements_info pg_stat_statements_reset",
     },
     Extension {
         name: PG_TRGM,
@@ -312,6 +321,11 @@ impl Extension {
     /// The one that has a function of this name.
     pub fn of_function(name: &str) -> Option<&'static Extension> {
         EXTENSIONS.iter().find(|extension| extension.functions().any(|own| own == name))
+    }
+
+    /// Whether roles other than superusers may create it.
+    pub fn is_trusted(&self) -> bool {
+        self.name != PG_STAT_STATEMENTS
     }
 
     /// The names of its functions.

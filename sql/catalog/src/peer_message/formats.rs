@@ -38,8 +38,11 @@ fn peer_messages() {
         transaction_micros: Some(100),
         statement_micros: Some(200),
         statement: "select 1".into(),
+        client: None,
     };
     let session = golden.json("SessionReport", session);
+    let client = Some(golden.json("ClientReport", client()));
+    golden.json("SessionReport, of a client", SessionReport { client, ..SessionReport::default() });
 
     let lock = |table| LockReport {
         key: vec![4, 1],
@@ -60,4 +63,13 @@ fn peer_messages() {
         SequenceBlock(Some((3, 32))), Synced(Some(synced)),
         TimeZoneRules { version: "2026f".into(), source: "built-in".into() },
     });
+}
+
+fn client() -> ClientReport {
+    ClientReport {
+        address: ([127, 0, 0, 1], 50_000).into(),
+        started_micros: Some(50),
+        tls: Some(("TLSv1.3".into(), "TLS_AES_256_GCM_SHA384".into(), 256)),
+        certificate: ["/CN=clerk", "7", "/CN=CA"].map(|text| Some(text.into())),
+    }
 }

@@ -114,6 +114,16 @@ impl Context {
         schemas
     }
 
+    /// Whether the session's database has a system table. Some need an extension.
+    pub fn has_system_table(&self, table: &layout::SystemTable) -> bool {
+        table.extension().is_none() || self.extension_schema(table).is_some()
+    }
+
+    /// The schema of the extension that provides a view. The view is found there as well as in `pg_catalog`.
+    pub fn extension_schema(&self, view: &layout::SystemTable) -> Option<u32> {
+        Some(self.catalog.extension(self.session.database_id, view.extension()?)?.schema_id)
+    }
+
     /// The relation of that OID.
     pub fn relation(&self, oid: u32) -> Option<Relation> {
         if let Some(system) = layout::table_by_oid(oid) {
@@ -136,8 +146,12 @@ impl Context {
 
     /// The OID of the relation of that name in a schema.
     pub fn relation_id(&self, schema_id: u32, name: &str) -> Option<u32> {
+        let system = layout::table("pg_catalog", name).filter(|table| self.has_system_table(table));
         match schema_id {
-            PG_CATALOG_OID => layout::table("pg_catalog", name).map(|table| table.oid),
+            PG_CATALOG_OID => system.map(|table| table.oid),
+            _ if let Some(view) = system.filter(|view| self.extension_schema(view) == Some(schema_id)) => {
+                Some(view.oid)
+            }
             INFORMATION_SCHEMA_OID => layout::table("information_schema", name).map(|table| table.oid),
             _ => self.catalog.relation(schema_id, name).and_then(|relation| match relation {
                 RelationRef::Table(id) | RelationRef::Sequence(id) => Some(id),

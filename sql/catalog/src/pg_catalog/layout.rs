@@ -2,12 +2,14 @@
 //!
 //! `layout.tsv` holds a line for each table of PostgreSQL 15: OID, schema, name, kind (`r` table, `v` view), columns with
 //! types. Types that Meridian lacks stand there as the nearest one it has (`pg_node_tree` as text, `information_schema`'s
-//! domains as what they are domains of). The last line is `pg_jobs`, which PostgreSQL does not have.
+//! domains as what they are domains of). OIDs from 14000 are not in PostgreSQL's own catalog.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use sql_types::PgType;
+
+use crate::PG_STAT_STATEMENTS;
 
 /// A column of a system table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,6 +50,11 @@ impl SystemTable {
                 | ("pg_trigger", "tgrelid")
                 | ("tables" | "columns" | "table_constraints" | "key_column_usage", "table_name")
         )
+    }
+
+    /// The extension that a database needs in order to have it.
+    pub fn extension(&self) -> Option<&'static str> {
+        self.name.starts_with(PG_STAT_STATEMENTS).then_some(PG_STAT_STATEMENTS)
     }
 
     /// Whether all may read it, not only superusers.

@@ -23,6 +23,23 @@ pub struct Frequent {
     pub logs_durations: bool,
     /// `log_min_duration_statement`: whether it is other than -1.
     pub logs_slow_statements: bool,
+    /// `pg_stat_statements.track`.
+    pub track: Track,
+    /// `pg_stat_statements.track_utility`.
+    pub tracks_utility: bool,
+    /// `track_counts`.
+    pub tracks_counts: bool,
+}
+
+/// Which statements `pg_stat_statements` counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Track {
+    /// None.
+    None,
+    /// Those that the client sends.
+    Top,
+    /// Also those in routines.
+    All,
 }
 
 /// Which queries hand their sorts, aggregates and joins to DataFusion.
@@ -48,6 +65,9 @@ impl Default for Frequent {
             logs_statements: false,
             logs_durations: false,
             logs_slow_statements: false,
+            track: Track::Top,
+            tracks_utility: true,
+            tracks_counts: true,
         }
     }
 }
@@ -63,6 +83,11 @@ impl Frequent {
             ("log_statement", _) => self.logs_statements = value != "none",
             ("log_duration", _) => self.logs_durations = value == "on",
             ("log_min_duration_statement", _) => self.logs_slow_statements = value != "-1",
+            ("pg_stat_statements.track", "none") => self.track = Track::None,
+            ("pg_stat_statements.track", "all") => self.track = Track::All,
+            ("pg_stat_statements.track", _) => self.track = Track::Top,
+            ("pg_stat_statements.track_utility", _) => self.tracks_utility = value == "on",
+            ("track_counts", _) => self.tracks_counts = value == "on",
             ("vectorize", "off") => self.vectorize = Vectorize::Off,
             ("vectorize", "always") => self.vectorize = Vectorize::Always,
             ("vectorize", _) => self.vectorize = Vectorize::On,

@@ -26,6 +26,7 @@ use super::pending::{Pending, Reference, Removal};
 use super::search::{PrefixSearch, search_among, values_at};
 use crate::Running;
 use crate::codec::{decode_row, is_possible, key_prefix, row_key, row_key_of_entry};
+use crate::counting::count_read;
 use crate::deferred::{Check, Subject, restricted_deferral};
 use crate::referrers::Referrers;
 use crate::regional::{home, rivals_of};
@@ -140,8 +141,11 @@ impl<'c> ForeignKey<'c> {
         let is_exact = self.is_indexed() && self.has_equal_types() && prefixes.keys().all(|prefix| is_possible(prefix));
         let is_primary = index.id == self.table.primary.id;
 
+        let counted_index = (!places.is_empty()).then_some(index.id);
+        let mut scans = if places.is_empty() { 1 } else { keys.len() as u64 };
         let mut search = PrefixSearch::new(self.table.keys(index), prefixes);
         while let Some(entries) = search.next(running).await? {
+            count_read(running, self.table, counted_index, std::mem::take(&mut scans), entries.len() as u64, is_exact);
             let mut unread = Vec::new();
             for (key, entry) in entries {
                 let row_key = if is_primary { entry.key } else { row_key_of_entry(self.table, &entry.value) };

@@ -25,7 +25,7 @@ use super::returning::Changed;
 use super::row_change::RowChange;
 use super::upsert::OnConflict;
 use crate::executor::{Demand, Projection, execute, execute_for, explain, explain_rows, has_effects};
-use crate::report::{PlanNode, modifying};
+use crate::report::{Constants, PlanNode, modifying};
 use crate::step_rows::{StepProducer, StepRows};
 use crate::{KeptRows, RowStream, Running};
 
@@ -89,10 +89,12 @@ impl Modification {
     }
 
     /// The operators that find its rows.
-    pub fn explain_source(&self, running: &Running) -> Vec<PlanNode> {
+    pub fn explain_source(&self, running: &Running, constants: Constants) -> Vec<PlanNode> {
         match self {
-            Modification::Change(ChangePlan { source, direct: Some(_), .. }) => explain_rows(source, running),
-            _ => explain(self.parts().1, running),
+            Modification::Change(ChangePlan { source, direct: Some(_), .. }) => {
+                explain_rows(source, running, constants)
+            }
+            _ => explain(self.parts().1, running, constants),
         }
     }
 
@@ -295,12 +297,12 @@ impl WithSteps {
     }
 
     /// Their operators, as they stand below the first one of their statement.
-    pub fn explain(&self, running: &Running) -> Vec<PlanNode> {
+    pub fn explain(&self, running: &Running, constants: Constants) -> Vec<PlanNode> {
         let nodes = |(name, step): &(String, Step)| {
             let mut nodes = match step {
-                Step::Query(plan) => explain(plan, running),
+                Step::Query(plan) => explain(plan, running, constants),
                 Step::Change(change) => {
-                    modifying(change.explain_source(running), change.verb(), &change.parts().0.name, None)
+                    modifying(change.explain_source(running, constants), change.verb(), &change.parts().0.name, None)
                 }
             };
             nodes.iter_mut().for_each(|node| node.depth += 1);

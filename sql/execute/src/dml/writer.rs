@@ -8,6 +8,7 @@ use sql_catalog::{Command, IndexDescriptor, Table};
 use sql_context::Row;
 use sql_error::SqlError;
 use sql_functions::FunctionContext;
+use sql_stats::Counter;
 use sql_types::Datum;
 use txn::Rival;
 
@@ -95,7 +96,7 @@ impl<'a> Writer<'a> {
             return Err(self.violation(taken));
         }
 
-        self.count(rows.len());
+        self.count(Counter::Inserted, rows.len());
         self.after_write(Command::Insert, rows.iter().map(|row| (None, row))).await
     }
 
@@ -111,7 +112,7 @@ impl<'a> Writer<'a> {
             Box::pin(load.flush(self.running, self.rules)).await?;
         }
 
-        self.count(rows.len());
+        self.count(Counter::Inserted, rows.len());
         self.after_write(Command::Insert, rows.iter().map(|row| (None, row))).await
     }
 
@@ -173,7 +174,7 @@ impl<'a> Writer<'a> {
             return Err(self.violation(taken));
         }
 
-        self.count(changes.len());
+        self.count(Counter::Updated, changes.len());
         self.after_write(Command::Update, changes.iter().map(|change| (Some(&change.old), &change.new))).await
     }
 
@@ -185,7 +186,7 @@ impl<'a> Writer<'a> {
         }
 
         let key_events = KeyEvents::new(self.running, self.table, Command::Delete)?;
-        self.count(rows.len());
+        self.count(Counter::Deleted, rows.len());
         for (key, row) in &*rows {
             self.delete_row(key, row, &key_events).await?;
         }
@@ -213,7 +214,8 @@ impl<'a> Writer<'a> {
         index.column_ids().any(|id| self.table.position_of_id(id).is_none_or(|at| !are_identical(&old[at], &new[at])))
     }
 
-    fn count(&self, rows: usize) {
+    fn count(&self, kind: Counter, rows: usize) {
+        crate::counting::count_write(self.running, self.table, kind, rows);
         self.running.deferred.postponed.note_write(self.table.id);
         self.running.catalog.statistics.count_modified(self.table.id, rows);
     }

@@ -28,6 +28,7 @@ use workers::Workers;
 
 pub(super) struct ColumnScan<'p> {
     rel: &'p Rel,
+    scan: &'p Scan,
     source: Source,
     /// If there are any, they read in place of the source.
     workers: Option<Workers>,
@@ -61,6 +62,7 @@ impl<'p> ColumnScan<'p> {
         let workers = aside(run.account.as_deref(), || Workers::launch(rel, scan, &source, &filter, run));
         Some(ColumnScan {
             rel,
+            scan,
             source,
             workers,
             filter,
@@ -91,6 +93,9 @@ impl<'p> ColumnScan<'p> {
         aside(account, || (self.page, self.at) = (page, 0));
         if let Some(assignment) = &mut run.assignment {
             assignment.advance(&self.page, &self.source.rest.start);
+        } else {
+            // The rows of a flow are counted by its gateway.
+            crate::counting::count_scan(run.running, self.scan, 0, self.page.rows as u64);
         }
         if self.page.selected.is_none() && self.filter.may_run_ahead() {
             // After a failure the rows are tested one at a time, which reports the error only if its row is reached.

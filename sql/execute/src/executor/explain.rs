@@ -22,7 +22,7 @@ use super::handoff::Handoff;
 use super::physical::Start;
 use super::{Demand, Execution, Result, identity, query};
 use crate::Running;
-use crate::report::{Actual, Guess, PlanNode, Property};
+use crate::report::{Actual, Constants, Guess, PlanNode, Property};
 
 /// What a row costs in an operator.
 const ROW_COST: f64 = 0.01;
@@ -69,13 +69,13 @@ impl Statistics {
 }
 
 /// The operators of a plan, each before its inputs.
-pub fn explain(plan: &QueryPlan, running: &Running) -> Vec<PlanNode> {
-    Execution::planned(running, plan, Demand::All).nodes()
+pub fn explain(plan: &QueryPlan, running: &Running, constants: Constants) -> Vec<PlanNode> {
+    Execution::planned(running, plan, Demand::All).nodes(constants)
 }
 
 /// The same for a plan whose rows an UPDATE or DELETE reads directly.
-pub(crate) fn explain_rows(plan: &QueryPlan, running: &Running) -> Vec<PlanNode> {
-    Execution::new(running, plan).nodes()
+pub(crate) fn explain_rows(plan: &QueryPlan, running: &Running, constants: Constants) -> Vec<PlanNode> {
+    Execution::new(running, plan).nodes(constants)
 }
 
 /// Executes a plan. Returns its operators with what they did.
@@ -114,11 +114,12 @@ impl Execution<'_> {
         while cursor.next(self).await? {
             self.eval_all(&plan.outputs).await?;
         }
-        interrupt::guarded(|| Ok(self.nodes()))
+        interrupt::guarded(|| Ok(self.nodes(Constants::Shown)))
     }
 
-    fn nodes(&self) -> Vec<PlanNode> {
-        let mut printer = Printer { run: self, nodes: Vec::new(), printed: BTreeSet::new(), names: BTreeMap::new() };
+    fn nodes(&self, constants: Constants) -> Vec<PlanNode> {
+        let mut printer =
+            Printer { run: self, constants, nodes: Vec::new(), printed: BTreeSet::new(), names: BTreeMap::new() };
         printer.name_columns(&self.plan.rel);
         printer.operator(&self.plan.rel, 0, false);
         printer.nodes[0].output = self.plan.outputs.iter().map(|output| printer.list([output], "")).collect();
@@ -129,6 +130,7 @@ impl Execution<'_> {
 
 struct Printer<'a, 'p> {
     run: &'a Execution<'p>,
+    constants: Constants,
     nodes: Vec<PlanNode>,
     /// The subqueries and WITH queries so far.
     printed: BTreeSet<usize>,

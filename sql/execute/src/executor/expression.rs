@@ -224,6 +224,25 @@ fn request_reload(running: &crate::Running) -> Result<Datum> {
     Ok(Datum::Bool(true))
 }
 
+async fn blockers_of(running: &crate::Running, backend_pid: u32) -> Datum {
+    let locks = running.resources.peers.locks(Some(&running.view.activity), true).await;
+    let pids = blocking_pids(&locks, backend_pid).into_iter().map(|pid| Datum::Int4(pid as i32));
+    Datum::array(PgType::Int4, pids.collect())
+}
+
+/// `pg_stat_statements_reset`, `pg_stat_reset` and `pg_stat_reset_single_table_counters`, on all nodes.
+async fn reset_statistics(running: &crate::Running, effect: Effect, args: &[Datum]) -> Result<Datum> {
+    running.catalog.enabled_in(&running.view).require_superuser("reset statistics")?;
+    let [first, second, third] = [0, 1, 2].map(|at| args.get(at).and_then(Datum::as_i64).unwrap_or(0));
+    let request = match effect {
+        Effect::ResetStatements => sql_stats::Request::ResetStatements(first as u32, second as u32, third as u64),
+        _ => sql_stats::Request::ResetCounters(running.view.database_id, args.first().map(|_| first as u32)),
+    };
+
+    Box::pin(running.resources.peers.statistics(request, &running.view.activity)).await;
+    Ok(Datum::Text(String::new()))
+}
+
 /// Among concurrent pipelined statements, refuses every effect but a `nextval` that can be given back.
 fn require_undoable(running: &crate::Running, effect: Effect, args: &[Datum]) -> Result<()> {
     if !running.sequences.is_tentative() {
@@ -279,11 +298,8 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
         }
         Effect::Size(function) => return crate::size::call(running, function, args).await,
         Effect::ReloadConfig => return request_reload(running),
-        Effect::BlockingPids => {
-            let locks = running.resources.peers.locks(Some(&running.view.activity), true).await;
-            let pids = blocking_pids(&locks, number(0) as u32).into_iter().map(|pid| Datum::Int4(pid as i32));
-            return Ok(Datum::array(PgType::Int4, pids.collect()));
-        }
+        Effect::ResetStatements | Effect::ResetCounters => return reset_statistics(running, effect, args).await,
+        Effect::BlockingPids => return Ok(blockers_of(running, number(0) as u32).await),
         Effect::Notify => {
             // NULL counts as empty.
             running.notify(args[0].as_str().unwrap_or_default(), args[1].as_str().unwrap_or_default())?;

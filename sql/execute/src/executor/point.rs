@@ -35,11 +35,14 @@ impl<'p> PointRead<'p> {
 
     /// The stored row, locked so. REQUIRES: its statement has written nothing yet.
     pub async fn get(self, lock: LockStrength, running: &Running) -> Result<Option<KeyValue>> {
-        if let Equal::Region(derived) = &self.scan.access.paths[0].equal[0] {
-            return Box::pin(self.search_regions(derived.as_ref(), lock, running)).await;
-        }
-        let Some(key) = self.key(&[], running)? else { return Ok(None) };
-        Ok(running.transaction.get(key.clone(), lock).await?.map(|value| KeyValue { key, value }))
+        let found = if let Equal::Region(derived) = &self.scan.access.paths[0].equal[0] {
+            Box::pin(self.search_regions(derived.as_ref(), lock, running)).await?
+        } else {
+            let Some(key) = self.key(&[], running)? else { return Ok(None) };
+            running.transaction.get(key.clone(), lock).await?.map(|value| KeyValue { key, value })
+        };
+        crate::counting::count_scan(running, self.scan, 1, found.is_some().into());
+        Ok(found)
     }
 
     /// Looks in the gateway's region, and then in all others at once.

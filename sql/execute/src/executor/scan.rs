@@ -15,6 +15,7 @@ use super::cursor::{Batches, Opened, Operator};
 use super::mode::LARGE_ROWS;
 use super::{Execution, Reader, Result, aside, aside_async, identity};
 use crate::columns::BatchBuilder;
+use crate::counting::ScanCount;
 
 /// The scan that an operator is, or that it filters by conditions which do not wait.
 pub(super) fn of(rel: &Rel) -> Option<&Scan> {
@@ -51,6 +52,7 @@ pub(super) struct TableScan<'p> {
     account: Option<Arc<Account>>,
     /// The number of rows in earlier pages.
     rows_passed: usize,
+    count: ScanCount<'p>,
     /// Reads the rest, once the scan has proved large.
     columns: Option<Box<ColumnScan<'p>>>,
 }
@@ -98,6 +100,7 @@ impl<'p> TableScan<'p> {
             at: 0,
             account: run.account.clone(),
             rows_passed: 0,
+            count: ScanCount::new(run.running, scan),
             columns: None,
         }
     }
@@ -113,6 +116,7 @@ impl<'p> TableScan<'p> {
         while left > 0 && self.reader.can_skip() {
             let skipped = aside_async(self.account.as_deref(), self.reader.skip(left)).await?;
             left -= skipped;
+            self.count.rows += skipped;
             if let Some(statistics) = &mut run.statistics {
                 statistics.entry(identity(self.rel)).or_default().rows_read += skipped as u64;
             }
@@ -164,6 +168,7 @@ impl<'p> TableScan<'p> {
     fn next_in_page(&mut self, run: &mut Execution<'p>) -> Result<Option<usize>> {
         while let Some(KeyValue { value, .. }) = self.page.get(self.at) {
             self.at += 1;
+            self.count.rows += 1;
             run.spend(value.len())?;
             if let Some(statistics) = &mut run.statistics {
                 statistics.entry(identity(self.rel.unfiltered().1)).or_default().rows_read += 1;

@@ -71,6 +71,10 @@ async fn build(table: &SystemTable, selection: &Selection, run: &mut Execution<'
             let unfinished = sql_jobs::list(&run.running.resources.database, false).await?;
             pg_stat_progress_create_index(table, &context, &unfinished)
         }
+        "pg_stat_ssl" => sql_pg_catalog::pg_stat_ssl(table, &context, peers.sessions(&context.session.activity).await),
+        _ if let Some((request, make)) = sql_pg_catalog::statistics_view(table, &context) => {
+            make(table, &context, peers.statistics(request, &context.session.activity).await)
+        }
         "pg_locks" => {
             let locks = peers.locks(Some(&context.session.activity), false).await;
             pg_locks(table, &context, &locks, (run.running.resources.database.now()?.wall_ns / 1_000) as i64)

@@ -27,6 +27,8 @@ pub enum Service {
     Backup,
     /// Runs the tasks of RESTORE jobs.
     Restore,
+    /// Reports and resets cumulative statistics.
+    Statistics,
     /// Sets flows up.
     FlowSetup,
     /// A flow that is under way.
@@ -42,6 +44,7 @@ impl Service {
             Service::Files => [&[12], request].concat(),
             Service::Backup => [&[16], request].concat(),
             Service::Restore => [&[17], request].concat(),
+            Service::Statistics => [&[4], request].concat(),
             Service::FlowSetup => [&[3], request].concat(),
             Service::Flow(FlowId(id)) => [&[2], &id[..], request].concat(),
             Service::Console => [&[9], request].concat(),
@@ -56,6 +59,7 @@ impl Service {
             (12, request) => (Service::Files, request),
             (16, request) => (Service::Backup, request),
             (17, request) => (Service::Restore, request),
+            (4, request) => (Service::Statistics, request),
             (3, request) => (Service::FlowSetup, request),
             (2, rest) => rest.split_first_chunk().map(|(id, request)| (Service::Flow(FlowId(*id)), request))?,
             (9, request) => (Service::Console, request),
@@ -121,7 +125,7 @@ impl Peers {
             Service::Retired => "it runs a newer version",
             Service::Files => "it serves no files yet",
             Service::Backup | Service::Restore => "it runs no jobs yet",
-            Service::FlowSetup => "it runs no queries yet",
+            Service::FlowSetup | Service::Statistics => "it runs no queries yet",
             Service::Flow(_) => "its flow has ended",
             Service::Console => "its console has not started",
         };

@@ -19,6 +19,12 @@ pub(super) fn item(scope: Scope<'_>, id: RangeId) -> String {
         RangeKind::Join(clause) => return scope.group(level(|| join(scope, id, clause))),
         RangeKind::AliasedJoin { join, .. } => parenthesize(scope.is_pretty(), item(scope, *join)),
         RangeKind::Relation { id, .. } => relation(scope, scope.context.relation(*id)),
+        // PostgreSQL has an extension's view only in the extension's schema.
+        RangeKind::System { schema, name }
+            if let Some(home) = table(schema, name).and_then(|view| scope.context.extension_schema(view)) =>
+        {
+            format!("{}.{name}", quote_identifier(scope.context.schema_name_of(home).unwrap_or_default()))
+        }
         RangeKind::System { schema, name } => relation(scope, table(schema, name).map(Relation::System)),
         RangeKind::Cte(name) => quote_identifier(name),
         RangeKind::Subquery { query, is_lateral } => {

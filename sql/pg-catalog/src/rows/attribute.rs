@@ -149,7 +149,7 @@ fn dropped(table: &SystemTable, context: &Context, selection: &Selection) -> Vec
 
 fn attributes<'c>(context: &'c Context, selection: &Selection) -> Vec<Attribute<'c>> {
     let mut all = Vec::new();
-    for system in selection.system_tables() {
+    for system in selection.system_tables(context) {
         let columns = system.columns.iter().enumerate();
         all.extend(columns.map(|(at, column)| Attribute::plain(system.oid, at + 1, column.name, column.ty)));
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use sql_catalog::locks::LockReport;
-use sql_catalog::peer_message::SessionReport;
+use sql_catalog::peer_message::{ClientReport, SessionReport};
 use sql_catalog::pg_catalog::{Context, SystemTable};
 use sql_catalog::{INFORMATION_SCHEMA_OID, PG_CATALOG_OID, SUPERUSER_OID};
 use sql_context::Row;
@@ -11,7 +11,7 @@ use sql_types::{Datum, PgType};
 
 use super::locks::lock_type;
 use super::roles::acl;
-use super::{Rows, TRUE, char, oid, text};
+use super::{Rows, TRUE, char, oid, optional, text};
 
 /// PostgreSQL's number for UTF-8.
 pub(super) const UTF8: i32 = 6;
@@ -86,6 +86,9 @@ pub fn pg_stat_activity(
             "state",
             "query",
             "backend_type",
+            "client_addr",
+            "client_port",
+            "backend_start",
         ],
     );
     let roles = context.roles();
@@ -94,6 +97,7 @@ pub fn pg_stat_activity(
     for session in sessions {
         let is_shown = roles.sees_sessions_of(session.user_id);
         let shown = |value: Datum| if is_shown { value } else { Datum::Null };
+        let [address, port, started] = session.client.as_ref().map(client_columns).unwrap_or_default();
         let (wait_type, wait) = match awaited.get(&session.backend_pid) {
             _ if session.state.starts_with("idle") => (text("Client"), text("ClientRead")),
             Some(lock) => (text("Lock"), text(lock_type(lock))),
@@ -116,6 +120,9 @@ pub fn pg_stat_activity(
             shown(text(session.state)),
             text(if is_shown { &session.statement } else { "<insufficient privilege>" }),
             shown(text("client backend")),
+            shown(address),
+            shown(port),
+            shown(started),
         ]);
     }
     rows.finish()
@@ -152,11 +159,31 @@ pub(super) fn pg_cursors(table: &SystemTable, context: &Context) -> Vec<Row> {
     rows.finish()
 }
 
-/// The databases with none of their statistics, which nobody keeps.
-pub(super) fn pg_stat_database(table: &SystemTable, context: &Context) -> Vec<Row> {
-    let mut rows = Rows::new(table, ["datid", "datname"]);
-    for database in context.catalog.databases() {
-        rows.push([oid(database.id), text(database.name.as_str())]);
+/// The rows of `pg_stat_ssl`. Other roles' sessions are left out, as in PostgreSQL.
+pub fn pg_stat_ssl(table: &SystemTable, context: &Context, sessions: Vec<SessionReport>) -> Vec<Row> {
+    let mut rows =
+        Rows::new(table, ["pid", "ssl", "version", "cipher", "bits", "client_dn", "client_serial", "issuer_dn"]);
+    let roles = context.roles();
+    for session in sessions.into_iter().filter(|session| roles.sees_sessions_of(session.user_id)) {
+        let is_encrypted = session.client.as_ref().map_or(Datum::Null, |client| Datum::Bool(client.tls.is_some()));
+        let (tls, [subject, serial, issuer]) =
+            session.client.map(|client| (client.tls, client.certificate)).unwrap_or_default();
+        let [version, cipher, bits] =
+            tls.map(|(version, cipher, bits)| [text(version), text(cipher), Datum::Int4(bits)]).unwrap_or_default();
+        let serial = serial.and_then(|digits| digits.parse().ok()).map_or(Datum::Null, Datum::Numeric);
+
+        let pid = Datum::Int4(session.backend_pid as i32);
+        rows.push([pid, is_encrypted, version, cipher, bits, optional(subject), serial, optional(issuer)]);
     }
     rows.finish()
+}
+
+/// `client_addr`, `client_port` and `backend_start`.
+fn client_columns(client: &ClientReport) -> [Datum; 3] {
+    let address = sql_types::Network::parse(&client.address.ip().to_canonical().to_string(), PgType::Inet);
+    [
+        address.map_or(Datum::Null, Datum::Network),
+        Datum::Int4(client.address.port().into()),
+        client.started_micros.map_or(Datum::Null, Datum::TimestampTz),
+    ]
 }

@@ -95,8 +95,8 @@ pub(super) fn pg_indexes(table: &SystemTable, context: &Context, selection: &Sel
     rows.finish()
 }
 
-/// Which indexes there are. Their uses are not counted, and so are NULL.
-pub(super) fn pg_stat_indexes(table: &SystemTable, context: &Context) -> Vec<Row> {
+/// The indexes. Their block counts are NULL.
+pub(super) fn pg_statio_indexes(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows = Rows::new(table, ["relid", "indexrelid", "schemaname", "relname", "indexrelname"]);
     for user in context.tables() {
         let schema = optional(context.schema_name_of(user.schema_id));

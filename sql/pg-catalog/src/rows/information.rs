@@ -99,7 +99,7 @@ fn tables(table: &SystemTable, context: &Context, selection: &Selection) -> Vec<
         table,
         ["table_catalog", "table_schema", "table_name", "table_type", "is_insertable_into", "is_typed"],
     );
-    for system in selection.system_tables() {
+    for system in selection.system_tables(context) {
         let kind = if system.kind == 'v' { "VIEW" } else { "BASE TABLE" };
         let no = yes_or_no(false);
         rows.push([catalog(context), text(system.schema), text(system.name), text(kind), no.clone(), no]);
@@ -154,7 +154,7 @@ fn views(table: &SystemTable, context: &Context) -> Vec<Row> {
             by_trigger(Command::Insert),
         ]);
     };
-    for system in layout::tables().filter(|system| system.kind == 'v') {
+    for system in layout::tables().filter(|system| system.kind == 'v' && context.has_system_table(system)) {
         push(text(system.schema), system.name, None);
     }
     for view in standard_tables(context).filter(|table| table.is_plain_view()) {

@@ -145,7 +145,7 @@ fn has_triggers(context: &Context, id: u32) -> bool {
 }
 
 fn classes<'c>(context: &'c Context, selection: &Selection) -> Vec<Class<'c>> {
-    let mut classes: Vec<Class<'_>> = selection.system_tables().map(system).collect();
+    let mut classes: Vec<Class<'_>> = selection.system_tables(context).map(system).collect();
     for table in selection.tables(context) {
         classes.push(user_table(context, table));
         classes.extend(shown_indexes(table).map(|index| Class {
@@ -292,8 +292,8 @@ pub(super) fn pg_rewrite(table: &SystemTable, context: &Context) -> Vec<Row> {
     rows.finish()
 }
 
-/// The tables with none of their statistics, which nobody keeps.
-pub(super) fn pg_stat_tables(table: &SystemTable, context: &Context) -> Vec<Row> {
+/// The tables. Their block counts are NULL.
+pub(super) fn pg_statio_tables(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows = Rows::new(table, ["relid", "schemaname", "relname"]);
     for user in context.tables().filter(|table| table.kind().has_storage()) {
         rows.push([oid(user.id), optional(context.schema_name_of(user.schema_id)), text(&*user.name)]);

@@ -177,7 +177,7 @@ pub(super) fn pg_available_extension_versions(table: &SystemTable, context: &Con
             text(known.version),
             Datum::Bool(is_there),
             TRUE,
-            TRUE,
+            Datum::Bool(known.is_trusted()),
             text(known.comment),
             Datum::Bool(schema.is_none()),
             optional(schema),

@@ -34,7 +34,7 @@ pub(super) async fn submit(
     let transaction = ddl.host.transaction();
     let job = NewJob {
         kind: JOB_KIND,
-        description: statement.sql.to_string(),
+        description: sql_parser::redacted_statement(statement).into_owned(),
         owner: ddl.view().user().id,
         payload: serde_json::to_value(&payload).map_err(|error| SqlError::internal(error.to_string()))?,
         index_build: index_build(ddl, change, &payload.plan),

@@ -1,6 +1,6 @@
 //! Stores definitions as the SQL text that cluster version 4 reads.
 
-use sql_catalog::definition::{Reference, StoredDefinition};
+use sql_catalog::definition::{RangeKind, Reference, StoredDefinition};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{Descriptor, TableDescriptor, ViewDefinition};
 use sql_error::SqlError;
@@ -15,7 +15,7 @@ pub(super) fn print(context: &Context, descriptor: &mut Descriptor) -> Result<()
     let context = &legacy::owner_context(context, descriptor);
     let mut before = descriptor.clone();
     let unresolved = legacy::resolve(context, &mut before).len();
-    refuse_region_functions(descriptor)?;
+    refuse_new_built_ins(descriptor)?;
 
     let printer = Printer(context);
     let owner = if let Descriptor::Table(table) = descriptor { Some(table.clone()) } else { None };
@@ -112,12 +112,34 @@ fn refuse_stored_calls(table: &TableDescriptor) -> Result<(), SqlError> {
     Ok(())
 }
 
-/// Nodes of version 4 do not have these functions.
-fn refuse_region_functions(descriptor: &Descriptor) -> Result<(), SqlError> {
-    let trees = descriptor.stored_definitions().into_iter().filter_map(StoredDefinition::resolved);
-    let mut calls = trees.flat_map(|tree| tree.built_in_calls());
-    let found = calls.find(|name| matches!(*name, "gateway_region" | "default_to_database_primary_region"));
-    found.map_or(Ok(()), |name| Err(SqlError::unsupported(format!("{name}() in a stored definition"))))
+/// Nodes of version 4 do not have these functions and views.
+fn refuse_new_built_ins(descriptor: &Descriptor) -> Result<(), SqlError> {
+    const PREFIXES: [&str; 9] = [
+        "gateway_region",
+        "default_to_database_primary_region",
+        "pg_current_wal_",
+        "pg_last_wal_",
+        "pg_last_xact_",
+        "pg_stat_clear_snapshot",
+        "pg_stat_force_next_flush",
+        "pg_stat_reset",
+        "pg_statement_statistics",
+    ];
+    let is_new = |name: &str| PREFIXES.iter().any(|prefix| name.starts_with(prefix));
+
+    for tree in descriptor.stored_definitions().into_iter().filter_map(StoredDefinition::resolved) {
+        if let Some(name) = tree.built_in_calls().find(|name| is_new(name)) {
+            return Err(SqlError::unsupported(format!("{name}() in a stored definition")));
+        }
+        for range in &tree.ranges {
+            if let RangeKind::System { name, .. } = &range.kind
+                && is_new(name)
+            {
+                return Err(SqlError::unsupported(format!("{name} in a stored definition")));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// The functions and row types that a descriptor's trees use. Text cannot name row types, so its context must imply them.

@@ -316,7 +316,10 @@ impl Session {
     pub(super) async fn commit(&mut self) -> Result<Option<CommitOutcome>, SqlError> {
         let mut cursors = std::mem::take(&mut self.open.cursors);
         cursors.retain(|_, cursor| cursor.options.is_holdable);
-        let committed = self.commit_open().await?;
+        let committed = self.commit_open().await;
+        self.audit.log_commit(committed.as_ref().err());
+        let committed = committed?;
+        super::tracking::transaction_ended(self, sql_stats::Counter::Commits);
         self.release_advisory_locks().await;
         for (name, cursor) in cursors {
             let position = CursorPosition::new(&name, None, &self.memory);

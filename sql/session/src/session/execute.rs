@@ -1,4 +1,4 @@
-//! Executing statements: transaction control, automatic retries, the end of implicit transactions.
+//! Executing statements: automatic retries, the end of implicit transactions.
 //!
 //! Futures are boxed where the way is long or rare, so that that of a read stays small: each level of calls copies it once.
 
@@ -13,14 +13,14 @@ use sql_error::{RetryScope, SqlError, code};
 use sql_execute::dml::returning::Changed;
 use sql_execute::{RowStream, Running};
 use sql_parser::{CursorStatement, Statement, StatementKind, TableStatement};
+use sql_stats::Counter;
 use sql_types::Datum;
-use sqlparser::ast;
 
 use super::plan::{Plan, Planned};
 use super::row_limit::RowLimit;
 use super::transaction::{Handle, Open};
 use super::utility::explain;
-use super::{ExecuteOptions, Outcome, Prepared, RowsTag, Session};
+use super::{ExecuteOptions, Outcome, Prepared, RowsTag, Session, tracking};
 
 /// How often a statement, or an implicit transaction, is tried before its client hears of a conflict.
 const ATTEMPTS: u32 = 64;
@@ -47,7 +47,9 @@ impl Session {
         }
         self.has_committed_writes = false;
         let is_alone = options.end_of_implicit && !self.open.has_several_statements();
-        self.activity.runs(&prepared.statement.sql, self.now_micros(), !is_alone);
+        let (now_micros, audit_mark) = (self.now_micros(), self.audit.mark());
+        self.activity.runs(&prepared.statement.sql, now_micros, !is_alone);
+        tracking::statement_began(self, prepared, options.begun, now_micros);
         self.timed_statement = super::statement_log::begin(self, prepared, options.begun);
         self.settings.show_modes(self.modes());
         self.time_transaction(options.begun);
@@ -76,6 +78,8 @@ impl Session {
             }
             Err(error) => {
                 self.count_conflict(&error);
+                tracking::count_deadlock(self, &error);
+                self.audit.log_error(audit_mark, &error);
                 let error = Box::pin(self.in_words(error)).await;
                 Box::pin(self.fail()).await;
                 Err(error)
@@ -158,6 +162,9 @@ impl Session {
             }
             _ => Box::pin(self.commit()).await,
         };
+        if !self.open.explicit {
+            tracking::transaction_ended(self, if committed.is_ok() { Counter::Commits } else { Counter::Rollbacks });
+        }
         self.rest();
         let Err(error) = committed else { return Ok(()) };
         self.release_advisory_locks().await;
@@ -166,6 +173,7 @@ impl Session {
 
     /// Something of the conversation failed: ends the implicit transaction, or marks the explicit one as failed.
     pub async fn fail(&mut self) {
+        tracking::statement_failed(self);
         self.abandon_routines();
         self.open.executed_ahead.clear();
         self.sequences.release_uncached();
@@ -205,75 +213,6 @@ impl Session {
         }
     }
 
-    fn begin_block(&mut self, tag: &str, modes: &[sql_parser::TransactionMode]) -> Result<Outcome, SqlError> {
-        if self.open.explicit {
-            self.warning(SqlError::new(code::ACTIVE_SQL_TRANSACTION, "there is already a transaction in progress"));
-        }
-        self.set_modes(modes)?;
-        self.open.explicit = true;
-        Ok(Outcome::Command { tag: tag.to_owned() })
-    }
-
-    /// COMMIT, ROLLBACK and savepoints.
-    async fn control(
-        &mut self,
-        statement: &ast::Statement,
-        options: &ExecuteOptions,
-    ) -> Option<Result<Outcome, SqlError>> {
-        let tag = |tag: &str| Some(Ok(Outcome::Command { tag: tag.to_owned() }));
-        match statement {
-            ast::Statement::Commit { chain: true, .. } if !self.open.explicit => Some(no_chain("COMMIT")),
-            ast::Statement::Rollback { chain: true, savepoint: None } if !self.open.explicit => {
-                Some(no_chain("ROLLBACK"))
-            }
-            ast::Statement::Commit { chain, .. } => {
-                let next = self.next_in_chain(*chain);
-                let failed = self.open.failed;
-                if !self.open.explicit {
-                    self.no_transaction();
-                }
-                if !failed
-                    && !self.open.cursors.is_empty()
-                    && let Err(error) = Box::pin(self.complete_holdable_cursors(options)).await
-                {
-                    return Some(Err(error));
-                }
-                if failed {
-                    Box::pin(self.roll_back()).await;
-                } else if let Err(error) = Box::pin(self.commit_in_turn()).await {
-                    return Some(Err(error));
-                }
-                self.open = next;
-                tag(if failed { "ROLLBACK" } else { "COMMIT" })
-            }
-            ast::Statement::Rollback { savepoint: Some(name), .. } => {
-                Some(Box::pin(self.roll_back_to_savepoint(name, options)).await)
-            }
-            ast::Statement::Rollback { chain, .. } => {
-                self.restore_read_only(0);
-                let next = self.next_in_chain(*chain);
-                if !self.open.explicit {
-                    self.no_transaction();
-                }
-                Box::pin(self.roll_back()).await;
-                self.open = next;
-                tag("ROLLBACK")
-            }
-            ast::Statement::Savepoint { name } => Some(Box::pin(self.set_savepoint(name, options)).await),
-            ast::Statement::ReleaseSavepoint { name } => Some(Box::pin(self.release_savepoint(name)).await),
-            _ => None,
-        }
-    }
-
-    /// How the transaction after this one begins: with AND CHAIN in a block, with the same modes.
-    fn next_in_chain(&self, chain: bool) -> Open {
-        if chain { Open { explicit: true, modes: self.open.modes, ..Open::default() } } else { Open::default() }
-    }
-
-    fn no_transaction(&mut self) {
-        self.warning(SqlError::new(code::NO_ACTIVE_SQL_TRANSACTION, "there is no transaction in progress"));
-    }
-
     /// Executes a statement, again and again while that may help and nothing has reached the client.
     async fn attempt(
         &mut self,
@@ -281,7 +220,7 @@ impl Session {
         params: Arc<[Datum]>,
         options: &ExecuteOptions,
     ) -> Result<Outcome, SqlError> {
-        let (mut attempt, notices) = (0, self.notices.len());
+        let (mut attempt, notices, audit_mark) = (0, self.notices.len(), self.audit.mark());
         let (mut deadline, advisory_mark) = (self.deadline(options), self.advisory_locks.mark());
         self.wait_for_turn(prepared, &options.cancel, &mut deadline).await?;
         loop {
@@ -331,6 +270,8 @@ impl Session {
                 return Err(error);
             }
             tracing::debug!(%error, attempt, verb = prepared.statement.verb(), "a statement is tried again");
+            tracking::statement_retried(self, &error);
+            self.audit.log_rollback(audit_mark);
             self.notices.truncate(notices);
             self.schema_jobs.iter_mut().for_each(Vec::clear);
             if let Some(settings) = settings {
@@ -479,6 +420,7 @@ impl Session {
         if !self.open.cursors.is_empty() {
             Box::pin(self.shield_cursors(planned, statement)).await?;
         }
+        tracking::sample_plan(self, planned, statement, params);
         match &planned.plan {
             Plan::Empty => Ok(Outcome::Empty),
             Plan::Utility => Box::pin(self.run_utility(statement, params)).await,
@@ -586,9 +528,4 @@ fn written(changed: Changed, planned: &Planned, word: &'static str) -> Outcome {
             tag: RowsTag::Counted(word),
         },
     }
-}
-
-fn no_chain(what: &str) -> Result<Outcome, SqlError> {
-    let message = format!("{what} AND CHAIN can only be used in transaction blocks");
-    Err(SqlError::new(code::NO_ACTIVE_SQL_TRANSACTION, message))
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use sql_catalog::{DatabaseDescriptor, Privileges, RoleDescriptor};
-use sql_context::activity::Phase;
+use sql_context::activity::{Phase, TlsDetails};
 use sql_context::settings::TcpSettings;
 use sql_error::{SqlError, code};
 
@@ -47,8 +47,17 @@ impl Session {
     }
 
     /// Records the two ends of the session's connection, for `inet_client_addr()` and related functions.
-    pub fn set_addresses(&self, client: std::net::SocketAddr, server: std::net::SocketAddr) {
-        self.activity.state.lock().addresses = Some([client, server]);
+    pub fn set_addresses(&mut self, client: std::net::SocketAddr, server: std::net::SocketAddr) {
+        super::tracking::client_connected(self);
+        let started_micros = self.now_micros();
+        let mut state = self.activity.state.lock();
+        state.addresses = Some([client, server]);
+        state.started_micros = started_micros;
+    }
+
+    /// Records how the connection is encrypted, for `pg_stat_ssl`.
+    pub fn set_tls(&self, tls: Option<TlsDetails>) {
+        self.activity.state.lock().tls = tls.map(Box::new);
     }
 
     /// The options that the connection is to set on its socket.

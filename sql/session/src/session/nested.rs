@@ -182,7 +182,12 @@ impl Host for Session {
             }
 
             let nested = NestedStatement { planned, statement, params, fetch };
-            let result = if is_volatile { nested.run_volatile(self).await? } else { nested.run(self).await? };
+            let call = super::tracking::NestedCall::begin(self, statement, planned);
+            let result = if is_volatile { nested.run_volatile(self).await } else { nested.run(self).await };
+            if let Some(call) = call {
+                call.end(self, statement, result.as_ref().ok().map(|result| result.count.unwrap_or(0)));
+            }
+            let result = result?;
 
             self.report = None;
             self.take_asked_settings()?;

@@ -97,6 +97,8 @@ impl Session {
 
         let waits = self.waits();
         self.open.lookahead.record(statements.len(), outcomes.len(), waits);
+        self.tracker.time_ahead =
+            options.begun.map(|begun| begun.elapsed() / outcomes.len().max(1) as u32).unwrap_or_default();
         self.open.statements += outcomes.len() as u64;
         self.open.executed_ahead =
             statements.iter().map(|(next, _)| next.statement.sql.clone()).zip(outcomes).collect();

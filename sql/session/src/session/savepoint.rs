@@ -48,6 +48,7 @@ pub(super) struct SessionMark {
     requests: usize,
     /// How many strong table locks were held.
     table_locks: usize,
+    audited: u64,
 }
 
 impl Session {
@@ -126,11 +127,13 @@ impl Session {
             ddl,
             requests,
             table_locks: self.open.locked.len(),
+            audited: self.audit.mark(),
         }
     }
 
     /// Undoes all since a mark but the writes, which are undone already.
     pub(super) async fn go_back(&mut self, mark: &SessionMark) {
+        self.audit.log_rollback(mark.audited);
         self.advisory_locks.roll_back_to(mark.advisory_locks).await;
         let handle = self.open_handle();
         handle.outbox.go_back(mark.requests);

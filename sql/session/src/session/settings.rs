@@ -126,7 +126,7 @@ impl Settings {
     }
 
     /// All of them as they stand.
-    pub fn base(&self) -> &SessionBase {
+    pub fn base(&self) -> &Arc<SessionBase> {
         &self.base
     }
 

@@ -1,13 +1,13 @@
 //! `log_statement`, `log_duration` and `log_min_duration_statement`.
 //!
-//! Only the statements that a client sends are logged, without the values of their parameters.
+//! Only the statements that a client sends are logged, without secrets and the values of their parameters.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use sql_context::SessionBase;
 use sql_parser::dml::Preparable;
-use sql_parser::{AccessStatement, Explain, Explained, ObjectStatement, Statement, StatementKind};
+use sql_parser::{Explain, Explained, StatementKind, redacted_statement};
 use sqlparser::ast;
 use tokio::time::Instant;
 
@@ -16,22 +16,25 @@ use super::{Prepared, Session};
 
 /// A running statement, whose duration is logged when this is dropped.
 pub(super) struct TimedStatement {
-    pid: u32,
-    text: Arc<str>,
+    session: Arc<SessionBase>,
+    prepared: Arc<Prepared>,
     begun: Instant,
     logs_duration: bool,
     slow_from: Option<Duration>,
 }
 
 /// Logs the start of a statement, as far as the session's settings ask for it.
-pub(super) fn begin(session: &Session, prepared: &Prepared, begun: Option<Instant>) -> Option<Box<TimedStatement>> {
-    let base: &SessionBase = session.settings.base();
+pub(super) fn begin(
+    session: &Session,
+    prepared: &Arc<Prepared>,
+    begun: Option<Instant>,
+) -> Option<Box<TimedStatement>> {
+    let base = session.settings.base();
     let frequent = &base.settings.frequent;
     if !frequent.logs_statements && !frequent.logs_durations && !frequent.logs_slow_statements {
         return None;
     }
 
-    let (pid, text) = (base.activity.backend_pid, loggable_text(&prepared.statement));
     let is_logged = match base.settings.changed("log_statement") {
         None => false,
         Some("ddl") => is_ddl(prepared),
@@ -39,33 +42,40 @@ pub(super) fn begin(session: &Session, prepared: &Prepared, begun: Option<Instan
         Some(_) => true,
     };
     if is_logged {
-        tracing::info!(pid, user = ?base.activity.user.name, database = ?base.database, sql = ?text, "statement");
+        log(base, prepared, None, "statement");
     }
 
     let slow_from = base.settings.integer("log_min_duration_statement").map(|ms| Duration::from_millis(ms as u64));
     let begun = begun.unwrap_or_else(Instant::now);
-    Some(Box::new(TimedStatement { pid, text, begun, logs_duration: frequent.logs_durations, slow_from }))
+    Some(Box::new(TimedStatement {
+        session: base.clone(),
+        prepared: prepared.clone(),
+        begun,
+        logs_duration: frequent.logs_durations,
+        slow_from,
+    }))
 }
 
 impl Drop for TimedStatement {
     fn drop(&mut self) {
         let duration = self.begun.elapsed();
         if self.slow_from.is_some_and(|limit| duration >= limit) {
-            tracing::info!(pid = self.pid, ?duration, sql = ?self.text, "slow statement");
+            log(&self.session, &self.prepared, Some(duration), "slow statement");
         } else if self.logs_duration {
-            tracing::info!(pid = self.pid, ?duration, "statement duration");
+            tracing::info!(pid = self.session.activity.backend_pid, ?duration, "statement duration");
         }
     }
 }
 
-/// The options of a role are left out, because they may hold a password.
-fn loggable_text(statement: &Statement) -> Arc<str> {
-    let StatementKind::Object(object) = &**statement.kind else { return statement.sql.clone() };
-    match &**object {
-        ObjectStatement::Access(AccessStatement::CreateRole { name, .. }) => format!("CREATE ROLE {name} ...").into(),
-        ObjectStatement::Access(AccessStatement::AlterRole { role, .. }) => format!("ALTER ROLE {role} ...").into(),
-        _ => statement.sql.clone(),
-    }
+fn log(session: &SessionBase, prepared: &Prepared, duration: Option<Duration>, message: &str) {
+    tracing::info!(
+        pid = session.activity.backend_pid,
+        user = session.activity.user.name,
+        database = session.database,
+        duration = duration.map(tracing::field::debug),
+        sql = &*redacted_statement(&prepared.statement),
+        "{message}"
+    );
 }
 
 fn is_ddl(prepared: &Prepared) -> bool {

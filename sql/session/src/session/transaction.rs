@@ -255,6 +255,7 @@ impl Session {
             return Ok(None);
         }
         let result = contained_commit(pin!(handle.transaction.commit()).err_into()).await;
+        self.tracker.past_round_trips += u64::from(handle.transaction.rounds());
         drop(handle);
         self.clear(abandoned);
         self.settle_temporary(None);
@@ -284,6 +285,7 @@ impl Session {
             handle.transaction.rollback().await;
         }
 
+        self.tracker.past_round_trips += u64::from(handle.transaction.rounds());
         drop(handle);
         locked.release().await;
         self.clear(abandoned);
@@ -320,6 +322,8 @@ impl Session {
 
     /// Rolls back what is open. Nothing is open afterwards.
     pub(super) async fn roll_back(&mut self) {
+        self.audit.log_rollback(0);
+        super::tracking::transaction_ended(self, sql_stats::Counter::Rollbacks);
         let Open { handle, locked, abandoned, .. } = std::mem::take(&mut self.open);
         self.settings.end_transaction(false, &mut self.parameter_changes);
         self.discard(handle).await;
@@ -334,6 +338,7 @@ impl Session {
         self.deferred.clear();
         let Some(mut handle) = handle else { return };
         handle.transaction.rollback().await;
+        self.tracker.past_round_trips += u64::from(handle.transaction.rounds());
         if let Some(ddl) = handle.ddl.take() {
             self.clear(ddl.fresh);
         }

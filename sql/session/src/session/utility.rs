@@ -47,6 +47,11 @@ impl Session {
         statement: &Statement,
         params: &Arc<[Datum]>,
     ) -> Result<Outcome, SqlError> {
+        if crate::audit::is_audited(statement)
+            && !sql_schema::is_private_ddl(&statement.kind, &self.catalog(), &self.view())
+        {
+            self.audit.log_statement(self.settings.base(), statement);
+        }
         self.check_operator(&statement.kind)?;
         sql_schema::require_schema_usage(&mut self.ddl(), &statement.kind).await?;
         match &**statement.kind {

@@ -32,6 +32,7 @@ pub(super) fn start(shared: &Arc<Shared>) {
     shared.tasks.spawn("statistics", async move {
         let mut due_since = BTreeMap::new();
         while let Some(shared) = node.upgrade() {
+            shared.prune_counters();
             if let Err(error) = shared.refresh_statistics(&mut due_since).await {
                 tracing::debug!(%error, "the statistics were not refreshed");
             }
@@ -42,6 +43,15 @@ pub(super) fn start(shared: &Arc<Shared>) {
 }
 
 impl Shared {
+    fn prune_counters(&self) {
+        let catalog = self.manager.current();
+        let has_index = |table: &Table, id: u32| table.all_indexes().any(|index| index.id == id);
+        self.resources.stats.counters.prune(
+            |database| catalog.database_by_id(database).is_some(),
+            |(table, index)| catalog.table(table).is_some_and(|table| index.is_none_or(|id| has_index(table, id))),
+        );
+    }
+
     async fn refresh_statistics(&self, due_since: &mut BTreeMap<u32, Timestamp>) -> Result<(), SqlError> {
         self.manager.poll_statistics().await?;
         let (now, oldest, catalog) = (self.database.now()?, self.manager.oldest_snapshot(), self.manager.current());
@@ -69,6 +79,9 @@ impl Shared {
         for table in due {
             if let Err(error) = self.analyze(table.clone(), self.database.now()?.minus(LAG), None).await {
                 tracing::info!(%error, table = table.name, "a table was not analyzed");
+            } else if let Some(schema) = catalog.schema_by_id(table.schema_id) {
+                let recorder = self.resources.stats.counters.recorder(0, schema.database_id);
+                recorder.add_to_relation((table.id, None), None, &[(sql_stats::Counter::AutoAnalyzes, 1)]);
             }
         }
         Ok(())

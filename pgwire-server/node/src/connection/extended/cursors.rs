@@ -83,6 +83,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             // Boxed to erase its type, which would exceed the compiler's recursion limit here.
             let execute = self.session.execute(&portal.prepared, std::mem::take(&mut portal.params), options).boxed();
             let outcome = watched(&mut self.framed, cancel, pin!(execute)).await?;
+            drop(self.session.suspend_statement(0));
             portal.progress = Progress::Running(rows_of(outcome, &portal.formats)?);
         }
 

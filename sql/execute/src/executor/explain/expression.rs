@@ -6,6 +6,7 @@ use sql_error::stack::level;
 use sql_types::{Datum, to_text};
 
 use super::Printer;
+use crate::report::Constants;
 
 /// A computed column is called by its expression up to this length, and else by its number.
 const NAME_BYTES_MAX: usize = 120;
@@ -61,6 +62,7 @@ impl Printer<'_, '_> {
         );
         let side = |first: usize| args.iter().skip(first).step_by(2).cloned().collect::<Vec<_>>().join(", ");
         match &expr.op {
+            Op::Const(_) if self.constants == Constants::Hidden => "_".to_owned(),
             Op::Const(Datum::Null) => "NULL".to_owned(),
             Op::Const(Datum::Bool(value)) => value.to_string(),
             Op::Const(value) => match to_text(value, expr.ty.base, -1, &self.run.running.view.types) {

@@ -15,6 +15,7 @@ use txn::{ScanRequest, Span};
 
 use super::lower::Lowering;
 use crate::columns::{BatchBuilder, copy_batch, load_datum};
+use crate::counting::count_scan;
 use crate::executor::column_scan::{Assignment, ColumnScan};
 use crate::executor::cursor::{self, Batches, Opened, Operator};
 use crate::executor::flow::{self, Failure, Outcome, Placement};
@@ -37,6 +38,7 @@ pub(in crate::executor) async fn open<'p>(rel: &'p Rel, run: &mut Execution<'p>)
 
     let mut exchange = Exchange { rel, batches: None, batch: None, at: 0, rounds: None, local: None };
     if let Some((rest, scan)) = placement.ordered_span.clone().zip(scan::of(rel)) {
+        count_scan(run.running, scan, 1, 0);
         exchange.rounds = Some(Rounds { placement, scan, rest, pages: 1 });
     } else if let Some(outcome) = execute(rel, &placement, run).await? {
         exchange.batches = Some(outcome.batches);
@@ -59,6 +61,7 @@ async fn execute<'p>(rel: &'p Rel, placement: &Placement<'p>, run: &mut Executio
                 for span in &outcome.misplaced {
                     aside_async(account.as_deref(), flow::relearn(span.clone(), running)).await?;
                 }
+                count_reads(&outcome, placement, run);
                 count(&outcome, rel, &placement.scans, run);
                 return Ok(Some(outcome));
             }
@@ -107,6 +110,16 @@ async fn attempt<'p>(
     let outcome = running.transaction.delegate(&spans, work).await;
     own_error.map_or(Ok(()), Err)?;
     Ok(outcome?.ok_or(failure))
+}
+
+/// For the table counters. An ordered scan starts once, however many rounds it takes.
+fn count_reads(outcome: &Outcome, placement: &Placement<'_>, run: &Execution<'_>) {
+    let starts = placement.ordered_span.is_none().into();
+    for (place, leaf) in placement.scans.iter().enumerate() {
+        let Some((_, scan)) = flow::table_scan_below(leaf) else { continue };
+        let reads = outcome.reports.iter().filter_map(|report| report.scans.get(place));
+        count_scan(run.running, scan, starts, reads.map(|read| read.rows_read).sum());
+    }
 }
 
 /// For EXPLAIN ANALYZE.

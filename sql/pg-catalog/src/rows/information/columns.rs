@@ -60,7 +60,7 @@ struct Place<'a> {
 
 pub(super) fn columns(table: &SystemTable, context: &Context, selection: &Selection) -> Vec<Row> {
     let mut rows = Rows::new(table, NAMES);
-    for system in selection.system_tables() {
+    for system in selection.system_tables(context) {
         let place = Place { schema: text(system.schema), table: system.name, owner: None, updatable: false };
         for (at, column) in system.columns.iter().enumerate() {
             let plain = ColumnDescriptor::new(at as u32 + 1, column.name, &column.ty.into());

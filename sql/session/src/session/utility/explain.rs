@@ -7,7 +7,7 @@ use sql_context::Column;
 use sql_context::interrupt::guarded;
 use sql_context::settings::{Settings, boolean, definitions};
 use sql_error::{SqlError, code};
-use sql_execute::report::{Format, Property, Report, ReportOptions, modifying};
+use sql_execute::report::{Constants, Format, Property, Report, ReportOptions, modifying};
 use sql_execute::{RowStream, SessionSequences, executor};
 use sql_parser::{Explain, Explained, Statement, StatementKind};
 use sql_types::{Datum, PgType};
@@ -129,11 +129,11 @@ impl Session {
                 });
                 sql_routine::serve(self, routines, &planned.tables, analyzed).await?
             }
-            Plan::Rows(plan) => guarded(|| Ok(executor::explain(plan, &running)))?,
+            Plan::Rows(plan) => guarded(|| Ok(executor::explain(plan, &running, Constants::Shown)))?,
             Plan::Modify(modification) => {
                 let ((table, _), mut done) = (modification.parts(), None);
                 // The statement's own writes would change the choice of modes.
-                let source = guarded(|| Ok(modification.explain_source(&running)))?;
+                let source = guarded(|| Ok(modification.explain_source(&running, Constants::Shown)))?;
                 if options.analyze {
                     let changed = Box::pin(planned.with.modify(running.clone(), modification));
                     let changed = sql_routine::serve(self, running.routines.clone(), &planned.tables, changed).await?;
@@ -146,7 +146,7 @@ impl Session {
                 return Err(SqlError::syntax(message));
             }
         };
-        report.nodes.append(&mut guarded(|| Ok(planned.with.explain(&running)))?);
+        report.nodes.append(&mut guarded(|| Ok(planned.with.explain(&running, Constants::Shown)))?);
         if options.analyze {
             report.summary.push(("Execution Time", Property::Time(self.since(begun))));
             let transaction = &running.transaction;

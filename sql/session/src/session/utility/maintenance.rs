@@ -46,7 +46,10 @@ impl Session {
                 if self.open.statements == 0 {
                     catalog.statistics.reset_modified(table.id);
                 }
-                self.shared.analyze(table, self.shared.database.now()?, target).await?;
+                self.shared.analyze(table.clone(), self.shared.database.now()?, target).await?;
+                if let Some(recorder) = sql_execute::counting::recorder(&self.shared.resources.stats, &view) {
+                    recorder.add_to_relation((table.id, None), None, &[(sql_stats::Counter::Analyzes, 1)]);
+                }
             }
         }
         Ok(())

@@ -1,0 +1,66 @@
+//! Counts scans and writes for `pg_stat_user_tables`, `pg_stat_user_indexes` and `pg_stat_database`.
+
+use sql_bind::tree::Scan;
+use sql_catalog::Table;
+use sql_context::SessionBase;
+use sql_stats::{Counter, NodeStats, Recorder};
+
+use crate::Running;
+
+/// Where a session's work is counted, unless `track_counts` is off.
+pub fn recorder<'s>(stats: &'s NodeStats, session: &SessionBase) -> Option<Recorder<'s>> {
+    session.settings.frequent.tracks_counts.then(|| stats.counters.recorder(session.activity.id, session.database_id))
+}
+
+/// Counts starts of a scan, and rows that it read. If it combines several indexes, the rows go to the first.
+pub(crate) fn count_scan(running: &Running, Scan { table, access, .. }: &Scan, scans: u64, mut rows: u64) {
+    for path in &access.paths {
+        let is_sequential = path.index.is_none() && path.is_whole() && !access.reverse;
+        let index = (!is_sequential).then(|| path.index_in(table).id);
+        count_read(running, table, index, scans, std::mem::take(&mut rows), access.covering_index.is_some());
+    }
+}
+
+/// Counts reads of the index with this OID, or of the whole table.
+pub(crate) fn count_read(
+    running: &Running,
+    table: &Table,
+    index: Option<u32>,
+    scans: u64,
+    rows: u64,
+    is_index_only: bool,
+) {
+    let Some(recorder) = recorder(&running.resources.stats, &running.view) else { return };
+    let add = |amounts: &[(Counter, u64)]| recorder.add_to_relation((table.id, index), None, amounts);
+    let fetches = if is_index_only { 0 } else { rows };
+    match index {
+        None => add(&[(Counter::SeqScans, scans), (Counter::SeqRows, rows)]),
+        Some(_) => add(&[(Counter::IndexScans, scans), (Counter::IndexRows, rows), (Counter::IndexFetches, fetches)]),
+    }
+}
+
+pub(crate) fn count_write(running: &Running, table: &Table, kind: Counter, rows: usize) {
+    if let Some(recorder) = recorder(&running.resources.stats, &running.view) {
+        let generation = running.catalog.statistics.generation(table);
+        recorder.add_to_relation((table.id, None), Some(generation), &[(kind, rows as u64)]);
+    }
+}
+
+/// One run of a scan, which is counted when this is dropped.
+pub(crate) struct ScanCount<'p> {
+    running: &'p Running,
+    scan: &'p Scan,
+    pub rows: usize,
+}
+
+impl<'p> ScanCount<'p> {
+    pub fn new(running: &'p Running, scan: &'p Scan) -> Self {
+        ScanCount { running, scan, rows: 0 }
+    }
+}
+
+impl Drop for ScanCount<'_> {
+    fn drop(&mut self) {
+        count_scan(self.running, self.scan, 1, self.rows as u64);
+    }
+}

@@ -1,0 +1,67 @@
+//! Collects and resets the cumulative statistics of all nodes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use sql_catalog::peer_message::{decode, encode};
+use sql_context::activity::{Activity, Sessions};
+use sql_context::apart::Apart;
+use sql_error::{SqlError, code};
+use sql_stats::{NodeStats, Report, Request};
+
+use super::{Peer, PeerHandler, Peers, SHORT_TIMEOUT, Service};
+
+/// How long a live node has for its report, which can take megabytes.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How nodes of cluster version 4 refuse the request.
+const OLD_REFUSAL: &str = "a message of another version";
+
+impl Peers {
+    /// Answers requests about this node's statistics from now on.
+    pub(crate) fn serve_statistics(&self, stats: Arc<NodeStats>, database: txn::Database, apart: Apart) {
+        let sessions = self.sessions.clone();
+        let handler: PeerHandler = Box::new(move |request| {
+            let (stats, sessions, apart) = (stats.clone(), sessions.clone(), apart.clone());
+            let now_micros = database.now().map_or(0, |now| (now.wall_ns / 1_000).cast_signed());
+            Box::pin(async move {
+                let request = decode(&request)?;
+                let report = apart.run(async move { Ok(own_report(&stats, &sessions, request, now_micros)) });
+                report.await.map_err(|error| error.message.clone())
+            })
+        });
+        self.serve(Service::Statistics, handler);
+    }
+
+    /// Sends a request to all nodes, and merges their reports. `asker` is warned of each node that is missing.
+    pub(crate) async fn statistics(&self, request: Request, asker: &Activity) -> Report {
+        let consequence = match request {
+            Request::ResetStatements(..) | Request::ResetCounters(..) => "Its statistics may not have been reset.",
+            _ => "The totals do not include the work of its sessions.",
+        };
+        let reports = join_all(self.all().into_iter().map(|peer| self.statistics_of(peer, request))).await;
+
+        let warn = |message: String| asker.warn(SqlError::new(code::SYSTEM_ERROR, message).detail(consequence));
+        Report::merged(reports.into_iter().filter_map(|report| report.map_err(warn).ok()))
+    }
+
+    async fn statistics_of(&self, Peer { node_id, is_live }: Peer, request: Request) -> Result<Report, String> {
+        let timeout = if is_live { REPORT_TIMEOUT } else { SHORT_TIMEOUT };
+        let answer = self.call(node_id, Service::Statistics, encode(&request), timeout).await;
+        answer.and_then(|answer| decode(&answer)).map_err(|why| match why.contains(OLD_REFUSAL) {
+            true => format!("node {node_id} runs a version that cannot report these statistics"),
+            false => format!("node {node_id} does not answer: {why}"),
+        })
+    }
+}
+
+fn own_report(stats: &NodeStats, sessions: &Sessions, request: Request, now_micros: i64) -> Bytes {
+    let mut report = stats.answer(request, now_micros);
+    if matches!(request, Request::Databases) {
+        let clients = sessions.all().into_iter().filter(|session| session.state.lock().addresses.is_some());
+        report.backends = clients.map(|session| session.database_id).collect();
+    }
+    encode(&report)
+}

@@ -1,0 +1,157 @@
+//! `pg_stat_database`, and the counters of tables and indexes.
+
+use std::collections::BTreeMap;
+
+use sql_catalog::pg_catalog::context::shown_indexes;
+use sql_catalog::pg_catalog::{Context, SystemTable};
+use sql_catalog::{DatabaseDescriptor, Table};
+use sql_context::Row;
+use sql_stats::{Counter, Counts, RelationKey, Report};
+use sql_types::Datum;
+
+use super::{int4, int8, oid, optional, statistics_row, text};
+
+pub(super) fn pg_stat_database(table: &SystemTable, context: &Context, report: Report) -> Vec<Row> {
+    context.catalog.databases().map(|database| database_row(table, database, &report)).collect()
+}
+
+/// There are no standbys, so there are no conflicts with recovery.
+pub(super) fn pg_stat_database_conflicts(table: &SystemTable, context: &Context) -> Vec<Row> {
+    pg_stat_database(table, context, Report::default())
+}
+
+/// The one row about a process of PostgreSQL that Meridian does not have.
+pub(super) fn absent_process(table: &SystemTable, _: &Context, report: Report) -> Vec<Row> {
+    vec![statistics_row(table, |column| (column == "stats_reset").then_some(Datum::TimestampTz(report.since_micros)))]
+}
+
+pub(super) fn pg_stat_tables(table: &SystemTable, context: &Context, report: Report) -> Vec<Row> {
+    let sums = Sums::new(context, report);
+    context
+        .tables()
+        .filter(|user| user.kind().has_storage())
+        .map(|user| table_row(table, context, user, &sums))
+        .collect()
+}
+
+pub(super) fn pg_stat_indexes(table: &SystemTable, context: &Context, report: Report) -> Vec<Row> {
+    let sums = Sums::new(context, report);
+    let mut rows = Vec::new();
+    for user in context.tables() {
+        for index in shown_indexes(user) {
+            let count = |counter| Some(int8(sums.total((user.id, Some(index.id)), counter)));
+            rows.push(statistics_row(table, |column| match column {
+                "indexrelid" => Some(oid(index.id)),
+                "indexrelname" => Some(text(&*index.name)),
+                "idx_scan" => count(Counter::IndexScans),
+                "idx_tup_read" => count(Counter::IndexRows),
+                "idx_tup_fetch" => count(Counter::IndexFetches),
+                _ => table_identity(context, user, column),
+            }));
+        }
+    }
+    rows
+}
+
+/// The counts of all nodes, added up.
+#[derive(Default)]
+struct Sums {
+    totals: BTreeMap<RelationKey, Counts>,
+    /// The writes to each table since its last ANALYZE.
+    recent: BTreeMap<u32, Counts>,
+}
+
+impl Sums {
+    fn new(context: &Context, report: Report) -> Self {
+        let catalog = &context.catalog;
+        let mut sums = Sums::default();
+        for (key @ (table_id, _), part) in report.relations {
+            sums.totals.entry(key).or_default().merge(&part.counts);
+            if catalog.table(table_id).is_some_and(|table| catalog.statistics.generation(table) == part.generation) {
+                sums.recent.entry(table_id).or_default().merge(&part.recent);
+            }
+        }
+        sums
+    }
+
+    fn total(&self, key: RelationKey, counter: Counter) -> u64 {
+        self.totals.get(&key).map_or(0, |counts| counts.get(counter))
+    }
+}
+
+fn database_row(table: &SystemTable, database: &DatabaseDescriptor, report: &Report) -> Row {
+    let mut counts = Counts::default();
+    let mut since_micros = report.since_micros;
+    for (_, part) in report.databases.iter().filter(|(id, _)| *id == database.id) {
+        counts.merge(&part.counts);
+        since_micros = since_micros.max(part.reset_micros);
+    }
+
+    let count = |counter| int8(counts.get(counter));
+    let milliseconds = |counter| Datum::Float8(counts.get(counter) as f64 / 1e3);
+    statistics_row(table, |column| {
+        Some(match column {
+            "datid" => oid(database.id),
+            "datname" => text(&*database.name),
+            "numbackends" => int4(report.backends.iter().filter(|id| **id == database.id).count()),
+            "xact_commit" => count(Counter::Commits),
+            "xact_rollback" => count(Counter::Rollbacks),
+            "tup_returned" => int8(counts.get(Counter::SeqRows) + counts.get(Counter::IndexRows)),
+            "tup_fetched" => count(Counter::IndexFetches),
+            "tup_inserted" => count(Counter::Inserted),
+            "tup_updated" => count(Counter::Updated),
+            "tup_deleted" => count(Counter::Deleted),
+            "temp_files" => count(Counter::TempFiles),
+            "temp_bytes" => count(Counter::TempBytes),
+            "deadlocks" => count(Counter::Deadlocks),
+            "checksum_failures" => Datum::Null,
+            "session_time" => milliseconds(Counter::SessionMicros),
+            "active_time" => milliseconds(Counter::ActiveMicros),
+            "idle_in_transaction_time" => milliseconds(Counter::IdleInTransactionMicros),
+            "sessions" => count(Counter::Sessions),
+            "sessions_abandoned" => count(Counter::SessionsAbandoned),
+            "sessions_fatal" => count(Counter::SessionsFatal),
+            "sessions_killed" => count(Counter::SessionsKilled),
+            "stats_reset" => Datum::TimestampTz(since_micros),
+            _ => return None,
+        })
+    })
+}
+
+fn table_row(table: &SystemTable, context: &Context, user: &Table, sums: &Sums) -> Row {
+    let count = |counter| int8(sums.total((user.id, None), counter));
+    let of_indexes = |counter| {
+        let counts = shown_indexes(user).map(|index| sums.total((user.id, Some(index.id)), counter));
+        counts.reduce(|sum, more| sum + more).map_or(Datum::Null, int8)
+    };
+    let analyzed = context.catalog.statistics.of(user);
+    let [inserted, updated, deleted] = [Counter::Inserted, Counter::Updated, Counter::Deleted]
+        .map(|counter| sums.recent.get(&user.id).map_or(0, |counts| counts.get(counter)));
+
+    statistics_row(table, |column| {
+        Some(match column {
+            "seq_scan" => count(Counter::SeqScans),
+            "seq_tup_read" => count(Counter::SeqRows),
+            "idx_scan" => of_indexes(Counter::IndexScans),
+            "idx_tup_fetch" => of_indexes(Counter::IndexFetches),
+            "n_tup_ins" => count(Counter::Inserted),
+            "n_tup_upd" => count(Counter::Updated),
+            "n_tup_del" => count(Counter::Deleted),
+            "n_live_tup" => int8((analyzed.as_ref().map_or(0, |found| found.rows) + inserted).saturating_sub(deleted)),
+            "n_mod_since_analyze" => int8(inserted + updated + deleted),
+            "last_analyze" => Datum::TimestampTz((analyzed.as_ref()?.taken_ns / 1_000).cast_signed()),
+            "analyze_count" => count(Counter::Analyzes),
+            "autoanalyze_count" => count(Counter::AutoAnalyzes),
+            _ => table_identity(context, user, column)?,
+        })
+    })
+}
+
+fn table_identity(context: &Context, user: &Table, column: &str) -> Option<Datum> {
+    match column {
+        "relid" => Some(oid(user.id)),
+        "schemaname" => Some(optional(context.schema_name_of(user.schema_id))),
+        "relname" => Some(text(&*user.name)),
+        _ => None,
+    }
+}

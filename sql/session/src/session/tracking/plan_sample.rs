@@ -1,0 +1,48 @@
+//! Prints a plan for `pg_stat_statements`: like EXPLAIN, without constants.
+
+use sql_context::interrupt::guarded;
+use sql_error::stack::contained;
+use sql_execute::report::{Constants, Format, Report, ReportOptions, modifying};
+use sql_execute::{Running, executor};
+use sql_parser::Statement;
+
+use crate::session::LONG_TEXT_BYTES;
+use crate::session::plan::{Plan, Planned};
+
+/// The part of a plan that is kept.
+const PLAN_BYTES_MAX: usize = 8 << 10;
+/// Deeper plans are not printed, because that would delay their statement.
+const LEVELS_MAX: usize = 256;
+
+const OPTIONS: ReportOptions = ReportOptions {
+    format: Format::Text,
+    analyze: false,
+    verbose: false,
+    costs: true,
+    timing: false,
+    summary: false,
+    settings: false,
+    logical: false,
+};
+
+/// `None` for a very large statement. A failure here must not fail the statement.
+pub(super) fn text(planned: &Planned, statement: &Statement, running: &Running) -> Option<String> {
+    if statement.sql.len() > LONG_TEXT_BYTES || planned.levels > LEVELS_MAX {
+        return None;
+    }
+    let print = || {
+        let mut nodes = match &planned.plan {
+            Plan::Rows(query) => executor::explain(query, running, Constants::Hidden),
+            Plan::Modify(write) => {
+                modifying(write.explain_source(running, Constants::Hidden), write.verb(), &write.parts().0.name, None)
+            }
+            Plan::Empty | Plan::Utility | Plan::Cursor(_) => Vec::new(),
+        };
+        nodes.append(&mut planned.with.explain(running, Constants::Hidden));
+        Report { options: OPTIONS, nodes, settings: Vec::new(), summary: Vec::new() }.rows()
+    };
+
+    let text = contained(planned.levels, || guarded(print)).ok()?.join("\n");
+    let kept = &text[..text.floor_char_boundary(PLAN_BYTES_MAX)];
+    Some([kept, if kept.len() < text.len() { " ..." } else { "" }].concat())
+}

@@ -1,0 +1,28 @@
+//! Golden JSON of the statistics that nodes exchange.
+
+use std::time::Duration;
+
+use crate::{Counter, Execution, NodeStats, Report, Request, StatementKey};
+
+#[test]
+fn statistics_messages() {
+    let mut golden = golden::open!("statistics_messages");
+    golden.json_variants(golden::variants! { Request:
+        Statements, StatementsInfo, Databases, Relations(5), ResetStatements(10, 5, 77), ResetCounters(5, Some(16_384)),
+    });
+
+    let node = NodeStats::new(100);
+    let key =
+        golden.json("StatementKey", StatementKey { query_id: 77, user_id: 10, database_id: 5, is_top_level: true });
+    let execution = Execution { time: Duration::from_millis(500), rows: 3, ..Execution::default() };
+    node.statements.record(&key, execution, || "SELECT $1".to_owned());
+    node.counters.recorder(1, 5).add_to_relation((16_384, None), Some(9), &[(Counter::Inserted, 4)]);
+
+    let requests = [Request::Statements, Request::Databases, Request::Relations(5)];
+    let mut report = golden.json("Report", Report::merged(requests.map(|request| node.answer(request, 200))));
+    let statement = golden.json("StatementReport", report.statements.remove(0));
+    golden.json("Latencies", statement.latencies);
+    golden.json("DatabaseReport", report.databases.remove(0).1);
+    let relation = golden.json("RelationReport", report.relations.remove(0).1);
+    golden.json("Counts", relation.counts);
+}

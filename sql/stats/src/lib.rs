@@ -1,0 +1,22 @@
+//! Cumulative statistics of a node's sessions, for `pg_stat_statements`, `pg_stat_database` and related views.
+//!
+//! ```text
+//!   sessions ─▶ Statements ─┐                        ┌─ the reports of the other nodes
+//!   executor ─▶ Counters ───┴─▶ this node's Report ─▶ merge ─▶ rows of a view
+//! ```
+//!
+//! Work is counted once, in the memory of its gateway. Knows nothing of SQL, the catalog, clocks or the network.
+
+mod counters;
+#[cfg(test)]
+mod formats;
+mod latency;
+mod report;
+mod statements;
+#[cfg(test)]
+mod tests;
+
+pub use counters::{Counter, Counters, Counts, DatabaseReport, Recorder, RelationKey, RelationReport};
+pub use latency::Latencies;
+pub use report::{NodeStats, Report, Request};
+pub use statements::{Execution, PlanSample, StatementKey, StatementReport, Statements, query_id};
