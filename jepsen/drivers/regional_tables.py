@@ -17,15 +17,16 @@ LEVELS = ["SERIALIZABLE", "REPEATABLE READ", "READ COMMITTED"]
 TABLES = ["parent", "child", "derived", "zoned", "slot"]
 
 # PostgreSQL does not get the parts in «», and Meridian gets those in ⟦⟧ only with odd seeds.
+# The cascade is the older foreign key, because Meridian deliberately runs cascades before NO ACTION checks.
 SCHEMA = """
 CREATE TABLE parent (id int, r crdb_internal_region NOT NULL, u int, a int, s text, tags int[],
     PRIMARY KEY (id) ⟦USING HASH WITH (bucket_count = 2)⟧, UNIQUE (u)) «LOCALITY REGIONAL BY ROW AS r»;
 CREATE UNIQUE INDEX ON parent (lower(s)) WHERE a = 0;
 CREATE INDEX ON parent (a DESC) ⟦USING HASH WITH (bucket_count = 2)⟧;
 CREATE INDEX ON parent USING gin (tags);
-CREATE TABLE child (id int PRIMARY KEY, r crdb_internal_region NOT NULL,
-    u int REFERENCES parent (u) DEFERRABLE INITIALLY DEFERRED,
-    a int REFERENCES parent ON UPDATE CASCADE ON DELETE CASCADE, s text, tags int[]) «LOCALITY REGIONAL BY ROW AS r»;
+CREATE TABLE child (id int PRIMARY KEY, r crdb_internal_region NOT NULL, u int, a int, s text, tags int[],
+    FOREIGN KEY (a) REFERENCES parent ON UPDATE CASCADE ON DELETE CASCADE,
+    FOREIGN KEY (u) REFERENCES parent (u)) «LOCALITY REGIONAL BY ROW AS r»;
 CREATE INDEX ON child (a);
 CREATE TABLE derived (id int PRIMARY KEY, u int UNIQUE NULLS NOT DISTINCT, a int, s text, tags int[],
     r crdb_internal_region NOT NULL GENERATED ALWAYS AS
@@ -69,7 +70,7 @@ CHANGES = [
     "UPDATE T SET {column} = {key} WHERE {unique} = {key} RETURNING *",
     "UPDATE T SET {column} = {key}, {move} WHERE {unique} IN ({key}, {key}) RETURNING *",
     "DELETE FROM T WHERE {unique} = {key} RETURNING *",
-    "DELETE FROM T WHERE {unique} IN ({key}, {key}) AND {filter} RETURNING *",
+    "DELETE FROM T WHERE {unique} IN ({key}, {key}) AND {filter} AND {unshared} RETURNING *",
 ]
 TESTS = [
     "{column} = {key}",
@@ -88,6 +89,8 @@ TESTS = [
     "(r, id) > ({region}, {key})",
     "true",
 ]
+# If a statement deletes both parents of a child, their order decides whether the cascade or the check comes first.
+UNSHARED = "NOT EXISTS (SELECT FROM child c WHERE c.u = parent.u AND c.a <> parent.id)"
 ORDERS = ["id, r", "id DESC, r", "r, id", "u, id, r", "u DESC, id DESC, r", "a DESC, id, r", "a, id DESC, r", "a, id, r"]
 
 
@@ -117,6 +120,7 @@ class Generator:
             "tags": lambda: pick(["ARRAY[{small}]", "ARRAY[{small}, {small}]"]),
             "region": lambda: pick(regions),
             "home": lambda: "DEFAULT" if self.table == "derived" else "{region}",
+            "unshared": lambda: UNSHARED if self.table == "parent" else "true",
             "move": lambda: "r = {home}",
             "values": lambda: "({key}, {home}, {nullable}, {small}, {text}, {tags})",
             "row": lambda: "(id, r, u, a, s, tags) VALUES {values}",
@@ -151,10 +155,8 @@ def outcome(connection: psycopg.Connection, level: str, statements: list[str]) -
                 results.append((cursor.statusmessage, rows if "ORDER BY" in statement else sorted(rows)))
     except psycopg.DatabaseError as error:
         # Which row and constraint an UPDATE, DELETE or commit reports depends on the order of the rows.
-        # Meridian checks the foreign keys of several rows one constraint at a time.
-        failed = [*statements, "COMMIT"][len(results)]
-        is_exact = failed.startswith("INSERT") and (error.sqlstate != "23503" or "), (" not in failed)
-        details = (error.diag.message_primary, error.diag.message_detail) if is_exact else ()
+        is_insert = len(results) < len(statements) and statements[len(results)].startswith("INSERT")
+        details = (error.diag.message_primary, error.diag.message_detail) if is_insert else ()
         results.append([str(error.sqlstate)[:2], *details])
     return results
 

@@ -30,9 +30,26 @@ pub(crate) enum Check {
     Reference,
     /// This key went.
     Removal,
+    /// This key went under RESTRICT. The check is never deferred, and a new row with the same key does not satisfy it.
+    Restriction,
     /// The row with this key, a bytea, was written.
     Exclusion,
 }
+
+/// The position of an event in PostgreSQL's row-by-row queue, within one statement. It decides which violation is reported.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct EventOrder {
+    /// Rises from row to row, and from a row's removed keys to its new references.
+    pub number: usize,
+    /// The OID of the constraint, so that older ones come first.
+    pub constraint: u32,
+}
+
+/// The events of one constraint, each with its key.
+pub(crate) type KeyedEvents = Vec<(EventOrder, Row)>;
+
+/// Checks by constraint. The subject says what their keys are.
+pub(crate) type Checks = BTreeMap<Subject, KeyedEvents>;
 
 /// What the open transaction of a session has put off. Nothing is taken out before its end, not even what SET CONSTRAINTS has had checked:
 /// the transaction may go back to a savepoint at which it did not hold.
@@ -51,11 +68,10 @@ struct State {
     checks: Vec<Arc<Deferred>>,
 }
 
-/// What one statement has put off of one constraint.
+/// The deferred checks of one batch.
 #[derive(Debug)]
 pub(crate) struct Deferred {
-    pub subject: Subject,
-    pub values: Vec<Row>,
+    pub checks: Vec<(Subject, KeyedEvents)>,
     _held: Hold,
 }
 
@@ -103,9 +119,10 @@ impl DeferredChecks {
         !declared.is_immediate() && said.unwrap_or(declared == Deferrability::InitiallyDeferred)
     }
 
-    pub(crate) fn add(&self, subject: Subject, values: Vec<Row>, memory: &ClientMemory) -> Result<(), SqlError> {
-        let held = memory.hold(size_of::<Deferred>() + values.iter().map(|row| row_bytes(row)).sum::<usize>())?;
-        self.state.lock().checks.push(Arc::new(Deferred { subject, values, _held: held }));
+    pub(crate) fn add(&self, checks: Checks, memory: &ClientMemory) -> Result<(), SqlError> {
+        let bytes: usize = checks.values().flatten().map(|(_, key)| size_of::<EventOrder>() + row_bytes(key)).sum();
+        let held = memory.hold(size_of::<Deferred>() + bytes)?;
+        self.state.lock().checks.push(Arc::new(Deferred { checks: Vec::from_iter(checks), _held: held }));
         Ok(())
     }
 

@@ -12,8 +12,8 @@ use sql_types::Datum;
 use txn::{LockStrength, WaitPolicy};
 
 use super::exclusion::ExclusionCheck;
-use super::foreign_key::{ForeignKey, action_of};
-use super::pending::{Checks, Event, Pending, Removal};
+use super::foreign_key::ForeignKey;
+use super::pending::{ConstraintBatch, Event, Pending, Removal};
 use super::references::{look_up, look_up_last};
 use super::referential_action::act;
 use super::row_change::BATCH_ROWS;
@@ -21,7 +21,7 @@ use super::rules::Rules;
 use super::triggers::fire;
 use crate::Running;
 use crate::codec::decode_row;
-use crate::deferred::{Check, Subject, restricted_deferral};
+use crate::deferred::{Check, Checks, EventOrder, Subject, restricted_deferral};
 use crate::referrers::Referrers;
 
 /// How many events share their reads, unless they concern more than so many rows.
@@ -34,7 +34,8 @@ pub async fn end_statement(running: &Running, mut pending: Pending) -> Result<()
         look_up_last(running, references, &mut pending).boxed().await?;
     }
     while let Some((exclusions, events)) = pending.take() {
-        check_or_defer(running, exclusions).boxed().await?;
+        let exclusions = ConstraintBatch { checks: exclusions, ..ConstraintBatch::default() };
+        process_batch(running, exclusions, &mut pending).boxed().await?;
         process_all(running, events, &mut pending).boxed().await?;
         if let Some(references) = pending.take_references(1) {
             look_up(running, references, &mut pending).boxed().await?;
@@ -85,7 +86,7 @@ async fn read_ahead(running: &Running, events: &[Event]) -> Result<Vec<Arc<Refer
     Ok(indexes)
 }
 
-/// The lock that the first action of a foreign key among these events takes at least, if it changes rows.
+/// The lock that the first action of a foreign key among these events takes at least.
 fn lock_of_actions(events: &[Event], key: &ForeignKey<'_>) -> Option<LockStrength> {
     let is_own = |removal: &&Removal| removal.constraint == key.descriptor.id;
     let removal = events.iter().find_map(|event| match event {
@@ -94,25 +95,24 @@ fn lock_of_actions(events: &[Event], key: &ForeignKey<'_>) -> Option<LockStrengt
         Event::RowTrigger(_) | Event::StatementTriggers(..) => None,
     })?;
 
-    let action = action_of(key.descriptor, removal.is_update);
-    action.writes().then(|| LockStrength::of_write(action == ReferentialAction::Cascade && !removal.is_update))
+    Some(LockStrength::of_write(!removal.is_update && key.descriptor.on_delete == ReferentialAction::Cascade))
 }
 
 /// The foreign keys that several of these events will search, each with the removed keys.
 fn repeated_searches<'a>(running: &'a Running, events: &'a [Event]) -> Vec<(ForeignKey<'a>, Vec<&'a Row>)> {
-    let mut searches = BTreeMap::<(u32, u32), Vec<&[Row]>>::new();
+    let mut searches = BTreeMap::<(u32, u32), Vec<Vec<&Row>>>::new();
     for event in events {
         match event {
             Event::Action(removal, key) => {
-                searches.entry((removal.table, removal.constraint)).or_default().push(std::slice::from_ref(key));
+                searches.entry((removal.table, removal.constraint)).or_default().push(vec![key]);
             }
             Event::Batch(batch) => {
                 for (removal, keys) in &batch.actions {
-                    searches.entry((removal.table, removal.constraint)).or_default().push(keys);
+                    searches.entry((removal.table, removal.constraint)).or_default().push(keys_of(keys));
                 }
                 for (subject, keys) in &batch.checks {
-                    if subject.check == Check::Removal && !is_deferred(running, *subject) {
-                        searches.entry((subject.table, subject.constraint)).or_default().push(keys);
+                    if subject.check != Check::Reference && !is_deferred(running, *subject) {
+                        searches.entry((subject.table, subject.constraint)).or_default().push(keys_of(keys));
                     }
                 }
             }
@@ -128,13 +128,8 @@ fn repeated_searches<'a>(running: &'a Running, events: &'a [Event]) -> Vec<(Fore
 
 async fn process(running: &Running, event: Event, pending: &mut Pending) -> Result<(), SqlError> {
     match event {
-        Event::Batch(batch) => {
-            for (removal, keys) in batch.actions {
-                Box::pin(act(running, removal, keys, pending)).await?;
-            }
-            check_or_defer(running, batch.checks).await
-        }
-        Event::Action(removal, key) => Box::pin(act(running, removal, vec![key], pending)).await,
+        Event::Batch(batch) => process_batch(running, batch, pending).await,
+        Event::Action(removal, key) => Box::pin(act(running, removal, &[&key], pending)).await,
         Event::RowTrigger(call) => fire(running, call).await.map(drop),
         Event::StatementTriggers(command, calls) => {
             if pending.dequeue_statement_triggers(command) {
@@ -147,18 +142,69 @@ async fn process(running: &Running, event: Event, pending: &mut Pending) -> Resu
     }
 }
 
-async fn check_or_defer(running: &Running, checks: Checks) -> Result<(), SqlError> {
-    for (subject, values) in checks {
-        let is_deferred = is_deferred(running, subject);
-        if is_deferred && !running.view.users.is_restricted {
-            running.deferred.add(subject, values, &running.memory)?;
-            continue;
-        }
+/// Processes a batch one constraint at a time, and reports the violation of its earliest event.
+async fn process_batch(running: &Running, mut batch: ConstraintBatch, pending: &mut Pending) -> Result<(), SqlError> {
+    let deferred = Checks::from_iter(batch.checks.extract_if(.., |subject, _| is_deferred(running, *subject)));
 
-        // A security-restricted operation must leave no violation for the commit to find.
-        match Box::pin(check(running, subject, &values.iter().collect::<Vec<_>>())).await {
-            Err(error) if is_deferred && error.constraint.is_some() => return Err(restricted_deferral()),
-            checked => checked?,
+    let mut first: Option<(EventOrder, SqlError)> = None;
+    for (step, events) in steps_of(&batch) {
+        let events = before(events, first.as_ref());
+        match step {
+            _ if events.is_empty() => {}
+            Step::Act(removal) => Box::pin(act(running, removal, &keys_of(events), pending)).await?,
+            Step::Check(subject) => {
+                let found = Box::pin(first_violation(running, subject, &keys_of(events))).await?;
+                first = found.map(|(at, error)| (events[at].0, error)).or(first);
+            }
+        }
+    }
+
+    match first {
+        Some((_, error)) => Err(error),
+        None if deferred.is_empty() => Ok(()),
+        None => defer(running, deferred).await,
+    }
+}
+
+/// The work of one constraint in a batch.
+#[derive(Clone, Copy)]
+enum Step {
+    Act(Removal),
+    Check(Subject),
+}
+
+/// Actions and RESTRICT come before the other checks. Unlike in PostgreSQL, a cascade can therefore satisfy an older NO ACTION
+/// constraint, which programs written for earlier releases may rely on.
+fn steps_of(batch: &ConstraintBatch) -> Vec<(Step, &[(EventOrder, Row)])> {
+    let actions = batch.actions.iter().map(|(removal, events)| (Step::Act(*removal), &events[..]));
+    let checks = batch.checks.iter().map(|(subject, events)| (Step::Check(*subject), &events[..]));
+
+    let mut steps = Vec::from_iter(actions.chain(checks));
+    steps.sort_by_key(|(step, _)| match step {
+        Step::Act(removal) => (false, removal.table, removal.constraint),
+        Step::Check(subject) => (subject.check != Check::Restriction, subject.table, subject.constraint),
+    });
+    steps
+}
+
+/// Those of these sorted events that precede a violation.
+fn before<'e, O: Ord, K>(events: &'e [(O, K)], violation: Option<&(O, SqlError)>) -> &'e [(O, K)] {
+    violation.map_or(events, |(limit, _)| &events[..events.partition_point(|(order, _)| order < limit)])
+}
+
+fn keys_of(events: &[(EventOrder, Row)]) -> Vec<&Row> {
+    events.iter().map(|(_, key)| key).collect()
+}
+
+async fn defer(running: &Running, checks: Checks) -> Result<(), SqlError> {
+    if !running.view.users.is_restricted {
+        return running.deferred.add(checks, &running.memory);
+    }
+
+    // A security-restricted operation must leave no violation for the commit to find.
+    for (subject, events) in checks {
+        if Box::pin(first_violation(running, subject, &keys_of(&events))).await?.is_some() {
+            return Err(restricted_deferral());
         }
     }
     Ok(())
@@ -169,28 +215,47 @@ async fn check_or_defer(running: &Running, checks: Checks) -> Result<(), SqlErro
 /// # Errors
 /// 23503, 23505, 23P01; what reading meets.
 pub async fn check_deferred(running: &Running, is_commit: bool) -> Result<(), SqlError> {
-    let (all, mut due) = (running.deferred.all(), BTreeMap::<Subject, Vec<&Row>>::new());
-    for deferred in all.iter().filter(|deferred| is_commit || !is_deferred(running, deferred.subject)) {
-        due.entry(deferred.subject).or_default().extend(&deferred.values);
+    let all = running.deferred.all();
+    let mut due = BTreeMap::<Subject, Vec<_>>::new();
+    for (batch, deferred) in all.iter().enumerate() {
+        for (subject, events) in &deferred.checks {
+            if is_commit || !is_deferred(running, *subject) {
+                due.entry(*subject).or_default().extend(events.iter().map(|(order, key)| ((batch, *order), key)));
+            }
+        }
     }
-    for (subject, values) in due {
-        check(running, subject, &values).await?;
+
+    let mut first = None;
+    for (subject, events) in due {
+        let keys = Vec::from_iter(before(&events, first.as_ref()).iter().map(|(_, key)| *key));
+        let found = first_violation(running, subject, &keys).await?;
+        first = found.map(|(at, error)| (events[at].0, error)).or(first);
     }
-    Ok(())
+    first.map_or(Ok(()), |(_, error)| Err(error))
 }
 
 fn is_deferred(running: &Running, subject: Subject) -> bool {
+    if subject.check == Check::Restriction {
+        return false;
+    }
     let Some(table) = running.catalog.table(subject.table) else { return false };
     let mut constraints = table.constraints().chain(table.shadow().into_iter().flat_map(|one| one.table.constraints()));
     constraints.any(|(id, _, declared)| id == subject.constraint && running.deferred.is_deferred(id, declared))
 }
 
-/// A constraint that was dropped since holds.
-async fn check(running: &Running, subject: Subject, values: &[&Row]) -> Result<(), SqlError> {
-    let Some(table) = running.catalog.table(subject.table) else { return Ok(()) };
+/// The position of the first of these keys that violates a constraint, with its error. A constraint that was dropped since
+/// holds.
+async fn first_violation(
+    running: &Running,
+    subject: Subject,
+    values: &[&Row],
+) -> Result<Option<(usize, SqlError)>, SqlError> {
+    let Some(table) = running.catalog.table(subject.table) else { return Ok(None) };
     if subject.check != Check::Exclusion {
-        let Some(key) = table.foreign_keys.iter().find(|key| key.id == subject.constraint) else { return Ok(()) };
-        return ForeignKey::new(&running.catalog, table, key)?.check(running, subject.check, values).await;
+        let Some(key) = table.foreign_keys.iter().find(|key| key.id == subject.constraint) else { return Ok(None) };
+        let key = ForeignKey::new(&running.catalog, table, key)?;
+        let violated = key.first_violated(running, subject.check, values).await?;
+        return Ok(violated.map(|at| (at, key.violation(running.functions(), subject.check, values[at]))));
     }
 
     let mut rules = Rules::bind(table, running.functions())?;
@@ -201,22 +266,28 @@ async fn check(running: &Running, subject: Subject, values: &[&Row]) -> Result<(
     }
 
     let table = &rules.table;
-    let Some(index) = table.indexes.iter().find(|index| index.id == subject.constraint) else { return Ok(()) };
+    let Some(index) = table.indexes.iter().find(|index| index.id == subject.constraint) else { return Ok(None) };
     let prefix = table.keys(&table.primary).prefix();
     let exclusion = ExclusionCheck::bind(&rules, index, running.functions())?;
-    for values in values.chunks(BATCH_ROWS) {
-        let key =
-            |row: &&Row| if let [Datum::Bytea(key)] = &row[..] { Some(Bytes::copy_from_slice(key)) } else { None };
+    for (chunk, values) in values.chunks(BATCH_ROWS).enumerate() {
         // Where the table was emptied or rewritten since, its rows were checked then.
-        let keys: Vec<Bytes> = values.iter().filter_map(key).filter(|key| key.starts_with(&prefix)).collect();
-        let stored = running.transaction.get_many(keys.clone(), LockStrength::None).await?;
-        let rows = keys
-            .into_iter()
-            .zip(stored)
-            .filter_map(|(key, value)| Some(decode_row(table, &value?).map(|row| (key, row))));
-        if let Some((_, error)) = exclusion.first_violation(running, rows.collect::<Result<_, _>>()?).await? {
-            return Err(error);
+        let current = |at: usize| match &values[at][..] {
+            [Datum::Bytea(key)] if key.starts_with(&prefix) => Some((at, Bytes::copy_from_slice(key))),
+            _ => None,
+        };
+        let keys = Vec::from_iter((0..values.len()).filter_map(current));
+        let wanted = Vec::from_iter(keys.iter().map(|(_, key)| key.clone()));
+        let stored = running.transaction.get_many(wanted, LockStrength::None).await?;
+
+        let (mut positions, mut rows) = (Vec::new(), Vec::new());
+        for ((at, key), value) in keys.into_iter().zip(stored) {
+            let Some(value) = value else { continue };
+            positions.push(chunk * BATCH_ROWS + at);
+            rows.push((key, decode_row(table, &value)?));
+        }
+        if let Some((at, error)) = exclusion.first_violation(running, rows).await? {
+            return Ok(Some((positions[at], error)));
         }
     }
-    Ok(())
+    Ok(None)
 }

@@ -27,7 +27,7 @@ use super::search::{PrefixSearch, search_among, values_at};
 use crate::Running;
 use crate::codec::{decode_row, is_possible, key_prefix, row_key, row_key_of_entry};
 use crate::counting::count_read;
-use crate::deferred::{Check, Subject, restricted_deferral};
+use crate::deferred::{Check, EventOrder, Subject, restricted_deferral};
 use crate::referrers::Referrers;
 use crate::regional::{home, rivals_of};
 
@@ -73,39 +73,45 @@ impl<'c> ForeignKey<'c> {
         Ok(violations)
     }
 
-    /// Fails if one of these keys is not there and a row refers to it.
-    pub(super) async fn check(&self, running: &Running, why: Check, keys: &[&Row]) -> Result<(), SqlError> {
-        // Looking for a removed key would wait for all regions, and is needless if nothing refers to it.
-        if why == Check::Removal && self.referenced.is_regional() {
-            let removed = by_key(keys.iter().map(|key| &key[..]), self.positions.len());
-            if self.referring_rows(running, &removed, |_, _| Ok(Some(()))).await?.is_none() {
-                return Ok(());
-            }
-        }
-
-        let stored = keys.iter().map(|key| self.stored_key(running, key)).collect::<Result<Vec<_>, _>>()?;
-        let missing =
-            keys.iter().zip(are_there(running, &stored, ReadKind::Existence).await?).filter(|(_, is_there)| !is_there);
-        let missing = Vec::from_iter(missing.map(|(key, _)| &key[..]));
-
-        // A search goes in the order of the keys, but the error is to name the first row, which is nearly always at fault.
-        let (first, others) = missing.split_at(usize::from(why == Check::Reference).min(missing.len()));
-        for keys in [first, others] {
-            let keys = by_key(keys.iter().copied(), self.positions.len());
-            self.refuse_references(running, why, &keys).await?;
-        }
-        Ok(())
-    }
-
-    /// Fails if a row refers to one of these keys.
-    pub(super) async fn refuse_references(
+    /// The position of the first of these keys that is missing and that a row refers to.
+    pub(super) async fn first_violated(
         &self,
         running: &Running,
         why: Check,
-        keys: &Keys<'_>,
-    ) -> Result<(), SqlError> {
-        let found = self.referring_rows(running, keys, |_, (_, key)| Ok(Some(key))).await?;
-        found.map_or(Ok(()), |key| Err(self.violation(running.functions(), why, key)))
+        keys: &[&Row],
+    ) -> Result<Option<usize>, SqlError> {
+        // Looking for a removed key would wait for all regions, and is needless if nothing refers to it.
+        if why == Check::Removal && self.referenced.is_regional() && self.any_referenced(running, keys).await?.is_none()
+        {
+            return Ok(None);
+        }
+
+        let mut missing = Vec::from_iter(0..keys.len());
+        if why != Check::Restriction {
+            let stored = keys.iter().map(|key| self.stored_key(running, key)).collect::<Result<Vec<_>, _>>()?;
+            let found = are_there(running, &stored, ReadKind::Existence).await?;
+            missing.retain(|at| !found[*at]);
+        }
+
+        let keys = Vec::from_iter(missing.iter().map(|at| keys[*at]));
+        let Some(mut first) = self.any_referenced(running, &keys).await? else { return Ok(None) };
+
+        // A search goes in index order, so an earlier key may be referenced too. Bisection finds the earliest.
+        let mut start = 0;
+        while start < first {
+            let middle = (start + first).div_ceil(2);
+            match self.any_referenced(running, &keys[start..middle]).await? {
+                Some(at) => first = start + at,
+                None => start = middle,
+            }
+        }
+        Ok(Some(missing[first]))
+    }
+
+    /// The position of any of these keys that a row refers to.
+    async fn any_referenced(&self, running: &Running, keys: &[&Row]) -> Result<Option<usize>, SqlError> {
+        let keys = by_key(keys.iter().map(|key| &key[..]), self.positions.len());
+        self.referring_rows(running, &keys, |_, (at, _)| Ok(Some(at))).await
     }
 
     /// Goes through the rows that refer to one of these keys, by their own keys and with that one, until `visit` answers something.
@@ -338,7 +344,9 @@ impl<'c> KeyEvents<'c> {
             {
                 refuse_restricted_deferral(self.running, key.descriptor)?;
                 let subject = Subject { table: key.table.id, constraint: key.descriptor.id, check: Check::Reference };
-                pending.look_up_later(Reference { subject, stored: key.stored_key(self.running, &values)?, values });
+                let stored = key.stored_key(self.running, &values)?;
+                let order = EventOrder { number: pending.next_number(), constraint: subject.constraint };
+                pending.look_up_later(Reference { subject, order, stored, values });
             }
         }
         Ok(())
@@ -347,6 +355,7 @@ impl<'c> KeyEvents<'c> {
     /// Notes the keys that go when a row is deleted, or becomes a `new` one.
     pub fn note_removal(&self, old: &[Datum], new: Option<&[Datum]>, pending: &mut Pending) -> Result<(), SqlError> {
         let is_update = new.is_some();
+        let number = pending.next_number();
         for ForeignKey { descriptor: key, table: referring, referenced_positions: positions, .. } in &self.incoming {
             let is_kept = |new: &[Datum]| positions.iter().all(|at| are_identical(&old[*at], &new[*at]));
             if positions.iter().any(|at| old[*at].is_null()) || new.is_some_and(is_kept) {
@@ -354,13 +363,17 @@ impl<'c> KeyEvents<'c> {
             }
 
             let (table, constraint, mut values) = (referring.id, key.id, values_at(old, positions));
-            if action_of(key, is_update) == ReferentialAction::NoAction {
+            let action = action_of(key, is_update);
+            let order = EventOrder { number, constraint };
+            if action == ReferentialAction::Restrict {
+                pending.check_at(order, Subject { table, constraint, check: Check::Restriction }, values)?;
+            } else if action == ReferentialAction::NoAction {
                 refuse_restricted_deferral(self.running, key)?;
-                pending.check_later(Subject { table, constraint, check: Check::Removal }, values)?;
+                pending.check_at(order, Subject { table, constraint, check: Check::Removal }, values)?;
             } else {
                 values.extend(new.into_iter().flat_map(|new| values_at(new, positions)));
                 let runs_user_code = || runs_user_code(&self.running.catalog, referring, key, is_update);
-                pending.act_later(Removal { table, constraint, is_update }, values, runs_user_code)?;
+                pending.act_later(order, Removal { table, constraint, is_update }, values, runs_user_code)?;
             }
         }
         Ok(())

@@ -16,7 +16,7 @@ use sql_types::row_bytes;
 use txn::LockStrength;
 
 use super::parent_key::ParentKey;
-use crate::deferred::{Check, Subject};
+use crate::deferred::{Check, Checks, EventOrder, KeyedEvents, Subject};
 use crate::routines::TriggerCall;
 use crate::step_rows::StepProducer;
 
@@ -36,6 +36,8 @@ pub struct Pending {
 #[derive(Debug)]
 struct Queue {
     events: Vec<Event>,
+    /// The last [`EventOrder::number`].
+    last_number: usize,
     /// Not looked up yet. Each has the number of events that were queued before it.
     references: Vec<(usize, Reference)>,
     /// Checked before the events.
@@ -62,11 +64,11 @@ pub(super) enum Event {
     StatementTriggers(TableCommand, Vec<TriggerCall>),
 }
 
-/// Foreign key events that run no user code. The actions come before the checks.
+/// Foreign key events that run no user code.
 #[derive(Debug, Default)]
 pub(super) struct ConstraintBatch {
     /// The removed keys, each followed by its replacement if it was updated.
-    pub actions: BTreeMap<Removal, Vec<Row>>,
+    pub actions: BTreeMap<Removal, KeyedEvents>,
     pub checks: Checks,
 }
 
@@ -74,13 +76,11 @@ pub(super) struct ConstraintBatch {
 #[derive(Debug)]
 pub(super) struct Reference {
     pub subject: Subject,
+    pub order: EventOrder,
     /// The key of the referenced row or index entry.
     pub stored: ParentKey,
     pub values: Row,
 }
-
-/// What is to be checked, each with the values that its subject says.
-pub(super) type Checks = BTreeMap<Subject, Vec<Row>>;
 
 /// A table's OID, and a command on that table.
 type TableCommand = (u32, Command);
@@ -99,6 +99,7 @@ impl Pending {
     pub fn new(memory: &ClientMemory) -> Self {
         let queue = Queue {
             events: Vec::new(),
+            last_number: 0,
             references: Vec::new(),
             exclusions: Checks::new(),
             begun: BTreeMap::new(),
@@ -115,13 +116,25 @@ impl Pending {
         Pending { queue: self.queue.clone(), output: None }
     }
 
-    pub(super) fn check_later(&mut self, subject: Subject, values: Row) -> Result<(), SqlError> {
+    /// Draws an [`EventOrder::number`].
+    pub(super) fn next_number(&mut self) -> usize {
         let queue = &mut *self.queue.lock();
-        queue.held.grow(row_bytes(&values))?;
+        queue.last_number += 1;
+        queue.last_number
+    }
+
+    pub(super) fn check_later(&mut self, subject: Subject, values: Row) -> Result<(), SqlError> {
+        let order = EventOrder { number: self.next_number(), constraint: subject.constraint };
+        self.check_at(order, subject, values)
+    }
+
+    pub(super) fn check_at(&mut self, order: EventOrder, subject: Subject, values: Row) -> Result<(), SqlError> {
+        let queue = &mut *self.queue.lock();
+        queue.held.grow(size_of::<EventOrder>() + row_bytes(&values))?;
 
         let checks =
             if subject.check == Check::Exclusion { &mut queue.exclusions } else { &mut queue.last_batch()?.checks };
-        checks.entry(subject).or_default().push(values);
+        checks.entry(subject).or_default().push((order, values));
         Ok(())
     }
 
@@ -141,7 +154,7 @@ impl Pending {
         let Some(mut position) = missing.first().map(|(first, _)| *first) else { return Ok(()) };
         let queue = &mut *self.queue.lock();
         let mut later = queue.events.split_off(position).into_iter().peekable();
-        for (turn, Reference { subject, values, .. }) in missing {
+        for (turn, Reference { subject, order, values, .. }) in missing {
             queue.events.extend(later.by_ref().take(turn.saturating_sub(position)));
             position = position.max(turn);
             // The actions of an adjacent batch come first: they may supply the key, or remove the row.
@@ -150,8 +163,8 @@ impl Pending {
                 position += 1;
             }
 
-            queue.held.grow(row_bytes(&values))?;
-            queue.last_batch()?.checks.entry(subject).or_default().push(values);
+            queue.held.grow(size_of::<EventOrder>() + row_bytes(&values))?;
+            queue.last_batch()?.checks.entry(subject).or_default().push((order, values));
         }
         queue.events.extend(later);
         Ok(())
@@ -165,17 +178,18 @@ impl Pending {
 
     pub(super) fn act_later(
         &mut self,
+        order: EventOrder,
         removal: Removal,
         values: Row,
         runs_user_code: impl FnOnce() -> bool,
     ) -> Result<(), SqlError> {
         let queue = &mut *self.queue.lock();
-        queue.held.grow(row_bytes(&values))?;
+        queue.held.grow(size_of::<EventOrder>() + row_bytes(&values))?;
 
         if *queue.runs_user_code.entry(removal).or_insert_with(runs_user_code) {
             return queue.push(Event::Action(removal, values), 0);
         }
-        queue.last_batch()?.actions.entry(removal).or_default().push(values);
+        queue.last_batch()?.actions.entry(removal).or_default().push((order, values));
         Ok(())
     }
 

@@ -31,24 +31,22 @@ const FOUND_BYTES: usize = 64;
 pub(super) async fn act(
     running: &Running,
     removal: Removal,
-    keys: Vec<Row>,
+    keys: &[&Row],
     pending: &mut Pending,
 ) -> Result<(), SqlError> {
     let Some(table) = running.catalog.table(removal.table) else { return Ok(()) };
     let Some(descriptor) = table.foreign_keys.iter().find(|key| key.id == removal.constraint) else { return Ok(()) };
     let (foreign_key, width) = (ForeignKey::new(&running.catalog, table, descriptor)?, descriptor.columns.len());
     let action = action_of(descriptor, removal.is_update);
-    let keys = by_key(keys.iter().map(Vec::as_slice), width);
-    if !action.writes() {
-        return foreign_key.refuse_references(running, Check::Removal, &keys).await;
-    }
+    let sorted = by_key(keys.iter().map(|key| &key[..]), width);
 
     // The action is a statement of its own, so even stable functions see the change that caused it.
     let _nested = running.routines.is_some().then(|| running.transaction.nest());
     let _level = TriggerLevel::enter(&running.view.activity);
     let postponed = running.deferred.postponed.mark();
     let changed =
-        change_referring_rows(&as_owner(running, table)?, table, &foreign_key, removal.is_update, &keys, pending).await;
+        change_referring_rows(&as_owner(running, table)?, table, &foreign_key, removal.is_update, &sorted, pending)
+            .await;
 
     let redaction = || redaction_for(running.functions().to_owned());
     running.deferred.postponed.amend(postponed, redaction);
@@ -56,8 +54,10 @@ pub(super) async fn act(
 
     if action == ReferentialAction::SetDefault {
         // The default may be the very key that went.
-        let removed = Vec::from_iter(keys.values().map(|(_, key)| key[..width].to_vec()));
-        foreign_key.check(running, Check::Removal, &Vec::from_iter(&removed)).await?;
+        let removed = Vec::from_iter(keys.iter().map(|key| key[..width].to_vec()));
+        if let Some(at) = foreign_key.first_violated(running, Check::Removal, &Vec::from_iter(&removed)).await? {
+            return Err(foreign_key.violation(running.functions(), Check::Removal, &removed[at]));
+        }
     }
     Ok(())
 }
