@@ -175,8 +175,15 @@ fn view_of<'a>(
     new: &NewRelation,
     query: &KeptQuery,
 ) -> Result<TableBuilder<'a>, SqlError> {
-    let ((outputs, definition), mut builder) =
+    let ((mut outputs, definition), mut builder) =
         (define_view(ddl, statement, blank.id, query)?, table_builder(ddl, blank, statement));
+
+    // Earlier releases kept the modifier of `x::varchar`. Such a view can still be replaced with the same query.
+    if let Some(old) = ddl.context().catalog.table(blank.id) {
+        for (output, column) in outputs.iter_mut().zip(&old.columns) {
+            output.expr.ty.hides_typmod &= column.typmod < 0;
+        }
+    }
     add_columns_of_query(&mut builder, &new.columns, outputs.iter().map(|output| (&*output.name, &output.expr.ty)))?;
     builder.table.view = Some(definition);
     Ok(builder)

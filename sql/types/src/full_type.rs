@@ -28,6 +28,10 @@ pub struct Type {
     /// The collation comes from a COLLATE clause in the expression, and so overrides those of columns.
     #[serde(skip)]
     pub has_explicit_collation: bool,
+    /// A cast such as `x::varchar` has dropped the modifier. The values still fit it, so plans keep using it, but clients
+    /// and new columns get [`Type::visible_typmod`].
+    #[serde(skip)]
+    pub hides_typmod: bool,
 }
 
 /// Ignores collations: they all sort alike, so `x COLLATE "C"` can use an index or a grouping key on `x`.
@@ -68,7 +72,20 @@ impl From<PgType> for Type {
 impl Type {
     /// One without fields.
     pub fn new(base: PgType, typmod: i32) -> Type {
-        Type { base, typmod, fields: None, domain: None, collation: Collation::Default, has_explicit_collation: false }
+        Type {
+            base,
+            typmod,
+            fields: None,
+            domain: None,
+            collation: Collation::Default,
+            has_explicit_collation: false,
+            hides_typmod: false,
+        }
+    }
+
+    /// The modifier that PostgreSQL gives an expression of this type.
+    pub fn visible_typmod(&self) -> i32 {
+        if self.hides_typmod { -1 } else { self.typmod }
     }
 
     /// The collation of its values. The type `name` has `"C"` unless another is given.

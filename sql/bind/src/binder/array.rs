@@ -54,7 +54,7 @@ impl Binder<'_> {
             let index = self.subscript(index)?;
             return self.call(if ty == PgType::Name { "name[]" } else { "figure[]" }, vec![value, index]);
         }
-        let (Subscripts { is_slice, args }, typmod) = (self.subscripts(&value.ty, chain)?, value.ty.typmod);
+        let (Subscripts { is_slice, args }, typmod) = (self.subscripts(&value.ty, chain)?, value.ty.visible_typmod());
         let mut part = self.call(if is_slice { "[:]" } else { "[]" }, [value].into_iter().chain(args).collect())?;
         part.ty.typmod = typmod;
         Ok(part)

@@ -200,7 +200,8 @@ impl Binder<'_> {
         let exprs = exprs.into_iter().map(|expr| self.coerce(expr, base)).collect::<Result<Vec<_>>>()?;
         let mut types = exprs.iter().filter(|expr| expr.as_const() != Some(&Datum::Null)).map(|expr| &expr.ty);
         let ty = types.next().filter(|first| types.all(|ty| ty == *first)).cloned();
-        let ty = ty.unwrap_or_else(|| base.into()).collated_like(exprs.iter().map(|expr| &expr.ty));
+        let mut ty = ty.unwrap_or_else(|| base.into()).collated_like(exprs.iter().map(|expr| &expr.ty));
+        ty.hides_typmod = ty.domain.is_none() && exprs.iter().any(|expr| expr.ty.visible_typmod() < ty.typmod);
         Ok((exprs, ty))
     }
 }

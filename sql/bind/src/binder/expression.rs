@@ -144,7 +144,8 @@ impl Binder<'_> {
     }
 
     fn cast_explicitly(&mut self, value: Expr, to: Type) -> Result<Expr> {
-        let value = self.cast(value, &to, CastContext::Explicit)?;
+        let mut value = self.cast(value, &to, CastContext::Explicit)?;
+        value.ty.hides_typmod = to.typmod < 0 && to.domain.is_none() && value.ty.typmod >= 0;
         if value.ty.domain == to.domain { Ok(value) } else { self.relabel(value, to) }
     }
 

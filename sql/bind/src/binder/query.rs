@@ -93,7 +93,13 @@ impl Binder<'_> {
             let (table_oid, number) =
                 origin.map_or((0, 0), |(table, position)| (table.id, table.columns[*position].id));
             let column_number = i16::try_from(number).unwrap_or(0);
-            Column { name: name.clone(), ty: expr.ty.on_the_wire(), typmod: expr.ty.typmod, table_oid, column_number }
+            Column {
+                name: name.clone(),
+                ty: expr.ty.on_the_wire(),
+                typmod: expr.ty.visible_typmod(),
+                table_oid,
+                column_number,
+            }
         };
         outputs.iter().map(describe).collect()
     }

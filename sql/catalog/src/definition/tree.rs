@@ -61,7 +61,7 @@ pub enum Root {
 impl Tree {
     /// Appends a node.
     pub fn add(&mut self, kind: NodeKind, args: Vec<NodeId>, ty: impl Into<Type>) -> NodeId {
-        let ty = Type { fields: None, has_explicit_collation: false, ..ty.into() };
+        let ty = Type { fields: None, has_explicit_collation: false, hides_typmod: false, ..ty.into() };
         self.nodes.push(Node { kind, args, ty });
         NodeId(self.nodes.len() - 1)
     }
