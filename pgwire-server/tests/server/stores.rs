@@ -86,6 +86,41 @@ async fn definitions_follow_renames_after_migration() -> Result<()> {
     check_renames(true).await
 }
 
+#[tokio::test]
+async fn deep_jsonb_in_old_indexes_is_found() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    tar(directory.path(), "-xf", &fixtures().join("format-4-deep-jsonb.tar.xz"), &[])?;
+    let node = Node::start(&directory.path().join("data")).await?;
+    let client = node.connect().await?;
+    let prepared = client.prepare("select id from searched where j ? 'b'").await?;
+    client.query(&prepared, &[]).await?;
+    migrate(&client).await?;
+    assert_eq!(client.query(&prepared, &[]).await?.len(), 2);
+
+    for table in ["searched", "sorted", "keyed"] {
+        for condition in [r#"j @> '{"a": 1}'"#, r#"j < '{"a": 0, "b": 0, "c": 0}'"#] {
+            let query = format!("select id from {table} where {condition} order by id");
+            assert_eq!(rows(&client, &query).await?, ["1", "3"], "{query}");
+        }
+        let sorted = rows(&client, &format!("select id from {table} order by j desc limit 1")).await;
+        assert_eq!(sorted.expect_err(table).code().map(|state| state.code()), Some("54001"));
+
+        let deep = format!("where j = (select j from {table} where id = 3) returning id");
+        assert_eq!(rows(&client, &format!("update {table} set n = 1 {deep}")).await?, ["3"]);
+        assert_eq!(rows(&client, &format!("update {table} set id = 4 {deep}")).await?, ["4"]);
+        assert_eq!(rows(&client, &format!("delete from {table} where id = 4 returning n")).await?, ["1"]);
+    }
+
+    client.batch_execute("reindex table searched").await?;
+    for table in ["searched", "shallow"] {
+        let plan = rows(&client, &format!("explain select id from {table} where j ? 'b'")).await?.concat();
+        assert!(plan.contains(&format!("{table}_j")), "{plan}");
+    }
+    read_everything(&node).await?;
+    drop(client);
+    node.stop().await
+}
+
 /// Renames everything that the text definitions of a fixture use. Its answers must stay the same.
 async fn check_renames(migrates_first: bool) -> Result<()> {
     let directory = tempfile::tempdir()?;

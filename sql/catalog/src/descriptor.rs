@@ -9,6 +9,7 @@ use crate::definition::StoredDefinition;
 
 mod acl;
 mod constraint;
+mod deep_jsonb;
 mod functions;
 mod index;
 mod index_method;
@@ -192,6 +193,10 @@ pub struct TableDescriptor {
     /// DISABLE TRIGGER ALL: what is written to it is not checked against foreign keys, nor acted on.
     #[serde(rename = "skips_foreign_keys", default, skip_serializing_if = "std::ops::Not::not")]
     pub skips_foreign_keys: bool,
+    /// The `index_id`s of the indexes in which an earlier release put jsonb that is too deep to index. `None` if the table
+    /// predates cluster version 5 and has not been scanned for it.
+    #[serde(rename = "deep_jsonb_indexes", default, skip_serializing_if = "Option::is_none")]
+    pub deep_jsonb_indexes: Option<Vec<u32>>,
     /// Which of its rows are there for whom.
     #[serde(rename = "row_security", default, skip_serializing_if = "RowSecurity::is_unused")]
     pub row_security: RowSecurity,

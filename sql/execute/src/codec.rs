@@ -105,7 +105,7 @@ pub fn check_size(key: &[u8], table: &Table, index: &IndexDescriptor) -> Result<
 
 /// Fails with 54001 if a new row has [too deep](is_too_deep) a value for an index. Old rows are not checked, so that
 /// those of earlier releases can be deleted.
-pub(crate) fn check_indexable(table: &Table, index: &IndexDescriptor, row: &[Datum]) -> Result<(), SqlError> {
+pub fn check_indexable(table: &Table, index: &IndexDescriptor, row: &[Datum]) -> Result<(), SqlError> {
     let mut positions = index.columns.iter().filter_map(|part| table.position_of_id(part.column_id));
     if positions.any(|at| is_too_deep(&row[at])) && is_indexed(table, index, row) {
         return Err(depth_error(&format!("index \"{}\"", index.name)));

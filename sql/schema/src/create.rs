@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kv_types::version::Feature;
 use sql_catalog::{Descriptor, OnCommit, Table, TableDescriptor};
 use sql_error::{SqlError, code};
 use sql_parser::{NewRelation, Statement, StatementKind, TableElement};
@@ -89,6 +90,7 @@ pub(crate) async fn begin_relation(
         ddl.host.expect_commit_actions();
     }
     Ok(Some(TableDescriptor {
+        deep_jsonb_indexes: ddl.node.cluster.require(Feature::BINARY_JSONB).is_ok().then(Vec::new),
         options,
         on_commit,
         is_unlogged: new.is_unlogged,
@@ -139,7 +141,7 @@ pub(crate) fn add_columns_of_query<'c>(
     }
     for (place, (name, ty)) in columns.enumerate() {
         let name = name_of_column(names.get(place).unwrap_or(&ast::Ident::with_quote('"', name)))?;
-        builder.add_plain_column(&name, ty)?;
+        builder.add_plain_column(&name, &Type { typmod: ty.visible_typmod(), ..ty.clone() })?;
     }
     Ok(())
 }

@@ -12,6 +12,7 @@
 //! - A statement does not change the meaning of stored text. Text that it would affect is replaced.
 //! - Text that does not resolve stays as it is, and does not affect other definitions.
 
+mod deep_jsonb;
 mod job;
 mod overlay;
 mod text;

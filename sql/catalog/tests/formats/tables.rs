@@ -39,6 +39,7 @@ pub fn table(golden: &mut Golden, user_type: TypeDescriptor) -> TableDescriptor 
         triggers: vec![trigger(golden, view.clone())],
         statistics: vec![golden.json("StatisticsDescriptor", statistics)],
         skips_foreign_keys: true,
+        deep_jsonb_indexes: None,
         row_security: row_security(golden, view.clone()),
         names_routines: true,
         row_id_floor_ns: None,
@@ -53,6 +54,8 @@ pub fn table(golden: &mut Golden, user_type: TypeDescriptor) -> TableDescriptor 
         comments: vec![(TablePart::Column(1), "net".into())],
         lock: Some(TableLock { node: 5, incarnation: 6, number: 7 }),
     };
+    let scanned = TableDescriptor { deep_jsonb_indexes: Some(vec![2]), ..TableDescriptor::default() };
+    golden.json("TableDescriptor, with deep jsonb", scanned);
     golden.json("TableDescriptor, unlogged", TableDescriptor { is_unlogged: true, ..TableDescriptor::default() });
     golden
         .json("TableDescriptor, restored", TableDescriptor { row_id_floor_ns: Some(1), ..TableDescriptor::default() });

@@ -232,6 +232,7 @@ fn limit(
     let is_start = by.holds(Ordering::Greater) != parts[0].descending;
     let mut limit = Limit { key: Vec::new(), is_start, is_inclusive: by.holds(Ordering::Equal) };
     for (part, value) in parts.iter().zip(values) {
+        check_sortable(&value)?;
         let encoded = if value.is_null() { None } else { encode(table, part, value, settings)? };
         let (key, is_exact) = encoded.unwrap_or_default();
         limit.key.extend(key);
@@ -245,7 +246,6 @@ fn limit(
 
 /// What [`put_value`] appends and answers.
 fn encode(table: &Table, part: &IndexColumn, value: Datum, settings: &TypeSettings) -> Result<Option<(Vec<u8>, bool)>> {
-    check_sortable(&value)?;
     let mut key = Vec::new();
     Ok(put_value(&mut key, table, part, value, settings)?.map(|is_exact| (key, is_exact)))
 }

@@ -129,6 +129,7 @@ pub(super) fn rows_by_index(scan: &Scan, conditions: &[&Expr]) -> Option<f64> {
 fn best_path(scan: &Scan, conditions: &[&Expr]) -> (Path, Vec<usize>) {
     let usable = (0..scan.table.indexes.len()).filter(|index| scan.is_covered(&scan.table.indexes[*index], conditions));
     let secondary = usable.filter_map(|index| match scan.table.indexes[index].is_inverted() {
+        true if scan.table.has_deep_jsonb(&scan.table.indexes[index]) => None,
         true => search(scan, index, conditions).map(|path| (path, Vec::new())),
         false => Some(path_along(scan, Some(index), conditions)),
     });
@@ -186,7 +187,8 @@ fn path_along(scan: &Scan, index: Option<usize>, conditions: &[&Expr]) -> (Path,
 /// Fixes and bounds the next columns of a path.
 fn extend_path(scan: &Scan, mut path: Path, conditions: &[&Expr]) -> (Path, Vec<usize>) {
     let (given, mut exact) = (path.equal.len(), Vec::new());
-    let parts = &path.index_in(&scan.table).columns;
+    let index = path.index_in(&scan.table);
+    let parts = &index.columns[..scan.table.searchable_columns(index)];
     for (at, part) in parts.iter().enumerate().skip(given) {
         let is_list = |equal: &Equal| matches!(equal, Equal::Any(_) | Equal::Rows(_));
         let found =

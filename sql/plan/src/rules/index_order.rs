@@ -196,6 +196,9 @@ fn gives(scan: &Scan, path: &Path, reverse: bool, keys: &[SortKey], need: Need) 
     let is_fixed = |(at, _): &(usize, &IndexColumn)| matches!(path.equal.get(*at), Some(Equal::Value(_) | Equal::Null));
     // Regions are merged by the rest of their keys. Those may tie if the index was declared with the region.
     let (index, is_merged) = (path.index_in(&scan.table), path.spans_regions(&scan.table));
+    if scan.table.has_deep_jsonb(index) || scan.table.has_deep_jsonb(&scan.table.primary) {
+        return false;
+    }
     let has_ties = is_merged && index.implicit_columns == 0;
     let columns = key_columns(&scan.table, path).take(if has_ties { index.columns.len() } else { usize::MAX });
     let (fixed, sorted): (Vec<_>, Vec<_>) = columns.enumerate().skip(usize::from(is_merged)).partition(is_fixed);

@@ -1,4 +1,5 @@
-//! The job that rewrites the remaining text definitions once version 5 is finalized.
+//! The job that rewrites the remaining text definitions once version 5 is finalized, and then scans older tables for
+//! [deep jsonb](super::deep_jsonb).
 //!
 //! A tree means the same as its text, so nodes may use either, and no table is locked against reads or writes. The catalog
 //! itself shows what is left to do, so the job can be repeated from the start.
@@ -8,6 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use kv_types::version::Feature;
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{Catalog, CatalogManager, Descriptor, JobLocks, SUPERUSER_OID};
@@ -15,8 +18,9 @@ use sql_error::{SqlError, code};
 use sql_execute::detached::{DetachedOptions, DetachedSessions};
 use sql_jobs::{Job, JobKind, Jobs, NewJob};
 use sql_pg_catalog::legacy;
-use txn::TxnOptions;
+use txn::{Span, TxnOptions};
 
+use super::deep_jsonb::affected_indexes;
 use crate::context::Node;
 
 /// The `job_type` in SHOW JOBS.
@@ -61,20 +65,21 @@ struct Migration {
 }
 
 impl Migration {
-    /// The descriptors with text. A table that an online change has reserved is left for later.
+    /// The descriptors with text, and the tables to scan. A table that an online change has reserved is left for later.
     fn pending(&self) -> BTreeSet<u32> {
         let catalog = self.manager.current();
-        catalog.legacy_descriptors().filter(|id| !is_reserved(&catalog, *id)).collect()
+        let unscanned = catalog.tables().filter(|table| table.needs_jsonb_scan()).map(|table| table.id);
+        catalog.legacy_descriptors().chain(unscanned).filter(|id| !is_reserved(&catalog, *id)).collect()
     }
 
-    /// Runs a job if any text resolves. Other descriptors are logged and added to `skipped`.
+    /// Runs a job if any text resolves or a table needs a scan. Other descriptors are logged and added to `skipped`.
     async fn run_if_needed(&self, jobs: &Jobs, skipped: &mut BTreeSet<u32>) -> Result<(), SqlError> {
         let pending = &self.pending() - skipped;
 
         for &id in &pending {
             let context = self.context(self.manager.current()).await?;
             let (migrated, errors) = migrate(&context, id);
-            if migrated.is_none() {
+            if migrated.is_none() && !context.catalog.table(id).is_some_and(|table| table.needs_jsonb_scan()) {
                 for error in errors {
                     tracing::warn!(oid = id, error = ?error.message, "a stored definition does not resolve and stays as text");
                 }
@@ -82,7 +87,7 @@ impl Migration {
                 continue;
             }
 
-            let description = "resolve the definitions stored as SQL text".to_owned();
+            let description = "resolve the definitions stored as SQL text, and check jsonb indexes".to_owned();
             let job =
                 jobs.ensure(NewJob { kind: JOB_KIND, description, owner: SUPERUSER_OID, ..NewJob::default() }).await?;
             if let Err(error) = jobs.wait(job).await {
@@ -92,6 +97,34 @@ impl Migration {
             break;
         }
         Ok(())
+    }
+
+    /// Scans a table for deep jsonb as its owner, if it needs that.
+    fn scan<'a>(&'a self, job: &'a Job, id: u32) -> BoxFuture<'a, Result<Option<Vec<u32>>, SqlError>> {
+        async move {
+            let catalog = self.manager.current();
+            let Some(table) = catalog.table(id).filter(|table| table.needs_jsonb_scan()) else { return Ok(None) };
+            let Some(schema) = catalog.schema_by_id(table.schema_id) else { return Ok(None) };
+
+            let (start, end) = table.span();
+            let now = self.database.now()?;
+            job.protect(vec![Span { start, end }], now).await?;
+            let options = DetachedOptions {
+                transaction: self.database.begin(TxnOptions { as_of: Some(now), ..TxnOptions::default() })?,
+                database_id: schema.database_id,
+                catalog: catalog.clone(),
+                role: table.owner,
+                settings: Vec::new(),
+            };
+            let mut session = self.sessions.open(options).await?;
+            let running = session.running();
+
+            let mut affected = None;
+            let scan = async { affected_indexes(&running, table).await.map(|found| affected = Some(found)) };
+            session.serve(id, Box::pin(scan)).await?;
+            Ok(affected)
+        }
+        .boxed()
     }
 
     /// Any session will do: text is resolved in the database of its own object.
@@ -137,6 +170,19 @@ impl JobKind for Migration {
                 progress.total = total;
             })
             .await?;
+            locks.commit(step).await?;
+        }
+
+        for id in pending {
+            let Some(affected) = self.scan(job, id).await? else { continue };
+            let mut step = locks.begin().await?;
+            if let Some(Descriptor::Table(mut table)) = step.catalog().descriptor(id)
+                && table.pending.is_none()
+            {
+                table.deep_jsonb_indexes = Some(affected);
+                step.put(Descriptor::Table(table)).await?;
+            }
+            job.verify(&step.transaction).await?;
             locks.commit(step).await?;
         }
         Ok(())

@@ -1,0 +1,1 @@
+select id, length(j::text) from searched order by id;
