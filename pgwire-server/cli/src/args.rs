@@ -62,6 +62,13 @@ pub(super) enum Command {
     Start(Start),
     /// Initialize a new cluster from nodes started with --join. Run it once.
     Init(Host),
+    /// Load a CSV or Parquet file into a table.
+    ///
+    /// It loads all rows or none, and matches columns by name. It detects a CSV file's encoding, delimiter and header, and
+    /// stops at a date or number that has two readings.
+    Import(meridian_transfer::Import),
+    /// Write a table or the result of a query to a CSV or Parquet file.
+    Export(meridian_transfer::Export),
     /// List, drain and decommission the nodes of a running cluster.
     #[command(subcommand)]
     Node(NodeCommand),

@@ -6,6 +6,7 @@
 //!   meridian start-single-node     one node by itself
 //!   meridian start --join …        one node of a cluster, a process each
 //!   meridian init                  makes nodes that were started with --join into a cluster
+//!   meridian import, export        loads and writes CSV and Parquet files
 //!   meridian node …                status, drain, decommission, recommission
 //!   meridian cert …                makes certificates for nodes and clients
 //!   meridian debug recover …       goes on after most replicas of a range were lost for good
@@ -45,6 +46,8 @@ pub fn main() -> ExitCode {
         Command::StartSingleNode(start) => start::run_single(start),
         Command::Start(start) => start::run(start),
         Command::Init(init) => init::run(&init),
+        Command::Import(import) => block_on(import.run()),
+        Command::Export(export) => block_on(export.run()),
         Command::Node(command) => node::run(command),
         Command::Cert(CertCommand::Authority(authority)) => create_authority(&authority.certs_dir, &authority.ca_key),
         Command::Cert(CertCommand::Node { hosts, authority }) => {
@@ -64,4 +67,9 @@ pub fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// Runs a SQL client on this thread. Its connection gets another, so that the client may block on files.
+fn block_on(client: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
+    tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?.block_on(client)
 }

@@ -25,5 +25,6 @@ mod stores;
 mod support;
 mod temp_file_limit;
 mod time_zones;
+mod transfer;
 #[cfg(target_os = "linux")]
 mod vanished_clients;
