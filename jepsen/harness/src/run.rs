@@ -18,7 +18,7 @@ use jepsen_workloads::checker::Verdict;
 use jepsen_workloads::client::{AtIsolation, Database, Isolation};
 use jepsen_workloads::history::{History, Recorder};
 use jepsen_workloads::report;
-use jepsen_workloads::workload::{self, Load, Workload};
+use jepsen_workloads::workload::{self, Load, Workload, backup};
 use topology::Topology;
 
 use crate::cluster::{Cluster, ClusterConfig, Confinement, Namespaces, Volume};
@@ -106,6 +106,9 @@ pub async fn run(arguments: &RunArguments) -> Result<()> {
 /// Runs it, leaves the folder if one is wanted, and gives the verdict at the level that was asked for.
 pub(crate) async fn verdict(arguments: &RunArguments, seed: u64) -> Result<Verdict> {
     let workload = workload::named(&arguments.workload).context("no such workload")?;
+    let is_on_processes = arguments.url.is_none() && !arguments.containers;
+    ensure!(is_on_processes || workload.name() != backup::NAME, "--url and --containers do not apply to backup");
+
     let load = Load { clients: arguments.clients, duration: arguments.time, seed, pause: arguments.pause };
     let (history, verdict) = match &arguments.url {
         Some(url) => on_url(&*workload, url, load).await?,
@@ -171,7 +174,19 @@ async fn on_cluster(workload: &dyn Workload, arguments: &RunArguments, load: Loa
     let recorder = Recorder::new();
     let broken = nemesis::run(&mut cluster, plan, &recorder);
     let result = workload::drive(workload, &database, load, &recorder, broken).await;
-    let result = result.map(|(history, verdict)| (history, verdict.at_level(workload.name(), isolation)));
+    let mut result = result.map(|(history, verdict)| (history, verdict.at_level(workload.name(), isolation)));
+    if let Ok((history, verdict)) = &mut result
+        && workload.name() == backup::NAME
+        && verdict.is_valid()
+    {
+        drop(cluster);
+        let arguments = vec![shared_backups(&directory)];
+        cluster =
+            Cluster::start(ClusterConfig { arguments, ..ClusterConfig::in_directory(directory.join("new"))? }).await?;
+        let correct = backup::check_restores(&ProcessDatabase::of(&cluster), history, verdict).await;
+        println!("{correct} restores into a new cluster match their AS OF fingerprints");
+    }
+
     if !result.as_ref().is_ok_and(|(_, verdict)| verdict.is_valid()) {
         cluster.print_logs();
         drop(cluster);
@@ -179,6 +194,11 @@ async fn on_cluster(workload: &dyn Workload, arguments: &RunArguments, load: Loa
         let _kept = temporary.keep();
     }
     result
+}
+
+/// The flag that gives all nodes one directory for backups, as a network file system would.
+fn shared_backups(directory: &Path) -> String {
+    format!("--external-io-dir={}", directory.join("backups").display())
 }
 
 fn clock_error(arguments: &RunArguments) -> Duration {
@@ -198,6 +218,9 @@ fn config(arguments: &RunArguments, directory: &Path) -> Result<ClusterConfig> {
     let mut more = |name: &str, value: String| config.arguments.extend([name.to_owned(), value]);
     more("--clock-error", format!("{}us", clock_error(arguments).as_micros()));
     more("--node-dead-after", DEAD_AFTER.to_owned());
+    if arguments.workload == backup::NAME {
+        config.arguments.push(shared_backups(directory));
+    }
     if arguments.containers {
         config.confinement = Confinement::Containers;
     } else if fault.cuts_links() && !arguments.no_namespaces {

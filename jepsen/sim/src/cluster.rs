@@ -124,10 +124,31 @@ struct Slot {
 impl SimCluster {
     /// The nodes of a new cluster. None of them runs yet; the first one founds it when it starts, the others join.
     pub fn new(seed: u64, settings: SimSettings, monitor: Monitor) -> SimCluster {
+        let time = SimulatedTime::starting_at(START_NS, settings.clock_error);
+        SimCluster::at_time(seed, settings, monitor, time)
+    }
+
+    /// Stops all nodes, and makes a new cluster of three that shares only their settings, backup files and true time.
+    pub(crate) async fn replace(&self) -> SimCluster {
+        (0..self.len()).for_each(|index| self.crash(index, Death::PowerLoss));
+        tokio::time::sleep(HALT_BOUND).await;
+
+        let Shared { settings, random, monitor, time, .. } = &*self.shared;
+        let settings = SimSettings { nodes: 3, rate: None, thinking: Duration::ZERO, ..settings.clone() };
+        SimCluster::at_time(random.next_u64(), settings, monitor.clone(), time.clone())
+    }
+
+    /// Makes the store of backup files slow and unreliable, or repairs it.
+    pub(crate) fn set_destination_faults(&self, is_faulty: bool) {
+        if let sql::destination::Root::Memory(store) = &self.shared.settings.sql.external_io {
+            store.set_faults(is_faulty.then(|| self.shared.random.fork("destination")));
+        }
+    }
+
+    fn at_time(seed: u64, settings: SimSettings, monitor: Monitor, time: SimulatedTime) -> SimCluster {
         let random = Random::from_seed(seed);
         let tasks = Tasks::deterministic(tokio::runtime::Handle::current());
         let network = SimNetwork::new(random.fork("network"), tasks.clone());
-        let time = SimulatedTime::starting_at(START_NS, settings.clock_error);
         let far = settings.far.map(|far| (settings.nodes - 1, far));
         let links = Links::drawn(&random.fork("links"), far, settings.topology.clone());
         monitor.begin(&time, &network, &settings);

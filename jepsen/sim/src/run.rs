@@ -15,6 +15,7 @@ mod job_leftovers;
 mod job_takeover;
 mod liveness;
 mod progress;
+mod restore;
 mod stale_store;
 
 use std::time::{Duration, Instant};
@@ -247,6 +248,7 @@ async fn safety_and_liveness(
     let nemesis = async {
         // Not while tables are set up: what is loaded into one that nobody can see yet may land below any read.
         cluster.set_reads_followers(true);
+        cluster.set_destination_faults(options.faults.is_none());
         let faults = async {
             let Some(kind) = options.grey else {
                 return nemesis::carry_out(cluster, plan, options.duration, &recorder).await;
@@ -257,16 +259,25 @@ async fn safety_and_liveness(
         };
         futures::future::join3(faults, cluster.roll_upgrade(options.duration), global::shuffle(cluster, options)).await;
         cluster.set_reads_followers(false);
+        cluster.set_destination_faults(false);
         Ok(())
     };
     let failed = |problem: anyhow::Error| cluster.monitor().report("liveness", &format!("{problem:#}"));
     if options.grey.is_some() {
         grey::prepare(cluster).await.map_err(failed).ok()?;
     }
-    let (_, verdict) = workload::drive(workload, database, load, &recorder, nemesis).await.map_err(failed).ok()?;
+    let (history, mut verdict) =
+        workload::drive(workload, database, load, &recorder, nemesis).await.map_err(failed).ok()?;
     liveness::liveness(cluster, database).await;
     if cluster.has_topology() {
         // Regional clients have already worked past the faults, and the remaining checks do not depend on regions.
+        return Some(verdict);
+    }
+
+    if options.workload == workload::backup::NAME {
+        if verdict.is_valid() {
+            restore::run(cluster, options, &history, &mut verdict).await;
+        }
         return Some(verdict);
     }
 

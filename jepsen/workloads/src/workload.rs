@@ -2,6 +2,7 @@
 //!
 //! | workload | what clients do | what must hold |
 //! |---|---|---|
+//! | [`backup`] | take backups beside writes, COPY, TRUNCATE and DDL | restores into a new cluster equal historical reads |
 //! | [`bank`] | move money between accounts; as `bank-joins`, read them by joins over several nodes | the total, at every read |
 //! | [`catalog`] | run DDL on a few shared names | no duplicate name, dangling reference or lost change |
 //! | [`comments`] | insert blindly into tables in different ranges | no causal reverse: who sees one sees all before it |
@@ -33,6 +34,7 @@
 //! can be checked again. It knows a [`crate::client::Database`] and nothing of how that runs: in simulation, as processes, in
 //! containers, or as somebody else's PostgreSQL.
 
+pub mod backup;
 pub mod bank;
 pub mod catalog;
 mod clients;
@@ -135,16 +137,19 @@ const REGISTRY: &[(&str, fn() -> Box<dyn Workload>)] = &[
     ("write-skew", || Box::new(write_skew::WriteSkew)),
 ];
 
-/// The names of all workloads, including those that need a cluster with regions.
+/// The names of all workloads, including those that need a cluster with regions, or a second cluster.
 pub fn names_with_regional() -> Vec<&'static str> {
-    [names(), regional::names()].concat()
+    [names(), regional::names(), vec![backup::NAME]].concat()
 }
 
-/// The workloads that need the simulator's clients.
-const SIMULATED: &[(&str, fn() -> Box<dyn Workload>)] =
-    &[(notify::NAME, || Box::new(notify::Notify)), (pipeline::NAME, || Box::new(pipeline::Pipelines))];
+/// The workloads that need the simulator's clients, or a second cluster.
+const SIMULATED: &[(&str, fn() -> Box<dyn Workload>)] = &[
+    (notify::NAME, || Box::new(notify::Notify)),
+    (pipeline::NAME, || Box::new(pipeline::Pipelines)),
+    (backup::NAME, || Box::new(backup::Backups::default())),
+];
 
-/// [`names`], and those of the workloads that only the simulator can run.
+/// [`names`], and the other workloads that the simulator runs in turn.
 pub fn simulated_names() -> Vec<&'static str> {
     names().into_iter().chain(SIMULATED.iter().map(|(name, _)| *name)).collect()
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clock::Random;
-use jepsen_workloads::workload::{Load, notify, online_ddl, pipeline, regional};
+use jepsen_workloads::workload::{Load, backup, notify, online_ddl, pipeline, regional};
 
 use super::RunOptions;
 use crate::plan::harsh::{has_merges, has_returning, has_starved};
@@ -23,8 +23,8 @@ pub fn plan_of(options: &RunOptions, nodes: usize) -> Vec<Planned> {
     } else {
         plan::draw(options.seed, nodes, options.duration, options.plain)
     };
-    if options.workload == online_ddl::NAME {
-        // A change takes dozens of consecutive commits, so under all faults few would get past their first step.
+    if [online_ddl::NAME, backup::NAME].contains(&options.workload.as_str()) {
+        // A job takes dozens of consecutive commits, so under all faults few would get past their first step.
         let random = Random::from_seed(options.seed).fork("faults beside jobs");
         let share = random.range(2, 10) as f64 / plan.len().max(10) as f64;
         plan.retain(|_| random.chance(share));
@@ -109,12 +109,27 @@ pub fn settings_of(options: &RunOptions) -> SimSettings {
         stress_jobs(options, &mut settings);
     }
     match options.workload.as_str() {
+        backup::NAME => allow_backups(&mut settings),
         pipeline::NAME => share_write_buffers(options, &mut settings),
         // Several notifications should be pending at once.
         notify::NAME => settings.rate = settings.rate.map(|rate| 3 * rate),
         _ => {}
     }
     settings
+}
+
+/// Restores are compared with historical reads at the end of the run, so all versions must last until then.
+fn allow_backups(settings: &mut SimSettings) {
+    let usual = kv::Settings::default();
+    settings.kv.gc_ttl_ms = usual.gc_ttl_ms;
+    // Loads pause before they commit.
+    settings.kv.record_retention_ms = usual.record_retention_ms;
+    settings.thinking = settings.thinking.min(Duration::from_millis(30));
+    settings.rate = settings.rate.map(|rate| 2 * rate);
+
+    settings.has_backfills = true;
+    settings.follower_reads = false;
+    settings.upgrades = false;
 }
 
 /// Production timing, except that replicas are placed and ranges merge sooner.

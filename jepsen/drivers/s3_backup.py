@@ -1,0 +1,177 @@
+"""Backs a demo cluster up to a real S3 server, SeaweedFS, and restores it. Both run on loopback."""
+
+import argparse
+import json
+import subprocess
+import tempfile
+import time
+import urllib.parse
+import urllib.request
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any, TypeVar
+
+import psycopg
+
+T = TypeVar("T")
+Connection = psycopg.Connection[tuple[Any, ...]]
+
+# Every secret contains this, so that one search finds any leak.
+MARKER = "hush"
+KEY_ID = f"{MARKER}id"
+SECRET = f"{MARKER}+secret/key"
+PASSPHRASE = f"encryption_passphrase = '{MARKER} phrase'"
+FINGERPRINT = "SELECT count(*), md5(string_agg(id || v, ',' ORDER BY id)) FROM t"
+
+
+@contextmanager
+def running(command: list[str], log: Path) -> Iterator[None]:
+    with log.open("w") as output:
+        process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env={})
+    try:
+        yield
+    except Exception:
+        print(log.read_text()[-2000:])
+        raise
+    finally:
+        process.kill()
+        process.wait()
+
+
+def eventually(action: Callable[[], T]) -> T:
+    deadline = time.monotonic() + 120
+    while True:
+        try:
+            return action()
+        except (OSError, psycopg.OperationalError):
+            if time.monotonic() > deadline:
+                raise
+            time.sleep(0.5)
+
+
+class Seaweed:
+    """A server on eight consecutive ports. Its filer gives direct access to the objects."""
+
+    def __init__(self, first_port: int) -> None:
+        self.ports = {name: first_port + 2 * at for at, name in enumerate(["master", "volume", "filer", "s3"])}
+
+    def command(self, binary: str, directory: Path) -> list[str]:
+        identity = {"name": "test", "credentials": [{"accessKey": KEY_ID, "secretKey": SECRET}], "actions": ["Admin"]}
+        config = directory / "s3.json"
+        config.write_text(json.dumps({"identities": [identity]}))
+
+        flags = ["-ip=127.0.0.1", f"-dir={directory}", "-s3", f"-s3.config={config}", "-s3.port.iceberg=0"]
+        flags += ["-master.telemetry=false", "-master.volumeSizeLimitMB=64", "-volume.max=30"]
+        flags += [f"-{name}.localSocket={directory}/{name}.sock" for name in ["filer", "s3"]]
+        for name, port in self.ports.items():
+            flags += [f"-{name}.port={port}", f"-{name}.port.grpc={port + 1}"]
+        return [binary, "server", *flags]
+
+    def url(self, path: str, secret: str = SECRET) -> str:
+        endpoint = f"http://127.0.0.1:{self.ports['s3']}"
+        query = {"AWS_ACCESS_KEY_ID": KEY_ID, "AWS_SECRET_ACCESS_KEY": secret, "AWS_ENDPOINT": endpoint}
+        return f"'s3://{path}?{urllib.parse.urlencode(query)}'"
+
+    def request(self, method: str, path: str, data: bytes | None = None) -> bytes:
+        url = f"http://127.0.0.1:{self.ports['filer']}{path}"
+        request = urllib.request.Request(url, data, {"Accept": "application/json"}, method=method)
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=30) as response:
+            return bytes(response.read())
+
+
+def refused(db: Connection, sql: str, sqlstate: str, words: str) -> None:
+    try:
+        db.execute(sql)
+    except psycopg.Error as error:
+        assert error.sqlstate == sqlstate and words in str(error), f"{sql}: {error.sqlstate} {error}"
+        assert MARKER not in str(error), error
+        print(f"refused: {error.diag.message_primary}")
+    else:
+        raise AssertionError(f"not refused: {sql}")
+
+
+def check_round_trip(db: Connection, url: str, options: str) -> None:
+    db.execute(f"BACKUP TABLE t INTO {url} {options}")
+    db.execute("UPDATE t SET v = md5(v) WHERE id % 100 = 0; DELETE FROM t WHERE id % 100 = 1")
+    db.execute(f"BACKUP TABLE t INTO LATEST IN {url} {options}")
+    expected = db.execute(FINGERPRINT).fetchall()
+
+    db.execute(f"SHOW BACKUP FROM LATEST IN {url} {options + ',' if options else 'WITH'} check_files")
+    db.execute("DROP TABLE t")
+    db.execute(f"RESTORE TABLE t FROM LATEST IN {url} {options}")
+    assert db.execute(FINGERPRINT).fetchall() == expected
+
+
+def check_refusals(db: Connection, s3: Seaweed) -> None:
+    refused(db, f"BACKUP INTO {s3.url('backups/x', MARKER + 'wrong')}", "42501", "SignatureDoesNotMatch")
+    refused(db, f"BACKUP INTO {s3.url('missing/x')}", "58030", "NoSuchBucket")
+    refused(db, f"SHOW BACKUP FROM LATEST IN {s3.url('backups/sealed')}", "28P01", "passphrase")
+
+    show = f"SHOW BACKUPS IN {s3.url('backups/plain')}"
+    db.execute("CREATE ROLE reader; SET ROLE reader")
+    refused(db, show, "42501", "pg_read_server_files")
+    db.execute("RESET ROLE; GRANT pg_read_server_files TO reader; SET ROLE reader")
+    refused(db, show, "42501", "AWS_ENDPOINT")
+    db.execute("RESET ROLE")
+
+
+def check_damage(db: Connection, s3: Seaweed) -> None:
+    url = s3.url("backups/plain")
+    [(subdirectory,)] = db.execute(f"SHOW BACKUPS IN {url}").fetchall()
+    path = json.loads(s3.request("GET", f"/buckets/backups/plain{subdirectory}/data/"))["Entries"][0]["FullPath"]
+    whole = s3.request("GET", path)
+
+    for method, data in [("PUT", whole[:-1] + bytes([whole[-1] ^ 1])), ("PUT", whole[:-1]), ("DELETE", None)]:
+        s3.request(method, path, data)
+        refused(db, f"SHOW BACKUP FROM LATEST IN {url} WITH check_files", "XX001", Path(path).name)
+        refused(db, f"RESTORE TABLE t FROM LATEST IN {url} WITH new_table_name = 'u'", "XX001", Path(path).name)
+        assert db.execute("SELECT to_regclass('u')").fetchall() == [(None,)]
+
+
+def check_secrecy(db: Connection, log: Path) -> None:
+    texts = {view: str(db.execute(f"TABLE {view}").fetchall()) for view in ["pg_jobs", "pg_stat_statements"]}
+    for place, text in {**texts, "the log": log.read_text()}.items():
+        assert "BACKUP TABLE" in text, f"{place} shows no backup"
+        assert MARKER not in text, f"{place} shows a secret"
+
+
+def check(db: Connection, s3: Seaweed, log: Path) -> None:
+    eventually(lambda: s3.request("PUT", "/buckets/backups/ready", b"ready"))
+    eventually(lambda: db.execute(f"SHOW BACKUPS IN {s3.url('backups/plain')}"))
+    db.execute("SET log_statement = 'all'; SET statement_timeout = '3min'")
+    db.execute("CREATE TABLE t (id int PRIMARY KEY, v text)")
+    db.execute("INSERT INTO t SELECT i, md5(i::text) FROM generate_series(1, 10000) i")
+    db.execute("ALTER TABLE t SPLIT AT VALUES (3000), (6000)")
+
+    check_round_trip(db, s3.url("backups/plain"), "")
+    check_round_trip(db, s3.url("backups/sealed"), f"WITH {PASSPHRASE}")
+    check_refusals(db, s3)
+    check_damage(db, s3)
+    check_secrecy(db, log)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("meridian", help="the server's binary")
+    parser.add_argument("weed", help="SeaweedFS's binary")
+    parser.add_argument("--port", type=int, default=27100, help="the first of 14 free ports")
+    arguments = parser.parse_args()
+
+    port = arguments.port
+    s3 = Seaweed(port + 6)
+    with tempfile.TemporaryDirectory() as name:
+        directory = Path(name)
+        log = directory / "meridian.log"
+        flags = [f"--data={name}/demo", f"--sql-port={port}", f"--http-port={port + 3}", "--log=info"]
+        with (
+            running(s3.command(arguments.weed, directory), directory / "weed.log"),
+            running([arguments.meridian, "demo", *flags], log),
+            eventually(lambda: psycopg.connect(host="127.0.0.1", port=port, user="postgres", autocommit=True)) as db,
+        ):
+            check(db, s3, log)
+    print("S3 backups: ok")
+
+
+if __name__ == "__main__":
+    main()
