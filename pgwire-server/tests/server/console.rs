@@ -43,7 +43,7 @@ async fn pages_and_queries_are_served() -> Result<()> {
 
     let token = log_in(&node, "postgres", "").await?;
     let plain = ["hot-ranges", "ranges", "unavailable-ranges", "sessions", "locks", "jobs"].map(|name| (name, ""));
-    for (name, argument) in plain.into_iter().chain([("range-decisions", "1")]) {
+    for (name, argument) in plain.into_iter().chain([("range-decisions", "1"), ("statements", "calls")]) {
         let (status, response) = query(&node, &token, name, argument).await?;
         assert_eq!(status, 200, "{name}: {response}");
     }

@@ -96,6 +96,7 @@ impl ConsoleBackend {
 
         async move {
             let mut session = sql.open_session(params).await?;
+            session.exclude_from_statistics();
             session.set_addresses(client_address, server_address);
             let result = match text {
                 Some(text) => statement::run(&mut session, &text).await,
@@ -121,9 +122,9 @@ impl Backend for ConsoleBackend {
         let claimed = Identity { user: user.to_owned(), database: database.to_owned(), password_hash: None };
         let result = self.authenticate(&node, client, claimed, password.to_owned()).await;
 
+        crate::audit::log_in(user, database, client.address.ip(), "console", result.as_ref().err());
         if let Err(error) = &result {
             node.metrics.clients.refused(error.code);
-            tracing::info!(%error, address = %client.address, "console log-in failed");
         }
         result.map_err(console_error)
     }
