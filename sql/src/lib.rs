@@ -50,7 +50,8 @@ pub use sql_session::{
 pub use sql_types as types;
 
 /// The names of the mutants in the SQL crates.
-pub const MUTANTS: [&[&str]; 4] = [
+pub const MUTANTS: [&[&str]; 5] = [
+    sql_backup::mutation::NAMES,
     sql_jobs::mutation::NAMES,
     sql_catalog::mutation::NAMES,
     sql_execute::mutation::NAMES,

@@ -77,10 +77,25 @@ const EDGES: &[(&str, &[&str])] = &[
         ],
     ),
     (
+        "sql-backup",
+        &[
+            "kv-types",
+            "txn",
+            "sql-parser",
+            "sql-jobs",
+            "sql-catalog",
+            "sql-bind",
+            "sql-execute",
+            "sql-schema",
+            "sql-destination",
+        ],
+    ),
+    (
         "sql-session",
         &[
             "sql-destination",
             "sql-stats",
+            "sql-backup",
             "sql-jobs",
             "kv-types",
             "txn",
@@ -100,6 +115,7 @@ const EDGES: &[(&str, &[&str])] = &[
         &[
             "sql-destination",
             "sql-schema",
+            "sql-backup",
             "sql-jobs",
             "sql-parser",
             "sql-catalog",

@@ -1,1 +1,57 @@
-//! Backups: their format, and the job that writes them.
+//! Backups: their format, the job that writes them, and their reader.
+//!
+//! ```text
+//!   prepare ─▶ job ─┬─ plan: the catalog and its index spans
+//!                   ├─ tasks on all nodes: export pages ─▶ compress ─▶ data files
+//!                   ├─ sequence counters
+//!                   └─ manifest
+//!
+//!   Chain ─ at a timestamp ─▶ Snapshot ─ of an index ─▶ Piece ─ on any node ─▶ Rows
+//! ```
+//!
+//! Invariants:
+//! - `backup_is_snapshot`: the catalog and the rows are those of one timestamp.
+//! - `new_span_is_whole`: an index that the previous backup lacks is exported whole.
+//! - `success_is_complete`: the manifest is written last, and lists stored, checksummed files that tile its spans.
+//! - `counters_cover_rows`: no row in a backup has a sequence value beyond the backup's counters.
+//!
+//! The crate never decodes a row, and knows nothing of sessions.
+//!
+//! Sources: CockroachDB's BACKUP, for the syntax and the layers of full and incremental backups.
+
+mod chain;
+mod collection;
+mod counters;
+mod dispatch;
+mod export;
+mod file;
+#[cfg(test)]
+mod formats;
+mod job;
+mod manifest;
+pub mod mutation;
+mod node;
+mod options;
+mod pager;
+mod plan;
+mod prepare;
+mod revisions;
+mod rows;
+mod scope;
+mod selection;
+mod snapshot;
+mod store;
+
+pub use chain::{Chain, LATEST};
+pub use collection::{delete, list};
+pub use dispatch::{Dispatcher, serve};
+pub use job::{JOB_KIND, register};
+pub use manifest::{DataFile, IndexSpan, Manifest};
+pub use node::Node;
+pub use options::Options;
+pub use prepare::{Prepared, Request, prepare};
+pub use revisions::{catalog_at, system_spans};
+pub use rows::{Piece, Rows};
+pub use scope::Scope;
+pub use snapshot::Snapshot;
+pub use store::{Access, Store};

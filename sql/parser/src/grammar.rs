@@ -9,6 +9,7 @@
 //!   than there is room for to drop it.
 
 mod access;
+mod backup;
 mod call;
 mod cluster;
 mod comment;

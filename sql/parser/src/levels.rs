@@ -42,6 +42,7 @@ pub(crate) fn of_statement(kind: &StatementKind) -> Result<usize, SqlError> {
         StatementKind::Type(statement) => {
             statement.expressions().into_iter().try_fold(0, |most, expr| Ok(most.max(measured(expr)?)))
         }
+        StatementKind::Backup(statement) => measured(&statement.as_of),
         StatementKind::Table(statement) => of_table_statement(statement),
         StatementKind::CreateSchema { elements, .. } => {
             elements.iter().try_fold(0, |most, element| Ok(most.max(of_statement(element)?)))

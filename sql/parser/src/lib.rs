@@ -33,6 +33,7 @@
 
 mod access_statement;
 mod annotations;
+mod backup_statement;
 mod copy_statement;
 mod cursor_statement;
 pub mod ddl;
@@ -58,6 +59,7 @@ mod visit;
 
 pub use access_statement::{AccessStatement, GrantClauses, GrantObjects, NamedPrivilege, PolicyClauses, RoleOption};
 pub use annotations::{Annotations, BETWEEN_SYMMETRIC, Cycle, FrameExclusion, ROWS_FROM, Search, Traversal};
+pub use backup_statement::{BackupAction, BackupOption, BackupStatement, BackupTargets, Subdirectory, TablePattern};
 pub use copy_statement::{CopyHeader, CopyOption, CopySource, CopyStatement};
 pub use cursor_statement::{CursorOptions, CursorStatement, Direction};
 pub use fingerprint::without_constants;

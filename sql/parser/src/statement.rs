@@ -94,6 +94,8 @@ pub enum StatementKind {
     Object(Box<crate::ObjectStatement>),
     /// `DO 'body'`, in PL/pgSQL.
     Do { body: String },
+    /// BACKUP, RESTORE, SHOW BACKUP or SHOW BACKUPS.
+    Backup(Box<crate::backup_statement::BackupStatement>),
     /// DECLARE, FETCH, MOVE or CLOSE.
     Cursor(CursorStatement),
     /// LISTEN, UNLISTEN or NOTIFY.

@@ -161,6 +161,8 @@ pub struct Session {
     has_committed_writes: bool,
     /// The jobs that the running statement has created; `None` if it may not create any.
     schema_jobs: Option<Vec<sql_schema::SubmittedJob>>,
+    /// The job of the current BACKUP or RESTORE.
+    created_job: Option<utility::backup::CreatedJob>,
     /// The running statement, if its duration may have to be logged.
     timed_statement: Option<Box<statement_log::TimedStatement>>,
     tracker: tracking::Tracker,
@@ -199,6 +201,7 @@ impl Session {
             report: None,
             has_committed_writes: false,
             schema_jobs: None,
+            created_job: None,
             timed_statement: None,
             tracker: tracking::Tracker::default(),
             audit: AuditTrail::default(),

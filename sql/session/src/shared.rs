@@ -12,7 +12,7 @@ use sql_catalog::{CatalogManager, CatalogSettings};
 use sql_context::activity::{Activity, Sessions};
 use sql_context::names::TEMPORARY_SCHEMA_PREFIX;
 use sql_context::{RowIds, User};
-use sql_destination::{Destinations, MemoryStore, Root};
+use sql_destination::{MemoryStore, Root};
 use sql_error::SqlError;
 use sql_execute::peers::Peers;
 use sql_execute::{ColumnCacheSize, NodeSequences, Resources};
@@ -95,8 +95,8 @@ pub struct Shared {
     pub resources: Arc<Resources>,
     /// The job registry.
     pub jobs: Arc<Jobs>,
-    /// Opens backup destinations.
-    pub destinations: Arc<Destinations>,
+    /// The services that backups and restores use.
+    pub backups: Arc<sql_backup::Node>,
     /// Those that are open.
     pub sessions: Arc<Sessions>,
     pub(crate) connection_slots: Arc<ConnectionSlots>,
@@ -134,6 +134,18 @@ impl Shared {
         let destinations = destinations::start(node_id, settings.external_io, &peers, cluster.clone(), tasks.clone());
         let poll_interval = Duration::from_millis(settings.notification_poll_ms);
         let retention = Duration::from_millis(settings.notification_retention_ms);
+        let (memory_bytes, cache) = (settings.query_memory_bytes, &settings.column_cache);
+        let resources =
+            Resources::new(database.clone(), peers.clone(), tasks.clone(), query_tasks, memory_bytes, cache)?;
+        let backups = Arc::new(sql_backup::Node {
+            database: database.clone(),
+            cluster: cluster.clone(),
+            manager: manager.clone(),
+            jobs: Jobs::new(database.clone(), Arc::new(job_cluster::Adapter(cluster.clone()))),
+            resources: Arc::new(resources),
+            destinations,
+            random: random.clone(),
+        });
         let shared = Arc::new(Shared {
             plans: PlanCache::default(),
             sequences: Arc::new(NodeSequences::new(
@@ -143,18 +155,11 @@ impl Shared {
                 settings.sequence_cache,
             )),
             notifications: Notifications::new(database.clone(), peers.clone(), poll_interval, retention),
-            resources: Arc::new(Resources::new(
-                database.clone(),
-                peers,
-                tasks.clone(),
-                query_tasks,
-                settings.query_memory_bytes,
-                &settings.column_cache,
-            )?),
-            jobs: Jobs::new(database.clone(), Arc::new(job_cluster::Adapter(cluster.clone()))),
+            resources: backups.resources.clone(),
+            jobs: backups.jobs.clone(),
             contention_queues: Arc::default(),
             row_ids,
-            destinations,
+            backups,
             region: cluster
                 .nodes()
                 .iter()
@@ -173,6 +178,7 @@ impl Shared {
         let detached = Shared::detached_sessions(Arc::downgrade(&shared));
         shared.tasks.spawn("migrate definitions", sql_schema::start_migration(&shared.schema_node(), detached.clone()));
         sql_schema::register_schema_changes(&shared.schema_node(), detached, shared.sessions.clone());
+        sql_backup::register(&shared.backups);
         garbage::start(&shared);
         statistics::start(&shared);
         Ok(shared)

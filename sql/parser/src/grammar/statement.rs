@@ -59,6 +59,10 @@ impl Grammar<'_, '_> {
             _ if let Some(command) = ABSENT_COMMANDS.iter().find(|command| self.at(command)) => {
                 Err(SqlError::unsupported(command.trim_end_matches(['\'', ' ']).to_uppercase()))
             }
+            ("backup" | "restore", _) => return self.backup_statement().map(Box::new).map(StatementKind::Backup),
+            ("show", "backup" | "backups") if self.peek_nth(2) != "." => {
+                return self.backup_statement().map(Box::new).map(StatementKind::Backup);
+            }
             ("comment", _) => return self.comment(),
             ("grant" | "revoke", _) => return self.grant().map(access),
             ("reassign", _) => return self.reassign_owned().map(access),

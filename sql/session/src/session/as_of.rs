@@ -194,6 +194,26 @@ impl Session {
         }
     }
 
+    /// Evaluates a clause that does not apply to the transaction, as in BACKUP and RESTORE.
+    pub(super) fn exact_timestamp(
+        &self,
+        statement: &Statement,
+        asked: &ast::Expr,
+        params: &[Datum],
+    ) -> Result<Timestamp, SqlError> {
+        let text = asked.to_string();
+        let types = Vec::from_iter(params.iter().map(|param| param.natural_type().unwrap_or(PgType::Text)));
+        let (form, timestamp) = self.past_timestamp(statement, asked, &text, (&types, params))?;
+
+        if form != Form::Exact {
+            return Err(SqlError::unsupported(format!("bounded staleness for {}", statement.verb())));
+        }
+        if timestamp.is_min() || timestamp > self.shared.database.now()? {
+            return Err(invalid(&text));
+        }
+        Ok(timestamp)
+    }
+
     fn past_timestamp(
         &self,
         statement: &Statement,

@@ -117,8 +117,12 @@ impl Session {
             Some(trace) => trace.scope(Box::pin(self.attempt(prepared, params.into(), options))).await,
             None => self.attempt(prepared, params.into(), options).await,
         };
+        let created_job = self.created_job.take().filter(|_| result.is_ok());
         match self.schema_jobs.take().filter(|jobs| !jobs.is_empty() && result.is_ok()) {
             Some(jobs) => Box::pin(self.wait_for_jobs(&jobs, prepared, options)).await.and(result),
+            None if let Some(job) = created_job => {
+                Box::pin(job.finish(self.shared.jobs.clone(), &options.cancel, self.deadline(options))).await
+            }
             None => result,
         }
     }

@@ -224,6 +224,11 @@ fn plan(
             binder.where_reached(false, |binder| bind_only(query, binder)).map(|()| None)?
         }
         StatementKind::Jobs(jobs) if let Some(query) = &jobs.ids => binder.query(query).map(|_| None)?,
+        StatementKind::Backup(backup) => {
+            backup.texts().try_for_each(|text| super::utility::backup::bind_text(binder, text).map(drop))?;
+            backup.as_of.iter().try_for_each(|time| super::as_of::bind(time, binder).map(drop))?;
+            None
+        }
         StatementKind::CheckTable { table } => {
             let FunctionContext { catalog, session } = binder.context;
             let table = find_table(catalog, session, &name_parts(table)?)?;
@@ -328,6 +333,7 @@ impl Planned {
             {
                 true
             }
+            Plan::Utility if let StatementKind::Backup(backup) = &**statement.kind => backup.creates_job(),
             Plan::Utility => !matches!(
                 statement.ast(),
                 None | Some(

@@ -1,5 +1,6 @@
 //! Statements that are executed as they are read: SET and SHOW, PREPARE and EXECUTE, DDL, EXPLAIN.
 
+pub(super) mod backup;
 mod cluster;
 pub(super) mod explain;
 mod explain_logical;
@@ -33,6 +34,7 @@ pub(super) fn columns(statement: &Statement) -> Option<Arc<[Column]>> {
         | StatementKind::ShowObjects { .. }
         | StatementKind::ShowRanges { .. }
         | StatementKind::ShowNodes => show::columns(&statement.kind),
+        StatementKind::Backup(about_backups) => Some(backup::columns(about_backups)),
         StatementKind::Explain(explain) => explain::options(explain).ok().map(explain::columns),
         StatementKind::Sessions(about_sessions) => sessions::columns(*about_sessions),
         StatementKind::Jobs(about_jobs) => jobs::columns(about_jobs.action),
@@ -70,6 +72,7 @@ impl Session {
             | StatementKind::Type(_)
             | StatementKind::CreateSchema { .. }
             | StatementKind::Object(_) => self.run_ddl(statement, params).await,
+            StatementKind::Backup(about_backups) => Box::pin(backup::run(self, statement, about_backups, params)).await,
             StatementKind::Cursor(about_cursor) => self.use_cursor(about_cursor).await,
             StatementKind::Jobs(about_jobs) => Box::pin(jobs::run(self, statement, about_jobs, params)).await,
             StatementKind::Channel(about_channel) => self.run_channel_statement(about_channel),

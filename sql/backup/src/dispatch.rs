@@ -1,0 +1,190 @@
+//! Spreads the tasks of a job over the nodes.
+//!
+//! A task is a request and a response, and should take seconds. A node that seems lost may still be running its task
+//! when another node repeats it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use prost::Message;
+use sql_error::{SqlError, code, known_sqlstate};
+use sql_execute::peers::{PeerHandler, Service};
+use tokio::sync::Semaphore;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::node::Node;
+
+/// How many tasks of one service a node runs at a time, for all jobs together. This bounds their memory.
+const TASKS_PER_NODE: usize = 2;
+
+/// How long a live node may take for a task.
+const TASK_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// How often a node is asked whether it is still reachable while it runs a task, and how long it has to answer.
+const PROBE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// A task's response or, if it has a SQLSTATE, its error.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct TaskReply {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub response: Bytes,
+    #[prost(string, optional, tag = "2")]
+    pub sqlstate: Option<String>,
+    #[prost(string, tag = "3")]
+    pub message: String,
+    #[prost(string, optional, tag = "4")]
+    pub detail: Option<String>,
+    #[prost(string, optional, tag = "5")]
+    pub hint: Option<String>,
+}
+
+/// Makes this node run the tasks of a service.
+pub fn serve<Task, Response, Running>(node: &Arc<Node>, service: Service, run: fn(Arc<Node>, Task) -> Running)
+where
+    Task: Message + Default + 'static,
+    Response: Message + 'static,
+    Running: Future<Output = Result<Response, SqlError>> + Send + 'static,
+{
+    let weak = Arc::downgrade(node);
+    let slots = Arc::new(Semaphore::new(TASKS_PER_NODE));
+
+    let handler: PeerHandler = Box::new(move |request| {
+        let (node, slots) = (weak.upgrade(), slots.clone());
+        Box::pin(async move {
+            let node = node.ok_or("it has stopped")?;
+            // An empty request is a probe.
+            if request.is_empty() {
+                return Ok(request);
+            }
+
+            let task = Task::decode_length_delimited(request).map_err(|error| error.to_string())?;
+            let running = node.resources.tasks.clone().spawn("job task", async move {
+                let _slot = slots.acquire().await;
+                TaskReply::new(run(node, task).await)
+            });
+            let reply = AbortOnDropHandle::new(running).await.map_err(|error| error.to_string())?;
+            Ok(Bytes::from(reply.encode_to_vec()))
+        })
+    });
+    node.resources.peers.serve(service, handler);
+}
+
+/// Assigns the tasks of one attempt of a job.
+pub struct Dispatcher {
+    node: Arc<Node>,
+    service: Service,
+    loads: Mutex<BTreeMap<u64, Load>>,
+}
+
+/// The node with the least gets the next task.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Load {
+    has_failed: bool,
+    running: usize,
+    assigned: u64,
+}
+
+impl Dispatcher {
+    /// A dispatcher to the handlers that [`serve`] has installed.
+    pub fn new(node: &Arc<Node>, service: Service) -> Dispatcher {
+        Dispatcher { node: node.clone(), service, loads: Mutex::default() }
+    }
+
+    /// The number of concurrent calls that keeps all nodes busy.
+    pub fn width(&self) -> usize {
+        self.live_nodes().len() * TASKS_PER_NODE
+    }
+
+    /// Runs a task on the least busy of the live candidates, and on the next one if that does not answer. Without
+    /// candidates, any node will do.
+    ///
+    /// # Errors
+    /// The task's error; 58000 if no candidate answers.
+    pub async fn call<Response: Message + Default>(
+        &self,
+        candidates: &[u64],
+        task: &impl Message,
+    ) -> Result<Response, SqlError> {
+        let request = Bytes::from(task.encode_length_delimited_to_vec());
+        let mut nodes = self.live_nodes();
+        nodes.retain(|node_id| candidates.is_empty() || candidates.contains(node_id));
+
+        let mut failure = format!("none of the nodes {candidates:?} is live");
+        while let Some(node_id) = self.assign(&mut nodes) {
+            let answer = tokio::select! {
+                biased;
+                answer = self.node.resources.peers.call(node_id, self.service, request.clone(), TASK_TIMEOUT) => answer,
+                reason = self.lost(node_id) => Err(reason),
+            };
+            self.loads.lock().entry(node_id).and_modify(|load| {
+                load.running -= 1;
+                load.has_failed = answer.is_err();
+            });
+
+            match answer {
+                Ok(reply) => return decode(decode::<TaskReply>(reply)?.into_result()?),
+                Err(reason) => failure = format!("node {node_id} did not complete a task: {reason}"),
+            }
+        }
+        Err(SqlError::new(code::SYSTEM_ERROR, failure))
+    }
+
+    /// Removes the least busy node from the list, and counts a task for it.
+    fn assign(&self, nodes: &mut Vec<u64>) -> Option<u64> {
+        let mut loads = self.loads.lock();
+        let chosen = *nodes.iter().min_by_key(|node_id| loads.get(*node_id).copied().unwrap_or_default())?;
+        nodes.retain(|node_id| *node_id != chosen);
+
+        let load = loads.entry(chosen).or_default();
+        load.running += 1;
+        load.assigned += 1;
+        Some(chosen)
+    }
+
+    /// Returns the reason once a node fails to answer a probe.
+    async fn lost(&self, node_id: u64) -> String {
+        loop {
+            tokio::time::sleep(PROBE_INTERVAL).await;
+            if let Err(reason) =
+                self.node.resources.peers.call(node_id, self.service, Bytes::new(), PROBE_INTERVAL).await
+            {
+                return reason;
+            }
+        }
+    }
+
+    fn live_nodes(&self) -> Vec<u64> {
+        let own = self.node.database.gateway();
+        let others = self.node.cluster.peers().into_iter().filter(|peer| peer.is_live && peer.node_id != own);
+        std::iter::once(own).chain(others.map(|peer| peer.node_id)).collect()
+    }
+}
+
+impl TaskReply {
+    fn new(result: Result<impl Message, SqlError>) -> TaskReply {
+        match result {
+            Ok(response) => TaskReply { response: response.encode_to_vec().into(), ..TaskReply::default() },
+            Err(error) => TaskReply {
+                response: Bytes::new(),
+                sqlstate: Some(error.sqlstate().to_owned()),
+                message: error.message.clone(),
+                detail: error.detail.clone(),
+                hint: error.hint.clone(),
+            },
+        }
+    }
+
+    fn into_result(self) -> Result<Bytes, SqlError> {
+        let Some(sqlstate) = self.sqlstate else { return Ok(self.response) };
+        let error = SqlError::new(known_sqlstate(&sqlstate).unwrap_or(code::INTERNAL_ERROR), self.message);
+        let error = self.detail.into_iter().fold(error, SqlError::detail);
+        Err(self.hint.into_iter().fold(error, SqlError::hint))
+    }
+}
+
+fn decode<M: Message + Default>(bytes: Bytes) -> Result<M, SqlError> {
+    M::decode(bytes).map_err(|error| SqlError::internal(format!("malformed reply to a task: {error}")))
+}

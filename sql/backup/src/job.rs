@@ -1,0 +1,159 @@
+//! The BACKUP job.
+//!
+//! ```text
+//!   plan ─▶ export ─▶ counters ─▶ check the files ─▶ work/<epoch> ─▶ point of no return ─▶ MANIFEST ─▶ clean up
+//! ```
+//!
+//! Uploads escape the job's fence. So each attempt names its draft of the manifest by its epoch, a fenced transaction
+//! picks one draft, and every later attempt publishes that one.
+
+mod coordinator;
+pub(crate) mod state;
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures::future::BoxFuture;
+use sql_error::SqlError;
+use sql_execute::peers::Service;
+use sql_jobs::{Job, JobKind};
+use txn::TxnOptions;
+
+use self::state::{BackupPayload, BackupState};
+use crate::collection::{COMPLETE, MANIFEST};
+use crate::manifest::Manifest;
+use crate::mutation::{self, Mutant};
+use crate::node::Node;
+use crate::store::Store;
+use crate::{counters, dispatch, export, plan};
+
+/// The `job_type` of backups.
+pub const JOB_KIND: &str = "BACKUP";
+
+/// A broken destination must not keep a job, and its protected timestamp, from ending.
+const CLEANUP_ATTEMPTS: u32 = 4;
+const CLEANUP_PAUSE: Duration = Duration::from_millis(200);
+
+/// Makes a node run BACKUP jobs and their tasks.
+pub fn register(node: &Arc<Node>) {
+    dispatch::serve(node, Service::Backup, export::run);
+    node.jobs.register(JOB_KIND, Arc::new(BackupJobs(Arc::downgrade(node))));
+}
+
+struct BackupJobs(Weak<Node>);
+
+impl BackupJobs {
+    fn node(&self) -> Result<Arc<Node>, SqlError> {
+        self.0.upgrade().ok_or_else(SqlError::terminated)
+    }
+}
+
+#[async_trait]
+impl JobKind for BackupJobs {
+    async fn resume(&self, job: &Job) -> Result<(), SqlError> {
+        run(self.node()?, job).await
+    }
+
+    async fn revert(&self, job: &Job) -> Result<(), SqlError> {
+        let payload: BackupPayload = job.payload()?;
+        clean_up(&*self.node()?, job, &payload, &BTreeSet::new()).await;
+        Ok(())
+    }
+}
+
+fn run(node: Arc<Node>, job: &Job) -> BoxFuture<'_, Result<(), SqlError>> {
+    Box::pin(async move {
+        let payload: BackupPayload = job.payload()?;
+        let store = Store::open(&node, &payload.access)?;
+        let mut state = BackupState::of(&job.progress().await?)?;
+        let [manifest_name, marker_name] = [MANIFEST, COMPLETE].map(|name| format!("{}{name}", payload.directory));
+
+        let manifest: Manifest = match state.chosen_draft {
+            None => write_draft(&node, job, &payload, &store, &mut state).await?,
+            Some(_) if state.is_published => store.read_message(&manifest_name).await?,
+            Some(epoch) => store.read_message(&payload.draft_name(epoch)).await?,
+        };
+
+        if !state.is_published {
+            store.write_message(&manifest_name, &manifest).await?;
+            store.write(&marker_name, Vec::new()).await?;
+            state.is_published = true;
+            job.checkpoint(|progress| state.store(progress)).await?;
+        }
+
+        let kept = manifest.files().map(|file| file.name.clone()).collect();
+        clean_up(&node, job, &payload, &kept).await;
+        Ok(())
+    })
+}
+
+/// Exports everything, and passes the point of no return.
+async fn write_draft(
+    node: &Arc<Node>,
+    job: &Job,
+    payload: &BackupPayload,
+    store: &Store,
+    state: &mut BackupState,
+) -> Result<Manifest, SqlError> {
+    let parent: Option<Manifest> = match &payload.parent {
+        Some(directory) => Some(store.read_message(&format!("{directory}{MANIFEST}")).await?),
+        None => None,
+    };
+    let mut manifest = payload.empty_manifest(parent.as_ref());
+    let selection = plan::plan(&node.database, &mut manifest, parent.as_ref()).await?;
+
+    coordinator::Coordinator { node, job, payload, store, state, manifest: &mut manifest }.run().await?;
+    assert!(manifest.is_tiled(), "success_is_complete: the files of job {} do not tile its spans", job.id());
+    counters::read(node, &selection, &mut manifest).await?;
+
+    check_stored(store, &manifest).await?;
+    store.write_message(&payload.draft_name(job.epoch()), &manifest).await?;
+
+    state.chosen_draft = Some(job.epoch());
+    let transaction = node.database.begin(TxnOptions::default())?;
+    job.checkpoint_in(&transaction, |progress| {
+        state.store(progress);
+        progress.done = manifest.rows();
+        progress.total = progress.done;
+    })
+    .await?;
+    job.forbid_cancel(&transaction).await?;
+    transaction.commit().await?;
+    Ok(manifest)
+}
+
+/// Checks that this node finds the files that all nodes have written.
+async fn check_stored(store: &Store, manifest: &Manifest) -> Result<(), SqlError> {
+    let sizes = store.destination.sizes(&format!("{}data", manifest.directory)).await?;
+    match manifest.files().find(|file| sizes.get(&file.name) != Some(&file.bytes)) {
+        Some(file) if !mutation::is(Mutant::CloseErrorIgnored) => {
+            Err(store.damaged(&file.name, "it was removed or changed during the backup"))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Deletes the job's other files. Those that stay behind only waste space.
+async fn clean_up(node: &Node, job: &Job, payload: &BackupPayload, kept: &BTreeSet<String>) {
+    for attempt in 1..=CLEANUP_ATTEMPTS {
+        match delete_others(node, payload, kept).await {
+            Ok(()) => return,
+            Err(_) if attempt < CLEANUP_ATTEMPTS => tokio::time::sleep(CLEANUP_PAUSE).await,
+            Err(error) => tracing::warn!(job = %job.id(), %error, "failed to delete a backup's unused files"),
+        }
+    }
+}
+
+async fn delete_others(node: &Node, payload: &BackupPayload, kept: &BTreeSet<String>) -> Result<(), SqlError> {
+    let store = Store::open(node, &payload.access)?;
+
+    // Not the whole directory: an incremental backup may already have begun below it.
+    for part in ["data", "work"] {
+        let mut names = store.destination.sizes(&format!("{}{part}", payload.directory)).await?;
+        names.retain(|name, _| !kept.contains(name));
+        store.destination.delete(names.into_keys().collect()).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,132 @@
+//! Plans a backup: its catalog, and the window of time to export from each index.
+//!
+//! Invariant (`new_span_is_whole`): an index that the parent lacks is exported with all its live entries, because loads
+//! write below the commit that publishes them:
+//!
+//! ```text
+//!   a row is loaded at 5 ─▶ backup at 10 ─▶ the index is published at 20 ─▶ the versions in (10, 30] lack the row
+//! ```
+
+use std::collections::BTreeMap;
+
+use sql_catalog::{Descriptor, RoleDescriptor};
+use sql_error::SqlError;
+use txn::{Database, Timestamp};
+
+use crate::manifest::{IndexSpan, Manifest, Revision};
+use crate::mutation::{self, Mutant};
+use crate::pager::Pager;
+use crate::revisions::{self, catalog_of, configuration_spans, descriptor_span, descriptors_at};
+use crate::selection::{ObjectHistory, Selection};
+
+/// Adds the catalog and the spans to a manifest that has its scope and timestamps.
+///
+/// Every attempt of a job gets the same plan, except that a full backup's history may start later.
+pub(crate) async fn plan(
+    database: &Database,
+    manifest: &mut Manifest,
+    parent: Option<&Manifest>,
+) -> Result<Selection, SqlError> {
+    let mut spans = vec![descriptor_span()];
+    if manifest.scope.is_cluster() {
+        spans.extend(configuration_spans());
+    }
+
+    let mut all = Vec::new();
+    for span in spans {
+        let pager = Pager::history(span, manifest.covered_since(), since_max(manifest), manifest.end);
+        manifest.raise_history_start(revisions::read(database, pager, &mut all).await?);
+    }
+    let descriptors_end = descriptor_span().end;
+    let configuration = all.split_off(all.partition_point(|revision| revision.key < descriptors_end));
+
+    // There is nothing to restore from before the cluster's first catalog.
+    let founded = all.iter().map(|revision| revision.timestamp).min();
+    manifest.raise_history_start(founded.ok_or_else(before_cluster)?);
+
+    let (scope, end) = (manifest.scope.clone(), manifest.end);
+    let select = move || {
+        scope.check(&catalog_of(descriptors_at(&all, end)?))?;
+        Selection::new(&scope, &all)
+    };
+    let selection = database.tasks().blocking(select).await?;
+
+    for object in selection.objects.values() {
+        tokio::task::coop::consume_budget().await;
+        for (timestamp, descriptor) in &object.revisions {
+            let stored = descriptor.clone().map(|one| sanitized(one, manifest.scope.is_cluster()));
+            let value =
+                stored.as_ref().map(serde_json::to_vec).transpose().map_err(SqlError::internal)?.map(Into::into);
+            manifest.revisions.push(Revision { key: object.key.clone(), timestamp: *timestamp, value });
+        }
+        let spans = index_spans(object, manifest, parent);
+        manifest.spans.extend(spans);
+    }
+    manifest.revisions.extend(configuration);
+    manifest.whole_databases.clone_from(&selection.whole_databases);
+
+    assert!(manifest.continues(parent), "new_span_is_whole: a backup does not continue its parent");
+    Ok(selection)
+}
+
+/// See [`Pager::since_max`].
+pub(crate) fn since_max(manifest: &Manifest) -> Timestamp {
+    if manifest.parent.is_none() { manifest.end } else { manifest.start }
+}
+
+/// Removes unfinished schema changes and, unless the whole cluster is backed up, all of a role but its name.
+fn sanitized(mut descriptor: Descriptor, is_cluster: bool) -> Descriptor {
+    match &mut descriptor {
+        Descriptor::Table(table) => {
+            table.pending = None;
+            table.lock = None;
+        }
+        Descriptor::Role(role) if !is_cluster => *role = RoleDescriptor::new(role.id, &role.name),
+        _ => {}
+    }
+    descriptor
+}
+
+/// The indexes of a table that were public at some covered time.
+fn index_spans(object: &ObjectHistory, manifest: &Manifest, parent: Option<&Manifest>) -> Vec<IndexSpan> {
+    let mut spans = BTreeMap::new();
+    let mut until = manifest.end;
+    for (timestamp, descriptor) in &object.revisions {
+        let since = manifest.covered_since().max(*timestamp);
+        if let Some(Descriptor::Table(table)) = descriptor
+            && table.kind().has_storage()
+            && since <= until
+        {
+            for index_id in table.all_indexes().map(|index| index.index_id) {
+                let is_primary = index_id == table.primary.index_id;
+                let new = IndexSpan { table_id: table.id, index_id, is_primary, until, ..IndexSpan::default() };
+                spans.entry(index_id).or_insert(new).since = since;
+            }
+        }
+        until = timestamp.prev();
+    }
+
+    for span in spans.values_mut() {
+        span.is_whole = parent.is_none_or(|parent| !parent.ends_with(span.table_id, span.index_id));
+        if !span.is_whole || is_by_time_alone(manifest) {
+            span.since = manifest.start;
+        }
+    }
+    spans.into_values().collect()
+}
+
+/// The export of a whole span.
+pub(crate) fn pager(manifest: &Manifest, span: &IndexSpan) -> Pager {
+    let mut pager = Pager::history(span.keys(), span.since, since_max(manifest), span.until);
+    pager.export.includes_base = span.is_whole && !is_by_time_alone(manifest);
+    pager.export.all_versions = manifest.history_start.is_some();
+    pager
+}
+
+fn is_by_time_alone(manifest: &Manifest) -> bool {
+    manifest.parent.is_some() && mutation::is(Mutant::IncrementByTimeAlone)
+}
+
+fn before_cluster() -> SqlError {
+    SqlError::new(sql_error::code::INVALID_PARAMETER_VALUE, "AS OF SYSTEM TIME is before the cluster was created")
+}

@@ -1,0 +1,166 @@
+//! Selects the catalog objects of a backup, and checks that its owner may read them.
+//!
+//! An object is selected if any of its revisions is a target, lies within one, or is needed by a selected object. With
+//! revision history, that includes a table that had a target's name only between two backups.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use sql_catalog::{Catalog, Descriptor, Privileges};
+use sql_context::names::{is_named, is_temporary_schema};
+use sql_error::SqlError;
+use txn::Timestamp;
+
+use crate::manifest::Revision;
+use crate::revisions::decode;
+use crate::scope::Scope;
+
+/// The revisions of one object, newest first. `None` is its deletion.
+pub(crate) struct ObjectHistory {
+    pub key: Bytes,
+    pub revisions: Vec<(Timestamp, Option<Descriptor>)>,
+}
+
+/// The objects of a backup, by OID.
+pub(crate) struct Selection {
+    pub objects: BTreeMap<u32, ObjectHistory>,
+    pub whole_databases: Vec<u32>,
+}
+
+impl ObjectHistory {
+    pub fn descriptors(&self) -> impl Iterator<Item = &Descriptor> {
+        self.revisions.iter().filter_map(|(_, descriptor)| descriptor.as_ref())
+    }
+}
+
+impl Selection {
+    /// Selects from the revisions of all descriptors.
+    pub fn new(scope: &Scope, revisions: &[Revision]) -> Result<Selection, SqlError> {
+        let mut all = Selection { objects: BTreeMap::new(), whole_databases: Vec::new() };
+        for of_key in revisions.chunk_by(|one, next| one.key == next.key) {
+            let mut object = ObjectHistory { key: of_key[0].key.clone(), revisions: Vec::new() };
+            for revision in of_key {
+                object.revisions.push((revision.timestamp, revision.value.as_deref().map(decode).transpose()?));
+            }
+            let id = object.descriptors().next().map(Descriptor::id);
+            all.objects.extend(id.map(|id| (id, object)));
+        }
+
+        let temporary =
+            all.matching(|one| matches!(one, Descriptor::Schema(schema) if is_temporary_schema(&schema.name)));
+        let temporary = all.with_contents(temporary);
+        all.objects.retain(|id, _| !temporary.contains(id));
+
+        let targets = match scope.is_cluster() {
+            true => all.matching(|_| true),
+            false => all.with_contents(scope.targets.iter().flat_map(|target| all.named(&target.path)).collect()),
+        };
+        all.whole_databases = Vec::from_iter(&targets & &all.matching(|one| matches!(one, Descriptor::Database(_))));
+
+        let selected = all.with_dependencies(targets);
+        all.objects.retain(|id, _| selected.contains(id));
+        Ok(all)
+    }
+
+    pub fn descriptors(&self) -> impl Iterator<Item = &Descriptor> {
+        self.objects.values().flat_map(ObjectHistory::descriptors)
+    }
+
+    /// Checks a role's current privileges. An object that has been dropped keeps the last ones that the backup has.
+    pub fn authorize(&self, current: &Catalog, role: u32) -> Result<(), SqlError> {
+        let newest = |id: u32| current.descriptor(id).or_else(|| self.objects.get(&id)?.descriptors().next().cloned());
+
+        for object in self.objects.keys().filter_map(|id| newest(*id)) {
+            if let Descriptor::Database(database) = &object {
+                current.enabled_roles(role, database.id).require(database.securable(), Privileges::CONNECT)?;
+            }
+            let Some(relation) = object.securable().filter(|_| is_relation(&object)) else { continue };
+            let Some(Descriptor::Schema(schema)) = object.schema_id().and_then(newest) else {
+                return Err(SqlError::internal(format!("relation {} has no schema", object.id())));
+            };
+
+            let roles = current.enabled_roles(role, schema.database_id);
+            roles.require(schema.securable(), Privileges::USAGE)?;
+            roles.require(relation, Privileges::SELECT)?;
+            if let Descriptor::Table(table) = &object
+                && roles.is_subject_to_policies(table)
+            {
+                let message = format!("cannot back up table \"{}\": row-level security applies to it", table.name);
+                return Err(SqlError::denied(message).hint("Use a role that has BYPASSRLS."));
+            }
+        }
+        Ok(())
+    }
+
+    fn matching(&self, is_wanted: impl Fn(&Descriptor) -> bool) -> BTreeSet<u32> {
+        self.descriptors().filter(|one| is_wanted(one)).map(Descriptor::id).collect()
+    }
+
+    /// The databases, schemas or relations that have had a full name.
+    fn named(&self, path: &[String]) -> BTreeSet<u32> {
+        let Some((name, qualifier)) = path.split_last() else { return BTreeSet::new() };
+        let parents = self.named(qualifier);
+        self.matching(|one| {
+            parent(one).map_or(qualifier.is_empty(), |parent| parents.contains(&parent))
+                && (one.schema_id().is_none() || is_relation(one))
+                && one.securable().is_some_and(|object| is_named(object.name, name))
+        })
+    }
+
+    /// Adds the schemas of databases, the objects of schemas, and the sequences of tables.
+    fn with_contents(&self, mut ids: BTreeSet<u32>) -> BTreeSet<u32> {
+        loop {
+            let added = self.matching(|one| {
+                let owner = if let Descriptor::Sequence(sequence) = one { sequence.owned_by } else { None };
+                let mut containers = parent(one).into_iter().chain(owner.map(|(table, _)| table));
+                !ids.contains(&one.id()) && containers.any(|id| ids.contains(&id))
+            });
+            if added.is_empty() {
+                return ids;
+            }
+            ids.extend(added);
+        }
+    }
+
+    /// Adds all roles, and whatever the objects need except other tables.
+    fn with_dependencies(&self, targets: BTreeSet<u32>) -> BTreeSet<u32> {
+        let tables = self.matching(|one| matches!(one, Descriptor::Table(_)));
+        let mut selected = self.matching(|one| matches!(one, Descriptor::Role(_)));
+        let mut pending = Vec::from_iter(targets);
+
+        while let Some(id) = pending.pop() {
+            if let Some(object) = self.objects.get(&id).filter(|_| selected.insert(id)) {
+                pending
+                    .extend(object.descriptors().flat_map(|one| self.needed_by(one)).filter(|id| !tables.contains(id)));
+            }
+        }
+        selected
+    }
+
+    fn needed_by(&self, object: &Descriptor) -> Vec<u32> {
+        let mut needed = Vec::from_iter(object.edges().iter().map(|edge| edge.referenced.descriptor));
+        needed.extend(parent(object));
+
+        match object {
+            Descriptor::Table(table) => needed.extend(table.types.iter().map(|ty| ty.id)),
+            Descriptor::Database(database) => {
+                // Indexes and routine bodies use extensions without naming their OIDs.
+                let schemas = self.matching(|one| parent(one) == Some(database.id));
+                needed.extend(self.matching(
+                    |one| matches!(one, Descriptor::Extension(extension) if schemas.contains(&extension.schema_id)),
+                ));
+                needed.extend(database.regions.as_ref().map(|regions| regions.type_id));
+            }
+            _ => {}
+        }
+        needed
+    }
+}
+
+fn parent(object: &Descriptor) -> Option<u32> {
+    if let Descriptor::Schema(schema) = object { Some(schema.database_id) } else { object.schema_id() }
+}
+
+fn is_relation(object: &Descriptor) -> bool {
+    matches!(object, Descriptor::Table(_) | Descriptor::Sequence(_))
+}
