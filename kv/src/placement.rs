@@ -369,7 +369,8 @@ impl<'v> Look<'v> {
     fn is_whole(&self) -> bool {
         let room = || self.cluster.nodes().iter().filter(|node| !choose::loses_copies(self, node)).count();
         let voters = self.voters.len();
-        voters >= self.range.target || (voters >= 3 && !voters.is_multiple_of(2) && room() == voters + 1)
+        voters >= self.range.target
+            || (voters >= 3 && !voters.is_multiple_of(2) && room() == voters + 1 && self.lost_voters().is_empty())
     }
 
     fn voter_localities(&self) -> impl Iterator<Item = &'v Locality> + Clone {

@@ -10,6 +10,7 @@ use crate::replica::Proposer;
 
 /// Rows are led from the second node, the directory from another: the one may be cut off from a node, and the other not.
 async fn lead_from_second(cluster: &Cluster) {
+    cluster.node(1).admin().transfer_lease(crate::keys::MIN.into(), 1).await.expect("moved");
     cluster.node(1).admin().transfer_lease(row("a"), 2).await.expect("moved");
     cluster.put(1, "a", "2").await.expect("written");
     assert_eq!(cluster.leaseholder("a"), Some(2));
