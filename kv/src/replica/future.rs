@@ -17,6 +17,7 @@ use super::lease::HeldLease;
 use crate::api::{BatchRequest, BatchResponse, KvError, LEAD_MAX, Request, RequestKind};
 use crate::clock_error::clock_error;
 use crate::mutation::{self, Mutant};
+use crate::version::Feature;
 
 impl Replica {
     /// The lead time, if the range is GLOBAL.
@@ -33,8 +34,27 @@ impl Replica {
     pub(super) fn covering_lease(&self, at: Timestamp) -> Option<HeldLease> {
         // The clock comes first: a start that is taken from it afterwards lies above what it has reached.
         let is_due = self.hlc.time_until(at).ok()?.is_zero();
+        if !is_due && !self.may_serve_future() {
+            return None;
+        }
         let mut lease = self.lease.lock();
         if is_due { lease.serve(at) } else { lease.serve_future(at) }
+    }
+
+    /// Whether the lease may have a future limit (`old_until_finalized`). A replica of the previous release would drop
+    /// it, and then accept lease changes that the others refuse. The range may show finalization before this node's gate.
+    fn may_serve_future(&self) -> bool {
+        self.events.cluster_version() >= Feature::REGIONS.since
+            || self.lead().is_some()
+            || self.lease().future_limit.is_some()
+    }
+
+    /// Waits for the clock to reach a timestamp that may not be served ahead of it.
+    pub(super) async fn wait_until_servable(&self, at: Timestamp) -> Result<(), KvError> {
+        if self.may_serve_future() {
+            return Ok(());
+        }
+        self.hlc.reach(at).await.map_err(|error| clock_error(self.range_id, &error))
     }
 
     /// Refuses a batch that lies further ahead than any lead time explains. Returns whether it is ahead at all.

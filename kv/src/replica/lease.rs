@@ -207,6 +207,7 @@ impl Replica {
 
     /// The lease, once it covers the timestamp.
     pub(super) async fn lease_for(&self, at: Timestamp) -> Result<HeldLease, KvError> {
+        self.wait_until_servable(at).await?;
         let mut patience = LEADER_PATIENCE;
         loop {
             let changed = self.changed.notified();

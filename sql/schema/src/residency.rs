@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kv_types::locality::Locality;
+use kv_types::version::Feature;
 use kv_types::zone::{Zone, Zones};
 use sql_catalog::mutation::{self, Mutant};
 use sql_catalog::provisional_zones::{self, IndexZones};
@@ -77,6 +78,11 @@ pub(crate) async fn place_new_regions(ddl: &mut Ddl<'_>, database: &DatabaseDesc
 }
 
 async fn place_in_transaction(ddl: &mut Ddl<'_>, mut tables: Vec<(u32, IndexZones)>) -> Result<(), SqlError> {
+    // The previous release obeys provisional zones but never removes them, so a leftover would override its table's zone.
+    if ddl.node.cluster.require(Feature::REGIONS).is_err() {
+        return Ok(());
+    }
+
     tables.retain(|(_, indexes)| !indexes.is_empty());
     let (transaction, node) = (ddl.host.transaction(), ddl.node.clone());
     for (table_id, indexes) in &tables {

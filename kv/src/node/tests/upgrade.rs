@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use prost::Message;
 
-use super::cluster::{Cluster, pass, simulate};
-use crate::api::{Put, RequestKind};
+use super::cluster::{Cluster, pass, row, simulate};
+use crate::api::{BatchHeader, BatchRequest, Get, Put, RequestKind};
 use crate::engine::Engine;
 use crate::liveness::{Membership, NodeDescriptor, Registry};
 use crate::node::upgrade::{PRESERVE_DOWNGRADE, VERSION};
@@ -229,5 +229,28 @@ fn a_crash_after_the_fence_is_reported_and_only_delays_finalization() {
         cluster.start(3).await;
         pass(10).await;
         assert_at(&cluster, NEW);
+    });
+}
+
+#[test]
+fn a_lease_has_no_future_limit_until_finalization() {
+    simulate(77, async {
+        let has_limit_after_future_read = async |cluster: &Cluster| {
+            cluster.put(1, "a", "1").await.unwrap();
+            let read_timestamp = cluster.now(1).plus(Duration::from_millis(400));
+            let header = BatchHeader { read_timestamp, ..BatchHeader::default() };
+            let requests = vec![RequestKind::Get(Get { key: row("a"), ..Get::default() }).into()];
+            cluster.send_batch(1, BatchRequest { header, requests }).await.unwrap();
+            pass(1).await;
+            cluster.node(1).store().held(2).unwrap().replica.lease().future_limit.is_some()
+        };
+
+        let mut cluster = old_cluster(77, 3).await;
+        restart(&mut cluster, &[1, 2], NEW).await;
+        assert!(!has_limit_after_future_read(&cluster).await);
+
+        restart(&mut cluster, &[3], NEW).await;
+        pass(10).await;
+        assert!(has_limit_after_future_read(&cluster).await);
     });
 }
