@@ -7,6 +7,8 @@ clock::mutants! {
     LeaseOverlaps = "lease-overlaps",
     /// A new leader takes over a leader lease as soon as the expiration in the log has passed.
     LeaderLeaseCutShort = "leader-lease-cut-short",
+    /// The holder of a short leader lease extends it by the full duration.
+    ShortLeaseServedLong = "short-lease-served-long",
     /// A node whose storage has stalled goes on talking to its peers, and so keeps its ranges.
     StalledNodeKeepsLeases = "stalled-node-keeps-leases",
     /// A restarted leaseholder goes on under the lease of its former life.
@@ -144,6 +146,6 @@ clock::mutants! {
     LockAheadOfCommit = "lock-ahead-of-commit",
     /// An export ignores intents, even those of committed transactions.
     ExportSkipsIntents = "export-skips-intents",
-    /// An idle GLOBAL range stops closing timestamps.
+    /// An idle GLOBAL range stops closing timestamps, and hibernates.
     GlobalHibernates = "global-hibernates",
 }

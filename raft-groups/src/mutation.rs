@@ -13,6 +13,8 @@ clock::mutants! {
     AbandonedIsUnsent = "abandoned-is-unsent",
     /// A leader that receives nothing goes on sending heartbeats.
     DeafLeaderStays = "deaf-leader-stays",
+    /// Simultaneous candidates grant each other's pre-votes, and all stand for election.
+    TiesUnbroken = "ties-unbroken",
     /// A vote is acknowledged, and not written.
     VoteForgotten = "vote-forgotten",
     /// Entries are applied before this node's log has synced them.

@@ -23,6 +23,7 @@ use super::{Shared, gc_queue, replicate_queue};
 use crate::descriptor::{RangeDescriptor, ReplicaRole};
 use crate::directory::{self, FIRST_RANGE_ID};
 use crate::message::{AwaitReplicas, Hibernate, NodeRequestKind};
+use crate::mutation::{self, Mutant};
 use crate::placement::Action;
 use crate::replica::Proposer;
 use crate::store::Held;
@@ -59,7 +60,8 @@ impl Shared {
             after_ms.saturating_mul(room.pow(2)) / awake.pow(2)
         };
         let is_unused = lease.expiration.plus(Duration::from_millis(idle_ms)) < now && held.replica.is_idle();
-        let stays_awake = range_id == FIRST_RANGE_ID || held.replica.lead().is_some();
+        let is_global = held.replica.lead().is_some() && !mutation::is(Mutant::GlobalHibernates);
+        let stays_awake = range_id == FIRST_RANGE_ID || is_global;
         if after_ms == 0 || stays_awake || !is_unused || self.zones.get().is_none() {
             return None;
         }
@@ -77,6 +79,7 @@ impl Shared {
             // It is due again later, whether or not this succeeds.
             let _ = held.replica.end_leader_lease();
         } else if self.store.hibernate(range.range_id, index).await {
+            assert!(range.lead().is_none(), "global_reads_stay_local: GLOBAL range {} hibernates", range.range_id);
             let request = NodeRequestKind::Hibernate(Hibernate { range_id: range.range_id, index });
             let others = range.replicas.iter().filter(|replica| replica.node_id != self.identity.node_id);
             futures::future::join_all(others.map(|other| self.ask_node(other.node_id, request.clone(), TELL_TIMEOUT)))

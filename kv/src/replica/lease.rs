@@ -162,6 +162,11 @@ impl LeaseState {
     pub fn apply(&mut self, change: &LeaseChange, ours: bool, replica: u64) {
         let next = change.lease;
         if next.sequence == self.applied.sequence {
+            assert!(
+                !self.applied.is_leader_lease || (next.is_leader_lease && next.is_short == self.applied.is_short),
+                "lease_length_is_agreed: an extension changes how long the successor of lease {} must wait",
+                next.sequence
+            );
             self.applied.is_leader_lease = next.is_leader_lease;
             self.applied.is_short = next.is_short;
             self.applied.future_limit = next.future_limit;
@@ -398,7 +403,7 @@ impl Replica {
         let future_limit = state.next_future_limit(now, global);
         let confirmed = confirmed.filter(|_| future_limit == former.future_limit && global.is_none());
         let is_short = if former.is_leader_lease { former.is_short } else { state.prefers_short };
-        let support = self.support(is_short);
+        let support = self.support(is_short && !mutation::is(Mutant::ShortLeaseServedLong));
         let supported = confirmed.map(|at| at.plus(support)).filter(|until| now.plus(support / 4) < *until);
         // A split on its way would give a part of the range to a group whose elections no confirmation speaks of.
         if let Some(until) = supported.filter(|_| former.is_leader_lease && !self.has_open_proposals()) {

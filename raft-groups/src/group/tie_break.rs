@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use super::types::{LogId, Types};
 use crate::GroupId;
+use crate::mutation::{self, Mutant};
 
 /// How many windows after its first pre-vote an election is left to the random timeouts.
 const WINDOWS: u32 = 6;
@@ -87,10 +88,15 @@ impl TieBreak {
     }
 
     fn role(&self, now: Instant) -> Role {
-        if self.is_idle(now) || now - self.first >= WINDOWS * self.window { Role::Neutral } else { self.role }
+        let is_off = now - self.first >= WINDOWS * self.window || mutation::is(Mutant::TiesUnbroken);
+        if is_off || self.is_idle(now) { Role::Neutral } else { self.role }
     }
 
     fn take(&mut self, role: Role, now: Instant) {
+        assert!(
+            role == Role::Supporter || !self.supports_another(now),
+            "ties_are_broken: a replica stands against the candidate that it supports"
+        );
         if self.latest.replace(now).is_none_or(|latest| now - latest >= WINDOWS * self.window) {
             self.first = now;
         }

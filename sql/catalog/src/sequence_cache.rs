@@ -150,7 +150,9 @@ impl SequenceCache {
         let slot = slots.get_mut(&counter).filter(|slot| slot.next.is_none())?;
         let (former, at) = slot.prefetched;
         let former = former.clamp(*sizes.start(), *sizes.end());
-        if slot.block.as_ref()?.remaining() > former / 2 || mutation::is(Mutant::SequenceNotPrefetched) {
+        let remaining = slot.block.as_ref()?.remaining();
+        if remaining > former / 2 || mutation::is(Mutant::SequenceNotPrefetched) {
+            assert!(remaining > 0, "home_is_local: counter {counter} has run out of values without a prefetch");
             return None;
         }
 

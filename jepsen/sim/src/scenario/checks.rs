@@ -1,5 +1,6 @@
 //! The `check` steps of a script, which look inside the nodes.
 
+mod failover;
 mod placement;
 
 use anyhow::{Result, bail, ensure};
@@ -20,6 +21,8 @@ pub(super) async fn run(cluster: &SimCluster, name: &str, arguments: &str) -> Re
             Some(place) => bail!("domicile_holds: the text is stored {place}"),
             None => placement::not_logged(cluster, arguments),
         },
+        "elected-at-once" => failover::elected_at_once(cluster),
+        "short-leases" => failover::short_leases(cluster),
         "survives" => placement::survives(cluster, arguments),
         "not-stored" => match find_stored(cluster, arguments)? {
             Some(place) => bail!("the text is stored {place}"),
