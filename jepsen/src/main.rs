@@ -6,13 +6,14 @@ use std::path::PathBuf;
 use anyhow::{Context, Result, bail};
 use clap::{Args, Parser, Subcommand};
 use jepsen_harness::cluster::{Cluster, ClusterConfig};
-use jepsen_harness::{TopologyFlags, control, matrix, online_ddl, pgbench, run, upgrade};
+use jepsen_harness::{control, matrix, online_ddl, pgbench, run, upgrade};
 use jepsen_sim::allocator::AllocatorArguments;
 use jepsen_sim::command::SimArguments;
 use jepsen_sim::mutants::MutantArguments;
 use jepsen_workloads::client::Isolation;
 use jepsen_workloads::history::History;
 use jepsen_workloads::{report, workload};
+use topology::TopologyFlags;
 
 /// Clusters of real processes on this machine: to use, to break, to measure.
 #[derive(Debug, Parser)]

@@ -36,6 +36,7 @@ mod merge;
 mod outage;
 mod peers;
 mod protection;
+mod range_info;
 mod range_view;
 mod region_probe;
 mod replicate_queue;
@@ -63,7 +64,7 @@ use raft_groups::wal::{Wal, WalError, WalOptions};
 use raft_groups::{Class, GroupConfig, GroupError, MultiRaft, NodeId, Transport};
 use tokio::sync::{oneshot, watch};
 
-pub use admin::{Admin, NodeInfo, RangeInfo, SettingError, StatusInfo};
+pub use admin::{Admin, NodeInfo, SettingError, StatusInfo};
 pub use checker::{CheckCounts, CheckInfo};
 pub use clocks::{ClockInfo, Solitude, error_bound};
 pub use conformance::Conformance;
@@ -71,6 +72,7 @@ pub use explain::DecisionInfo;
 pub use init::has_cluster;
 pub use outage::UnavailableRange;
 pub use peers::{LISTED_LOCKS_MAX, PeerHandler};
+pub use range_info::RangeInfo;
 
 use crate::Settings;
 use crate::api::Sender;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use jepsen_harness::parse_duration;
+use topology::parse_duration;
 
 use super::load::{Protocol, Workload};
 

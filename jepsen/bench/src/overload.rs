@@ -11,7 +11,7 @@ use anyhow::{Result, ensure};
 use clap::{Args, value_parser};
 use jepsen_harness::cluster::{Cluster, ClusterConfig};
 use jepsen_harness::offered_load::{Arrivals, Burst, OfferedLoad};
-use jepsen_harness::parse_duration;
+use topology::parse_duration;
 
 const WARM_UP: Duration = Duration::from_secs(8);
 

@@ -8,8 +8,8 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 use clap::{Args, Subcommand};
-use jepsen_harness::TopologyFlags;
 use jepsen_harness::cluster::{Cluster, ClusterConfig};
+use topology::TopologyFlags;
 
 /// `jepsen regions`
 #[derive(Clone, Debug, Args)]

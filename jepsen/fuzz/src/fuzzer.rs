@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use clock::Random;
-use jepsen_harness::parse_duration;
 use parking_lot::Mutex;
+use topology::parse_duration;
 
 use crate::mutate::{below, pick};
 use crate::process::Process;

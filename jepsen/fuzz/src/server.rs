@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use jepsen_harness::cluster::{Cluster, ClusterConfig, Signal};
-use jepsen_harness::parse_duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use topology::parse_duration;
 
 use crate::process::Process;
 use crate::protocol;

@@ -21,7 +21,6 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::parse_duration;
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use jepsen_workloads::checker::Verdict;
@@ -29,6 +28,7 @@ use jepsen_workloads::client::{AtIsolation, Dialect, Isolation};
 use jepsen_workloads::history::Recorder;
 use jepsen_workloads::report;
 use jepsen_workloads::workload::{self, Load, Workload};
+use topology::parse_duration;
 
 use crate::database::ProcessDatabase;
 use crate::postgres::{self, Server};

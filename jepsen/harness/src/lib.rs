@@ -23,4 +23,4 @@ pub mod run;
 pub mod upgrade;
 
 pub use filter::require_known;
-pub use topology::{Latency, Topology, TopologyFlags, parse_duration};
+pub use topology::{Latency, Topology};

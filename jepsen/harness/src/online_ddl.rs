@@ -14,7 +14,8 @@ use tokio::time::{sleep, timeout};
 use tokio_postgres::Client;
 
 use crate::cluster::{Cluster, ClusterConfig, Signal};
-use crate::{parse_duration, pgbench};
+use crate::pgbench;
+use topology::parse_duration;
 
 /// The node that receives the DDL, and so runs its job.
 const COORDINATOR: usize = 2;

@@ -17,9 +17,9 @@ mod tool;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use crate::parse_duration;
 use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, ValueEnum};
+use topology::parse_duration;
 
 use crate::cluster::{Cluster, ClusterConfig, Signal};
 pub use background::{Load, under_load};

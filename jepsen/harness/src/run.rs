@@ -11,7 +11,6 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::parse_duration;
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use jepsen_workloads::checker::Verdict;
@@ -20,6 +19,7 @@ use jepsen_workloads::history::{History, Recorder};
 use jepsen_workloads::report;
 use jepsen_workloads::workload::{self, Load, Workload, backup};
 use topology::Topology;
+use topology::parse_duration;
 
 use crate::cluster::{Cluster, ClusterConfig, Confinement, Namespaces, Volume};
 use crate::database::{ProcessDatabase, UrlDatabase};

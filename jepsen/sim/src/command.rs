@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use clap::{Args, ValueEnum};
-use jepsen_harness::parse_duration;
 use jepsen_workloads::workload;
+use topology::parse_duration;
 
 use super::monitor::Timeline;
 use super::parallel_runner::{self, Finished, RunnerOptions};

@@ -11,8 +11,8 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, ValueEnum};
 use clock::Random;
 use jepsen_harness::cluster::Cluster;
-use jepsen_harness::parse_duration;
 use jepsen_harness::postgres::{self, Server};
+use topology::parse_duration;
 
 use self::programs::Programs;
 use super::{drivers, on_own_cluster};

@@ -47,8 +47,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use jepsen_harness::cluster::{Cluster, ClusterConfig, child_command};
-use jepsen_harness::parse_duration;
 use jepsen_harness::pgbench::{self, Blow, Mode};
+use topology::parse_duration;
 
 /// `jepsen suite`
 #[derive(Clone, Debug, Args)]

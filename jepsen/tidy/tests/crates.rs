@@ -20,8 +20,8 @@ const EDGES: &[(&str, &[&str])] = &[
     // Before the database's crates, so that a change to those cannot rebuild them.
     ("jepsen-workloads", &[]),
     ("jepsen-harness", &["topology", "jepsen-workloads"]),
-    ("jepsen-suite", &["jepsen-workloads", "jepsen-harness"]),
-    ("jepsen-bench", &["jepsen-harness"]),
+    ("jepsen-suite", &["topology", "jepsen-workloads", "jepsen-harness"]),
+    ("jepsen-bench", &["topology", "jepsen-harness"]),
     ("golden", &[]),
     ("raft-groups", &[]),
     ("kv-types", &[]),
@@ -143,11 +143,15 @@ const EDGES: &[(&str, &[&str])] = &[
         ],
     ),
     ("pgwire-server", &["meridian-node", "meridian-cli"]),
-    ("jepsen-sim", &["raft-groups", "kv", "txn", "sql", "meridian-node", "jepsen-workloads", "jepsen-harness"]),
-    ("jepsen-fuzz", &["sql", "jepsen-harness"]),
+    (
+        "jepsen-sim",
+        &["topology", "raft-groups", "kv", "txn", "sql", "meridian-node", "jepsen-workloads", "jepsen-harness"],
+    ),
+    ("jepsen-fuzz", &["topology", "sql", "jepsen-harness"]),
     (
         "jepsen",
         &[
+            "topology",
             "meridian-node",
             "jepsen-fuzz",
             "jepsen-workloads",
@@ -160,8 +164,8 @@ const EDGES: &[(&str, &[&str])] = &[
 ];
 const EVERYWHERE: &str = "clock";
 const EVERY_ROOM: [&str; 3] = ["sql-error", "sql-types", "sql-context"];
-/// What the rooms of `sql` see of `kv`: the forms of keys, versions and zones. All access to data goes through `txn`.
-const FORMATS_OF_KV: [&str; 5] = ["encoding", "keys", "protection", "version", "zone"];
+/// What the rooms of `sql` see of `kv`: the forms of keys, localities, versions and zones. All access to data goes through `txn`.
+const FORMATS_OF_KV: [&str; 6] = ["encoding", "keys", "locality", "protection", "version", "zone"];
 
 fn is_room(name: &str) -> bool {
     name.starts_with("sql-")

@@ -13,7 +13,6 @@ use crate::tokens::{Import, Token, introduces_item, paths, tokenize};
 /// than the actual group, so a cycle that was removed cannot come back.
 const KNOWN_CYCLES: &[&str] = &[
     "kv-types::api::{ingest, locking, requests, responses}",
-    "kv::node::{admin, zones}",
     "kv::placement::{balance, choose, leases}",
     "kv::replica::{lease, propose}",
     "kv::replica::{resolve, send}",

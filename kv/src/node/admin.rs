@@ -17,6 +17,7 @@ use super::clocks::{ClockInfo, error_bound};
 use super::conformance::Conformance;
 use super::explain::DecisionInfo;
 use super::peers::PeerHandler;
+use super::range_info::RangeInfo;
 use super::upgrade::{PRESERVE_DOWNGRADE, Upgrade, UpgradeError, VERSION};
 use crate::api::{KvError, LockInfo, Put, RequestKind, ResponseKind, Span, SplitRange, TransferLease, UnsplitRange};
 use crate::descriptor::RangeDescriptor;
@@ -38,27 +39,6 @@ const MEASURED_AT_ONCE: usize = 256;
 /// How often, and how far apart, the directory is asked until it knows of every range.
 const DIRECTORY_TRIES: u32 = 20;
 const DIRECTORY_PAUSE: Duration = Duration::from_millis(100);
-
-/// One range as the directory and its leaseholder describe it.
-#[derive(Clone, Debug, PartialEq)]
-pub struct RangeInfo {
-    /// Bounds and replicas.
-    pub descriptor: RangeDescriptor,
-    /// The node that holds the lease, as far as is known.
-    pub leaseholder: Option<u64>,
-    /// The node that leads the range, or looks after it while it hibernates, if that answered.
-    pub leader: Option<u64>,
-    /// The nodes whose replicas have not received the range's data yet, according to the leader.
-    pub catching_up: Vec<u64>,
-    /// The nodes of the voters that answer the range's leader; `None` when it did not say.
-    pub live_voters: Option<Vec<u64>>,
-    /// Bytes of keys and values, live and not; `None` when the leaseholder did not answer.
-    pub bytes: Option<u64>,
-    /// Live keys; `None` when the leaseholder did not answer.
-    pub keys: Option<u64>,
-    /// Requests a second that the leaseholder serves; `None` when it did not answer.
-    pub requests: Option<f64>,
-}
 
 /// One node as the cluster knows it.
 #[derive(Clone, Debug, PartialEq)]

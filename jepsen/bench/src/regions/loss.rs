@@ -11,10 +11,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, ValueEnum, value_parser};
 use futures::future::try_join_all;
+use jepsen_harness::Latency;
 use jepsen_harness::cluster::{Cluster, Signal};
-use jepsen_harness::{Latency, parse_duration};
 use tokio::time::{sleep, timeout};
 use tokio_postgres::Client;
+use topology::parse_duration;
 
 use super::setup::{Goal, regions, wait_for_placement};
 use crate::samples::Summary;

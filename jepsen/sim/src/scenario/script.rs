@@ -86,7 +86,7 @@ pub(super) fn first_word(text: &str) -> (&str, &str) {
 }
 
 pub(super) fn duration(text: &str) -> Result<Duration> {
-    jepsen_harness::parse_duration(text).map_err(anyhow::Error::msg)
+    topology::parse_duration(text).map_err(anyhow::Error::msg)
 }
 
 /// Replaces `$name` and `${name}`. Unknown names stay, since SQL uses dollar signs too.

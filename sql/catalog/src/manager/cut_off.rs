@@ -43,8 +43,7 @@ impl CutOff {
                  AS OF SYSTEM TIME with_max_staleness(...) or an exact time. follower_read_timestamp() is too recent."
             ),
             false => format!(
-                "Connect to another region. Stale reads ended at {until}, as set by {}.",
-                kv_types::settings::cluster::CUT_OFF_SERVICE
+                "Connect to another region. Stale reads ended at {until}, as set by server.cut_off_region.serve_for."
             ),
         };
         let detail =

@@ -77,7 +77,7 @@ pub(in crate::executor) async fn execute(
 
 async fn coordinate(flow: &Arc<Flow>, setup: Setup, plan: LogicalPlan) -> Result<Outcome> {
     let mut others = Others { flow, nodes: &flow.spec.nodes[1..] };
-    let traced = flow.running.transaction.region_trace().map(|trace| (trace.rounds(), trace));
+    let traced = flow.running.transaction.region_trace().map(|trace| trace.rounds());
     let batches = if flow.spec.is_single_stage {
         flow.setup.get_or_init(|| setup);
         flow.spawn(collect(flow.clone(), plan)).await?
@@ -93,11 +93,11 @@ async fn coordinate(flow: &Arc<Flow>, setup: Setup, plan: LogicalPlan) -> Result
             misplaced.extend(spans_read_by(*node, &flow.spec, &report));
         }
         report.transaction.cost.network_rounds += rounds;
-        if let Some((begun, trace)) = &traced {
+        if let Some(begun) = traced {
             let region = flow.running.resources.peers.network.region_of(*node);
             let rounds = if region.as_deref() == flow.running.view.gateway_region.as_deref() { 0 } else { rounds };
-            trace.record(
-                *begun,
+            flow.running.transaction.record_region_wait(
+                begun,
                 txn::RegionTrips { rounds, regions: region.into_iter().collect(), ..Default::default() },
             );
         }
