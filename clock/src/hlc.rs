@@ -349,7 +349,7 @@ impl Hlc {
                 let Some(hlc) = clock.upgrade() else { return };
                 let raised = disk.blocking(move || hlc.raise_ceiling_ahead()).await;
                 if let Err(error) = raised {
-                    tracing::error!(%error, "the clock's ceiling was not raised ahead of use");
+                    tracing::error!(%error, "failed to persist the clock ceiling in advance");
                 }
                 tokio::time::sleep(CEILING_INTERVAL).await;
             }

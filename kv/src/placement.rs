@@ -446,7 +446,7 @@ pub fn decide(range: &RangeView, cluster: &ClusterView) -> Decision {
             if look.learners.iter().any(|id| !look.is_ready(*id) && !look.is_stuck(*id)) {
                 Decision::new(Action::Wait, "a learner is catching up")
             } else {
-                Decision::new(Action::Nothing, "as it should be, or as well as it can be")
+                Decision::new(Action::Nothing, "no placement change is needed or possible")
             }
         });
     look.assert_safe(&decision.action);

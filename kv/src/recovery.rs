@@ -128,7 +128,9 @@ pub async fn apply(
     } else if identity.cluster_id() != plan.cluster.cluster_id() {
         return Err(RecoveryError::Refused("the plan is for another cluster".to_owned()));
     } else if !plan.survivors.contains(&node_id) {
-        return Err(RecoveryError::Refused(format!("the plan takes n{node_id} for lost: make one with its survey")));
+        return Err(RecoveryError::Refused(format!(
+            "the plan treats n{node_id} as lost: run make-plan again with its collect-info file"
+        )));
     }
     let (reader, mut batch, mut logs) = (engine.snapshot(), WriteBatch::new(), Vec::new());
     for chosen in plan.recovered.iter().filter(|chosen| chosen.node_id == node_id) {
@@ -136,7 +138,7 @@ pub async fn apply(
         let found = RangeState::load(&*reader, range_id)?.filter(|(_, state)| state.descriptor == chosen.descriptor);
         let Some((_, mut state)) = found else {
             return Err(RecoveryError::Refused(format!(
-                "range {range_id} has changed since it was surveyed: survey all stores again"
+                "range {range_id} has changed since collect-info: run it again on all nodes"
             )));
         };
         state.descriptor = RangeDescriptor {
@@ -191,7 +193,9 @@ fn skip_ids(
         let value = Bytes::copy_from_slice(&(counted.max(known) + skipped).to_be_bytes());
         let mode = WriteMode::Committed { commit_timestamp: now, relaxed: false, txn: None };
         if !matches!(mvcc::write(&mut overlay, stats, &key, Some(value), mode)?, WriteOutcome::Written { .. }) {
-            return Err(RecoveryError::Refused("this machine's clock is behind what the store holds".to_owned()));
+            return Err(RecoveryError::Refused(
+                "this machine's clock is behind the store's newest timestamp".to_owned(),
+            ));
         }
     }
     Ok(overlay.into_batch())

@@ -83,7 +83,7 @@ pub enum ProposeError {
         leader: Option<(ReplicaId, NodeId)>,
     },
     /// The command may yet apply.
-    #[error("the fate of the proposal is unknown")]
+    #[error("the outcome of the Raft proposal is unknown")]
     Unknown,
     /// The group stops on this node. The command was not appended.
     #[error("the group is shutting down on this node")]
@@ -404,7 +404,7 @@ impl Group {
     /// (`stopped_is_still`). Its log stays.
     pub(crate) async fn shutdown(&self) {
         if let Err(error) = self.inner.raft.try_shutdown().await {
-            tracing::error!(group = %self.inner.group, %error, "the group did not stop cleanly");
+            tracing::error!(group = %self.inner.group, %error, "Raft group did not stop cleanly");
         }
         if let Some(watcher) = self.inner.watcher.lock().take() {
             watcher.abort();

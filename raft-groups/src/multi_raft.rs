@@ -148,7 +148,7 @@ impl MultiRaft {
                 // It was stopped.
                 return;
             }
-            tracing::error!(group = %group.id(), replica = %group.replica_id(), ?end, "a group ended by itself");
+            tracing::error!(group = %group.id(), replica = %group.replica_id(), ?end, "Raft group stopped unexpectedly");
             let callback = multi_raft.on_end.read().clone();
             if let Some(callback) = callback {
                 callback(group.id(), group.replica_id(), end);

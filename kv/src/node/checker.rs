@@ -316,8 +316,10 @@ impl Shared {
         );
         tracing::trace!(target: "audit", event = "differs", node = self.identity.node_id, range = range_id);
         match self.first_difference(held, range, verdict).await {
-            Ok(difference) => tracing::error!(range_id, difference, "the first difference between its replicas"),
-            Err(reason) => tracing::warn!(range_id, reason, "the first difference between its replicas was not found"),
+            Ok(difference) => tracing::error!(range_id, difference, "first difference between the range's replicas"),
+            Err(reason) => {
+                tracing::warn!(range_id, reason, "failed to find the first difference between the range's replicas")
+            }
         }
         if verdict.differing.is_empty() {
             return;
@@ -325,10 +327,10 @@ impl Shared {
         let condemned = held.replica.condemn(verdict.differing.clone(), verdict.detail.clone()).await;
         match condemned {
             Ok(()) => {
-                tracing::error!(range_id, replicas = ?verdict.differing, "those that differ from a majority leave service")
+                tracing::error!(range_id, replicas = ?verdict.differing, "removing the replicas that differ from the majority from service")
             }
             Err(error) => {
-                tracing::warn!(range_id, %error, "those that differ are not told to leave service; the next check is")
+                tracing::warn!(range_id, %error, "failed to remove inconsistent replicas from service; the next check retries")
             }
         }
     }

@@ -81,7 +81,7 @@ pub(super) async fn until_clocks_agree(config: &NodeConfig, registry: &Registry,
         tracing::warn!(
             ?pause,
             in_a_row = fencings.in_a_row,
-            "this node's clock was fenced: it waits, and compares clocks, before it serves"
+            "this node's clock was fenced before the restart; comparing clocks before serving"
         );
         config.waiting.tell(|| {
             format!(
@@ -129,7 +129,7 @@ impl Shared {
             held.replica.drop_lease();
         }
         if let Err(error) = count_fencing(&self.hlc, &**self.store.engine()) {
-            tracing::warn!(%error, "that the clock was fenced is not kept");
+            tracing::warn!(%error, "failed to persist the clock-fence marker");
         }
         tracing::trace!(target: "audit", event = "fenced", node = self.identity.node_id);
         self.fenced.send_replace(Some(fault));
@@ -188,7 +188,7 @@ impl Readings<'_> {
             _ => (Comparison::Unknown, None),
         };
         if let (_, Some(disagreement)) = &compared {
-            tracing::warn!(%disagreement, "this node's clock and another one cannot both be right");
+            tracing::warn!(%disagreement, "clock offset to a peer exceeds the error bounds");
         }
         compared
     }

@@ -42,7 +42,7 @@ impl Handler for KvHandler {
     async fn handle(&self, from: NodeId, _class: Class, body: Bytes) -> Result<Bytes, String> {
         let node = self.node.upgrade().ok_or("the node is shutting down")?;
         let request = NodeRequest::decode(body).map_err(|error| format!("unreadable request: {error}"))?;
-        let kind = request.kind.ok_or("a request of an unknown kind; is a node of a newer version about?")?;
+        let kind = request.kind.ok_or("unknown request type; the sender may run a newer version")?;
         let answer = match kind {
             NodeRequestKind::Batch(batch) => match node.serve_remote(from, batch).await {
                 Ok(response) => NodeAnswerKind::Batch(node.with_descriptor(from, response)),

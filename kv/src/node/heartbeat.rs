@@ -27,7 +27,7 @@ impl Shared {
         if node.node_id == self.identity.node_id || !self.registry.learn(node) {
             return;
         }
-        tracing::info!(node = node.node_id, address = node.address, "node met");
+        tracing::info!(node = node.node_id, address = node.address, "discovered a node");
         self.transport.set_address(NodeId(node.node_id), node.address.clone());
         // At once: a node that restarts elsewhere before its next heartbeat is found by nobody, and must find them.
         self.keep_hints().await;
@@ -114,7 +114,9 @@ impl Shared {
         hints.save(&mut batch);
         match self.store.write(batch).and_then(|()| self.store.sync_engine()).await {
             Ok(()) => *kept = hints,
-            Err(error) => tracing::warn!(error = &error as &dyn std::error::Error, "hints were not kept"),
+            Err(error) => {
+                tracing::warn!(error = &error as &dyn std::error::Error, "failed to persist the addresses of peers")
+            }
         }
     }
 }
@@ -172,7 +174,7 @@ pub(super) async fn watch_disk(shared: Arc<Shared>) {
         match shared.tasks.blocking(move || disk.look()).await {
             Ok(true) => shared.shed_leases().await,
             Ok(false) => {}
-            Err(error) => tracing::warn!(%error, "the disk's free space is not known"),
+            Err(error) => tracing::warn!(%error, "failed to read the free disk space"),
         }
         // The store takes note of a failure by itself.
         let (engine, is_full) = (shared.store.engine().clone(), shared.store.disk().is_full().is_some());

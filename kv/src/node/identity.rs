@@ -53,11 +53,7 @@ pub(super) async fn establish(
     }
     let (cluster, own) = (registry.cluster().get().replication_factor, config.settings.replication_target);
     if cluster != own {
-        tracing::warn!(
-            cluster,
-            own,
-            "the cluster keeps another number of copies than this node was started with, which counts for nothing"
-        );
+        tracing::warn!(cluster, own, "ignoring --replication-factor, which differs from the cluster's");
     }
     Ok(identity)
 }
@@ -129,8 +125,8 @@ async fn join(config: &NodeConfig, addresses: &[String]) -> Joined {
             }
             match answer.map_err(|error| error.to_string()).and_then(read_joined) {
                 Ok(joined) => return joined,
-                Err(reason) if rounds % 50 == 10 => tracing::info!(address, reason, "not joined yet"),
-                Err(reason) => tracing::debug!(address, reason, "not joined yet"),
+                Err(reason) if rounds % 50 == 10 => tracing::info!(address, reason, "waiting to join the cluster"),
+                Err(reason) => tracing::debug!(address, reason, "waiting to join the cluster"),
             }
         }
         rounds += 1;

@@ -136,7 +136,10 @@ impl InitHandler {
                 return Ok(());
             }
             if !must_wait && began.elapsed() >= PEER_PATIENCE {
-                tracing::warn!(?unreachable, "founding a cluster without knowing whether these --join peers have one");
+                tracing::warn!(
+                    ?unreachable,
+                    "initializing a cluster, although these unreachable --join peers may already have one"
+                );
                 return Ok(());
             }
             tokio::time::sleep(PROBE_PAUSE).await;

@@ -117,6 +117,8 @@ impl Shared {
         } else {
             self.ask_node(node, NodeRequestKind::PrepareMerge(right.clone()), CATCH_UP_TIMEOUT).await.map(drop)
         };
-        prepared.inspect_err(|reason| tracing::info!(range = right.range_id, node, reason, "not ready for a merge"))
+        prepared.inspect_err(|reason| {
+            tracing::info!(range = right.range_id, node, reason, "replica is not ready for a range merge")
+        })
     }
 }

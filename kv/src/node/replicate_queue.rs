@@ -103,7 +103,7 @@ pub(super) async fn process(shared: &Shared, held: &Held) {
             if names_former_voter(held)
                 && let Err(reason) = sync_descriptor(shared, held, held.replica.descriptor(), |_| false).await
             {
-                tracing::info!(range_id, %reason, "a former voter stays in the descriptor");
+                tracing::info!(range_id, %reason, "failed to remove a former voter from the range descriptor");
             }
             break;
         };
@@ -141,7 +141,7 @@ pub(super) async fn process(shared: &Shared, held: &Held) {
                     Ok(Next::Look) => {}
                     Ok(Next::Leave) => return,
                     Err(reason) => {
-                        tracing::info!(range_id, reason, "placement did not get through");
+                        tracing::info!(range_id, reason, "placement action failed");
                         break;
                     }
                 }
@@ -328,7 +328,7 @@ async fn hand_over(shared: &Shared, descriptor: &RangeDescriptor, may: impl Fn(u
         |node| Some(zones.as_ref()?.at(&descriptor.start).lease_preferences.rank(&shared.registry.locality(node)?));
     heirs.sort_by_key(|replica| (shared.registry.membership(replica.node_id), rank(replica.node_id)));
     let heir = heirs.first();
-    let Some(heir) = heir else { return Err("nobody is there to hand the lease to".to_owned()) };
+    let Some(heir) = heir else { return Err("no live voter can take the lease".to_owned()) };
     let transfer = TransferLease { key: descriptor.start.clone(), target_node: heir.node_id };
     shared.send_one(RequestKind::TransferLease(transfer)).await.map(|_| ()).map_err(|error| error.to_string())
 }

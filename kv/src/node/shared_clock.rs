@@ -45,7 +45,7 @@ impl Node {
         shared.read_and_share_clock(0).await?;
         if shared.clock_identities().any(|other| !other.is_empty() && other != shared.descriptor.clock_identity) {
             tracing::info!(
-                "other nodes may take their clock for the only one: this node waits until they cannot any more"
+                "waiting for the other nodes to enable commit wait, because this node uses a different clock"
             );
             shared.hlc.wait_until_past(until).await.map_err(|error| clock_error(0, &error))?;
         }

@@ -22,7 +22,10 @@ pub(super) fn finish(look: &Look<'_>) -> Option<Decision> {
     let is_absent = |id: &u64| !is_counted(id) && !range.raft_learners.contains(id);
     let absent: Vec<u64> = learners.union(&look.non_voters).copied().filter(is_absent).collect();
     if !absent.is_empty() {
-        return Some(Decision::new(Action::JoinLearners { replicas: absent }, "an announced copy is not in Raft yet"));
+        return Some(Decision::new(
+            Action::JoinLearners { replicas: absent },
+            "a new replica is not in the Raft group yet",
+        ));
     }
     if range.is_joint {
         return Some(end_joint(look));
@@ -66,7 +69,7 @@ pub(super) fn give_up(look: &Look<'_>) -> Option<Decision> {
     let is_hopeless = |id: &u64| !look.view_of(*id).is_some_and(choose::takes_copies);
     let hopeless: Vec<u64> = stuck.iter().copied().filter(is_hopeless).collect();
     if !hopeless.is_empty() {
-        let reason = "the learner gets nowhere, and its node takes no copies";
+        let reason = "the learner is not catching up, and its node accepts no replicas";
         return Some(Decision::new(Action::DropLearners { replicas: hopeless }, reason));
     }
     let promising = choose::promising(look).len();
@@ -74,7 +77,7 @@ pub(super) fn give_up(look: &Look<'_>) -> Option<Decision> {
         let replicas = stuck.into_iter().take(promising).collect();
         return Some(Decision::new(
             Action::DropLearners { replicas },
-            "the learner gets nowhere, and there are other nodes",
+            "the learner is not catching up, and other nodes are available",
         ));
     }
     let lost = look.lost_voters().len();
@@ -107,7 +110,7 @@ pub(super) fn promote(look: &Look<'_>) -> Option<Decision> {
         let is_better = wanted.len() <= look.voters.len() || !wanted.len().is_multiple_of(2);
         if is_better && wanted != look.voters {
             let replaces = !wanted.is_superset(&look.voters);
-            let reason = if replaces { "a copy is replaced" } else { "the learners have caught up" };
+            let reason = if replaces { "a replica is replaced" } else { "the learners have caught up" };
             return Some(Decision::new(Action::ChangeVoters { voters: wanted.into_iter().collect() }, reason));
         }
         ready.pop_last();

@@ -89,10 +89,10 @@ pub struct Plan {
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PlanError {
     /// The surveys do not belong together.
-    #[error("the surveys are of different clusters")]
+    #[error("the collect-info files are from different clusters")]
     DifferentClusters,
     /// A node was surveyed twice.
-    #[error("there are two surveys of n{0}")]
+    #[error("there are two collect-info files for n{0}")]
     Twice(u64),
     /// Nothing can be found without it.
     #[error("no surveyed node has a replica of a range that holds the directory or the catalog")]

@@ -74,7 +74,7 @@ impl Replica {
         match self.propose(command, held, latches, Vec::new()).await? {
             ProposalOutcome::Applied => Ok(right_range_id),
             ProposalOutcome::Rejected => Err(self.not_leaseholder(0)),
-            ProposalOutcome::Unknown => Err(self.ambiguous("the split was proposed, and its fate is not known")),
+            ProposalOutcome::Unknown => Err(self.ambiguous("the outcome of the proposed split is unknown")),
         }
     }
 
@@ -179,7 +179,7 @@ impl Replica {
             ProposalOutcome::Applied => Ok(()),
             ProposalOutcome::Rejected => Err(self.not_leaseholder(0)),
             ProposalOutcome::Unknown => {
-                Err(self.ambiguous("the descriptor change was proposed, and its fate is not known"))
+                Err(self.ambiguous("the outcome of the proposed range descriptor change is unknown"))
             }
         }
     }

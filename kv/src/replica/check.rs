@@ -142,7 +142,7 @@ impl Replica {
         match self.propose(command, held, latches, Vec::new()).await? {
             ProposalOutcome::Applied => Ok(()),
             ProposalOutcome::Rejected => Err(self.not_leaseholder(0)),
-            ProposalOutcome::Unknown => Err(self.ambiguous("a check was proposed, and its fate is not known")),
+            ProposalOutcome::Unknown => Err(self.ambiguous("the outcome of the proposed consistency check is unknown")),
         }
     }
 

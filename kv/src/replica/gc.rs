@@ -177,7 +177,7 @@ impl Replica {
     /// apply yet.
     async fn in_time(&self, step: impl Future<Output = Result<(), KvError>>) -> Result<(), KvError> {
         let timeout = self.settings.request_timeout();
-        let late = |_| Err(self.ambiguous("a step of upkeep took too long"));
+        let late = |_| Err(self.ambiguous("range maintenance timed out"));
         tokio::time::timeout(timeout, step).await.unwrap_or_else(late)
     }
 
@@ -242,7 +242,7 @@ impl Replica {
         match outcome {
             ProposalOutcome::Applied => Ok(()),
             ProposalOutcome::Rejected => Err(self.not_leaseholder(0)),
-            ProposalOutcome::Unknown => Err(self.ambiguous("it was proposed, and its fate is not known")),
+            ProposalOutcome::Unknown => Err(self.ambiguous("the outcome of the proposed command is unknown")),
         }
     }
 

@@ -573,7 +573,7 @@ impl Replica {
             return Err(self.not_leaseholder(0));
         }
         if let Err(error) = proposer.transfer_leadership(target.replica_id.into()).await {
-            tracing::info!(range = self.range_id, %error, "the lease was transferred, leadership not yet");
+            tracing::info!(range = self.range_id, %error, "transferred the lease, but failed to transfer Raft leadership");
         }
         Ok(())
     }

@@ -361,7 +361,7 @@ impl Replica {
     }
 
     pub(super) fn engine_failed(&self, error: &EngineError) -> KvError {
-        tracing::error!(range = self.range_id, %error, "the engine failed under a request");
+        tracing::error!(range = self.range_id, %error, "storage engine failed during a request");
         self.events.engine_failed(error);
         match error {
             // This node is about to exit, and another replica can serve the request.
@@ -472,7 +472,7 @@ impl Replica {
                 Ok(Round::Again)
             }
             (ProposalOutcome::Unknown, _) => {
-                Err(self.ambiguous("the replica was closed while the command was on its way"))
+                Err(self.ambiguous("the replica was closed while the command was being replicated"))
             }
         }
     }

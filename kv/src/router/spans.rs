@@ -16,7 +16,7 @@ pub(crate) fn span_of(header: &BatchHeader, request: &Request) -> Result<Span, K
         _ => Err(KvError::invalid("a request to a transaction's record names no anchor")),
     };
     match request.kind.as_ref() {
-        None => Err(KvError::invalid("a request of an unknown kind; is a node of a newer version about?")),
+        None => Err(KvError::invalid("unknown request type; the sender may run a newer version")),
         Some(RequestKind::Get(get)) => point(&get.key),
         Some(RequestKind::Scan(scan)) => Ok(Span { start: scan.start.clone(), end: scan.end.clone() }),
         Some(RequestKind::Put(put)) => point(&put.key),

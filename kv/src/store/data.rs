@@ -65,7 +65,7 @@ impl Steps {
         E: Send + 'static,
     {
         if !self.disk.has_room() {
-            tracing::warn!("the store waits for disk space before it goes on with what it installs or clears");
+            tracing::warn!("waiting for disk space to install a snapshot or clear a range");
             while !self.disk.has_room() {
                 tokio::time::sleep(ROOM_PAUSE).await;
             }

@@ -96,7 +96,7 @@ impl DiskGuard {
             return true;
         }
         if let Err(error) = self.look() {
-            tracing::warn!(%error, "the ballast was not given up");
+            tracing::warn!(%error, "failed to remove the ballast file");
         }
         has_room()
     }

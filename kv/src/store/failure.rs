@@ -32,7 +32,7 @@ impl Failure {
             let is_first = failed.is_none();
             if is_first {
                 let words = words();
-                tracing::error!(words, "the store cannot go on: nothing is served from it any more");
+                tracing::error!(words, "the store cannot go on and has stopped serving");
                 *failed = Some(words);
             }
             is_first

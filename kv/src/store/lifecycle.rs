@@ -139,7 +139,7 @@ impl Store {
             let Some(store) = this.upgrade() else { return };
             match end {
                 GroupEnd::Refused(words) => {
-                    tracing::warn!(range = group.0, words, "a replica's group ended, and is started again");
+                    tracing::warn!(range = group.0, words, "restarting a replica's Raft group after it stopped");
                     store.ask(Work::Restart { range_id: group.0, replica_id: replica.0 });
                 }
                 GroupEnd::Failed(words) => {
@@ -339,7 +339,7 @@ impl Store {
             && let Err(error) = group.campaign().await
         {
             // It ended at once. What becomes of it is its supervisor's; the others stand for election without it.
-            tracing::warn!(range = range_id, %error, "the right side of a split does not stand for election");
+            tracing::warn!(range = range_id, %error, "failed to start an election in the new range after a split");
         }
         Ok(())
     }

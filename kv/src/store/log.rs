@@ -124,7 +124,7 @@ impl Proposer for Log {
     async fn transfer_leadership(&self, to: ReplicaId) -> Result<(), GroupError> {
         match self.group() {
             Some(group) => group.transfer_leadership(to).await,
-            None => Err(GroupError::Stopped("the replica is gone, or hibernates".to_owned())),
+            None => Err(GroupError::Stopped("the replica was removed or is hibernating".to_owned())),
         }
     }
 }

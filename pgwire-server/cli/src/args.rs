@@ -401,7 +401,7 @@ fn parse_clock_error(text: &str) -> Result<ClockError, String> {
 fn parse_replication_factor(text: &str) -> Result<usize, String> {
     match text.parse() {
         Ok(copies @ (1 | 3 | 5 | 7 | 9)) => Ok(copies),
-        _ => Err("expected 1, 3, 5, 7 or 9: an even number of copies survives no more than one fewer".to_owned()),
+        _ => Err("expected 1, 3, 5, 7 or 9: an even number of replicas tolerates no additional failure".to_owned()),
     }
 }
 

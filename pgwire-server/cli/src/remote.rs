@@ -42,7 +42,7 @@ impl Remote {
     pub async fn ask(&self, request: NodeRequestKind) -> Result<NodeAnswerKind> {
         let body = NodeRequest::encode_kind(request);
         let answer = self.transport.call_address(&self.address, Class::Kv, body, TIMEOUT).await;
-        let answer = answer.with_context(|| format!("the node on {} did not take the order", self.address))?;
+        let answer = answer.with_context(|| format!("request to the node at {} failed", self.address))?;
         match NodeAnswer::decode(answer)?.kind {
             Some(NodeAnswerKind::Error(error)) => {
                 bail!("{}", error.kind.map_or_else(|| "refused".to_owned(), |error| error.to_string()))
@@ -54,6 +54,6 @@ impl Remote {
 
     /// The node is of another version.
     pub fn strange(&self) -> anyhow::Error {
-        anyhow!("the node on {} answered with something else: is it of another version?", self.address)
+        anyhow!("unexpected response from the node at {}; it may run a different version", self.address)
     }
 }

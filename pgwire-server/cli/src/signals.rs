@@ -14,13 +14,13 @@ use pgwire_server::node::Runtimes;
 pub(super) async fn stop_signal() -> Result<()> {
     tokio::select! {
         terminated = terminate_signal() => terminated,
-        interrupted = tokio::signal::ctrl_c() => interrupted.context("signals cannot be received"),
+        interrupted = tokio::signal::ctrl_c() => interrupted.context("failed to install a signal handler"),
     }
 }
 
 /// Returns on SIGTERM.
 pub(super) async fn terminate_signal() -> Result<()> {
-    signal(SignalKind::terminate()).context("signals cannot be received")?.recv().await;
+    signal(SignalKind::terminate()).context("failed to install a signal handler")?.recv().await;
     Ok(())
 }
 
@@ -47,5 +47,5 @@ pub(super) fn terminal_closed(runtimes: &Runtimes) -> Result<impl Future<Output 
 
 fn catch_hangups(runtimes: &Runtimes) -> Result<Signal> {
     let _context = runtimes.clients.enter();
-    signal(SignalKind::hangup()).context("signals cannot be received")
+    signal(SignalKind::hangup()).context("failed to install a signal handler")
 }

@@ -20,7 +20,7 @@ use pgwire_server::node::{
 
 pub(super) fn run_single(start: Start) -> Result<()> {
     if !start.join.is_empty() {
-        bail!("a single node joins nobody: leave --join out, or use `meridian start`");
+        bail!("start-single-node does not accept --join: leave --join out, or use `meridian start`");
     }
     run_node(start, Beginning::Bootstrap)
 }
@@ -136,9 +136,9 @@ fn credentials(start: &Start) -> Result<Access> {
 /// Each commit waits for about as long as the clock's interval is wide, unless all nodes read that one clock.
 fn announce_clock_error(time: &NodeTime, is_shared: bool) {
     let error = error_bound(time.now());
-    tracing::info!(source = time.source(), bound_us = error.as_micros(), "the error bound of the clock");
+    tracing::info!(source = time.source(), bound_us = error.as_micros(), "clock error bound");
     if is_shared {
-        tracing::info!("all nodes read this host's clock: commits wait for nothing until one runs elsewhere");
+        tracing::info!("commit wait is disabled while all nodes share this host's clock");
     } else if error >= Duration::from_millis(50) {
         tracing::warn!(
             "clock error bound {} ms: each commit waits up to {} ms before it is acknowledged. Have a time daemon such as \

@@ -237,7 +237,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// Ends a connection in the middle of whose message something panicked, outside what a statement's own panic is an error of: what
     /// state the conversation is in is not known. The panic's hook has said where it was.
     async fn end_after_panic(&mut self) -> Result<(), WireError> {
-        tracing::error!("a connection panicked and is ended");
+        tracing::error!("closing a client connection after a panic");
         self.end_with(&SqlError::new(INTERNAL_ERROR, "internal error")).await
     }
 
@@ -427,7 +427,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             _ => PROTOCOL_VIOLATION,
         };
         self.disconnect = Disconnect::Fatal;
-        tracing::info!(%error, "a client broke the protocol");
+        tracing::info!(%error, "protocol violation by a client");
         self.framed.send(&backend::error("FATAL", &SqlError::new(code, error.to_string())));
         let _ = self.framed.flush().await;
     }

@@ -249,7 +249,7 @@ impl StartingNode {
         let sql = BoundedListener::bind(sql_addr, files.sql_sockets()).await;
         let sql = sql.with_context(|| format!("cannot listen for clients on {sql_addr}"))?;
         let http = self.http.spawn("bind", BoundedListener::bind(http_addr, files.http_sockets())).await?;
-        Ok((sql, http.with_context(|| format!("cannot listen on {http_addr}"))?))
+        Ok((sql, http.with_context(|| format!("cannot listen for HTTP on {http_addr}"))?))
     }
 
     /// Starts answering SQL clients and reload requests, neither of which may wait for the cluster.
@@ -498,7 +498,7 @@ impl RunningNode {
             self.raft_tasks.stop().await;
         };
         if tokio::time::timeout(ABANDON_TIMEOUT, ending).await.is_err() {
-            tracing::warn!("something still runs that does not end: the process ends without it");
+            tracing::warn!("timed out waiting for tasks to stop; exiting anyway");
         }
     }
 

@@ -23,7 +23,7 @@ async fn clients_are_refused_before_init_and_wait_right_after_it() -> Result<()>
     let data = TempDir::new()?;
     let join = format!("--join=127.0.0.1:{}", free_ports::<1>()[0]);
     let node = Node::launch(meridian(), data.path(), &["start", "--insecure", "--log=info", &join])?;
-    node.logged("not joined yet").await?;
+    node.logged("waiting to join the cluster").await?;
 
     let error = node.log_in("postgres", "postgres").await.expect_err("there is no cluster");
     assert_eq!(error.code(), Some(&SqlState::CANNOT_CONNECT_NOW), "{error:?}");

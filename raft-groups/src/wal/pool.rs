@@ -50,7 +50,7 @@ impl Drop for Pool {
         if let Some(Maker { ask, thread }) = self.maker.take() {
             drop(ask);
             if thread.join().is_err() {
-                tracing::warn!("the thread that makes spare segment files panicked");
+                tracing::warn!("the thread that preallocates Raft log segments panicked");
             }
         }
     }
@@ -155,7 +155,7 @@ fn start_maker(shared: Arc<Shared>) -> io::Result<Maker> {
             }
             match shared.make(shared.segment_bytes) {
                 Ok(spare) => shared.spares.lock().push(spare),
-                Err(error) => tracing::warn!(%error, "no spare segment file could be made for the log"),
+                Err(error) => tracing::warn!(%error, "failed to preallocate a Raft log segment"),
             }
         }
     })?;

@@ -127,7 +127,7 @@ fn take_chain(files: &mut Vec<Found>) -> Result<VecDeque<Found>, WalError> {
     };
     // A segment whose own header is damaged, and that has batches which vouch for it.
     if let Some(headless) = files.iter().find(|found| found.scan.headless_sequence.is_some_and(|at| at >= oldest)) {
-        return Err(damaged(headless, "the segment's header is damaged, and a batch vouches for it"));
+        return Err(damaged(headless, "the header of a synced segment is damaged"));
     }
     Ok(chain)
 }
@@ -135,7 +135,7 @@ fn take_chain(files: &mut Vec<Found>) -> Result<VecDeque<Found>, WalError> {
 /// Takes the newest segment and those it follows, back to the one of sequence number `oldest`.
 fn take_back_to(files: &mut Vec<Found>, newest: Found, oldest: u64) -> Result<VecDeque<Found>, WalError> {
     if let Some(later) = newest.scan.later_header {
-        let detail = format!("the batch here fails its checks, and the one at {later} vouches for it");
+        let detail = format!("the batch is damaged, although the one at {later} shows that it was synced");
         return Err(damaged(&newest, &detail));
     }
     let mut chain = VecDeque::new();
@@ -149,7 +149,7 @@ fn take_back_to(files: &mut Vec<Found>, newest: Found, oldest: u64) -> Result<Ve
             detail: format!("it follows segment {}, which is missing or damaged at its head", link.sequence),
         })?;
         if current.scan.end < link.end {
-            return Err(damaged(&current, &format!("the batch here fails its checks, and {name} vouches for it")));
+            return Err(damaged(&current, &format!("the batch is damaged, although {name} shows that it was synced")));
         }
         current.scan.end = link.end;
     }

@@ -72,7 +72,7 @@ impl Writer {
                 if matches!(error, WalError::Closed) {
                     return self.stop(items, &error, Lifecycle::Closed);
                 }
-                tracing::error!(%error, cause = ?std::error::Error::source(&error), "the log failed: aborting");
+                tracing::error!(%error, cause = ?std::error::Error::source(&error), "Raft log failed: aborting");
                 std::process::abort();
             }
             finish::answer(&mut items, &Ok(()));
@@ -98,7 +98,7 @@ impl Writer {
 
     /// Answers everyone with the error, those still queued too.
     fn stop(self, mut items: Vec<Item>, error: &WalError, lifecycle: Lifecycle) {
-        tracing::warn!(%error, ?lifecycle, "the log stops");
+        tracing::warn!(%error, ?lifecycle, "Raft log stopped");
         items.extend(self.shared.queue.halt());
         finish::answer(&mut items, &Err(error.clone()));
         self.leave(lifecycle);
@@ -160,7 +160,7 @@ impl Writer {
             }
             Err(error) if error.kind() == io::ErrorKind::StorageFull => {
                 if !counters.waits_for_space.swap(true, Ordering::Relaxed) {
-                    tracing::warn!("the disk is full: the log waits for space");
+                    tracing::warn!("the disk is full: Raft log writes are waiting for space");
                 }
                 // Who closes the log does not wait for someone to free space.
                 self.shared.queue.refusal().map_or(Ok(None), Err)

@@ -146,7 +146,10 @@ impl ColumnCache {
         let file = size.file.as_ref().filter(|room| room.capacity_bytes > 0 && size.memory_bytes > 0);
         let file = file.and_then(|room| {
             let made = ColumnFile::create(room);
-            made.inspect_err(|error| tracing::warn!(%error, "the column cache does without a file")).ok()
+            made.inspect_err(
+                |error| tracing::warn!(%error, "failed to create the column cache file; caching in memory only"),
+            )
+            .ok()
         });
         ColumnCache { capacity_bytes: size.memory_bytes, pages: Mutex::default(), file, tasks }
     }

@@ -229,7 +229,7 @@ impl Notifications {
                         continue;
                     }
                 }
-                Err(error) => tracing::info!(%error, "the queue of notifications is not read yet"),
+                Err(error) => tracing::info!(%error, "failed to read the notification queue; will retry"),
             }
             let _ = tokio::time::timeout(self.poll_interval, self.peers.nudged()).await;
         }
@@ -274,7 +274,7 @@ async fn trim(node: Weak<Notifications>, mut below: u64, retention: Duration) {
         match trimmed {
             Ok(()) if untrimmed.take_if(|highest| *highest == below).is_some() => return,
             Ok(()) => {}
-            Err(error) => tracing::info!(%error, "old notifications are not deleted yet"),
+            Err(error) => tracing::info!(%error, "failed to delete old notifications; will retry"),
         }
         below = untrimmed.unwrap_or(below);
     }

@@ -323,7 +323,7 @@ impl ClusterSettings {
         let mut values = self.own.clone();
         for SettingRow { name, value } in &rows {
             if let Err(error) = values.set(name, value) {
-                tracing::warn!(name, value, %error, "a cluster setting is not understood");
+                tracing::warn!(name, value, %error, "ignoring an unknown or invalid cluster setting");
             }
         }
         *self.known.write() = Known { rows, values };

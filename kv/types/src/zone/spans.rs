@@ -66,7 +66,7 @@ impl Zones {
             let (mut zone, behind) = (Zone::clone(zones.at(&start)), zones.at(&end).clone());
             for (name, value) in &options {
                 if let Err(error) = zone.set(name, value) {
-                    tracing::warn!(%error, "a zone configuration is not understood");
+                    tracing::warn!(%error, "ignoring an unknown or invalid zone configuration variable");
                 }
             }
             zones.by_start.extend([(start, Arc::new(zone)), (end, behind)]);

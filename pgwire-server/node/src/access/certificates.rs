@@ -92,7 +92,7 @@ fn named(mut params: CertificateParams, name: &str, days: i64) -> CertificatePar
 
 fn issue(directory: &Path, authority_key: &Path, stem: &str, mut params: CertificateParams) -> Result<()> {
     let signer = KeyPair::try_from(pem::parse(read(authority_key)?)?.contents())
-        .context("the authority's key cannot be read")?;
+        .context("cannot parse the CA key in --ca-key")?;
     let authority = X509Certificate::from_pem(read(&directory.join("ca.crt"))?)?;
     let is_its_key = authority.public_key_data() == signer.der_bytes()
         && authority.subject_common_name().as_deref() == Some(AUTHORITY_NAME);

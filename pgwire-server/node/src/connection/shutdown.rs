@@ -55,7 +55,7 @@ impl Shutdown {
     /// Returns once all have left; those who do not hear it are not waited for.
     pub async fn all_left(&self) {
         if tokio::time::timeout(SHUTDOWN_TIMEOUT, self.0.closed()).await.is_err() {
-            tracing::info!(clients = self.0.receiver_count(), "some clients have not left in time");
+            tracing::info!(clients = self.0.receiver_count(), "timed out waiting for clients to disconnect");
         }
     }
 }

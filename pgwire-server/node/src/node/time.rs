@@ -116,7 +116,9 @@ impl NodeTime {
         match node.solitude().await {
             Ok(Some(solitude)) => _ = self.solitude.set(solitude),
             Ok(None) => return,
-            Err(error) => return tracing::warn!(%error, "whether this node is alone is not known: commits wait"),
+            Err(error) => {
+                return tracing::warn!(%error, "failed to check whether this is the only node; commit wait stays enabled");
+            }
         }
         // Its timestamps so far lie ahead by the bound that it had. A clock that fails is for the node to tell of.
         if let Ok(newest) = node.hlc().now() {

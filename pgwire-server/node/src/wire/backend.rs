@@ -15,7 +15,7 @@ const MAX_FIELD_BYTES: usize = 8 << 10;
 pub fn append<M: Message>(out: &mut BytesMut, message: &M, encoding: Encoding) {
     let before = out.len();
     if let Err(error) = message.encode(out) {
-        tracing::error!(%error, "a message was not sent");
+        tracing::error!(%error, "failed to encode a message to a client");
         out.truncate(before);
     } else if !encoding.is_verbatim() {
         convert_strings(out, before, encoding);

@@ -300,7 +300,7 @@ impl Link {
             }
             Some(Frame { content: Some(Content::Refusal(reason)), .. }) => Err(reason.into()),
             Some(Frame { content: Some(Content::ClockRefusal(reason)), .. }) => Err(Why { reason, by_clock: true }),
-            _ => Err("the peer did not greet".into()),
+            _ => Err("the peer did not complete the handshake".into()),
         }
     }
 
@@ -357,7 +357,7 @@ impl Link {
         match frame.content {
             Some(Content::Answer(body)) => Ok(body),
             Some(Content::Refusal(reason)) => Err(NetworkError::Refused { node, reason }),
-            _ => Err(self.lost("the peer answered with something else")),
+            _ => Err(self.lost("unexpected handshake response from the peer")),
         }
     }
 

@@ -66,7 +66,7 @@ pub(super) fn start(inner: Arc<Inner>, listener: BoundedListener) {
         });
     drop(tasks.spawn("rpc server", async move {
         if let Err(error) = serving.await {
-            tracing::error!(%error, "the rpc server ended");
+            tracing::error!(%error, "RPC server stopped");
         }
     }));
 }

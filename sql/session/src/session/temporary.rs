@@ -51,7 +51,7 @@ impl Session {
             failed => failed,
         };
         if let Err(error) = dropped {
-            tracing::info!(%error, schema = name, "temporary tables are not dropped yet");
+            tracing::info!(%error, schema = name, "failed to drop temporary tables; will retry");
             self.roll_back().await;
         }
     }

@@ -358,7 +358,7 @@ impl Session {
                     match shared.clear_index(table, index, Timestamp::MIN).await {
                         Ok(_) => break,
                         Err(error) if attempt < CLEAR_ATTEMPTS => {
-                            tracing::info!(%error, table, index, "an abandoned index is not cleared yet");
+                            tracing::info!(%error, table, index, "failed to clear an abandoned index; will retry");
                         }
                         Err(error) => tracing::warn!(%error, table, index, "an abandoned index could not be cleared"),
                     }

@@ -47,7 +47,7 @@ impl Shared {
         }
         for index in dropped::list(&self.database).await? {
             if let Err(error) = self.clear_if_expired(index).await {
-                tracing::info!(%error, ?index, "a dropped index is not cleared yet");
+                tracing::info!(%error, ?index, "failed to clear a dropped index; will retry");
             }
         }
         staged::drop_abandoned(&self.database).await?;

@@ -78,7 +78,7 @@ impl Shared {
         }
         for table in due {
             if let Err(error) = self.analyze(table.clone(), self.database.now()?.minus(LAG), None).await {
-                tracing::info!(%error, table = table.name, "a table was not analyzed");
+                tracing::info!(%error, table = table.name, "automatic ANALYZE failed");
             } else if let Some(schema) = catalog.schema_by_id(table.schema_id) {
                 let recorder = self.resources.stats.counters.recorder(0, schema.database_id);
                 recorder.add_to_relation((table.id, None), None, &[(sql_stats::Counter::AutoAnalyzes, 1)]);
