@@ -80,6 +80,8 @@ pub struct StatusInfo {
     pub actions: BTreeMap<&'static str, u64>,
     /// How many ranges it leads have fewer voters that answer than they should have voters.
     pub underreplicated: usize,
+    /// How many ranges with a replica here have no quorum of voters on live nodes.
+    pub unavailable: usize,
     /// Why it cannot go on: its process is about to end. `None` while it can.
     pub failure: Option<String>,
     /// The storage call that hangs, while its disk is stalled.
@@ -517,6 +519,7 @@ impl Admin for Shared {
             requests: held.iter().map(|(_, held)| held.replica.served().requests()).sum::<f64>().round() as u64,
             actions: self.maintenance.actions(),
             underreplicated: held.iter().filter(|(_, held)| is_short(held)).count(),
+            unavailable: held.iter().filter(|(_, held)| super::outage::lacks_quorum(self, held)).count(),
             failure: self.store.failure(),
             stall: self.stalls.stall(),
             clock_error: error_bound(self.hlc.interval()),

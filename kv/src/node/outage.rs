@@ -7,6 +7,7 @@ use crate::api::KvError;
 use crate::descriptor::RangeDescriptor;
 use crate::keys;
 use crate::liveness::missing_quorum;
+use crate::store::Held;
 
 /// A range without a quorum that this node can reach.
 #[derive(Clone, Debug, PartialEq)]
@@ -23,6 +24,11 @@ pub struct UnavailableRange {
 pub(super) fn cut_off_from(shared: &Shared, key: &[u8]) -> Option<(Vec<String>, Duration)> {
     let regions = shared.registry.regions.names(&shared.router.lost_voters_at(key)?);
     Some((regions, Duration::from_millis(shared.registry.cluster().get().cut_off_service_ms)))
+}
+
+/// Whether a replica's range has no quorum on live nodes. Such a range has no leader to report it, and may hibernate.
+pub(super) fn lacks_quorum(shared: &Shared, held: &Held) -> bool {
+    held.is_initialized() && missing_quorum(&held.replica.descriptor(), |node| !shared.registry.is_live(node)).is_some()
 }
 
 /// See [`super::Admin::unavailable_ranges`].
