@@ -50,6 +50,11 @@ impl SqlNode {
         self.shared.sessions.all().len()
     }
 
+    /// The memory that statements and sessions have reserved.
+    pub fn reserved_memory_bytes(&self) -> usize {
+        self.shared.resources.memory.reserved_bytes()
+    }
+
     /// Cancels the statement that a session of any node runs, if this is its [`Session::cancel_key`].
     ///
     /// # Errors

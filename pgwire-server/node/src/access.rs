@@ -36,6 +36,7 @@ struct Certificates {
     directory: PathBuf,
     for_nodes: ReloadableTls,
     for_clients: Mutex<ClientTls>,
+    expiries: Mutex<Vec<(&'static str, i64)>>,
     /// Whether other nodes would have accepted them at startup. A single node may use a certificate that suits only clients.
     suit_nodes: bool,
 }
@@ -90,6 +91,11 @@ impl Access {
         self.certificates.as_ref().map(|loaded| loaded.for_nodes.clone())
     }
 
+    /// When the loaded `ca` and `node` certificates expire, in Unix seconds.
+    pub(crate) fn certificate_expiries(&self) -> Vec<(&'static str, i64)> {
+        self.certificates.as_ref().map(|loaded| loaded.expiries.lock().clone()).unwrap_or_default()
+    }
+
     /// Reads the certificates again. Returns whether the node has any.
     ///
     /// # Errors
@@ -113,6 +119,16 @@ impl Access {
     }
 }
 
+/// A file may hold a chain or several authorities. The first to expire counts.
+fn expiries(files: &NodeTls) -> Vec<(&'static str, i64)> {
+    let earliest = |pem: &[u8]| {
+        let parsed = CertificateDer::pem_slice_iter(pem).filter_map(|der| X509Certificate::from_der(der.ok()?).ok());
+        parsed.map(|certificate| certificate.validity_not_after().timestamp()).min()
+    };
+    let named = [("ca", &files.authority), ("node", &files.certificate)];
+    named.into_iter().filter_map(|(name, pem)| Some((name, earliest(pem)?))).collect()
+}
+
 fn flag(certs_dir: &Path) -> String {
     format!("--certs-dir {}", certs_dir.display())
 }
@@ -125,7 +141,13 @@ impl Certificates {
         if let Err(error) = &verified {
             tracing::warn!(%error, "other nodes and `meridian node` may reject this node's certificate");
         }
-        Ok(Certificates { directory: directory.to_owned(), for_nodes, for_clients, suit_nodes: verified.is_ok() })
+        Ok(Certificates {
+            directory: directory.to_owned(),
+            for_nodes,
+            for_clients,
+            expiries: Mutex::new(expiries(files)),
+            suit_nodes: verified.is_ok(),
+        })
     }
 
     fn reload(&self) -> Result<()> {
@@ -137,6 +159,7 @@ impl Certificates {
 
         self.for_nodes.replace(&files)?;
         *self.for_clients.lock() = for_clients;
+        *self.expiries.lock() = expiries(&files);
         Ok(())
     }
 }

@@ -154,7 +154,7 @@ async fn metrics(State(state): State<HttpState>) -> Response {
 
 fn readings(state: &HttpState, observation: Observation) -> Readings {
     let ready = observation.problem().is_none();
-    let Observation { status, live_nodes, jobs, .. } = observation;
+    let Observation { status, nodes, live_nodes, sql_memory_bytes, jobs, .. } = observation;
     let count = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
     let as_gauge = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
     Readings {
@@ -163,6 +163,10 @@ fn readings(state: &HttpState, observation: Observation) -> Readings {
         requests: as_gauge(status.requests),
         actions: status.actions.into_iter().map(|(action, count)| (action, as_gauge(count))).collect(),
         underreplicated: count(status.underreplicated),
+        unavailable: count(status.unavailable),
+        nodes: count(nodes),
+        sql_memory_bytes,
+        disk_full: status.disk_full,
         hibernating: count(status.hibernating),
         disk_free_bytes: i64::try_from(status.free_bytes).unwrap_or(i64::MAX),
         disk_stalled: status.stall.is_some(),

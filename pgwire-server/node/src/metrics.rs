@@ -4,6 +4,8 @@ mod admission;
 mod clients;
 mod jobs;
 mod links;
+mod resources;
+mod sync_latency;
 mod transactions;
 
 use std::sync::Arc;
@@ -22,12 +24,15 @@ use admission::AdmissionMetrics;
 pub use clients::ClientMetrics;
 use jobs::JobMetrics;
 use links::LinkMetrics;
+pub use resources::ResourceMetrics;
 use transactions::TransactionMetrics;
 
 /// The counters of one node.
 pub struct Metrics {
     /// Limits, refusals and reloads.
     pub clients: ClientMetrics,
+    /// Memory, disk and certificates.
+    pub resources: ResourceMetrics,
     registry: Mutex<Registry>,
     connections: Gauge,
     connections_total: Counter,
@@ -39,6 +44,8 @@ pub struct Metrics {
     requests: Gauge,
     actions: Family<ActionLabel, Gauge>,
     underreplicated: Gauge,
+    unavailable: Gauge,
+    nodes: Gauge,
     hibernating: Gauge,
     disk_free_bytes: Gauge,
     disk_stalled: Gauge,
@@ -84,6 +91,14 @@ pub struct Readings {
     pub actions: Vec<(&'static str, i64)>,
     /// Ranges led from here that have too few live voters.
     pub underreplicated: i64,
+    /// Ranges with a replica here that have no quorum.
+    pub unavailable: i64,
+    /// Members of the cluster.
+    pub nodes: i64,
+    /// Memory reserved by statements and sessions.
+    pub sql_memory_bytes: usize,
+    /// Whether writes are refused for lack of space.
+    pub disk_full: bool,
     /// Replicas whose Raft groups are stopped until they are needed.
     pub hibernating: i64,
     /// Free room on the disk.
@@ -128,6 +143,9 @@ impl Metrics {
             requests: Gauge::default(),
             actions: Family::default(),
             underreplicated: Gauge::default(),
+            unavailable: Gauge::default(),
+            nodes: Gauge::default(),
+            resources: ResourceMetrics::default(),
             hibernating: Gauge::default(),
             disk_free_bytes: Gauge::default(),
             disk_stalled: Gauge::default(),
@@ -179,6 +197,13 @@ impl Metrics {
             "Ranges led by this node that have fewer live voters than configured",
             self.underreplicated.clone(),
         );
+        registry.register(
+            "ranges_unavailable",
+            "Ranges with a replica on this node that have no quorum of live voters",
+            self.unavailable.clone(),
+        );
+        registry.register("nodes", "Nodes in the cluster, excluding decommissioned ones", self.nodes.clone());
+        self.resources.register(&mut registry);
         registry.register("replicas_hibernating", "Idle replicas with a stopped Raft group", self.hibernating.clone());
         registry.register("disk_free_bytes", "Free space on the store's disk", self.disk_free_bytes.clone());
         registry.register("disk_stalled", "1 while the disk is stalled, otherwise 0", self.disk_stalled.clone());
@@ -255,6 +280,9 @@ impl Metrics {
             self.actions.get_or_create(&ActionLabel { action }).set(count);
         }
         self.underreplicated.set(readings.underreplicated);
+        self.unavailable.set(readings.unavailable);
+        self.nodes.set(readings.nodes);
+        self.resources.set(readings.sql_memory_bytes, readings.disk_full);
         self.hibernating.set(readings.hibernating);
         self.disk_free_bytes.set(readings.disk_free_bytes);
         self.disk_stalled.set(i64::from(readings.disk_stalled));

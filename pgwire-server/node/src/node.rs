@@ -243,6 +243,15 @@ impl StartingNode {
         }
     }
 
+    /// Creates the metrics, and starts measuring the disk.
+    fn start_metrics(&mut self) -> Arc<Metrics> {
+        let metrics = Metrics::new();
+        metrics.resources.set_memory_limits(self.options.memory.total, self.options.memory.sql);
+        metrics.resources.watch_disk(self.options.data.clone(), &self.clients);
+        self.storage.log_dir = metrics.resources.time_log_syncs(Arc::clone(&self.storage.log_dir));
+        metrics
+    }
+
     /// Binds the SQL port and the HTTP port.
     async fn bind(&self) -> Result<(BoundedListener, BoundedListener)> {
         let NodeOptions { sql_addr, http_addr, files, .. } = self.options;
@@ -297,13 +306,13 @@ impl StartingNode {
     ///
     /// # Errors
     /// When the cluster refuses it, or a port is taken.
-    pub async fn serve(self) -> Result<RunningNode> {
+    pub async fn serve(mut self) -> Result<RunningNode> {
         let (sql_listener, http_listener) = self.bind().await?;
         let (sql_addr, http_addr) = (sql_listener.address(), http_listener.address());
         let transport = self.seen_transport();
         let settings = self.options.sql_settings(&*self.storage.dir);
         // From here on those who watch the node hear what it waits for.
-        let (metrics, waiting) = (Metrics::new(), Waiting::default());
+        let (metrics, waiting) = (self.start_metrics(), Waiting::default());
         let connections = self.clients.scope();
         let sql_port = self.start_sql_port(sql_listener, &waiting, &metrics, &connections);
         let http_state = self.start_http_port(http_listener, &waiting, &metrics);

@@ -7,7 +7,7 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::support::Node;
+use crate::support::{Node, eventually};
 
 const SINGLE_NODE: [&str; 3] = ["start-single-node", "--insecure", "--fault-hooks"];
 
@@ -18,6 +18,12 @@ async fn http(node: &Node, request: &str) -> Result<String> {
     let mut response = String::new();
     stream.read_to_string(&mut response).await?;
     Ok(response)
+}
+
+/// The value of a series, named without the prefix.
+pub async fn metric(node: &Node, series: &str) -> Result<f64> {
+    let (text, prefix) = (http(node, "GET /metrics").await?, format!("meridian_{series} "));
+    Ok(text.lines().find_map(|line| line.strip_prefix(&prefix)).context(prefix.clone())?.parse()?)
 }
 
 /// Polls `/health` until the response contains `expected`.
@@ -88,4 +94,38 @@ async fn a_cut_off_region_is_ready_only_for_stale_reads() -> Result<()> {
     assert!(http(&second, "GET /health/stale-reads").await?.contains("200 OK"));
     second.connect().await?.batch_execute("SELECT 1").await?;
     Ok(())
+}
+
+#[tokio::test]
+async fn metrics_show_memory_disk_and_slow_syncs() -> Result<()> {
+    let data = TempDir::new()?;
+    let node = Node::start_with(data.path(), &[&SINGLE_NODE[..], &["--memory-mib=1024"]].concat()).await?;
+    assert_eq!(metric(&node, "memory_limit_bytes").await? as u64, 1 << 30);
+    assert_eq!(metric(&node, "sql_memory_limit_bytes").await? as u64, 64 << 20);
+    assert!(metric(&node, "memory_resident_bytes").await? > 1e6 || !cfg!(target_os = "linux"));
+    assert!(metric(&node, "disk_capacity_bytes").await? >= metric(&node, "disk_free_bytes").await?);
+
+    let before = metric(&node, "raft_log_sync_seconds_sum").await?;
+    http(&node, "POST /faults/disk?sync_delay_us=50000").await?;
+    node.connect().await?.batch_execute("CREATE TABLE t (id int)").await?;
+    assert!(metric(&node, "raft_log_sync_seconds_sum").await? >= before + 0.05);
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_last_of_three_nodes_reports_unavailable_ranges() -> Result<()> {
+    let home = TempDir::new()?;
+    let first = Node::start(&home.path().join("1")).await?;
+    let join = ["start", "--insecure", "--join", &first.rpc_address()];
+    let second = Node::start_with(&home.path().join("2"), &join).await?;
+    let third = Node::start_with(&home.path().join("3"), &join).await?;
+    let reads = async |node: &Node, series: &str, wanted: u64| {
+        metric(node, series).await.is_ok_and(|value| value as u64 == wanted)
+    };
+    eventually(async || reads(&third, "replicas", 2).await && reads(&first, "ranges_underreplicated", 0).await).await?;
+    eventually(async || reads(&third, "ranges_unavailable", 0).await && reads(&third, "nodes", 3).await).await?;
+
+    first.kill().await?;
+    second.kill().await?;
+    eventually(async || metric(&third, "ranges_unavailable").await.is_ok_and(|ranges| ranges > 0.0)).await
 }

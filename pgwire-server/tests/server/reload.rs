@@ -89,3 +89,23 @@ async fn a_node_with_the_wrong_certificates_joins_after_a_reload() -> Result<()>
     assert!(is_trusted_by(&second, &right).await?);
     eventually(async || run(&["node", "status", &right_flag, "--host", &second.rpc_address()]).await.is_ok()).await
 }
+
+#[tokio::test]
+async fn the_expiry_metric_follows_a_reload() -> Result<()> {
+    let home = TempDir::new()?;
+    let certificates = home.path().join("certs");
+    let flag = create_certificates(&certificates).await?;
+    let node = Node::launch(meridian(), &home.path().join("data"), &["start-single-node", &flag])?;
+    node.logged("ready:").await?;
+    let expiry = async |name: &str| {
+        crate::health::metric(&node, &format!("certificate_expiry_timestamp_seconds{{certificate=\"{name}\"}}")).await
+    };
+    let leaf = expiry("node").await?;
+    assert_eq!(((expiry("ca").await? - leaf) / 86_400.0).round() as u64, 1830);
+
+    // The earliest certificate of a bundle counts.
+    let bundle = [fs::read(certificates.join("ca.crt"))?, fs::read(certificates.join("node.crt"))?].concat();
+    fs::write(certificates.join("ca.crt"), bundle)?;
+    node.signal(libc::SIGHUP)?;
+    eventually(async || expiry("ca").await.is_ok_and(|first| first <= leaf)).await
+}

@@ -28,6 +28,7 @@ fn sample_exposition() -> String {
     let metrics = Metrics::new();
     metrics.statement_failed("40001");
     metrics.clients.refused("53300");
+    metrics.resources.set_certificate_expiry("node", 0);
 
     let gateway = txn::Counts {
         statement_retries: [("sample", 1)].into(),

@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use clock::Tasks;
+use kv::liveness::Membership;
 use kv::node::{Admin, StatusInfo};
 use kv::stall::StallMonitor;
 use parking_lot::Mutex;
@@ -35,7 +36,9 @@ pub struct NodeProbe {
 #[derive(Clone)]
 pub(super) struct Observation {
     pub status: StatusInfo,
+    pub nodes: usize,
     pub live_nodes: usize,
+    pub sql_memory_bytes: usize,
     pub jobs: sql::jobs::JobCounts,
     /// Why no statement can run.
     pub unavailable: Option<String>,
@@ -45,10 +48,12 @@ pub(super) struct Observation {
 
 impl Observation {
     fn of(admin: &dyn Admin, clients: &Shared, unavailable: Option<String>) -> Self {
-        let live_nodes = admin.nodes().iter().filter(|node| node.live).count();
+        let nodes = admin.nodes();
         Observation {
             status: admin.status(),
-            live_nodes,
+            nodes: nodes.iter().filter(|node| node.membership != Membership::Decommissioned).count(),
+            live_nodes: nodes.iter().filter(|node| node.live).count(),
+            sql_memory_bytes: clients.sql.reserved_memory_bytes(),
             jobs: clients.sql.jobs().counts(),
             unavailable,
             serves_stale_reads: clients.sql.serves_only_stale_reads(),

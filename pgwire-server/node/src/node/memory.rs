@@ -21,6 +21,8 @@ const UNKNOWN_MACHINE_BYTES: usize = 4 << 30;
 /// What each part of a node may hold, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryBudget {
+    /// The whole node, including the page cache.
+    pub total: usize,
     /// Statements and sessions together.
     pub sql: usize,
     /// The columns that large scans leave for the next ones.
@@ -46,6 +48,7 @@ impl MemoryBudget {
     pub fn of(bytes: usize) -> Self {
         let bytes = bytes.max(256 << 20);
         MemoryBudget {
+            total: bytes,
             sql: bytes / 16,
             column_cache: bytes / 16,
             column_file: None,

@@ -14,6 +14,9 @@ pub(super) fn start(requests: Arc<Notify>, access: Arc<Access>, metrics: Arc<Met
     let pool = tasks.clone();
     drop(tasks.spawn("reload", async move {
         loop {
+            for (certificate, expiry) in access.certificate_expiries() {
+                metrics.resources.set_certificate_expiry(certificate, expiry);
+            }
             requests.notified().await;
             let access = Arc::clone(&access);
             let has_failed = pool.blocking(move || reload(&access)).await;
