@@ -50,6 +50,11 @@ impl SqlNode {
         self.shared.sessions.all().len()
     }
 
+    /// Sets who provides this node's files for `SHOW DIAGNOSTICS`.
+    pub fn serve_diagnostics(&self, handler: sql_execute::peers::PeerHandler) {
+        self.shared.resources.peers.serve(sql_execute::peers::Service::Diagnostics, handler);
+    }
+
     /// The memory that statements and sessions have reserved.
     pub fn reserved_memory_bytes(&self) -> usize {
         self.shared.resources.memory.reserved_bytes()

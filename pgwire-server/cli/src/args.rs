@@ -75,7 +75,7 @@ pub(super) enum Command {
     /// Create TLS certificates for nodes and clients.
     #[command(subcommand)]
     Cert(CertCommand),
-    /// Offline repair tools.
+    /// Diagnostic and repair tools.
     #[command(subcommand)]
     Debug(DebugCommand),
 }
@@ -119,6 +119,10 @@ pub(super) struct Authority {
 /// `meridian debug …`
 #[derive(Debug, Subcommand)]
 pub(super) enum DebugCommand {
+    /// Collect the state, metrics and recent logs of all nodes into a zip file. Connect as a superuser.
+    ///
+    /// It reads no table of yours, but statements, keys and logs can contain values. Review the file before you share it.
+    Zip(crate::debug_zip::DebugZip),
     /// Recover ranges that have permanently lost their quorum. Acknowledged writes may be lost.
     ///
     /// Stop all surviving nodes, run collect-info on each, make-plan once and apply-plan on each, then restart them.

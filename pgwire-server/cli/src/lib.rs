@@ -9,12 +9,14 @@
 //!   meridian import, export        loads and writes CSV and Parquet files
 //!   meridian node …                status, drain, decommission, recommission
 //!   meridian cert …                makes certificates for nodes and clients
+//!   meridian debug zip FILE        collects diagnostics from all nodes
 //!   meridian debug recover …       goes on after most replicas of a range were lost for good
 //! ```
 //!
 //! A command parses its arguments, assembles what it runs from [`pgwire_server::node`], and waits for a signal.
 
 mod args;
+mod debug_zip;
 mod demo;
 mod init;
 mod node;
@@ -56,6 +58,7 @@ pub fn main() -> ExitCode {
         Command::Cert(CertCommand::Client { user, authority }) => {
             create_client(&authority.certs_dir, &authority.ca_key, &user)
         }
+        Command::Debug(DebugCommand::Zip(zip)) => debug_zip::run(&zip),
         Command::Debug(DebugCommand::Recover(command)) => recover::run(command),
         Command::Debug(DebugCommand::Reference { page }) => reference::run(page),
     };

@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
-use clock::Tasks;
 use tokio_postgres::config::{Host, SslMode, TargetSessionAttrs};
-use tokio_postgres::{AsyncMessage, Client, Config, NoTls};
+use tokio_postgres::{AsyncMessage, Client, Config};
 
 use crate::target::Target;
 
@@ -44,19 +43,13 @@ impl ConnectionFlags {
     /// # Errors
     /// When a flag is invalid, or the server cannot be reached or refuses the log-in.
     pub async fn connect(&self) -> Result<Client> {
-        let log_in = async |config: &Config, socket| config.connect_raw(socket, NoTls).await;
-        let (client, mut connection) = self.target()?.connect(log_in).await?;
-        drop(Tasks::on(tokio::runtime::Handle::current()).spawn("sql connection", async move {
-            // After an error the client's requests fail, which reports it.
-            while let Some(Ok(message)) = std::future::poll_fn(|context| connection.poll_message(context)).await {
-                if let AsyncMessage::Notice(notice) = message
-                    && notice.severity() == "WARNING"
-                {
-                    eprintln!("WARNING: {}", notice.message().replace(char::is_control, " "));
-                }
+        let warn = |message| match message {
+            AsyncMessage::Notice(notice) if notice.severity() == "WARNING" => {
+                eprintln!("WARNING: {}", notice.message().replace(char::is_control, " "));
             }
-        }));
-        Ok(client)
+            _ => {}
+        };
+        self.target()?.connect(warn).await
     }
 
     /// Applies the defaults and reads the certificates.

@@ -4,9 +4,10 @@ use std::io::IsTerminal;
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
+use clock::Tasks;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-use tokio_postgres::{CancelToken, Config, NoTls};
+use tokio_postgres::{AsyncMessage, CancelToken, Client, Config, NoTls};
 use tokio_rustls::TlsConnector;
 
 /// A connection to a server, with or without TLS.
@@ -57,6 +58,22 @@ impl Target {
         }
     }
 
+    /// Opens a session, whose notices and notifications go to `on_message`.
+    ///
+    /// # Errors
+    /// When no server can be reached, or the log-in is refused.
+    pub async fn connect(&mut self, on_message: impl Fn(AsyncMessage) + Send + 'static) -> Result<Client> {
+        let log_in = async |config: &Config, socket| config.connect_raw(socket, NoTls).await;
+        let (client, mut connection) = self.try_servers(log_in).await?;
+        drop(Tasks::on(tokio::runtime::Handle::current()).spawn("sql connection", async move {
+            // After an error the client's requests fail, which reports it.
+            while let Some(Ok(message)) = std::future::poll_fn(|context| connection.poll_message(context)).await {
+                on_message(message);
+            }
+        }));
+        Ok(client)
+    }
+
     /// Logs in, and returns the socket ready for a query. This is for callers that need the protocol's own messages.
     ///
     /// # Errors
@@ -66,7 +83,7 @@ impl Target {
             let token = config.connect_raw(&mut socket, NoTls).await?.0.cancel_token();
             Ok((socket, token))
         };
-        self.connect(log_in).await
+        self.try_servers(log_in).await
     }
 
     /// Asks the server to cancel the statement that a session is running.
@@ -79,7 +96,7 @@ impl Target {
     }
 
     /// Tries each server. On a terminal it asks for a missing password.
-    pub(crate) async fn connect<T>(
+    async fn try_servers<T>(
         &mut self,
         log_in: impl AsyncFn(&Config, Box<dyn Socket>) -> Result<T, tokio_postgres::Error>,
     ) -> Result<T> {

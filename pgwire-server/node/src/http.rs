@@ -2,6 +2,7 @@
 //! console at `/`, and, only with fault hooks switched on, `POST /faults/…` for tests.
 
 mod console;
+pub(crate) mod diagnostics;
 mod faults;
 mod listener;
 mod probe;

@@ -4,6 +4,7 @@
 //! start another line or control a terminal.
 
 mod output;
+pub(crate) mod recent;
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::io::{self, IsTerminal, Write};
@@ -83,6 +84,7 @@ fn log_panic(panic: &PanicHookInfo<'_>) {
     if backtrace.status() == BacktraceStatus::Captured {
         report.push_str(&backtrace.to_string());
     }
+    recent::record(&report);
     let _ = io::stderr().write_all(report.as_bytes());
 }
 
@@ -93,7 +95,9 @@ struct EventWriter {
 
 impl Write for EventWriter {
     fn write(&mut self, event: &[u8]) -> io::Result<usize> {
-        STDERR.write(&one_line(&String::from_utf8_lossy(event), self.colours));
+        let line = one_line(&String::from_utf8_lossy(event), self.colours);
+        recent::record(&line);
+        STDERR.write(&line);
         Ok(event.len())
     }
 

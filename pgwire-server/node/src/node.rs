@@ -348,6 +348,7 @@ impl StartingNode {
         // The first and only word on them.
         let _ = http_state.transactions.set(counts);
         let _ = http_state.node.set(NodeProbe::new(&kv, &shared));
+        shared.sql.serve_diagnostics(http::diagnostics::handler(http_state.clone()));
         sql_port.open(Arc::clone(&shared));
         drop(connections.spawn("pg_reload_conf", reload::forward(shared.sql.clone(), self.options.reload_requests)));
         let kv = Arc::new(kv);

@@ -9,6 +9,7 @@ mod cli;
 mod connections;
 mod console;
 mod corpus;
+mod debug_zip;
 mod health;
 mod long_keys;
 mod manual;

@@ -15,6 +15,7 @@
 //! Knows nothing of how a question travels.
 
 mod catalog;
+mod diagnostics;
 mod locks;
 mod sequences;
 mod service;

@@ -114,6 +114,8 @@ pub enum StatementKind {
     ExplainRange { range_id: u64 },
     /// `SHOW CLOCK`.
     ShowClock,
+    /// `SHOW DIAGNOSTICS`.
+    ShowDiagnostics,
     /// `SHOW TIME ZONE RULES`.
     ShowTimeZoneRules,
     /// `SHOW NODES`.
@@ -315,6 +317,7 @@ impl Statement {
                 | StatementKind::Sessions(_)
                 | StatementKind::ShowCluster
                 | StatementKind::ShowClock
+                | StatementKind::ShowDiagnostics
                 | StatementKind::ShowUnavailableRanges
                 | StatementKind::ShowTimeZoneRules
                 | StatementKind::ExplainRange { .. }

@@ -29,6 +29,8 @@ pub enum Service {
     Restore,
     /// Reports and resets cumulative statistics.
     Statistics,
+    /// Answers the name of a diagnostic file with its text. Nodes of cluster version 4 refuse this.
+    Diagnostics,
     /// Sets flows up.
     FlowSetup,
     /// A flow that is under way.
@@ -45,6 +47,7 @@ impl Service {
             Service::Backup => [&[16], request].concat(),
             Service::Restore => [&[17], request].concat(),
             Service::Statistics => [&[4], request].concat(),
+            Service::Diagnostics => [&[14], request].concat(),
             Service::FlowSetup => [&[3], request].concat(),
             Service::Flow(FlowId(id)) => [&[2], &id[..], request].concat(),
             Service::Console => [&[9], request].concat(),
@@ -60,6 +63,7 @@ impl Service {
             (16, request) => (Service::Backup, request),
             (17, request) => (Service::Restore, request),
             (4, request) => (Service::Statistics, request),
+            (14, request) => (Service::Diagnostics, request),
             (3, request) => (Service::FlowSetup, request),
             (2, rest) => rest.split_first_chunk().map(|(id, request)| (Service::Flow(FlowId(*id)), request))?,
             (9, request) => (Service::Console, request),
@@ -126,6 +130,7 @@ impl Peers {
             Service::Files => "it serves no files yet",
             Service::Backup | Service::Restore => "it runs no jobs yet",
             Service::FlowSetup | Service::Statistics => "it runs no queries yet",
+            Service::Diagnostics => "it is still starting",
             Service::Flow(_) => "its flow has ended",
             Service::Console => "its console has not started",
         };

@@ -65,6 +65,7 @@ impl Grammar<'_, '_> {
             _ if self.take("unavailable ranges") => StatementKind::ShowUnavailableRanges,
             _ if self.take("clock") => StatementKind::ShowClock,
             _ if self.take("time zone rules") => StatementKind::ShowTimeZoneRules,
+            _ if self.take("diagnostics") => StatementKind::ShowDiagnostics,
             _ if self.take("nodes") => StatementKind::ShowNodes,
             _ if self.take("sessions") => StatementKind::Sessions(SessionsStatement::ShowSessions),
             _ if self.take("locks") => StatementKind::Sessions(SessionsStatement::ShowLocks),

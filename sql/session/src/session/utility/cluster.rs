@@ -39,6 +39,9 @@ pub(super) fn columns(kind: &StatementKind) -> Option<Arc<[Column]>> {
                 ["error_bound", "commit_wait", "clock_offset"].map(|name| Column::computed(name, PgType::Interval));
             Some([number("node_id"), text("source")].into_iter().chain(spans).collect())
         }
+        StatementKind::ShowDiagnostics => {
+            Some(Arc::from([number("node_id"), text("file"), text("contents"), text("error")]))
+        }
         StatementKind::ShowUnavailableRanges => Some(super::unavailable::columns()),
         StatementKind::ShowTimeZoneRules => Some(Arc::from([
             number("node_id"),
@@ -114,6 +117,7 @@ impl Session {
             StatementKind::ShowUnavailableRanges => {
                 (super::unavailable::rows(&self.shared, self.settings.base()).await?, "SHOW")
             }
+            StatementKind::ShowDiagnostics => (self.shared.resources.peers.diagnostics().await, "SHOW"),
             StatementKind::ShowTimeZoneRules => (self.time_zone_rules().await, "SHOW"),
             StatementKind::CheckTable { table } => {
                 let table = self.shown_table(table)?;

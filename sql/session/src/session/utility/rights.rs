@@ -46,6 +46,7 @@ impl Session {
             | StatementKind::ConfigureZone { target: ZoneTarget::DefaultRange | ZoneTarget::SystemRange, .. } => {
                 self.roles().require_superuser("configure the cluster")
             }
+            StatementKind::ShowDiagnostics => self.roles().require_superuser("read the logs of nodes"),
             _ => Ok(()),
         }
     }
