@@ -41,6 +41,9 @@ pub struct BenchArguments {
     /// How many mebibytes of CSV are copied.
     #[arg(long, default_value_t = 128)]
     pub(crate) copy_mib: usize,
+    /// The size of the table that is backed up, in mebibytes of CSV.
+    #[arg(long, default_value_t = 1024)]
+    pub(crate) backup_mib: usize,
     /// Write the figures of loads and queries into this directory, as JSON and as plots: SVG, and PNG where `rsvg-convert` is installed.
     #[arg(long)]
     pub(crate) report: Option<PathBuf>,
@@ -112,6 +115,8 @@ pub(crate) enum Piece {
     Everyday,
     /// Whether a job queue keeps its rate while deleted rows accumulate.
     Queue,
+    /// BACKUP and RESTORE beside pg_dump and pg_restore, and the size of an incremental backup.
+    Backup,
 }
 
 impl BenchArguments {

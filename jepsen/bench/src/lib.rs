@@ -14,6 +14,7 @@
 
 mod access_paths;
 mod arguments;
+mod backup;
 mod bulk;
 mod closed_loop;
 mod counters;
@@ -100,6 +101,9 @@ async fn measure(subjects: &[Subject], arguments: &BenchArguments, report: &mut 
 
     if arguments.includes(Piece::Init) {
         bulk::pgbench_accounts(all, arguments.runs, report).await?;
+    }
+    if arguments.includes(Piece::Backup) {
+        backup::measure(replicated, arguments.backup_mib, report).await?;
     }
     throughput::measure(all, arguments, report).await?;
 
