@@ -6,6 +6,8 @@
 //! - `parts`: the names of those parts;
 //! - `answers`: that release's output for each `<part>-read.sql` after a restart, formatted as by `psql -qAt`.
 
+mod backups;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -7,7 +7,7 @@ use clock::Timestamp;
 use proptest::prelude::*;
 
 use super::remove_all;
-use crate::api::{SequenceSpan, TxnId, TxnMeta, TxnStatus};
+use crate::api::{Export, ExportPosition, ExportedVersion, SequenceSpan, TxnId, TxnMeta, TxnStatus};
 use crate::engine::{Engine, MemoryEngine, Overlay};
 use crate::mvcc::*;
 
@@ -340,6 +340,42 @@ impl World {
     }
 }
 
+/// Encoded versions; `None` if an intent is in the way.
+fn exported(world: &World, request: Export, until: Timestamp, max_bytes: u64) -> Option<Vec<u8>> {
+    let reader = world.engine.snapshot();
+    let end = Bytes::from_static(&[0xff; 8]);
+    let mut position = ExportPosition::default();
+    let mut versions = Vec::new();
+
+    while position.key < end {
+        let request = Export { resume_at: position.newest, ..request };
+        let page = export(&*reader, (&position.key, &end), &ReadAt::timestamp(until), request, max_bytes);
+        let page = page.expect("reads").ok()?;
+        assert!(page.next > position);
+        versions.extend_from_slice(&page.versions);
+        position = page.next;
+    }
+    Some(versions)
+}
+
+fn expected_export(model: &Model, request: Export, until: Timestamp) -> Option<Vec<u8>> {
+    let mut encoded = Vec::new();
+    for (key, ModelKey { versions, intent }) in model {
+        if intent.as_ref().is_some_and(|(txn, _)| txn.write_timestamp <= until) {
+            return None;
+        }
+
+        let changes = versions.range(..=until).rev().filter(|(at, _)| **at > request.since);
+        let base = versions.range(..=request.since).next_back();
+        let base = base.filter(|(_, (value, _))| request.includes_base && value.is_some());
+        for (at, (value, _)) in changes.chain(base).take(if request.all_versions { usize::MAX } else { 1 }) {
+            let value = value.as_ref().map(std::slice::from_ref);
+            ExportedVersion { key, timestamp: request.all_versions.then_some(*at), value }.encode(&mut encoded);
+        }
+    }
+    Some(encoded)
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 512, ..ProptestConfig::default() })]
 
@@ -349,5 +385,20 @@ proptest! {
         for op in ops {
             world.run(op);
         }
+    }
+
+    #[test]
+    fn exported_pages_add_up_to_the_window(
+        ops in prop::collection::vec(op(), 1..60),
+        (since, length, max_bytes) in (0..20_u64, 0..20_u64, 1..80_u64),
+        (includes_base, all_versions) in any::<(bool, bool)>(),
+    ) {
+        let mut world = World::new();
+        ops.into_iter().for_each(|op| world.run(op));
+
+        let since = world.threshold.max(timestamp(since));
+        let until = since.plus(std::time::Duration::from_nanos(length));
+        let request = Export { since, includes_base, all_versions, resume_at: None };
+        prop_assert_eq!(exported(&world, request, until, max_bytes), expected_export(&world.model, request, until));
     }
 }
