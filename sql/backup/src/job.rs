@@ -124,8 +124,12 @@ async fn write_draft(
     Ok(manifest)
 }
 
-/// Checks that this node finds the files that all nodes have written.
+/// Checks that this node finds the files that all nodes have written, and that the chain has not been deleted.
 async fn check_stored(store: &Store, manifest: &Manifest) -> Result<(), SqlError> {
+    if manifest.parent.is_some() && !crate::collection::is_finished(&store.destination, "").await? {
+        return Err(store.damaged(MANIFEST, "it was removed during the backup"));
+    }
+
     let sizes = store.destination.sizes(&format!("{}data", manifest.directory)).await?;
     match manifest.files().find(|file| sizes.get(&file.name) != Some(&file.bytes)) {
         Some(file) if !mutation::is(Mutant::CloseErrorIgnored) => {

@@ -35,6 +35,7 @@ mod options;
 mod pager;
 mod plan;
 mod prepare;
+mod privileges;
 mod revisions;
 mod rows;
 mod scope;

@@ -88,7 +88,8 @@ pub fn prepare(node: &Node, request: Request) -> BoxFuture<'_, Result<Prepared, 
         if let Some(parent) = &parent {
             check_parent(&manifest, parent, &payload.access.subdirectory)?;
         }
-        plan(&node.database, &mut manifest, parent.as_ref()).await?.authorize(&catalog, request.owner)?;
+        let selection = plan(&node.database, &mut manifest, parent.as_ref()).await?;
+        crate::privileges::authorize(&node.manager, &selection, manifest.end, request.owner).await?;
 
         // The job must not reach further back, to tables that were not authorized.
         payload.history_start = manifest.history_start.map(|start| (start.wall_ns, start.logical));

@@ -1,4 +1,4 @@
-//! Selects the catalog objects of a backup, and checks that its owner may read them.
+//! Selects the catalog objects of a backup.
 //!
 //! An object is selected if any of its revisions is a target, lies within one, or is needed by a selected object. With
 //! revision history, that includes a table that had a target's name only between two backups.
@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use sql_catalog::{Catalog, Descriptor, Privileges};
+use sql_catalog::Descriptor;
 use sql_context::names::{is_named, is_temporary_schema};
 use sql_error::SqlError;
 use txn::Timestamp;
@@ -64,32 +64,6 @@ impl Selection {
 
     pub fn descriptors(&self) -> impl Iterator<Item = &Descriptor> {
         self.objects.values().flat_map(ObjectHistory::descriptors)
-    }
-
-    /// Checks a role's current privileges. An object that has been dropped keeps the last ones that the backup has.
-    pub fn authorize(&self, current: &Catalog, role: u32) -> Result<(), SqlError> {
-        let newest = |id: u32| current.descriptor(id).or_else(|| self.objects.get(&id)?.descriptors().next().cloned());
-
-        for object in self.objects.keys().filter_map(|id| newest(*id)) {
-            if let Descriptor::Database(database) = &object {
-                current.enabled_roles(role, database.id).require(database.securable(), Privileges::CONNECT)?;
-            }
-            let Some(relation) = object.securable().filter(|_| is_relation(&object)) else { continue };
-            let Some(Descriptor::Schema(schema)) = object.schema_id().and_then(newest) else {
-                return Err(SqlError::internal(format!("relation {} has no schema", object.id())));
-            };
-
-            let roles = current.enabled_roles(role, schema.database_id);
-            roles.require(schema.securable(), Privileges::USAGE)?;
-            roles.require(relation, Privileges::SELECT)?;
-            if let Descriptor::Table(table) = &object
-                && roles.is_subject_to_policies(table)
-            {
-                let message = format!("cannot back up table \"{}\": row-level security applies to it", table.name);
-                return Err(SqlError::denied(message).hint("Use a role that has BYPASSRLS."));
-            }
-        }
-        Ok(())
     }
 
     fn matching(&self, is_wanted: impl Fn(&Descriptor) -> bool) -> BTreeSet<u32> {

@@ -1,0 +1,66 @@
+//! Checks that a role may back up the selected objects, by its current privileges.
+//!
+//! SELECT on a table is not enough, because stored rows still have the values of dropped columns.
+
+use sql_catalog::{CatalogManager, Descriptor, Privileges};
+use sql_error::SqlError;
+use txn::Timestamp;
+
+use crate::selection::Selection;
+
+/// `end` is the backup's timestamp.
+pub(crate) async fn authorize(
+    manager: &CatalogManager,
+    selection: &Selection,
+    end: Timestamp,
+    role: u32,
+) -> Result<(), SqlError> {
+    if manager.current().enabled_roles(role, 0).is_superuser {
+        return Ok(());
+    }
+
+    manager.refresh().await?;
+    let current = manager.current();
+    let read_all_data = current.role_named("pg_read_all_data")?.id;
+    let newest = |id: u32| current.descriptor(id).or_else(|| selection.objects.get(&id)?.descriptors().next().cloned());
+
+    for (id, history) in &selection.objects {
+        let Some(object) = newest(*id) else { continue };
+        let relation = match &object {
+            Descriptor::Table(table) => table.securable(),
+            Descriptor::Sequence(sequence) => sequence.securable(),
+            Descriptor::Database(database) => {
+                current.enabled_roles(role, *id).require(database.securable(), Privileges::CONNECT)?;
+                continue;
+            }
+            _ => continue,
+        };
+
+        let Some(Descriptor::Schema(schema)) = object.schema_id().and_then(newest) else {
+            return Err(SqlError::internal(format!("relation {id} has no schema")));
+        };
+        let roles = current.enabled_roles(role, schema.database_id);
+        roles.require(schema.securable(), Privileges::USAGE)?;
+        roles.require(relation, Privileges::SELECT)?;
+
+        let Descriptor::Table(table) = &object else { continue };
+        let denied =
+            |hint: &str| SqlError::denied(format!("permission denied to back up \"{}\"", table.name)).hint(hint);
+        if roles.is_subject_to_policies(table) {
+            return Err(denied("Row-level security applies to it. Use a role that has BYPASSRLS."));
+        }
+        if roles.has(read_all_data) {
+            continue;
+        }
+
+        // A table that was dropped after the backup's timestamp may have changed its owner first.
+        let owner = match history.revisions.first() {
+            Some((_, Some(_))) if current.table(*id).is_none() => manager.last_owner(*id, end).await?,
+            _ => Some(table.owner),
+        };
+        if !owner.is_some_and(|owner| roles.has(owner)) {
+            return Err(denied("Only its owner and members of pg_read_all_data may back it up."));
+        }
+    }
+    Ok(())
+}
