@@ -41,6 +41,7 @@ pub async fn end_statement(running: &Running, mut pending: Pending) -> Result<()
             look_up(running, references, &mut pending).boxed().await?;
         }
     }
+    assert!(pending.take_failed().is_empty(), "the last action repeats the failed checks");
 
     // The loss of an unreplicated lock is noticed only by a write of its key. Later statements may rely on these.
     for (strength, keys) in pending.take_skipped() {
@@ -129,7 +130,10 @@ fn repeated_searches<'a>(running: &'a Running, events: &'a [Event]) -> Vec<(Fore
 async fn process(running: &Running, event: Event, pending: &mut Pending) -> Result<(), SqlError> {
     match event {
         Event::Batch(batch) => process_batch(running, batch, pending).await,
-        Event::Action(removal, key) => Box::pin(act(running, removal, &[&key], pending)).await,
+        Event::Action(removal, key) => {
+            Box::pin(act(running, removal, &[&key], pending)).await?;
+            if pending.finish_actions(1) { Ok(()) } else { recheck(running, pending.take_failed(), None).await }
+        }
         Event::RowTrigger(call) => fire(running, call).await.map(drop),
         Event::StatementTriggers(command, calls) => {
             if pending.dequeue_statement_triggers(command) {
@@ -154,16 +158,30 @@ async fn process_batch(running: &Running, mut batch: ConstraintBatch, pending: &
             Step::Act(removal) => Box::pin(act(running, removal, &keys_of(events), pending)).await?,
             Step::Check(subject) => {
                 let found = Box::pin(first_violation(running, subject, &keys_of(events))).await?;
-                first = found.map(|(at, error)| (events[at].0, error)).or(first);
+                let Some((at, error)) = found else { continue };
+                match subject.check {
+                    Check::Reference | Check::Removal => pending.keep_failed(subject, &events[at..]),
+                    Check::Restriction | Check::Exclusion => first = Some((events[at].0, error)),
+                }
             }
         }
     }
 
-    match first {
-        Some((_, error)) => Err(error),
-        None if deferred.is_empty() => Ok(()),
-        None => defer(running, deferred).await,
+    let has_actions_left = pending.finish_actions(batch.actions.values().map(Vec::len).sum());
+    if first.is_some() || !has_actions_left {
+        recheck(running, pending.take_failed(), first).await?;
     }
+    if deferred.is_empty() { Ok(()) } else { defer(running, deferred).await }
+}
+
+/// Repeats checks that failed before a cascade had ended. Fails with the earliest violation, which may be `first`.
+async fn recheck(running: &Running, checks: Checks, mut first: Option<(EventOrder, SqlError)>) -> Result<(), SqlError> {
+    for (subject, events) in checks {
+        let keys = keys_of(before(&events, first.as_ref()));
+        let found = Box::pin(first_violation(running, subject, &keys)).await?;
+        first = found.map(|(at, error)| (events[at].0, error)).or(first);
+    }
+    first.map_or(Ok(()), |(_, error)| Err(error))
 }
 
 /// The work of one constraint in a batch.

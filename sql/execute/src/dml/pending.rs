@@ -42,6 +42,10 @@ struct Queue {
     references: Vec<(usize, Reference)>,
     /// Checked before the events.
     exclusions: Checks,
+    /// The keys whose actions have not run yet.
+    actions_left: usize,
+    /// Checks that failed, but that one of those actions may still satisfy.
+    failed: Checks,
     /// The commands whose BEFORE STATEMENT triggers have fired, each with the number of its queued
     /// [`Event::StatementTriggers`].
     begun: BTreeMap<TableCommand, usize>,
@@ -102,6 +106,8 @@ impl Pending {
             last_number: 0,
             references: Vec::new(),
             exclusions: Checks::new(),
+            actions_left: 0,
+            failed: Checks::new(),
             begun: BTreeMap::new(),
             runs_user_code: BTreeMap::new(),
             touched: BTreeSet::new(),
@@ -186,11 +192,28 @@ impl Pending {
         let queue = &mut *self.queue.lock();
         queue.held.grow(size_of::<EventOrder>() + row_bytes(&values))?;
 
+        queue.actions_left += 1;
         if *queue.runs_user_code.entry(removal).or_insert_with(runs_user_code) {
             return queue.push(Event::Action(removal, values), 0);
         }
         queue.last_batch()?.actions.entry(removal).or_default().push((order, values));
         Ok(())
+    }
+
+    /// Notes that the actions for so many keys have run. Returns whether any are left.
+    pub(super) fn finish_actions(&mut self, count: usize) -> bool {
+        let queue = &mut *self.queue.lock();
+        queue.actions_left -= count;
+        queue.actions_left > 0
+    }
+
+    /// Keeps checks to be repeated once no action is left.
+    pub(super) fn keep_failed(&mut self, subject: Subject, events: &[(EventOrder, Row)]) {
+        self.queue.lock().failed.entry(subject).or_default().extend_from_slice(events);
+    }
+
+    pub(super) fn take_failed(&mut self) -> Checks {
+        std::mem::take(&mut self.queue.lock().failed)
     }
 
     pub(super) fn fire_later(&mut self, call: TriggerCall) -> Result<(), SqlError> {
