@@ -50,7 +50,8 @@ pub use sql_session::{
 pub use sql_types as types;
 
 /// The names of the mutants in the SQL crates.
-pub const MUTANTS: [&[&str]; 5] = [
+pub const MUTANTS: [&[&str]; 6] = [
+    sql_restore::mutation::NAMES,
     sql_backup::mutation::NAMES,
     sql_jobs::mutation::NAMES,
     sql_catalog::mutation::NAMES,

@@ -18,6 +18,7 @@ mod optimizer;
 mod privacy;
 mod reference;
 mod reload;
+mod restore;
 mod shell;
 mod spilling;
 mod startup;

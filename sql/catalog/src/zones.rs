@@ -109,8 +109,7 @@ fn database_spans(catalog: &Catalog, database_id: u32) -> Vec<SpanConfig> {
             );
         }
 
-        spans.push(span(table.span(), zones.options()));
-        spans.extend(table.all_indexes().flat_map(|index| zones.index_spans(index, ZoneOptions::new())));
+        spans.extend(zones.of_table());
         if let Some(shadow) = table.shadow() {
             // It may have another locality than the public table.
             let zones = TableZones { database, table: &shadow.table };

@@ -1,1 +1,27 @@
-//! Restoring and verifying backups.
+//! RESTORE and SHOW BACKUP.
+//!
+//! ```text
+//!   statement   read the manifests ─▶ select objects ─▶ allocate OIDs ─▶ plan, to refuse early ─▶ create the job
+//!   job         place the new spans ─▶ load them on all nodes ─▶ plan again and publish, in one transaction
+//! ```
+//!
+//! Invariants:
+//! - `restore_is_unseen`: no descriptor names a restored span before all of its rows are durable.
+//! - `counters_cover_rows`: sequences and row IDs are published with the rows, and lie beyond them.
+//!
+//! Knows nothing of the file format, and of sessions.
+//!
+//! Sources: CockroachDB's RESTORE, for the syntax and the options.
+
+mod ids;
+mod job;
+pub mod mutation;
+mod plan;
+mod prepare;
+mod request;
+mod select;
+mod show;
+
+pub use job::register;
+pub use prepare::{RestoreOptions, prepare};
+pub use show::{BACKUP_COLUMNS, describe_backup};

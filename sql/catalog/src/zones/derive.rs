@@ -93,6 +93,13 @@ impl TableZones<'_> {
         self.database.zone.clone().into_iter().chain(self.table.zone.clone()).chain(derived).collect()
     }
 
+    /// The span of the table, and within it those of its public indexes.
+    pub fn of_table(self) -> Vec<SpanConfig> {
+        let [start, end] = [0, 1].map(|next| kv_types::keys::table_prefix(u64::from(self.table.id) + next).into());
+        let indexes = self.table.all_indexes().flat_map(|index| self.index_spans(index, ZoneOptions::new()));
+        std::iter::once(SpanConfig { start, end, options: self.options() }).chain(indexes).collect()
+    }
+
     /// The spans of an index, complete without the table's.
     pub fn of_index(self, index: &IndexDescriptor) -> Vec<SpanConfig> {
         self.index_spans(index, self.options())

@@ -3,6 +3,8 @@
 //! The statement's transaction creates the job. Unless it is detached, the session waits after the commit, when it
 //! holds no snapshot or lock.
 
+mod restore;
+
 use std::sync::Arc;
 
 use kv_types::version::Feature;
@@ -37,7 +39,11 @@ pub(crate) struct CreatedJob {
 }
 
 pub(super) fn columns(statement: &BackupStatement) -> Arc<[Column]> {
-    job_columns(statement.is_detached())
+    match statement.action {
+        BackupAction::Backup(_) | BackupAction::Restore(_) => job_columns(statement.is_detached()),
+        BackupAction::ShowBackup => restore::backup_columns(),
+        BackupAction::ShowBackups => restore::path_columns(),
+    }
 }
 
 pub(super) async fn run(
@@ -61,8 +67,9 @@ pub(super) async fn run(
 
     match &syntax.action {
         BackupAction::Backup(targets) => back_up(session, statement, targets, arguments).await,
-        BackupAction::Restore(_) => Err(SqlError::unsupported("RESTORE")),
-        BackupAction::ShowBackup | BackupAction::ShowBackups => Err(SqlError::unsupported("SHOW BACKUP")),
+        BackupAction::Restore(targets) => restore::restore(session, statement, targets, arguments).await,
+        BackupAction::ShowBackup => restore::show_backup(session, arguments).await,
+        BackupAction::ShowBackups => restore::show_backups(session, arguments).await,
     }
 }
 

@@ -1,0 +1,190 @@
+//! Restores into other clusters, from damaged files, and through interruptions. The script `restore` covers the options.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result};
+use tempfile::TempDir;
+use tokio_postgres::error::SqlState;
+use tokio_postgres::{Client, SimpleQueryMessage};
+
+use crate::support::{Node, eventually, repository};
+
+const COLLECTION: &str = "'nodelocal://1/backups'";
+
+#[tokio::test]
+async fn every_reference_follows_its_object_into_another_cluster() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    // The target starts first, so its row IDs are below the source's.
+    let target = start(&directory, "target").await?;
+    let source = start(&directory, "source").await?;
+    let (from, to) = (source.connect().await?, target.connect().await?);
+    for sql in [
+        "CREATE ROLE alice LOGIN PASSWORD 'secret'; CREATE ROLE bob ROLE alice",
+        "CREATE DATABASE shop",
+        "ALTER ROLE alice IN DATABASE shop SET work_mem = '7MB'",
+        "ALTER RANGE default CONFIGURE ZONE USING gc.ttlseconds = 5555",
+        "SET CLUSTER SETTING server.time_until_store_dead = '7m'",
+    ] {
+        rows(&from, sql).await?;
+    }
+    let shop = source.connect_to("shop").await?;
+    run_file(&shop, "objects.sql").await?;
+    let last_row_id: i64 = from.query_one("SELECT unique_rowid()", &[]).await?.get(0);
+    rows(&from, &format!("BACKUP INTO {COLLECTION}")).await?;
+    let expected = run_file(&shop, "probes.sql").await?;
+
+    rows(&to, "CREATE ROLE other; CREATE ROLE bob").await?;
+    rows(&to, &format!("RESTORE FROM LATEST IN {COLLECTION}")).await?;
+    assert!(to.query_one("SELECT unique_rowid()", &[]).await?.get::<_, i64>(0) > last_row_id);
+    assert_eq!(rows(&target.log_in("alice", "shop").await?, "SHOW work_mem").await?, ["7MB"]);
+    for sql in [
+        "SELECT rolpassword, pg_has_role(oid, 'bob', 'member') FROM pg_authid WHERE rolname = 'alice'",
+        "SHOW ZONE CONFIGURATION FOR RANGE default",
+        "SHOW CLUSTER SETTING server.time_until_store_dead",
+    ] {
+        assert_eq!(rows(&to, sql).await?, rows(&from, sql).await?, "{sql}");
+    }
+
+    rows(&to, &format!("RESTORE DATABASE shop FROM LATEST IN {COLLECTION} WITH new_db_name = 'copy'")).await?;
+    for database in ["shop", "copy"] {
+        let found = run_file(&target.connect_to(database).await?, "probes.sql").await?;
+        found.iter().zip(&expected).for_each(|(found, expected)| assert_eq!(found, expected, "in {database}"));
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_damaged_or_missing_file_is_named_and_changes_nothing() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let node = start(&directory, "node").await?;
+    let client = node.connect().await?;
+    back_up_and_drop(&client).await?;
+    let restore = format!("RESTORE TABLE t FROM LATEST IN {COLLECTION}");
+    let verify = format!("SHOW BACKUP LATEST IN {COLLECTION} WITH check_files");
+
+    let mut files = files_below(&directory.path().join("files"))?;
+    files.retain(|file| !file.ends_with("COMPLETE"));
+    assert!(files.len() >= 6, "two backups have a manifest and two indexes each: {files:?}");
+    for file in files {
+        let name = file.file_name().context("a file has a name")?.to_string_lossy();
+        let intact = std::fs::read(&file)?;
+        let mut flipped = intact.clone();
+        flipped[intact.len() / 2] ^= 1;
+
+        for content in [Some(&flipped[..]), Some(&intact[..intact.len() - 1]), None] {
+            content.map_or_else(|| std::fs::remove_file(&file), |content| std::fs::write(&file, content))?;
+            for sql in [&verify, &restore] {
+                let error = client.batch_execute(sql).await.expect_err(sql);
+                assert_eq!(error.code(), Some(&SqlState::DATA_CORRUPTED), "{sql}: {error:?}");
+                assert!(format!("{error:?}").contains(&*name), "{name}: {error:?}");
+            }
+            assert_eq!(rows(&client, "SELECT to_regclass('t')").await?, ["NULL"]);
+        }
+        std::fs::write(&file, intact)?;
+    }
+
+    rows(&client, &verify).await?;
+    rows(&client, &restore).await?;
+    assert_eq!(rows(&client, "SELECT count(*) FROM t").await?, ["90"]);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_loaded_restore_is_unseen_until_it_publishes() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let node = start(&directory, "node").await?;
+    let (client, rival) = (node.connect().await?, node.connect().await?);
+    back_up_and_drop(&client).await?;
+
+    let job = load_behind(&client, &rival).await?;
+    rows(&client, &format!("CANCEL JOB {job}")).await?;
+    assert_eq!(outcome(&client, &job).await?, "canceled");
+    rows(&rival, "ROLLBACK").await?;
+
+    let job = load_behind(&client, &rival).await?;
+    rows(&rival, "COMMIT").await?;
+    assert_eq!(outcome(&client, &job).await?, "failed");
+    assert!(rows(&client, "TABLE t; DROP TABLE t").await?.is_empty());
+
+    // Without the data files, the job can only finish from its checkpoint.
+    let job = load_behind(&client, &rival).await?;
+    node.kill().await?;
+    let files = files_below(&directory.path().join("files"))?;
+    files
+        .iter()
+        .filter(|file| file.parent().is_some_and(|parent| parent.ends_with("data")))
+        .try_for_each(std::fs::remove_file)?;
+    let node = start(&directory, "node").await?;
+    let client = node.connect().await?;
+    assert_eq!(outcome(&client, &job).await?, "succeeded");
+    assert_eq!(rows(&client, "SELECT count(*) FROM t; CHECK TABLE t").await?, ["90"]);
+    Ok(())
+}
+
+/// Starts a one-node cluster. All clusters of a test share their backups.
+async fn start(directory: &TempDir, name: &str) -> Result<Node> {
+    let files = directory.path().join("files");
+    let arguments = ["start-single-node", "--insecure", "--external-io-dir", &files.to_string_lossy()];
+    Node::start_with(&directory.path().join(name), &arguments).await
+}
+
+/// Takes a full and an incremental backup of a table that ends up with 90 rows.
+async fn back_up_and_drop(client: &Client) -> Result<()> {
+    for sql in [
+        "CREATE TABLE t (id int PRIMARY KEY, n int UNIQUE)",
+        "INSERT INTO t SELECT i, -i FROM generate_series(1, 100) i",
+        &format!("BACKUP TABLE t INTO {COLLECTION}"),
+        "DELETE FROM t WHERE id > 90",
+        &format!("BACKUP TABLE t INTO LATEST IN {COLLECTION}"),
+        "DROP TABLE t",
+    ] {
+        rows(client, sql).await?;
+    }
+    Ok(())
+}
+
+/// Starts a restore whose publication waits for the rival's lock on the table's name. Returns the job once it waits.
+async fn load_behind(client: &Client, rival: &Client) -> Result<String> {
+    rows(rival, "BEGIN; CREATE TABLE t ()").await?;
+    let job = rows(client, &format!("RESTORE TABLE t FROM LATEST IN {COLLECTION} WITH detached")).await?.concat();
+
+    let publisher = format!("SELECT 1 FROM pg_stat_activity WHERE application_name = 'job {job}'");
+    eventually(async || rows(client, &publisher).await.is_ok_and(|found| !found.is_empty())).await?;
+    assert_eq!(rows(client, "SELECT to_regclass('t')").await?, ["NULL"]);
+    Ok(job)
+}
+
+async fn outcome(client: &Client, job: &str) -> Result<String> {
+    Ok(client.query_one(&format!("SHOW JOB WHEN COMPLETE {job}"), &[]).await?.get("status"))
+}
+
+/// Each statement of a file with its rows.
+async fn run_file(client: &Client, name: &str) -> Result<Vec<(String, Vec<String>)>> {
+    let script = std::fs::read_to_string(repository().join("pgwire-server/tests/server/restore").join(name))?;
+    let mut results = Vec::new();
+    for sql in script.lines() {
+        results.push((sql.to_owned(), rows(client, sql).await?));
+    }
+    Ok(results)
+}
+
+/// The rows of some statements as text, sorted.
+async fn rows(client: &Client, sql: &str) -> Result<Vec<String>> {
+    let mut rows = Vec::new();
+    for message in client.simple_query(sql).await.with_context(|| sql.to_owned())? {
+        if let SimpleQueryMessage::Row(row) = message {
+            rows.push(Vec::from_iter((0..row.len()).map(|column| row.get(column).unwrap_or("NULL"))).join(" | "));
+        }
+    }
+    rows.sort();
+    Ok(rows)
+}
+
+fn files_below(directory: &Path) -> Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for entry in std::fs::read_dir(directory)? {
+        let path = entry?.path();
+        files.extend(if path.is_dir() { files_below(&path)? } else { vec![path] });
+    }
+    Ok(files)
+}

@@ -1,0 +1,188 @@
+//! The OIDs in descriptors.
+
+use sql_catalog::{
+    Abbreviation, Acl, AclItem, BaseRelation, CheckDescriptor, ColumnDescriptor, Counter, DatabaseDescriptor,
+    DatabaseRegions, DefaultPrivileges, Dependency, Descriptor, DomainDefinition, EnumLabel, ExtensionDescriptor,
+    ForeignKeyDescriptor, IndexDescriptor, Membership, Parameter, PolicyDescriptor, RoleDescriptor, RoutineDescriptor,
+    RoutineType, RowSecurity, SchemaDescriptor, SequenceDescriptor, StatisticsDescriptor, TableDescriptor, TablePart,
+    TriggerDescriptor, TypeDefinition, TypeDescriptor, Updatability, ViewDefinition,
+};
+
+use super::visit::{IdKind, Ids, VisitIds, Visitor, visit_fields};
+
+visit_fields! {
+    DatabaseDescriptor {
+        ids: [id: Own, owner: Role],
+        nested: [acl, regions, default_privileges],
+        plain: [name, zone, locale, connection_limit, settings, comment]
+    }
+    DatabaseRegions { ids: [type_id: Reference], nested: [], plain: [names, primary, survival, placement] }
+    SchemaDescriptor { ids: [id: Own, database_id: Reference, owner: Role], nested: [acl], plain: [name, comment] }
+    ExtensionDescriptor { ids: [id: Own, schema_id: Reference, owner: Role], nested: [], plain: [name, comment] }
+
+    // `pending` and `lock` are not restored.
+    TableDescriptor {
+        ids: [id: Own, schema_id: Reference, owner: Role, deep_jsonb_indexes: Own],
+        nested: [acl, columns, primary, indexes, checks, foreign_keys, triggers, statistics, row_security, view, types,
+            comments],
+        plain: [version, name, next_column_id, has_primary_key, skips_foreign_keys, names_routines, on_commit,
+            is_unlogged, options, zone, locality, row_id_floor_ns, pending, lock]
+    }
+    // `missing` is a value, and is translated like those of rows.
+    ColumnDescriptor {
+        ids: [sequence_id: Reference],
+        nested: [ty, domain, default, generated, acl],
+        plain: [id, name, typmod, collation, applies_collations, function_settings, nullable, missing, identity, hidden,
+            tuning]
+    }
+    IndexDescriptor {
+        ids: [id: Own, index_id: Own],
+        nested: [],
+        plain: [name, columns, implicit_columns, included, method, operator_classes, unique, nulls_not_distinct,
+            constraint, deferrability, exclusion, predicate, bucket_count, options, partitions, zone]
+    }
+    CheckDescriptor { ids: [id: Own], nested: [expression], plain: [name, not_valid] }
+    ForeignKeyDescriptor {
+        ids: [id: Own, referenced_table: Reference, referenced_index: Reference],
+        nested: [],
+        plain: [name, columns, referenced_columns, on_delete, set_on_delete, on_update, is_match_full, deferrability,
+            not_valid]
+    }
+    TriggerDescriptor {
+        ids: [id: Own, function: Reference],
+        nested: [condition],
+        plain: [name, is_before, is_instead, is_for_each_row, events, columns, arguments, firing]
+    }
+    StatisticsDescriptor { ids: [id: Own], nested: [], plain: [name, columns, kinds] }
+    RowSecurity { ids: [], nested: [policies], plain: [is_enabled, is_forced] }
+    PolicyDescriptor { ids: [id: Own, roles: Role], nested: [using, check], plain: [name, command, is_permissive] }
+
+    ViewDefinition {
+        ids: [types: Reference, routines: Reference],
+        nested: [query, reads, abbreviations, updatability],
+        plain: [search_path, time_zone, is_materialized, is_populated, output_names]
+    }
+    Dependency { ids: [table: Reference], nested: [], plain: [columns, next_column_id] }
+    BaseRelation { ids: [table: Reference], nested: [], plain: [column_ids] }
+
+    SequenceDescriptor {
+        ids: [id: Own, schema_id: Reference, owner: Role, owned_by: Reference],
+        nested: [acl, ty, altered_counter],
+        plain: [name, start, increment, min, max, cycle, cache, comment]
+    }
+    Counter { ids: [id: Own], nested: [], plain: [origin, step] }
+
+    TypeDescriptor {
+        ids: [id: Own, schema_id: Reference, owner: Role, named_types: Reference],
+        nested: [acl, definition],
+        plain: [name, dropped_attributes, comment]
+    }
+    EnumLabel { ids: [id: Own], nested: [], plain: [label, key, sort_order] }
+    DomainDefinition { ids: [], nested: [over, default, checks], plain: [not_null] }
+
+    RoutineDescriptor {
+        ids: [id: Own, schema_id: Reference, owner: Role, named_types: Reference],
+        nested: [acl, parameters, result],
+        plain: [name, is_procedure, language, returns_set, volatility, is_strict, is_security_definer, settings, hints,
+            body, comment]
+    }
+    Parameter { ids: [], nested: [ty, default], plain: [name, mode] }
+
+    RoleDescriptor {
+        ids: [id: Own],
+        nested: [memberships, settings],
+        plain: [name, is_superuser, inherits, creates_roles, creates_databases, can_log_in, replicates,
+            bypasses_row_security, connection_limit, password, valid_until, comment]
+    }
+    Membership { ids: [role: Role, grantor: Role], nested: [], plain: [is_admin] }
+    AclItem { ids: [grantee: Role, grantor: Role], nested: [], plain: [privileges, grantable] }
+    DefaultPrivileges { ids: [id: Own, role: Role, schema_id: Reference], nested: [items], plain: [kind] }
+}
+
+impl VisitIds for Descriptor {
+    fn visit_ids(&mut self, visit: &mut Visitor<'_>) {
+        match self {
+            Descriptor::Database(database) => database.visit_ids(visit),
+            Descriptor::Schema(schema) => schema.visit_ids(visit),
+            Descriptor::Table(table) => table.visit_ids(visit),
+            Descriptor::Sequence(sequence) => sequence.visit_ids(visit),
+            Descriptor::Type(ty) => ty.visit_ids(visit),
+            Descriptor::Role(role) => role.visit_ids(visit),
+            Descriptor::Routine(routine) => routine.visit_ids(visit),
+            Descriptor::Extension(extension) => extension.visit_ids(visit),
+        }
+    }
+}
+
+impl VisitIds for Acl {
+    fn visit_ids(&mut self, visit: &mut Visitor<'_>) {
+        self.0.visit_ids(visit);
+    }
+}
+
+/// The table and the column that own a sequence.
+impl Ids for (u32, u32) {
+    fn ids(&mut self) -> &mut [u32] {
+        self.0.ids()
+    }
+}
+
+/// A role's setting in one database.
+impl VisitIds for (u32, String, String) {
+    fn visit_ids(&mut self, visit: &mut Visitor<'_>) {
+        visit(IdKind::Reference, &mut self.0);
+    }
+}
+
+/// A comment.
+impl VisitIds for (TablePart, String) {
+    fn visit_ids(&mut self, visit: &mut Visitor<'_>) {
+        match &mut self.0 {
+            TablePart::Whole | TablePart::Column(_) => {}
+            TablePart::Index(id)
+            | TablePart::Constraint(id)
+            | TablePart::Trigger(id)
+            | TablePart::Policy(id)
+            | TablePart::Statistics(id) => visit(IdKind::Reference, id),
+        }
+    }
+}
+
+impl VisitIds for (usize, Abbreviation) {
+    fn visit_ids(&mut self, visit: &mut Visitor<'_>) {
+        match &mut self.1 {
+            Abbreviation::Relation(id) | Abbreviation::Type(id) | Abbreviation::Routine(id) => {
+                visit(IdKind::Reference, id)
+            }
+            Abbreviation::Star(_) => {}
+        }
+    }
+}
+
+impl VisitIds for Updatability {
+    fn visit_ids(&mut self, visit: &mut Visitor<'_>) {
+        match self {
+            Updatability::Through(base) => base.visit_ids(visit),
+            Updatability::Unknown | Updatability::Refused(_) => {}
+        }
+    }
+}
+
+impl VisitIds for TypeDefinition {
+    fn visit_ids(&mut self, visit: &mut Visitor<'_>) {
+        match self {
+            TypeDefinition::Enum(labels) => labels.visit_ids(visit),
+            TypeDefinition::Composite(attributes) => attributes.visit_ids(visit),
+            TypeDefinition::Domain(domain) => domain.visit_ids(visit),
+        }
+    }
+}
+
+impl VisitIds for RoutineType {
+    fn visit_ids(&mut self, visit: &mut Visitor<'_>) {
+        match self {
+            RoutineType::Plain(ty) => ty.visit_ids(visit),
+            RoutineType::Row(relation) => visit(IdKind::Reference, relation),
+        }
+    }
+}

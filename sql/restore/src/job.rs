@@ -1,0 +1,108 @@
+//! The RESTORE job.
+//!
+//! Loads escape the job's fence, so each attempt writes as a backfill does, at a timestamp from before the publication.
+//! A worker that has lost its claim then cannot hide a client's write, or bring back a deleted row.
+
+mod attempt;
+mod copy;
+mod counters;
+#[cfg(test)]
+mod formats;
+mod loader;
+mod publish;
+mod rebuild;
+mod spans;
+pub(crate) mod state;
+
+use std::sync::{Arc, Weak};
+
+use async_trait::async_trait;
+use futures::future::BoxFuture;
+use sql_backup::Node;
+use sql_context::activity::Sessions;
+use sql_error::{SqlError, code};
+use sql_execute::detached::DetachedSessions;
+use sql_execute::peers::Service;
+use sql_jobs::{Job, JobKind};
+
+use self::attempt::Attempt;
+use self::state::{RestorePayload, RestoreState};
+use crate::mutation::{self, Mutant};
+
+/// The `job_type` in SHOW JOBS.
+pub(crate) const JOB_KIND: &str = "RESTORE";
+
+/// Makes a node run RESTORE jobs and their tasks.
+pub fn register(node: &Arc<Node>, sessions: Arc<dyn DetachedSessions>, activities: Arc<Sessions>) {
+    sql_backup::serve(node, Service::Restore, copy::run_task);
+    node.jobs.register(JOB_KIND, Arc::new(RestoreJobs { node: Arc::downgrade(node), sessions, activities }));
+}
+
+struct RestoreJobs {
+    node: Weak<Node>,
+    sessions: Arc<dyn DetachedSessions>,
+    activities: Arc<Sessions>,
+}
+
+#[async_trait]
+impl JobKind for RestoreJobs {
+    async fn resume(&self, job: &Job) -> Result<(), SqlError> {
+        self.run(job).await
+    }
+
+    async fn revert(&self, job: &Job) -> Result<(), SqlError> {
+        spans::discard(self.node()?, job).await
+    }
+}
+
+impl RestoreJobs {
+    fn node(&self) -> Result<Arc<Node>, SqlError> {
+        self.node.upgrade().ok_or_else(SqlError::terminated)
+    }
+
+    fn run<'a>(&'a self, job: &'a Job) -> BoxFuture<'a, Result<(), SqlError>> {
+        Box::pin(async move {
+            let node = self.node()?;
+            let payload: RestorePayload = job.payload()?;
+
+            // Read before the progress, so that it cannot include a publication by a later claim.
+            node.manager.refresh().await?;
+            let catalog = node.manager.current();
+            let mut state = RestoreState::of(&job.progress().await?)?;
+            if state.is_published {
+                node.manager.refresh().await?;
+                node.manager.wait_until_known().await?;
+                return apply_settings(&node, &payload).await;
+            }
+            let is_unseen = payload.indexes.iter().all(|(table_id, _)| catalog.table(*table_id).is_none());
+            assert!(is_unseen, "restore_is_unseen: a table is public while it is being loaded");
+
+            let attempt = Attempt::begin(&node, job, &payload, catalog).await?;
+            spans::place(&attempt).await?;
+            if mutation::is(Mutant::PublishedEarly) {
+                publish::publish(&attempt, &self.activities, &mut state).await?;
+            }
+
+            copy::copy_indexes(&attempt, &mut state).await?;
+            rebuild::rebuild_indexes(&attempt, &*self.sessions, &mut state).await?;
+            spans::settle_splits(&attempt).await?;
+            if !state.is_published {
+                publish::publish(&attempt, &self.activities, &mut state).await?;
+            }
+            apply_settings(&node, &payload).await
+        })
+    }
+}
+
+/// Cluster settings are not transactional, so they follow the publication.
+async fn apply_settings(node: &Node, payload: &RestorePayload) -> Result<(), SqlError> {
+    for (name, value) in &payload.settings {
+        match node.cluster.set_setting(name, Some(value)).await {
+            Err(error) if matches!(error.code, code::UNDEFINED_OBJECT | code::INVALID_PARAMETER_VALUE) => {
+                tracing::warn!(%error, setting = name, "skipped a cluster setting of the restored backup");
+            }
+            applied => applied?,
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,75 @@
+//! Makes a loaded restore visible, in one transaction.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use sql_catalog::{Descriptor, JobLocks, JobStep, provisional_zones};
+use sql_context::activity::{Activity, Sessions};
+use sql_error::SqlError;
+
+use super::attempt::Attempt;
+use super::counters;
+use super::state::RestoreState;
+use crate::mutation::{self, Mutant};
+use crate::request::Selection;
+
+/// Commits the descriptors, counters and zones. The job cannot be canceled afterwards.
+pub(super) fn publish<'a>(
+    attempt: &'a Attempt<'a>,
+    activities: &'a Arc<Sessions>,
+    state: &'a mut RestoreState,
+) -> BoxFuture<'a, Result<(), SqlError>> {
+    Box::pin(async move {
+        let Attempt { node, job, plan, .. } = attempt;
+        let is_loaded = state.copied == state.pieces && state.rebuilt == plan.tables.len();
+        assert!(
+            is_loaded || mutation::is(Mutant::PublishedEarly),
+            "restore_is_unseen: rows are missing at publication"
+        );
+        let row_id_floor_ns = counters::row_id_floor_ns(attempt).await?;
+
+        let owner = plan.catalog.role(job.owner()).expect("planning needs the restoring role");
+        let activity = Activity::open(activities, node.database.gateway(), 0, owner.user(), 0)?;
+        activity.state.lock().application_name = format!("job {}", job.id());
+        let mut locks = JobLocks::new(&node.manager, &activity, &[]);
+        let mut step = locks.begin().await?;
+        write_objects(attempt, &mut step, row_id_floor_ns).await?;
+
+        state.is_published = true;
+        let published = *state;
+        job.checkpoint_in(&step.transaction, move |progress| published.store(progress)).await?;
+        job.forbid_cancel(&step.transaction).await?;
+        locks.commit(step).await?;
+
+        // Statistics are not backed up. This makes the tables due for automatic ANALYZE.
+        for table in &plan.tables {
+            node.manager.current().statistics.count_modified(table.new.id, attempt.estimated_rows(table)? as usize);
+        }
+        Ok(())
+    })
+}
+
+async fn write_objects(attempt: &Attempt<'_>, step: &mut JobStep, row_id_floor_ns: u64) -> Result<(), SqlError> {
+    let Attempt { node, payload, snapshot, .. } = attempt;
+    let mut plan = payload.plan_again(node, snapshot, step.catalog().clone()).await?;
+
+    assert!(row_id_floor_ns <= node.database.now()?.wall_ns, "counters_cover_rows: a restart would repeat row IDs");
+    for object in &mut plan.descriptors {
+        if let Descriptor::Table(table) = object {
+            table.row_id_floor_ns = Some(row_id_floor_ns);
+        }
+    }
+    for id in &plan.removed {
+        step.delete(*id).await?;
+    }
+    step.put_all(std::mem::take(&mut plan.descriptors)).await?;
+    counters::write_sequences(attempt, &plan, &step.transaction).await?;
+
+    if payload.request.selection == Selection::Cluster {
+        for (zone, options) in &snapshot.zones {
+            zone.lock(&step.transaction).await?;
+            zone.write(&step.transaction, options.clone()).await?;
+        }
+    }
+    provisional_zones::write_owned(&step.transaction, payload.first_id, Vec::new()).await
+}

@@ -1,0 +1,75 @@
+//! The zones and ranges of a restore's spans, while no descriptor names them.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use sql_backup::Node;
+use sql_catalog::provisional_zones::{self, IndexZones};
+use sql_catalog::{Catalog, dropped};
+use sql_error::SqlError;
+use sql_jobs::Job;
+use txn::{Timestamp, TxnOptions};
+
+use super::attempt::Attempt;
+use super::state::RestorePayload;
+use crate::request::SKIP_LOCALITIES;
+
+/// Gives the spans their final zones. If those forbid some nodes, waits until the ranges have left them.
+pub(super) async fn place(attempt: &Attempt<'_>) -> Result<(), SqlError> {
+    let Attempt { node, job, payload, plan, .. } = attempt;
+    let mut spans = Vec::new();
+    let mut confined = Vec::new();
+    for table in &plan.tables {
+        let Some(zones) = plan.catalog.zones_of(&table.new) else { continue };
+        spans.extend(zones.of_table());
+        if zones.is_confined() && !payload.request.has(SKIP_LOCALITIES) {
+            let indexes = table.new.all_indexes().map(|index| (index.index_id, zones.of_index(index)));
+            confined.push((table.new.id, IndexZones::from_iter(indexes)));
+        }
+    }
+
+    let transaction = node.database.begin(TxnOptions::default())?;
+    provisional_zones::write_owned(&transaction, payload.first_id, spans).await?;
+    job.checkpoint_in(&transaction, |progress| "loading".clone_into(&mut progress.phase)).await?;
+    transaction.commit().await?;
+
+    if let Some(warning) = sql_schema::wait_for_placement(&node.database, &*node.cluster, &confined).await? {
+        tracing::warn!(%warning, job = %job.id(), "a restore cannot keep rows within their constraints");
+    }
+    Ok(())
+}
+
+/// Lets the ranges of the load merge again, and gives each bucket of a hash-sharded index its range.
+pub(super) async fn settle_splits(attempt: &Attempt<'_>) -> Result<(), SqlError> {
+    let Some(span) = attempt.payload.span() else { return Ok(()) };
+    attempt.node.cluster.unsplit(span.start, span.end).await?;
+
+    for table in &attempt.plan.tables {
+        let indexes = table.new.all_indexes();
+        let buckets = Vec::from_iter(indexes.flat_map(|index| table.new.keys(index).bucket_prefixes().split_off(1)));
+        for prefix in buckets.into_iter().rev() {
+            attempt.node.cluster.split_at(prefix.into()).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Removes the rows, splits and zones of a restore that did not publish.
+pub(super) fn discard(node: Arc<Node>, job: &Job) -> BoxFuture<'_, Result<(), SqlError>> {
+    Box::pin(async move {
+        let payload: RestorePayload = job.payload()?;
+        let Some(span) = payload.span() else { return Ok(()) };
+        node.database.clear_span(span.clone(), Timestamp::MIN).await?;
+        node.cluster.unsplit(span.start, span.end).await?;
+
+        // A batch may still be on its way. Dropped indexes are cleared again later, and then refuse such old writes.
+        let transaction = node.database.begin(TxnOptions::default())?;
+        let without_zones = Catalog::default();
+        for (table_id, index_id) in &payload.indexes {
+            dropped::record(&transaction, &without_zones, *table_id, *index_id).await?;
+        }
+        provisional_zones::write_owned(&transaction, payload.first_id, Vec::new()).await?;
+        job.verify(&transaction).await?;
+        Ok(transaction.commit().await.map(drop)?)
+    })
+}

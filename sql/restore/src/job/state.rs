@@ -1,0 +1,96 @@
+//! The payload and the checkpoint of a RESTORE job.
+
+use std::sync::Arc;
+
+use kv_types::keys::table_prefix;
+use serde::{Deserialize, Serialize};
+use sql_backup::{Access, Node, Snapshot};
+use sql_catalog::Catalog;
+use sql_error::{SqlError, code};
+use sql_jobs::Progress;
+use txn::Span;
+
+use crate::plan::Plan;
+use crate::request::RestoreRequest;
+
+/// The job's input.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct RestorePayload {
+    #[serde(rename = "access")]
+    pub access: Access,
+    /// The time to restore.
+    #[serde(rename = "timestamp")]
+    pub timestamp: (u64, u32),
+    #[serde(rename = "request")]
+    pub request: RestoreRequest,
+    /// The first of the OIDs that were allocated for it. No object gets this one.
+    #[serde(rename = "first_id")]
+    pub first_id: u32,
+    /// The table and index IDs that it loads, by table. Reverting needs no access to the backup.
+    #[serde(rename = "indexes")]
+    pub indexes: Vec<(u32, u32)>,
+    /// The cluster settings to apply.
+    #[serde(rename = "settings")]
+    pub settings: Vec<(String, String)>,
+}
+
+/// The job's checkpoint. It has counts rather than keys, which would put column values into the system ranges.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct RestoreState {
+    /// The number of pieces to copy.
+    #[serde(rename = "pieces")]
+    pub pieces: usize,
+    /// How many of the first pieces are durable.
+    #[serde(rename = "copied")]
+    pub copied: usize,
+    /// How many of the first tables have no index left to rebuild.
+    #[serde(rename = "rebuilt")]
+    pub rebuilt: usize,
+    /// The rows in all of those.
+    #[serde(rename = "rows")]
+    pub rows: u64,
+    #[serde(rename = "is_published")]
+    pub is_published: bool,
+}
+
+impl RestorePayload {
+    /// Plans the restore into a catalog.
+    pub async fn plan(&self, node: &Node, snapshot: &Arc<Snapshot>, target: Arc<Catalog>) -> Result<Plan, SqlError> {
+        let (snapshot, request, first_id) = (snapshot.clone(), self.request.clone(), self.first_id);
+        node.database.tasks().blocking(move || Plan::new(&snapshot.catalog, &target, &request, first_id)).await
+    }
+
+    /// Like [`RestorePayload::plan`], and fails unless the plan still has the job's indexes.
+    pub async fn plan_again(
+        &self,
+        node: &Node,
+        snapshot: &Arc<Snapshot>,
+        target: Arc<Catalog>,
+    ) -> Result<Plan, SqlError> {
+        let plan = self.plan(node, snapshot, target).await?;
+        if plan.indexes() != self.indexes {
+            let message = "objects that the restore depends on were changed while it ran";
+            return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint("Run the statement again."));
+        }
+        Ok(plan)
+    }
+
+    /// The keys of all its tables. No other table lies between them.
+    pub fn span(&self) -> Option<Span> {
+        let ((first, _), (last, _)) = self.indexes.iter().min().zip(self.indexes.iter().max())?;
+        Some(Span { start: table_prefix(u64::from(*first)).into(), end: table_prefix(u64::from(*last) + 1).into() })
+    }
+}
+
+impl RestoreState {
+    pub fn of(progress: &Progress) -> Result<RestoreState, SqlError> {
+        Ok(Option::<RestoreState>::deserialize(&progress.state).map_err(SqlError::internal)?.unwrap_or_default())
+    }
+
+    pub fn store(self, progress: &mut Progress) {
+        progress.phase = if self.is_published { "published" } else { "loading" }.to_owned();
+        progress.done = self.rows;
+        progress.total = if self.is_published { self.rows } else { progress.total.max(self.rows) };
+        progress.state = serde_json::to_value(self).expect("it has only numbers and booleans");
+    }
+}

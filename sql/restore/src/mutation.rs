@@ -1,0 +1,6 @@
+//! The known bugs that a debug build can switch on in this crate. See [`clock::mutation`].
+
+clock::mutants! {
+    /// A restore publishes its descriptors before it loads the rows.
+    PublishedEarly = "published-early",
+}

@@ -1,0 +1,183 @@
+//! Matches the backup's objects with existing ones by name, and checks that those can stand in for them.
+
+use std::collections::BTreeSet;
+
+use sql_bind::index_functions::Reachable;
+use sql_catalog::{Descriptor, RelationRef, RoutineDescriptor, TypeDefinition, TypeDescriptor};
+use sql_error::{SqlError, code};
+
+use super::draft::{Draft, contents_of, database_of, describe};
+use crate::request::Selection;
+
+/// Adds the existing objects to the draft's OID map.
+pub(super) fn match_existing(draft: &mut Draft<'_>) -> Result<(), SqlError> {
+    let Draft { source, target, request, .. } = *draft;
+    for role in source.roles() {
+        let existing = if role.is_built_in() { target.role(role.id) } else { target.role_named(&role.name).ok() };
+        draft.ids.roles.extend(existing.map(|existing| (role.id, existing.id)));
+    }
+
+    match &request.selection {
+        Selection::Cluster => {
+            require_empty_cluster(draft)?;
+            draft.ids.objects = draft.ids.roles.clone();
+            for database in source.databases() {
+                if let Some(existing) = target.database(&database.name) {
+                    match_database(draft, database.id, existing.id);
+                }
+            }
+        }
+        Selection::Databases(_) => {}
+        Selection::Relations(ids) => {
+            let databases = BTreeSet::from_iter(ids.iter().filter_map(|id| database_of(source, *id)));
+            for database in databases.into_iter().filter_map(|id| source.database_by_id(id)) {
+                let name = request.into_database.as_ref().unwrap_or(&database.name);
+                let existing = target.database(name).ok_or_else(|| {
+                    SqlError::new(code::INVALID_CATALOG_NAME, format!("database \"{name}\" does not exist"))
+                        .hint("Create it, or name another with the option into_db.")
+                })?;
+                match_database(draft, database.id, existing.id);
+            }
+        }
+    }
+    Ok(())
+}
+
+fn require_empty_cluster(draft: &Draft<'_>) -> Result<(), SqlError> {
+    let target = draft.target;
+    for database in target.databases() {
+        let mut objects = contents_of(target, database.id).filter_map(|id| target.descriptor(id));
+        if let Some(object) = objects.find(|object| object.schema_id().is_some()) {
+            let message = format!(
+                "a cluster restore needs an empty cluster, but database \"{}\" has {}",
+                database.name,
+                describe(&object)
+            );
+            return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+                .hint("Restore into a new cluster, or use RESTORE DATABASE or RESTORE TABLE."));
+        }
+    }
+    Ok(())
+}
+
+/// The existing schemas that the backup lacks, in the databases that a cluster restore replaces.
+pub(super) fn replaced_schemas(draft: &Draft<'_>) -> Vec<u32> {
+    let kept = BTreeSet::from_iter(draft.ids.objects.values().copied());
+    let replaced = draft
+        .target
+        .databases()
+        .filter(|database| draft.request.selection == Selection::Cluster && kept.contains(&database.id));
+    replaced.flat_map(|database| contents_of(draft.target, database.id)).filter(|id| !kept.contains(id)).collect()
+}
+
+fn match_database(draft: &mut Draft<'_>, old_id: u32, new_id: u32) {
+    let Draft { source, target, .. } = *draft;
+    let ids = &mut draft.ids;
+    ids.objects.insert(old_id, new_id);
+
+    let mut routines = Vec::new();
+    for object in contents_of(source, old_id).filter_map(|id| source.descriptor(id)) {
+        let id = object.id();
+        match (object.schema_id().and_then(|schema| ids.objects.get(&schema).copied()), object) {
+            (_, Descriptor::Schema(old)) => {
+                ids.objects.extend(target.schema(new_id, &old.name).map(|new| (id, new.id)))
+            }
+            (_, Descriptor::Extension(old)) => {
+                ids.objects.extend(target.extension(new_id, &old.name).map(|new| (id, new.id)))
+            }
+            (Some(schema), Descriptor::Type(old)) => {
+                let existing = target.type_in(schema, &old.name).filter(|new| new.pg_type().relation().is_none());
+                ids.objects.extend(existing.into_iter().flat_map(|new| type_ids(&old, new)));
+            }
+            (Some(schema), Descriptor::Routine(old)) => routines.push((schema, old)),
+            (Some(schema), relation) => {
+                let existing = relation.securable().and_then(|old| target.relation(schema, old.name));
+                if let Some(RelationRef::Table(new) | RelationRef::Sequence(new)) = existing {
+                    ids.namesakes.insert(id, new);
+                }
+            }
+            (None, _) => {}
+        }
+    }
+
+    // Signatures can be compared only once all types are matched.
+    for (schema, old) in routines {
+        let signature = Vec::from_iter(old.inputs().map(|input| ids.pg_type(input.ty.pg_type())));
+        let mut overloads = target.routines_named(&[schema], &old.name).into_iter();
+        let existing = overloads.find(|new| new.inputs().map(|input| input.ty.pg_type()).eq(signature.iter().copied()));
+        ids.objects.extend(existing.map(|new| (old.id, new.id)));
+    }
+}
+
+fn type_ids(old: &TypeDescriptor, new: &TypeDescriptor) -> Vec<(u32, u32)> {
+    let labels = old.labels().iter().filter_map(|label| {
+        new.labels().iter().find(|other| other.label == label.label).map(|other| (label.id, other.id))
+    });
+    (0..TypeDescriptor::OIDS).map(|offset| (old.id + offset, new.id + offset)).chain(labels).collect()
+}
+
+/// The routines whose results are stored in the table's generated columns or indexes.
+pub(super) fn stored_functions(draft: &Draft<'_>, object: &Descriptor) -> Vec<u32> {
+    let Descriptor::Table(table) = object else { return Vec::new() };
+    table.columns.iter().flat_map(|column| Reachable::of(draft.source, column).functions.into_keys()).collect()
+}
+
+/// Refuses an existing type or routine that would change the meaning of restored rows or definitions.
+pub(super) fn check_compatible(draft: &Draft<'_>, reused: &BTreeSet<u32>) -> Result<(), SqlError> {
+    let stored = BTreeSet::from_iter(draft.objects.values().flat_map(|object| stored_functions(draft, object)));
+
+    for &id in reused {
+        let Some((old, existing)) = draft.source.descriptor(id).zip(draft.existing(id)) else { continue };
+        let difference = match (&draft.ids.descriptor(old), &existing) {
+            (Descriptor::Type(old), Descriptor::Type(new)) => type_difference(old, new),
+            (Descriptor::Routine(old), Descriptor::Routine(new)) => routine_difference(old, new, stored.contains(&id)),
+            _ => None,
+        };
+        if let Some(difference) = difference {
+            let message = format!("existing {} is incompatible with the one in the backup", describe(&existing));
+            return Err(SqlError::new(code::DATATYPE_MISMATCH, message)
+                .detail(difference)
+                .hint("Restore into an empty database with the option into_db."));
+        }
+    }
+    Ok(())
+}
+
+fn type_difference(old: &TypeDescriptor, new: &TypeDescriptor) -> Option<String> {
+    match (&old.definition, &new.definition) {
+        (TypeDefinition::Enum(old), TypeDefinition::Enum(new)) => {
+            let label = old.iter().find(|old| !new.iter().any(|new| new.label == old.label && new.key == old.key))?;
+            Some(format!("Label \"{}\" is missing, or is stored differently.", label.label))
+        }
+        (TypeDefinition::Composite(_), TypeDefinition::Composite(_)) => {
+            let is_same = old.attributes() == new.attributes() && old.dropped_attributes == new.dropped_attributes;
+            (!is_same).then(|| "The attributes differ.".to_owned())
+        }
+        (TypeDefinition::Domain(old), TypeDefinition::Domain(new)) => {
+            if old.over != new.over || (new.not_null && !old.not_null) {
+                return Some("The base types or the NOT NULL constraints differ.".to_owned());
+            }
+            let mut valid = new.checks.iter().filter(|check| !check.not_valid);
+            let added =
+                valid.find(|new| old.checks.iter().all(|old| old.not_valid || old.expression != new.expression))?;
+            Some(format!("The backup's rows may violate constraint \"{}\".", added.name))
+        }
+        _ => Some("They are different kinds of type.".to_owned()),
+    }
+}
+
+fn routine_difference(old: &RoutineDescriptor, new: &RoutineDescriptor, has_stored_results: bool) -> Option<String> {
+    let accepts_same_calls = old.parameters.iter().zip(&new.parameters).all(|(old, new)| {
+        old.mode == new.mode
+            && (old.name.is_empty() || old.name == new.name)
+            && (old.default.is_none() || new.default.is_some())
+    });
+    let is_same_kind = old.is_procedure == new.is_procedure && old.returns_set == new.returns_set;
+    if !(accepts_same_calls && is_same_kind && old.types().eq(new.types())) {
+        return Some("The parameters or the result types differ.".to_owned());
+    }
+
+    let is_same = old.computes_same_as(new) && old.volatility == new.volatility;
+    (has_stored_results && !is_same)
+        .then(|| "An index or a generated column stores results of the old definition.".to_owned())
+}

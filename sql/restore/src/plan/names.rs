@@ -1,0 +1,128 @@
+//! Applies new names, and refuses those that are taken.
+//!
+//! A table's indexes, sequences and statistics share its schema with those of the table that it is a copy of. They follow
+//! its new name, and get a number if that is not enough.
+
+use std::collections::BTreeSet;
+
+use sql_catalog::{Catalog, Descriptor, TableDescriptor};
+use sql_context::names::{generated_name, truncated};
+use sql_error::{SqlError, code};
+
+use super::draft::{Draft, describe};
+use crate::request::Selection;
+
+/// Names a translated object. `catalog` has the existing objects, and the restored ones that precede it.
+pub(super) fn assign(
+    draft: &mut Draft<'_>,
+    catalog: &Catalog,
+    old_id: u32,
+    object: &mut Descriptor,
+) -> Result<(), SqlError> {
+    let request = draft.request;
+    let new_name = match &request.selection {
+        Selection::Databases(ids) | Selection::Relations(ids) => {
+            request.new_name.as_ref().filter(|_| ids.contains(&old_id))
+        }
+        Selection::Cluster => None,
+    };
+    match (&mut *object, new_name) {
+        (Descriptor::Database(database), Some(name)) => database.name.clone_from(name),
+        (Descriptor::Table(table), Some(name)) => table.name.clone_from(name),
+        (Descriptor::Sequence(sequence), Some(name)) => sequence.name.clone_from(name),
+        _ => {}
+    }
+
+    if matches!(request.selection, Selection::Relations(_)) {
+        match object {
+            Descriptor::Table(table) => name_parts(draft, catalog, table),
+            Descriptor::Sequence(sequence) if sequence.owned_by.is_some() => {
+                make_unique(draft, "sequence", &mut sequence.name, |name| is_taken(catalog, sequence.schema_id, name));
+            }
+            _ => {}
+        }
+    }
+    check_free(catalog, object)
+}
+
+fn name_parts(draft: &mut Draft<'_>, catalog: &Catalog, table: &mut TableDescriptor) {
+    let schema_id = table.schema_id;
+    let mut own = BTreeSet::from([table.name.clone()]);
+    for index in table.has_primary_key.then_some(&mut table.primary).into_iter().chain(&mut table.indexes) {
+        make_unique(draft, "index", &mut index.name, |name| {
+            own.contains(name) || catalog.relation(schema_id, name).is_some()
+        });
+        own.insert(index.name.clone());
+    }
+
+    own.clear();
+    for object in &mut table.statistics {
+        make_unique(draft, "statistics object", &mut object.name, |name| {
+            let neighbours = catalog.contents_of(schema_id).filter_map(|id| catalog.table(id));
+            own.contains(name) || neighbours.flat_map(|other| &other.statistics).any(|other| other.name == name)
+        });
+        own.insert(object.name.clone());
+    }
+}
+
+fn make_unique(draft: &mut Draft<'_>, kind: &str, name: &mut String, is_taken: impl Fn(&str) -> bool) {
+    if let (Selection::Relations(ids), Some(new)) = (&draft.request.selection, &draft.request.new_name)
+        && let Some(old) = ids.first().and_then(|id| draft.source.table(*id))
+        && let Some(suffix) = name.strip_prefix(&format!("{}_", old.name))
+    {
+        *name = truncated(&format!("{new}_{suffix}")).to_owned();
+    }
+
+    if is_taken(name)
+        && let Some(free) =
+            (1..u32::MAX).map(|number| generated_name(name, "", &number.to_string())).find(|name| !is_taken(name))
+    {
+        draft.notices.push(format!("{kind} \"{name}\" will be named \"{free}\", because its name is taken"));
+        *name = free;
+    }
+}
+
+fn is_taken(catalog: &Catalog, schema_id: u32, name: &str) -> bool {
+    catalog.relation(schema_id, name).is_some() || catalog.type_in(schema_id, name).is_some()
+}
+
+fn check_free(catalog: &Catalog, object: &Descriptor) -> Result<(), SqlError> {
+    const OTHER_DATABASE: &str = "Restore into another database with the option into_db.";
+    const OTHER_NAME: &str = "Drop or rename it, or use the option new_table_name or into_db.";
+
+    let (code, hint) = match object {
+        Descriptor::Database(new) if catalog.database(&new.name).is_some_and(|old| old.id != new.id) => {
+            (code::DUPLICATE_DATABASE, "Drop or rename it, or use the option new_db_name.")
+        }
+        Descriptor::Schema(new) if catalog.schema(new.database_id, &new.name).is_some_and(|old| old.id != new.id) => {
+            (code::DUPLICATE_SCHEMA, OTHER_DATABASE)
+        }
+        Descriptor::Table(new) if is_taken(catalog, new.schema_id, &new.name) => (code::DUPLICATE_TABLE, OTHER_NAME),
+        Descriptor::Sequence(new) if catalog.relation(new.schema_id, &new.name).is_some() => {
+            (code::DUPLICATE_TABLE, OTHER_NAME)
+        }
+        Descriptor::Type(new)
+            if catalog.type_in(new.schema_id, &new.name).is_some()
+                || (new.pg_type().is_row() && is_taken(catalog, new.schema_id, &new.name)) =>
+        {
+            (code::DUPLICATE_OBJECT, OTHER_DATABASE)
+        }
+        Descriptor::Routine(new)
+            if catalog
+                .routines_named(&[new.schema_id], &new.name)
+                .iter()
+                .any(|old| old.signature() == new.signature()) =>
+        {
+            (code::DUPLICATE_FUNCTION, OTHER_DATABASE)
+        }
+        Descriptor::Extension(new)
+            if catalog
+                .schema_by_id(new.schema_id)
+                .is_some_and(|schema| catalog.extension(schema.database_id, &new.name).is_some()) =>
+        {
+            (code::DUPLICATE_OBJECT, OTHER_DATABASE)
+        }
+        _ => return Ok(()),
+    };
+    Err(SqlError::new(code, format!("{} already exists", describe(object))).hint(hint))
+}
