@@ -36,6 +36,7 @@ mod routine;
 mod routine_type;
 mod scope;
 mod select;
+mod source;
 mod stored;
 mod subquery;
 mod traversal;
@@ -55,6 +56,7 @@ pub use resolve::Site;
 pub use routine::ProcedureCall;
 pub use routine_type::routine_type;
 pub use scope::{Clause, ColumnInfo};
+pub use source::Source;
 pub use type_name::{find_stored_type, find_type, find_type_named};
 pub use variable::{HiddenFields, VariableName, Variables};
 pub use volatility::depends_on_session;
@@ -105,6 +107,8 @@ pub struct Binder<'a> {
     pub used_variables: Vec<usize>,
     /// Whether a WITH query changes rows.
     pub has_steps: bool,
+    /// Where the rows of INSERT or CREATE TABLE AS come from.
+    pub source: Source<'a>,
     /// How many levels the views that were read may add to the statement's own.
     pub view_levels: usize,
     views: view::Views<'a>,
@@ -153,6 +157,7 @@ impl<'a> Binder<'a> {
             changes_settings: false,
             used_variables: Vec::new(),
             has_steps: false,
+            source: Source::Inline,
             rights: rights::Rights::of_session(context),
             variables: variable::Known::None,
             view_levels: 0,

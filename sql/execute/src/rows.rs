@@ -197,6 +197,15 @@ impl RowStream {
         })
     }
 
+    /// The same rows, each changed in place.
+    pub fn map_rows(self, change: impl Fn(&mut Row) -> Result<(), SqlError> + Send + 'static) -> Self {
+        Self::stream(futures::stream::try_unfold((self, change), |(mut rest, change)| async move {
+            let Some(mut rows) = rest.next().await? else { return Ok(None) };
+            rows.iter_mut().try_for_each(&change)?;
+            Ok(Some((Batch { rows: Rows::Values(rows), hold: None }, (rest, change))))
+        }))
+    }
+
     /// The next batch, never empty; `None` at the end. The batch before must be gone.
     ///
     /// # Errors

@@ -15,16 +15,41 @@ use sql_context::memory::ClientMemory;
 use sql_error::SqlError;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::KeptRows;
+use crate::{KeptRows, RowStream};
 
 /// The reply says whether a row was added.
 type Request = oneshot::Sender<bool>;
 
-/// Rows that are either complete or produced on demand.
+/// Rows that are complete, produced on demand, or streamed to a single reader.
 #[derive(Debug)]
 pub struct StepRows {
     rows: Mutex<KeptRows>,
     requests: Option<mpsc::UnboundedSender<Request>>,
+    stream: Option<tokio::sync::Mutex<Streamed>>,
+}
+
+#[derive(Debug)]
+struct Streamed {
+    batch: std::vec::IntoIter<Row>,
+    rest: RowStream,
+    next_index: usize,
+}
+
+impl Streamed {
+    async fn take(&mut self, index: usize) -> Result<Option<Row>, SqlError> {
+        if index != self.next_index {
+            return Err(SqlError::internal("streamed rows were read twice"));
+        }
+        if self.batch.as_slice().is_empty() {
+            let Some(batch) = self.rest.next().await? else {
+                self.rest = RowStream::empty();
+                return Ok(None);
+            };
+            self.batch = batch.into_iter();
+        }
+        self.next_index += 1;
+        Ok(self.batch.next())
+    }
 }
 
 /// The writing end of rows that are produced on demand.
@@ -36,13 +61,23 @@ pub(crate) struct StepProducer {
 }
 
 impl StepRows {
+    /// Rows that are read once, in order, and not kept.
+    pub fn streamed(rows: RowStream, memory: &ClientMemory) -> Arc<Self> {
+        let stream = Streamed { batch: Vec::new().into_iter(), rest: rows, next_index: 0 };
+        Arc::new(StepRows { rows: Mutex::new(KeptRows::new(memory)), requests: None, stream: Some(stream.into()) })
+    }
+
+    pub(crate) fn is_streamed(&self) -> bool {
+        self.stream.is_some()
+    }
+
     pub(crate) fn complete(rows: KeptRows) -> Arc<Self> {
-        Arc::new(StepRows { rows: Mutex::new(rows), requests: None })
+        Arc::new(StepRows { rows: Mutex::new(rows), requests: None, stream: None })
     }
 
     pub(crate) fn on_demand(memory: &ClientMemory) -> (Arc<Self>, StepProducer) {
         let (sender, requests) = mpsc::unbounded_channel();
-        let step = Arc::new(StepRows { rows: Mutex::new(KeptRows::new(memory)), requests: Some(sender) });
+        let step = Arc::new(StepRows { rows: Mutex::new(KeptRows::new(memory)), requests: Some(sender), stream: None });
         (step.clone(), StepProducer { step, requests, current: None })
     }
 
@@ -52,6 +87,9 @@ impl StepRows {
 
     /// The row at an index, or `None` past the end.
     pub(crate) async fn get(&self, index: usize) -> Result<Option<Row>, SqlError> {
+        if let Some(stream) = &self.stream {
+            return stream.lock().await.take(index).await;
+        }
         loop {
             let row = self.rows.lock().rows().get(index).cloned();
             if row.is_some() || !self.advance().await? {

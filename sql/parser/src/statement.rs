@@ -9,7 +9,7 @@ use sqlparser::ast::{self, Expr, Ident, ObjectName};
 use crate::annotations::Annotations;
 use crate::copy_statement::CopyStatement;
 use crate::cursor_statement::CursorStatement;
-use crate::dml::{Dml, Preparable};
+use crate::dml::{Body, Command, Dml, Preparable};
 use crate::session_statement::{Execute, Explain, Set, TransactionMode};
 
 /// One parsed statement.
@@ -269,6 +269,22 @@ impl Statement {
     pub fn inner(&self, statement: Preparable) -> Self {
         let kind = Arc::new(Deep::new(self.levels(), statement.into()));
         Statement { kind, as_of: None, ..self.clone() }
+    }
+
+    /// The query of an INSERT or CREATE TABLE AS, if it has `AS OF SYSTEM TIME`. The clause applies only to that query.
+    pub fn historical_source(&self) -> Option<&ast::Query> {
+        self.as_of.as_ref()?;
+        match &**self.kind {
+            StatementKind::Dml(Dml { body: Body::Write(write), .. }) => match &write.command {
+                Command::Insert(insert) => insert.source.as_deref(),
+                _ => None,
+            },
+            StatementKind::Table(table) => match &**table {
+                crate::TableStatement::CreateAs { query: Preparable::Query(query), .. } => Some(query),
+                _ => None,
+            },
+            _ => None,
+        }
     }
 
     /// Whether it may be executed in a failed transaction: COMMIT, ROLLBACK and their kin.

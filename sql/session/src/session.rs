@@ -11,6 +11,7 @@ mod cursor;
 mod detached;
 mod execute;
 mod flows;
+mod historical_source;
 mod limits;
 mod log_in;
 mod modes;
@@ -146,6 +147,8 @@ pub struct Session {
     temporary: Option<Box<sql_schema::TemporaryStore>>,
     /// Whether it has ever made a table that says what to do ON COMMIT.
     has_commit_actions: bool,
+    /// The time of the latest statement's historical source. Retries keep it.
+    source_time: Option<txn::Timestamp>,
     /// How many of its next blocks are expected to write, because an earlier one has.
     expected_writers: u8,
     /// While it listens on any channel.
@@ -195,6 +198,7 @@ impl Session {
             advisory_locks: Arc::default(),
             temporary: None,
             has_commit_actions: false,
+            source_time: None,
             expected_writers: 0,
             listener: None,
             notices: Vec::new(),
@@ -290,7 +294,13 @@ impl Session {
                 }
             }
         }
-        let planned = match self.plan_to_describe(statement, param_types).await {
+        let inferred = match statement.historical_source() {
+            Some(query) => {
+                Some(Box::pin(historical_source::parameter_types(self, statement, query, param_types)).await?)
+            }
+            None => None,
+        };
+        let planned = match self.plan_to_describe(statement, inferred.as_deref().unwrap_or(param_types)).await {
             Ok(planned) => planned,
             Err(error) => return Err(self.in_words(error).await),
         };

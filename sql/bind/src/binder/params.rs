@@ -21,6 +21,11 @@ impl ParamTypes {
         *self.0[number].insert(known.unwrap_or(wanted))
     }
 
+    /// The types so far, for another binder to start from.
+    pub fn so_far(&self) -> Vec<Option<PgType>> {
+        self.0.clone()
+    }
+
     /// How many there are so far.
     pub fn len(&self) -> usize {
         self.0.len()

@@ -17,7 +17,7 @@ use super::defaults::{default_of, refuse_generated};
 use super::row_exprs::RowExprs;
 use super::rules::BoundRules;
 use super::target::{Target, select_if, written};
-use crate::binder::{Binder, Clause, Query, Written, is_bare};
+use crate::binder::{Binder, Clause, Query, Source, Written, is_bare};
 use crate::tree::{Expr, Node, Rel};
 
 impl BoundNewRows {
@@ -62,8 +62,10 @@ pub(super) fn bind(write: &Write, insert: &Insert, binder: &mut Binder<'_>) -> R
     let written = written(&write.table, Command::Insert, insert.on_conflict.is_some(), binder)?;
     let table = written.table().clone();
     let input = match &insert.source {
-        Some(query) => Input::of_query(&insert.columns.targets, &written, query, binder)?,
-        None => Input::default(),
+        Some(query) if !matches!(binder.source, Source::Pending) => {
+            Input::of_query(&insert.columns.targets, &written, query, binder)?
+        }
+        _ => Input::default(),
     };
     input.check_allowed(&insert.columns, &written)?;
 
@@ -108,6 +110,7 @@ impl Input {
         if let SetExpr::Values(values) = &*query.body
             && query.with.is_none()
             && is_bare(query)
+            && matches!(binder.source, Source::Inline)
         {
             let clause = if values.rows.len() == 1 { Clause::Sets("VALUES") } else { Clause::Row("VALUES") };
             let values = binder.without_stars(values)?;
@@ -115,7 +118,7 @@ impl Input {
             return binder.nested(|binder| Self::of_values(names, written, &rows, clause, binder));
         }
 
-        let Query { rel, outputs } = binder.query(query)?;
+        let Query { rel, outputs } = binder.source_query(query)?;
         let mut input = Input { rel, ..Input::default() };
         for (target, output) in resolve_targets(names, written, outputs.len())?.into_iter().zip(outputs) {
             input.push(target, output.expr, written.table(), binder)?;

@@ -143,7 +143,7 @@ impl InsertPlan {
                     None if self.table.is_plain_view() => {}
                     None => {
                         // Only another part of the statement can come upon these rows.
-                        for row in rows.iter().filter(|_| !running.steps.is_empty()) {
+                        for row in rows.iter().filter(|_| running.steps.iter().any(|step| !step.is_streamed())) {
                             pending.touch(&row_key(&self.table, row)?)?;
                         }
                         let mut writer = Writer::new(running, rules, pending);

@@ -76,10 +76,15 @@ impl Grammar<'_, '_> {
         let has_columns = !matches!(self.peek_nth(1), "select" | "with" | "table" | "(") && !self.at("( values (");
         let columns = self.insert_columns(has_columns)?;
         let source = if self.default_values(&columns)? { None } else { Some(self.query()?) };
-        let on_conflict = self.behind("on", Self::on_conflict)?;
 
-        let command = Command::Insert(Insert { columns, source, on_conflict });
-        Ok(Write { table, alias, command, returning: self.returning()? })
+        let as_of = self.dialect.as_of.take();
+        let on_conflict = self.behind("on", Self::on_conflict)?;
+        let returning = self.returning()?;
+        if self.dialect.as_of.replace(as_of).is_some() {
+            return Err(SqlError::unsupported("AS OF SYSTEM TIME in ON CONFLICT or RETURNING"));
+        }
+
+        Ok(Write { table, alias, command: Command::Insert(Insert { columns, source, on_conflict }), returning })
     }
 
     /// `[(column, …)] [OVERRIDING SYSTEM VALUE]`.

@@ -42,6 +42,8 @@ pub(super) struct AsOf {
     steps: u32,
     /// A range has no quorum, so bounded staleness may go back beyond the last schema change.
     may_predate_catalog: bool,
+    /// False for the source of a write, which would otherwise wait for its own transaction's DDL.
+    pub locks_tables: bool,
 }
 
 /// Where one attempt at a historical transaction reads.
@@ -69,6 +71,11 @@ pub(super) enum Form {
 }
 
 impl AsOf {
+    /// For the source query of a write.
+    pub fn of_source(timestamp: Timestamp) -> Self {
+        AsOf { asked: String::new(), timestamp, bound: None, steps: 0, may_predate_catalog: false, locks_tables: false }
+    }
+
     /// Whether any timestamp within a bound will do.
     pub fn is_bounded(&self) -> bool {
         self.bound.is_some()
@@ -136,7 +143,8 @@ impl Session {
     ) -> Result<(), SqlError> {
         let Some(asked) = &statement.as_of else { return Ok(()) };
         let mut text = asked.to_string();
-        let numbers = parameters_of(asked);
+        let numbers = parameters_of(&**asked);
+        self.source_time = None;
         if params.is_none() && !numbers.is_empty() {
             return Ok(());
         }
@@ -146,6 +154,10 @@ impl Session {
             let value =
                 if value.is_null() { "NULL".to_owned() } else { sql_types::to_text(value, *ty, -1, &view.types) };
             text = format!("{text}, with ${number} = {value},");
+        }
+        if statement.historical_source().is_some() {
+            self.source_time = Some(self.exact_timestamp(statement, asked, values)?);
+            return Ok(());
         }
         if self.open.as_of.as_ref().is_some_and(|known| known.asked == text) {
             return Ok(());
@@ -170,7 +182,8 @@ impl Session {
         let handle = self.open.handle.take();
         self.discard(handle).await;
         let (timestamp, bound) = if form == Form::Exact { (timestamp, None) } else { (now, Some(timestamp)) };
-        self.open.as_of = Some(AsOf { asked: text, timestamp, bound, steps: 0, may_predate_catalog: false });
+        self.open.as_of =
+            Some(AsOf { asked: text, timestamp, bound, steps: 0, may_predate_catalog: false, locks_tables: true });
         self.force_read_only(true);
         Ok(())
     }
@@ -267,7 +280,7 @@ impl Session {
 }
 
 /// The numbers of the parameters that an expression names.
-fn parameters_of(asked: &ast::Expr) -> Vec<usize> {
+pub(super) fn parameters_of(asked: &impl ast::Visit) -> Vec<usize> {
     let mut numbers = Vec::new();
     let _ = ast::visit_expressions(asked, |expr| {
         if let ast::Expr::Value(ast::ValueWithSpan { value: ast::Value::Placeholder(name), .. }) = expr {

@@ -426,6 +426,9 @@ impl Session {
         }
         tracking::sample_plan(self, planned, statement, params);
         match &planned.plan {
+            _ if planned.source.is_none() && statement.historical_source().is_some() => {
+                super::historical_source::run(self, statement, planned, params).await
+            }
             Plan::Empty => Ok(Outcome::Empty),
             Plan::Utility => Box::pin(self.run_utility(statement, params)).await,
             Plan::Cursor(cursor) => Box::pin(self.declare(cursor, planned, statement, params)).await,
@@ -470,6 +473,7 @@ impl Session {
             may_load: planned.only_inserts
                 && matches!(&planned.plan, Plan::Modify(insert) if self.may_load(insert.parts().0)),
             levels: planned.levels,
+            steps: Vec::from_iter(planned.source.clone()),
             routines: planned.calls_session.then(Arc::default),
             ..self.running(params.clone())
         }

@@ -6,13 +6,14 @@ mod demand;
 use std::sync::Arc;
 
 use sql_bind::dml::{BoundBody, BoundStatement, related_tables};
-use sql_bind::{Binder, ProcedureCall, Query, Variables, find_relation, find_table, name_parts};
+use sql_bind::{Binder, Output, ProcedureCall, Query, Source, Variables, find_relation, find_table, name_parts};
 use sql_catalog::{LockMode, TableUse};
 use sql_context::Column;
 use sql_context::interrupt::guarded;
 use sql_context::memory::Hold;
 use sql_error::SqlError;
 use sql_error::stack::{contained, with_room};
+use sql_execute::StepRows;
 use sql_execute::dml::foreign_key::changed_along;
 use sql_execute::dml::modification::{Modification, WithSteps};
 use sql_functions::FunctionContext;
@@ -43,6 +44,8 @@ pub(crate) struct Planned {
     pub plan: Plan,
     /// What is executed before it.
     pub with: WithSteps,
+    /// The rows of a source query that runs separately. Such a plan is executed only once.
+    pub source: Option<Arc<StepRows>>,
     /// Of a query: what in it changes or locks something, in the words of an error.
     pub query_writes: Option<String>,
     /// The tables whose rows it says that it changes, by ID.
@@ -103,6 +106,7 @@ impl Planned {
         settings_version: u64,
         mut constants: Hold,
         cache: Option<&PlanCache>,
+        source: Option<&[Output]>,
     ) -> Result<Self, SqlError> {
         let (levels, catalog_version) = (statement.levels(), context.catalog.version);
         let statistics_version = context.catalog.statistics.version();
@@ -110,6 +114,7 @@ impl Planned {
             cache.filter(|_| given.is_empty() && variables.is_none() && PlanCache::may_hold(statement, context));
         let plan_statement = || {
             let mut binder = Binder::of_statement(context, statement, given).with_variables(variables);
+            binder.source = source_of(statement, source);
             let (mut with, mut call_targets) = (WithSteps::default(), None);
             let planned = match (cache, statement.ast()) {
                 (Some(cache), Some(ast::Statement::Query(query))) => {
@@ -145,6 +150,7 @@ impl Planned {
                 only_inserts: !is_eager && inserts_unread(&plan, &binder),
                 plan,
                 with,
+                source: None,
                 query_writes,
                 changed,
                 writes_only_temporary,
@@ -163,6 +169,14 @@ impl Planned {
             })
         };
         contained(levels, || guarded(plan_statement))
+    }
+}
+
+fn source_of<'a>(statement: &Statement, outputs: Option<&'a [Output]>) -> Source<'a> {
+    match outputs {
+        Some(outputs) => Source::Separate(outputs),
+        None if statement.historical_source().is_some() => Source::Pending,
+        None => Source::Inline,
     }
 }
 
@@ -206,7 +220,7 @@ fn plan(
 ) -> Result<Option<Described>, SqlError> {
     Ok(match statement {
         StatementKind::Empty => Some((Plan::Empty, None)),
-        StatementKind::Sql(ast::Statement::Query(query)) => Some(plan_query(binder.query(query)?, binder)?),
+        StatementKind::Sql(ast::Statement::Query(query)) => Some(plan_query(binder.source_query(query)?, binder)?),
         StatementKind::Dml(dml) => Some(plan_dml(dml, with, binder)?),
         StatementKind::Sql(ast::Statement::Call(call)) => {
             let call = binder.procedure_call(call)?;
@@ -219,6 +233,7 @@ fn plan(
         StatementKind::Explain(Explain { statement: Explained::Statement(inner), .. }) => {
             bind_only(inner, binder).map(|()| None)?
         }
+        StatementKind::Table(_) if matches!(binder.source, Source::Pending) => None,
         StatementKind::Table(table) if let TableStatement::CreateAs { query, .. } = &**table => {
             // It does not run if the table exists, so errors in its constants wait until it does.
             binder.where_reached(false, |binder| bind_only(query, binder)).map(|()| None)?

@@ -41,7 +41,15 @@ impl Session {
                 let plan = move || {
                     let _entered = interrupt::enter(&resources.apart.work(interrupt::current(), &resources.memory));
                     let context = FunctionContext { catalog: &catalog, session: &view };
-                    Planned::new(&statement, (&given, variables.as_deref()), context, settings_version, hold, None)
+                    Planned::new(
+                        &statement,
+                        (&given, variables.as_deref()),
+                        context,
+                        settings_version,
+                        hold,
+                        None,
+                        None,
+                    )
                 };
                 self.shared.resources.apart.run(async move { contained(0, plan) }).await
             } else {
@@ -52,6 +60,7 @@ impl Session {
                     settings_version,
                     hold,
                     Some(&self.shared.plans),
+                    None,
                 )
             };
             // Another node may have created an object a moment ago. The previous release also acknowledges a changed

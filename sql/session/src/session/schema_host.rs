@@ -25,7 +25,7 @@ pub(super) struct SchemaHost<'a> {
     /// The innermost is last.
     scopes: Vec<EnteredScope>,
     /// The query of CREATE TABLE AS.
-    source: Option<Arc<Planned>>,
+    pub source: Option<Arc<Planned>>,
     _frozen: Option<FrozenCatalog>,
 }
 
@@ -168,7 +168,10 @@ impl Host for SchemaHost<'_> {
     ) -> BoxFuture<'a, Result<Vec<(String, Type)>, SqlError>> {
         Box::pin(async move {
             let given: Vec<_> = params.iter().map(Datum::natural_type).collect();
-            let planned = self.session.plan(query, &given).await?;
+            let planned = match self.source.take_if(|planned| planned.source.is_some()) {
+                Some(planned) => planned,
+                None => self.session.plan(query, &given).await?,
+            };
             self.session.use_planned(&planned).await?;
 
             let planned = self.source.insert(planned);

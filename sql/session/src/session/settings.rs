@@ -125,6 +125,12 @@ impl Settings {
         self.first_role = base.users.role.clone();
     }
 
+    /// Takes over the settings and roles of another session.
+    pub fn inherit(&mut self, other: &Settings) {
+        self.base = other.base.clone();
+        self.next_version();
+    }
+
     /// All of them as they stand.
     pub fn base(&self) -> &Arc<SessionBase> {
         &self.base

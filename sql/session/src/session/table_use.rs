@@ -84,7 +84,9 @@ impl Session {
         let pin = &self.open_handle().pin;
         let before = pin.noted().len();
         let first_used = Vec::from_iter(tables.iter().copied().filter(|id| !pin.has_used(*id)));
-        self.locker().0.use_tables(tables, row_modes).await?;
+        if self.open.as_of.as_ref().is_none_or(|as_of| as_of.locks_tables) {
+            self.locker().0.use_tables(tables, row_modes).await?;
+        }
 
         let handle = self.open.handle.as_mut().expect("the statement has begun the transaction");
         let current = self.shared.manager.current();

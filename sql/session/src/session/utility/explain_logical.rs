@@ -28,8 +28,9 @@ impl Session {
         let explain = async move {
             let _entered = interrupt::enter(&resources.apart.work(interrupt::current(), &resources.memory));
             let context = FunctionContext { catalog: &catalog, session: &view };
-            let plan =
-                || Planned::new(&statement, (&given, variables.as_deref()), context, settings_version, hold, None);
+            let plan = || {
+                Planned::new(&statement, (&given, variables.as_deref()), context, settings_version, hold, None, None)
+            };
             let (planned, lines) = sql_plan::explain_logical(plan);
             planned.map(|_| if lines.is_empty() { vec![BYPASSED.to_owned()] } else { lines })
         };
