@@ -39,6 +39,7 @@ pub use sql_execute::{Cell, ColumnCacheSize, ColumnFileRoom, RowStream, Rows};
 pub use sql_functions::{aggregate_names, signatures};
 pub use sql_jobs as jobs;
 pub use sql_parser::{Statement, parse};
+pub use sql_schedule::BackupHealth;
 pub use sql_schema::cluster::{
     CheckView, ClockView, ClusterView, ConformanceView, DecisionView, NodeView, RangeView, SettingView, UnavailableView,
 };
@@ -50,10 +51,11 @@ pub use sql_session::{
 pub use sql_types as types;
 
 /// The names of the mutants in the SQL crates.
-pub const MUTANTS: [&[&str]; 6] = [
+pub const MUTANTS: [&[&str]; 7] = [
     sql_restore::mutation::NAMES,
     sql_backup::mutation::NAMES,
     sql_jobs::mutation::NAMES,
+    sql_schedule::mutation::NAMES,
     sql_catalog::mutation::NAMES,
     sql_execute::mutation::NAMES,
     sql_session::mutation::NAMES,

@@ -35,6 +35,11 @@ impl SqlNode {
         self.shared.resources.memory.reserved_bytes()
     }
 
+    /// The age of the cluster's last backup, and the state of its schedules.
+    pub fn backup_health(&self) -> sql_schedule::BackupHealth {
+        self.shared.scheduler.health()
+    }
+
     /// The node's job registry.
     pub fn jobs(&self) -> &Arc<sql_jobs::Jobs> {
         &self.shared.jobs

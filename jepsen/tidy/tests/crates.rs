@@ -90,6 +90,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "sql-destination",
         ],
     ),
+    ("sql-schedule", &["kv-types", "txn", "sql-jobs", "sql-backup"]),
     (
         "sql-restore",
         &[
@@ -107,6 +108,7 @@ const EDGES: &[(&str, &[&str])] = &[
     (
         "sql-session",
         &[
+            "sql-schedule",
             "sql-destination",
             "sql-stats",
             "sql-backup",
@@ -128,6 +130,7 @@ const EDGES: &[(&str, &[&str])] = &[
     (
         "sql",
         &[
+            "sql-schedule",
             "sql-destination",
             "sql-schema",
             "sql-backup",

@@ -177,6 +177,7 @@ fn readings(state: &HttpState, observation: Observation) -> Readings {
         clock_error: status.clock_error,
         gateway: state.transactions.get().map(txn::SharedCounts::read).unwrap_or_default(),
         jobs,
+        backups: observation.backups,
         store: status.counts,
         log: status.log,
         clock_fenced: status.clock_fault.is_some().into(),

@@ -1,6 +1,7 @@
 //! What a node counts, in Prometheus's text format.
 
 mod admission;
+mod backups;
 mod clients;
 mod jobs;
 mod links;
@@ -21,6 +22,7 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
 
 use admission::AdmissionMetrics;
+use backups::BackupMetrics;
 pub use clients::ClientMetrics;
 use jobs::JobMetrics;
 use links::LinkMetrics;
@@ -53,6 +55,7 @@ pub struct Metrics {
     live_nodes: Gauge<i64, std::sync::atomic::AtomicI64>,
     links: LinkMetrics,
     jobs: JobMetrics,
+    backups: BackupMetrics,
     checks: Family<CheckLabel, Gauge>,
     clock_fenced: Gauge,
     clock_error: Gauge<f64, AtomicU64>,
@@ -123,6 +126,8 @@ pub struct Readings {
     pub store: kv::replica::RequestCounts,
     /// Its background jobs.
     pub jobs: sql::jobs::JobCounts,
+    /// The cluster's backups.
+    pub backups: sql::BackupHealth,
     /// What its Raft log has written.
     pub log: raft_groups::wal::WalStats,
 }
@@ -153,6 +158,7 @@ impl Metrics {
             live_nodes: Gauge::default(),
             links: LinkMetrics::default(),
             jobs: JobMetrics::default(),
+            backups: BackupMetrics::default(),
             checks: Family::default(),
             clock_fenced: Gauge::default(),
             clock_error: Gauge::default(),
@@ -211,6 +217,7 @@ impl Metrics {
         registry.register("live_nodes", "Nodes that this node considers live", self.live_nodes.clone());
         self.links.register(&mut registry);
         self.jobs.register(&mut registry);
+        self.backups.register(&mut registry);
         registry.register(
             "replica_checks",
             "Replica consistency checks run by this node since startup: consistent, inconsistent or indeterminate",
@@ -273,6 +280,7 @@ impl Metrics {
         self.log_entries.inner().store(readings.log.entries, Ordering::Relaxed);
         self.clients.count_open_files();
         self.jobs.set(readings.jobs);
+        self.backups.set(readings.backups);
         self.replicas.set(readings.replicas);
         self.leases.set(readings.leases);
         self.requests.set(readings.requests);

@@ -99,6 +99,7 @@ fn tasks() {
 fn jobs() {
     let mut golden = golden::open!("jobs");
     golden.bytes("cluster ID", prepare::CLUSTER_ID_KEY);
+    golden.bytes("last successful backup", crate::last_success::KEY);
     golden.json("Target", Target { path: vec!["d".into()] });
     golden.json("BackupState", BackupState { lists: vec![(1, 2)], chosen_draft: Some(3), is_published: true });
 

@@ -79,6 +79,7 @@ fn run(node: Arc<Node>, job: &Job) -> BoxFuture<'_, Result<(), SqlError>> {
         if !state.is_published {
             store.write_message(&manifest_name, &manifest).await?;
             store.write(&marker_name, Vec::new()).await?;
+            crate::last_success::record(&node.database, manifest.end).await?;
             state.is_published = true;
             job.checkpoint(|progress| state.store(progress)).await?;
         }

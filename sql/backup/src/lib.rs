@@ -28,6 +28,7 @@ mod file;
 #[cfg(test)]
 mod formats;
 mod job;
+mod last_success;
 mod manifest;
 pub mod mutation;
 mod node;
@@ -47,6 +48,7 @@ pub use chain::{Chain, LATEST};
 pub use collection::{delete, list};
 pub use dispatch::{Dispatcher, serve};
 pub use job::{JOB_KIND, register};
+pub use last_success::last_success_ns;
 pub use manifest::{DataFile, IndexSpan, Manifest};
 pub use node::Node;
 pub use options::Options;

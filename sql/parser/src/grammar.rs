@@ -32,6 +32,7 @@ mod query;
 mod ranges;
 mod regions;
 mod routine;
+mod schedule;
 mod sequence;
 mod session;
 mod statement;

@@ -49,6 +49,7 @@ pub mod plpgsql;
 mod redact;
 mod region_statement;
 mod routine_statement;
+mod schedule_statement;
 mod session_statement;
 mod statement;
 mod table_statement;
@@ -80,6 +81,7 @@ pub use routine_statement::{
     NewRoutine, NewTrigger, ObjectClass, ParameterSyntax, RoutineChange, RoutineName, RoutineOption, RoutineStatement,
     SettingChange, TypeSyntax,
 };
+pub use schedule_statement::{CreateSchedule, ScheduleStatement};
 pub use session_statement::{Execute, Explain, Explained, Set, TransactionMode};
 pub use statement::{
     ChannelStatement, Maintained, Partitioning, SessionsStatement, Statement, StatementKind, ZoneChange, ZoneTarget,

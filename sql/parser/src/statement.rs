@@ -104,6 +104,8 @@ pub enum StatementKind {
     Sessions(SessionsStatement),
     /// A statement about jobs.
     Jobs(crate::job_statement::JobStatement),
+    /// CREATE, SHOW, PAUSE, RESUME or DROP SCHEDULE.
+    Schedule(crate::schedule_statement::ScheduleStatement),
     /// `SHOW CLUSTER`.
     ShowCluster,
     /// `CHECK TABLE t`.

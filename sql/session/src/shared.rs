@@ -97,6 +97,8 @@ pub struct Shared {
     pub jobs: Arc<Jobs>,
     /// The services that backups and restores use.
     pub backups: Arc<sql_backup::Node>,
+    /// Runs backup schedules.
+    pub scheduler: Arc<sql_schedule::Scheduler>,
     /// Those that are open.
     pub sessions: Arc<Sessions>,
     pub(crate) connection_slots: Arc<ConnectionSlots>,
@@ -159,6 +161,7 @@ impl Shared {
             jobs: backups.jobs.clone(),
             contention_queues: Arc::default(),
             row_ids,
+            scheduler: sql_schedule::Scheduler::start(&backups),
             backups,
             region: cluster
                 .nodes()

@@ -40,6 +40,7 @@ pub(super) struct Observation {
     pub live_nodes: usize,
     pub sql_memory_bytes: usize,
     pub jobs: sql::jobs::JobCounts,
+    pub backups: sql::BackupHealth,
     /// Why no statement can run.
     pub unavailable: Option<String>,
     /// The node is cut off, but still serves stale reads.
@@ -55,6 +56,7 @@ impl Observation {
             live_nodes: nodes.iter().filter(|node| node.live).count(),
             sql_memory_bytes: clients.sql.reserved_memory_bytes(),
             jobs: clients.sql.jobs().counts(),
+            backups: clients.sql.backup_health(),
             unavailable,
             serves_stale_reads: clients.sql.serves_only_stale_reads(),
         }

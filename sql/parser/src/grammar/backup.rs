@@ -102,7 +102,12 @@ impl Grammar<'_, '_> {
         if self.at("with schedule") || !self.take("with") {
             return Ok(Vec::new());
         }
+        let is_parenthesized = self.take("options");
+        self.backup_option_list(is_parenthesized)
+    }
 
+    /// `name [= value], …`.
+    pub(super) fn backup_option_list(&mut self, is_parenthesized: bool) -> Result<Vec<BackupOption>> {
         let mut names = std::collections::BTreeSet::new();
         let option = |grammar: &mut Self| {
             let first = grammar.parser.index();
@@ -112,7 +117,7 @@ impl Grammar<'_, '_> {
             }
             grammar.backup_option(name)
         };
-        let options = if self.take("options") { self.tuple(option)? } else { self.list(option)? };
+        let options = if is_parenthesized { self.tuple(option)? } else { self.list(option)? };
         Ok(options.into_iter().flatten().collect())
     }
 

@@ -63,6 +63,10 @@ impl Grammar<'_, '_> {
             ("show", "backup" | "backups") if self.peek_nth(2) != "." => {
                 return self.backup_statement().map(Box::new).map(StatementKind::Backup);
             }
+            ("create" | "show" | "pause" | "resume" | "drop", "schedule" | "schedules") if self.peek_nth(2) != "." => {
+                return self.schedule_statement().map(StatementKind::Schedule);
+            }
+            ("alter", "backup") => Err(SqlError::unsupported("ALTER BACKUP [SCHEDULE]")),
             ("comment", _) => return self.comment(),
             ("grant" | "revoke", _) => return self.grant().map(access),
             ("reassign", _) => return self.reassign_owned().map(access),

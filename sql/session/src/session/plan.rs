@@ -239,6 +239,13 @@ fn plan(
             binder.where_reached(false, |binder| bind_only(query, binder)).map(|()| None)?
         }
         StatementKind::Jobs(jobs) if let Some(query) = &jobs.ids => binder.query(query).map(|_| None)?,
+        StatementKind::Schedule(syntax) => {
+            syntax
+                .texts()
+                .into_iter()
+                .try_for_each(|text| super::utility::backup::bind_text(binder, text).map(drop))?;
+            None
+        }
         StatementKind::Backup(backup) => {
             backup.texts().try_for_each(|text| super::utility::backup::bind_text(binder, text).map(drop))?;
             backup.as_of.iter().try_for_each(|time| super::as_of::bind(time, binder).map(drop))?;
@@ -349,6 +356,9 @@ impl Planned {
                 true
             }
             Plan::Utility if let StatementKind::Backup(backup) = &**statement.kind => backup.creates_job(),
+            Plan::Utility if let StatementKind::Schedule(syntax) = &**statement.kind => {
+                !matches!(syntax, sql_parser::ScheduleStatement::Show(_))
+            }
             Plan::Utility => !matches!(
                 statement.ast(),
                 None | Some(

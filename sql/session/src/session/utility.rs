@@ -7,6 +7,7 @@ mod explain_logical;
 mod jobs;
 mod maintenance;
 mod rights;
+mod schedules;
 mod sessions;
 mod show;
 mod unavailable;
@@ -38,6 +39,7 @@ pub(super) fn columns(statement: &Statement) -> Option<Arc<[Column]>> {
         StatementKind::Explain(explain) => explain::options(explain).ok().map(explain::columns),
         StatementKind::Sessions(about_sessions) => sessions::columns(*about_sessions),
         StatementKind::Jobs(about_jobs) => jobs::columns(about_jobs.action),
+        StatementKind::Schedule(syntax) => schedules::columns(syntax),
         kind => cluster::columns(kind),
     }
 }
@@ -75,6 +77,7 @@ impl Session {
             StatementKind::Backup(about_backups) => Box::pin(backup::run(self, statement, about_backups, params)).await,
             StatementKind::Cursor(about_cursor) => self.use_cursor(about_cursor).await,
             StatementKind::Jobs(about_jobs) => Box::pin(jobs::run(self, statement, about_jobs, params)).await,
+            StatementKind::Schedule(syntax) => Box::pin(schedules::run(self, statement, syntax, params)).await,
             StatementKind::Channel(about_channel) => self.run_channel_statement(about_channel),
             StatementKind::Sessions(about_sessions) => Box::pin(self.run_sessions_statement(*about_sessions)).await,
             StatementKind::Set { set, is_local } => self.set(set, *is_local),

@@ -1,0 +1,51 @@
+//! The metrics of backups.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+use parking_lot::Mutex;
+use prometheus_client::encoding::{EncodeMetric, MetricEncoder};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+use sql::BackupHealth;
+
+#[derive(Default)]
+pub(super) struct BackupMetrics {
+    age_seconds: OptionalGauge,
+    failing_schedules: Gauge<u64, AtomicU64>,
+}
+
+/// A gauge that has no sample while its value is unknown.
+#[derive(Clone, Debug, Default)]
+struct OptionalGauge(Arc<Mutex<Option<f64>>>);
+
+impl BackupMetrics {
+    pub fn register(&self, registry: &mut Registry) {
+        registry.register(
+            "backup_age_seconds",
+            "Age of the cluster's newest successful backup; absent until there is one",
+            self.age_seconds.clone(),
+        );
+        registry.register(
+            "backup_schedules_failing",
+            "Backup schedules whose latest run failed",
+            self.failing_schedules.clone(),
+        );
+    }
+
+    pub fn set(&self, health: BackupHealth) {
+        *self.age_seconds.0.lock() = health.age.map(|age| age.as_secs_f64());
+        self.failing_schedules.set(health.failing_schedules);
+    }
+}
+
+impl EncodeMetric for OptionalGauge {
+    fn encode(&self, mut encoder: MetricEncoder<'_>) -> std::fmt::Result {
+        self.0.lock().map_or(Ok(()), |value| encoder.encode_gauge(&value))
+    }
+
+    fn metric_type(&self) -> MetricType {
+        MetricType::Gauge
+    }
+}

@@ -1,0 +1,148 @@
+//! One step of a schedule: starting a backup, or recording its result.
+
+use kv_types::keys;
+use kv_types::protection::ProtectionRecord;
+use sql_backup::{Chain, Node, Prepared, Request};
+use sql_error::{RetryScope, SqlError, code};
+use txn::{Span, Timestamp, TxnOptions};
+
+use crate::mutation::{self, Mutant};
+use crate::recurrence::HOUR_NS;
+use crate::schedule::{Backup, Schedule};
+use crate::store;
+
+/// How long history stays protected after the next backup was due.
+const PROTECTION_GRACE_NS: u64 = 24 * HOUR_NS;
+
+/// Takes a due schedule one step further, unless it has changed since it was read.
+pub(crate) async fn take(node: &Node, before: &Schedule) -> Result<(), SqlError> {
+    let now_ns = node.database.now()?.wall_ns;
+    let mut schedule = before.clone();
+    let prepared = match schedule.running.take() {
+        None => prepare(node, &mut schedule, now_ns).await?,
+        Some(backup) => {
+            let Some(result) = result_of(node, &backup).await? else { return Ok(()) };
+            finish(node, &mut schedule, result.map(|()| backup), now_ns).await;
+            None
+        }
+    };
+
+    let transaction = node.database.begin(TxnOptions::default())?;
+    if store::lock(&transaction, before.id).await?.as_ref() != Some(before) {
+        transaction.rollback().await;
+        return Ok(());
+    }
+    if let Some(prepared) = prepared {
+        // The job protects what it needs itself, so the schedule's protection can move on to the next backup.
+        let job = prepared.create(node, &transaction).await?;
+        if let Some(record) = protection(&schedule, &prepared) {
+            transaction.put(store::protection_key(schedule.id), record.to_value()).await?;
+        }
+        schedule.running = Some(Backup { job, subdirectory: prepared.subdirectory, end_ns: prepared.end.wall_ns });
+    }
+    store::write(&transaction, &schedule).await?;
+    transaction.commit().await?;
+
+    if let Some(backup) = schedule.running {
+        node.jobs.start(backup.job);
+    }
+    Ok(())
+}
+
+/// Prepares the backup that is due, or records why it cannot be taken.
+async fn prepare(node: &Node, schedule: &mut Schedule, now_ns: u64) -> Result<Option<Prepared>, SqlError> {
+    schedule.advance(now_ns);
+
+    let base = schedule.base(now_ns);
+    let mut prepared = sql_backup::prepare(node, request(schedule, base)).await;
+    if let (Err(error), Some(_)) = (&prepared, base) {
+        tracing::warn!(
+            schedule = schedule.id,
+            error = error.message.as_str(),
+            "cannot take an incremental backup; trying a full one"
+        );
+        prepared = sql_backup::prepare(node, request(schedule, None)).await;
+    }
+
+    match prepared {
+        Err(error) if error.retry == RetryScope::None => {
+            schedule.record_failure(&error, now_ns);
+            Ok(None)
+        }
+        prepared => prepared.map(Some),
+    }
+}
+
+fn request(schedule: &Schedule, base: Option<&Backup>) -> Request {
+    let definition = &schedule.definition;
+    let kind = if base.is_some() { "incremental" } else { "full" };
+    Request {
+        append_to: base.map(|full| full.subdirectory.clone()),
+        description: format!("{kind} backup of {} by schedule {}", definition.scope, schedule.id),
+        ..definition.request()
+    }
+}
+
+/// The history that the backup after `prepared` needs.
+fn protection(schedule: &Schedule, prepared: &Prepared) -> Option<ProtectionRecord> {
+    let definition = &schedule.definition;
+    let is_needed = definition.has_history || definition.full_recurrence.is_some();
+    if !is_needed || mutation::is(Mutant::ScheduleUnprotected) {
+        return None;
+    }
+
+    let mut spans = prepared.spans.clone();
+    if definition.has_history {
+        // It includes tables that do not exist yet, and so have no span.
+        spans.push(Span { start: vec![keys::TABLE].into(), end: keys::prefix_end(&[keys::TABLE]) });
+    }
+    let expiration = Timestamp::new(schedule.next_run_ns?.saturating_add(PROTECTION_GRACE_NS), 0);
+    Some(ProtectionRecord { spans, read_timestamp: prepared.end, expiration })
+}
+
+/// The result of a backup's job, once it has finished.
+async fn result_of(node: &Node, backup: &Backup) -> Result<Option<Result<(), SqlError>>, SqlError> {
+    match node.jobs.get(backup.job).await {
+        Ok(job) => Ok(job.status.is_finished().then(|| job.error().map_or(Ok(()), Err))),
+        // The record has expired while the cluster was down.
+        Err(error) if error.code == code::UNDEFINED_OBJECT => Ok(Some(Err(error))),
+        Err(error) => Err(error),
+    }
+}
+
+async fn finish(node: &Node, schedule: &mut Schedule, result: Result<Backup, SqlError>, now_ns: u64) {
+    if schedule.definition.skips_missed {
+        schedule.advance(now_ns);
+    }
+
+    match result {
+        Ok(backup) => {
+            schedule.record_success(backup);
+            if let Err(error) = delete_expired(node, schedule, now_ns).await {
+                schedule.report("expired backups were not deleted", &error);
+            }
+        }
+        Err(error) => {
+            // The history since the last successful backup is no longer protected.
+            schedule.next_full_ns = 0;
+            schedule.record_failure(&error, now_ns);
+        }
+    }
+}
+
+async fn delete_expired(node: &Node, schedule: &mut Schedule, now_ns: u64) -> Result<(), SqlError> {
+    let expired = schedule.expired(now_ns);
+    if expired == 0 {
+        return Ok(());
+    }
+
+    let Schedule { definition, retained, .. } = schedule;
+    let replacement = &retained[expired].subdirectory;
+    Chain::open(node, &definition.collection, replacement, definition.passphrase.as_deref()).await?.check()?;
+
+    for _ in 0..expired {
+        sql_backup::delete(node, &definition.collection, &retained[0].subdirectory).await?;
+        retained.remove(0);
+    }
+    Ok(())
+}
