@@ -143,7 +143,7 @@ class Generator:
         return re.sub(r"\bT\b", self.table, self.expand(self.random.choice(self.random.choice(kinds))))
 
 
-def outcome(connection: psycopg.Connection, level: str, statements: list[str]) -> list[object]:
+def outcome(connection: psycopg.Connection, level: str, statements: list[str], retries: int = 2) -> list[object]:
     """The results of a transaction's statements, up to the first error."""
     results: list[object] = []
     try:
@@ -154,6 +154,11 @@ def outcome(connection: psycopg.Connection, level: str, statements: list[str]) -
                 rows = list(map(repr, cursor.fetchall())) if cursor.description else []
                 results.append((cursor.statusmessage, rows if "ORDER BY" in statement else sorted(rows)))
     except psycopg.DatabaseError as error:
+        # A lease that moves can abort even a lone transaction. A wrong conflict would recur.
+        if error.sqlstate == "40001" and retries:
+            print(f"retrying after: {error.diag.message_primary}")
+            return outcome(connection, level, statements, retries - 1)
+
         # Which row and constraint an UPDATE, DELETE or commit reports depends on the order of the rows.
         is_insert = len(results) < len(statements) and statements[len(results)].startswith("INSERT")
         details = (error.diag.message_primary, error.diag.message_detail) if is_insert else ()
