@@ -19,6 +19,7 @@ mod privacy;
 mod reference;
 mod reload;
 mod restore;
+mod schedules;
 mod shell;
 mod spilling;
 mod startup;
@@ -28,5 +29,6 @@ mod support;
 mod temp_file_limit;
 mod time_zones;
 mod transfer;
+mod undo;
 #[cfg(target_os = "linux")]
 mod vanished_clients;
