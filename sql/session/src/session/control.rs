@@ -15,6 +15,9 @@ impl Session {
         if self.open.explicit {
             self.warning(SqlError::new(code::ACTIVE_SQL_TRANSACTION, "there is already a transaction in progress"));
         }
+        if !self.open.explicit {
+            self.open.began_read_only = self.modes().is_read_only;
+        }
         self.set_modes(modes)?;
         self.open.explicit = true;
         Ok(Outcome::Command { tag: tag.to_owned() })
@@ -33,8 +36,11 @@ impl Session {
                 Some(no_chain("ROLLBACK"))
             }
             ast::Statement::Commit { chain, .. } => {
-                let next = self.next_in_chain(*chain);
                 let failed = self.open.failed;
+                if failed {
+                    self.restore_read_only(0);
+                }
+                let next = self.next_in_chain(*chain);
                 if !self.open.explicit {
                     self.no_transaction();
                 }
@@ -73,7 +79,12 @@ impl Session {
 
     /// How the transaction after this one begins: with AND CHAIN in a block, with the same modes.
     fn next_in_chain(&self, chain: bool) -> Open {
-        if chain { Open { explicit: true, modes: self.open.modes, ..Open::default() } } else { Open::default() }
+        let began_read_only = self.modes().is_read_only;
+        if chain {
+            Open { explicit: true, modes: self.open.modes, began_read_only, ..Open::default() }
+        } else {
+            Open::default()
+        }
     }
 
     fn no_transaction(&mut self) {

@@ -184,13 +184,16 @@ impl Session {
         if self.open.explicit {
             if self.open.savepoints.is_empty() {
                 // A transaction that cannot go on holds nothing while its client makes up its mind.
-                let Open { handle, locked, abandoned, modes, .. } = std::mem::take(&mut self.open);
+                let Open { handle, locked, abandoned, modes, began_read_only, .. } = std::mem::take(&mut self.open);
                 self.discard(handle).await;
                 self.release_advisory_locks().await;
                 locked.release().await;
                 self.clear(abandoned);
                 self.open.explicit = true;
                 self.open.modes = modes;
+                self.open.began_read_only = began_read_only;
+                // PostgreSQL also resets the isolation level here, which would weaken a retry after ROLLBACK AND CHAIN.
+                self.force_read_only(began_read_only);
             }
             self.open.failed = true;
         } else {

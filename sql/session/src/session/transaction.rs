@@ -42,6 +42,8 @@ pub(crate) struct Open {
     pub failed: bool,
     /// Its modes, once they no longer follow the defaults.
     pub modes: Option<Modes>,
+    /// Whether it was read-only before BEGIN or SET TRANSACTION had a say. A failure restores that.
+    pub began_read_only: bool,
     /// The past that it reads.
     pub as_of: Option<AsOf>,
     /// Statements completed in it.
