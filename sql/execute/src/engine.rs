@@ -80,7 +80,10 @@ impl Engine {
 
 /// The settings of all our plans.
 pub(crate) fn config() -> SessionConfig {
-    SessionConfig::new().with_target_partitions(1).with_sort_spill_reservation_bytes(SORT_BYTES_MIN)
+    let mut config = SessionConfig::new().with_target_partitions(1).with_sort_spill_reservation_bytes(SORT_BYTES_MIN);
+    // DataFusion proves more logical expressions non-null than physical ones, and would refuse to aggregate over those.
+    config.options_mut().execution.skip_physical_aggregate_schema_check = true;
+    config
 }
 
 /// A query's account as DataFusion sees it.
