@@ -87,6 +87,7 @@ impl Plan {
             sql_schema::summarize(new, &catalog);
             catalog.insert(new.clone());
         }
+        matching::check_function_indexes(&draft, &objects, &catalog)?;
 
         let mut tables = Vec::new();
         let mut sequences = Vec::new();

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use sql_bind::index_functions::Reachable;
-use sql_catalog::{Descriptor, RelationRef, RoutineDescriptor, TypeDefinition, TypeDescriptor};
+use sql_catalog::{
+    Catalog, Descriptor, RelationRef, RoutineDescriptor, TableDescriptor, TypeDefinition, TypeDescriptor,
+};
 use sql_error::{SqlError, code};
 
 use super::draft::{Draft, contents_of, database_of, describe};
@@ -137,6 +139,37 @@ pub(super) fn check_compatible(draft: &Draft<'_>, reused: &BTreeSet<u32>) -> Res
             let message = format!("existing {} is incompatible with the one in the backup", describe(&existing));
             return Err(SqlError::new(code::DATATYPE_MISMATCH, message)
                 .detail(difference)
+                .hint("Restore into an empty database with the option into_db."));
+        }
+    }
+    Ok(())
+}
+
+/// Refuses a restore after which the names in an index's functions would find other functions than those that built it.
+/// `restored` has the backup's OIDs, and `after` is the resulting catalog.
+pub(super) fn check_function_indexes(
+    draft: &Draft<'_>,
+    restored: &[Descriptor],
+    after: &Catalog,
+) -> Result<(), SqlError> {
+    let reached = |catalog: &Catalog, table: &TableDescriptor| -> BTreeSet<u32> {
+        table.function_index_columns().flat_map(|column| Reachable::of(catalog, column).functions.into_keys()).collect()
+    };
+
+    let existing = draft.target.tables_with_function_indexes();
+    let mut expected = Vec::from_iter(existing.map(|table| (table.id, reached(draft.target, table.descriptor()))));
+    for object in restored {
+        if let Descriptor::Table(old) = object {
+            let functions = reached(draft.source, old).into_iter().map(|id| draft.ids.object(id));
+            expected.push((draft.ids.object(old.id), functions.collect()));
+        }
+    }
+
+    for (id, functions) in expected {
+        if let Some(table) = after.table(id).filter(|table| reached(after, table.descriptor()) != functions) {
+            let message =
+                format!("the restore would change the functions that an index of table \"{}\" calls", table.name);
+            return Err(SqlError::new(code::DATATYPE_MISMATCH, message)
                 .hint("Restore into an empty database with the option into_db."));
         }
     }
