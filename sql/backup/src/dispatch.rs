@@ -4,7 +4,7 @@
 //! when another node repeats it.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,6 +14,7 @@ use sql_error::{SqlError, code, known_sqlstate};
 use sql_execute::peers::{PeerHandler, Service};
 use tokio::sync::Semaphore;
 use tokio_util::task::AbortOnDropHandle;
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::node::Node;
 
@@ -23,8 +24,16 @@ const TASKS_PER_NODE: usize = 2;
 /// How long a live node may take for a task.
 const TASK_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// How often a node is asked whether it is still reachable while it runs a task, and how long it has to answer.
+/// How often a node is asked whether it still has a task, and how long it has to answer.
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The first byte of a probe. A task begins with its length, which is never zero.
+const PROBE: u8 = 0;
+
+/// Asks whether a node still has this task. The answer is the probe itself if so, and otherwise empty.
+pub(crate) fn probe_for(request: &[u8]) -> Bytes {
+    std::iter::once(PROBE).chain(xxh3_64(request).to_be_bytes()).collect()
+}
 
 /// A task's response or, if it has a SQLSTATE, its error.
 #[derive(Clone, PartialEq, Message)]
@@ -50,18 +59,25 @@ where
 {
     let weak = Arc::downgrade(node);
     let slots = Arc::new(Semaphore::new(TASKS_PER_NODE));
+    // The probes of the tasks that are queued or running.
+    let probes = Mutex::new(Vec::<Weak<Bytes>>::new());
 
     let handler: PeerHandler = Box::new(move |request| {
+        let mut probes = probes.lock();
+        probes.retain(|probe| probe.strong_count() > 0);
+        if request.first() == Some(&PROBE) {
+            let has_task = probes.iter().filter_map(Weak::upgrade).any(|probe| *probe == request);
+            return Box::pin(std::future::ready(Ok(if has_task { request } else { Bytes::new() })));
+        }
+        let probe = Arc::new(probe_for(&request));
+        probes.push(Arc::downgrade(&probe));
+
         let (node, slots) = (weak.upgrade(), slots.clone());
         Box::pin(async move {
             let node = node.ok_or("it has stopped")?;
-            // An empty request is a probe.
-            if request.is_empty() {
-                return Ok(request);
-            }
-
             let task = Task::decode_length_delimited(request).map_err(|error| error.to_string())?;
             let running = node.resources.tasks.clone().spawn("job task", async move {
+                let _probe = probe;
                 let _slot = slots.acquire().await;
                 TaskReply::new(run(node, task).await)
             });
@@ -117,7 +133,7 @@ impl Dispatcher {
             let answer = tokio::select! {
                 biased;
                 answer = self.node.resources.peers.call(node_id, self.service, request.clone(), TASK_TIMEOUT) => answer,
-                reason = self.lost(node_id) => Err(reason),
+                reason = self.lost(node_id, probe_for(&request)) => Err(reason),
             };
             self.loads.lock().entry(node_id).and_modify(|load| {
                 load.running -= 1;
@@ -144,14 +160,16 @@ impl Dispatcher {
         Some(chosen)
     }
 
-    /// Returns the reason once a node fails to answer a probe.
-    async fn lost(&self, node_id: u64) -> String {
+    /// Returns the reason once a node fails to answer a probe, or no longer has the task.
+    async fn lost(&self, node_id: u64, probe: Bytes) -> String {
+        // At the first miss, the task or its reply may just be in transit.
+        let mut was_missing = false;
         loop {
             tokio::time::sleep(PROBE_INTERVAL).await;
-            if let Err(reason) =
-                self.node.resources.peers.call(node_id, self.service, Bytes::new(), PROBE_INTERVAL).await
-            {
-                return reason;
+            match self.node.resources.peers.call(node_id, self.service, probe.clone(), PROBE_INTERVAL).await {
+                Err(reason) => return reason,
+                Ok(answer) if answer.is_empty() && was_missing => return "the task or its reply was lost".to_owned(),
+                Ok(answer) => was_missing = answer.is_empty(),
             }
         }
     }

@@ -5,7 +5,7 @@ use golden::samples::*;
 use kv_types::api::{Export, ExportPosition};
 use txn::{Span, Timestamp};
 
-use crate::dispatch::TaskReply;
+use crate::dispatch::{TaskReply, probe_for};
 use crate::export::{ExportTask, WrittenFiles};
 use crate::file::{self, Defect};
 use crate::job::state::{BackupPayload, BackupState};
@@ -116,4 +116,9 @@ fn jobs() {
     golden.text("list of files", &payload.list_name(1, 2));
     golden.text("draft manifest", &payload.draft_name(1));
     golden.json("BackupPayload", payload);
+}
+
+#[test]
+fn a_probe_is_a_zero_and_the_hash_of_its_task() {
+    assert_eq!(probe_for(b"")[..], *b"\x00\x2d\x06\x80\x05\x38\xd3\x94\xc2");
 }

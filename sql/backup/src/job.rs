@@ -1,7 +1,7 @@
 //! The BACKUP job.
 //!
 //! ```text
-//!   plan ─▶ export ─▶ counters ─▶ check the files ─▶ work/<epoch> ─▶ point of no return ─▶ MANIFEST ─▶ clean up
+//!   plan ─▶ export ─▶ counters ─▶ check the files ─▶ work/<epoch> ─▶ choose the draft ─▶ MANIFEST ─▶ clean up
 //! ```
 //!
 //! Uploads escape the job's fence. So each attempt names its draft of the manifest by its epoch, a fenced transaction
@@ -19,7 +19,6 @@ use futures::future::BoxFuture;
 use sql_error::SqlError;
 use sql_execute::peers::Service;
 use sql_jobs::{Job, JobKind};
-use txn::TxnOptions;
 
 use self::state::{BackupPayload, BackupState};
 use crate::collection::{COMPLETE, MANIFEST};
@@ -57,6 +56,12 @@ impl JobKind for BackupJobs {
     }
 
     async fn revert(&self, job: &Job) -> Result<(), SqlError> {
+        // The manifest may exist or still be on its way, so its files must stay. Forbidding cancellation instead would
+        // leave the job running forever if its destination is lost.
+        if BackupState::of(&job.progress().await?)?.chosen_draft.is_some() {
+            return Ok(());
+        }
+
         let payload: BackupPayload = job.payload()?;
         clean_up(&*self.node()?, job, &payload, &BTreeSet::new()).await;
         Ok(())
@@ -90,7 +95,7 @@ fn run(node: Arc<Node>, job: &Job) -> BoxFuture<'_, Result<(), SqlError>> {
     })
 }
 
-/// Exports everything, and passes the point of no return.
+/// Exports everything, and makes this draft the one to publish.
 async fn write_draft(
     node: &Arc<Node>,
     job: &Job,
@@ -113,15 +118,12 @@ async fn write_draft(
     store.write_message(&payload.draft_name(job.epoch()), &manifest).await?;
 
     state.chosen_draft = Some(job.epoch());
-    let transaction = node.database.begin(TxnOptions::default())?;
-    job.checkpoint_in(&transaction, |progress| {
+    job.checkpoint(|progress| {
         state.store(progress);
         progress.done = manifest.rows();
         progress.total = progress.done;
     })
     .await?;
-    job.forbid_cancel(&transaction).await?;
-    transaction.commit().await?;
     Ok(manifest)
 }
 
