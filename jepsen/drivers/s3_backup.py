@@ -140,6 +140,7 @@ def check(db: Connection, s3: Seaweed, log: Path) -> None:
     eventually(lambda: s3.request("PUT", "/buckets/backups/ready", b"ready"))
     eventually(lambda: db.execute(f"SHOW BACKUPS IN {s3.url('backups/plain')}"))
     db.execute("SET log_statement = 'all'; SET statement_timeout = '3min'")
+    db.execute("CREATE EXTENSION pg_stat_statements")
     db.execute("CREATE TABLE t (id int PRIMARY KEY, v text)")
     db.execute("INSERT INTO t SELECT i, md5(i::text) FROM generate_series(1, 10000) i")
     db.execute("ALTER TABLE t SPLIT AT VALUES (3000), (6000)")
