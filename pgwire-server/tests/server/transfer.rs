@@ -163,6 +163,17 @@ async fn formulas_are_escaped_and_a_failed_export_keeps_the_file() -> Result<()>
     setup.node.kill().await
 }
 
+#[tokio::test]
+async fn an_export_can_read_the_past() -> Result<()> {
+    let setup = Setup::new("CREATE TABLE t AS SELECT 1 AS n").await?;
+    let then: String = setup.client.query_one("SELECT replace(now()::text, ' ', 'T') FROM t", &[]).await?.get(0);
+    setup.client.batch_execute("UPDATE t SET n = 2").await?;
+
+    setup.run("export", &format!("--table t --as-of {then}")).await?;
+    assert_eq!(fs::read_to_string(setup.file())?, "n\n1\n");
+    setup.node.kill().await
+}
+
 /// pyarrow wrote the file, with INT96 timestamps and Zstandard. Its second row has only NULLs.
 #[tokio::test]
 async fn parquet_of_another_writer_is_read() -> Result<()> {

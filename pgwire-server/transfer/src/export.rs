@@ -38,6 +38,9 @@ pub struct Export {
     /// Read-only query to export.
     #[arg(long, short, value_name = "SQL")]
     query: Option<String>,
+    /// Read the past: a timestamp or an interval such as -10s, as for AS OF SYSTEM TIME.
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
+    as_of: Option<String>,
     /// Format of the file. [default: parquet if its name ends in .parquet or .pq, otherwise csv]
     #[arg(long, value_enum)]
     format: Option<Format>,
@@ -79,6 +82,14 @@ impl Export {
 
     async fn write(&self, client: &Client, format: Format, output: &Output) -> Result<u64> {
         client.batch_execute(SETTINGS).await.map_err(describe)?;
+
+        // One transaction keeps the described columns valid for the COPY.
+        let begin = match &self.as_of {
+            Some(time) => format!("BEGIN AS OF SYSTEM TIME '{}'", time.replace('\'', "''")),
+            None => "BEGIN READ ONLY".to_owned(),
+        };
+        client.batch_execute(&begin).await.map_err(describe)?;
+
         let (query, estimated_rows) = match &self.table {
             Some(name) => {
                 let table = Table::find(client, name).await?;
@@ -87,8 +98,6 @@ impl Export {
             None => (self.query.as_deref().unwrap_or_default().trim_end().trim_end_matches(';').to_owned(), None),
         };
 
-        // One transaction keeps the described columns valid for the COPY.
-        client.batch_execute("BEGIN READ ONLY").await.map_err(describe)?;
         let statement = client.prepare(&query).await.map_err(describe)?;
         let columns = statement.columns();
         ensure!(!columns.is_empty(), "the query returns no columns");
