@@ -8,15 +8,17 @@ export const number = orDash((value) => (value < 10 ? small : whole).format(valu
 
 export const percent = orDash((fraction) => `${Math.round(100 * fraction)}%`);
 
+/** Units are `[size, name, from]`, smallest first. A unit is used from its size on, unless `from` is given. */
 function scaled(value, units) {
-  const [size, unit] = units.findLast(([size]) => value >= size) ?? units[0];
+  const [size, unit] = units.findLast(([size, , from = size]) => value >= from) ?? units[0];
   return `${number(value / size)} ${unit}`;
 }
 
 export const bytes = orDash((value) =>
   scaled(value, ["B", "KiB", "MiB", "GiB", "TiB"].map((unit, power) => [1024 ** power, unit])));
 
-export const seconds = orDash((value) => scaled(value, [[0.001, "ms"], [1, "s"], [60, "min"], [3600, "h"], [86400, "d"]]));
+export const seconds = orDash((value) =>
+  scaled(value, [[0.001, "ms"], [1, "s"], [60, "min", 120], [3600, "h"], [86400, "d"]]));
 
 export const milliseconds = orDash((value) => seconds(value / 1000));
 

@@ -18,7 +18,7 @@ function describeCluster({ nodes: rows, reports }) {
     .filter((row) => row.membership !== "decommissioned")
     .map((row) => describeNode(row, reports.find((report) => report.node_id === row.node_id)));
 
-  const regions = [...new Set(nodes.map((node) => node.region))].sort().map((name, color) => {
+  const regions = [...new Set(nodes.map((node) => node.region))].map((name, color) => {
     const members = nodes.filter((node) => node.region === name);
     return { name, color, nodes: members, isDown: members.every((node) => node.isDown) };
   });

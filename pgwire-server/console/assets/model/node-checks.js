@@ -86,7 +86,9 @@ export const NODE_CHECKS = [
     alert: "ClockErrorHigh",
     tone: "warn",
     title: "The clock error bound is high",
-    find: ({ gauges: { clock_error_seconds: error } }) => error > 0.05 && `commits wait up to ${format.seconds(2 * error)}`,
+    // Nodes that share one clock do not wait, whatever the bound.
+    find: ({ gauges: { clock_error_seconds: error }, increases }) =>
+      error > 0.05 && increases.txn_commit_wait_seconds_total > error && `commits wait up to ${format.seconds(2 * error)}`,
     action: "Run `SHOW CLOCK` to see where the bound comes from, and check the machine's time synchronization.",
   },
   {

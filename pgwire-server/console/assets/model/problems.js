@@ -69,7 +69,8 @@ function unavailableRanges(rows, cluster) {
 function underreplicatedRanges(cluster) {
   const count = sum(cluster.nodes.map((node) => node.report?.gauges.ranges_underreplicated));
 
-  return count > 0 && {
+  // A single node has nowhere to put more replicas.
+  return count > 0 && cluster.nodes.length > 1 && {
     alert: "RangesUnderreplicated",
     tone: "warn",
     title: `${rangesAre(count)} under-replicated`,
@@ -99,7 +100,7 @@ function failedJobs(jobs, cluster) {
 
 function missingBackups({ backup_age_seconds: age, backup_schedules_failing: failing }) {
   return (failing > 0 || age > BACKUP_AGE_MAX) && {
-    alert: "BackupTooOld",
+    alert: failing > 0 ? "BackupScheduleFailing" : "BackupTooOld",
     tone: "warn",
     title: failing > 0 ? `${format.count(failing, "backup schedule")} failed` : "The newest backup is old",
     details: [age === undefined ? "No backup has succeeded" : `The newest backup is ${format.seconds(age)} old`],

@@ -10,7 +10,7 @@ import { clusterMap } from "../ui/map.js";
 import { problemList } from "../ui/problem-list.js";
 import { column, numberColumn, table, tableState } from "../ui/table.js";
 import { trafficCharts } from "../ui/traffic.js";
-import { badge, facts, loaded, panel } from "../ui/widgets.js";
+import { badge, facts, heading, loaded, notice, panel } from "../ui/widgets.js";
 
 const nodeTable = tableState();
 
@@ -29,6 +29,11 @@ const NODE_COLUMNS = [
 
 export function overviewPage() {
   const resource = loadCluster();
+  if (resource.error?.status === 403) {
+    const advice = "The cluster map needs the role pg_monitor. Your own statements, sessions and jobs are on the other pages.";
+    return [heading("Overview", advice), notice(format.sentence(resource.error.message))];
+  }
+
   return loaded(resource, (cluster) => {
     const history = poll("history", { seconds: 180 }, 2);
     const findings = loadProblems(cluster);

@@ -2,6 +2,7 @@
 
 import { h, svg, update } from "../lib/dom.js";
 import * as format from "../lib/format.js";
+import { linearAxis, timeTicks } from "./axes.js";
 
 const COLORS = 6;
 
@@ -13,12 +14,12 @@ export const swatch = (color) => h("span.swatch", { class: colorClass(color) });
 const colorClass = (color) => `color-${color % COLORS}`;
 
 /** Draws `series`, each `{ label, color, value(point) }`, over the points of a history. */
-export function chart(history, { title, series, unit, isStacked }) {
+export function chart(history, { title, series, unit, isStacked, axis = linearAxis }) {
   const { start, end, step, points } = history;
   const layers = layOut(points, series, isStacked);
-  const top = axisMaximum(Math.max(0, ...layers.map((layer) => Math.max(...layer.map(({ high }) => high)))));
+  const { ticks, position } = axis(layers.flat().map(({ high }) => high));
   const x = (time) => (100 * (time - start)) / (end - start || 1);
-  const y = (value) => 100 - (100 * value) / top;
+  const y = (value) => 100 - 100 * position(value);
 
   const onpointermove = (event) => {
     const { left, width } = event.currentTarget.getBoundingClientRect();
@@ -29,9 +30,9 @@ export function chart(history, { title, series, unit, isStacked }) {
 
   return h("figure.chart",
     svg("svg.plot", { role: "img", "aria-label": title, onpointermove, onpointerleave: () => update(cursor, { time: null }) },
-      [0, top / 2, top].map((value) => [
+      ticks.map((value) => [
         svg("line.grid", { x2: "100%", y1: `${y(value)}%`, y2: `${y(value)}%` }),
-        svg("text.value", { x: -8, y: `${y(value)}%` }, value ? unit(value) : "0"),
+        svg("text.value", { x: -8, y: `${y(value)}%` }, unit(value)),
       ]),
       (hovered ? [hovered.time] : timeTicks(start, end)).map((time) =>
         svg("text.time", { x: `${x(time)}%`, y: "100%", dy: 17 }, format.time(time).slice(0, hovered ? 8 : 5))),
@@ -71,16 +72,4 @@ function shapes(run, x, y, isFilled) {
     // The empty last segment makes a single sample visible as a dot.
     svg("path.line", { d: `M${edge("high").join("L")}h0` }),
   ];
-}
-
-function axisMaximum(largest) {
-  if (largest === 0) return 1;
-  const magnitude = 10 ** Math.floor(Math.log10(largest));
-  return magnitude * ([1, 1.2, 1.6, 2, 3, 4, 6, 8].find((factor) => factor * magnitude >= largest) ?? 10);
-}
-
-function timeTicks(start, end) {
-  const spacing = [60, 300].find((seconds) => end - start <= 5 * seconds) ?? 900;
-  const first = Math.ceil(start / spacing);
-  return Array.from({ length: Math.floor(end / spacing) - first + 1 }, (_, index) => (first + index) * spacing);
 }

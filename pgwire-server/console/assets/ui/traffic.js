@@ -1,6 +1,7 @@
 // The charts of SQL throughput, latency and errors.
 
 import * as format from "../lib/format.js";
+import { latencyAxis } from "./axes.js";
 import { chart } from "./chart.js";
 import { panel } from "./widgets.js";
 
@@ -21,11 +22,11 @@ export function trafficCharts(history, regions) {
   // Lost regions go on top, so that the layers below keep their shape.
   const throughput = regions.toSorted((a, b) => a.isDown - b.isDown).map(({ name, color }) =>
     ({ label: format.regionName(name), color, value: (point) => point.statements[name] }));
-  const latency = ["p50", "p95", "p99"].map((label, color) => ({ label, color, value: (point) => point[label] }));
+  const latency = ["p50", "p95", "p99"].map((label, index) => ({ label, color: 5 - index, value: (point) => point[label] }));
 
   return [
     draw("Throughput", "Statements per second", { series: throughput, unit: format.number, isStacked: true }),
-    draw("Latency", "Successful statements", { series: latency, unit: format.seconds }),
+    draw("Latency", "Successful statements, log scale", { series: latency, unit: format.seconds, axis: latencyAxis }),
     draw("Errors", "Failed statements per second", { series: errorSeries(history), unit: format.number, isStacked: true }),
   ];
 }

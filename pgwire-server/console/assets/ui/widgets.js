@@ -29,12 +29,17 @@ export function choice(label, state, field, options) {
   return h("div.choice", { role: "group", "aria-label": label }, options.map(button));
 }
 
+/** One line for all warnings. Their causes, which follow a colon, are in its tooltip. */
+const incomplete = (warnings) =>
+  h("div", { title: warnings.join("\n") },
+    notice(`May be incomplete: ${format.list(warnings.map((warning) => warning.split(": ")[0]), 3)}.`, "warn"));
+
 /** Shows a polled resource: `view(data)`, below any error or warnings. */
 export function loaded({ data, error, loadedAt }, view) {
   const staleness = data ? ` Showing data from ${format.time(loadedAt)}.` : "";
   const notices = h("div.notices",
     error && notice(format.sentence(error.message) + staleness, error.status === 403 ? null : "bad"),
-    data?.warnings?.map((warning) => notice(format.sentence(warning), "warn")));
+    data?.warnings?.length > 0 && incomplete(data.warnings));
 
   return [notices, data ? view(data) : !error && empty("Loading…")];
 }

@@ -135,6 +135,25 @@ class ConsoleTest(unittest.TestCase):
             self.confirm(self.panel("Jobs"), label)
         self.assertIsInstance(building.exception(TIMEOUT_SECONDS), psycopg.errors.QueryCanceled)
 
+    def test_backups_are_listed(self) -> None:
+        node = self.start("start-single-node", "--insecure")
+        self.connect(node).execute(
+            f"""CREATE SCHEDULE "{MARKUP}" FOR BACKUP INTO 'nodelocal://1/daily' WITH encryption_passphrase = 'sesame'
+            RECURRING '@daily' WITH SCHEDULE OPTIONS retention = '30 days'"""
+        )
+
+        self.page.goto(f"http://{node.http}/#/jobs")
+        self.shows_markup_as_text(self.panel("Backup schedules"))
+        self.panel("Backup schedules").get_by_label("Details").click()
+        expect(self.panel("Backup schedules").locator(".facts")).to_contain_text("30 d")
+        self.page.get_by_role("button", name="Backups").click()
+        expect(self.panel("Jobs")).to_contain_text("succeeded")
+        self.shows("The newest backup is")
+        self.assertNotIn("sesame", self.page.content())
+
+        self.visit("Problems")
+        expect(self.panel("Current problems")).not_to_contain_text("under-replicated")
+
     def test_loads_without_a_quorum(self) -> None:
         for lost_region, headline in [("us", "Region us is unreachable"), ("eu", "Node 1 is down")]:
             # With two nodes, every range needs the first.
@@ -190,6 +209,7 @@ class ConsoleTest(unittest.TestCase):
         sql.execute("GRANT pg_monitor TO ann")
         self.visit("Overview")
         expect(self.panel("Cluster map")).to_contain_text("Node 1")
+        self.assertIn('via="console"', node.log.read_text())
         sql.execute("ALTER USER ann PASSWORD 'new'")
         expect(self.page.get_by_label("Password")).to_be_visible()
 
