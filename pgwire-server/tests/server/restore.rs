@@ -97,8 +97,10 @@ async fn a_loaded_restore_is_unseen_until_it_publishes() -> Result<()> {
     back_up_and_drop(&client).await?;
 
     let job = load_behind(&client, &rival).await?;
+    eventually(async || table_keys(&client).await.is_ok_and(|keys| keys == 360)).await?;
     rows(&client, &format!("CANCEL JOB {job}")).await?;
     assert_eq!(outcome(&client, &job).await?, "canceled");
+    eventually(async || table_keys(&client).await.is_ok_and(|keys| keys == 180)).await?;
     rows(&rival, "ROLLBACK").await?;
 
     let job = load_behind(&client, &rival).await?;
@@ -152,6 +154,12 @@ async fn load_behind(client: &Client, rival: &Client) -> Result<String> {
     eventually(async || rows(client, &publisher).await.is_ok_and(|found| !found.is_empty())).await?;
     assert_eq!(rows(client, "SELECT to_regclass('t')").await?, ["NULL"]);
     Ok(job)
+}
+
+/// The live keys outside the system range. The dropped table still has 180.
+async fn table_keys(client: &Client) -> Result<i64> {
+    let ranges = client.query("SHOW RANGES", &[]).await?;
+    Ok(ranges.iter().skip(1).filter_map(|range| range.get::<_, Option<i64>>("keys")).sum())
 }
 
 async fn outcome(client: &Client, job: &str) -> Result<String> {

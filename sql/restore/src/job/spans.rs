@@ -1,18 +1,22 @@
 //! The zones and ranges of a restore's spans, while no descriptor names them.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use sql_backup::Node;
 use sql_catalog::provisional_zones::{self, IndexZones};
 use sql_catalog::{Catalog, dropped};
-use sql_error::SqlError;
+use sql_error::{SqlError, code};
 use sql_jobs::Job;
-use txn::{Timestamp, TxnOptions};
+use txn::{ScanRequest, Span, Timestamp, TxnOptions};
 
 use super::attempt::Attempt;
 use super::state::RestorePayload;
 use crate::request::SKIP_LOCALITIES;
+
+/// How long the spans of a canceled restore must stay empty.
+const SETTLE_TIME: Duration = Duration::from_secs(3);
 
 /// Gives the spans their final zones. If those forbid some nodes, waits until the ranges have left them.
 pub(super) async fn place(attempt: &Attempt<'_>) -> Result<(), SqlError> {
@@ -59,10 +63,10 @@ pub(super) fn discard(node: Arc<Node>, job: &Job) -> BoxFuture<'_, Result<(), Sq
     Box::pin(async move {
         let payload: RestorePayload = job.payload()?;
         let Some(span) = payload.span() else { return Ok(()) };
-        node.database.clear_span(span.clone(), Timestamp::MIN).await?;
+        clear(&node, job, &span).await?;
         node.cluster.unsplit(span.start, span.end).await?;
 
-        // A batch may still be on its way. Dropped indexes are cleared again later, and then refuse such old writes.
+        // A node that was cut off may still write. Dropped indexes are cleared again later, and then refuse such old writes.
         let transaction = node.database.begin(TxnOptions::default())?;
         let without_zones = Catalog::default();
         for (table_id, index_id) in &payload.indexes {
@@ -72,4 +76,31 @@ pub(super) fn discard(node: Arc<Node>, job: &Job) -> BoxFuture<'_, Result<(), Sq
         job.verify(&transaction).await?;
         Ok(transaction.commit().await.map(drop)?)
     })
+}
+
+/// An attempt that fails waits for its tasks. A canceled one is dropped, and its last batches may land after a clearing.
+async fn clear(node: &Node, job: &Job, span: &Span) -> Result<(), SqlError> {
+    let has_failed = node.jobs.get(job.id()).await?.error().is_some_and(|error| error.code != code::QUERY_CANCELED);
+    loop {
+        node.database.clear_span(span.clone(), Timestamp::MIN).await?;
+        if !has_failed {
+            tokio::time::sleep(SETTLE_TIME).await;
+        }
+        if is_empty(node, span).await? {
+            return Ok(());
+        }
+    }
+}
+
+async fn is_empty(node: &Node, span: &Span) -> Result<bool, SqlError> {
+    let transaction = node.database.begin(TxnOptions::default())?;
+    let mut next = Some(ScanRequest { max_rows: 1, ..ScanRequest::over(span.start.clone(), span.end.clone()) });
+    while let Some(request) = next {
+        let page = transaction.scan(&request).await?;
+        if !page.rows.is_empty() {
+            return Ok(false);
+        }
+        next = page.resume.map(|rest| request.resumed(rest));
+    }
+    Ok(true)
 }
