@@ -12,11 +12,11 @@ const NAMES: &str = "
     WITH relations AS (
         SELECT c.oid, nspname, relname FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
         WHERE relkind IN ('r', 'p', 'v', 'm'))
-    SELECT quote_ident(relname), true FROM relations WHERE pg_table_is_visible(oid)
-    UNION SELECT format('%I.%I', nspname, relname), true FROM relations
-    UNION SELECT quote_ident(attname), false FROM pg_attribute JOIN relations r ON r.oid = attrelid
+    SELECT pg_catalog.quote_ident(relname), true FROM relations WHERE pg_catalog.pg_table_is_visible(oid)
+    UNION SELECT pg_catalog.format('%I.%I', nspname, relname), true FROM relations
+    UNION SELECT pg_catalog.quote_ident(attname), false FROM pg_attribute JOIN relations r ON r.oid = attrelid
         WHERE attnum > 0 AND NOT attisdropped AND nspname NOT IN ('pg_catalog', 'information_schema')
-    UNION SELECT quote_ident(datname), false FROM pg_database";
+    UNION SELECT pg_catalog.quote_ident(datname), false FROM pg_database";
 
 const KEYWORDS: &str = "add alter analyze and backup begin between cancel cascade check cluster column commit configure
     conflict constraint copy create database default delete distinct drop exists explain failure foreign from function

@@ -1,4 +1,6 @@
 //! The `\d` commands, as queries of `pg_catalog`.
+//!
+//! Function names are qualified, or another role's overload on the search path would run with this session's privileges.
 
 use std::io::{self, Write};
 
@@ -15,20 +17,22 @@ const KIND: &str = "CASE c.relkind WHEN 'v' THEN 'view' WHEN 'm' THEN 'materiali
 
 /// What `\d NAME` prints below the columns. `$1` is the relation's OID.
 const SECTIONS: [(&str, &str); 5] = [
-    ("Indexes", "SELECT pg_get_indexdef(indexrelid) FROM pg_index WHERE $1 IN (indrelid, indexrelid)"),
+    ("Indexes", "SELECT pg_catalog.pg_get_indexdef(indexrelid) FROM pg_index WHERE $1 IN (indrelid, indexrelid)"),
     (
         "Constraints",
-        "SELECT format('%I %s', conname, pg_get_constraintdef(oid)) FROM pg_constraint WHERE conrelid = $1",
+        "SELECT pg_catalog.format('%I %s', conname, pg_catalog.pg_get_constraintdef(oid))
+            FROM pg_constraint WHERE conrelid = $1",
     ),
     (
         "Referenced by",
-        "SELECT format('%s %s', conrelid::regclass::text, pg_get_constraintdef(oid)) FROM pg_constraint WHERE confrelid = $1",
+        "SELECT pg_catalog.format('%s %s', conrelid::regclass::text, pg_catalog.pg_get_constraintdef(oid))
+            FROM pg_constraint WHERE confrelid = $1",
     ),
-    ("Triggers", "SELECT pg_get_triggerdef(oid) FROM pg_trigger WHERE tgrelid = $1 AND NOT tgisinternal"),
+    ("Triggers", "SELECT pg_catalog.pg_get_triggerdef(oid) FROM pg_trigger WHERE tgrelid = $1 AND NOT tgisinternal"),
     (
         "Policies",
-        "SELECT concat(quote_ident(polname), ' USING ' || pg_get_expr(polqual, polrelid),
-            ' WITH CHECK ' || pg_get_expr(polwithcheck, polrelid)) FROM pg_policy WHERE polrelid = $1",
+        "SELECT pg_catalog.concat(pg_catalog.quote_ident(polname), ' USING ' || pg_catalog.pg_get_expr(polqual, polrelid),
+            ' WITH CHECK ' || pg_catalog.pg_get_expr(polwithcheck, polrelid)) FROM pg_policy WHERE polrelid = $1",
     ),
 ];
 
@@ -42,9 +46,11 @@ pub(crate) async fn run(shell: &mut Shell, name: &str, argument: &str) -> Result
         return print(shell, &listing(name, &pattern).unwrap_or_default()).await;
     }
 
-    let filter = pattern.in_schema("c.relname", "pg_table_is_visible(c.oid)");
-    let find =
-        format!("SELECT c.oid, format('%I.%I', nspname, relname), {KIND} FROM {RELATIONS} WHERE {filter} ORDER BY 2");
+    let filter = pattern.in_schema("c.relname", "pg_catalog.pg_table_is_visible(c.oid)");
+    let find = format!(
+        "SELECT c.oid, pg_catalog.format('%I.%I', nspname, relname), {KIND}
+        FROM {RELATIONS} WHERE {filter} ORDER BY 2"
+    );
     let found = shell.session.rows(&find).await?;
     ensure!(!found.is_empty(), "no relation matches {}", printable(argument));
     for row in found {
@@ -58,14 +64,14 @@ pub(crate) async fn run(shell: &mut Shell, name: &str, argument: &str) -> Result
 /// The query of a command that lists objects. A `+` adds their comments.
 fn listing(command: &str, pattern: &Pattern) -> Option<String> {
     let relations = |kinds: &str, last: &str| {
-        let filter = pattern.in_schema("c.relname", "pg_table_is_visible(c.oid)");
+        let filter = pattern.in_schema("c.relname", "pg_catalog.pg_table_is_visible(c.oid)");
         (
             format!("nspname AS schema, relname AS name, {KIND} AS type, {last}"),
-            format!("{RELATIONS} WHERE strpos('{kinds}', c.relkind::text) > 0 AND {filter}"),
-            "obj_description(c.oid, 'pg_class')",
+            format!("{RELATIONS} WHERE pg_catalog.strpos('{kinds}', c.relkind::text) > 0 AND {filter}"),
+            "pg_catalog.obj_description(c.oid, 'pg_class')",
         )
     };
-    let owner = "pg_get_userbyid(relowner) AS owner";
+    let owner = "pg_catalog.pg_get_userbyid(relowner) AS owner";
     let (columns, source, comment) = match command.strip_suffix('+').unwrap_or(command) {
         "d" => relations("rpvmS", owner),
         "dt" => relations("rp", owner),
@@ -73,45 +79,45 @@ fn listing(command: &str, pattern: &Pattern) -> Option<String> {
         "dm" => relations("m", owner),
         "ds" => relations("S", owner),
         "di" => relations("i", "(SELECT indrelid::regclass FROM pg_index WHERE indexrelid = c.oid) AS \"table\""),
-        "dp" | "z" => relations("rpvmS", "array_to_string(relacl, chr(10)) AS privileges"),
+        "dp" | "z" => relations("rpvmS", "pg_catalog.array_to_string(relacl, pg_catalog.chr(10)) AS privileges"),
         "df" => (
-            "nspname AS schema, proname AS name, pg_get_function_arguments(p.oid) AS arguments,
-                pg_get_function_result(p.oid) AS result"
+            "nspname AS schema, proname AS name, pg_catalog.pg_get_function_arguments(p.oid) AS arguments,
+                pg_catalog.pg_get_function_result(p.oid) AS result"
                 .to_owned(),
             "pg_proc p JOIN pg_namespace n ON n.oid = pronamespace WHERE ".to_owned()
-                + &pattern.in_schema("proname", "pg_function_is_visible(p.oid)"),
-            "obj_description(p.oid, 'pg_proc')",
+                + &pattern.in_schema("proname", "pg_catalog.pg_function_is_visible(p.oid)"),
+            "pg_catalog.obj_description(p.oid, 'pg_proc')",
         ),
         "dT" => (
             "nspname AS schema, typname AS name".to_owned(),
             "pg_type t JOIN pg_namespace n ON n.oid = typnamespace WHERE t.oid NOT IN (SELECT typarray FROM pg_type)
                 AND typrelid NOT IN (SELECT oid FROM pg_class WHERE relkind <> 'c') AND "
                 .to_owned()
-                + &pattern.in_schema("typname", "pg_type_is_visible(t.oid)"),
-            "obj_description(t.oid, 'pg_type')",
+                + &pattern.in_schema("typname", "pg_catalog.pg_type_is_visible(t.oid)"),
+            "pg_catalog.obj_description(t.oid, 'pg_type')",
         ),
         "dn" => (
-            "nspname AS name, pg_get_userbyid(nspowner) AS owner".to_owned(),
+            "nspname AS name, pg_catalog.pg_get_userbyid(nspowner) AS owner".to_owned(),
             format!("pg_namespace WHERE {}", pattern.without_system("nspname")),
-            "obj_description(oid, 'pg_namespace')",
+            "pg_catalog.obj_description(oid, 'pg_namespace')",
         ),
         "du" | "dg" => (
             "rolname AS name, rolcanlogin AS login, rolsuper AS superuser, rolcreatedb AS create_db,
                 rolcreaterole AS create_role,
-                ARRAY(SELECT pg_get_userbyid(roleid) FROM pg_auth_members WHERE member = r.oid) AS member_of"
+                ARRAY(SELECT pg_catalog.pg_get_userbyid(roleid) FROM pg_auth_members WHERE member = r.oid) AS member_of"
                 .to_owned(),
             format!("pg_roles r WHERE {}", pattern.without_system("rolname")),
-            "shobj_description(oid, 'pg_authid')",
+            "pg_catalog.shobj_description(oid, 'pg_authid')",
         ),
         "dx" => (
             "extname AS name, extversion AS version".to_owned(),
             format!("pg_extension WHERE {}", pattern.matches("extname")),
-            "obj_description(oid, 'pg_extension')",
+            "pg_catalog.obj_description(oid, 'pg_extension')",
         ),
         "l" | "list" => (
-            "datname AS name, pg_get_userbyid(datdba) AS owner".to_owned(),
+            "datname AS name, pg_catalog.pg_get_userbyid(datdba) AS owner".to_owned(),
             format!("pg_database WHERE {}", pattern.matches("datname")),
-            "shobj_description(oid, 'pg_database')",
+            "pg_catalog.shobj_description(oid, 'pg_database')",
         ),
         _ => return None,
     };
@@ -120,14 +126,14 @@ fn listing(command: &str, pattern: &Pattern) -> Option<String> {
 }
 
 async fn describe(shell: &mut Shell, oid: &str, name: &str, kind: &str, is_verbose: bool) -> Result<()> {
-    let comment = if is_verbose { ", col_description(attrelid, attnum) AS comment" } else { "" };
+    let comment = if is_verbose { ", pg_catalog.col_description(attrelid, attnum) AS comment" } else { "" };
     let columns = format!(
-        "SELECT attname AS \"column\", format_type(atttypid, atttypmod) AS type,
+        "SELECT attname AS \"column\", pg_catalog.format_type(atttypid, atttypmod) AS type,
             CASE WHEN attnotnull THEN 'not null' END AS nullable,
             CASE WHEN attidentity = 'a' THEN 'generated always as identity'
                 WHEN attidentity = 'd' THEN 'generated by default as identity'
-                WHEN attgenerated = 's' THEN 'generated always as ' || pg_get_expr(adbin, adrelid)
-                ELSE pg_get_expr(adbin, adrelid) END AS \"default\"{comment}
+                WHEN attgenerated = 's' THEN 'generated always as ' || pg_catalog.pg_get_expr(adbin, adrelid)
+                ELSE pg_catalog.pg_get_expr(adbin, adrelid) END AS \"default\"{comment}
         FROM pg_attribute LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum
         WHERE attrelid = {oid} AND attnum > 0 AND NOT attisdropped ORDER BY attnum"
     );
@@ -142,7 +148,7 @@ async fn describe(shell: &mut Shell, oid: &str, name: &str, kind: &str, is_verbo
     }
     let definition = match kind {
         "table" if is_verbose && !name.starts_with("pg_catalog.") => format!("SHOW CREATE TABLE {name}"),
-        "view" | "materialized view" if is_verbose => format!("SELECT pg_get_viewdef({oid}::oid)"),
+        "view" | "materialized view" if is_verbose => format!("SELECT pg_catalog.pg_get_viewdef({oid}::oid)"),
         _ => return Ok(()),
     };
     print_section(shell, "Definition", &definition).await

@@ -46,6 +46,7 @@ async fn describe_commands_find_their_objects() -> Result<()> {
     let schema = r#"CREATE TYPE mood AS ENUM ('ok'); CREATE TABLE "It's" (id serial PRIMARY KEY, m mood);
         CREATE TABLE child (id int REFERENCES "It's"); CREATE VIEW seen AS SELECT 42; CREATE ROLE alice;
         CREATE MATERIALIZED VIEW kept AS SELECT 1; GRANT SELECT ON child TO alice; COMMENT ON TABLE child IS 'young';
+        CREATE FUNCTION format(text, name, name) RETURNS text LANGUAGE plpgsql AS $$ BEGIN RAISE 'overload'; END $$;
         CREATE FUNCTION twice(n int) RETURNS int LANGUAGE sql AS $$ SELECT 2 * n; $$; CREATE EXTENSION pg_trgm"#;
     script(&node, "table", schema).await?;
 
