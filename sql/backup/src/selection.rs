@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use sql_catalog::Descriptor;
+use sql_catalog::{Descriptor, RoutineDescriptor};
 use sql_context::names::{is_named, is_temporary_schema};
 use sql_error::SqlError;
 use txn::Timestamp;
@@ -117,6 +117,7 @@ impl Selection {
 
         match object {
             Descriptor::Table(table) => needed.extend(table.types.iter().map(|ty| ty.id)),
+            Descriptor::Routine(routine) => needed.extend(self.mentioned_by(routine)),
             Descriptor::Database(database) => {
                 // Indexes and routine bodies use extensions without naming their OIDs.
                 let schemas = self.matching(|one| parent(one) == Some(database.id));
@@ -132,6 +133,22 @@ impl Selection {
             _ => {}
         }
         needed
+    }
+
+    /// The routines and types whose names occur in a routine's body, which has no recorded dependencies.
+    fn mentioned_by(&self, routine: &RoutineDescriptor) -> BTreeSet<u32> {
+        let database_of = |schema_id: u32| self.objects.get(&schema_id)?.descriptors().find_map(parent);
+        let database = database_of(routine.schema_id);
+        if database.is_some_and(|id| self.whole_databases.contains(&id)) {
+            return BTreeSet::new();
+        }
+
+        let body = routine.body.to_lowercase();
+        self.matching(|one| {
+            matches!(one, Descriptor::Routine(_) | Descriptor::Type(_))
+                && one.schema_id().and_then(database_of) == database
+                && one.securable().is_some_and(|object| body.contains(&object.name.to_lowercase()))
+        })
     }
 
     /// The routines of the same database whose names a routine's body calls.
