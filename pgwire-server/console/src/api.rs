@@ -18,7 +18,7 @@ use crate::monitor::Monitor;
 use crate::sessions::Sessions;
 use crate::{assets, queries};
 
-const BODY_BYTES_MAX: usize = 16 << 10;
+const BODY_BYTES_MAX: usize = 4 << 10;
 
 /// The console's routes: `/`, `/console/…` and `/api/…`.
 pub fn router(backend: Arc<dyn Backend>, monitor: Arc<Monitor>, exposure: Exposure) -> Router {

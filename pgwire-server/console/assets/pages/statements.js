@@ -15,7 +15,7 @@ const RANKINGS = [
 export const statementsPage = () => [
   heading("Statements", "Statistics from all nodes. Expand a row to see its plan.",
     filterInput(state, "Filter statements"), choice("Rank by", state, "top", RANKINGS)),
-  panel("Top statements", "Up to 500", loaded(pollQuery("statements", 10, state.top), statementTable)),
+  panel("Top statements", "Up to 500; only your own without pg_monitor", loaded(pollQuery("statements", 10, state.top), statementTable)),
 ];
 
 function statementTable({ rows }) {

@@ -21,7 +21,8 @@ use crate::access::Visitor;
 use crate::connection::Shared;
 use crate::connection::authentication::{self, Proof};
 
-const STATEMENT_TIMEOUT: &str = "5s";
+/// The timeout outlasts the wait for a silent node's statistics. Warnings name such nodes, whatever the role's default.
+const SETTINGS: [(&str, &str); 2] = [("statement_timeout", "7s"), ("client_min_messages", "warning")];
 
 /// Bounds a request even if the threads that serve clients hang.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(8);
@@ -88,7 +89,7 @@ impl ConsoleBackend {
             user: identity.user.clone(),
             database: identity.database.clone(),
             application_name: "meridian console".to_owned(),
-            settings: vec![("statement_timeout".to_owned(), STATEMENT_TIMEOUT.to_owned())],
+            settings: SETTINGS.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec(),
             has_tls: client.is_encrypted,
         };
         let sql = node.sql.clone();
