@@ -104,7 +104,8 @@ fn database_row(table: &SystemTable, database: &DatabaseDescriptor, report: &Rep
             "temp_files" => count(Counter::TempFiles),
             "temp_bytes" => count(Counter::TempBytes),
             "deadlocks" => count(Counter::Deadlocks),
-            "checksum_failures" => Datum::Null,
+            // Zero would fail the usual query for the cache hit ratio.
+            "blks_read" | "blks_hit" | "checksum_failures" => Datum::Null,
             "session_time" => milliseconds(Counter::SessionMicros),
             "active_time" => milliseconds(Counter::ActiveMicros),
             "idle_in_transaction_time" => milliseconds(Counter::IdleInTransactionMicros),
