@@ -6,7 +6,7 @@ use sql_error::{SqlError, code, shortened};
 use sql_jobs::JobId;
 
 use crate::mutation::{self, Mutant};
-use crate::recurrence::{Recurrence, SECOND_NS};
+use crate::recurrence::{HOUR_NS, Recurrence, SECOND_NS};
 
 /// Bounds the record, which lists the retained full backups.
 const RETAINED_MAX: usize = 2_000;
@@ -166,6 +166,12 @@ impl Schedule {
     /// Whether one of its backups is running.
     pub fn is_running(&self) -> bool {
         self.running.is_some()
+    }
+
+    /// A job that waits for its destination never fails, so a late schedule counts too.
+    pub(crate) fn is_failing(&self, now_ns: u64) -> bool {
+        let is_late = |due_ns: u64| now_ns.saturating_sub(due_ns.max(self.created_ns)) > HOUR_NS;
+        self.error.is_some() || (!self.is_paused && self.next_run_ns.is_some_and(is_late))
     }
 
     /// When the scheduler next has to look at it.

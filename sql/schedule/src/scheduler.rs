@@ -29,7 +29,7 @@ pub struct Scheduler {
 pub struct BackupHealth {
     /// The age of the newest successful backup, scheduled or not.
     pub age: Option<Duration>,
-    /// The number of schedules whose latest run failed.
+    /// The number of schedules whose latest run failed, or whose next is an hour late.
     pub failing_schedules: u64,
 }
 
@@ -68,7 +68,7 @@ impl Scheduler {
 
         let mut state = self.state.lock();
         state.last_success_ns = last_success_ns;
-        state.failing_schedules = schedules.iter().filter(|schedule| schedule.error.is_some()).count() as u64;
+        state.failing_schedules = schedules.iter().filter(|schedule| schedule.is_failing(now.wall_ns)).count() as u64;
         drop(state);
         if cluster.peers().iter().any(|peer| peer.is_live && peer.node_id < database.gateway()) {
             return Ok(POLL_MAX);

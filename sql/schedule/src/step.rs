@@ -138,7 +138,8 @@ async fn delete_expired(node: &Node, schedule: &mut Schedule, now_ns: u64) -> Re
 
     let Schedule { definition, retained, .. } = schedule;
     let replacement = &retained[expired].subdirectory;
-    Chain::open(node, &definition.collection, replacement, definition.passphrase.as_deref()).await?.check()?;
+    let chain = Chain::open(node, &definition.collection, replacement, definition.passphrase.as_deref()).await?;
+    chain.verify().await?;
 
     for _ in 0..expired {
         sql_backup::delete(node, &definition.collection, &retained[0].subdirectory).await?;

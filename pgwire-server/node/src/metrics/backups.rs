@@ -29,7 +29,7 @@ impl BackupMetrics {
         );
         registry.register(
             "backup_schedules_failing",
-            "Backup schedules whose latest run failed",
+            "Backup schedules whose latest run failed, or whose next is an hour late",
             self.failing_schedules.clone(),
         );
     }
