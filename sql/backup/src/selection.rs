@@ -126,10 +126,6 @@ impl Selection {
                 ));
                 needed.extend(database.regions.as_ref().map(|regions| regions.type_id));
             }
-            // An index stores the results of whatever its function calls.
-            Descriptor::Routine(routine) if routine.volatility == sql_catalog::RoutineVolatility::Immutable => {
-                needed.extend(self.callees(routine));
-            }
             _ => {}
         }
         needed
@@ -148,23 +144,6 @@ impl Selection {
             matches!(one, Descriptor::Routine(_) | Descriptor::Type(_))
                 && one.schema_id().and_then(database_of) == database
                 && one.securable().is_some_and(|object| body.contains(&object.name.to_lowercase()))
-        })
-    }
-
-    /// The routines of the same database whose names a routine's body calls.
-    fn callees(&self, caller: &sql_catalog::RoutineDescriptor) -> BTreeSet<u32> {
-        let mut names = BTreeSet::new();
-        for (_, name) in sql_parser::called_names(&caller.body) {
-            names.insert(sql_bind::normalize(&name));
-        }
-
-        let database =
-            |schema_id: u32| self.objects.get(&schema_id).and_then(|schema| schema.descriptors().find_map(parent));
-        self.matching(|one| match one {
-            Descriptor::Routine(callee) => {
-                names.contains(&callee.name) && database(callee.schema_id) == database(caller.schema_id)
-            }
-            _ => false,
         })
     }
 }

@@ -47,9 +47,11 @@ pub(super) struct CopyTask {
 /// Copies the pieces that the checkpoint does not cover.
 pub(super) async fn copy_indexes(attempt: &Attempt<'_>, state: &mut RestoreState) -> Result<(), SqlError> {
     let tasks = tasks(attempt)?;
-    if state.pieces != tasks.len() {
-        // Either this is the first attempt, or another release has cut the pieces differently.
-        *state = RestoreState { pieces: tasks.len(), is_published: state.is_published, ..RestoreState::default() };
+    let layout = tasks.iter().fold(0, |sum, task| crc32c::crc32c_append(sum, &task.piece.span.start));
+    if (state.pieces, state.layout) != (tasks.len(), layout) {
+        // This is the first attempt, or another release or a concurrent incremental backup has changed the pieces.
+        *state =
+            RestoreState { pieces: tasks.len(), layout, is_published: state.is_published, ..RestoreState::default() };
     }
     let total = attempt.plan.tables.iter().map(|table| attempt.estimated_rows(table)).sum::<Result<u64, _>>()?;
     attempt.job.checkpoint(move |progress| progress.total = total).await?;

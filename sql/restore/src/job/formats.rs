@@ -28,7 +28,10 @@ fn restore_job() {
         settings: vec![("name".into(), "value".into())],
     };
     golden.json("RestorePayload", payload);
-    golden.json("RestoreState", RestoreState { pieces: 1, copied: 2, rebuilt: 3, rows: 4, is_published: true });
+    golden.json(
+        "RestoreState",
+        RestoreState { pieces: 1, layout: 5, copied: 2, rebuilt: 3, rows: 4, is_published: true },
+    );
 
     let task = CopyTask {
         job: 1,

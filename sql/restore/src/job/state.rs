@@ -40,6 +40,9 @@ pub(crate) struct RestoreState {
     /// The number of pieces to copy.
     #[serde(rename = "pieces")]
     pub pieces: usize,
+    /// A checksum of their bounds.
+    #[serde(rename = "layout")]
+    pub layout: u32,
     /// How many of the first pieces are durable.
     #[serde(rename = "copied")]
     pub copied: usize,
