@@ -154,6 +154,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "topology",
             "raft-groups",
             "kv",
+            "txn",
             "sql",
             "meridian-client",
             "meridian-shell",
@@ -237,6 +238,8 @@ fn only_the_planner_and_executor_see_datafusion_and_arrow() {
         .filter(|package| !["sql-plan", "sql-execute"].contains(&package.name.as_str()))
         .flat_map(|package| package.dependencies.iter().map(move |dependency| (package, dependency)))
         .filter(|(_, dependency)| dependency.name.starts_with("datafusion") || dependency.name.starts_with("arrow"))
+        // A client, which reads and writes Parquet as Arrow batches.
+        .filter(|(package, dependency)| !(package.name.as_str() == "meridian-transfer" && dependency.name == "arrow"))
         .map(|(package, dependency)| format!("{} may not see {}", package.name, dependency.name))
         .collect();
     assert_none(&wrong);

@@ -35,10 +35,11 @@ const LICENCES: [&str; 18] = [
 
 /// Crates that are built in more than one version, with who holds on to the old one. Each costs build time and code; none is added
 /// unless both sides are beyond our reach.
-const DUPLICATES: [(&str, &str); 21] = [
+const DUPLICATES: [(&str, &str); 23] = [
     ("base64", "tonic and postgres-protocol are behind arrow and pgwire"),
     ("bitflags", "ClockBound's client holds on to an old nix"),
     ("block-buffer", "by way of digest"),
+    ("console", "goldenfile's similar-asserts is behind indicatif"),
     ("const-oid", "by way of digest"),
     ("cpufeatures", "by way of sha2"),
     ("crypto-common", "by way of digest"),
@@ -48,6 +49,7 @@ const DUPLICATES: [(&str, &str); 21] = [
     ("hashbrown", "dashmap, petgraph and quick_cache each stay at one of their own"),
     ("itertools", "prost and object_store are behind DataFusion"),
     ("md-5", "sqllogictest is behind postgres-protocol"),
+    ("nix", "ClockBound's client is behind rustyline"),
     ("num-bigint", "bigdecimal is behind arrow"),
     ("phf", "by way of chrono-tz; tokio-postgres is ahead of it"),
     ("phf_shared", "by way of phf"),

@@ -39,8 +39,7 @@ struct QueryScope<'a> {
 
 impl<'a> Builder<'a> {
     pub fn new(context: FunctionContext<'a>, annotations: &'a Annotations, recording: &'a Recording) -> Self {
-        let mut tree = Tree::default();
-        tree.grouped_tables = recording.grouped_tables.iter().copied().collect();
+        let tree = Tree { grouped_tables: recording.grouped_tables.iter().copied().collect(), ..Tree::default() };
 
         Builder { context, annotations, recording, tree, ranges: BTreeMap::new(), scope: QueryScope::default() }
     }
