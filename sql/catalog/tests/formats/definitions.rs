@@ -23,13 +23,15 @@ fn definitions() {
     golden.json_variants(variants! { Root: Expression(NODE), Query(QUERY) });
     values(golden);
 
-    let mut tree = Tree::default();
-    tree.levels = 9;
-    tree.nodes = vec![node(golden)];
-    tree.queries = vec![query(golden)];
-    tree.ranges = vec![range(golden)];
-    tree.windows = vec![window(golden)];
-    tree.grouped_tables = vec![10];
+    let tree = Tree {
+        levels: 9,
+        nodes: vec![node(golden)],
+        queries: vec![query(golden)],
+        ranges: vec![range(golden)],
+        windows: vec![window(golden)],
+        grouped_tables: vec![10],
+        ..Tree::default()
+    };
     golden.json("Tree", tree);
 
     golden.json_variants(variants! { StoredDefinition: Resolved(Definition::next_value(11)), Legacy("a > 0".into()) });
