@@ -54,6 +54,6 @@ pub use transaction::{
 // Of the crates below, only what this one's own signatures name.
 pub use clock::Timestamp;
 pub use kv_types::api::{
-    Cost, Isolation, KeyValue, KvError, LockStrength, RegionTrace, RegionTrips, RetryReason, Sender, Span, TxnId,
-    Validator,
+    Cost, Export, ExportPosition, Exported, ExportedVersion, Isolation, KeyValue, KvError, LockStrength, RegionTrace,
+    RegionTrips, RetryReason, Sender, Span, TxnId, Validator,
 };

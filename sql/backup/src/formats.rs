@@ -2,8 +2,7 @@
 
 use bytes::Bytes;
 use golden::samples::*;
-use kv_types::api::{Export, ExportPosition};
-use txn::{Span, Timestamp};
+use txn::{Export, ExportPosition, Span, Timestamp};
 
 use crate::dispatch::{TaskReply, probe_for};
 use crate::export::{ExportTask, WrittenFiles};

@@ -1,9 +1,8 @@
 //! The description of one full or incremental backup.
 
 use bytes::Bytes;
-use kv_types::api::ExportPosition;
 use prost::Message;
-use txn::{Span, Timestamp};
+use txn::{ExportPosition, Span, Timestamp};
 
 use crate::scope::Scope;
 

@@ -1,10 +1,9 @@
 //! Reads the versions of a span, page by page.
 
 use bytes::Bytes;
-use kv_types::api::{Export, ExportPosition, Exported, ExportedVersion};
 use prost::Message;
 use sql_error::{SqlError, code};
-use txn::{Database, Span, Timestamp};
+use txn::{Database, Export, ExportPosition, Exported, ExportedVersion, Span, Timestamp};
 
 const PAGE_BYTES_MAX: usize = 1 << 20;
 

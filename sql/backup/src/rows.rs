@@ -4,10 +4,9 @@
 //! decides its key. A reader holds one compressed file and one block of each layer.
 
 use bytes::{Buf, Bytes};
-use kv_types::api::ExportedVersion;
 use prost::Message;
 use sql_error::SqlError;
-use txn::{BulkBatch, Span, Timestamp};
+use txn::{BulkBatch, ExportedVersion, Span, Timestamp};
 
 use crate::manifest::DataFile;
 use crate::store::Store;

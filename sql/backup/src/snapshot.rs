@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use kv_types::api::ExportPosition;
 use kv_types::keys;
 use kv_types::zone::{SpanConfigs, ZoneOptions};
 use sql_catalog::sequence_counter::SequenceState;
 use sql_catalog::{Catalog, Descriptor, NamedZone, SequenceDescriptor};
 use sql_error::{SqlError, code};
-use txn::{Span, Timestamp};
+use txn::{ExportPosition, Span, Timestamp};
 
 use crate::manifest::{DataFile, Manifest};
 use crate::revisions::{catalog_of, descriptors_at, visible_at};

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use kv_types::api::ExportPosition;
 use sql_error::SqlError;
 use sql_execute::peers::Service;
 use sql_jobs::Job;
 use tokio::time::Instant;
+use txn::ExportPosition;
 
 use super::state::{BackupPayload, BackupState};
 use crate::dispatch::Dispatcher;
