@@ -46,6 +46,8 @@ const REFUSED: &[(&[u8], [&str; 2])] = &[
     (b"id,full_name\n1,\xC8\xE2\xE0\xED\n", ["line 2", "--encoding"]),
     (b"Title\nid,full_name,born\n1,\"a\r\nb\",\n\n2,,2024-02-30\n", ["line 6, column \"born\"", "22008"]),
     (b"id\n1\n\n1\n", ["line 4", "23505"]),
+    (b"id,born\n1,\nid,born,amount\n2,,\n", ["line 3", "expected 2 fields"]),
+    (b"id,born\n1,Jan 5 24 10:00 +0100\n", ["line 2", "four-digit year"]),
     // This constraint fails only at the commit.
     (b"id,full_name\n1,a\n2,a\n", ["t_full_name_key", "23505"]),
     (b"PAR1 and no footer", ["Parquet", "incomplete"]),
@@ -113,6 +115,9 @@ async fn csv_is_read_as_people_save_it_or_refused_whole() -> Result<()> {
         assert!(parts.iter().chain(&["nothing was imported"]).all(|part| error.contains(part)), "{parts:?}: {error}");
         assert_eq!(setup.rows("t").await?, "");
     }
+    let headless = setup.import(b"1,a\n2,b\n", "--columns id,full_name").await;
+    assert!(headless.expect_err("its first line is data").to_string().contains("--no-header"));
+
     for (contents, flags, expected) in ACCEPTED {
         assert_eq!(setup.import(contents.as_bytes(), &format!("--truncate {flags}")).await?, *expected, "{contents}");
     }

@@ -90,7 +90,7 @@ impl Import {
                 bail!("the file is a workbook or a ZIP archive; save the sheet as CSV, or unpack the archive")
             }
             (_, [0x1F, 0x8B, ..] | [0x28, 0xB5, 0x2F, 0xFD, ..] | [0xFD, b'7', b'z', b'X', b'Z', ..]) => {
-                bail!("the file is compressed; decompress it into a pipe, and pass - as the file")
+                bail!("the file is compressed; decompress it first")
             }
             _ => Format::of_path(&self.file),
         };

@@ -91,6 +91,10 @@ fn by_names(mut records: Records<&[u8]>, delimiters: &[u8], table: &Table, lines
                 Vec::from_iter(fields.iter().filter_map(|field| Some(&find_column(table, &field.text)?.name)));
             named.sort_unstable();
             named.dedup();
+            // A later line with more names would start a second table, and choosing it would skip this one's rows.
+            if named.len() > most.max(1) && named.len() == fields.len() {
+                return Ok(Layout { delimiter, first_line: records.line });
+            }
             if named.len() > most {
                 most = named.len();
                 best = Some(Layout { delimiter, first_line: records.line });

@@ -59,6 +59,13 @@ impl CsvSource {
 
         let mut mapping =
             Mapping::new(table, &names, columns).with_context(|| format!("line {}", layout.first_line))?;
+        if !flags.no_header && columns.columns.is_some() && flags.skip_lines.is_none() {
+            ensure!(
+                names.iter().all(|name| name.trim().parse::<f64>().is_err()),
+                "line {}: the header has a number, so it may be data; pass --no-header, or --skip-lines 0 if it is a header",
+                layout.first_line
+            );
+        }
         if !flags.no_header && (layout.first_line > 1 || columns.columns.is_some()) {
             mapping
                 .notes

@@ -97,7 +97,10 @@ fn month_number(name: &str) -> Option<u32> {
 
 /// Refuses a date whose year the server would guess.
 fn check_other_spelling(text: &str) -> Result<()> {
-    let lengths = Vec::from_iter(text.split(|c: char| !c.is_ascii_digit()).map(str::len).filter(|length| *length > 0));
+    // An offset such as +0100 is not a year.
+    let offset = text.find(':').and_then(|time| Some(time + text[time..].find(['+', '-'])?));
+    let local = &text[..offset.unwrap_or(text.len())];
+    let lengths = Vec::from_iter(local.split(|c: char| !c.is_ascii_digit()).map(str::len).filter(|length| *length > 0));
     let is_serial = text.replace(',', ".").parse::<f64>().is_ok_and(f64::is_finite) && lengths != [8];
     ensure!(!is_serial, "{text:?} is a number, not a date; format the column as YYYY-MM-DD before you save the file");
 
