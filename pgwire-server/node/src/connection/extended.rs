@@ -31,6 +31,7 @@ pub(super) struct Portal {
     _hold: Hold,
 }
 
+#[allow(clippy::large_enum_variant, reason = "boxing would cost every query an allocation")]
 enum Progress {
     /// It was not executed yet.
     Bound,
