@@ -73,10 +73,16 @@ impl Shell {
         let user = Some(given(1).unwrap_or(current.user()).to_owned());
         let port = given(3).map_or(Ok(current.server().1), str::parse).context("invalid port")?;
 
-        let mut target = ConnectionFlags { database, user, ..self.flags.clone() }.target()?;
-        target.prefer(given(2).unwrap_or(current.server().0), port);
+        // A URL's password is only for its own hosts.
+        let host = given(2).unwrap_or(current.server().0);
+        let url = self.flags.url.clone().filter(|_| host == current.server().0);
+        let flags = ConnectionFlags { url, database, user, ..self.flags.clone() };
+        let mut target = flags.target()?;
+        target.prefer(host, port);
         target.reuse_password(current);
-        self.replace_session(target).await
+        self.replace_session(target).await?;
+        self.flags = flags;
+        Ok(())
     }
 
     pub async fn reconnect_if_lost(&mut self) -> Result<()> {
