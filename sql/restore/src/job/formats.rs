@@ -1,6 +1,6 @@
 //! Golden bytes of a RESTORE job's payload, checkpoint and tasks.
 
-use sql_backup::{Access, Piece};
+use sql_backup::Access;
 use txn::Timestamp;
 
 use super::copy::CopyTask;
@@ -33,14 +33,11 @@ fn restore_job() {
         RestoreState { pieces: 1, layout: 5, copied: 2, rebuilt: 3, rows: 4, is_published: true },
     );
 
-    let task = CopyTask {
-        job: 1,
-        access: Access::default(),
-        piece: Piece::default(),
-        old_prefix: "old".into(),
-        new_prefix: "new".into(),
-        write_timestamp: Timestamp::new(2, 3),
-        is_primary: true,
-    };
-    golden.message("CopyTask", &task);
+    golden.field::<CopyTask>("CopyTask.job", |task| task.job = 1);
+    golden.field::<CopyTask>("CopyTask.access", |task| task.access.subdirectory = "d".into());
+    golden.field::<CopyTask>("CopyTask.piece", |task| task.piece.raw_bytes = 1);
+    golden.field::<CopyTask>("CopyTask.old_prefix", |task| task.old_prefix = "old".into());
+    golden.field::<CopyTask>("CopyTask.new_prefix", |task| task.new_prefix = "new".into());
+    golden.field::<CopyTask>("CopyTask.write_timestamp", |task| task.write_timestamp = Timestamp::new(2, 3));
+    golden.field::<CopyTask>("CopyTask.is_primary", |task| task.is_primary = true);
 }
