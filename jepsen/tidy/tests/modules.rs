@@ -8,6 +8,9 @@ use crate::assert_none;
 use crate::source::{Source, sources};
 use crate::tokens::{Import, Token, introduces_item, is_of_word, paths, through};
 
+/// Types that a signature has only within another type, and that type.
+const PARTS: [(&str, &str); 2] = [("ExportPosition", "Exported"), ("ExportedVersion", "Exported")];
+
 /// A crate may pass on a type of another only where its own signatures have it; a facade also passes on what its rooms have.
 #[test]
 fn no_crate_carries_a_lower_one_past_itself() {
@@ -20,6 +23,7 @@ fn no_crate_carries_a_lower_one_past_itself() {
             if !packages.contains(path[0]) || is_module_here || is_room {
                 continue;
             }
+            let name = PARTS.iter().find(|(part, _)| *part == name).map_or(name, |(_, whole)| *whole);
             let is_type = name.starts_with(char::is_uppercase);
             if !is_type || !files_of(&source.package).flat_map(signatures).flatten().any(|token| token.is(name)) {
                 carried.push(format!(

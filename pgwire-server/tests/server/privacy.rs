@@ -45,7 +45,9 @@ async fn new_and_existing_stores_are_private() -> Result<()> {
 
 #[tokio::test]
 async fn a_user_name_stays_within_its_log_line() -> Result<()> {
-    for format in ["--log-format=text", "--log-format=json"] {
+    for (format, escaped) in
+        [("--log-format=text", r"a\nb\rc\u{2028}d\u{1b}[2K"), ("--log-format=json", r"a\nb\rc\u2028d\u001b[2K")]
+    {
         let data = TempDir::new()?;
         let node = Node::start_with(data.path(), &["start-single-node", "--insecure", format]).await?;
         let mut config = tokio_postgres::Config::new();
@@ -53,7 +55,7 @@ async fn a_user_name_stays_within_its_log_line() -> Result<()> {
         assert!(config.connect(tokio_postgres::NoTls).await.is_err());
 
         let log = node.log();
-        assert!(log.contains(r"a\nb\rc\u2028d\u001b[2K"), "{log}");
+        assert!(log.contains(escaped), "{log}");
         assert!(!log.contains(['\r', '\u{2028}', '\x1b']), "{log}");
     }
     Ok(())
