@@ -97,7 +97,9 @@ impl Locker<'_> {
                 .map_err(|error| explain_timeout(error, &manager.current(), first, "in use by other transactions"))?;
         }
 
+        // A restarted transaction keeps its locks, but its new pin notices only later removals.
         let current = manager.current();
+        self.locks.check_held(&current)?;
         tables.iter().try_for_each(|id| self.pin.check_current(*id, &current))
     }
 

@@ -164,8 +164,14 @@ impl TableLocks {
             () = must_yield(manager, requester.activity.backend_pid) => return Ok(false),
         }
 
+        // Other nodes remove the locks if this node's lease ran out during the wait.
+        let current = manager.current();
+        if queued.check_held(&current).is_err() {
+            return Ok(false);
+        }
+
         // A transaction that it waited for may have passed it with a lock that outlasts its use, or have started a job.
-        let mut others = Catalog::clone(&manager.current());
+        let mut others = Catalog::clone(&current);
         others.explicit_locks.retain(|lock| lock.holder != locks[0].holder);
         Ok(!is_blocked(&others))
     }
