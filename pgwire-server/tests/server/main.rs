@@ -1,6 +1,6 @@
 //! Tests of the real `meridian` binary.
 //!
-//! They share one test binary. It does not use the `pgwire-server` library, so it links without the database.
+//! They share one test binary. It does not use `meridian-node`, so it links without the database.
 #![allow(clippy::disallowed_methods, reason = "tests of real processes use the real world")]
 
 #[cfg(target_os = "linux")]
