@@ -37,6 +37,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ("sql-catalog", &["kv-types", "txn", "sql-storage"]),
     ("sql-destination", &["sql-catalog"]),
     ("sql-functions", &["sql-storage", "sql-catalog"]),
+    ("sql-extensions", &[]),
     ("sql-bind", &["sql-parser", "sql-catalog", "sql-functions"]),
     (
         "sql-pg-catalog",

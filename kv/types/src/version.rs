@@ -110,6 +110,16 @@ impl Feature {
     /// Older nodes would look for the trigger's function among the user-defined ones, and fail every write.
     pub const BUILT_IN_TRIGGERS: Feature =
         Feature { name: "a trigger that executes a built-in function", since: ClusterVersion(5) };
+
+    /// Older nodes would read and write a parent table without its children.
+    pub const TABLE_HIERARCHIES: Feature =
+        Feature { name: "declarative partitioning or inheritance", since: ClusterVersion(5) };
+
+    /// A kind of catalog object, or an option of one, that nodes before version 5 cannot read or would drop from its
+    /// descriptor. `name` describes it in the error message.
+    pub const fn catalog_v5(name: &'static str) -> Feature {
+        Feature { name, since: ClusterVersion(5) }
+    }
 }
 
 /// A feature was used before the upgrade that brings it was finalized.

@@ -1,0 +1,1 @@
+//! The extensions that `CREATE EXTENSION` installs, one module each.
