@@ -3,14 +3,16 @@
 use kv_types::zone::ZoneOptions;
 use serde::{Deserialize, Serialize};
 use sql_context::names::is_named;
-use sql_types::{Collation, Domain, PgType, Type};
+use sql_types::Type;
 
 use crate::definition::StoredDefinition;
 
 mod acl;
+mod column;
 mod constraint;
 mod deep_jsonb;
 mod functions;
+mod hierarchy;
 mod index;
 mod index_method;
 mod kind;
@@ -30,7 +32,9 @@ mod user_type;
 mod view;
 
 pub use acl::{Acl, AclItem, DefaultPrivileges, ObjectKind, PUBLIC, Privileges, Securable, grant, revoke};
+pub use column::{ColumnDescriptor, Identity};
 pub use constraint::{CheckDescriptor, Deferrability, Exclusion, ForeignKeyDescriptor, ReferentialAction};
+pub use hierarchy::{PartitionBound, PartitionKey, PartitionStrategy, RangeDatum};
 pub use index::{FIRST_INDEX_ID, IndexColumn, IndexDescriptor, PartitionDescriptor};
 pub use index_method::IndexMethod;
 pub use kind::RelationKind;
@@ -203,6 +207,18 @@ pub struct TableDescriptor {
     /// Whether a default or a check of it, or of one of its domains, names a function that a user has made.
     #[serde(rename = "names_routines", default, skip_serializing_if = "std::ops::Not::not")]
     pub names_routines: bool,
+    /// The tables that it inherits from, in order, or the one that it is a partition of.
+    #[serde(rename = "parents", default, skip_serializing_if = "Vec::is_empty")]
+    pub parents: Vec<u32>,
+    /// The rows of its parent that it holds, if it is a partition.
+    #[serde(rename = "partition_bound", default, skip_serializing_if = "Option::is_none")]
+    pub partition_bound: Option<PartitionBound>,
+    /// Its partition key, if it is partitioned. Its own indexes are then always empty.
+    #[serde(rename = "partition_key", default, skip_serializing_if = "Option::is_none")]
+    pub partition_key: Option<PartitionKey>,
+    /// The composite type that defines its columns, if it is a typed table.
+    #[serde(rename = "of_type", default, skip_serializing_if = "Option::is_none")]
+    pub of_type: Option<u32>,
     /// Its query, if it is a view.
     #[serde(rename = "view", default, skip_serializing_if = "Option::is_none")]
     pub view: Option<ViewDefinition>,
@@ -288,74 +304,6 @@ pub struct TableLock {
     /// Which of the node's locks it is.
     #[serde(rename = "session")]
     pub number: u64,
-}
-
-/// A column.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct ColumnDescriptor {
-    /// Identity within the table, from 1, never reused; PostgreSQL's attribute number.
-    #[serde(rename = "id")]
-    pub id: u32,
-    /// Name, unique in the table.
-    #[serde(rename = "name")]
-    pub name: String,
-    /// The type of its values: the base of a domain.
-    #[serde(rename = "ty")]
-    pub ty: PgType,
-    /// The domain that it, or each of its elements, was declared as.
-    #[serde(rename = "domain", default, skip_serializing_if = "Option::is_none")]
-    pub domain: Option<Domain>,
-    /// PostgreSQL's type modifier; -1 for none.
-    #[serde(rename = "typmod")]
-    pub typmod: i32,
-    /// The declared collation, or that of its domain.
-    #[serde(rename = "collation", default, skip_serializing_if = "Collation::is_default")]
-    pub collation: Collation,
-    /// Whether this index expression is computed with collations. Indexes built at cluster version 4 ignored them, and must
-    /// go on doing so to find their entries.
-    #[serde(rename = "applies_collations", default, skip_serializing_if = "std::ops::Not::not")]
-    pub applies_collations: bool,
-    /// For an index expression or predicate that calls user functions, the settings that they run with. Otherwise empty.
-    #[serde(rename = "function_settings", default, skip_serializing_if = "Vec::is_empty")]
-    pub function_settings: Vec<(String, String)>,
-    /// Whether NULL is allowed.
-    #[serde(rename = "nullable")]
-    pub nullable: bool,
-    /// The default expression.
-    #[serde(rename = "default", default)]
-    pub default: Option<StoredDefinition>,
-    /// The text form of the value that rows written before the column was added have; `None` for NULL.
-    #[serde(rename = "missing", default)]
-    pub missing: Option<String>,
-    /// GENERATED … AS IDENTITY.
-    #[serde(rename = "identity", default)]
-    pub identity: Option<Identity>,
-    /// The sequence that belongs to the column (serial, identity) and is dropped with it.
-    #[serde(rename = "sequence_id", default)]
-    pub sequence_id: Option<u32>,
-    /// The expression over the row's other columns that it always equals.
-    #[serde(rename = "generated", default, skip_serializing_if = "Option::is_none")]
-    pub generated: Option<StoredDefinition>,
-    /// Not named by `*`, not shown: the hidden row ID or region, or a virtual column.
-    #[serde(rename = "hidden", default)]
-    pub hidden: bool,
-    /// Its tuning hints.
-    #[serde(rename = "tuning", default, skip_serializing_if = "ColumnTuning::is_default")]
-    pub tuning: ColumnTuning,
-    /// What was granted on it alone.
-    #[serde(rename = "acl", default, skip_serializing_if = "Acl::is_default")]
-    pub acl: Acl,
-}
-
-/// How an identity column takes values from users.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Identity {
-    /// Never, unless OVERRIDING SYSTEM VALUE says so.
-    #[serde(rename = "always")]
-    Always,
-    /// When they give one.
-    #[serde(rename = "by_default")]
-    ByDefault,
 }
 
 /// Virtual columns are numbered from here, so that they leave no gaps among the numbers that users see.
@@ -540,51 +488,5 @@ impl TableDescriptor {
     /// The primary key index as a user sees it: none for a table that has only the hidden row ID.
     pub fn primary_key(&self) -> Option<&IndexDescriptor> {
         self.has_primary_key.then_some(&self.primary)
-    }
-}
-
-impl ColumnDescriptor {
-    /// One that may be NULL and has no default.
-    pub fn new(id: u32, name: &str, ty: &Type) -> Self {
-        ColumnDescriptor {
-            id,
-            name: name.to_owned(),
-            ty: ty.base,
-            domain: ty.domain,
-            typmod: ty.typmod,
-            collation: ty.collation,
-            applies_collations: false,
-            function_settings: Vec::new(),
-            nullable: true,
-            default: None,
-            missing: None,
-            identity: None,
-            sequence_id: None,
-            generated: None,
-            hidden: false,
-            tuning: ColumnTuning::default(),
-            acl: Acl::default(),
-        }
-    }
-
-    /// Whether it is the key of a table that has declared none.
-    pub fn is_row_id(&self) -> bool {
-        self.hidden && self.generated.is_none() && !self.is_hidden_region()
-    }
-
-    /// Whether it stands for an expression of an index. It has no name, is not stored, and is NULL in a row until it is computed.
-    pub fn is_virtual(&self) -> bool {
-        self.hidden && self.generated.is_some()
-    }
-
-    /// Its name, or a stand-in for an index expression where the deparser is out of reach.
-    pub fn label(&self) -> &str {
-        let expression = self.generated.as_ref().filter(|_| self.hidden);
-        expression.map_or(&self.name, |expression| expression.legacy_text().unwrap_or("expression"))
-    }
-
-    /// Its type with its modifier.
-    pub fn full_type(&self) -> Type {
-        Type { domain: self.domain, collation: self.collation, ..Type::new(self.ty, self.typmod) }
     }
 }

@@ -93,6 +93,7 @@ pub use descriptor::{
     EXTENSIONS, Extension, ExtensionDescriptor, Language, PG_STAT_STATEMENTS, PG_TRGM, PLPGSQL, Parameter,
     ParameterMode, PlannerHints, RoutineDescriptor, RoutineType, RoutineVolatility,
 };
+pub use descriptor::{PartitionBound, PartitionKey, PartitionStrategy, RangeDatum};
 pub use descriptor::{PendingChange, Shadow, ShadowState};
 pub use drop_plan::DropPlan;
 pub use entry_columns::EntryColumns;

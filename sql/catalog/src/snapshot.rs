@@ -6,6 +6,7 @@
 mod constants;
 mod current_access;
 mod dependencies;
+mod hierarchy;
 mod legacy;
 mod names;
 mod regions;
@@ -81,6 +82,8 @@ pub struct Catalog {
     legacy: OrdSet<u32>,
     /// For each foreign key: the table that it refers to, and the one that has it.
     references: OrdSet<(u32, u32)>,
+    /// Pairs of a table and a partition or an inheritance child of it.
+    inheritance: OrdSet<(u32, u32)>,
 }
 
 /// What a name in a schema stands for.
@@ -360,6 +363,7 @@ impl Catalog {
         relation_names(&table).for_each(|(name, relation)| self.relations.insert(table.schema_id, name, relation));
         self.contents.insert((table.schema_id, table.id));
         self.references.extend(table.foreign_keys.iter().map(|key| (key.referenced_table, table.id)));
+        self.inheritance.extend(table.parents.iter().map(|parent| (*parent, table.id)));
         self.graph.insert(table.id, table_edges(&table));
         self.insert_row_type(table.row_type());
         self.index_legacy_text(table.id, table.stored_definitions());
@@ -410,6 +414,7 @@ impl Catalog {
             self.contents.remove(&(table.schema_id, id));
             self.function_indexed.remove(&id);
             self.reserved.remove(&id);
+            table.parents.iter().for_each(|parent| _ = self.inheritance.remove(&(*parent, id)));
             table.foreign_keys.iter().for_each(|key| _ = self.references.remove(&(key.referenced_table, id)));
         }
         if let Some(sequence) = self.sequences.remove(&id) {

@@ -64,6 +64,8 @@ fn catalog() -> Catalog {
     (unique.unique, unique.constraint) = (true, true);
     orders.indexes = vec![index(16_402, "orders_at", &[(3, true, true), (2, false, true), (1, true, false)]), unique];
     orders.checks = vec![CheckDescriptor {
+        no_inherit: false,
+        only_inherited: false,
         id: 16_404,
         name: "orders_price_check".into(),
         expression: StoredDefinition::Legacy("price > 0".into()),

@@ -262,7 +262,7 @@ impl TableBuilder<'_> {
         let name = constraint_name(&self.table, name, column, "check")?;
 
         let id = self.manager.allocate_id().await?;
-        self.table.checks.push(CheckDescriptor { id, name, expression, not_valid: false });
+        self.table.checks.push(CheckDescriptor::new(id, name, expression));
         Ok(id)
     }
 

@@ -19,6 +19,19 @@ pub struct CheckDescriptor {
     /// Rows that were there before it may break it.
     #[serde(rename = "not_valid", default)]
     pub not_valid: bool,
+    /// NO INHERIT: child tables do not get it.
+    #[serde(rename = "no_inherit", default, skip_serializing_if = "std::ops::Not::not")]
+    pub no_inherit: bool,
+    /// The table has not declared it, so it is dropped when no parent has it any more.
+    #[serde(rename = "only_inherited", default, skip_serializing_if = "std::ops::Not::not")]
+    pub only_inherited: bool,
+}
+
+impl CheckDescriptor {
+    /// A valid constraint that its table or domain has declared.
+    pub fn new(id: u32, name: String, expression: StoredDefinition) -> Self {
+        CheckDescriptor { id, name, expression, not_valid: false, no_inherit: false, only_inherited: false }
+    }
 }
 
 /// A FOREIGN KEY constraint.

@@ -1,7 +1,7 @@
 //! A table descriptor and its parts. Every option is set, even where SQL would not allow the combination.
 
 use golden::{Golden, variants};
-use sql_catalog::definition::StoredDefinition;
+use sql_catalog::definition::{Constant, StoredDefinition};
 use sql_catalog::*;
 use sql_types::{Collation, Domain, PgType};
 
@@ -44,6 +44,10 @@ pub fn table(golden: &mut Golden, user_type: TypeDescriptor) -> TableDescriptor 
         names_routines: true,
         row_id_floor_ns: None,
         pending: None,
+        parents: Vec::new(),
+        partition_bound: None,
+        partition_key: None,
+        of_type: None,
         view: Some(view),
         on_commit: Some(OnCommit::Drop),
         is_unlogged: false,
@@ -68,7 +72,30 @@ pub fn table(golden: &mut Golden, user_type: TypeDescriptor) -> TableDescriptor 
         "TableDescriptor, global",
         TableDescriptor { locality: TableLocality::Global, ..TableDescriptor::default() },
     );
+    hierarchy(golden);
     golden.json("TableDescriptor", table)
+}
+
+fn hierarchy(golden: &mut Golden) {
+    golden.json_variants(variants!(PartitionStrategy: Range, List, Hash));
+    golden.json_variants(variants!(RangeDatum: MinValue, Value(Constant::Label(1)), MaxValue));
+    golden.json_variants(variants! { PartitionBound:
+        Default,
+        List(vec![Constant::Null]),
+        Range { from: vec![RangeDatum::MinValue], to: vec![RangeDatum::MaxValue] },
+        Hash { modulus: 2, remainder: 1 },
+    });
+    golden.json("CheckDescriptor, inherited", CheckDescriptor { no_inherit: true, only_inherited: true, ..check() });
+
+    let key = golden.json("PartitionKey", PartitionKey { strategy: PartitionStrategy::List, columns: vec![1] });
+    let table = TableDescriptor {
+        parents: vec![2],
+        partition_bound: Some(PartitionBound::Default),
+        partition_key: Some(key),
+        of_type: Some(3),
+        ..TableDescriptor::default()
+    };
+    golden.json("TableDescriptor, in a hierarchy", table);
 }
 
 pub fn check() -> CheckDescriptor {
@@ -77,6 +104,8 @@ pub fn check() -> CheckDescriptor {
         name: "positive".into(),
         expression: StoredDefinition::Legacy("price > 0".into()),
         not_valid: true,
+        no_inherit: false,
+        only_inherited: false,
     }
 }
 
@@ -99,6 +128,7 @@ fn column(golden: &mut Golden) -> ColumnDescriptor {
         sequence_id: Some(5),
         generated: Some(StoredDefinition::Legacy("n * 2".into())),
         hidden: true,
+        only_inherited: false,
         tuning: ColumnTuning::default(),
         acl: acl(),
     };
@@ -109,6 +139,7 @@ fn column(golden: &mut Golden) -> ColumnDescriptor {
     golden.json("ColumnDescriptor, with a collation", collated);
     let function_settings = vec![("TimeZone".into(), "UTC".into())];
     golden.json("ColumnDescriptor, with function settings", ColumnDescriptor { function_settings, ..column.clone() });
+    golden.json("ColumnDescriptor, inherited", ColumnDescriptor { only_inherited: true, ..column.clone() });
     golden.json("ColumnDescriptor", column)
 }
 

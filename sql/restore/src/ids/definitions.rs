@@ -4,6 +4,7 @@ use sql_catalog::definition::{
     Call, Callee, Constant, FieldOwner, FieldRef, FunctionColumn, Node, NodeKind, Range, RangeKind, StoredDefinition,
     Tree,
 };
+use sql_catalog::{PartitionBound, RangeDatum};
 use sql_types::{Domain, Field, PgType, Type};
 
 use super::visit::{IdKind, Ids, VisitIds, Visitor, visit_fields};
@@ -92,6 +93,22 @@ impl VisitIds for Constant {
             Constant::Label(id) => visit(IdKind::Reference, id),
             Constant::Array { dimensions: _, elements } => elements.visit_ids(visit),
             Constant::Record(fields) => fields.iter_mut().for_each(|(_, field)| field.visit_ids(visit)),
+        }
+    }
+}
+
+impl VisitIds for PartitionBound {
+    fn visit_ids(&mut self, visit: &mut Visitor<'_>) {
+        match self {
+            PartitionBound::Default | PartitionBound::Hash { modulus: _, remainder: _ } => {}
+            PartitionBound::List(values) => values.visit_ids(visit),
+            PartitionBound::Range { from, to } => {
+                for datum in from.iter_mut().chain(to) {
+                    if let RangeDatum::Value(value) = datum {
+                        value.visit_ids(visit);
+                    }
+                }
+            }
         }
     }
 }

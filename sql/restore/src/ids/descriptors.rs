@@ -22,18 +22,19 @@ visit_fields! {
 
     // `pending` and `lock` are not restored.
     TableDescriptor {
-        ids: [id: Own, schema_id: Reference, owner: Role, deep_jsonb_indexes: Own],
+        ids: [id: Own, schema_id: Reference, owner: Role, deep_jsonb_indexes: Own, parents: Reference,
+            of_type: Reference],
         nested: [acl, columns, primary, indexes, checks, foreign_keys, triggers, statistics, row_security, view, types,
-            comments],
+            comments, partition_bound],
         plain: [version, name, next_column_id, has_primary_key, skips_foreign_keys, names_routines, on_commit,
-            is_unlogged, options, zone, locality, row_id_floor_ns, pending, lock]
+            is_unlogged, options, zone, locality, row_id_floor_ns, pending, lock, partition_key]
     }
     // `missing` is a value, and is translated like those of rows.
     ColumnDescriptor {
         ids: [sequence_id: Reference],
         nested: [ty, domain, default, generated, acl],
         plain: [id, name, typmod, collation, applies_collations, function_settings, nullable, missing, identity, hidden,
-            tuning]
+            only_inherited, tuning]
     }
     IndexDescriptor {
         ids: [id: Own, index_id: Own],
@@ -41,7 +42,7 @@ visit_fields! {
         plain: [name, columns, implicit_columns, included, method, operator_classes, unique, nulls_not_distinct,
             constraint, deferrability, exclusion, predicate, bucket_count, options, partitions, zone]
     }
-    CheckDescriptor { ids: [id: Own], nested: [expression], plain: [name, not_valid] }
+    CheckDescriptor { ids: [id: Own], nested: [expression], plain: [name, not_valid, no_inherit, only_inherited] }
     ForeignKeyDescriptor {
         ids: [id: Own, referenced_table: Reference, referenced_index: Reference],
         nested: [],

@@ -199,7 +199,7 @@ async fn new_check(
     // Binding the stored form refuses the calls that a domain constraint cannot make.
     Binder::new(functions(&context), "", &[]).domain_check(&expression, &domain.over)?;
 
-    Ok(CheckDescriptor { id: ddl.node.manager.allocate_id().await?, name, expression, not_valid: false })
+    Ok(CheckDescriptor::new(ddl.node.manager.allocate_id().await?, name, expression))
 }
 
 /// A name that no constraint of the domain has yet.

@@ -1,0 +1,126 @@
+//! The columns of tables and views.
+
+use serde::{Deserialize, Serialize};
+use sql_types::{Collation, Domain, PgType, Type};
+
+use super::acl::Acl;
+use super::tuning::ColumnTuning;
+use crate::definition::StoredDefinition;
+
+/// A column.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ColumnDescriptor {
+    /// Identity within the table, from 1, never reused; PostgreSQL's attribute number.
+    #[serde(rename = "id")]
+    pub id: u32,
+    /// Name, unique in the table.
+    #[serde(rename = "name")]
+    pub name: String,
+    /// The type of its values: the base of a domain.
+    #[serde(rename = "ty")]
+    pub ty: PgType,
+    /// The domain that it, or each of its elements, was declared as.
+    #[serde(rename = "domain", default, skip_serializing_if = "Option::is_none")]
+    pub domain: Option<Domain>,
+    /// PostgreSQL's type modifier; -1 for none.
+    #[serde(rename = "typmod")]
+    pub typmod: i32,
+    /// The declared collation, or that of its domain.
+    #[serde(rename = "collation", default, skip_serializing_if = "Collation::is_default")]
+    pub collation: Collation,
+    /// Whether this index expression is computed with collations. Indexes built at cluster version 4 ignored them, and must
+    /// go on doing so to find their entries.
+    #[serde(rename = "applies_collations", default, skip_serializing_if = "std::ops::Not::not")]
+    pub applies_collations: bool,
+    /// For an index expression or predicate that calls user functions, the settings that they run with. Otherwise empty.
+    #[serde(rename = "function_settings", default, skip_serializing_if = "Vec::is_empty")]
+    pub function_settings: Vec<(String, String)>,
+    /// Whether NULL is allowed.
+    #[serde(rename = "nullable")]
+    pub nullable: bool,
+    /// The default expression.
+    #[serde(rename = "default", default)]
+    pub default: Option<StoredDefinition>,
+    /// The text form of the value that rows written before the column was added have; `None` for NULL.
+    #[serde(rename = "missing", default)]
+    pub missing: Option<String>,
+    /// GENERATED … AS IDENTITY.
+    #[serde(rename = "identity", default)]
+    pub identity: Option<Identity>,
+    /// The sequence that belongs to the column (serial, identity) and is dropped with it.
+    #[serde(rename = "sequence_id", default)]
+    pub sequence_id: Option<u32>,
+    /// The expression over the row's other columns that it always equals.
+    #[serde(rename = "generated", default, skip_serializing_if = "Option::is_none")]
+    pub generated: Option<StoredDefinition>,
+    /// Not named by `*`, not shown: the hidden row ID or region, or a virtual column.
+    #[serde(rename = "hidden", default)]
+    pub hidden: bool,
+    /// The table has not declared it, so it is dropped when no parent has it any more.
+    #[serde(rename = "only_inherited", default, skip_serializing_if = "std::ops::Not::not")]
+    pub only_inherited: bool,
+    /// Its tuning hints.
+    #[serde(rename = "tuning", default, skip_serializing_if = "ColumnTuning::is_default")]
+    pub tuning: ColumnTuning,
+    /// What was granted on it alone.
+    #[serde(rename = "acl", default, skip_serializing_if = "Acl::is_default")]
+    pub acl: Acl,
+}
+
+/// How an identity column takes values from users.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Identity {
+    /// Never, unless OVERRIDING SYSTEM VALUE says so.
+    #[serde(rename = "always")]
+    Always,
+    /// When they give one.
+    #[serde(rename = "by_default")]
+    ByDefault,
+}
+
+impl ColumnDescriptor {
+    /// One that may be NULL and has no default.
+    pub fn new(id: u32, name: &str, ty: &Type) -> Self {
+        ColumnDescriptor {
+            id,
+            name: name.to_owned(),
+            ty: ty.base,
+            domain: ty.domain,
+            typmod: ty.typmod,
+            collation: ty.collation,
+            applies_collations: false,
+            function_settings: Vec::new(),
+            nullable: true,
+            default: None,
+            missing: None,
+            identity: None,
+            sequence_id: None,
+            generated: None,
+            hidden: false,
+            only_inherited: false,
+            tuning: ColumnTuning::default(),
+            acl: Acl::default(),
+        }
+    }
+
+    /// Whether it is the key of a table that has declared none.
+    pub fn is_row_id(&self) -> bool {
+        self.hidden && self.generated.is_none() && !self.is_hidden_region()
+    }
+
+    /// Whether it stands for an expression of an index. It has no name, is not stored, and is NULL in a row until it is computed.
+    pub fn is_virtual(&self) -> bool {
+        self.hidden && self.generated.is_some()
+    }
+
+    /// Its name, or a stand-in for an index expression where the deparser is out of reach.
+    pub fn label(&self) -> &str {
+        let expression = self.generated.as_ref().filter(|_| self.hidden);
+        expression.map_or(&self.name, |expression| expression.legacy_text().unwrap_or("expression"))
+    }
+
+    /// Its type with its modifier.
+    pub fn full_type(&self) -> Type {
+        Type { domain: self.domain, collation: self.collation, ..Type::new(self.ty, self.typmod) }
+    }
+}

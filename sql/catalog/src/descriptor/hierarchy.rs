@@ -1,0 +1,113 @@
+//! Partition keys and bounds.
+//!
+//! A partition or an inheritance child is an ordinary table that lists its parents. Its columns and checks correspond to
+//! theirs by name: IDs and positions may differ.
+
+use serde::{Deserialize, Serialize};
+
+use super::{ColumnDescriptor, TableDescriptor};
+use crate::definition::Constant;
+
+/// `PARTITION BY strategy (columns)`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct PartitionKey {
+    /// The kind of bound that the partitions have.
+    #[serde(rename = "strategy")]
+    pub strategy: PartitionStrategy,
+    /// Column IDs. An expression, or a column with another collation, is a virtual column.
+    #[serde(rename = "columns")]
+    pub columns: Vec<u32>,
+}
+
+/// How rows are assigned to partitions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PartitionStrategy {
+    /// By ranges of the key.
+    #[serde(rename = "range")]
+    Range,
+    /// By listed values of a single key column.
+    #[serde(rename = "list")]
+    List,
+    /// By the remainder of the key's hash.
+    #[serde(rename = "hash")]
+    Hash,
+}
+
+/// The keys that a partition holds. Constants have the types of the parent's key columns.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum PartitionBound {
+    /// The keys that no sibling holds.
+    #[serde(rename = "default")]
+    Default,
+    /// These values, which may include NULL.
+    #[serde(rename = "list")]
+    List(Vec<Constant>),
+    /// The keys without NULLs in `[from, to)`, compared column by column.
+    #[serde(rename = "range")]
+    Range {
+        /// The inclusive lower bound.
+        #[serde(rename = "from")]
+        from: Vec<RangeDatum>,
+        /// The exclusive upper bound.
+        #[serde(rename = "to")]
+        to: Vec<RangeDatum>,
+    },
+    /// The keys whose hash leaves this remainder.
+    #[serde(rename = "hash")]
+    Hash {
+        /// Positive. Of two siblings' moduli, the smaller divides the larger.
+        #[serde(rename = "modulus")]
+        modulus: u32,
+        /// Less than the modulus.
+        #[serde(rename = "remainder")]
+        remainder: u32,
+    },
+}
+
+/// One column of a range bound. All columns after MINVALUE or MAXVALUE repeat it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum RangeDatum {
+    /// Below all values.
+    #[serde(rename = "min_value")]
+    MinValue,
+    /// A value other than NULL.
+    #[serde(rename = "value")]
+    Value(Constant),
+    /// Above all values.
+    #[serde(rename = "max_value")]
+    MaxValue,
+}
+
+impl PartitionStrategy {
+    /// Its name in lower case.
+    pub fn name(self) -> &'static str {
+        match self {
+            PartitionStrategy::Range => "range",
+            PartitionStrategy::List => "list",
+            PartitionStrategy::Hash => "hash",
+        }
+    }
+}
+
+impl TableDescriptor {
+    /// Whether all of its rows are in partitions.
+    pub fn is_partitioned(&self) -> bool {
+        self.partition_key.is_some()
+    }
+
+    /// Whether it is a partition of another table.
+    pub fn is_partition(&self) -> bool {
+        self.partition_bound.is_some()
+    }
+
+    /// The columns of its partition key, in order. Empty unless it is partitioned.
+    pub fn partition_columns(&self) -> impl Iterator<Item = &ColumnDescriptor> {
+        self.partition_key.iter().flat_map(|key| &key.columns).filter_map(|id| self.column_by_id(*id))
+    }
+
+    /// Its column that corresponds to the column `id` of an ancestor or a descendant. Row IDs and virtual columns have none.
+    pub fn matching_column(&self, relative: &TableDescriptor, id: u32) -> Option<&ColumnDescriptor> {
+        let other = relative.column_by_id(id).filter(|column| column.is_nameable())?;
+        self.column(&other.name).filter(|column| column.is_nameable())
+    }
+}

@@ -1,0 +1,61 @@
+//! The parents and children of tables.
+//!
+//! Only a child's descriptor stores the link. DDL that adds or removes one also raises the parent's version.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::{Catalog, paired_with};
+use crate::{PartitionBound, Table, TableDescriptor};
+
+impl Catalog {
+    /// A table's direct partitions or inheritance children, by OID.
+    pub fn children(&self, id: u32) -> impl Iterator<Item = &Arc<Table>> {
+        paired_with(&self.inheritance, id).filter_map(|child| self.table(child))
+    }
+
+    /// Whether a table has a partition or an inheritance child.
+    pub fn has_children(&self, id: u32) -> bool {
+        self.children(id).next().is_some()
+    }
+
+    /// A table and all its descendants, breadth first and each once. Temporary children of all sessions are included.
+    pub fn table_tree(&self, id: u32) -> Vec<&Arc<Table>> {
+        let mut tables = Vec::from_iter(self.table(id));
+        let mut seen = BTreeSet::from([id]);
+
+        let mut next = 0;
+        while let Some(parent) = tables.get(next).map(|table| table.id) {
+            tables.extend(self.children(parent).filter(|child| seen.insert(child.id)));
+            next += 1;
+        }
+        tables
+    }
+
+    /// The table that this one is a partition of.
+    pub fn partition_parent(&self, table: &TableDescriptor) -> Option<&Arc<Table>> {
+        self.table(*table.parents.first().filter(|_| table.is_partition())?)
+    }
+
+    /// The partitioned tables above a partition, from its parent to the root.
+    pub fn partition_ancestors(&self, table: &TableDescriptor) -> Vec<&Arc<Table>> {
+        std::iter::successors(self.partition_parent(table), |parent| self.partition_parent(parent)).collect()
+    }
+
+    /// The default partition of a partitioned table.
+    pub fn default_partition(&self, id: u32) -> Option<&Arc<Table>> {
+        self.children(id).find(|child| child.partition_bound == Some(PartitionBound::Default))
+    }
+
+    /// The number of direct parents from which a table inherits the column of this name.
+    pub fn column_inheritance_count(&self, table: &TableDescriptor, name: &str) -> usize {
+        let parents = table.parents.iter().filter_map(|id| self.table(*id));
+        parents.filter(|parent| parent.column(name).is_some_and(|column| column.is_nameable())).count()
+    }
+
+    /// The number of direct parents from which a table inherits the check of this name.
+    pub fn check_inheritance_count(&self, table: &TableDescriptor, name: &str) -> usize {
+        let parents = table.parents.iter().filter_map(|id| self.table(*id));
+        parents.filter(|parent| parent.checks.iter().any(|check| check.name == name && !check.no_inherit)).count()
+    }
+}
