@@ -60,7 +60,7 @@ use self::lifecycle::Work;
 use self::log::LogState;
 use crate::Settings;
 use crate::admission::{BatchQueue, NodeLoad, classify};
-use crate::api::{BatchRequest, BatchResponse, KvError, WorkClass, error_detail};
+use crate::api::{BatchRequest, BatchResponse, KvError, RegionTrace, WorkClass, error_detail};
 use crate::consistency::CheckLimits;
 use crate::descriptor::{RangeDescriptor, ReplicaRole};
 use crate::engine::{Engine, EngineError, EngineWriter, WriteBatch};
@@ -303,6 +303,13 @@ impl Store {
         }
     }
 
+    /// Adds the current descriptor of the range that gave the response.
+    pub fn attach_descriptor(&self, response: &mut BatchResponse) {
+        if let Some(held) = response.ranges.first().and_then(|id| self.held(*id)).filter(Held::is_initialized) {
+            response.descriptor = Some(Box::new(held.replica.descriptor()));
+        }
+    }
+
     /// The range that has the first key of a batch here. After a merge the directory may not name it yet.
     fn range_in_place_of(&self, batch: &BatchRequest) -> Option<RangeDescriptor> {
         let key = span_of(&batch.header, batch.requests.first()?).ok()?.start;
@@ -314,7 +321,11 @@ impl Store {
 #[async_trait]
 impl LocalRanges for Store {
     async fn send_local(&self, batch: &BatchRequest) -> Result<BatchResponse, KvError> {
-        self.serve(self.parts.node_id, batch).await
+        let mut response = self.serve(self.parts.node_id, batch).await?;
+        if response.cost.consensus_rounds > 0 && RegionTrace::current().is_some() {
+            self.attach_descriptor(&mut response);
+        }
+        Ok(response)
     }
 
     fn note_peer_delay(&self, batch: &BatchRequest, delay: std::time::Duration) {

@@ -138,16 +138,14 @@ impl Shared {
             .unwrap_or_else(|ended| Err(KvError::ambiguous(format!("the request was cut short: {ended}"))))
     }
 
-    /// Tells a gateway in another region where the range's replicas are. As long as it gets answers, nothing else would
-    /// make it notice a nearer one.
+    /// Tells the gateway where the range's replicas are. As long as it gets answers, nothing else would make it notice a
+    /// nearer replica, or that a write's quorum now spans regions.
     fn with_descriptor(&self, gateway: NodeId, mut response: BatchResponse) -> BatchResponse {
         let regions = &self.registry.regions;
         if regions.are_several()
-            && regions.are_apart(self.identity.node_id, gateway.0)
-            && let Some(held) = response.ranges.first().and_then(|range_id| self.store.held(*range_id))
-            && held.is_initialized()
+            && (response.cost.consensus_rounds > 0 || regions.are_apart(self.identity.node_id, gateway.0))
         {
-            response.descriptor = Some(Box::new(held.replica.descriptor()));
+            self.store.attach_descriptor(&mut response);
         }
         response
     }

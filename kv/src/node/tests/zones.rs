@@ -1,7 +1,7 @@
 //! Ranges come to be as their zones say, and what cannot be is told.
 
 use super::cluster::{Cluster, all_rows, pass, row, simulate};
-use crate::api::{BatchHeader, BatchRequest, ClearSpan, Get, KvError, Put, RequestKind, Span};
+use crate::api::{BatchHeader, BatchRequest, ClearSpan, Get, KvError, Put, RegionTrace, RequestKind, Span};
 use crate::descriptor::ReplicaRole;
 use crate::liveness::Membership;
 use crate::protection::ProtectionRecord;
@@ -54,6 +54,21 @@ fn replicas_go_where_constraints_say() {
         assert_eq!(placed(&cluster, &[("num_replicas", "1"), ("constraints", "[+region=eu]")]).await.len(), 1);
         assert_eq!(placed(&cluster, &[("num_replicas", "1"), ("constraints", "[+region=asia]")]).await, [6]);
         assert_eq!(violations(&cluster).await, [""; 0]);
+    });
+}
+
+#[test]
+fn gateways_near_the_leaseholder_notice_that_its_quorum_left_the_region() {
+    simulate(300, async {
+        let cluster = three_regions(300).await;
+        for (constraints, regions) in [("[+region=eu]", 0), ("{+region=eu: 1, +region=us: 2}", 2)] {
+            placed(&cluster, &[("constraints", constraints), ("lease_preferences", "[[+region=eu]]")]).await;
+            for gateway in 1..=3 {
+                let trace = RegionTrace::default();
+                trace.clone().scope(cluster.put(gateway, "m", "1")).await.expect("written");
+                assert_eq!(trace.trips().quorum_regions.len(), regions, "n{gateway} with {constraints}");
+            }
+        }
     });
 }
 

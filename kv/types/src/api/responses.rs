@@ -34,7 +34,8 @@ pub struct BatchResponse {
     /// may lack them, whatever their own timestamps are.
     #[prost(message, optional, tag = "8")]
     pub visible_at: Option<Timestamp>,
-    /// The range, if it is GLOBAL, the sender may think so, or the sender is in another region. The router takes it out.
+    /// The range, if it is GLOBAL, the sender may think so, or the regions of its replicas matter to the sender. The router
+    /// takes it out.
     #[prost(message, optional, boxed, tag = "9")]
     pub descriptor: Option<Box<RangeDescriptor>>,
 }
