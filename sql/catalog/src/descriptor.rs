@@ -228,6 +228,9 @@ pub struct TableDescriptor {
     /// It was declared UNLOGGED. Its writes are logged and replicated all the same.
     #[serde(rename = "is_unlogged", default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unlogged: bool,
+    /// Its REPLICA IDENTITY as the letter of `pg_class.relreplident`, unless it is the default. It has no effect.
+    #[serde(rename = "replica_identity", default, skip_serializing_if = "Option::is_none")]
+    pub replica_identity: Option<char>,
     /// Storage parameters, or the options of a view.
     #[serde(rename = "options", default)]
     pub options: Vec<(String, String)>,
@@ -485,7 +488,22 @@ impl TableDescriptor {
         self.all_indexes().any(|index| index.index_id == index_id)
     }
 
-    /// The primary key index as a user sees it: none for a table that has only the hidden row ID.
+    /// [`Self::all_indexes`], to change them.
+    pub fn all_indexes_mut(&mut self) -> impl Iterator<Item = &mut IndexDescriptor> {
+        std::iter::once(&mut self.primary).chain(&mut self.indexes)
+    }
+
+    /// The index of its PRIMARY KEY constraint, deferrable or not.
+    pub fn primary_constraint(&self) -> Option<&IndexDescriptor> {
+        self.primary_key().or_else(|| self.indexes.iter().find(|index| index.is_deferrable_primary))
+    }
+
+    /// Whether an index is that one.
+    pub fn is_primary_constraint(&self, index: &IndexDescriptor) -> bool {
+        self.primary_constraint().is_some_and(|primary| primary.id == index.id)
+    }
+
+    /// The primary index, unless it is on the hidden row ID.
     pub fn primary_key(&self) -> Option<&IndexDescriptor> {
         self.has_primary_key.then_some(&self.primary)
     }

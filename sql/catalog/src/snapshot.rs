@@ -9,6 +9,7 @@ mod dependencies;
 mod hierarchy;
 mod legacy;
 mod names;
+mod partition_parts;
 mod regions;
 mod roles;
 mod routines;
@@ -26,8 +27,8 @@ use sql_error::{SqlError, code};
 use sql_types::UserTypes;
 
 use super::{
-    DatabaseDescriptor, Descriptor, ExplicitLock, ExtensionDescriptor, ForeignKeyDescriptor, RoleDescriptor,
-    RoutineDescriptor, SchemaDescriptor, SequenceDescriptor, Table, TypeDescriptor,
+    DatabaseDescriptor, Descriptor, ExplicitLock, ExtensionDescriptor, RoleDescriptor, RoutineDescriptor,
+    SchemaDescriptor, SequenceDescriptor, Table, TypeDescriptor,
 };
 use crate::dependency::{Graph, table_edges};
 use names::Names;
@@ -204,14 +205,6 @@ impl Catalog {
     /// The table with that OID.
     pub fn table(&self, id: u32) -> Option<&Arc<Table>> {
         self.tables.get(&id)
-    }
-
-    /// The foreign keys that refer to a table, each with the table that has it.
-    pub fn references_to(&self, id: u32) -> impl Iterator<Item = (&Arc<Table>, &ForeignKeyDescriptor)> {
-        let tables = paired_with(&self.references, id).filter_map(|table| self.table(table));
-        tables.flat_map(move |table| {
-            table.foreign_keys.iter().filter(move |key| key.referenced_table == id).map(move |key| (table, key))
-        })
     }
 
     /// Whether a schema is one that a session keeps its temporary objects in.

@@ -48,6 +48,7 @@ pub(crate) async fn put_foreign_key(
     let added = ForeignKeyDescriptor {
         name: constraint_name(table, key.name.as_ref().map(normalize), &names.join("_"), "fkey")?,
         id: ddl.node.manager.allocate_id().await?,
+        parent: None,
         columns,
         referenced_table: referenced.id,
         referenced_columns,

@@ -62,6 +62,7 @@ pub(crate) async fn create_trigger(ddl: &mut Ddl<'_>, new: &NewTrigger) -> Resul
     descriptor.triggers.push(TriggerDescriptor {
         id,
         name,
+        parent: None,
         is_before,
         is_instead,
         is_for_each_row,

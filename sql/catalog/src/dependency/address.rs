@@ -58,6 +58,8 @@ pub enum DependencyKind {
     Auto,
     /// Like `Auto`, and the dependent object cannot be dropped alone.
     Internal,
+    /// From a partition's index, foreign key or trigger to its parent's. Like `Auto`, and DROP cannot name the dependent.
+    Partition,
 }
 
 impl ObjectAddress {

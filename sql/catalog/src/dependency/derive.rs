@@ -105,6 +105,8 @@ impl Collector {
             trigger.condition.iter().for_each(|condition| self.query(part, condition));
         }
 
+        self.partition_parts(table);
+
         for policy in &table.row_security.policies {
             self.add_own(Part::Policy(policy.id), Part::Whole, Auto);
             policy.expressions().for_each(|condition| self.query(Part::Policy(policy.id), condition));
@@ -119,6 +121,17 @@ impl Collector {
             self.add_own(Part::Rule, Part::Whole, Internal);
             self.query(Part::Rule, view);
         }
+    }
+
+    /// Ties a partition's indexes, foreign keys and triggers to those of its parent.
+    fn partition_parts(&mut self, table: &TableDescriptor) {
+        let mut link = |part: fn(u32) -> Part, id: u32, parent: Option<u32>| {
+            let parent = table.parents.first().zip(parent).map(|(table, id)| ObjectAddress::new(*table, part(id)));
+            self.add(part(id), parent, DependencyKind::Partition);
+        };
+        table.all_indexes().for_each(|index| link(Part::Index, index.id, index.parent));
+        table.foreign_keys.iter().for_each(|key| link(Part::Constraint, key.id, key.parent));
+        table.triggers.iter().for_each(|trigger| link(Part::Trigger, trigger.id, trigger.parent));
     }
 
     fn column(&mut self, column: &ColumnDescriptor) {

@@ -43,13 +43,16 @@ pub struct ForeignKeyDescriptor {
     /// Name, unique in the table.
     #[serde(rename = "name")]
     pub name: String,
+    /// On a partition: the OID of the parent table's foreign key that it is a clone of.
+    #[serde(rename = "parent", default, skip_serializing_if = "Option::is_none")]
+    pub parent: Option<u32>,
     /// The referencing columns, by ID.
     #[serde(rename = "columns")]
     pub columns: Vec<u32>,
     /// The table that they refer to.
     #[serde(rename = "referenced_table")]
     pub referenced_table: u32,
-    /// Its columns, one for each of `columns`. Equal values of such a pair have equal keys.
+    /// Its columns, one for each of `columns`.
     #[serde(rename = "referenced_columns")]
     pub referenced_columns: Vec<u32>,
     /// The OID of its unique index on just these, in whatever order.

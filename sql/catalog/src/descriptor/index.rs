@@ -49,6 +49,19 @@ pub struct IndexDescriptor {
     /// When that constraint is checked.
     #[serde(rename = "deferrability", default, skip_serializing_if = "Deferrability::is_immediate")]
     pub deferrability: Deferrability,
+    /// It is a DEFERRABLE primary key. That may hold duplicates for a while, so it is a secondary index, and the rows are
+    /// stored by a row ID.
+    #[serde(rename = "is_deferrable_primary", default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_deferrable_primary: bool,
+    /// On a partition: the OID of the parent table's index that it is attached to.
+    #[serde(rename = "parent", default, skip_serializing_if = "Option::is_none")]
+    pub parent: Option<u32>,
+    /// CLUSTER ON has named it. It is shown, and has no effect.
+    #[serde(rename = "is_clustered", default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_clustered: bool,
+    /// REPLICA IDENTITY USING INDEX has named it.
+    #[serde(rename = "is_replica_identity", default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_replica_identity: bool,
     /// What an EXCLUDE constraint forbids.
     #[serde(rename = "exclusion", default, skip_serializing_if = "Option::is_none")]
     pub exclusion: Option<Exclusion>,

@@ -29,6 +29,9 @@ pub struct TriggerDescriptor {
     /// Name, unique in the table. Triggers fire in the order of their names.
     #[serde(rename = "name")]
     pub name: String,
+    /// On a partition: the OID of the parent table's trigger that it is a clone of.
+    #[serde(rename = "parent", default, skip_serializing_if = "Option::is_none")]
+    pub parent: Option<u32>,
     /// BEFORE or INSTEAD OF, not AFTER.
     #[serde(rename = "is_before")]
     pub is_before: bool,

@@ -16,6 +16,13 @@ impl Catalog {
             let local = self.graph.edges_to(alias).filter(|edge| self.share_database(edge.dependent.descriptor, id));
             edges.extend(local.map(|edge| Edge { referenced: ObjectAddress::new(id, part), ..edge }));
         }
+
+        // A foreign key needs every partition of the table that it refers to.
+        for (table, key) in self.references_to(id).filter(|(_, key)| key.referenced_table != id && key.parent.is_none())
+        {
+            let dependent = ObjectAddress::new(table.id, Part::Constraint(key.id));
+            edges.push(Edge { dependent, referenced: ObjectAddress::whole(id), kind: DependencyKind::Normal });
+        }
         edges
     }
 
@@ -41,6 +48,19 @@ impl Catalog {
         let own = self.graph.edges_from(object.descriptor).iter().filter(|edge| edge.dependent == object);
         let internal = own.map(|edge| self.completed(*edge)).find(|edge| edge.kind == DependencyKind::Internal);
         internal.map(|edge| edge.referenced)
+    }
+
+    /// The parent table's index, foreign key or trigger that this one, or the index of this constraint, is attached to.
+    pub fn partition_owner(&self, object: ObjectAddress) -> Option<ObjectAddress> {
+        let mut edges = self.graph.edges_from(object.descriptor).iter();
+        let found = edges.find(|edge| edge.kind == DependencyKind::Partition && edge.dependent.oid() == object.oid());
+        found.map(|edge| edge.referenced)
+    }
+
+    /// The OID of the parent table's constraint that a partition's key or foreign key is attached to.
+    pub fn parent_constraint(&self, table: u32, constraint: u32) -> Option<u32> {
+        let owner = self.partition_owner(ObjectAddress::new(table, Part::Constraint(constraint)))?;
+        self.table(owner.descriptor)?.constraints().map(|(id, ..)| id).find(|id| *id == owner.oid())
     }
 
     /// Adds the facts that only the referenced table has.

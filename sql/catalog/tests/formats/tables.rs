@@ -51,6 +51,7 @@ pub fn table(golden: &mut Golden, user_type: TypeDescriptor) -> TableDescriptor 
         view: Some(view),
         on_commit: Some(OnCommit::Drop),
         is_unlogged: false,
+        replica_identity: None,
         options: vec![("fillfactor".into(), "70".into())],
         zone: zone(),
         locality: TableLocality::PrimaryRegion,
@@ -161,6 +162,10 @@ fn index(golden: &mut Golden) -> IndexDescriptor {
         unique: true,
         nulls_not_distinct: true,
         constraint: false,
+        is_deferrable_primary: false,
+        parent: None,
+        is_clustered: false,
+        is_replica_identity: false,
         deferrability: Deferrability::InitiallyDeferred,
         exclusion: Some(golden.json("Exclusion", Exclusion { method: "gist".into(), operators: vec!["&&".into()] })),
         predicate: Some(5),
@@ -171,6 +176,16 @@ fn index(golden: &mut Golden) -> IndexDescriptor {
     };
     let options = vec![("fastupdate".into(), "off".into())];
     golden.json("IndexDescriptor, tuned", IndexDescriptor { options, ..index.clone() });
+    let marked = IndexDescriptor {
+        is_deferrable_primary: true,
+        is_clustered: true,
+        is_replica_identity: true,
+        ..Default::default()
+    };
+    golden.json("IndexDescriptor, marked", marked);
+    golden.json("IndexDescriptor, attached", IndexDescriptor { parent: Some(6), ..Default::default() });
+    let full = TableDescriptor { replica_identity: Some('f'), ..Default::default() };
+    golden.json("TableDescriptor, with a replica identity", full);
     golden.json("IndexDescriptor, regional", IndexDescriptor { implicit_columns: 1, ..index.clone() });
     golden.json("IndexDescriptor", index)
 }
@@ -181,6 +196,7 @@ fn foreign_key(golden: &mut Golden) -> ForeignKeyDescriptor {
     let key = ForeignKeyDescriptor {
         id: 1,
         name: "item_fkey".into(),
+        parent: None,
         columns: vec![2, 3],
         referenced_table: 4,
         referenced_columns: vec![5, 6],
@@ -192,6 +208,7 @@ fn foreign_key(golden: &mut Golden) -> ForeignKeyDescriptor {
         deferrability: Deferrability::InitiallyImmediate,
         not_valid: false,
     };
+    golden.json("ForeignKeyDescriptor, cloned", ForeignKeyDescriptor { parent: Some(8), ..key.clone() });
     golden.json("ForeignKeyDescriptor", key)
 }
 
@@ -223,6 +240,7 @@ fn trigger(golden: &mut Golden, condition: ViewDefinition) -> TriggerDescriptor 
     let trigger = TriggerDescriptor {
         id: 1,
         name: "stamp".into(),
+        parent: None,
         is_before: false,
         is_instead: true,
         is_for_each_row: true,
@@ -233,6 +251,7 @@ fn trigger(golden: &mut Golden, condition: ViewDefinition) -> TriggerDescriptor 
         arguments: vec!["x".into()],
         firing: Firing::Always,
     };
+    golden.json("TriggerDescriptor, cloned", TriggerDescriptor { parent: Some(8), ..trigger.clone() });
     golden.json("TriggerDescriptor", trigger)
 }
 

@@ -32,6 +32,7 @@ pub(super) fn pg_depend(table: &SystemTable, context: &Context) -> Vec<Row> {
             DependencyKind::Normal => 'n',
             DependencyKind::Auto => 'a',
             DependencyKind::Internal => 'i',
+            DependencyKind::Partition => 'P',
         };
 
         // A domain and its default share an entry.

@@ -27,7 +27,7 @@ visit_fields! {
         nested: [acl, columns, primary, indexes, checks, foreign_keys, triggers, statistics, row_security, view, types,
             comments, partition_bound],
         plain: [version, name, next_column_id, has_primary_key, skips_foreign_keys, names_routines, on_commit,
-            is_unlogged, options, zone, locality, row_id_floor_ns, pending, lock, partition_key]
+            is_unlogged, replica_identity, options, zone, locality, row_id_floor_ns, pending, lock, partition_key]
     }
     // `missing` is a value, and is translated like those of rows.
     ColumnDescriptor {
@@ -37,20 +37,21 @@ visit_fields! {
             only_inherited, tuning]
     }
     IndexDescriptor {
-        ids: [id: Own, index_id: Own],
+        ids: [id: Own, index_id: Own, parent: Reference],
         nested: [],
-        plain: [name, columns, implicit_columns, included, method, operator_classes, unique, nulls_not_distinct,
+        plain: [is_deferrable_primary, is_clustered, is_replica_identity,
+            name, columns, implicit_columns, included, method, operator_classes, unique, nulls_not_distinct,
             constraint, deferrability, exclusion, predicate, bucket_count, options, partitions, zone]
     }
     CheckDescriptor { ids: [id: Own], nested: [expression], plain: [name, not_valid, no_inherit, only_inherited] }
     ForeignKeyDescriptor {
-        ids: [id: Own, referenced_table: Reference, referenced_index: Reference],
+        ids: [id: Own, parent: Reference, referenced_table: Reference, referenced_index: Reference],
         nested: [],
         plain: [name, columns, referenced_columns, on_delete, set_on_delete, on_update, is_match_full, deferrability,
             not_valid]
     }
     TriggerDescriptor {
-        ids: [id: Own, function: Reference],
+        ids: [id: Own, parent: Reference, function: Reference],
         nested: [condition],
         plain: [name, is_before, is_instead, is_for_each_row, events, columns, arguments, firing]
     }
