@@ -12,7 +12,7 @@
 //! | cidr → inet | implicit; back by assignment |
 //! | bit ↔ bit varying | implicit |
 //! | bit ↔ int4, int8 | explicit |
-//! | among figures, and to and from money, timetz and macaddr8 | see `special` |
+//! | to and from the types of [`crate::special`] | as their methods say |
 //!
 //! A literal of no type yet (`unknown`) becomes anything implicitly.
 //!
@@ -31,23 +31,9 @@ use super::float::{parse_f32, parse_f64};
 use super::interval::Qualifier;
 use super::text::{char_byte, char_text, fit_string, truncate_name};
 use super::{
-    Datum, Interval, JsonKind, Jsonb, Numeric, PgType, Special, TypeSettings, UserKind, bits, format_type, parse_text,
-    to_text,
+    CastContext, Datum, Interval, JsonKind, Jsonb, Numeric, PgType, Special, TypeSettings, UserKind, bits, format_type,
+    parse_text, to_text,
 };
-
-/// Where a cast is applied without being asked for; each level includes those before.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
-pub enum CastContext {
-    /// In any expression.
-    #[serde(rename = "Implicit")]
-    Implicit,
-    /// When storing into a column.
-    #[serde(rename = "Assignment")]
-    Assignment,
-    /// Only by `CAST` or `::`.
-    #[serde(rename = "Explicit")]
-    Explicit,
-}
 
 /// The rank of a number type: wider is higher.
 fn number_rank(ty: PgType) -> Option<u8> {
@@ -159,7 +145,7 @@ fn convert(
         return to_string(datum, from, to, typmod, cut, settings);
     }
     if (from.is_special() || to.is_special()) && !from.is_string() {
-        return special::convert(&datum, to, typmod, settings);
+        return special::convert(datum, from, to, typmod, cut, settings);
     }
     if number_rank(to).is_some() && !from.is_string() {
         return to_number(&datum, from, to, typmod);
@@ -173,6 +159,7 @@ fn convert(
                 .map(Datum::Interval)
         }
         (Datum::Text(text), PgType::Bit | PgType::Varbit) => bits::fit(bits::parse(text)?, to, typmod, cut),
+        (Datum::Padded(text), to) if to.category() == 'S' => parse_text(text.trim_end_matches(' '), to, -1, settings),
         (Datum::Text(text) | Datum::Padded(text), to) => parse_text(text, to, typmod, settings),
         (Datum::Record(row), PgType::User(..)) => record::cast_record(row, to, cut, settings),
         (Datum::Network(network), to) => Ok(Datum::Network(network.cast(to))),

@@ -78,7 +78,7 @@ pub enum Datum {
     Bits(Vec<bool>),
     /// tsvector.
     TsVector(TsVector),
-    /// timetz, money, macaddr, macaddr8, pg_lsn, xml, jsonpath, and the geometric types.
+    /// A value of a type that is defined by a [table of methods](crate::special).
     Special(Box<Special>),
 }
 

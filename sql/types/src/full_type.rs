@@ -136,8 +136,8 @@ impl Type {
     /// Whether its values have an equality and an order.
     pub fn is_comparable(&self) -> bool {
         let scalar = self.base.element().unwrap_or(self.base);
-        !matches!(scalar, PgType::Json | PgType::Void | PgType::Xml | PgType::JsonPath)
-            && !scalar.is_geometric()
+        !matches!(scalar, PgType::Json | PgType::Void)
+            && scalar.methods().is_none_or(|methods| methods.is_ordered())
             && self.fields.iter().all(|fields| fields.iter().all(|field| field.ty.is_comparable()))
     }
 

@@ -22,6 +22,7 @@ mod binary;
 pub mod bits;
 mod bytea;
 mod cast;
+mod coercion;
 mod collation;
 mod compare;
 pub mod datetime;
@@ -58,7 +59,8 @@ pub use arithmetic::{
     BinaryOperator, add_interval, add_interval_in_zone, arithmetic, arithmetic_in_zone, negate, result_type,
 };
 pub use binary::{decode, decode_binary, encode_binary};
-pub use cast::{CastContext, cast, cast_context, common_type};
+pub use cast::{cast, cast_context, common_type};
+pub use coercion::CastContext;
 pub use collation::Collation;
 pub use compare::{compare, compare_cuts, compare_sql};
 pub use datum::{

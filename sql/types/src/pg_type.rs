@@ -161,6 +161,18 @@ pg_types! {
     Polygon, PolygonArray: "polygon", 604, 1027, -1, 'G';
     Line, LineArray: "line", 628, 629, 24, 'G';
     Circle, CircleArray: "circle", 718, 719, 24, 'G';
+    Regdictionary, RegdictionaryArray: "regdictionary", 3769, 3770, 4, 'N';
+    Refcursor, RefcursorArray: "refcursor", 1790, 2201, -1, 'U';
+    Xid8, Xid8Array: "xid8", 5069, 271, 8, 'U';
+    PgSnapshot, PgSnapshotArray: "pg_snapshot", 5038, 5039, -1, 'U';
+    TxidSnapshot, TxidSnapshotArray: "txid_snapshot", 2970, 2949, -1, 'U';
+    Citext, CitextArray: "citext", 16_000, 16_001, -1, 'S';
+    Hstore, HstoreArray: "hstore", 16_002, 16_003, -1, 'U';
+    Ltree, LtreeArray: "ltree", 16_004, 16_005, -1, 'U';
+    Lquery, LqueryArray: "lquery", 16_006, 16_007, -1, 'U';
+    Ltxtquery, LtxtqueryArray: "ltxtquery", 16_008, 16_009, -1, 'U';
+    PgVector, PgVectorArray: "vector", 16_010, 16_011, -1, 'U';
+    Collated, CollatedArray: "collated", 0x7fff_fe00, 0x7fff_fe01, -1, 'U';
     Record, RecordArray: "record", 2249, 2287, -1, 'P';
     Void, VoidArray: "void", 2278, 0x7fff_ff01, 4, 'P';
     Unknown, UnknownArray: "unknown", 705, 0x7fff_ff02, -2, 'X';
@@ -170,9 +182,10 @@ pg_types! {
 }
 
 impl PgType {
-    /// The type with this `typname`, such as `int4` or `_int4`.
+    /// The type in `pg_catalog` with this `typname`, such as `int4` or `_int4`.
     pub fn from_typname(name: &str) -> Option<PgType> {
-        PgType::ALL.iter().copied().find(|ty| ty.typname() == name && !ty.is_pseudo_array())
+        let is_internal = |ty: PgType| ty.is_pseudo_array() || matches!(ty, PgType::Collated | PgType::CollatedArray);
+        PgType::ALL.iter().copied().find(|ty| ty.typname() == name && !is_internal(*ty) && !ty.is_from_extension())
     }
 
     /// Whether values are `Datum::Text`: text, varchar, bpchar, name, "char", and literals not yet typed.
@@ -192,6 +205,7 @@ impl PgType {
                 | PgType::Regnamespace
                 | PgType::Regrole
                 | PgType::Regconfig
+                | PgType::Regdictionary
                 | PgType::Regoperator
                 | PgType::Xid
         )
@@ -208,11 +222,16 @@ impl PgType {
         self.is_blank_padded() || matches!(self, Text | TextArray | Varchar | VarcharArray | Name | NameArray)
     }
 
-    /// Whether values are `Datum::Special`.
-    pub const fn is_special(self) -> bool {
-        use PgType::{JsonPath, Lsn, MacAddr, MacAddr8, Money, Tid, TimeTz, TsQuery, Xml};
-        self.is_geometric()
-            || matches!(self, TimeTz | Money | MacAddr | MacAddr8 | Lsn | Tid | TsQuery | Xml | JsonPath)
+    /// Whether an extension provides this type. Its OID is the same in all databases, but its name is in the extension's schema.
+    pub const fn is_from_extension(self) -> bool {
+        self.user_oid().is_none() && matches!(self.oid(), 16_000..16_100)
+    }
+
+    /// Whether this is a base type, or an array of one, that nodes of cluster version 4 cannot decode.
+    pub fn needs_version_5(self) -> bool {
+        use PgType::{PgSnapshot, Refcursor, Regdictionary, TxidSnapshot, Xid8};
+        self.is_from_extension()
+            || matches!(self.element().unwrap_or(self), Refcursor | Regdictionary | Xid8 | PgSnapshot | TxidSnapshot)
     }
 
     /// Whether values are figures in the plane.

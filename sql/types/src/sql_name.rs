@@ -107,8 +107,7 @@ pub fn from_sqlparser(data_type: &DataType) -> Result<(PgType, i32), SqlError> {
 }
 
 /// PostgreSQL's types that are not here.
-const ABSENT: [&str; 9] =
-    ["aclitem", "cid", "cstring", "pg_snapshot", "refcursor", "regcollation", "regdictionary", "regoper", "xid8"];
+const ABSENT: [&str; 5] = ["aclitem", "cid", "cstring", "regcollation", "regoper"];
 
 fn unknown_type(name: &str) -> SqlError {
     let lower = name.to_lowercase();
@@ -249,6 +248,7 @@ pub fn format_type(ty: PgType, typmod: i32) -> String {
         PgType::TimeTz => format!("time{modifier} with time zone"),
         PgType::Interval => format!("interval{}", Qualifier::of_typmod(typmod)),
         PgType::User(_, oid) => format!("{}{oid}", PLACEHOLDER),
+        other if other.is_from_extension() => format!("{}{modifier}", other.typname()),
         other => other.typname().into(),
     }
 }
@@ -275,7 +275,17 @@ impl std::fmt::Display for PgType {
 impl TypeSettings {
     /// As [`format_type`], with the names of the types that users have made.
     pub fn type_name(&self, ty: PgType, typmod: i32) -> String {
-        self.name_types(&format_type(ty, typmod))
+        let name = self.name_types(&format_type(ty, typmod));
+        let scalar = ty.element().unwrap_or(ty);
+        match self
+            .names
+            .as_ref()
+            .filter(|_| ty.is_from_extension())
+            .and_then(|names| names.user_type_name(scalar.oid()))
+        {
+            Some(qualified) => name.replacen(scalar.typname(), &qualified, 1),
+            None => name,
+        }
     }
 
     /// A text in which the placeholders that [`format_type`] has left are replaced by names.
@@ -294,7 +304,11 @@ impl TypeSettings {
 
     /// The OID of the type of this name. That of a built-in one may have modifiers, as `numeric(8, 2)` has.
     pub fn type_oid(&self, name: &str) -> Option<u32> {
-        let of_user = || self.names.as_ref()?.user_type_oid(name);
+        let of_user = || {
+            let names = self.names.as_ref()?;
+            let is_base_type = |oid: &u32| PgType::from_oid(*oid).is_some();
+            names.user_type_oid(name).or_else(|| names.user_type_oid(&without_modifiers(name)).filter(is_base_type))
+        };
         // In quotes, a name such as "Date" is not the built-in one.
         let quoted = if name.contains('"') { of_user() } else { None };
         quoted.or_else(|| from_sql_name(&without_modifiers(name)).map(PgType::oid)).or_else(of_user)

@@ -28,6 +28,8 @@ pub enum Special {
     JsonPath(String),
     /// point, lseg, line, box, path, polygon, circle.
     Figure(Figure),
+    /// A value of any other type with a table of methods, in its stored form.
+    Encoded(PgType, Vec<u8>),
 }
 
 /// A time of day in a zone.
@@ -45,6 +47,23 @@ impl From<Special> for Datum {
     }
 }
 
+impl Datum {
+    /// A [`Special::Encoded`] value. REQUIRES: the bytes are valid for the type.
+    pub fn encoded(ty: PgType, bytes: impl Into<Vec<u8>>) -> Datum {
+        Special::Encoded(ty, bytes.into()).into()
+    }
+
+    /// The text of a [`Special::Encoded`] value whose type is stored as text; empty for other values.
+    pub fn encoded_text(&self) -> &str {
+        self.as_special().map_or("", Special::encoded_text)
+    }
+
+    /// The bytes of a [`Special::Encoded`] value; empty for other values.
+    pub fn encoded_bytes(&self) -> &[u8] {
+        self.as_special().map(Special::encoded_bytes).unwrap_or_default()
+    }
+}
+
 impl Special {
     /// Its type.
     pub fn ty(&self) -> PgType {
@@ -59,7 +78,16 @@ impl Special {
             Special::Xml(_) => PgType::Xml,
             Special::JsonPath(_) => PgType::JsonPath,
             Special::Figure(figure) => figure.ty(),
+            Special::Encoded(ty, _) => *ty,
         }
+    }
+
+    pub(crate) fn encoded_bytes(&self) -> &[u8] {
+        if let Special::Encoded(_, bytes) = self { bytes } else { &[] }
+    }
+
+    pub(crate) fn encoded_text(&self) -> &str {
+        std::str::from_utf8(self.encoded_bytes()).unwrap_or_default()
     }
 
     /// Bytes that it takes in memory, about.
@@ -68,7 +96,7 @@ impl Special {
             + match self {
                 Special::Xml(text) | Special::JsonPath(text) => text.len(),
                 Special::Figure(figure) => size_of_val(figure.points()),
-                Special::Tid(bytes) => bytes.len(),
+                Special::Tid(bytes) | Special::Encoded(_, bytes) => bytes.len(),
                 Special::TsQuery(query) => query.terms().map(|term| 2 * size_of::<Node>() + term.word.len()).sum(),
                 _ => 0,
             }

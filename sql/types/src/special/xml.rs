@@ -8,13 +8,17 @@ use std::collections::BTreeSet;
 use sql_error::{SqlError, checkpoint};
 use xmlparser::{ElementEnd, Token, Tokenizer};
 
+use super::base_type::{BaseType, Result, mismatch};
+use crate::input::utf8;
+use crate::{Encoding, PgType, Special, TextStyle, TypeSettings};
+
 const ENTITIES: [&str; 5] = ["amp", "lt", "gt", "apos", "quot"];
 
 /// Accepts a document, which has one root; or else content, which may be a document or any mix of text and elements.
 ///
 /// # Errors
 /// 2200M for what is no document, 2200N for what is no content.
-pub fn check(text: &str, is_document: bool) -> Result<(), SqlError> {
+pub fn check(text: &str, is_document: bool) -> Result<()> {
     let as_document = || check_tokens(Tokenizer::from(text), true);
     let (checked, code, what) = if is_document {
         (as_document(), "2200M", "document")
@@ -27,7 +31,7 @@ pub fn check(text: &str, is_document: bool) -> Result<(), SqlError> {
 }
 
 /// The text format: the declaration says only what is not the default.
-pub(super) fn shown(text: &str) -> String {
+fn shown(text: &str) -> String {
     match declaration(text) {
         None => text.to_owned(),
         Some((length, "1.0", None)) => text[length..].strip_prefix('\n').unwrap_or(&text[length..]).to_owned(),
@@ -46,7 +50,7 @@ fn declaration(text: &str) -> Option<(usize, &str, Option<bool>)> {
     }
 }
 
-fn check_tokens(tokens: Tokenizer<'_>, is_document: bool) -> Result<(), String> {
+fn check_tokens(tokens: Tokenizer<'_>, is_document: bool) -> std::result::Result<(), String> {
     let (mut open, mut attributes, mut has_element, mut has_dtd) = (Vec::new(), BTreeSet::new(), false, false);
     for token in checkpoint::each(tokens) {
         match token.map_err(|error| error.to_string())? {
@@ -79,7 +83,7 @@ fn check_tokens(tokens: Tokenizer<'_>, is_document: bool) -> Result<(), String> 
 }
 
 /// Each `&` begins a character's number, or the name of an entity that is predefined or that a DTD may have declared.
-fn check_references(text: &str, has_dtd: bool) -> Result<(), String> {
+fn check_references(text: &str, has_dtd: bool) -> std::result::Result<(), String> {
     let is_known = |name: &str| match name.strip_prefix('#') {
         Some(number) => {
             let code = number.strip_prefix('x').map_or(number.parse().ok(), |hex| u32::from_str_radix(hex, 16).ok());
@@ -89,4 +93,38 @@ fn check_references(text: &str, has_dtd: bool) -> Result<(), String> {
     };
     let are_known = text.split('&').skip(1).all(|rest| rest.split_once(';').is_some_and(|(name, _)| is_known(name)));
     if are_known { Ok(()) } else { Err("an ampersand begins no known reference".to_owned()) }
+}
+
+pub(super) struct Methods;
+
+impl BaseType for Methods {
+    fn parse(&self, text: &str, _: PgType, settings: &TypeSettings) -> Result<Special> {
+        check(text, settings.style.xml_is_document).map(|()| Special::Xml(text.to_owned()))
+    }
+
+    fn format(&self, value: &Special, _: TextStyle) -> String {
+        let Special::Xml(text) = value else { mismatch() };
+        shown(text)
+    }
+
+    fn receive(&self, bytes: &[u8], ty: PgType, settings: &TypeSettings) -> Result<Special> {
+        self.parse(&settings.style.encoding.decode(bytes)?, ty, settings)
+    }
+
+    fn send(&self, value: &Special, encoding: Encoding) -> Result<Vec<u8>> {
+        encoding.encode(&self.format(value, TextStyle::default())).map(Vec::from)
+    }
+
+    fn store(&self, value: &Special) -> Vec<u8> {
+        let Special::Xml(text) = value else { mismatch() };
+        text.as_bytes().into()
+    }
+
+    fn load(&self, bytes: &[u8], _: PgType) -> Result<Special> {
+        Ok(Special::Xml(utf8(bytes)?.to_owned()))
+    }
+
+    fn is_ordered(&self) -> bool {
+        false
+    }
 }
