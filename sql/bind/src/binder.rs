@@ -14,6 +14,7 @@ mod expansion;
 mod expression;
 mod from;
 mod grouping;
+mod hierarchy;
 pub mod index_functions;
 mod inline;
 mod json_record;

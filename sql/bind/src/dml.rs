@@ -17,6 +17,7 @@ mod conflict;
 mod defaults;
 mod insert;
 mod merge;
+mod partition_key;
 mod row_exprs;
 mod rules;
 mod statement;
@@ -30,6 +31,7 @@ pub use bound::{
 };
 pub use defaults::default_of;
 pub use insert::copy_condition;
+pub use partition_key::BoundPartitionKey;
 pub use row_exprs::RowExprs;
 pub use rules::{BoundRowCheck, BoundRules};
 pub use statement::{BoundBody, BoundStatement, BoundStep};

@@ -20,6 +20,7 @@ mod implication;
 mod integers;
 mod rel;
 
+pub use access::pruning::{KeyTest, Membership, PartitionLevel};
 pub use access::{Access, Bound, Equal, Path, SearchOperator};
 pub use constraints::Constraints;
 pub use eval::{EvalContext, Step};

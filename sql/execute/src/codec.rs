@@ -13,7 +13,7 @@
 //! The keys of a [REGIONAL BY ROW](crate::regional) table begin with the region, those of inverted indexes too.
 
 use bytes::Bytes;
-use sql_catalog::{IndexColumn, IndexDescriptor, Table};
+use sql_catalog::{Hierarchy, IndexColumn, IndexDescriptor, Table};
 use sql_context::interrupt::guarded;
 use sql_error::{SqlError, checkpoint, code};
 use sql_storage::{KeyColumn, encode_key, terms_of};
@@ -42,6 +42,17 @@ pub fn row_key_of(table: &Table, values: impl IntoIterator<Item = Datum>) -> Res
     let mut row = vec![Datum::Null; table.columns.len()];
     table.primary_positions.iter().zip(values).for_each(|(position, value)| row[*position] = value);
     row_key(table, &row)
+}
+
+/// The key of a row, by its locator if it is a row of a hierarchy, and else by its primary key.
+pub(crate) fn located_key(
+    table: &Table,
+    hierarchy: Option<&Hierarchy>,
+    values: impl Iterator<Item = Datum>,
+) -> Result<Bytes, SqlError> {
+    let Some(hierarchy) = hierarchy else { return row_key_of(table, values) };
+    let (member, key) = hierarchy.locate(&Vec::from_iter(values.take(hierarchy.locator_types.len())))?;
+    row_key_of(member, key)
 }
 
 /// What the keys of an index begin with whose first columns have these values, as if it had no buckets.

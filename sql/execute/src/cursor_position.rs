@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use sql_catalog::Table;
+use sql_catalog::{Hierarchy, Table};
 use sql_context::Row;
 use sql_context::memory::{ClientMemory, Hold};
 use sql_error::{SqlError, code};
@@ -25,11 +25,14 @@ use crate::codec::row_key_of;
 /// What is counted for a key that was left, beside its bytes.
 const LEFT_KEY_BYTES: usize = 96;
 
+type Target = (Arc<Table>, Option<Arc<Hierarchy>>);
+
 /// The stored rows that the rows of a cursor are made of.
 #[derive(Clone, Default)]
 pub struct CursorTargets {
-    /// Their tables. Behind the columns that the client sees, a row has the primary key of each.
-    pub tables: Vec<Arc<Table>>,
+    /// Their tables, each with its descendants if those are read too. Behind the columns that the client sees, a row has the
+    /// primary key or the locator of each.
+    pub tables: Vec<Target>,
     /// They are those that FOR UPDATE locks.
     pub are_locked: bool,
     /// The cursor was created by a Bind message, so its rows carry no keys.
@@ -98,7 +101,12 @@ impl CursorPosition {
     /// # Errors
     /// 53200.
     pub(crate) fn note(&self, table: &Table, key: &Bytes, departure: Departure) -> Result<(), SqlError> {
-        if !self.targets.iter().flat_map(|targets| &targets.tables).any(|target| target.id == table.id) {
+        if !self
+            .targets
+            .iter()
+            .flat_map(|targets| &targets.tables)
+            .any(|(root, hierarchy)| includes(root, hierarchy.as_deref(), table))
+        {
             return Ok(());
         }
         let state = &mut *self.state.lock();
@@ -111,11 +119,12 @@ impl CursorPosition {
         Ok(())
     }
 
-    /// The primary key of the table's row that it stands on; none if that row was deleted.
+    /// The primary key or the locator of the row that it stands on; none if that row was deleted, or is in a relative of
+    /// the table that the statement does not change.
     ///
     /// # Errors
     /// 24000 unless it stands on just one row of the table; 0A000 if that has got another key.
-    pub(crate) fn key_in(&self, table: &Table) -> Result<Option<Row>, SqlError> {
+    pub(crate) fn key_in(&self, table: &Table, changed: Option<&Hierarchy>) -> Result<Option<Row>, SqlError> {
         let invalid =
             |what: &str| SqlError::new(code::INVALID_CURSOR_STATE, format!("cursor \"{}\" {what}", self.name));
         let CursorTargets { tables, are_locked, is_portal } =
@@ -124,8 +133,7 @@ impl CursorPosition {
             return Err(SqlError::unsupported("WHERE CURRENT OF a protocol-level portal").hint("Use DECLARE."));
         }
         // A table that was truncated or rewritten has none of the rows that the cursor has read.
-        let is_it =
-            |place: &usize| tables[*place].id == table.id && tables[*place].primary.index_id == table.primary.index_id;
+        let is_it = |place: &usize| includes(&tables[*place].0, tables[*place].1.as_deref(), table);
         let place = match ((0..tables.len()).filter(is_it).collect::<Vec<_>>().as_slice(), are_locked) {
             ([place], _) => Ok(*place),
             ([], false) => Err("is not a simply updatable scan of"),
@@ -135,9 +143,18 @@ impl CursorPosition {
         let place = place.map_err(|what| invalid(&format!("{what} table \"{}\"", table.name)))?;
         let state = self.state.lock();
         let keys = state.keys.as_ref().ok_or_else(|| invalid("is not positioned on a row"))?;
-        let before: usize = tables[..place].iter().map(|table| table.primary_positions.len()).sum();
-        let key = keys[before..before + table.primary_positions.len()].to_vec();
-        match state.left.get(&row_key_of(table, key.iter().cloned())?) {
+        let width = |(table, hierarchy): &Target| {
+            hierarchy.as_ref().map_or(table.primary_positions.len(), |hierarchy| hierarchy.locator_types.len())
+        };
+        let values = &keys[tables[..place].iter().map(width).sum::<usize>()..][..width(&tables[place])];
+        let (stored_in, key) = match &tables[place] {
+            (_, Some(hierarchy)) => hierarchy.locate(values)?,
+            (own, None) => (own, values.to_vec()),
+        };
+
+        match state.left.get(&row_key_of(stored_in, key.iter().cloned())?) {
+            _ if !includes(table, changed, stored_in) => Ok(None),
+            None if let Some(changed) = changed => Ok(Some(changed.locator(changed.member(stored_in.id)?, key))),
             None => Ok(Some(key)),
             Some((Departure::Deleted, _)) => Ok(None),
             Some((Departure::Moved, _)) => {
@@ -145,4 +162,10 @@ impl CursorPosition {
             }
         }
     }
+}
+
+/// Whether a table is `root` or in its hierarchy, and has not been truncated or rewritten since.
+fn includes(root: &Table, hierarchy: Option<&Hierarchy>, table: &Table) -> bool {
+    let is_it = |other: &Table| other.id == table.id && other.primary.index_id == table.primary.index_id;
+    is_it(root) || hierarchy.is_some_and(|hierarchy| hierarchy.tables().any(|other| is_it(other)))
 }

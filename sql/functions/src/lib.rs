@@ -23,6 +23,7 @@ mod enums;
 mod extract;
 mod format;
 mod geometry;
+mod hashes;
 mod json_build;
 mod json_parts;
 mod json_path;

@@ -55,6 +55,8 @@ pub enum Body {
 #[derive(Clone, Debug)]
 pub struct Write {
     pub table: ObjectName,
+    /// The table was named with ONLY.
+    pub is_only: bool,
     pub alias: Option<Ident>,
     pub command: Command,
     pub returning: Option<Vec<SelectItem>>,

@@ -70,7 +70,10 @@ struct Planned {
 
 impl Planner {
     /// Runs DataFusion's optimizer with its rules and ours.
-    fn optimize<'a>(self: &Arc<Self>, query: Query<'a>) -> Query<'a> {
+    fn optimize<'a>(self: &Arc<Self>, mut query: Query<'a>) -> Query<'a> {
+        // The partitions that a WHERE clause directly excludes need not be optimized.
+        rules::prune_partitions(&mut query);
+
         let planner = self.clone();
         let mut own = vec![TreeRule::of("plan_subqueries", &query, move |query| planner.plan_subqueries(query))];
         own.extend(rules::for_optimizer(&query));

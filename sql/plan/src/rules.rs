@@ -10,8 +10,10 @@ mod indexes;
 mod join_order;
 mod late_fetch;
 mod min_max;
+mod partitions;
 mod unnest;
 
+pub(crate) use partitions::rewrite as prune_partitions;
 pub(crate) use unnest::to_existence;
 
 use std::fmt;
@@ -40,7 +42,9 @@ type Rewrite = fn(&mut Query<'_>);
 /// The rules that can change this query, in their order.
 fn applicable(query: &Query<'_>) -> impl Iterator<Item = (&'static str, Rewrite)> + use<> {
     let (mut sorts, mut limits, mut aggregates, mut has_subquery) = (false, false, false, false);
+    let mut has_partitions = false;
     query.rel.walk(&mut |rel| match &rel.node {
+        Node::Scan(scan) => has_partitions |= scan.membership.is_some(),
         Node::Sort(..) => sorts = true,
         Node::Limit(..) => limits = true,
         Node::Aggregate(_) => aggregates = true,
@@ -50,8 +54,9 @@ fn applicable(query: &Query<'_>) -> impl Iterator<Item = (&'static str, Rewrite)
         _ => {}
     });
 
-    let rules: [(bool, &str, Rewrite); 7] = [
+    let rules: [(bool, &str, Rewrite); 8] = [
         (true, "order_joins", join_order::rewrite),
+        (has_partitions, "prune_partitions", partitions::rewrite),
         (true, "choose_indexes", indexes::rewrite),
         (sorts || limits || query.usage.needs_one_row, "use_index_order", index_order::rewrite),
         (aggregates, "min_max_by_index", min_max::rewrite),

@@ -43,6 +43,7 @@ pub fn may_stage(table: &Table) -> bool {
             && index.zone.is_empty()
     };
     table.foreign_keys.is_empty()
+        && !table.is_partitioned()
         && !table.calls_routines()
         && table.on_commit.is_none()
         && table.all_indexes().all(is_plain)

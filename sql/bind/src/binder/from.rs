@@ -63,28 +63,36 @@ impl Binder<'_> {
             access: Access::default(),
             virtual_columns,
             generated_region,
+            membership: None,
         };
         Ok((Rel::leaf(Node::Scan(Box::new(scan))), item))
     }
 
-    /// A row of a table, under these columns.
+    /// A row of a table under these columns, which may end with a [locator](sql_catalog::Hierarchy).
     pub(super) fn item_of(&self, table: &Table, columns: &[ColumnId]) -> Item {
         let output = |at: &usize| Output { name: table.columns[*at].name.clone(), expr: self.column(columns[*at]) };
         Item {
             columns: table.visible_positions.iter().map(output).collect(),
             hidden: table.hidden_regions().map(|(at, _)| output(&at)).collect(),
             relation: Some(table.id),
+            locator: columns.iter().skip(table.columns.len()).copied().collect(),
             ..Item::default()
         }
     }
 
     /// Reads a table or a view.
-    pub(super) fn read(&mut self, table: &Arc<Table>, lock: Option<LockMode>) -> Result<(Rel, Item)> {
+    pub(super) fn read(&mut self, table: &Arc<Table>, is_only: bool, lock: Option<LockMode>) -> Result<(Rel, Item)> {
         let (rel, mut item) = match &table.view {
             Some(view) if table.is_plain_view() => self.expand_view(table, view, lock)?,
             _ => {
-                let ((rel, item), commands) = (self.scan(table)?, [Command::Select, Command::Update]);
-                let columns = Vec::from_iter(rel.defined());
+                let ((mut rel, mut item), commands) = (self.scan(table)?, [Command::Select, Command::Update]);
+                let mut columns = Vec::from_iter(rel.defined());
+                if !is_only && let Some(hierarchy) = self.hierarchy_of(table) {
+                    item.locator = self.locator_of(&hierarchy);
+                    columns.extend(&item.locator);
+                    rel = self.scan_hierarchy(&hierarchy, &columns)?;
+                    item.lockable = Lockable::Hierarchy(hierarchy);
+                }
                 (self.behind_policies(rel, table, &columns, &commands[..=usize::from(lock.is_some())])?, item)
             }
         };
@@ -201,7 +209,7 @@ impl Binder<'_> {
         let ((rel, mut item), alias) = match factor {
             TableFactor::Table { name, alias, sample, .. } => {
                 let location = name.0[0].as_ident().map(|first| first.span.start);
-                let found = self.relation(&name_parts(name)?, alias.as_ref());
+                let found = self.relation(&name_parts(name)?, sql_parser::syntax::is_only(factor), alias.as_ref());
                 let (rel, item) =
                     found.map_err(|error| location.into_iter().fold(error, |error, at| self.placed(error, at)))?;
                 ((sample.iter().try_fold(rel, |rel, sample| self.sampled(rel, &item, sample))?, item), alias)
@@ -279,7 +287,7 @@ impl Binder<'_> {
     /// TABLESAMPLE. A table has no pages to choose among: by either method each row is chosen by itself.
     fn sampled(&mut self, rel: Rel, item: &Item, sample: &ast::TableSampleKind) -> Result<Rel> {
         let (ast::TableSampleKind::AfterTableAlias(sample) | ast::TableSampleKind::BeforeTableAlias(sample)) = sample;
-        let (Node::Scan(_), Some(quantity)) = (&rel.node, &sample.quantity) else {
+        let (Lockable::Table(_) | Lockable::Hierarchy(_), Some(quantity)) = (&item.lockable, &sample.quantity) else {
             let message = "TABLESAMPLE clause can only be applied to tables and materialized views";
             return fail(code::FEATURE_NOT_SUPPORTED, message);
         };
@@ -293,7 +301,7 @@ impl Binder<'_> {
         let drawn = match &sample.offset {
             Some(seed) => {
                 let seed = self.bind_as(seed, PgType::Float8, "REPEATABLE")?;
-                let key = item.key.iter().map(|id| self.column(*id));
+                let key = item.locator.get(1..).unwrap_or(&item.key).iter().map(|id| self.column(*id));
                 self.call(sql_functions::SAMPLE_OF, [seed].into_iter().chain(key).collect())?
             }
             None => self.call("random", Vec::new())?,
@@ -302,7 +310,7 @@ impl Binder<'_> {
     }
 
     /// What a name stands for: a WITH query, a system table, a table or a view.
-    fn relation(&mut self, parts: &[String], alias: Option<&ast::TableAlias>) -> Result<(Rel, Item)> {
+    fn relation(&mut self, parts: &[String], is_only: bool, alias: Option<&ast::TableAlias>) -> Result<(Rel, Item)> {
         if let Some(found) = self.pinned_relation(alias)? {
             return Ok(found);
         }
@@ -336,7 +344,7 @@ impl Binder<'_> {
             Some(RelationRef::Table(id)) => {
                 let table = catalog.table(id).ok_or_else(|| SqlError::internal("a name leads to no table"))?;
                 let lock = self.lock_mode(name.as_deref(), alias);
-                let (rel, item) = self.read(table, lock)?;
+                let (rel, item) = self.read(table, is_only, lock)?;
                 Ok((rel, Item { name, schema: self.schema_name(table.schema_id), ..item }))
             }
             Some(RelationRef::Index { .. }) => {

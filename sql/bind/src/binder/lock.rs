@@ -13,7 +13,7 @@
 
 use std::sync::Arc;
 
-use sql_catalog::Table;
+use sql_catalog::{Hierarchy, Table};
 use sql_error::stack::level;
 use sql_error::{SqlError, code};
 use sql_types::{Datum, PgType};
@@ -57,6 +57,8 @@ pub(super) enum Lockable {
     #[default]
     Nothing,
     Table(Arc<Table>),
+    /// A table with its descendants.
+    Hierarchy(Arc<Hierarchy>),
     /// A view, too.
     Subquery(SubqueryLocks),
     /// A join with an alias, which hides these from all but the locking clauses.
@@ -101,7 +103,18 @@ impl Locks {
                     return fail(code::WRONG_OBJECT_TYPE, message);
                 }
                 (Lockable::Table(table), Some(LockMode { strength, wait })) => {
-                    tables.push(LockedTable { table: table.clone(), key: item.key.clone(), strength, wait });
+                    tables.push(LockedTable {
+                        table: table.clone(),
+                        hierarchy: None,
+                        key: item.key.clone(),
+                        strength,
+                        wait,
+                    });
+                    strength
+                }
+                (Lockable::Hierarchy(hierarchy), Some(LockMode { strength, wait })) => {
+                    let (table, hierarchy) = (hierarchy.root.clone(), Some(hierarchy.clone()));
+                    tables.push(LockedTable { table, hierarchy, key: item.locator.clone(), strength, wait });
                     strength
                 }
                 (Lockable::Subquery(inner), Some(mode)) if inner.has_tables => {
@@ -246,7 +259,7 @@ fn words(strength: RowLock) -> &'static str {
 /// Checks a name behind OF.
 fn check_named(name: &str, items: &[Item], clause: &str) -> Result<()> {
     match first_named(name, items).map(|item| &item.lockable) {
-        Some(Lockable::Table(_) | Lockable::Subquery(_)) => Ok(()),
+        Some(Lockable::Table(_) | Lockable::Hierarchy(_) | Lockable::Subquery(_)) => Ok(()),
         Some(Lockable::Join(_)) => fail(code::FEATURE_NOT_SUPPORTED, format!("{clause} cannot be applied to a join")),
         Some(Lockable::Nothing) => {
             fail(code::FEATURE_NOT_SUPPORTED, format!("{clause} cannot be applied to \"{name}\""))

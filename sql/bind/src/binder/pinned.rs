@@ -192,10 +192,11 @@ impl Binder<'_> {
         let Some((tree, index)) = alias.and_then(|alias| self.pin(&alias.name.value)) else { return Ok(None) };
 
         match &tree.ranges[index].kind {
-            RangeKind::Relation { id, .. } => {
+            RangeKind::Relation { id, is_only, .. } => {
                 let table = self.context.catalog.table(*id).ok_or_else(|| missing("relation"))?;
+                let is_only = *is_only;
                 let lock = self.lock_mode(None, alias);
-                self.read(table, lock).map(Some)
+                self.read(table, is_only, lock).map(Some)
             }
             RangeKind::System { schema, name } => {
                 let table = pg_catalog::table(schema, name).ok_or_else(|| missing("relation"))?;

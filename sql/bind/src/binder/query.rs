@@ -249,7 +249,13 @@ impl Binder<'_> {
                 }
             }
         }
-        let set = SetOperation { kind, all: all || kind == SetKind::Union, columns: columns.clone(), sources };
+        let set = SetOperation {
+            kind,
+            all: all || kind == SetKind::Union,
+            columns: columns.clone(),
+            sources,
+            merge_order: Vec::new(),
+        };
         let rel = Rel::new(Node::SetOperation(Box::new(set)), inputs);
         Ok(Query { rel: if kind == SetKind::Union && !all { rel.distinct(columns) } else { rel }, outputs })
     }

@@ -10,7 +10,7 @@
 
 use std::sync::Arc;
 
-use sql_catalog::{Command, EnabledRoles, Privileges, Table};
+use sql_catalog::{Command, EnabledRoles, Hierarchy, Privileges, Table};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 
@@ -129,13 +129,14 @@ impl Binder<'_> {
     pub fn row_check(
         &mut self,
         table: &Arc<Table>,
+        hierarchy: Option<&Hierarchy>,
         written_by: Option<Command>,
         seen_by: &[Command],
     ) -> Result<Option<(Vec<ColumnId>, Expr)>> {
         if !self.is_subject_to_policies(table)? {
             return Ok(None);
         }
-        let columns = self.row_of(table);
+        let columns = self.row_with_locator(table, hierarchy);
         let commands = written_by
             .map(|command| (command, true))
             .into_iter()

@@ -65,6 +65,8 @@ pub(super) struct Item {
     pub is_scalar: bool,
     /// The columns of its primary key, if it is a table that has one.
     pub key: Vec<ColumnId>,
+    /// The columns of its [locator](sql_catalog::Hierarchy), if it is a table with its descendants.
+    pub locator: Vec<ColumnId>,
     /// What FOR UPDATE makes of it.
     pub lockable: Lockable,
     /// True unless an outer join has made its row up.
@@ -245,6 +247,10 @@ impl Binder<'_> {
         };
         let oid = item.relation?;
         let value = match name {
+            "tableoid" if let Some(member) = item.locator.first() => self.column(*member),
+            "ctid" if !item.locator.is_empty() => {
+                self.by_member_key(oid, &item.locator, PgType::Tid, |key| computed(CTID_OF, key))?
+            }
             "tableoid" => Expr::constant(Datum::Oid(oid), PgType::Oid),
             "ctid" if !item.key.is_empty() => computed(CTID_OF, item.key.iter().map(|id| self.column(*id)).collect())?,
             "xmin" => computed(XMIN_OF, item.columns.iter().map(|column| column.expr.clone()).collect())?,

@@ -11,14 +11,14 @@
 
 use std::sync::Arc;
 
-use sql_catalog::definition::{NodeKind, RangeKind, Tree};
-use sql_catalog::{BaseRelation, Command, EnabledRoles, Privileges, Table, Updatability, WritePath};
-use sql_error::SqlError;
+use sql_catalog::definition::{Body, NodeKind, RangeKind, Root, Tree};
+use sql_catalog::{BaseRelation, Command, EnabledRoles, Hierarchy, Privileges, Table, Updatability, WritePath};
+use sql_error::{SqlError, code};
 use sqlparser::ast::{self, GroupByExpr, SetExpr, TableFactor};
 
 use super::rights::Rights;
 use super::scope::Item;
-use super::{Binder, Clause, Output, Result};
+use super::{Binder, Clause, Output, Result, fail};
 use crate::tree::{ColumnId, Columns, Expr, Node, Op, Rel};
 
 /// What a statement names to write to, and where its rows go.
@@ -27,11 +27,13 @@ pub struct Written {
     path: WritePath,
     /// As whom each relation of the path is used.
     rights: Vec<Rights>,
+    /// Set if the statement may write descendants of the table.
+    pub(crate) hierarchy: Option<Arc<Hierarchy>>,
 }
 
 /// A row of the table that is written, and what the views make of it.
 pub struct WrittenRow {
-    /// One for each of the table's.
+    /// One for each of the table's, followed by the locator if the statement writes a [`Hierarchy`].
     pub columns: Vec<ColumnId>,
     /// The innermost first.
     views: Vec<ViewRow>,
@@ -64,6 +66,12 @@ impl Written {
     /// # Errors
     /// 0A000 if a view computes it; 42501.
     pub fn position(&self, named: usize, privilege: Privileges) -> Result<usize> {
+        let column = &self.named().columns[named];
+        if column.hidden && self.hierarchy.is_some() {
+            // Each member has row IDs of its own.
+            return fail(code::UNDEFINED_COLUMN, format!("column \"{}\" does not exist", column.name));
+        }
+
         let positions = self.path.positions(named)?;
         for ((view, rights), position) in self.views().zip(&positions) {
             rights.counted().require_on_columns(view, &[*position], privilege)?;
@@ -88,6 +96,12 @@ impl Written {
             }
         }
         Ok(())
+    }
+
+    /// Whether the table is named with ONLY, by the innermost view if there is one.
+    pub(crate) fn is_only(&self, in_statement: bool) -> bool {
+        let Some((view, _)) = self.views().last() else { return in_statement };
+        view.view.as_ref().and_then(|view| view.query.resolved()).is_some_and(|tree| selects_from_only(tree))
     }
 
     /// Those that the rows pass through, the outermost first.
@@ -153,7 +167,7 @@ impl Binder<'_> {
         self.tables.extend(path.relations().iter().map(|relation| relation.id));
         let below = path.relations().iter().map(|view| self.rights_within(view.id));
         let rights = std::iter::once(self.rights.clone()).chain(below).take(path.relations().len()).collect();
-        let written = Written { path, rights };
+        let written = Written { path, rights, hierarchy: None };
         for (view, rights) in written.views() {
             match command {
                 Command::Delete => rights.counted().require(view.securable(), Privileges::DELETE)?,
@@ -183,8 +197,9 @@ impl Binder<'_> {
                 (rel, item, columns)
             }
             None => {
-                let (rel, item) = self.scan(table)?;
-                let columns = rel.defined().into_iter().collect();
+                let (rel, mut item) = self.scan(table)?;
+                item.locator = written.hierarchy.as_ref().map_or_else(Vec::new, |hierarchy| self.locator_of(hierarchy));
+                let columns = rel.defined().into_iter().chain(item.locator.iter().copied()).collect();
                 (rel, item, columns)
             }
         };
@@ -199,7 +214,7 @@ impl Binder<'_> {
         if written.views().all(|(view, _)| view.check_option().is_none()) {
             return Ok(None);
         }
-        let columns = self.row_of(written.table());
+        let columns = self.row_with_locator(written.table(), written.hierarchy.as_deref());
         let (views, _) = self.through(written.path.relations(), self.item_of(written.table(), &columns))?;
         Ok(Some(WrittenRow { columns, views }))
     }
@@ -302,6 +317,16 @@ fn reads_all_columns(view: &Tree, relation: u32) -> bool {
         }
         _ => false,
     })
+}
+
+/// Whether an updatable view names its base relation with ONLY.
+fn selects_from_only(view: &Tree) -> bool {
+    let Root::Query(mut query) = view.root else { return false };
+    while let Body::Nested(inner) = view[query].body {
+        query = inner;
+    }
+    let Body::Select(select) = &view[query].body else { return false };
+    select.from.iter().any(|range| matches!(view[*range].kind, RangeKind::Relation { is_only: true, .. }))
 }
 
 fn not_updatable() -> SqlError {

@@ -49,6 +49,17 @@ impl Assignments {
         Assignments(positions.iter().copied().map(Assigned::Column).collect())
     }
 
+    /// The same assignments for a table in which the columns have other positions.
+    #[must_use]
+    pub fn renumbered(&self, new_position: impl Fn(usize) -> usize) -> Assignments {
+        let renumber = |assigned: &Assigned| match assigned {
+            Assigned::Column(position) => Assigned::Column(new_position(*position)),
+            Assigned::Parts(position) => Assigned::Parts(new_position(*position)),
+            Assigned::Columns(all) => Assigned::Columns(all.iter().copied().map(&new_position).collect()),
+        };
+        Assignments(self.0.iter().map(renumber).collect())
+    }
+
     /// The positions of all assigned columns.
     pub fn positions(&self) -> impl Iterator<Item = usize> {
         let lists = self.0.iter().map(|assigned| match assigned {

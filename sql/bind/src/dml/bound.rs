@@ -87,6 +87,8 @@ pub struct BoundChange {
 pub struct BoundConflict {
     /// The OIDs of the arbiter indexes.
     pub arbiters: Vec<u32>,
+    /// The clause has no conflict target, so the indexes that only a partition has are arbiters too.
+    pub uses_all_indexes: bool,
     /// `None` for DO NOTHING.
     pub update: Option<Box<BoundConflictUpdate>>,
     /// Whether the clause reads columns of the table.

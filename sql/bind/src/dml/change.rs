@@ -10,7 +10,7 @@ use sql_parser::dml::{Assignment, RowSelection, Write};
 use super::assignment::Assignments;
 use super::bound::{BoundAction, BoundChange, BoundQuery, BoundWrite, CurrentOf};
 use super::rules::BoundRules;
-use super::target::{Target, select_if, written};
+use super::target::{Target, include_descendants, select_if, written};
 use crate::binder::{Binder, Clause, Written, normalize};
 use crate::tree::{ColumnId, Columns, Comparison, Expr, JoinKind, Op};
 
@@ -42,7 +42,9 @@ impl BoundChange {
             Some(set) => roles.require_on_columns(table, &set.positions().collect::<Vec<_>>(), Privileges::UPDATE)?,
             None => roles.require(table.securable(), Privileges::DELETE)?,
         }
-        Self::bind(table, assignments, binder.context)
+        let mut change = Self::bind(table, assignments, binder.context)?;
+        change.rules.hierarchy.clone_from(&written.hierarchy);
+        Ok(change)
     }
 }
 
@@ -54,7 +56,11 @@ pub(super) fn bind(
     binder: &mut Binder<'_>,
 ) -> Result<BoundWrite, SqlError> {
     let command = if set.is_some() { Command::Update } else { Command::Delete };
-    let target = Target::add(&written(&write.table, command, true, binder)?, write.alias.as_ref(), binder)?;
+    let mut named = written(&write.table, command, true, binder)?;
+    let is_only = named.is_only(write.is_only);
+    include_descendants(&mut named, is_only, true, binder);
+    let target = Target::scan(&named, write.alias.as_ref(), binder)?;
+    let key = target.identifying_columns();
     let is_view = target.written.named().is_plain_view();
     let others = (!rows.from.is_empty()).then(|| binder.sources_beside_target(&rows.from)).transpose()?;
     if is_view && rows.cursor.is_some() {
@@ -87,25 +93,32 @@ pub(super) fn bind(
     let current_of =
         rows.cursor.as_ref().map(|name| CurrentOf { cursor: normalize(name), own_params: binder.params.len() });
     if let Some(current_of) = &current_of {
-        rel = rel.filter(key_equals_params(&table, &row.columns, current_of.own_params, binder));
+        rel = rel.filter(key_equals_params(&written, &key, current_of.own_params, binder));
     }
 
-    let key = BoundChange::identifying_positions(&table).iter().map(|position| binder.column(row.columns[*position]));
+    let key = key.into_iter().map(|id| binder.column(id));
     let returned = returning.iter().flat_map(|returning| &returning.others).map(|id| binder.column(*id));
     let outputs = key.chain(values).chain(returned).collect();
     let source = BoundQuery { rel, outputs, columns: binder.columns.clone() };
 
-    let is_only_table =
-        rows.from.is_empty() && !is_view && !binder.has_steps && !binder.is_subject_to_policies(&table)?;
+    let is_only_table = rows.from.is_empty()
+        && !is_view
+        && written.hierarchy.is_none()
+        && !binder.has_steps
+        && !binder.is_subject_to_policies(&table)?;
     let action = BoundAction::Change { change, current_of, only_table: is_only_table.then_some(row.columns) };
     Ok(BoundWrite { table, source, action, returning })
 }
 
-fn key_equals_params(table: &Table, columns: &[ColumnId], first_param: usize, binder: &Binder<'_>) -> Vec<Expr> {
-    let equal = |(position, param): (&usize, usize)| {
-        let column = binder.column(columns[*position]);
-        let value = Expr::new(Op::Param(param), Vec::new(), column.ty.clone());
+fn key_equals_params(written: &Written, key: &[ColumnId], first_param: usize, binder: &Binder<'_>) -> Vec<Expr> {
+    let equal = |(index, id): (usize, &ColumnId)| {
+        let column = binder.column(*id);
+        let value = Expr::new(Op::Param(first_param + index), Vec::new(), column.ty.clone());
+        let mut members = written.hierarchy.iter().flat_map(|hierarchy| &hierarchy.members);
+        if index > 0 && members.any(|member| !member.key_slots.contains(&index)) {
+            return Expr::test(Op::Not, vec![Expr::test(Op::Distinct, vec![column, value])]);
+        }
         Expr::test(Op::Compare(Comparison::Equal), vec![column, value])
     };
-    table.primary_positions.iter().zip(first_param..).map(equal).collect()
+    key.iter().enumerate().map(equal).collect()
 }

@@ -46,7 +46,12 @@ pub(super) fn bind(clause: &OnConflict, target: &Target, binder: &mut Binder<'_>
     let update = clause.update.as_ref().map(|update| bind_update(update, target, &mut used, binder)).transpose()?;
 
     let arbiters = arbiters.iter().map(|index| index.id).collect();
-    Ok(BoundConflict { arbiters, update, reads_table: target.require_reading(&used)? })
+    Ok(BoundConflict {
+        arbiters,
+        uses_all_indexes: named.is_none(),
+        update,
+        reads_table: target.require_reading(&used)?,
+    })
 }
 
 fn bind_update(

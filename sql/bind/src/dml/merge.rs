@@ -11,13 +11,14 @@ use sqlparser::ast;
 use super::assignment::Assignments;
 use super::bound::{BoundAction, BoundChange, BoundNewRows, BoundQuery, BoundWrite, MergeAction};
 use super::insert::Input;
-use super::target::{Target, written_table};
+use super::target::{Target, include_descendants, written_table};
 use crate::binder::{Binder, Clause, Written, normalize};
 use crate::tree::{ColumnId, Expr, JoinKind, Op};
 
 pub(super) fn bind(write: &Write, merge: &Merge, binder: &mut Binder<'_>) -> Result<BoundWrite, SqlError> {
     refuse_unreachable(&merge.clauses)?;
-    let written = written_table(&write.table, true, binder, |_| SqlError::unsupported("MERGE into a view"))?;
+    let mut written = written_table(&write.table, true, binder, |_| SqlError::unsupported("MERGE into a view"))?;
+    include_descendants(&mut written, write.is_only, true, binder);
     let table = written.table().clone();
     let source = binder.source(&merge.source)?;
     refuse_same_name(&write.alias.as_ref().map_or_else(|| table.name.clone(), normalize), &merge.source)?;
@@ -31,7 +32,8 @@ pub(super) fn bind(write: &Write, merge: &Merge, binder: &mut Binder<'_>) -> Res
     let mut clauses = unmatched.into_iter().map(bind).collect::<Result<Vec<_>, _>>()?;
     let kind = if clauses.is_empty() { JoinKind::Inner } else { JoinKind::Left };
 
-    let target = Target::add(&written, write.alias.as_ref(), binder)?;
+    let target = Target::scan(&written, write.alias.as_ref(), binder)?;
+    let key = Vec::from_iter(target.identifying_columns().into_iter().map(|id| binder.column(id)));
     let on = binder.conditions(Some(&merge.on), Clause::Row("JOIN/ON"))?;
     let bind = |clause| When::bind(clause, &written, &target.row.columns, binder);
     clauses.splice(..0, matched.into_iter().map(bind).collect::<Result<Vec<_>, _>>()?);
@@ -45,8 +47,7 @@ pub(super) fn bind(write: &Write, merge: &Merge, binder: &mut Binder<'_>) -> Res
         Privileges::SELECT | Privileges::INSERT | Privileges::UPDATE | Privileges::DELETE,
     )?;
 
-    let (joined, columns) = (source.join(kind, target.rel, on), target.row.columns);
-    let key: Vec<Expr> = table.primary_positions.iter().map(|position| binder.column(columns[*position])).collect();
+    let joined = source.join(kind, target.rel, on);
     let (rel, chosen) = binder.add_column(joined, choice(&clauses, &key[0]));
 
     let (mut outputs, mut actions) = ([vec![chosen.clone()], key].concat(), Vec::new());

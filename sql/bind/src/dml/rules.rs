@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use sql_catalog::{CheckDescriptor, Command, ShadowState, Table};
+use sql_catalog::{CheckDescriptor, Command, Hierarchy, ShadowState, Table};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 
+use super::partition_key::BoundPartitionKey;
 use super::row_exprs::RowExprs;
 use super::triggers::BoundTriggers;
 use crate::binder::{Binder, Clause, ColumnInfo, Written};
@@ -41,6 +42,11 @@ pub struct BoundRules {
     pub region_inputs: Option<Vec<usize>>,
     /// The positions of the columns in which each inserted row has a new random UUID.
     pub random_columns: Vec<usize>,
+    /// Set if the statement writes descendants of the table. Each has rules of its own for its rows.
+    pub hierarchy: Option<Arc<Hierarchy>>,
+    /// The keys of a partition's ancestors, each with the OID of the partition that it must select.
+    pub partition_constraint: Vec<(BoundPartitionKey, u32)>,
+    command: Option<Command>,
 }
 
 /// A condition that a policy or a view imposes on a row.
@@ -73,6 +79,9 @@ impl BoundRules {
             assigned: Vec::new(),
             region_inputs: None,
             random_columns: Vec::new(),
+            hierarchy: None,
+            command: None,
+            partition_constraint: Vec::new(),
         };
         if table.checks.is_empty() && table.columns.iter().all(|column| column.generated.is_none()) {
             return Ok(rules);
@@ -108,7 +117,15 @@ impl BoundRules {
 
     /// Whether each row must be written before the next is processed, because a routine may read it.
     pub fn is_order_sensitive(&self) -> bool {
+        // An UPDATE that moves a row fires DELETE and INSERT triggers.
+        let may_fire = |event: &Command| self.command == Some(*event) || self.command == Some(Command::Update);
+        let runs_between_rows = |table: &Arc<Table>| {
+            let mut triggers =
+                table.triggers.iter().filter(|trigger| trigger.is_for_each_row && trigger.events.iter().any(may_fire));
+            table.names_routines || triggers.any(|trigger| trigger.is_before || trigger.condition.is_some())
+        };
         self.table.names_routines
+            || self.hierarchy.as_ref().is_some_and(|hierarchy| hierarchy.tables().any(runs_between_rows))
             || self.triggers.as_ref().is_some_and(BoundTriggers::run_between_rows)
             || self.policies.iter().chain(&self.check_options).any(|check| check.condition.has_side_effects())
     }
@@ -137,8 +154,15 @@ impl BoundRules {
         assigned: &[usize],
         context: FunctionContext<'_>,
     ) -> Result<Self, SqlError> {
-        let mut rules = BoundRules { assigned: assigned.to_vec(), ..Self::bind(table, context, |_| true)? };
+        let mut rules =
+            BoundRules { assigned: assigned.to_vec(), command: Some(command), ..Self::bind(table, context, |_| true)? };
         rules.bind_triggers(command, assigned, context)?;
+        if table.is_partitioned() {
+            rules.hierarchy = Hierarchy::of(context.catalog, context.session, table);
+        }
+        if command != Command::Delete {
+            rules.partition_constraint = BoundPartitionKey::of_ancestors(table, context)?;
+        }
         Ok(rules)
     }
 
@@ -204,7 +228,8 @@ impl BoundRowCheck {
         binder: &mut Binder<'_>,
     ) -> Result<Option<Self>, SqlError> {
         let (table, which) = (written.table(), if written_by.is_some() { "" } else { " (USING expression)" });
-        let check = binder.as_writer(written, |binder| binder.row_check(table, written_by, seen_by))?;
+        let check = binder
+            .as_writer(written, |binder| binder.row_check(table, written.hierarchy.as_deref(), written_by, seen_by))?;
         Ok(check.map(|(columns, condition)| BoundRowCheck {
             condition: RowExprs::new(columns, vec![condition], binder),
             refusal: SqlError::denied(format!(

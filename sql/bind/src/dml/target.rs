@@ -7,7 +7,7 @@ use sql_error::SqlError;
 use sql_types::Field;
 use sqlparser::ast;
 
-use super::bound::BoundReturning;
+use super::bound::{BoundChange, BoundReturning};
 use super::row_exprs::RowExprs;
 use crate::binder::{Binder, Clause, Written, WrittenRow, find_relation, name_parts, normalize};
 use crate::tree::{ColumnId, Columns, Expr, Rel};
@@ -26,10 +26,33 @@ impl Target {
         Ok(Target { written: written.clone(), rel, row })
     }
 
+    /// Like [`Target::add`], for a statement that looks for rows: those of the table's descendants are included.
+    pub fn scan(written: &Written, alias: Option<&ast::Ident>, binder: &mut Binder<'_>) -> Result<Target, SqlError> {
+        let mut target = Target::add(written, alias, binder)?;
+        if let Some(hierarchy) = &written.hierarchy {
+            target.rel = binder.scan_hierarchy(hierarchy, &target.row.columns)?;
+        }
+        Ok(target)
+    }
+
+    /// The columns by which a source identifies a row: the locator, or the [table's own](BoundChange::identifying_positions).
+    pub fn identifying_columns(&self) -> Vec<ColumnId> {
+        let (table, columns) = (self.written.table(), &self.row.columns);
+        match self.written.hierarchy {
+            Some(_) => columns[table.columns.len()..].to_vec(),
+            None => BoundChange::identifying_positions(table).iter().map(|position| columns[*position]).collect(),
+        }
+    }
+
     /// Checks the SELECT privilege on the relation's columns among `used`. Returns whether there are any.
     pub fn require_reading(&self, used: &Columns) -> Result<bool, SqlError> {
         let columns = self.row.named_columns();
-        let read: Vec<usize> = (0..columns.len()).filter(|at| used.contains(&columns[*at])).collect();
+        let mut read: Vec<usize> = (0..columns.len()).filter(|at| used.contains(&columns[*at])).collect();
+        let named = self.written.named();
+        if read.last().is_some_and(|last| *last >= named.columns.len()) {
+            // The locator is part of the system columns, which no column privilege covers.
+            read.clone_from(&named.visible_positions);
+        }
         if !read.is_empty() {
             self.written.require_reading(&read)?;
         }
@@ -68,9 +91,23 @@ pub(super) fn written(
     binder: &mut Binder<'_>,
 ) -> Result<Written, SqlError> {
     let named = find_relation(binder.context.catalog, binder.context.session, &name_parts(name)?)?;
-    let written = binder.written(&named, command)?;
+    let mut written = binder.written(&named, command)?;
+    if command == Command::Insert && written.table().is_partitioned() {
+        include_descendants(&mut written, false, removes_keys, binder);
+    }
+    // The partition constraint may call the functions of an ancestor's key.
+    let ancestors = binder.context.catalog.partition_ancestors(written.table());
+    binder.tables.extend(ancestors.iter().filter(|table| table.computes_with_functions()).map(|table| table.id));
     binder.tables.append(&mut related_tables(binder.context.catalog, written.table(), removes_keys));
     Ok(written)
+}
+
+/// Makes the descendants of a statement's table targets too, unless it is named with ONLY.
+pub(super) fn include_descendants(written: &mut Written, is_only: bool, removes_keys: bool, binder: &mut Binder<'_>) {
+    written.hierarchy = if is_only { None } else { binder.hierarchy_of(written.table()) };
+    for table in written.hierarchy.iter().flat_map(|hierarchy| hierarchy.tables()) {
+        binder.tables.extend(related_tables(binder.context.catalog, table, removes_keys));
+    }
 }
 
 /// Resolves the target of a statement that does not accept views.

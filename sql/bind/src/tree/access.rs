@@ -1,5 +1,7 @@
 //! Which parts of a table's indexes a scan reads, in terms of values that are known when it starts.
 
+pub(super) mod pruning;
+
 use sql_catalog::{IndexDescriptor, Table};
 
 use super::{Comparison, Expr, Traits};

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use sql_catalog::pg_catalog::SystemTable;
-use sql_catalog::{IndexDescriptor, Table};
+use sql_catalog::{Hierarchy, IndexDescriptor, Table};
 use sql_error::stack::level;
 use sql_functions::AggregateFunction;
 use sql_parser::FrameExclusion;
 
-use super::{Access, ColumnId, Columns, Expr, Traits};
+use super::{Access, ColumnId, Columns, Expr, Membership, Traits};
 
 /// An operator and its inputs.
 #[derive(Clone, Debug, Default)]
@@ -88,6 +88,8 @@ pub struct Scan {
     pub virtual_columns: Arc<[(u32, Expr)]>,
     /// The expression of a generated region column, if rows with equal inputs are certain to be in one region.
     pub generated_region: Option<Arc<Expr>>,
+    /// Set if the table is read through an ancestor.
+    pub membership: Option<Arc<Membership>>,
 }
 
 /// A table whose rows FOR UPDATE locks.
@@ -95,7 +97,9 @@ pub struct Scan {
 pub struct LockedTable {
     /// Which one.
     pub table: Arc<Table>,
-    /// The columns of its primary key.
+    /// Set if the rows of its descendants are included.
+    pub hierarchy: Option<Arc<Hierarchy>>,
+    /// The columns of its primary key, or of the hierarchy's locator.
     pub key: Vec<ColumnId>,
     /// How strongly.
     pub strength: RowLock,
@@ -310,6 +314,8 @@ pub struct SetOperation {
     pub columns: Vec<ColumnId>,
     /// Which columns of each input these are.
     pub sources: Vec<Vec<ColumnId>>,
+    /// If not empty, the inputs of a UNION ALL are in this order, and are merged. The keys name positions in `columns`.
+    pub merge_order: Vec<SortKey>,
 }
 
 /// Which rows a set operation gives.

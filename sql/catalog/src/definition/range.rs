@@ -36,6 +36,9 @@ pub enum RangeKind {
         /// Its OID.
         #[serde(rename = "id")]
         id: u32,
+        /// `ONLY`.
+        #[serde(rename = "is_only", default, skip_serializing_if = "std::ops::Not::not")]
+        is_only: bool,
         /// `TABLESAMPLE`.
         #[serde(rename = "sample", default, skip_serializing_if = "Option::is_none")]
         sample: Option<Sample>,

@@ -206,7 +206,7 @@ fn range(golden: &mut Golden) -> Range {
 
     let kinds = variants! { RangeKind:
         Owner,
-        Relation { id: 1, sample: Some(golden.json("Sample", sample)) },
+        Relation { id: 1, is_only: true, sample: Some(golden.json("Sample", sample)) },
         System { schema: "pg_catalog".into(), name: "pg_class".into() },
         Cte("walk".into()),
         Subquery { query: QUERY, is_lateral: true },

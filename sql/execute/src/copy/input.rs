@@ -24,6 +24,7 @@ use crate::dml::bulk_load::BulkLoad;
 use crate::dml::constraints::end_statement;
 use crate::dml::insert::{NewRows, are_many};
 use crate::dml::pending::Pending;
+use crate::dml::routing::RoutedRow;
 use crate::dml::writer::Writer;
 use crate::executor::Projection;
 use crate::routines::Routines;
@@ -76,6 +77,16 @@ pub struct CopyIn {
     /// Those of them that no trigger has turned away.
     written: u64,
     deadline: Deadline,
+}
+
+/// The rows of a batch that are to be written.
+#[derive(Default)]
+struct Admitted {
+    rows: Vec<Row>,
+    /// Replaces `rows` if the table is partitioned.
+    routed: Vec<RoutedRow>,
+    /// The number of each among all rows of the COPY.
+    numbers: Vec<u64>,
 }
 
 /// What cuts the data into rows.
@@ -338,14 +349,15 @@ impl CopyIn {
             rest = later;
 
             let postponed = self.running.deferred.postponed.mark();
-            let (rows, numbers) = self.admit(lines, given).await?;
-            self.written += rows.len() as u64;
+            let Admitted { rows, mut routed, numbers } = self.admit(lines, given).await?;
+            self.written += numbers.len() as u64;
             let mut writer = Writer::new(&self.running, &self.new_rows.rules, &mut self.unchecked);
-            let written = match &mut self.load {
-                Some(load) => writer.load(load, &rows).await,
-                None => writer.insert(&rows).await,
+            let (written, duplicate_at) = match (&self.new_rows.router, &mut self.load) {
+                (Some(router), _) => Box::pin(router.insert(&self.running, &mut routed, &mut self.unchecked)).await,
+                (None, Some(load)) => (writer.load(load, &rows).await, None),
+                (None, None) => (writer.insert(&rows).await, writer.duplicate_at()),
             };
-            let at_fault = match writer.duplicate_at() {
+            let at_fault = match duplicate_at {
                 Some(at) => numbers[at]..=numbers[at],
                 None => self.lines + 1 - lines.len() as u64..=self.lines,
             };
@@ -377,11 +389,11 @@ impl CopyIn {
         Ok((given, growth))
     }
 
-    /// The rows of the lines just parsed that are to be written, and which of all rows each is.
-    async fn admit(&mut self, lines: &[Fields], given: Vec<Row>) -> Result<(Vec<Row>, Vec<u64>), SqlError> {
+    /// The rows of the lines just parsed that are to be written.
+    async fn admit(&mut self, lines: &[Fields], given: Vec<Row>) -> Result<Admitted, SqlError> {
         let mut slice = TimeSlice::begin();
         let completed = self.new_rows.complete(&self.running, given).await?;
-        let (mut rows, mut numbers) = (Vec::with_capacity(lines.len()), Vec::with_capacity(lines.len()));
+        let (mut admitted, rules) = (Admitted::default(), &self.new_rows.rules);
         self.lines -= lines.len() as u64;
         for (mut row, fields) in completed.into_iter().zip(lines) {
             self.lines += 1;
@@ -390,14 +402,19 @@ impl CopyIn {
             {
                 continue;
             }
-            let admitted = self.new_rows.rules.admit(&self.running, None, &mut row).await;
-            if admitted.map_err(|error| self.in_line(error, fields))? {
-                rows.push(row);
-                numbers.push(self.lines);
+            if let Some(router) = &self.new_rows.router {
+                let routed = Box::pin(router.admit(&self.running, rules, row))
+                    .await
+                    .map_err(|error| self.in_line(error, fields))?;
+                admitted.numbers.extend(routed.is_some().then_some(self.lines));
+                admitted.routed.extend(routed);
+            } else if rules.admit(&self.running, None, &mut row).await.map_err(|error| self.in_line(error, fields))? {
+                admitted.rows.push(row);
+                admitted.numbers.push(self.lines);
             }
             slice.give_way().await;
         }
-        Ok((rows, numbers))
+        Ok(admitted)
     }
 
     /// A row's line in the data: a header counts.

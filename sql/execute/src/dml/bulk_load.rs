@@ -31,7 +31,7 @@ impl BulkLoad {
     /// # Errors
     /// As any read.
     pub async fn begin(table: &Table, running: &Running) -> Result<Option<Self>, SqlError> {
-        if table.indexes.iter().any(IndexDescriptor::is_checked_afterwards) {
+        if table.is_partitioned() || table.indexes.iter().any(IndexDescriptor::is_checked_afterwards) {
             return Ok(None);
         }
         let has_keys = table.has_primary_key || table.indexes.iter().any(|index| index.unique);

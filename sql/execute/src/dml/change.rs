@@ -22,8 +22,9 @@ use txn::{Isolation, KeyValue, LockStrength};
 use super::pending::Pending;
 use super::returning::Changed;
 use super::row_change::{BATCH_ROWS, Found, RowChange};
+use super::rules::Rules;
 use crate::Running;
-use crate::codec::{decode_row, row_key_of};
+use crate::codec::decode_row;
 use crate::cursor_position::CursorPosition;
 use crate::executor::{Execution, PointRead, Projection, Reader, all_hold, execute};
 use crate::regional::split_stored;
@@ -44,7 +45,7 @@ pub struct ChangePlan {
 
 impl ChangePlan {
     pub(super) fn has_triggers(&self) -> bool {
-        self.change.rules.triggers.is_some()
+        self.change.rules.has_triggers()
     }
 
     /// `UPDATE` or `DELETE`.
@@ -59,7 +60,7 @@ impl ChangePlan {
         let running = match &self.current_of {
             None => running,
             Some(cursor) => {
-                positioned = at_cursor(cursor, running, &self.table)?.map(Box::new);
+                positioned = at_cursor(cursor, running, &self.change.rules)?.map(Box::new);
                 let Some(running) = &positioned else {
                     return self.change.rules.end(running, pending).await.map(|()| changed);
                 };
@@ -192,7 +193,7 @@ impl ChangePlan {
             }
             let mut wanted = Vec::new();
             for row in rows {
-                let key = row_key_of(&self.table, row.drain(..self.table.primary_positions.len()))?;
+                let key = self.change.key_of(row.drain(..self.change.identity_width()))?;
                 wanted.extend(pending.touch(&key)?.then(|| (key, std::mem::take(row))));
             }
             self.change(running, self.change.lock_found(running, wanted).await?, changed, pending).await?;
@@ -233,8 +234,9 @@ fn searches_regions_for_keys(Scan { table, access, .. }: &Scan) -> bool {
 }
 
 /// Adds the key of the cursor's row to the statement's parameters. Returns `None` if that row was deleted.
-fn at_cursor(current_of: &CurrentOf, running: &Running, table: &Table) -> Result<Option<Running>, SqlError> {
-    let key = CursorPosition::find(&running.cursors, &current_of.cursor)?.key_in(table)?;
+fn at_cursor(current_of: &CurrentOf, running: &Running, rules: &Rules) -> Result<Option<Running>, SqlError> {
+    let key =
+        CursorPosition::find(&running.cursors, &current_of.cursor)?.key_in(&rules.table, rules.hierarchy.as_deref())?;
     let own = running.params.iter().take(current_of.own_params).cloned();
     Ok(key.map(|key| Running { params: own.chain(key).collect(), ..running.clone() }))
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use clock::TimeSlice;
+use futures::FutureExt;
 use sql_bind::dml::BoundNewRows;
 use sql_catalog::Table;
 use sql_context::Row;
@@ -16,6 +17,7 @@ use super::batching::is_row_error;
 use super::bulk_load::BulkLoad;
 use super::pending::Pending;
 use super::returning::Changed;
+use super::routing::{RoutedRow, Router};
 use super::row_change::BATCH_ROWS;
 use super::rules::Rules;
 use super::upsert::OnConflict;
@@ -46,6 +48,8 @@ pub struct NewRows {
     projection: Option<Projection>,
     /// What each row must satisfy.
     pub rules: Rules,
+    /// Set if the table is partitioned.
+    pub(crate) router: Option<Box<Router>>,
 }
 
 impl NewRows {
@@ -55,7 +59,8 @@ impl NewRows {
     }
 
     pub(super) fn new(BoundNewRows { defaults, rules }: BoundNewRows) -> Self {
-        NewRows { projection: defaults.map(Projection::from), rules: Rules::new(rules) }
+        let router = rules.hierarchy.clone().map(|hierarchy| Box::new(Router::new(hierarchy, false)));
+        NewRows { projection: defaults.map(Projection::from), rules: Rules::new(rules), router }
     }
 
     /// Whole rows of the values that were given. Sequences are drawn from for the defaults.
@@ -95,7 +100,7 @@ impl NewRows {
 
 impl InsertPlan {
     pub(super) fn has_triggers(&self) -> bool {
-        self.all_rules().any(|rules| rules.triggers.is_some())
+        self.all_rules().any(Rules::has_triggers)
     }
 
     /// The rules for inserted rows, and for those that ON CONFLICT updates.
@@ -137,6 +142,10 @@ impl InsertPlan {
                 batches += 1;
 
                 let batch = given.by_ref().take(if gathers { usize::MAX } else { batch_rows }).collect();
+                if let Some(router) = &self.new_rows.router {
+                    self.route(running, router, batch, &mut changed, pending).boxed().await?;
+                    continue;
+                }
                 let (mut rows, rejection) = self.new_rows.admitted(running, batch).await?;
                 match &self.conflict {
                     // Its triggers have taken them.
@@ -169,9 +178,39 @@ impl InsertPlan {
         Ok(changed)
     }
 
+    /// Writes a batch to the partitions of the table.
+    async fn route(
+        &self,
+        running: &Running,
+        router: &Router,
+        given: Vec<Row>,
+        changed: &mut Changed,
+        pending: &mut Pending,
+    ) -> Result<(), SqlError> {
+        let rows = self.new_rows.complete(running, given).await?;
+        let (mut rows, rejection) = router.admit_all(running, &self.new_rows.rules, rows).await?;
+        if let Some(conflict) = &self.conflict {
+            rows = conflict.upsert_routed(running, rows, pending).await?;
+        } else {
+            if running.steps.iter().any(|step| !step.is_streamed()) {
+                for RoutedRow { partition, row } in &rows {
+                    pending.touch(&row_key(&partition.rules.table, row)?)?;
+                }
+            }
+            router.insert(running, &mut rows, pending).await.0?;
+        }
+
+        changed.rows += rows.len() as u64;
+        if self.returning.is_some() {
+            let rows = Vec::from_iter(rows.iter().map(RoutedRow::to_root));
+            changed.give(running, self.returning.as_ref(), rows, pending).await?;
+        }
+        rejection.map_or(Ok(()), Err)
+    }
+
     /// Reads what ON CONFLICT will ask for the next rows, supposing that triggers leave their keys alone.
     async fn read_ahead(&self, running: &Running, given: &[Row]) -> Result<(), SqlError> {
-        let Some(conflict) = &self.conflict else { return Ok(()) };
+        let (Some(conflict), None) = (&self.conflict, &self.new_rows.router) else { return Ok(()) };
         let preview = |row: &Row| {
             self.new_rows.projection.as_ref().map_or_else(|| row.clone(), |defaults| defaults.preview(running, row))
         };

@@ -25,7 +25,6 @@ use super::row_change::{BATCH_ROWS, RowChange};
 use super::rules::Rules;
 use super::writer::Writer;
 use crate::Running;
-use crate::codec::row_key_of;
 use crate::executor::execute;
 
 /// Executes a MERGE. [`sql_plan::WritePlan`] describes the fields.
@@ -43,7 +42,7 @@ pub(super) enum Action {
 
 impl MergePlan {
     pub(super) fn has_triggers(&self) -> bool {
-        self.actions.iter().any(|(action, _)| action.rules().triggers.is_some())
+        self.actions.iter().any(|(action, _)| action.rules().has_triggers())
     }
 
     pub(super) async fn execute(&self, running: &Running, pending: &mut Pending) -> Result<Changed, SqlError> {
@@ -108,7 +107,7 @@ impl MergePlan {
         let mut targets = BTreeMap::<_, Vec<_>>::new();
         for row in rows {
             if let (Action::Change(change), _) = self.action_of(row) {
-                targets.entry(change.strength()).or_default().push(row_key_of(&self.table, row[1..].iter().cloned())?);
+                targets.entry(change.strength()).or_default().push(change.key_of(row[1..].iter().cloned())?);
             }
         }
         for (lock, keys) in targets {
@@ -127,6 +126,13 @@ impl MergePlan {
             let (action, places) = self.action_of(&rows[0]);
             let values: Vec<Row> = rows.iter_mut().map(|row| row.drain(places.clone()).collect()).collect();
             match action {
+                Action::Insert(new_rows) if let Some(router) = &new_rows.router => {
+                    let rows = new_rows.complete(running, values).await?;
+                    let (mut rows, rejection) = Box::pin(router.admit_all(running, &new_rows.rules, rows)).await?;
+                    Box::pin(router.insert(running, &mut rows, pending)).await.0?;
+                    rejection.map_or(Ok(()), Err)?;
+                    count += rows.len() as u64;
+                }
                 Action::Insert(new_rows) => {
                     let (rows, rejection) = new_rows.admitted(running, values).await?;
                     Writer::new(running, &new_rows.rules, pending).insert(&rows).await?;
@@ -134,7 +140,8 @@ impl MergePlan {
                     count += rows.len() as u64;
                 }
                 Action::Change(change) => {
-                    let keys = rows.iter_mut().map(|row| self.key_of(row, pending)).collect::<Result<Vec<_>, _>>()?;
+                    let keys =
+                        rows.iter_mut().map(|row| Self::key_of(change, row, pending)).collect::<Result<Vec<_>, _>>()?;
                     let found = change.lock_found(running, keys.into_iter().zip(values).collect()).await?;
                     count += change.apply(running, found, false, pending).await?.0;
                 }
@@ -144,8 +151,8 @@ impl MergePlan {
     }
 
     /// The key of a row's target, which no row before it has had.
-    fn key_of(&self, row: &mut Row, pending: &mut Pending) -> Result<bytes::Bytes, SqlError> {
-        let key = row_key_of(&self.table, row.drain(1..))?;
+    fn key_of(change: &RowChange, row: &mut Row, pending: &mut Pending) -> Result<bytes::Bytes, SqlError> {
+        let key = change.key_of(row.drain(1..))?;
         if pending.touch(&key)? {
             return Ok(key);
         }

@@ -1,17 +1,21 @@
 //! What UPDATE, DELETE, MERGE and the actions of foreign keys do to the rows that they have found.
 
+mod hierarchy;
+
 use bytes::Bytes;
+use futures::FutureExt;
 use sql_bind::dml::{Assignments, BoundChange};
 use sql_context::Row;
 use sql_error::{SqlError, code};
+use sql_types::Datum;
 use txn::{GetOptions, LockStrength, OwnWrites};
 
 use super::batching::is_row_error;
 use super::pending::Pending;
-use super::rules::Rules;
+use super::rules::{Admission, Rules};
 use super::writer::{Replacement, Writer};
 use crate::Running;
-use crate::codec::{decode_row, row_value};
+use crate::codec::{decode_row, located_key, row_value};
 
 /// Rows that are locked and written at a time.
 pub(super) const BATCH_ROWS: usize = 1024;
@@ -20,6 +24,18 @@ pub(super) struct RowChange {
     pub rules: Rules,
     /// None where rows are deleted.
     pub assignments: Option<Assignments>,
+    /// Set if the rows are those of a hierarchy. Their keys tell in which tables they are.
+    members: Option<Box<hierarchy::Members>>,
+}
+
+/// The result of changing rows of one table.
+#[derive(Default)]
+pub(super) struct Applied {
+    pub count: u64,
+    /// See [`RowChange::apply`].
+    pub returned: Vec<Row>,
+    /// The rows that were not written, because they no longer belong in their partition. Each has its left-over values.
+    pub leaving: Vec<(Replacement, Row)>,
 }
 
 /// A row that is locked.
@@ -32,7 +48,21 @@ pub(super) struct Found {
 
 impl RowChange {
     pub fn new(BoundChange { assignments, rules }: BoundChange) -> Self {
-        RowChange { rules: Rules::new(rules), assignments }
+        let members = rules.hierarchy.clone().map(|hierarchy| Box::new(hierarchy::Members::new(hierarchy)));
+        RowChange { rules: Rules::new(rules), assignments, members }
+    }
+
+    /// The number of values by which a source identifies a stored row.
+    pub fn identity_width(&self) -> usize {
+        self.rules
+            .hierarchy
+            .as_ref()
+            .map_or(self.rules.table.primary_positions.len(), |hierarchy| hierarchy.locator_types.len())
+    }
+
+    /// The key of the row that the first of these values identify.
+    pub fn key_of(&self, values: impl Iterator<Item = Datum>) -> Result<Bytes, SqlError> {
+        located_key(&self.rules.table, self.rules.hierarchy.as_deref(), values)
     }
 
     /// The lock that it needs on a row: as in PostgreSQL, the strongest where a key may go that others can refer to.
@@ -43,6 +73,7 @@ impl RowChange {
         LockStrength::of_write(
             self.assignments.is_none()
                 || changes(&table.primary_positions)
+                || self.rules.changes_partition_key()
                 || unique.any(|index| changes(&table.index_positions(index))),
         )
     }
@@ -52,12 +83,20 @@ impl RowChange {
         let table = &self.rules.table;
         let is_virtual = |id: u32| table.column_by_id(id).is_some_and(|column| column.is_virtual());
         self.strength() == LockStrength::of_write(true)
+            || self.members.is_some()
             || table.indexes.iter().any(|index| index.unique && index.column_ids().any(is_virtual))
     }
 
     /// Locks the rows of these keys, each of which is to get these values. Those that are gone are left out. Each is
     /// returned as the statement found it, whatever a routine has made of it since.
     pub async fn lock_found(&self, running: &Running, wanted: Vec<(Bytes, Row)>) -> Result<Vec<Found>, SqlError> {
+        match &self.members {
+            Some(members) => members.lock_found(self, running, wanted).boxed().await,
+            None => self.lock_in_table(running, wanted).await,
+        }
+    }
+
+    async fn lock_in_table(&self, running: &Running, wanted: Vec<(Bytes, Row)>) -> Result<Vec<Found>, SqlError> {
         let own_writes = if running.routines.is_some() { OwnWrites::BeforeStatement } else { OwnWrites::All };
         let keys: Vec<Bytes> = wanted.iter().map(|(key, _)| key.clone()).collect();
         let options = GetOptions { lock: self.strength(), own_writes, ..GetOptions::default() };
@@ -77,11 +116,27 @@ impl RowChange {
         returns: bool,
         pending: &mut Pending,
     ) -> Result<(u64, Vec<Row>), SqlError> {
+        let Applied { count, returned, leaving } = match &self.members {
+            Some(members) => members.apply(self, running, found, returns, pending).boxed().await?,
+            None => self.apply_in_table(running, found, returns, pending).await?,
+        };
+        leaving.first().map_or(Ok((count, returned)), |(row, _)| Err(self.rules.partition_violation(running, &row.new)))
+    }
+
+    /// Like [`Self::apply`], for rows of its own table.
+    pub async fn apply_in_table(
+        &self,
+        running: &Running,
+        found: Vec<Found>,
+        returns: bool,
+        pending: &mut Pending,
+    ) -> Result<Applied, SqlError> {
         let (mut writer, mut changes, mut returned) =
             (Writer::new(running, &self.rules, pending), Vec::new(), Vec::new());
         let (mut count, is_stored) = (0, !self.rules.table.is_plain_view());
         let mut skipped = Vec::new();
         let mut deleted = Vec::new();
+        let mut leaving = Vec::new();
         let (mut found, mut prefetched) = (found.into_iter(), 0);
         loop {
             self.prepare_reread(running, found.as_slice(), &mut prefetched).await?;
@@ -90,11 +145,15 @@ impl RowChange {
             let mut values = values.into_iter();
             let mut new = self.assignments.as_ref().map(|assignments| assignments.apply(old.clone(), &mut values));
             let is_wanted = match (&mut new, &self.rules.triggers) {
-                (Some(new), _) => match self.rules.admit(running, Some(&old), new).await {
+                (Some(new), _) => match self.rules.try_admit(running, Some(&old), new).await {
                     Err(error) if is_row_error(&error) => {
                         return Box::pin(writer.update(&mut changes)).await.and(Err(error));
                     }
-                    admitted => admitted?,
+                    Ok(Admission::OutsidePartition) => {
+                        leaving.push((Replacement { key, old, new: std::mem::take(new) }, values.collect()));
+                        continue;
+                    }
+                    admission => admission? == Admission::Admitted,
                 },
                 (None, Some(triggers)) => Box::pin(triggers.before_row(running, Some(&old), None)).await?,
                 (None, None) => true,
@@ -120,7 +179,7 @@ impl RowChange {
         writer.update(&mut changes).await?;
 
         skipped.iter().try_for_each(|key: &Bytes| pending.skip(key, self.strength()))?;
-        Ok((count, returned))
+        Ok(Applied { count, returned, leaving })
     }
 
     /// Called before each row with the rows that are left, so that [`Self::check_unchanged`] needs no request of its own.

@@ -1,17 +1,19 @@
 //! Applies a table's rules to a row: BEFORE triggers, generated columns, policies, NOT NULL and CHECK.
 
+mod hierarchy;
+
 use std::sync::Arc;
 
 use sql_bind::dml::BoundRules;
 use sql_bind::tree::{EvalContext, Expr};
-use sql_catalog::{IndexDescriptor, Table};
+use sql_catalog::{Hierarchy, IndexDescriptor, Table};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use sql_types::Datum;
 use txn::Rival;
 
 use super::computed::{Computed, verify_entries};
-use super::error_detail::with_failing_row;
+use super::partition_key::PartitionConstraint;
 use super::pending::Pending;
 use super::policies::RowCheck;
 use super::triggers::Triggers;
@@ -44,6 +46,21 @@ pub struct Rules {
     region_inputs: Option<Vec<usize>>,
     random_columns: Vec<usize>,
     is_order_sensitive: bool,
+    /// See [`BoundRules::hierarchy`].
+    pub(super) hierarchy: Option<Arc<Hierarchy>>,
+    partition_constraint: PartitionConstraint,
+    /// Set if the statement names an ancestor of the table.
+    named: Option<Box<hierarchy::NamedTable>>,
+}
+
+/// The outcome of applying the rules to a new row.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Admission {
+    Admitted,
+    /// A trigger has cancelled the write.
+    Skipped,
+    /// The row violates the partition constraint. If it was updated, the other constraints have not been checked.
+    OutsidePartition,
 }
 
 impl Rules {
@@ -73,6 +90,9 @@ impl Rules {
             assigned: bound.assigned,
             region_inputs: bound.region_inputs,
             random_columns: bound.random_columns,
+            hierarchy: bound.hierarchy,
+            partition_constraint: PartitionConstraint::new(bound.partition_constraint),
+            named: None,
         }
     }
 
@@ -129,16 +149,33 @@ impl Rules {
     /// # Errors
     /// As [`Rules::verify`]; 42501; 44000; what computing meets.
     pub async fn admit(&self, running: &Running, old: Option<&[Datum]>, row: &mut [Datum]) -> Result<bool, SqlError> {
+        match self.try_admit(running, old, row).await? {
+            Admission::OutsidePartition => Err(self.misplaced_insertion(running, row)),
+            admission => Ok(admission == Admission::Admitted),
+        }
+    }
+
+    /// Like [`Rules::admit`], for a caller that can move the row to another partition.
+    pub(super) async fn try_admit(
+        &self,
+        running: &Running,
+        old: Option<&[Datum]>,
+        row: &mut [Datum],
+    ) -> Result<Admission, SqlError> {
         if let Some(triggers) = &self.triggers {
             self.generated.iter().for_each(|column| row[column.position] = Datum::Null);
             if !Box::pin(triggers.before_row(running, old, Some(row))).await? {
-                return Ok(false);
+                return Ok(Admission::Skipped);
             }
         }
         for column in &self.generated {
             column.fill(running, row).await?;
         }
         super::blanks::drop_if_gated(running, &self.table, row);
+        let is_outside = self.table.is_partition() && !Box::pin(self.is_in_partition(running, row)).await?;
+        if is_outside && old.is_some() {
+            return Ok(Admission::OutsidePartition);
+        }
         if let Some(policies) = &self.policies {
             Box::pin(policies.verify(running, row)).await?;
         }
@@ -147,14 +184,16 @@ impl Rules {
             // Its INSTEAD OF triggers have written the row.
             self.verify_check_options(running, row).await?;
         }
-        self.compute_virtual(running, row).await.map(|()| true)
+        self.compute_virtual(running, row)
+            .await
+            .map(|()| if is_outside { Admission::OutsidePartition } else { Admission::Admitted })
     }
 
     /// Fails with 44000 if a row that has been written is not visible through a view WITH CHECK OPTION.
     pub(super) async fn verify_check_options(&self, running: &Running, row: &[Datum]) -> Result<(), SqlError> {
         for check in &self.check_options {
             if let Some(error) = Box::pin(check.violation(running, row)).await? {
-                return Err(with_failing_row(error, &self.table, row, &self.assigned, running.functions()));
+                return Err(self.with_failing_row(error, row, running.functions()));
             }
         }
         Ok(())
@@ -241,7 +280,7 @@ impl Rules {
                     ),
                 )
                 .column(&column.name);
-                return Err(with_failing_row(error, table, row, &self.assigned, context.functions));
+                return Err(self.with_failing_row(error, row, context.functions));
             }
         }
         for (name, check) in &self.checks {
@@ -256,6 +295,6 @@ impl Rules {
     fn check_violation(&self, name: &str, row: &[Datum], context: FunctionContext<'_>) -> SqlError {
         let message = format!("new row for relation \"{}\" violates check constraint \"{name}\"", self.table.name);
         let error = SqlError::new(code::CHECK_VIOLATION, message).constraint(name);
-        with_failing_row(error, &self.table, row, &self.assigned, context)
+        self.with_failing_row(error, row, context)
     }
 }

@@ -1,5 +1,6 @@
 //! INSERT … ON CONFLICT.
 
+mod partitions;
 mod regions;
 
 use std::sync::Arc;
@@ -12,6 +13,7 @@ use sql_error::{SqlError, code};
 use sql_types::Datum;
 use txn::{LockStrength, Transaction};
 
+use super::member::PerTable;
 use super::pending::Pending;
 use super::policies::RowCheck;
 use super::row_change::{Found, RowChange};
@@ -28,6 +30,10 @@ pub(super) struct OnConflict {
     arbiters: Vec<u32>,
     /// None for DO NOTHING.
     update: Option<Update>,
+    /// See [`BoundConflict::uses_all_indexes`].
+    uses_all_indexes: bool,
+    /// The clause for each partition, if the table is partitioned.
+    partitions: PerTable<OnConflict>,
 }
 
 /// What to do with the row that is there. The expressions see that one, then the proposed one.
@@ -47,7 +53,13 @@ impl OnConflict {
             change: RowChange::new(update.change),
             policies: update.policies.map(RowCheck::new),
         });
-        OnConflict { table, arbiters: bound.arbiters, update }
+        OnConflict {
+            table,
+            arbiters: bound.arbiters,
+            update,
+            uses_all_indexes: bound.uses_all_indexes,
+            partitions: PerTable::default(),
+        }
     }
 
     pub fn rules_of_update(&self) -> Option<&Rules> {
@@ -87,7 +99,7 @@ impl OnConflict {
         if let Some(policies) = policies {
             policies.verify(running, &old).await?;
         }
-        let both: Row = old.iter().cloned().chain(row).collect();
+        let both: Row = rules.to_named(old.clone()).into_iter().chain(rules.to_named(row)).collect();
         if !conditions.plan().outputs.is_empty()
             && conditions
                 .apply(running, vec![both.clone()])
@@ -104,7 +116,12 @@ impl OnConflict {
         let found = Found { key: old_key, old, values: values.apply(running, vec![both]).await?.concat() };
         // A WITH query that the expressions read may have changed the row meanwhile.
         refuse_second_change(&found.key, pending)?;
-        let Some(new) = change.apply(running, vec![found], true, pending).await?.1.pop() else { return Ok(None) };
+        let mut applied = change.apply_in_table(running, vec![found], true, pending).await?;
+        if !applied.leaving.is_empty() {
+            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "invalid ON UPDATE specification")
+                .detail("The updated row would belong in a different partition."));
+        }
+        let Some(new) = applied.returned.pop() else { return Ok(None) };
         pending.touch(&row_key(&self.table, &new)?).map(|_| Some(new))
     }
 

@@ -188,12 +188,32 @@ impl<'a> Writer<'a> {
         let key_events = KeyEvents::new(self.running, self.table, Command::Delete)?;
         self.count(Counter::Deleted, rows.len());
         for (key, row) in &*rows {
-            self.delete_row(key, row, &key_events).await?;
+            self.delete_row(key, row, None, &key_events).await?;
         }
         Ok(())
     }
 
-    async fn delete_row(&mut self, key: &Bytes, row: &[Datum], key_events: &KeyEvents<'_>) -> Result<(), SqlError> {
+    /// Deletes rows that an UPDATE moves to other partitions. Foreign keys that refer to them see an update.
+    pub(super) async fn move_out(&mut self, rows: &mut [Replacement]) -> Result<(), SqlError> {
+        let old_rows = Vec::from_iter(rows.iter_mut().map(|row| row.old.as_mut_slice()));
+        self.rules.recompute_old(self.running, old_rows).await?;
+
+        let key_events = KeyEvents::new(self.running, self.table, Command::Update)?;
+        self.count(Counter::Deleted, rows.len());
+        for Replacement { key, old, new } in &*rows {
+            self.tell_cursors(key, Departure::Moved)?;
+            self.delete_row(key, old, Some(new), &key_events).await?;
+        }
+        Ok(())
+    }
+
+    async fn delete_row(
+        &mut self,
+        key: &Bytes,
+        row: &[Datum],
+        moved: Option<&[Datum]>,
+        key_events: &KeyEvents<'_>,
+    ) -> Result<(), SqlError> {
         for index in &self.table.indexes {
             for entry in index_entries(self.table, index, row)? {
                 self.running.transaction.delete(entry.key).await?;
@@ -206,7 +226,8 @@ impl<'a> Writer<'a> {
         self.tell_cursors(key, Departure::Deleted)?;
         self.running.transaction.delete(key.clone()).await?;
         self.queue_triggers(Turn::BeforeForeignKeys, Some(row), None).await?;
-        key_events.note_removal(row, None, self.pending)?;
+        self.rules.capture(Some(row), None, self.pending)?;
+        key_events.note_removal(row, moved, self.pending)?;
         self.queue_triggers(Turn::AfterForeignKeys, Some(row), None).await
     }
 
@@ -347,6 +368,7 @@ impl<'a> Writer<'a> {
                 key_events.note_removal(old, Some(new), self.pending)?;
             }
             key_events.note_references(old, new, self.pending)?;
+            self.rules.capture(old, Some(new), self.pending)?;
             self.queue_triggers(Turn::AfterForeignKeys, old, Some(new)).await?;
             self.rules.verify_check_options(self.running, new).await?;
         }

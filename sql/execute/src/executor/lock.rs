@@ -7,9 +7,11 @@
 //! it reads nothing is verified at the commit: the rows that it gives are kept by their locks, and the workers of a queue do not
 //! conflict at any level.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use sql_bind::tree::{ColumnId, Expr, LockWait, LockedTable, Rel, RowLock};
+use sql_bind::tree::{ColumnId, Expr, LockWait, LockedTable, Node, Rel, RowLock};
 use sql_context::memory::PIECE_BYTES;
 use sql_error::{SqlError, code};
 use sql_types::Datum;
@@ -18,7 +20,7 @@ use txn::{LockStrength, Timestamp, Transaction, WaitPolicy};
 use super::buffer::RowBuffer;
 use super::cursor::{Cursor, Opened, Operator};
 use super::{Execution, Result, aside_async};
-use crate::codec::row_key_of;
+use crate::codec::located_key;
 
 /// Rows that are locked at a time, each time at the cost of a round of consensus.
 const BATCH_ROWS: usize = 256;
@@ -30,7 +32,18 @@ pub(super) fn open<'p>(
     run: &mut Execution<'p>,
 ) -> Result<Opened<'p>> {
     let skipping = tables.iter().filter(|locked| locked.wait == LockWait::SkipLocked);
-    run.skipping.extend(skipping.flat_map(|locked| &locked.key));
+    for locked in skipping {
+        run.skipping.extend(&locked.key);
+        if let Some(hierarchy) = &locked.hierarchy {
+            rel.walk(&mut |below| {
+                if let Node::Scan(scan) = &below.node
+                    && scan.membership.as_ref().is_some_and(|member| Arc::ptr_eq(&member.hierarchy, hierarchy))
+                {
+                    run.skipping.insert(scan.first);
+                }
+            });
+        }
+    }
     let demanded = if super::demand::feeds_result(rel, run.plan) { run.rows_left } else { usize::MAX };
     Ok(Box::new(LockRows {
         input: Cursor::below(rel),
@@ -91,7 +104,9 @@ impl<'p> LockRows<'p> {
         let (mut keys, most) = (Vec::new(), self.wanted.clamp(1, BATCH_ROWS));
         while keys.len() < most && self.rows.bytes() < PIECE_BYTES && self.input.next(run).await? {
             run.keep(self.columns, &mut self.rows)?;
-            let key_of = |locked: &LockedTable| row_key_of(&locked.table, run.values(&locked.key).cloned());
+            let key_of = |locked: &LockedTable| {
+                located_key(&locked.table, locked.hierarchy.as_deref(), run.values(&locked.key).cloned())
+            };
             keys.push(self.tables.iter().map(key_of).collect::<Result<_>>()?);
         }
         self.left_off_at = run.values(self.columns).cloned().collect();

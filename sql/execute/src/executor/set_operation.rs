@@ -1,5 +1,7 @@
 //! UNION ALL, INTERSECT, EXCEPT, and the UNION of WITH RECURSIVE.
 
+mod merge;
+
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
@@ -11,6 +13,10 @@ use super::cursor::{Cursor, Opened, Operator};
 use super::{Execution, Result};
 
 pub(super) async fn open<'p>(rel: &'p Rel, set: &'p SetOperation, run: &mut Execution<'p>) -> Result<Opened<'p>> {
+    if !set.merge_order.is_empty() {
+        return Ok(merge::open(rel, set));
+    }
+
     let mut counts = KeyTable::default();
     if matches!(set.kind, SetKind::Intersect | SetKind::Except) {
         let mut right = Cursor::new(&rel.inputs[1]);

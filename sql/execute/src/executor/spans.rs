@@ -51,9 +51,17 @@ impl<'p> Execution<'p> {
     /// have no spans, and are returned beside them.
     pub(super) async fn spans(
         &mut self,
-        Scan { table, access, statistics, .. }: &'p Scan,
+        Scan { table, access, statistics, membership, .. }: &'p Scan,
     ) -> Result<(Vec<Span>, Vec<Intersection>)> {
         let (mut spans, mut searches) = (Vec::new(), Vec::new());
+        if let Some(membership) = membership {
+            // A value that cannot be computed prunes nothing. Its condition raises the error if a row reaches it.
+            let context = EvalContext { row: &self.row, ..self.running.eval_context() };
+            if membership.is_pruned(&|value| value.eval(&context).ok()) {
+                return Ok((spans, searches));
+            }
+        }
+
         for path in &access.paths {
             if path.is_search() {
                 searches.extend(Box::pin(self.search(table, path, &mut spans)).await?);

@@ -84,7 +84,13 @@ impl Grammar<'_, '_> {
             return Err(SqlError::unsupported("AS OF SYSTEM TIME in ON CONFLICT or RETURNING"));
         }
 
-        Ok(Write { table, alias, command: Command::Insert(Insert { columns, source, on_conflict }), returning })
+        Ok(Write {
+            table,
+            is_only: false,
+            alias,
+            command: Command::Insert(Insert { columns, source, on_conflict }),
+            returning,
+        })
     }
 
     /// `[(column, …)] [OVERRIDING SYSTEM VALUE]`.
@@ -138,17 +144,19 @@ impl Grammar<'_, '_> {
 
     fn update(&mut self) -> Result<Write> {
         self.advance();
+        let is_only = self.at("only");
         let (table, alias) = self.target_table()?;
         self.expect("set")?;
         let command = Command::Update(self.list(Self::assignment)?, self.row_selection("from")?);
-        Ok(Write { table, alias, command, returning: self.returning()? })
+        Ok(Write { table, is_only, alias, command, returning: self.returning()? })
     }
 
     fn delete(&mut self) -> Result<Write> {
         self.expect("delete from")?;
+        let is_only = self.at("only");
         let (table, alias) = self.target_table()?;
         let command = Command::Delete(self.row_selection("using")?);
-        Ok(Write { table, alias, command, returning: self.returning()? })
+        Ok(Write { table, is_only, alias, command, returning: self.returning()? })
     }
 
     /// `table [[AS] alias]`. SET cannot be the alias, although it is not reserved.

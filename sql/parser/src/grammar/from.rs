@@ -88,6 +88,7 @@ impl Grammar<'_, '_> {
             let calls = calls.into_iter().map(positional).collect();
             return self.function_source(lateral, vec![Ident::new(ROWS_FROM)].into(), calls);
         }
+        let is_only = self.at("only");
         let category = self.category();
         let name = match category {
             Some(Category::TypeOrFunctionName) => vec![self.label()?].into(),
@@ -103,7 +104,7 @@ impl Grammar<'_, '_> {
         if lateral || category == Some(Category::TypeOrFunctionName) {
             return self.unexpected();
         }
-        let mut source = table(name, self.alias()?);
+        let mut source = table(name, is_only, self.alias()?);
         if let TableFactor::Table { sample, .. } = &mut source {
             *sample = self.behind("tablesample", Self::sample)?;
         }
@@ -198,13 +199,19 @@ pub fn table_sample(method: TableSampleMethod, percentage: Expr, seed: Option<Ex
     }))
 }
 
+/// Whether a table was named with ONLY.
+pub fn is_only(factor: &TableFactor) -> bool {
+    matches!(factor, TableFactor::Table { with_hints, .. } if !with_hints.is_empty())
+}
+
 /// A table under its name or another.
-pub fn table(name: ObjectName, alias: Option<TableAlias>) -> TableFactor {
+pub fn table(name: ObjectName, is_only: bool, alias: Option<TableAlias>) -> TableFactor {
     TableFactor::Table {
         name,
         alias,
         args: None,
-        with_hints: Vec::new(),
+        // sqlparser has no field for ONLY, and PostgreSQL has no table hints.
+        with_hints: Vec::from_iter(is_only.then(|| Expr::Identifier(Ident::new("ONLY")))),
         version: None,
         with_ordinality: false,
         partitions: Vec::new(),

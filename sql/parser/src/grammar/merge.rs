@@ -9,6 +9,7 @@ impl Grammar<'_, '_> {
     /// `MERGE INTO table USING source ON condition WHEN …`.
     pub(super) fn merge(&mut self) -> Result<Write> {
         self.expect("merge into")?;
+        let is_only = self.at("only");
         let (table, alias) = self.target_table()?;
 
         self.expect("using")?;
@@ -23,7 +24,13 @@ impl Grammar<'_, '_> {
         while self.at("when") {
             clauses.push(self.merge_clause()?);
         }
-        Ok(Write { table, alias, command: Command::Merge(Box::new(Merge { source, on, clauses })), returning: None })
+        Ok(Write {
+            table,
+            is_only,
+            alias,
+            command: Command::Merge(Box::new(Merge { source, on, clauses })),
+            returning: None,
+        })
     }
 
     /// `WHEN [NOT] MATCHED [AND condition] THEN action`.

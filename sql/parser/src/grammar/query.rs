@@ -109,7 +109,8 @@ impl Grammar<'_, '_> {
             }
             "table" => {
                 self.advance();
-                *select_from(self.table_name()?, &[]).body
+                let is_only = self.at("only");
+                *select_from(self.table_name()?, is_only, &[]).body
             }
             _ => SetExpr::Select(self.select()?),
         }))
@@ -388,12 +389,12 @@ fn merged(mut outer: Box<Query>) -> Box<Query> {
 }
 
 /// The query that gives these columns of a table, or all of them: what `TABLE name` and `COPY name (columns) TO` stand for.
-pub fn select_from(name: ObjectName, columns: &[Ident]) -> Box<Query> {
+pub fn select_from(name: ObjectName, is_only: bool, columns: &[Ident]) -> Box<Query> {
     let mut items: Vec<_> = columns.iter().cloned().map(Expr::Identifier).map(SelectItem::UnnamedExpr).collect();
     if items.is_empty() {
         items.push(SelectItem::Wildcard(Default::default()));
     }
-    let from = TableWithJoins { relation: table(name, None), joins: Vec::new() };
+    let from = TableWithJoins { relation: table(name, is_only, None), joins: Vec::new() };
     query_of(None, Box::new(SetExpr::Select(select_of(items, vec![from]))))
 }
 

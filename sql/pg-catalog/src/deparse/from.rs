@@ -18,7 +18,9 @@ pub(super) fn item(scope: Scope<'_>, id: RangeId) -> String {
     let source = match &scope.tree[id].kind {
         RangeKind::Join(clause) => return scope.group(level(|| join(scope, id, clause))),
         RangeKind::AliasedJoin { join, .. } => parenthesize(scope.is_pretty(), item(scope, *join)),
-        RangeKind::Relation { id, .. } => relation(scope, scope.context.relation(*id)),
+        RangeKind::Relation { id, is_only, .. } => {
+            format!("{}{}", when(*is_only, "ONLY "), relation(scope, scope.context.relation(*id)))
+        }
         // PostgreSQL has an extension's view only in the extension's schema.
         RangeKind::System { schema, name }
             if let Some(home) = table(schema, name).and_then(|view| scope.context.extension_schema(view)) =>

@@ -137,7 +137,13 @@ impl Context {
             };
         }
 
-        let set = SetOperation { kind: SetKind::Union, all: true, columns: column_ids(&schema)?, sources };
+        let set = SetOperation {
+            kind: SetKind::Union,
+            all: true,
+            columns: column_ids(&schema)?,
+            sources,
+            merge_order: Vec::new(),
+        };
         Ok((Node::SetOperation(Box::new(set)), inputs))
     }
 

@@ -6,7 +6,7 @@
 use sql_bind::tree::{Equal, Expr, JoinKind, Node, Op, Probe, Rel, SubqueryKind, Traits};
 use sql_error::stack::level;
 
-use super::{Query, access, indexes};
+use super::{Query, access, indexes, partitions};
 use crate::estimate::{TABLE_ROWS, estimate};
 use crate::logical::Context;
 
@@ -24,7 +24,9 @@ fn prefer_bulk(rel: &mut Rel, is_unordered: bool, context: &Context) {
         *rel = left.join(JoinKind::Semi, right, Vec::new());
     }
 
+    let is_hierarchy = partitions::is_hierarchy(rel);
     let is_first_input_unordered = match &mut rel.node {
+        Node::SetOperation(set) => is_unordered && is_hierarchy && set.merge_order.is_empty(),
         Node::Scan(scan) if is_unordered => {
             if scan.access.is_rechecked && matches!(&scan.access.paths[..], [path] if access::is_wide(scan, path)) {
                 scan.access = access::whole_table(scan, &scan.access.paths[0]);
@@ -49,7 +51,7 @@ fn prefer_bulk(rel: &mut Rel, is_unordered: bool, context: &Context) {
     rel.node.for_each_expr(|expr| is_unordered &= !expr.is_volatile());
     let is_hash_join = rel.is_vectorized && matches!(rel.node, Node::Join(..));
     for (place, input) in rel.inputs.iter_mut().enumerate() {
-        level(|| prefer_bulk(input, is_unordered && (place == 0 || is_hash_join), context));
+        level(|| prefer_bulk(input, is_unordered && (place == 0 || is_hash_join || is_hierarchy), context));
     }
 }
 

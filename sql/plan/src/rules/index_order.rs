@@ -1,12 +1,13 @@
 //! `use_index_order`: replaces a sort with the order of an index, and tells scans how many rows a LIMIT needs.
 
-use sql_bind::tree::{Bound, Equal, Expr, JoinKind, Node, Path, Rel, Scan, SortKey, Traits};
+use sql_bind::tree::{Bound, Equal, Expr, JoinKind, Node, Path, Rel, Scan, SetOperation, SortKey, Traits};
 use sql_catalog::{IndexColumn, Table};
 use sql_error::stack::level;
 use sql_types::{Datum, PgType};
 
 use super::Query;
 use super::indexes::scan_below;
+use super::partitions::is_hierarchy;
 
 /// Why rows are wanted in an order.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -73,6 +74,9 @@ pub(super) fn expect_few(mut rel: &mut Rel, counts: &[Expr]) {
     loop {
         may_reject |= matches!(rel.node, Node::Join(JoinKind::Inner, _))
             || rel.unfiltered().0.iter().any(|condition| condition.traits.has(Traits::SUBQUERY));
+        if is_hierarchy(rel) || matches!(&rel.node, Node::SetOperation(set) if !set.merge_order.is_empty()) {
+            return rel.inputs.iter_mut().for_each(|input| expect_few(input, counts));
+        }
         let place = match &mut rel.node {
             Node::Scan(scan) if may_reject && scan.access.is_lookup() => {
                 return scan.access.wanted = [counts, &[count(SPARE_ROWS)]].concat();
@@ -124,8 +128,10 @@ fn streams(right: &Rel) -> bool {
 /// Makes the rows come in this order, if an index has them so.
 pub(super) fn provide(rel: &mut Rel, keys: &[SortKey], need: Need) -> bool {
     let below = |input: &mut Rel, keys: &[SortKey]| level(|| provide(input, keys, need));
+    let may_merge = need != Need::All && is_hierarchy(rel);
     match &mut rel.node {
         Node::Scan(scan) => provide_by_index(scan, keys, need),
+        Node::SetOperation(set) if may_merge => provide_by_merge(set, &mut rel.inputs, keys, need),
         Node::Filter(_) => below(&mut rel.inputs[0], keys),
         Node::Map(list) => {
             let as_virtual = |expr: &Expr| {
@@ -155,6 +161,28 @@ pub(super) fn provide(rel: &mut Rel, keys: &[SortKey], need: Need) -> bool {
         }
         _ => false,
     }
+}
+
+/// Merges the tables of a hierarchy if their indexes have the order. An inheritance parent is often empty and has no
+/// index, so it may be sorted instead.
+fn provide_by_merge(set: &mut SetOperation, inputs: &mut Vec<Rel>, keys: &[SortKey], need: Need) -> bool {
+    let by_position =
+        |key: &SortKey| Some(SortKey { column: set.columns.iter().position(|id| *id == key.column)?, ..*key });
+    let Some(order) = keys.iter().map(by_position).collect::<Option<Vec<_>>>() else { return false };
+    let is_root =
+        |scan: &Scan| scan.membership.as_ref().is_some_and(|member| member.hierarchy.root.id == scan.table.id);
+
+    let mut ordered = Vec::new();
+    for (mut input, sources) in inputs.iter().cloned().zip(&set.sources) {
+        let keys = Vec::from_iter(order.iter().map(|key| SortKey { column: sources[key.column], ..*key }));
+        match provide(&mut input, &keys, need) {
+            true => ordered.push(input),
+            false if scan_below(&input).is_some_and(is_root) => ordered.push(input.sort(keys)),
+            false => return false,
+        }
+    }
+    (*inputs, set.merge_order) = (ordered, order);
+    true
 }
 
 /// Reads the chosen index in one direction or the other; or another index that begins with the same fixed columns.

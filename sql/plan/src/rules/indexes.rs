@@ -9,7 +9,7 @@ use sql_bind::tree::{Columns, Comparison, Expr, JoinKind, Node, Op, Probe, Rel, 
 use sql_error::stack::level;
 use sql_types::{Datum, PgType};
 
-use super::{Query, access};
+use super::{Query, access, partitions};
 use crate::estimate::{LOOKUP_COST, estimate, is_one_row_with_effects, rows_read};
 use crate::logical::conditions::{conjuncts, take};
 
@@ -226,8 +226,10 @@ pub(super) fn scan_below(mut rel: &Rel) -> Option<&Scan> {
 fn direct(mut rel: Rel, mut conditions: Vec<Expr>) -> Rel {
     match &mut rel.node {
         Node::Scan(scan) => {
+            let on_partition = if scan.membership.is_some() { conditions.clone() } else { Vec::new() };
             scan.access = access::choose(scan, &mut conditions);
             access::guard(&mut scan.access, &conditions);
+            partitions::add_tests(scan, &on_partition);
         }
         Node::System(..) => {}
         Node::Filter(own) => {

@@ -12,6 +12,7 @@ use sql_error::stack::level;
 
 use super::Query;
 use super::indexes::{filtered, take_passing};
+use super::partitions::is_hierarchy;
 use crate::estimate::{Analyzed, estimate, is_one_row_with_effects};
 use crate::logical::conditions::{conjuncts, implied, is_leakproof, rename, take};
 use search::{CANDIDATES_MAX, Graph, Link};
@@ -43,6 +44,7 @@ pub(super) fn rewrite(query: &mut Query<'_>) {
 
 /// Orders the joins in `rel`, and applies conditions that were assigned to it. None of them is volatile.
 fn order(mut rel: Rel, mut conditions: Vec<Expr>) -> Rel {
+    let is_hierarchy = is_hierarchy(&rel);
     match &mut rel.node {
         Node::Filter(own) => {
             let (volatile, mut all) = conjuncts(std::mem::take(own));
@@ -51,7 +53,10 @@ fn order(mut rel: Rel, mut conditions: Vec<Expr>) -> Rel {
         }
         Node::Join(JoinKind::Inner | JoinKind::Left, _) => return level(|| order_group(rel, conditions)),
         Node::SetOperation(set) if set.kind == SetKind::Union => {
-            let passed = take(&mut conditions, |condition| !condition.traits.has(Traits::SUBQUERY));
+            // An uncorrelated subquery runs once for all partitions, and may select keys of their indexes.
+            let passed = take(&mut conditions, |condition| {
+                !condition.traits.has(Traits::SUBQUERY) || (is_hierarchy && !is_correlated(condition))
+            });
             for (input, sources) in rel.inputs.iter_mut().zip(&set.sources) {
                 let mut passed = passed.clone();
                 rename(&mut passed, |id| Some(sources[set.columns.iter().position(|own| *own == id)?]));
@@ -137,12 +142,16 @@ fn restrictions(items: &[Item], conditions: &[Expr]) -> Vec<Expr> {
 
 /// Whether a condition is better tested after the joins: a NOT IN, or a correlated subquery that cannot serve as a join key.
 fn is_costly(condition: &Expr) -> bool {
-    let mut is_correlated = false;
-    condition
-        .walk(&mut |part| is_correlated |= matches!(&part.op, Op::Subquery(subquery) if !subquery.outer.is_empty()));
     let is_not_in =
         condition.op == Op::Not && matches!(condition.args[0].op, Op::Subquery(_)) && condition.uses(|_| true);
-    is_not_in || (is_correlated && condition.op != Op::Compare(Comparison::Equal))
+    is_not_in || (is_correlated(condition) && condition.op != Op::Compare(Comparison::Equal))
+}
+
+/// Whether a condition has a correlated subquery.
+fn is_correlated(condition: &Expr) -> bool {
+    let mut found = false;
+    condition.walk(&mut |part| found |= matches!(&part.op, Op::Subquery(subquery) if !subquery.outer.is_empty()));
+    found
 }
 
 fn take_ready(waiting: &mut Vec<Waiting>, joined: &Columns) -> Vec<Expr> {

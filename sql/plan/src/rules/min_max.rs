@@ -13,6 +13,7 @@ use sql_types::PgType;
 use super::Query;
 use super::index_order::{Need, count, expect_few, provide};
 use super::indexes::scan_below;
+use super::partitions::is_hierarchy;
 use crate::estimate::{estimate, is_one_row, rows_read};
 use crate::logical::Context;
 
@@ -50,6 +51,9 @@ fn visit(rel: &mut Rel, context: &Context) {
 }
 
 fn is_worthwhile(input: &Rel, calls: usize) -> bool {
+    if is_hierarchy(input) {
+        return calls == 1 || input.inputs.iter().all(|member| is_worthwhile(member, calls));
+    }
     let Some(scan) = input.lookup_path().find_map(scan_below) else { return false };
     calls == 1
         || (!is_one_row(input)

@@ -134,7 +134,7 @@ impl VisitIds for FieldRef {
 impl VisitIds for RangeKind {
     fn visit_ids(&mut self, visit: &mut Visitor<'_>) {
         match self {
-            RangeKind::Relation { id, sample: _ } => visit(IdKind::Reference, id),
+            RangeKind::Relation { id, is_only: _, sample: _ } => visit(IdKind::Reference, id),
             RangeKind::Functions { calls: _, outputs, column_types, with_ordinality: _, is_lateral: _ } => {
                 outputs.visit_ids(visit);
                 column_types.visit_ids(visit);

@@ -122,6 +122,11 @@ impl Session {
         let kind = match catalog.resolve_for(view, &parts) {
             Ok(Some(RelationRef::Sequence(_))) => "sequence",
             Ok(Some(RelationRef::Table(id)))
+                if is_source && catalog.table(id).is_some_and(|table| table.is_partitioned()) =>
+            {
+                "partitioned table"
+            }
+            Ok(Some(RelationRef::Table(id)))
                 if let Some(table) = catalog.table(id).filter(|table| table.kind().has_query()) =>
             {
                 table.kind().name()
@@ -149,9 +154,9 @@ impl Session {
         let query = match source {
             CopySource::Query(query) => query.clone(),
             CopySource::Table { name, columns } if columns.is_empty() => {
-                Preparable::Query(select_from(name.clone(), &self.copied_columns(name)?))
+                Preparable::Query(select_from(name.clone(), true, &self.copied_columns(name)?))
             }
-            CopySource::Table { name, columns } => Preparable::Query(select_from(name.clone(), columns)),
+            CopySource::Table { name, columns } => Preparable::Query(select_from(name.clone(), true, columns)),
         };
         Box::pin(self.query_rows(&statement.inner(query))).await
     }

@@ -129,7 +129,7 @@ impl Planned {
             }
             let locking = binder.locks_rows.map(|clause| format!("SELECT {clause}"));
             let query_writes = binder.has_steps.then(|| "SELECT".to_owned()).or(locking);
-            let changed = changed_tables(&plan, &with, statement, context);
+            let changed = with_descendants(changed_tables(&plan, &with, statement, context), &binder);
             let mut written =
                 changed.iter().chain(binder.tables.iter().filter(|_| binder.locks_rows.is_some())).peekable();
             let is_temporary = |id: &u32| {
@@ -206,6 +206,20 @@ fn changed_tables(plan: &Plan, with: &WithSteps, statement: &Statement, context:
         _ => None,
     };
     own.into_iter().chain(with.changes().map(|change| change.parts().0.id)).collect()
+}
+
+/// Adds the partitions of changed tables, and their inheritance children that the statement uses.
+fn with_descendants(mut changed: Vec<u32>, binder: &Binder<'_>) -> Vec<u32> {
+    let catalog = binder.context.catalog;
+    let parents = changed.iter().filter(|id| catalog.has_children(**id));
+    let descendants = Vec::from_iter(parents.flat_map(|id| catalog.table_tree(*id).split_off(1)));
+    changed.extend(
+        descendants
+            .iter()
+            .filter(|table| table.is_partition() || binder.tables.contains(&table.id))
+            .map(|table| table.id),
+    );
+    changed
 }
 
 /// A plan, and the columns that it gives.

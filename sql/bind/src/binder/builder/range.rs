@@ -3,6 +3,7 @@
 use sql_catalog::definition::{ColumnRef, FunctionColumn, Join, JoinKind, NodeId, Range, RangeId, RangeKind, Sample};
 use sql_catalog::pg_catalog;
 use sql_error::stack::level;
+use sql_parser::syntax::is_only;
 use sqlparser::ast::{self, JoinConstraint, TableFactor};
 
 use super::Builder;
@@ -57,7 +58,9 @@ impl<'a> Builder<'a> {
         let item = &self.recording.items[recorded.0];
 
         let (kind, alias) = match syntax {
-            TableFactor::Table { name, alias, sample, .. } => (self.relation(name, item, sample.as_ref())?, alias),
+            TableFactor::Table { name, alias, sample, .. } => {
+                (self.relation(name, is_only(syntax), item, sample.as_ref())?, alias)
+            }
             TableFactor::Function { lateral, name, args, with_ordinality, alias } => {
                 let calls = self.table_calls(name, args)?;
                 let written =
@@ -94,6 +97,7 @@ impl<'a> Builder<'a> {
     fn relation(
         &mut self,
         name: &ast::ObjectName,
+        is_only: bool,
         item: &FromItem,
         sample: Option<&'a ast::TableSampleKind>,
     ) -> Result<RangeKind> {
@@ -101,7 +105,7 @@ impl<'a> Builder<'a> {
 
         Ok(match pg_catalog::table_by_oid(id) {
             Some(table) => RangeKind::System { schema: table.schema.to_owned(), name: table.name.to_owned() },
-            None => RangeKind::Relation { id, sample: sample.map(|sample| self.sample(sample)).transpose()? },
+            None => RangeKind::Relation { id, is_only, sample: sample.map(|sample| self.sample(sample)).transpose()? },
         })
     }
 

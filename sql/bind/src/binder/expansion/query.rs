@@ -186,10 +186,11 @@ impl Expander<'_> {
         let mut alias = syntax::alias(true, pin(id.0), Vec::new());
 
         match &tree[id].kind {
-            RangeKind::Cte(name) => syntax::table(vec![quoted(name)].into(), Some(alias)),
+            RangeKind::Cte(name) => syntax::table(vec![quoted(name)].into(), false, Some(alias)),
             kind @ (RangeKind::Owner | RangeKind::Relation { .. } | RangeKind::System { .. }) => {
                 // The alias identifies the relation. No WITH query has the empty name.
-                let mut table = syntax::table(vec![quoted("")].into(), Some(alias));
+                let is_only = matches!(kind, RangeKind::Relation { is_only: true, .. });
+                let mut table = syntax::table(vec![quoted("")].into(), is_only, Some(alias));
                 if let (TableFactor::Table { sample, .. }, RangeKind::Relation { sample: stored, .. }) =
                     (&mut table, kind)
                 {

@@ -34,6 +34,7 @@ impl Printer<'_, '_> {
             Node::Unique(_) => PlanNode::new("Unique"),
             Node::Limit(..) => PlanNode::new("Limit"),
             Node::SetOperation(set) => match set.kind {
+                SetKind::Union if !set.merge_order.is_empty() => PlanNode::new("Merge Append"),
                 SetKind::Union => PlanNode::new("Append"),
                 SetKind::Recursive(_) => PlanNode::new("Recursive Union"),
                 kind => {

@@ -111,6 +111,7 @@ impl Pipeline {
                 access: Access::default(),
                 virtual_columns: Arc::default(),
                 generated_region: None,
+                membership: None,
             })),
             PipelineStep::Filter(conditions) => Node::Filter(exprs(conditions)?),
             PipelineStep::Map(list) => {

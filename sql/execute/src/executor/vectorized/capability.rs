@@ -34,7 +34,12 @@ pub(in crate::executor) fn takes(rel: &Rel, plan: &QueryPlan) -> bool {
                 is_drained && !has(rel, Traits::VOLATILE) && level(|| is_columnar(input, plan))
             }
             Node::SetOperation(set) => match set.kind {
-                SetKind::Union => set.all && rel.inputs.iter().all(|input| is_columnar(input, plan)) && is_pure(),
+                SetKind::Union => {
+                    set.all
+                        && set.merge_order.is_empty()
+                        && rel.inputs.iter().all(|input| is_columnar(input, plan))
+                        && is_pure()
+                }
                 SetKind::Intersect | SetKind::Except => {
                     // With ALL, one row stands for all that equal it.
                     let are_identical = set.columns.iter().all(|id| has_exact_equality(&plan.columns[*id].ty));

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sql_bind::tree::{ColumnId, Node, Rel};
+use sql_bind::tree::{ColumnId, Membership, Node, Rel};
 use sql_bind::{Binder, Query, normalize};
 use sql_context::Column;
 use sql_error::{SqlError, code};
@@ -63,16 +63,29 @@ fn targets_of(mut rel: &Rel) -> (CursorTargets, Vec<ColumnId>) {
     match &rel.node {
         Node::Lock(locked, _) => (
             CursorTargets {
-                tables: locked.iter().map(|one| one.table.clone()).collect(),
+                tables: locked.iter().map(|one| (one.table.clone(), one.hierarchy.clone())).collect(),
                 are_locked: true,
                 is_portal: false,
             },
             locked.iter().flat_map(|one| &one.key).copied().collect(),
         ),
         Node::Scan(scan) => (
-            CursorTargets { tables: vec![scan.table.clone()], are_locked: false, is_portal: false },
+            CursorTargets { tables: vec![(scan.table.clone(), None)], are_locked: false, is_portal: false },
             scan.table.primary_positions.iter().map(|position| scan.first + position).collect(),
         ),
+        Node::SetOperation(set)
+            if let [Rel { node: Node::Scan(scan), .. }] = &rel.inputs[0].inputs[..]
+                && matches!(rel.inputs[0].node, Node::Map(_))
+                && let Some(Membership { hierarchy, .. }) = scan.membership.as_deref() =>
+        {
+            (
+                CursorTargets {
+                    tables: vec![(hierarchy.root.clone(), Some(hierarchy.clone()))],
+                    ..CursorTargets::default()
+                },
+                set.columns[hierarchy.root.visible_positions.len()..].to_vec(),
+            )
+        }
         _ => Default::default(),
     }
 }

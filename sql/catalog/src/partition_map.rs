@@ -1,0 +1,302 @@
+//! Finds the partition that holds a key, and the partitions that may hold keys within given ranges.
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+use std::ops::Bound::{self, Excluded, Included, Unbounded};
+use std::sync::Arc;
+
+use sql_error::SqlError;
+use sql_types::{Datum, compare};
+
+use crate::hash::hash_partition_key;
+use crate::{Catalog, ColumnDescriptor, PartitionBound, PartitionStrategy, RangeDatum, Table};
+
+/// The decoded bounds of a table's direct partitions. A partition is identified by its index in [`Self::partitions`].
+#[derive(Debug)]
+pub struct PartitionMap {
+    strategy: PartitionStrategy,
+    columns: Vec<ColumnDescriptor>,
+    /// In the order of their bounds, with the default partition last.
+    partitions: Vec<(Arc<Table>, Keys)>,
+    /// All listed values in order, each with its partition.
+    listed: Vec<(Datum, usize)>,
+    /// Hash partitions by modulus and remainder.
+    hashed: BTreeMap<u64, BTreeMap<u64, usize>>,
+}
+
+/// The values that a query's conditions allow in one key column.
+#[derive(Clone, Debug)]
+pub struct ValueRange {
+    lower: Bound<Datum>,
+    upper: Bound<Datum>,
+    has_values: bool,
+    has_null: bool,
+}
+
+/// The keys of one partition.
+#[derive(Debug)]
+enum Keys {
+    /// Sorted, with NULL last.
+    List(Vec<Datum>),
+    Range(Cut, Cut),
+    /// The modulus and the remainder.
+    Hash(u64, u64),
+    Default,
+}
+
+/// The point just before, or just after, all keys that start with a prefix.
+#[derive(Debug)]
+struct Cut {
+    prefix: Vec<Datum>,
+    is_after: bool,
+}
+
+/// The order of two values of a partition key column. NULL is last.
+pub fn compare_key_values(column: &ColumnDescriptor, left: &Datum, right: &Datum) -> Ordering {
+    match (column.ty, left.as_str().zip(right.as_str())) {
+        // A "char" is held as escaped text, but ordered by its byte.
+        (sql_types::PgType::QChar, Some((left, right))) => sql_types::char_byte(left).cmp(&sql_types::char_byte(right)),
+        _ => compare(left, right),
+    }
+}
+
+impl PartitionMap {
+    /// The map of all partitions of a partitioned table.
+    ///
+    /// # Errors
+    /// As [`Catalog::constant_value`].
+    pub fn new(catalog: &Catalog, parent: &Table) -> Result<Self, SqlError> {
+        Self::of_some(catalog, parent, catalog.children(parent.id))
+    }
+
+    /// The map that the table would have with only these partitions.
+    ///
+    /// # Errors
+    /// As [`Catalog::constant_value`].
+    pub fn of_some<'a>(
+        catalog: &Catalog,
+        parent: &Table,
+        partitions: impl IntoIterator<Item = &'a Arc<Table>>,
+    ) -> Result<Self, SqlError> {
+        let key = parent.partition_key.as_ref().ok_or_else(|| SqlError::internal("the table is not partitioned"))?;
+        let mut map = PartitionMap {
+            strategy: key.strategy,
+            columns: parent.partition_columns().cloned().collect(),
+            partitions: Vec::new(),
+            listed: Vec::new(),
+            hashed: BTreeMap::new(),
+        };
+
+        let decoded = partitions.into_iter().map(|table| Ok((table.clone(), map.decode(catalog, table)?)));
+        let mut decoded = decoded.collect::<Result<Vec<_>, SqlError>>()?;
+        decoded.sort_by(|(_, left), (_, right)| map.compare_bounds(left, right));
+        map.partitions = decoded;
+
+        for (index, (_, keys)) in map.partitions.iter().enumerate() {
+            match keys {
+                Keys::List(values) => map.listed.extend(values.iter().map(|value| (value.clone(), index))),
+                Keys::Hash(modulus, remainder) => _ = map.hashed.entry(*modulus).or_default().insert(*remainder, index),
+                Keys::Range(..) | Keys::Default => {}
+            }
+        }
+        map.listed.sort_by(|(left, _), (right, _)| compare_key_values(&map.columns[0], left, right));
+        Ok(map)
+    }
+
+    /// The columns of the partition key.
+    pub fn columns(&self) -> &[ColumnDescriptor] {
+        &self.columns
+    }
+
+    /// The partitions in the order of their bounds.
+    pub fn partitions(&self) -> impl Iterator<Item = &Arc<Table>> {
+        self.partitions.iter().map(|(table, _)| table)
+    }
+
+    /// The partition that holds a key, which may be the default partition.
+    ///
+    /// # Errors
+    /// 42883 if the key cannot be hashed.
+    pub fn find(&self, key: &[Datum]) -> Result<Option<&Arc<Table>>, SqlError> {
+        Ok(self.index_of(key)?.map(|index| &self.partitions[index].0))
+    }
+
+    /// Whether a partition may hold a key whose columns are in these ranges.
+    pub fn may_hold(&self, partition: usize, ranges: &[ValueRange]) -> bool {
+        if ranges.iter().any(|range| !range.has_values && !range.has_null) {
+            return false;
+        }
+        let fixed = ranges.iter().zip(&self.columns).map_while(|(range, column)| range.only_value(column).cloned());
+        let fixed = Vec::from_iter(fixed);
+        let Some(next) = ranges.get(fixed.len()) else {
+            return self.index_of(&fixed).ok().is_none_or(|found| found == Some(partition));
+        };
+
+        match &self.partitions[partition].1 {
+            Keys::List(values) => values.iter().any(|value| next.contains(&self.columns[0], value)),
+            Keys::Range(from, to) => {
+                let (start, end) = next.cuts(&fixed);
+                ranges.iter().all(|range| range.has_values)
+                    && self.compare_cuts(&start, to).is_lt()
+                    && self.compare_cuts(from, &end).is_lt()
+            }
+            Keys::Default if self.strategy == PartitionStrategy::Range => {
+                ranges.iter().any(|range| range.has_null) || self.has_gap(&next.cuts(&fixed))
+            }
+            Keys::Hash(..) | Keys::Default => true,
+        }
+    }
+
+    fn index_of(&self, key: &[Datum]) -> Result<Option<usize>, SqlError> {
+        let found = match self.strategy {
+            PartitionStrategy::List => {
+                let found = self.listed.binary_search_by(|(own, _)| compare_key_values(&self.columns[0], own, &key[0]));
+                found.ok().map(|at| self.listed[at].1)
+            }
+            PartitionStrategy::Range if key.iter().any(Datum::is_null) => None,
+            PartitionStrategy::Range => {
+                let precedes = |cut: &Cut| self.compare_prefixes(&cut.prefix, key).then(cut.side()).is_lt();
+                let index =
+                    self.partitions.partition_point(|(_, keys)| matches!(keys, Keys::Range(_, to) if precedes(to)));
+                matches!(self.partitions.get(index), Some((_, Keys::Range(from, _))) if precedes(from)).then_some(index)
+            }
+            PartitionStrategy::Hash => {
+                let hash = hash_partition_key(key.iter().zip(self.columns.iter().map(|column| column.ty)))?;
+                self.hashed.iter().find_map(|(modulus, partitions)| partitions.get(&(hash % modulus)).copied())
+            }
+        };
+        let has_default = matches!(self.partitions.last(), Some((_, Keys::Default)));
+        Ok(found.or_else(|| has_default.then(|| self.partitions.len() - 1)))
+    }
+
+    /// Whether some keys between two points are in no range partition.
+    fn has_gap(&self, (start, end): &(Cut, Cut)) -> bool {
+        let mut covered = start;
+        for (_, keys) in &self.partitions {
+            if let Keys::Range(from, to) = keys
+                && self.compare_cuts(from, covered).is_le()
+                && self.compare_cuts(covered, to).is_lt()
+            {
+                covered = to;
+            }
+        }
+        self.compare_cuts(covered, end).is_lt()
+    }
+
+    fn decode(&self, catalog: &Catalog, partition: &Table) -> Result<Keys, SqlError> {
+        let cut = |bound: &[RangeDatum]| {
+            let values = bound.iter().zip(&self.columns).map_while(|(part, column)| match part {
+                RangeDatum::Value(value) => Some(catalog.constant_value(value, column.ty)),
+                RangeDatum::MinValue | RangeDatum::MaxValue => None,
+            });
+            let is_after = bound.last() == Some(&RangeDatum::MaxValue);
+            values.collect::<Result<_, _>>().map(|prefix| Cut { prefix, is_after })
+        };
+
+        Ok(match partition.partition_bound.as_ref().ok_or_else(|| SqlError::internal("a partition has no bound"))? {
+            PartitionBound::Default => Keys::Default,
+            PartitionBound::List(listed) => {
+                let values = listed.iter().map(|value| catalog.constant_value(value, self.columns[0].ty));
+                let mut values = values.collect::<Result<Vec<_>, _>>()?;
+                values.sort_by(|left, right| compare_key_values(&self.columns[0], left, right));
+                Keys::List(values)
+            }
+            PartitionBound::Range { from, to } => Keys::Range(cut(from)?, cut(to)?),
+            PartitionBound::Hash { modulus, remainder } => Keys::Hash((*modulus).into(), (*remainder).into()),
+        })
+    }
+
+    fn compare_bounds(&self, left: &Keys, right: &Keys) -> Ordering {
+        match (left, right) {
+            (Keys::List(left), Keys::List(right)) => self.compare_prefixes(left, right),
+            (Keys::Range(left, _), Keys::Range(right, _)) => self.compare_cuts(left, right),
+            (Keys::Hash(left, left_rest), Keys::Hash(right, right_rest)) => (left, left_rest).cmp(&(right, right_rest)),
+            _ => matches!(left, Keys::Default).cmp(&matches!(right, Keys::Default)),
+        }
+    }
+
+    fn compare_cuts(&self, left: &Cut, right: &Cut) -> Ordering {
+        self.compare_prefixes(&left.prefix, &right.prefix).then(match left.prefix.len().cmp(&right.prefix.len()) {
+            Ordering::Less => left.side(),
+            Ordering::Equal => left.is_after.cmp(&right.is_after),
+            Ordering::Greater => right.side().reverse(),
+        })
+    }
+
+    /// Compares the key columns that both sides have.
+    fn compare_prefixes(&self, left: &[Datum], right: &[Datum]) -> Ordering {
+        let pairs = self.columns.iter().zip(left.iter().zip(right));
+        let mut orders = pairs.map(|(column, (left, right))| compare_key_values(column, left, right));
+        orders.find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
+    }
+}
+
+impl Cut {
+    /// How it compares with the keys that have its prefix.
+    fn side(&self) -> Ordering {
+        if self.is_after { Ordering::Greater } else { Ordering::Less }
+    }
+}
+
+impl ValueRange {
+    /// All values and NULL.
+    pub const ALL: ValueRange = ValueRange { lower: Unbounded, upper: Unbounded, has_values: true, has_null: true };
+
+    /// Applies IS NULL, or IS NOT NULL.
+    pub fn require_null(&mut self, is_null: bool) {
+        self.has_values &= !is_null;
+        self.has_null &= is_null;
+    }
+
+    /// Applies a comparison with `value` that holds for the orderings which `holds` accepts.
+    pub fn require(&mut self, column: &ColumnDescriptor, value: &Datum, holds: impl Fn(Ordering) -> bool) {
+        self.has_null = false;
+        self.has_values &= !value.is_null();
+        for (bound, outside) in [(&mut self.lower, Ordering::Less), (&mut self.upper, Ordering::Greater)] {
+            if !holds(outside) && admits(bound, outside, column, value) {
+                *bound = if holds(Ordering::Equal) { Included(value.clone()) } else { Excluded(value.clone()) };
+            }
+        }
+
+        if let (Included(low) | Excluded(low), Included(high) | Excluded(high)) = (&self.lower, &self.upper) {
+            self.has_values &= admits(&self.lower, Ordering::Less, column, high)
+                && admits(&self.upper, Ordering::Greater, column, low);
+        }
+    }
+
+    fn contains(&self, column: &ColumnDescriptor, value: &Datum) -> bool {
+        if value.is_null() {
+            return self.has_null;
+        }
+        self.has_values
+            && admits(&self.lower, Ordering::Less, column, value)
+            && admits(&self.upper, Ordering::Greater, column, value)
+    }
+
+    fn only_value(&self, column: &ColumnDescriptor) -> Option<&Datum> {
+        match (&self.lower, &self.upper) {
+            _ if !self.has_values => Some(&Datum::Null),
+            (Included(low), Included(high)) if compare_key_values(column, low, high).is_eq() => Some(low),
+            _ => None,
+        }
+    }
+
+    /// The points around the keys that start with `fixed` and continue with a value in this range.
+    fn cuts(&self, fixed: &[Datum]) -> (Cut, Cut) {
+        let cut = |bound: &Bound<Datum>, is_upper: bool| {
+            let value = if let Included(value) | Excluded(value) = bound { Some(value) } else { None };
+            let is_after = is_upper != matches!(bound, Excluded(_));
+            Cut { prefix: fixed.iter().chain(value).cloned().collect(), is_after }
+        };
+        (cut(&self.lower, false), cut(&self.upper, true))
+    }
+}
+
+/// Whether a value is within a bound, which rejects the values that compare as `outside` with it.
+fn admits(bound: &Bound<Datum>, outside: Ordering, column: &ColumnDescriptor, value: &Datum) -> bool {
+    match bound {
+        Unbounded => true,
+        Included(limit) => compare_key_values(column, value, limit) != outside,
+        Excluded(limit) => compare_key_values(column, value, limit) == outside.reverse(),
+    }
+}

@@ -1,0 +1,171 @@
+//! Updates and deletes the rows of a hierarchy, each by the rules of the table that stores it.
+//!
+//! A row whose new key belongs in another partition is moved. Its row triggers fire as in PostgreSQL:
+//!
+//! ```text
+//!   old partition   BEFORE UPDATE ─▶ BEFORE DELETE ─┐                   ┌▶ AFTER DELETE ─┐
+//!   new partition                                   └▶ BEFORE INSERT ───┘                └▶ AFTER INSERT
+//! ```
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use sql_bind::dml::BoundChange;
+use sql_catalog::Hierarchy;
+use sql_context::Row;
+use sql_error::SqlError;
+
+use super::{Applied, Found, RowChange};
+use crate::Running;
+use crate::dml::member::{MemberLayout, PerTable, batches_by_table, observes_order};
+use crate::dml::pending::Pending;
+use crate::dml::routing::Router;
+use crate::dml::rules::Rules;
+use crate::dml::writer::{Replacement, Writer};
+
+/// The changes of the members of a hierarchy. The methods take the change of the `named` table.
+pub(super) struct Members {
+    hierarchy: Arc<Hierarchy>,
+    keeps_order: bool,
+    changes: PerTable<RowChange>,
+    /// The rules for deleting the rows that leave a partition.
+    departures: PerTable<Rules>,
+    router: Router,
+}
+
+impl RowChange {
+    /// The same change for the rows of a member.
+    pub(in crate::dml) fn for_member(
+        &self,
+        running: &Running,
+        layout: &Arc<MemberLayout>,
+    ) -> Result<RowChange, SqlError> {
+        let assignments = self.assignments.as_ref().map(|set| set.renumbered(|position| layout.positions[&position]));
+        let BoundChange { assignments, rules } = BoundChange::bind(&layout.table, assignments, running.functions())?;
+        Ok(RowChange { rules: self.rules.for_member(rules, layout, true), assignments, members: None })
+    }
+}
+
+impl Members {
+    pub fn new(hierarchy: Arc<Hierarchy>) -> Self {
+        Members {
+            keeps_order: observes_order(&hierarchy),
+            changes: PerTable::default(),
+            departures: PerTable::default(),
+            router: Router::new(hierarchy.clone(), true),
+            hierarchy,
+        }
+    }
+
+    /// See [`RowChange::lock_found`]. Each row has the columns of its own table.
+    pub async fn lock_found(
+        &self,
+        named: &RowChange,
+        running: &Running,
+        wanted: Vec<(Bytes, Row)>,
+    ) -> Result<Vec<Found>, SqlError> {
+        let batches = batches_by_table(wanted.into_iter().map(|row| (table_of(&row.0), row)), self.keeps_order);
+        let mut found = Vec::new();
+        for (table, wanted) in batches {
+            found.extend(self.change_of(named, running, table)?.lock_in_table(running, wanted).await?);
+        }
+        Ok(found)
+    }
+
+    /// See [`RowChange::apply`]. The returned rows are rows of the hierarchy.
+    pub async fn apply(
+        &self,
+        named: &RowChange,
+        running: &Running,
+        found: Vec<Found>,
+        returns: bool,
+        pending: &mut Pending,
+    ) -> Result<Applied, SqlError> {
+        let batches = batches_by_table(found.into_iter().map(|row| (table_of(&row.key), row)), self.keeps_order);
+        let mut all = Applied::default();
+        for (table, found) in batches {
+            let change = self.change_of(named, running, table)?;
+            let batch_rows = if self.keeps_order && change.rules.changes_partition_key() { 1 } else { found.len() };
+            let mut found = found.into_iter();
+
+            while !found.as_slice().is_empty() {
+                let batch = found.by_ref().take(batch_rows).collect();
+                let Applied { count, returned, leaving } =
+                    change.apply_in_table(running, batch, returns, pending).await?;
+                all.count += count;
+                all.returned.extend(returned.into_iter().map(|row| change.rules.to_named(row)));
+
+                if !leaving.is_empty() {
+                    let departed = self.depart(named, &change, running, leaving, pending).await?;
+                    let moved = self.arrive(named, &change, running, departed, pending).await?;
+                    all.count += moved.len() as u64;
+                    all.returned.extend(moved.into_iter().filter(|_| returns));
+                }
+            }
+        }
+        Ok(all)
+    }
+
+    fn change_of(&self, named: &RowChange, running: &Running, table: u32) -> Result<Arc<RowChange>, SqlError> {
+        self.changes.get_or_bind(table, || named.for_member(running, &MemberLayout::new(&self.hierarchy, table)?))
+    }
+
+    /// Deletes rows from the partition of `source`. Returns those that no trigger has kept there.
+    async fn depart(
+        &self,
+        named: &RowChange,
+        source: &RowChange,
+        running: &Running,
+        leaving: Vec<(Replacement, Row)>,
+        pending: &mut Pending,
+    ) -> Result<Vec<(Replacement, Row)>, SqlError> {
+        let table = &source.rules.table;
+        let rules = self.departures.get_or_bind(table.id, || {
+            let own = BoundChange::bind(table, None, running.functions())?.rules;
+            Ok(named.rules.for_member(own, &MemberLayout::new(&self.hierarchy, table.id)?, false))
+        })?;
+
+        let (mut rows, mut left_over) = (Vec::new(), Vec::new());
+        for (row, values) in leaving {
+            if let Some(triggers) = &rules.triggers
+                && !triggers.before_row(running, Some(&row.old), None).await?
+            {
+                pending.skip(&row.key, source.strength())?;
+                continue;
+            }
+            if source.rereads_rows(running) {
+                source.check_unchanged(running, &row.key, &row.old).await?;
+            }
+            rows.push(row);
+            left_over.push(values);
+        }
+        Writer::new(running, &rules, pending).move_out(&mut rows).await?;
+        Ok(rows.into_iter().zip(left_over).collect())
+    }
+
+    /// Inserts the new versions of departed rows. Returns each as it was written, followed by its left-over values.
+    async fn arrive(
+        &self,
+        named: &RowChange,
+        source: &RowChange,
+        running: &Running,
+        departed: Vec<(Replacement, Row)>,
+        pending: &mut Pending,
+    ) -> Result<Vec<Row>, SqlError> {
+        let (mut arriving, mut returned) = (Vec::new(), Vec::new());
+        for (Replacement { old, new, .. }, values) in departed {
+            let routed = self.router.admit(running, &named.rules, source.rules.to_named(new)).await?;
+            let new = routed.as_ref().map(|routed| routed.to_root());
+            if let Some(triggers) = &named.rules.triggers {}
+            returned.extend(new.map(|new| Row::from_iter(new.into_iter().chain(values))));
+            arriving.extend(routed);
+        }
+        self.router.insert(running, &mut arriving, pending).await.0.map(|()| returned)
+    }
+}
+
+/// The OID of the table that a row's key belongs to.
+fn table_of(key: &[u8]) -> u32 {
+    let (table, ..) = kv_types::keys::decode_index_prefix(key).expect("a row's key starts with its table and index");
+    table as u32
+}
