@@ -17,5 +17,5 @@ mod derive;
 mod graph;
 
 pub use address::{DependencyKind, Edge, ObjectAddress, Part};
-pub(crate) use derive::{TRIGRAM_CLASSES, table_edges};
+pub(crate) use derive::table_edges;
 pub(crate) use graph::Graph;

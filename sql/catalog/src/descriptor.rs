@@ -15,6 +15,7 @@ mod functions;
 mod hierarchy;
 mod index;
 mod index_method;
+mod index_terms;
 mod kind;
 mod locale;
 mod ownership;

@@ -60,6 +60,7 @@ mod locker;
 pub mod locks;
 mod manager;
 pub mod mutation;
+mod operator_class;
 pub mod partition_map;
 pub mod peer_message;
 pub mod pg_catalog;

@@ -10,15 +10,14 @@ pub mod context;
 mod extent;
 mod functions;
 pub mod layout;
-mod operator_class;
 pub mod row_builder;
 mod settings;
 
+pub use crate::operator_class::{OperatorClass, input_type, taken_as};
 pub use acl_item::{acl_item_in, acl_text};
 pub use builtin::{Operator, operators};
 pub use context::Context;
 pub use extent::{Counted, Extent, SizeFunction};
 pub use functions::{Definition, PrintFunction, existing_relation, functions, oid_argument};
 pub use layout::{SystemColumn, SystemTable, table, table_by_oid, tables};
-pub use operator_class::{OF_TRIGRAMS, OperatorClass, input_type, taken_as};
 pub use settings::pg_settings;

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use sql_catalog::{Hierarchy, IndexColumn, IndexDescriptor, Table};
 use sql_context::interrupt::guarded;
 use sql_error::{SqlError, checkpoint, code};
-use sql_storage::{KeyColumn, encode_key, terms_of};
+use sql_storage::{KeyColumn, Term, encode_key, ordered_term};
 use sql_types::{Datum, JsonbForm, Numeric, PgType, format_type, json};
 
 /// What a key may take in the engine, whose keys end at 65,535 bytes: the rest is for what else is kept by key, such as a range's place in
@@ -234,6 +234,28 @@ pub fn term_prefix(prefix: &[u8], column: usize, term: &[u8]) -> Vec<u8> {
     key
 }
 
+/// What precedes a row's terms of a column, after the region. With `equal` columns, it is for the
+/// [combined terms](sql_catalog::TableDescriptor::combined_columns).
+pub(crate) fn column_prefix(
+    table: &Table,
+    index: &IndexDescriptor,
+    equal: &[usize],
+    column: usize,
+    row: &[Datum],
+) -> Result<Vec<u8>, SqlError> {
+    let mut prefix = term_prefix(&[], if equal.is_empty() { column } else { index.declared_columns().len() }, &[]);
+    for column in equal {
+        prefix.extend(whole_term(table, index, *column, row)?);
+    }
+    Ok(prefix)
+}
+
+fn whole_term(table: &Table, index: &IndexDescriptor, column: usize, row: &[Datum]) -> Result<Term, SqlError> {
+    let (mut key, position) = (Vec::new(), table.declared_positions(index)[column]);
+    put_key(&mut key, &row[position], table.columns[position].ty, &index.declared_columns()[column])?;
+    Ok(ordered_term(&key))
+}
+
 fn inverted_entries(table: &Table, index: &IndexDescriptor, row: &[Datum]) -> Result<Vec<Entry>, SqlError> {
     if !is_indexed(table, index, row) {
         return Ok(Vec::new());
@@ -242,9 +264,15 @@ fn inverted_entries(table: &Table, index: &IndexDescriptor, row: &[Datum]) -> Re
     put_key_columns(&mut value, table, &table.primary, row)?;
     let value = Bytes::from(value);
     let index_prefix = key_prefix(table, index, table.region_position().map(|position| &row[position]))?;
-    for (column, position) in table.declared_positions(index).into_iter().enumerate() {
-        let prefix = term_prefix(&index_prefix, column, &[]);
-        for term in terms_of(&row[position]) {
+    let combined = table.combined_columns(index).filter(|(equal, _)| !equal.is_empty());
+    let own = (0..index.declared_columns().len()).map(|column| (Vec::new(), column));
+    for (equal, column) in own.chain(combined) {
+        let prefix = [&index_prefix[..], &column_prefix(table, index, &equal, column, row)?].concat();
+        let terms = match table.term_kind(index, column) {
+            kind if kind.is_ordered() => [whole_term(table, index, column, row)?].into(),
+            kind => kind.terms(&row[table.declared_positions(index)[column]]),
+        };
+        for term in terms {
             checkpoint::allocate(value.len());
             let key = [&prefix[..], &term, &value].concat();
             check_size(&key, table, index)?;

@@ -61,7 +61,7 @@ pub use resolve::{choose_routine, exists, is_absent, no_function, not_unique, re
 pub use strings::BYTE_OF;
 pub use system_columns::{CTID_OF, SAMPLE_OF, XMIN_OF};
 pub use text_search::concatenated_tsvector;
-pub use trigrams::similarity_threshold;
+pub use trigrams::{is_trigram_operator, similarity_threshold};
 
 #[cfg(test)]
 mod tests;

@@ -231,6 +231,13 @@ fn searches(r: &mut Registry) {
             count(found.map_or(0, |at| text(&a[0])[..at].chars().count() + 1))
         });
     }
+    // These compare bytes under every collation.
+    for ty in [Text, PgType::Bpchar] {
+        r.strict("~<~", &[ty, ty], PgType::Bool, |_, a| Ok(Datum::Bool(sql_types::compare(&a[0], &a[1]).is_lt())));
+        r.strict("~<=~", &[ty, ty], PgType::Bool, |_, a| Ok(Datum::Bool(sql_types::compare(&a[0], &a[1]).is_le())));
+        r.strict("~>=~", &[ty, ty], PgType::Bool, |_, a| Ok(Datum::Bool(sql_types::compare(&a[0], &a[1]).is_ge())));
+        r.strict("~>~", &[ty, ty], PgType::Bool, |_, a| Ok(Datum::Bool(sql_types::compare(&a[0], &a[1]).is_gt())));
+    }
     for name in ["starts_with", "^@"] {
         r.strict(name, &[Text, Text], PgType::Bool, |_, a| Ok(Datum::Bool(text(&a[0]).starts_with(text(&a[1])))));
     }

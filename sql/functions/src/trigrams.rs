@@ -8,21 +8,30 @@ use sql_types::{Datum, trigram};
 use super::registry::{Registry, text};
 
 const THRESHOLD: &str = "pg_trgm.similarity_threshold";
-const DEFAULT_THRESHOLD: f64 = 0.3;
 
-/// How similar the operator `%` wants two texts to be.
+/// Whether `pg_trgm` has an operator of this symbol for two texts.
+pub fn is_trigram_operator(symbol: &str) -> bool {
+    matches!(symbol, "%" | "<%" | "%>" | "<<%" | "%>>" | "<->" | "<<->" | "<->>" | "<<<->" | "<->>>")
+}
+
+/// The least similarity that satisfies the operator `%`, `%>` or `%>>`.
 ///
 /// # Errors
 /// 22023 if the session has set it to anything but a number from 0 to 1.
-pub fn similarity_threshold(session: &SessionView) -> Result<f64, SqlError> {
-    session.settings.changed(THRESHOLD).filter(|value| !value.is_empty()).map_or(Ok(DEFAULT_THRESHOLD), checked)
+pub fn similarity_threshold(session: &SessionView, operator: &str) -> Result<f64, SqlError> {
+    let (name, default) = match operator {
+        "%>" => ("pg_trgm.word_similarity_threshold", 0.6),
+        "%>>" => ("pg_trgm.strict_word_similarity_threshold", 0.5),
+        _ => (THRESHOLD, 0.3),
+    };
+    session.settings.changed(name).filter(|value| !value.is_empty()).map_or(Ok(default), |value| checked(name, value))
 }
 
-fn checked(value: &str) -> Result<f64, SqlError> {
+fn checked(name: &str, value: &str) -> Result<f64, SqlError> {
     value.parse().ok().filter(|share| (0.0..=1.0).contains(share)).ok_or_else(|| {
         SqlError::new(
             code::INVALID_PARAMETER_VALUE,
-            format!("{value} is outside the valid range for parameter \"{THRESHOLD}\" (0 .. 1)"),
+            format!("{value} is outside the valid range for parameter \"{name}\" (0 .. 1)"),
         )
     })
 }
@@ -31,11 +40,36 @@ fn similarity(texts: &[Datum]) -> f32 {
     trigram::similarity(text(&texts[0]), text(&texts[1]))
 }
 
+/// Registers a test and a distance. The argument at `WANTED` is looked for in the other one.
+fn word_operators<const WANTED: usize, const IS_STRICT: bool>(
+    r: &mut Registry,
+    test: &'static str,
+    distance: &'static str,
+) {
+    r.strict(distance, &[Text, Text], Float4, |_, a| Ok(Datum::Float4(1.0 - word_similarity(a, WANTED, IS_STRICT))));
+    r.strict(test, &[Text, Text], Bool, |call, a| {
+        let threshold = similarity_threshold(call.context.session, if IS_STRICT { "%>>" } else { "%>" })?;
+        Ok(Datum::Bool(f64::from(word_similarity(a, WANTED, IS_STRICT)) >= threshold))
+    })
+    .stable();
+}
+
+fn word_similarity(texts: &[Datum], wanted: usize, is_strict: bool) -> f32 {
+    trigram::word_similarity(text(&texts[wanted]), text(&texts[1 - wanted]), is_strict)
+}
+
 pub(super) fn register(r: &mut Registry) {
+    r.strict("word_similarity", &[Text, Text], Float4, |_, a| Ok(Datum::Float4(word_similarity(a, 0, false))));
+    r.strict("strict_word_similarity", &[Text, Text], Float4, |_, a| Ok(Datum::Float4(word_similarity(a, 0, true))));
+    word_operators::<0, false>(r, "<%", "<<->");
+    word_operators::<1, false>(r, "%>", "<->>");
+    word_operators::<0, true>(r, "<<%", "<<<->");
+    word_operators::<1, true>(r, "%>>", "<->>>");
+
     r.strict("similarity", &[Text, Text], Float4, |_, a| Ok(Datum::Float4(similarity(a))));
     r.strict("<->", &[Text, Text], Float4, |_, a| Ok(Datum::Float4(1.0 - similarity(a))));
     r.strict("%", &[Text, Text], Bool, |call, a| {
-        Ok(Datum::Bool(f64::from(similarity(a)) >= similarity_threshold(call.context.session)?))
+        Ok(Datum::Bool(f64::from(similarity(a)) >= similarity_threshold(call.context.session, "%")?))
     })
     .stable();
     r.strict("show_trgm", &[Text], TextArray, |_, a| {
@@ -45,12 +79,12 @@ pub(super) fn register(r: &mut Registry) {
         ))
     });
     r.strict("show_limit", &[], Float4, |call, _| {
-        Ok(Datum::Float4(similarity_threshold(call.context.session)? as f32))
+        Ok(Datum::Float4(similarity_threshold(call.context.session, "%")? as f32))
     })
     .stable();
     r.strict("set_limit", &[Float4], Float4, |call, a| {
         let value = call.text(a, 0);
-        checked(&value)?;
+        checked(THRESHOLD, &value)?;
         call.context.session.asked_settings.ask(THRESHOLD, &value, false);
         Ok(a[0].clone())
     })

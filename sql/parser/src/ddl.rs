@@ -90,6 +90,8 @@ pub struct ForeignKeyConstraint {
 /// `CREATE [UNIQUE] INDEX [CONCURRENTLY] [[IF NOT EXISTS] name] ON table_name [USING method] (columns) …`.
 #[derive(Clone, Debug)]
 pub struct CreateIndex {
+    /// The parameters of each column's operator class.
+    pub class_options: Vec<Vec<SqlOption>>,
     pub unique: bool,
     pub concurrently: bool,
     pub if_not_exists: bool,

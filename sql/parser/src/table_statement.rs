@@ -85,7 +85,10 @@ pub struct ExclusionConstraint {
     pub name: Option<Ident>,
     pub method: Option<Ident>,
     pub elements: Vec<IndexColumn>,
+    /// The parameters of each element's operator class.
+    pub class_options: Vec<Vec<SqlOption>>,
     pub operators: Vec<String>,
+    pub include: Vec<Ident>,
     pub options: Vec<SqlOption>,
     pub predicate: Option<Expr>,
     pub characteristics: Option<ConstraintCharacteristics>,

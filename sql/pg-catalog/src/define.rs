@@ -24,11 +24,15 @@ pub(crate) fn table_name(context: &Context, table: &Arc<Table>, style: Style) ->
 
 /// ` WITH (…)`, or nothing. As in PostgreSQL, a value is quoted unless it is a plain identifier.
 fn with_clause(options: &[(String, String)]) -> String {
+    if options.is_empty() { String::new() } else { format!(" WITH{}", option_list(options)) }
+}
+
+fn option_list(options: &[(String, String)]) -> String {
     let written = options.iter().map(|(name, value)| match value.trim_matches('\'') {
         value if quote_identifier(value) == value => format!("{name}={value}"),
         value => format!("{name}='{value}'"),
     });
-    if options.is_empty() { String::new() } else { format!(" WITH ({})", Vec::from_iter(written).join(", ")) }
+    if options.is_empty() { String::new() } else { format!(" ({})", Vec::from_iter(written).join(", ")) }
 }
 
 fn column_names(table: &Table, column_ids: &[u32]) -> String {

@@ -1,6 +1,7 @@
 //! Builds a table's descriptor from column definitions and constraints.
 
 mod index;
+mod index_method;
 mod like;
 mod locality;
 
@@ -41,6 +42,8 @@ pub(crate) struct TableBuilder<'a> {
     context: Context,
     pub statement: &'a Statement,
     manager: Arc<CatalogManager>,
+    /// Fails while older nodes may read the table.
+    index_method_gate: Result<(), SqlError>,
     /// Names given to indexes and sequences so far.
     taken: Vec<String>,
 }
@@ -58,6 +61,7 @@ pub(crate) fn table_builder<'a>(
         context: ddl.context(),
         statement,
         manager: ddl.node.manager.clone(),
+        index_method_gate: ddl.node.cluster.require(index_method::INDEX_METHODS),
         taken: vec![table.name.clone()],
     }
 }
@@ -300,9 +304,7 @@ impl TableBuilder<'_> {
         let context = sql_functions::FunctionContext { catalog: &catalog, ..functions(&self.context) };
         let rules = Rules::bind(&table, context)?;
         for index in self.table.all_indexes() {
-            for column in index.declared_columns().iter().filter_map(|key| self.table.column_by_id(key.column_id)) {
-                index::check_key_type(column, index.method, index.operator_class(column.id), &self.context)?;
-            }
+            self.check_method(index)?;
             if index.is_checked_afterwards() {
                 ExclusionCheck::bind(&rules, index, context)?;
             }

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use sql_bind::normalize;
 use sql_catalog::definition::StoredDefinition;
-use sql_catalog::pg_catalog::Context;
+use sql_catalog::pg_catalog::{Context, OperatorClass};
 use sql_catalog::{Deferrability, Exclusion, IndexDescriptor, IndexMethod, Table};
 use sql_error::{SqlError, code};
 use sql_parser::ExclusionConstraint;
@@ -23,6 +23,8 @@ const DEFAULT_BUCKET_COUNT: u32 = 16;
 pub(crate) struct IndexDefinition {
     pub name: Option<String>,
     pub elements: Vec<Element>,
+    /// As [`IndexDescriptor::class_options`].
+    pub class_options: Vec<Parameters>,
     /// The INCLUDE columns.
     pub included: Vec<String>,
     pub method: IndexMethod,
@@ -65,6 +67,7 @@ impl IndexDefinition {
         Ok(IndexDefinition {
             name,
             elements: elements(&create.columns),
+            class_options: class_options(&create.columns, &create.class_options)?,
             included: create.include.iter().map(normalize).collect(),
             method,
             options: validated(&create.with, Target::Index(method.name()))?,
@@ -95,11 +98,11 @@ impl IndexDefinition {
 
     /// The index of an EXCLUDE constraint.
     pub fn of_exclusion(exclusion: &ExclusionConstraint) -> Result<Self, SqlError> {
-        let method = exclusion.method.as_ref().map_or("btree".to_owned(), normalize);
+        let method = method_named(exclusion.method.as_ref())?.name().to_owned();
         // Conflicts are checked only from the newer row, so the operators must be commutative.
         let commutative: &[&str] = match &*method {
             "btree" | "hash" => &["="],
-            "gist" | "spgist" => &["=", "<>", "&&", "-|-"],
+            "gist" | "spgist" => &["=", "<>", "&&", "-|-", "~="],
             other => return Err(SqlError::unsupported(format!("EXCLUDE USING {other}"))),
         };
         if let Some(operator) = exclusion.operators.iter().find(|operator| !commutative.contains(&operator.as_str())) {
@@ -109,6 +112,8 @@ impl IndexDefinition {
         Ok(IndexDefinition {
             name: exclusion.name.as_ref().map(normalize),
             elements: elements(&exclusion.elements),
+            class_options: class_options(&exclusion.elements, &exclusion.class_options)?,
+            included: exclusion.include.iter().map(normalize).collect(),
             predicate: exclusion.predicate.as_ref().map(IndexExpression::written),
             constraint: true,
             deferrability: deferrability(exclusion.characteristics)?,
@@ -142,6 +147,7 @@ impl IndexDefinition {
             predicate: index.predicate.map(expr).transpose()?,
             included: index.included.iter().filter_map(|id| Some(table.column_by_id(*id)?.name.clone())).collect(),
             method: index.method,
+            class_options: index.class_options.clone(),
             unique: index.unique,
             nulls_not_distinct: index.nulls_not_distinct,
             constraint: index.constraint,
@@ -190,7 +196,8 @@ pub(crate) fn check_class_schemas(columns: &[ast::IndexColumn], context: &Contex
         if named.is_none() && schema != "pg_catalog" {
             return Err(SqlError::new(code::INVALID_SCHEMA_NAME, format!("schema \"{schema}\" does not exist")));
         }
-        if named != context.extension_of_class(name).map(|extension| extension.schema_id) {
+        let schema_of = |class| context.extension_of_class(class).map(|extension| extension.schema_id);
+        if !OperatorClass::all().any(|class| class.name == *name && schema_of(class) == named) {
             return Err(SqlError::new(code::UNDEFINED_OBJECT, format!("operator class \"{class}\" does not exist")));
         }
     }
@@ -199,26 +206,39 @@ pub(crate) fn check_class_schemas(columns: &[ast::IndexColumn], context: &Contex
 
 /// The access method in USING. Refuses options that the method lacks in PostgreSQL.
 fn method(create: &CreateIndex) -> Result<IndexMethod, SqlError> {
-    let method = match create.using.as_ref().map(|using| using.value.to_lowercase()).as_deref() {
-        None | Some("btree") => return Ok(IndexMethod::Btree),
-        Some("hash") => IndexMethod::Hash,
-        Some("gin") => IndexMethod::Gin,
-        Some("gist") => IndexMethod::Gist,
-        Some(other) => return Err(SqlError::unsupported(format!("an index USING {other}"))),
-    };
-
+    let method = method_named(create.using.as_ref())?;
     let mut orders = create.columns.iter().map(|element| &element.column.options);
     let lacking = match method {
+        IndexMethod::Btree => return Ok(method),
         _ if create.unique => "unique indexes",
-        _ if !create.include.is_empty() => "included columns",
+        IndexMethod::Hash | IndexMethod::Gin | IndexMethod::Brin if !create.include.is_empty() => "included columns",
         _ if orders.any(|order| order.asc.is_some() || order.nulls_first.is_some()) => "ASC/DESC or NULLS options",
-        IndexMethod::Hash if create.columns.len() > 1 => "multicolumn indexes",
-        IndexMethod::Gin | IndexMethod::Gist if create.sharding.is_some() => "hash sharding",
+        IndexMethod::Hash | IndexMethod::Spgist if create.columns.len() > 1 => "multicolumn indexes",
+        _ if method.is_inverted() && create.sharding.is_some() => "hash sharding",
         _ => return Ok(method),
     };
 
     let message = format!("access method \"{}\" does not support {lacking}", method.name());
     Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message))
+}
+
+fn method_named(name: Option<&ast::Ident>) -> Result<IndexMethod, SqlError> {
+    match name.map(|name| name.value.to_lowercase()).as_deref() {
+        None => Ok(IndexMethod::Btree),
+        Some("rtree") => Ok(IndexMethod::Gist),
+        Some(name @ ("hnsw" | "ivfflat")) => Err(SqlError::unsupported(format!("an index USING {name}"))
+            .hint("Omit the index. ORDER BY a distance operator finds the exact nearest neighbors by a scan.")),
+        Some(name) => IndexMethod::named(name)
+            .ok_or_else(|| SqlError::new(code::UNDEFINED_OBJECT, format!("access method \"{name}\" does not exist"))),
+    }
+}
+
+fn class_options(columns: &[ast::IndexColumn], options: &[Vec<ast::SqlOption>]) -> Result<Vec<Parameters>, SqlError> {
+    if options.iter().all(Vec::is_empty) {
+        return Ok(Vec::new());
+    }
+    let classes = elements(columns).into_iter().map(|element| element.operator_class.unwrap_or_default());
+    classes.zip(options).map(|(class, options)| validated(options, Target::Class(&class))).collect()
 }
 
 fn bucket_count(sharding: Option<&HashSharding>) -> Result<Option<u32>, SqlError> {

@@ -21,6 +21,8 @@ pub(crate) enum Target<'a> {
     Column,
     /// An index with this access method.
     Index(&'a str),
+    /// The operator class of this name.
+    Class(&'a str),
 }
 
 /// The values that a parameter takes. Bounds are inclusive.
@@ -104,7 +106,7 @@ fn name_and_value(option: &SqlOption) -> Result<(String, String), SqlError> {
 impl Target<'_> {
     /// The values of a parameter, if this kind of object has it.
     fn values(self, name: &str) -> Option<Values> {
-        use Target::{Column, Index, Table, View};
+        use Target::{Class, Column, Index, Table, View};
 
         Some(match (self, name) {
             (Table | Index("btree" | "hash" | "gist" | "spgist"), "fillfactor") => Integer(10, 100),
@@ -115,6 +117,7 @@ impl Target<'_> {
             (Table, "user_catalog_table")
             | (View, "security_barrier" | "security_invoker")
             | (Index("btree"), "deduplicate_items")
+            | (Index("brin"), "autosummarize")
             | (Index("gin"), "fastupdate") => Boolean,
             (Table, _) => return vacuum_values(name.strip_prefix("toast.").unwrap_or(name)),
             (View, "check_option") => Words(&["local", "cascaded"]),
@@ -122,6 +125,14 @@ impl Target<'_> {
             (Index("btree"), "vacuum_cleanup_index_scale_factor") => Real(0.0, 1e10),
             (Index("gin"), "gin_pending_list_limit") => Integer(64, i32::MAX),
             (Index("gist"), "buffering") => Words(&["on", "off", "auto"]),
+            (Index("brin"), "pages_per_range") => Integer(1, 131_072),
+            (
+                Class("tsvector_ops" | "gist_trgm_ops" | "gist_hstore_ops" | "gist_ltree_ops" | "gist__ltree_ops"),
+                "siglen",
+            ) => Integer(1, 2024),
+            (Class(class), "values_per_range") if class.ends_with("_minmax_multi_ops") => Integer(8, 256),
+            (Class(class), "n_distinct_per_range") if class.ends_with("_bloom_ops") => Real(-1.0, i32::MAX.into()),
+            (Class(class), "false_positive_rate") if class.ends_with("_bloom_ops") => Real(0.0001, 0.25),
             _ => return None,
         })
     }

@@ -24,7 +24,7 @@ mod inverted;
 mod jsonb;
 mod range;
 
-pub use inverted::{Term, terms_of, terms_of_contained, terms_of_key, terms_of_pattern, terms_of_query};
+pub use inverted::{Term, TermKind, TermRange, ordered_term, terms_of};
 
 const ARRAY_SHAPE: u8 = 0;
 const ARRAY_END: u8 = 1;

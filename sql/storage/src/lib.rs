@@ -18,8 +18,7 @@ mod key;
 mod value;
 
 pub use key::{
-    KeyColumn, Term, decode_key, encode_key, is_key_type, key_keeps_value, terms_of, terms_of_contained, terms_of_key,
-    terms_of_pattern, terms_of_query,
+    KeyColumn, Term, TermKind, TermRange, decode_key, encode_key, is_key_type, key_keeps_value, ordered_term, terms_of,
 };
 pub use value::{Decimal, Encoded, RawValue, RowCodec, StoredColumn, StoredValue};
 pub use value::{integer_datum, pack, pack_portable, unpack, unpack_into};

@@ -38,18 +38,75 @@ pub fn similarity(one: &str, other: &str) -> f32 {
     common as f32 / (one.len() + other.len() - common).max(1) as f32
 }
 
+/// Some that every text has which matches a regular expression. Only its start is analyzed, up to the first group,
+/// class, bound or escape.
+pub fn of_regexp(pattern: &str) -> Trigrams {
+    if pattern.contains('|') || pattern.starts_with('*') {
+        return Trigrams::new();
+    }
+
+    let mut required = vec![None];
+    for character in checkpoint::each(pattern.chars()) {
+        // The previous character may be optional. A comment in parentheses can separate it from its quantifier.
+        if "*?{(".contains(character) {
+            required.pop();
+        }
+        required.push(Some(character).filter(|plain| !".^$+*?{([\\".contains(*plain)));
+        if "{([\\".contains(character) {
+            break;
+        }
+    }
+    of_characters(required.into_iter().chain([None]))
+}
+
+/// The greatest similarity between a text and a stretch of another's trigrams. With `whole_words`, the stretch starts
+/// and ends at word boundaries.
+///
+/// As in PostgreSQL the search is greedy: a stretch grows to the right, and never regains what it drops on the left.
+pub fn word_similarity(wanted: &str, text: &str, whole_words: bool) -> f32 {
+    let (wanted, mut sequence) = (of_text(wanted), Vec::new());
+    checkpoint::allocate(text.len() * size_of::<[char; 3]>());
+    for_each_trigram(text.chars().map(Some), |trigram| sequence.push(trigram));
+
+    let first_match = sequence.iter().position(|trigram| wanted.contains(trigram)).unwrap_or(sequence.len());
+    let (mut start, mut best) = (if whole_words { 0 } else { first_match }, 0.0_f32);
+    for (end, last) in sequence.iter().enumerate().skip(first_match) {
+        let may_end = if whole_words { last[2] == ' ' } else { wanted.contains(last) };
+        if !may_end {
+            continue;
+        }
+
+        let (mut distinct, mut common, mut best_here) = (Trigrams::new(), 0, 0.0);
+        for (at, first) in (start..end + 1).zip(&sequence[start..=end]).rev() {
+            checkpoint::step();
+            common += usize::from(distinct.insert(*first) && wanted.contains(first));
+            let share = common as f32 / (wanted.len() + distinct.len() - common) as f32;
+            if share >= best_here && (!whole_words || first[1] == ' ') {
+                (start, best_here) = (at, share);
+            }
+        }
+        best = best.max(best_here);
+    }
+    best
+}
+
 /// `None` stands for any characters.
 fn of_characters(characters: impl Iterator<Item = Option<char>>) -> Trigrams {
+    let mut trigrams = Trigrams::new();
+    for_each_trigram(characters, |trigram| _ = trigrams.insert(trigram));
+    trigrams
+}
+
+fn for_each_trigram(characters: impl Iterator<Item = Option<char>>, mut visit: impl FnMut([char; 3])) {
     const BLANK: Option<char> = Some(' ');
     let folded = |one: char| one.to_lowercase().next().filter(|lower| lower.is_alphanumeric()).unwrap_or(' ');
-    let (mut trigrams, mut last) = (Trigrams::new(), [BLANK; 2]);
+    let mut last = [BLANK; 2];
     for next in checkpoint::each(characters).map(|one| one.map(folded)).chain([BLANK]) {
         if let ([Some(first), Some(second)], Some(third)) = (last, next)
             && [second, third] != [' '; 2]
         {
-            trigrams.insert([first, second, third]);
+            visit([first, second, third]);
         }
         last = if next == BLANK { [BLANK; 2] } else { [last[1], next] };
     }
-    trigrams
 }

@@ -67,7 +67,7 @@ impl Binder<'_> {
         if let Some(by) = Comparison::by_symbol(symbol) {
             return self.compare(by, left, right);
         }
-        if matches!(symbol, "%" | "<->") && left.ty.base.is_string() && right.ty.base.is_string() {
+        if sql_functions::is_trigram_operator(symbol) && left.ty.base.is_string() && right.ty.base.is_string() {
             return self.trigram_operator(symbol, left, right);
         }
         let arithmetic = [Add, Subtract, Multiply, Divide, Modulo, Power].into_iter().find(|op| op.symbol() == symbol);
@@ -83,7 +83,7 @@ impl Binder<'_> {
         self.not_if(negated, call)
     }
 
-    /// `%` or `<->` of strings, which are there where the database has `pg_trgm`.
+    /// A similarity operator of strings, which needs `pg_trgm`.
     fn trigram_operator(&mut self, symbol: &str, left: Expr, right: Expr) -> Result<Expr> {
         let types = [left.ty.base, right.ty.base];
         let Some(extension) = self.context.catalog.extension(self.context.session.database_id, PG_TRGM) else {

@@ -28,12 +28,9 @@ pub(super) fn bind(clause: &OnConflict, target: &Target, binder: &mut Binder<'_>
         }
         found => found?,
     };
-    if let Some(index) = arbiters.iter().find(|index| index.is_checked_afterwards()) {
+    if arbiters.iter().any(|index| !index.deferrability.is_immediate()) {
         let message = "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters";
-        return Err(match index.deferrability.is_immediate() {
-            true => SqlError::unsupported("ON CONFLICT with an exclusion constraint"),
-            false => SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message),
-        });
+        return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
     }
     if named.is_some() {
         let positions = arbiters.iter().flat_map(|index| table.declared_positions(index));
@@ -42,6 +39,10 @@ pub(super) fn bind(clause: &OnConflict, target: &Target, binder: &mut Binder<'_>
 
     if clause.update.is_some() && named.is_none() {
         return Err(SqlError::syntax("ON CONFLICT DO UPDATE requires inference specification or constraint name"));
+    }
+    if clause.update.is_some() && arbiters.iter().any(|index| index.exclusion.is_some()) {
+        let message = "ON CONFLICT DO UPDATE not supported with exclusion constraints";
+        return Err(SqlError::new(code::WRONG_OBJECT_TYPE, message));
     }
     let update = clause.update.as_ref().map(|update| bind_update(update, target, &mut used, binder)).transpose()?;
 

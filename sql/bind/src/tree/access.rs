@@ -68,54 +68,16 @@ pub enum Bound {
 /// An operator that an inverted index serves, with the column on its left.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SearchOperator {
-    /// `@>`
-    Contains,
-    /// `&&`
-    Overlaps,
-    /// `?`
-    HasKey,
-    /// `?|`
-    HasAnyKey,
-    /// `?&`
-    HasAllKeys,
-    /// LIKE
-    Like,
-    /// ILIKE
-    ILike,
-    /// `%`
-    Similar,
-    /// `@@` of a tsvector
-    Matches,
-}
-
-impl SearchOperator {
-    /// Each of them.
-    pub const ALL: [Self; 9] = [
-        Self::Contains,
-        Self::Overlaps,
-        Self::HasKey,
-        Self::HasAnyKey,
-        Self::HasAllKeys,
-        Self::Like,
-        Self::ILike,
-        Self::Similar,
-        Self::Matches,
-    ];
-
-    /// As it is written.
-    pub fn symbol(self) -> &'static str {
-        match self {
-            Self::Contains => "@>",
-            Self::Overlaps => "&&",
-            Self::HasKey => "?",
-            Self::HasAnyKey => "?|",
-            Self::HasAllKeys => "?&",
-            Self::Like => "~~",
-            Self::ILike => "~~*",
-            Self::Similar => "%",
-            Self::Matches => "@@",
-        }
-    }
+    /// A comparison of an ordered column.
+    Compare(Comparison),
+    /// `= ANY` of an ordered column.
+    AnyOf,
+    /// IS NULL of an ordered column. The value is NULL.
+    IsNull,
+    /// LIKE of an ordered column, which is searched for the pattern's prefix.
+    Prefix,
+    /// Another operator that the column's terms serve.
+    Symbol(&'static str),
 }
 
 impl Default for Access {

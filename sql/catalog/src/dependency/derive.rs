@@ -12,9 +12,7 @@ use crate::descriptor::{
     ColumnDescriptor, Descriptor, IndexDescriptor, RoutineDescriptor, RoutineType, TableDescriptor, TypeDescriptor,
     ViewDefinition,
 };
-
-/// Stands for the `pg_trgm` extension in the edges of an index, which stores only the name of its operator class.
-pub(crate) const TRIGRAM_CLASSES: ObjectAddress = ObjectAddress::whole(1);
+use crate::operator_class::OperatorClass;
 
 impl Descriptor {
     /// The dependencies of this object and of its parts.
@@ -165,9 +163,10 @@ impl Collector {
             }
         }
 
-        if index.operator_classes.iter().any(|(_, name)| name.ends_with("_trgm_ops")) {
-            self.add(part, [TRIGRAM_CLASSES], Normal);
-        }
+        // The OID of a class is an alias of its extension.
+        let keys = index.declared_columns().iter().filter_map(|key| table.column_by_id(key.column_id));
+        let classes = keys.filter_map(|column| OperatorClass::needing_extension(index, column));
+        self.add(part, classes.map(|class| ObjectAddress::whole(class.id)), Normal);
     }
 
     fn user_type(&mut self, ty: &TypeDescriptor) {

@@ -37,6 +37,9 @@ pub struct IndexDescriptor {
     /// The operator classes that are not their columns' default ones, by the IDs of those.
     #[serde(rename = "operator_classes", default, skip_serializing_if = "Vec::is_empty")]
     pub operator_classes: Vec<(u32, String)>,
+    /// The parameters of each declared column's operator class; empty if none has any. They are shown, and have no effect.
+    #[serde(rename = "class_options", default, skip_serializing_if = "Vec::is_empty")]
+    pub class_options: Vec<Vec<(String, String)>>,
     /// Whether no two rows may have the same (non-NULL) values.
     #[serde(rename = "unique")]
     pub unique: bool,
@@ -140,8 +143,8 @@ impl IndexDescriptor {
     }
 
     /// The access method that it or its exclusion constraint was declared with.
-    pub fn declared_method(&self) -> &str {
-        self.exclusion.as_ref().map_or(self.method.name(), |exclusion| &exclusion.method)
+    pub fn declared_method(&self) -> IndexMethod {
+        self.exclusion.as_ref().and_then(|exclusion| IndexMethod::named(&exclusion.method)).unwrap_or(self.method)
     }
 
     /// Whether it cannot do without the column of this ID.

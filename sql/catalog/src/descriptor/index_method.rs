@@ -12,15 +12,27 @@ pub enum IndexMethod {
     /// Kept as [`IndexMethod::Btree`] is.
     #[serde(rename = "hash")]
     Hash,
-    /// Inverted: an entry for each element of an array, each scalar of a jsonb, each lexeme of a tsvector, or each trigram of a text. It gives no order.
+    /// Inverted: an entry for each [term](sql_storage::TermKind) of each column. It gives no order.
     #[serde(rename = "gin")]
     Gin,
-    /// Of trigrams and lexemes only, and kept as [`IndexMethod::Gin`] is.
+    /// Inverted, with [combined terms](crate::TableDescriptor::combined_columns).
     #[serde(rename = "gist")]
     Gist,
+    /// Inverted, on one column.
+    #[serde(rename = "spgist")]
+    Spgist,
+    /// Inverted.
+    #[serde(rename = "brin")]
+    Brin,
 }
 
 impl IndexMethod {
+    /// The method of this name.
+    pub fn named(name: &str) -> Option<IndexMethod> {
+        use IndexMethod::{Brin, Btree, Gin, Gist, Hash, Spgist};
+        [Btree, Hash, Gin, Gist, Spgist, Brin].into_iter().find(|method| method.name() == name)
+    }
+
     /// As it stands behind USING.
     pub fn name(self) -> &'static str {
         match self {
@@ -28,12 +40,14 @@ impl IndexMethod {
             IndexMethod::Hash => "hash",
             IndexMethod::Gin => "gin",
             IndexMethod::Gist => "gist",
+            IndexMethod::Spgist => "spgist",
+            IndexMethod::Brin => "brin",
         }
     }
 
     /// Whether a row may have any number of entries.
     pub fn is_inverted(self) -> bool {
-        matches!(self, IndexMethod::Gin | IndexMethod::Gist)
+        !matches!(self, IndexMethod::Btree | IndexMethod::Hash)
     }
 
     /// Its row of `pg_am`.
@@ -43,6 +57,8 @@ impl IndexMethod {
             IndexMethod::Hash => 405,
             IndexMethod::Gin => 2742,
             IndexMethod::Gist => 783,
+            IndexMethod::Spgist => 4000,
+            IndexMethod::Brin => 3580,
         }
     }
 }

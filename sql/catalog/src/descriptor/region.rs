@@ -128,7 +128,7 @@ impl IndexDescriptor {
 
         let TableLocality::ByRow(column_id) = *locality else { return };
         let region = IndexColumn { column_id, descending: false, nulls_first: false };
-        if self.columns.first() != Some(&region) {
+        if self.columns.first() != Some(&region) || self.is_inverted() {
             self.columns.insert(0, region);
             self.implicit_columns = 1;
         }

@@ -1,5 +1,6 @@
 //! Whose catalog it is, and who asks: the objects of one database, and which of them the search path shows.
 
+mod operator_classes;
 mod routines;
 mod statistics;
 mod user_types;

@@ -1,6 +1,7 @@
 //! The functions that look things up in the catalog.
 
 mod describe;
+mod index_maintenance;
 mod lookup;
 mod privilege;
 mod size;
@@ -79,6 +80,7 @@ impl Definition {
             ("pg_encoding_to_char", 0) | ("format_type" | "pg_get_indexdef" | "pg_column_is_updatable", 1) => {
                 Some(PgType::Int4)
             }
+            ("brin_summarize_range", 1) => Some(PgType::Int8),
             ("pg_size_pretty", 0) => Some(PgType::Numeric),
             _ => None,
         }
@@ -119,7 +121,9 @@ const fn fallible(
 
 /// All of them.
 pub fn functions() -> impl Iterator<Item = &'static Definition> {
-    [lookup::FUNCTIONS, describe::FUNCTIONS, privilege::FUNCTIONS, size::FUNCTIONS].into_iter().flatten()
+    [lookup::FUNCTIONS, describe::FUNCTIONS, index_maintenance::FUNCTIONS, privilege::FUNCTIONS, size::FUNCTIONS]
+        .into_iter()
+        .flatten()
 }
 
 /// An argument that is an OID, or the text of one.

@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use super::Catalog;
-use crate::dependency::{DependencyKind, Edge, ObjectAddress, Part, TRIGRAM_CLASSES};
-use crate::descriptor::PG_TRGM;
+use crate::dependency::{DependencyKind, Edge, ObjectAddress, Part};
+use crate::operator_class::OperatorClass;
 
 impl Catalog {
     /// The dependencies on a descriptor and on its parts.
@@ -86,8 +86,9 @@ impl Catalog {
         } else if let Some(ty) = self.type_by_id(id) {
             let array = ty.pg_type().array().map(|array| (array.oid(), Part::ArrayType));
             array.into_iter().chain([(ty.relation_id(), Part::Whole)]).collect()
-        } else if self.extensions.get(&id).is_some_and(|extension| extension.name == PG_TRGM) {
-            vec![(TRIGRAM_CLASSES.descriptor, Part::Whole)]
+        } else if let Some(extension) = self.extensions.get(&id) {
+            let classes = OperatorClass::all().filter(|class| class.extension == Some(&extension.name));
+            classes.map(|class| (class.id, Part::Whole)).collect()
         } else {
             Vec::new()
         }

@@ -145,7 +145,7 @@ fn column(golden: &mut Golden) -> ColumnDescriptor {
 }
 
 fn index(golden: &mut Golden) -> IndexDescriptor {
-    golden.json_variants(variants!(IndexMethod: Btree, Hash, Gin, Gist));
+    golden.json_variants(variants!(IndexMethod: Btree, Hash, Gin, Gist, Spgist, Brin));
     golden.json_variants(variants!(Deferrability: NotDeferrable, InitiallyImmediate, InitiallyDeferred));
 
     let spans = vec![(vec![1], vec![2])];
@@ -159,6 +159,7 @@ fn index(golden: &mut Golden) -> IndexDescriptor {
         included: vec![4],
         method: IndexMethod::Gin,
         operator_classes: vec![(3, "gin_trgm_ops".into())],
+        class_options: Vec::new(),
         unique: true,
         nulls_not_distinct: true,
         constraint: false,
@@ -175,6 +176,8 @@ fn index(golden: &mut Golden) -> IndexDescriptor {
         zone: zone(),
     };
     let options = vec![("fastupdate".into(), "off".into())];
+    let class_options = vec![vec![("siglen".into(), "32".into())]];
+    golden.json("IndexDescriptor, class options", IndexDescriptor { class_options, ..index.clone() });
     golden.json("IndexDescriptor, tuned", IndexDescriptor { options, ..index.clone() });
     let marked = IndexDescriptor {
         is_deferrable_primary: true,

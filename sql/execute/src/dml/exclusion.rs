@@ -1,7 +1,8 @@
 //! The constraints that are checked by looking for other rows: EXCLUDE, and UNIQUE where it is deferrable.
 //!
-//! Their indexes take any row. The search for a row's rivals is as narrow as the first columns make it that are compared by `=`; the
-//! other operators are tried on each row that it finds. With none of the former, every check reads the whole index.
+//! Their indexes take any row. An inverted index is searched by all columns that are compared by `=` and by one that can
+//! overlap. An ordered index is searched by its leading `=` columns, and read whole if it has none. All operators are then
+//! tested on each row found.
 
 use bytes::Bytes;
 use sql_bind::Binder;
@@ -16,7 +17,7 @@ use super::error_detail;
 use super::rules::Rules;
 use super::search::{Search, first_found, values_at};
 use crate::Running;
-use crate::codec::is_indexed;
+use crate::codec::{column_prefix, is_indexed};
 
 /// One such constraint, bound.
 pub struct ExclusionCheck<'r> {
@@ -76,12 +77,8 @@ impl<'r> ExclusionCheck<'r> {
             return Ok(None);
         }
 
-        let mut search = Search::new(table, self.index, &own[..self.equal])?;
-        while let Some((other_key, mut other)) = search.next(running).await? {
-            if other_key == key {
-                continue;
-            }
-
+        let mut search = self.search(key, &row, &own)?;
+        while let Some((_, mut other)) = search.next(running).await? {
             self.rules.compute_virtual(running, &mut other).await?;
             let both = [own.clone(), values_at(&other, &self.positions)].concat();
             if self.conflict.eval(&EvalContext { row: &both, ..running.eval_context() })? == Datum::Bool(true) {
@@ -89,6 +86,25 @@ impl<'r> ExclusionCheck<'r> {
             }
         }
         Ok(None)
+    }
+
+    /// The other rows that may conflict with one, whose values in the index are `own`.
+    fn search(&self, key: Bytes, row: &[Datum], own: &[Datum]) -> Result<Search<'r>, SqlError> {
+        let (table, index) = (&*self.rules.table, self.index);
+        let Some(exclusion) = index.exclusion.as_ref().filter(|_| index.is_inverted()) else {
+            return Search::new(table, index, &own[..self.equal], key);
+        };
+        // A change of a column's type can leave none that overlaps.
+        let Some((equal, column)) = table.combined_columns(index) else {
+            return Search::new(table, index, &[], key);
+        };
+
+        let prefix = column_prefix(table, index, &equal, column, row)?;
+        let ranges = match table.term_kind(index, column).search(&exclusion.operators[column], &own[column]).first() {
+            Some(ranges) => ranges.iter().map(|range| range.after(&prefix)).collect(),
+            None => vec![prefix.into()],
+        };
+        Ok(Search::of_terms(table, index, &ranges, key))
     }
 
     fn error(&self, row: &[Datum], both: &[Datum], context: FunctionContext<'_>) -> SqlError {

@@ -9,6 +9,7 @@ use sql_catalog::{IndexDescriptor, IndexKeys, Table};
 use sql_context::Row;
 use sql_context::memory::PIECE_BYTES;
 use sql_error::SqlError;
+use sql_storage::TermRange;
 use sql_types::Datum;
 use txn::{GetOptions, KeyValue, OwnWrites, ReadKind, ScanRequest, Span};
 
@@ -29,11 +30,15 @@ const FIRST_PAGE_ROWS: u64 = 2;
 const LARGEST_PAGE_ROWS: u64 = 1024;
 const GROWTH: u64 = 8;
 
-/// The rows whose entries in an index begin with some values, after an implicit region.
+/// The rows that some entries of an index lead to.
 pub(super) struct Search<'a> {
     table: &'a Table,
     is_primary: bool,
     scan: IndexScan,
+    /// Read instead of `scan` in an inverted index.
+    terms: PrefixSearch<()>,
+    /// The key of a row that is not wanted.
+    skipped: Bytes,
     page_rows: u64,
     /// The keys of rows that were found in a secondary index and are not fetched yet.
     keys: Vec<Bytes>,
@@ -42,7 +47,8 @@ pub(super) struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
-    pub fn new(table: &'a Table, index: &IndexDescriptor, values: &[Datum]) -> Result<Self, SqlError> {
+    /// For the entries that begin with these values, after an implicit region.
+    pub fn new(table: &'a Table, index: &IndexDescriptor, values: &[Datum], skipped: Bytes) -> Result<Self, SqlError> {
         let any_region = table.regions.iter().take(index.implicit_columns).map(|region| &region.value);
         let prefix = key_prefix(table, index, any_region.chain(values))?;
         let scan = match region_of(table, &prefix).filter(|_| index.implicit_columns > 0) {
@@ -55,14 +61,29 @@ impl<'a> Search<'a> {
             }
         };
 
-        Ok(Search {
+        Ok(Search { is_primary: index.id == table.primary.id, scan, ..Self::of_terms(table, index, &[], skipped) })
+    }
+
+    /// For these parts of an inverted index, in every region. A row may be found more than once.
+    pub fn of_terms(table: &'a Table, index: &IndexDescriptor, ranges: &[TermRange], skipped: Bytes) -> Self {
+        let mut unread = VecDeque::new();
+        let regions = table.regions.iter().map(|region| &region.key[..]);
+        for region in if table.is_regional() { regions.collect() } else { vec![&[][..]] } {
+            let prefix = [&table.keys(index).prefix()[..], region].concat();
+            let keys = ranges.iter().map(|range| range.after(&prefix));
+            unread.extend(keys.map(|keys| (Span { end: keys.end().into(), start: keys.start.into() }, ())));
+        }
+
+        Search {
             table,
-            is_primary: index.id == table.primary.id,
-            scan,
+            is_primary: false,
+            scan: IndexScan::default(),
+            terms: PrefixSearch { unread },
+            skipped,
             page_rows: FIRST_PAGE_ROWS,
             keys: Vec::new(),
             rows: VecDeque::new(),
-        })
+        }
     }
 
     /// The next row, with its key.
@@ -72,11 +93,16 @@ impl<'a> Search<'a> {
                 return Ok(Some((key, decode_row(self.table, &value)?)));
             }
 
+            self.keys.retain(|key| *key != self.skipped);
             if !self.keys.is_empty() {
                 let options = GetOptions { kind: ReadKind::Constraint, ..GetOptions::default() };
                 let values = running.transaction.get_within(&self.keys, options, PIECE_BYTES).await?;
                 self.rows
                     .extend(self.keys.drain(..values.len()).zip(values).filter_map(|(key, value)| Some((key, value?))));
+                continue;
+            }
+            if let Some(entries) = self.terms.next(running).await? {
+                self.keys.extend(entries.iter().map(|((), entry)| row_key_of_entry(self.table, &entry.value)));
                 continue;
             }
             if self.scan.is_done() {
@@ -87,7 +113,8 @@ impl<'a> Search<'a> {
             let page = self.scan.next(&running.transaction, self.page_rows, PIECE_BYTES as u64).await?;
             self.page_rows = LARGEST_PAGE_ROWS.min(self.page_rows * GROWTH);
             if self.is_primary {
-                self.rows.extend(page.into_iter().map(|row| (row.key, row.value)));
+                self.rows
+                    .extend(page.into_iter().filter(|row| row.key != self.skipped).map(|row| (row.key, row.value)));
             } else {
                 self.keys.extend(page.iter().map(|entry| row_key_of_entry(self.table, &entry.value)));
             }

@@ -13,6 +13,7 @@ use sql_error::{SqlError, code};
 use sql_types::Datum;
 use txn::{LockStrength, Transaction};
 
+use super::exclusion::ExclusionCheck;
 use super::member::PerTable;
 use super::pending::Pending;
 use super::policies::RowCheck;
@@ -26,7 +27,7 @@ use regions::RegionalConflicts;
 
 pub(super) struct OnConflict {
     table: Arc<Table>,
-    /// The OIDs of the unique indexes that decide.
+    /// The OIDs of the unique indexes and exclusion constraints that decide.
     arbiters: Vec<u32>,
     /// None for DO NOTHING.
     update: Option<Update>,
@@ -90,6 +91,13 @@ impl OnConflict {
         pending: &mut Pending,
     ) -> Result<Option<Row>, SqlError> {
         let Some((old_key, old)) = self.find_conflict(running, rules, &row).await? else {
+            for index in self.table.indexes.iter().filter(|index| index.exclusion.is_some() && self.is_arbiter(index)) {
+                let check = ExclusionCheck::bind(rules, index, running.functions())?;
+                if Box::pin(check.first_violation(running, vec![(Bytes::new(), row.clone())])).await?.is_some() {
+                    return Ok(None);
+                }
+            }
+
             pending.touch(&row_key(&self.table, &row)?)?;
             Writer::new(running, rules, pending).insert(std::slice::from_ref(&row)).await?;
             return Ok(Some(row));

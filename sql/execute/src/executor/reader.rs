@@ -14,14 +14,14 @@ use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use futures::future::try_join_all;
-use sql_bind::tree::{Path, Scan};
+use sql_bind::tree::Scan;
 use sql_catalog::{EntryColumns, IndexKeys, Table};
 use sql_context::memory::PIECE_BYTES;
 use sql_error::{SqlError, code};
 use sql_types::Datum;
 use txn::{GetOptions, KeyValue, LockStrength, OwnWrites, ReadKind, ScanRequest, Transaction};
 
-use super::inverted::Intersection;
+use super::inverted::{Intersection, may_repeat_rows};
 use super::spans::Span;
 use super::{Execution, Result};
 use crate::codec::{possible_span, row_key_of_entry};
@@ -100,7 +100,7 @@ impl<'p> Reader<'p> {
         }
         let is_skipping = run.skipping.iter().any(|id| scan.position(*id).is_some());
         let is_one_intersection = spans.is_empty() && (searches.len() == 1 || access.paths.len() == 1);
-        let is_search = access.paths.iter().any(Path::is_search) && !is_one_intersection;
+        let is_search = may_repeat_rows(table, &access.paths) && !is_one_intersection;
         Ok(Reader {
             kind: if is_skipping { ReadKind::Unverified } else { ReadKind::Snapshot },
             table,

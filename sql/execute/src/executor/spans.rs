@@ -1,5 +1,7 @@
 //! The keys that an access path comes to, once its values are known.
 
+mod search;
+
 use std::cmp::Ordering;
 
 use sql_bind::tree::{Bound, Comparison, Equal, EvalContext, Expr, Op, Path, Scan};
@@ -8,10 +10,10 @@ use sql_context::interrupt::guarded;
 use sql_functions::{FunctionContext, like_prefix};
 use sql_types::{CastContext, Datum, PgType, TypeSettings, cast};
 
-use super::inverted::{Intersection, Requirement, requirements};
+use super::inverted::Intersection;
 use super::{Execution, Result};
-use crate::codec::{check_sortable, is_possible, put_key, term_prefix};
-use crate::regional::{home, region_of};
+use crate::codec::{check_sortable, is_possible, put_key};
+use crate::regional::region_of;
 
 /// More spans than these take longer one by one than all that lies between them is likely to; unless the table is known to have so many
 /// rows for each.
@@ -84,37 +86,6 @@ impl<'p> Execution<'p> {
             is_joined
         });
         Ok((spans, searches))
-    }
-
-    /// Adds the spans of a search of an inverted index, or returns the intersections that find its rows: one for each
-    /// region, the gateway's last.
-    async fn search(&mut self, table: &Table, path: &'p Path, spans: &mut Vec<Span>) -> Result<Vec<Intersection>> {
-        let mut required = Vec::new();
-        for bound in &path.bounds {
-            if let Bound::Search(column, operator, value) = bound {
-                let value = self.eval(value).await?;
-                required.extend(guarded(|| requirements(*column, *operator, &value, &self.running.view))?);
-            }
-        }
-
-        let mut prefixes = self.prefixes(table, path).await?;
-        let home = home(self.running, table);
-        prefixes.sort_by_key(|prefix| (region_of(table, prefix).map(|(region, _)| region) == home, prefix.clone()));
-        prefixes.dedup();
-
-        match &required[..] {
-            [] => {
-                let start = table.keys(&table.primary).prefix();
-                spans.push(Span { index: None, end: Some(successor(&start)), start });
-            }
-            [Requirement { column, terms, needed: 1 }] => {
-                let starts =
-                    prefixes.iter().flat_map(|prefix| terms.iter().map(|term| term_prefix(prefix, *column, term)));
-                spans.extend(starts.map(|start| Span { index: path.index, start, end: None }));
-            }
-            _ => return Ok(prefixes.iter().map(|prefix| Intersection::new(prefix, &required)).collect()),
-        }
-        Ok(Vec::new())
     }
 
     /// A key for each combination of the values of a path's fixed columns.
@@ -195,11 +166,7 @@ impl<'p> Execution<'p> {
             let compared = match bound {
                 Bound::NotNull | Bound::Search(..) => continue,
                 Bound::Compare(by, values) => vec![(*by, self.eval_all(values).await?)],
-                Bound::Like(pattern) => {
-                    let prefix = like_prefix(self.eval(pattern).await?.as_str().unwrap_or_default());
-                    let end = text_above(&prefix).map(|end| (Comparison::Less, vec![Datum::Text(end)]));
-                    end.into_iter().chain([(Comparison::GreaterOrEqual, vec![Datum::Text(prefix)])]).collect()
-                }
+                Bound::Like(pattern) => like_bounds(&self.eval(pattern).await?),
             };
             for (by, values) in compared {
                 if values[0].is_null() {
@@ -281,6 +248,13 @@ pub(super) fn put_value(
 /// The least key above all that begin with this one.
 fn successor(key: &[u8]) -> Vec<u8> {
     kv_types::keys::prefix_end(key).into()
+}
+
+/// Comparisons that hold for every text that is LIKE a pattern.
+fn like_bounds(pattern: &Datum) -> Vec<(Comparison, Vec<Datum>)> {
+    let prefix = like_prefix(pattern.as_str().unwrap_or_default());
+    let end = text_above(&prefix).map(|end| (Comparison::Less, vec![Datum::Text(end)]));
+    end.into_iter().chain([(Comparison::GreaterOrEqual, vec![Datum::Text(prefix)])]).collect()
 }
 
 /// A text above all that begin with this one, if there is a near one.

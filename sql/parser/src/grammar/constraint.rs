@@ -87,7 +87,7 @@ impl Grammar<'_, '_> {
         self.advance();
         let method = self.behind("using", Self::name)?;
         let pairs = self.tuple(|grammar| {
-            let element = grammar.index_column()?;
+            let element = grammar.index_element()?;
             grammar.expect("with")?;
             match &grammar.operator_name()?[..] {
                 [symbol] => Ok((element, symbol.clone())),
@@ -100,15 +100,18 @@ impl Grammar<'_, '_> {
                 )),
             }
         })?;
-        let (elements, operators) = pairs.into_iter().unzip();
-        self.refuse("include", "INCLUDE in an exclusion constraint")?;
+        let ((elements, class_options), operators) = pairs.into_iter().unzip();
+        let include = self.behind("include", |grammar| grammar.tuple(Self::name))?.unwrap_or_default();
         let options = self.behind("with", Self::storage_parameters)?.unwrap_or_default();
+        self.behind("using index tablespace", Self::default_tablespace)?;
         let predicate = self.behind("where", |grammar| grammar.parenthesized(Self::expression))?;
         Ok(ExclusionConstraint {
             name,
             method,
             elements,
+            class_options,
             operators,
+            include,
             options,
             predicate,
             characteristics: self.characteristics()?,
@@ -153,7 +156,9 @@ impl Grammar<'_, '_> {
             sharding: self.sharding()?,
             include: self.behind("include", |grammar| grammar.tuple(Self::name))?.unwrap_or_default(),
             with: self.behind("with", Self::storage_parameters)?.unwrap_or_default(),
-            characteristics: self.characteristics()?,
+            characteristics: self
+                .behind("using index tablespace", Self::default_tablespace)
+                .and_then(|_| self.characteristics())?,
         })
     }
 

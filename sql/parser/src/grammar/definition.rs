@@ -25,14 +25,14 @@ impl Grammar<'_, '_> {
         self.expect("on")?;
         let (table_name, using) = (self.table_name()?, self.behind("using", Self::name)?);
 
-        let columns = self.tuple(Self::index_column)?;
+        let (columns, class_options) = self.tuple(Self::index_element)?.into_iter().unzip();
         let sharding = self.sharding()?;
         let include = self.behind("include", |grammar| grammar.tuple(Self::name))?.unwrap_or_default();
         let sharding = if sharding.is_some() { sharding } else { self.sharding()? };
         let nulls_not_distinct = self.nulls_distinct()? == Some(false);
         let with = self.behind("with", Self::storage_parameters)?.unwrap_or_default();
         let sharding = if sharding.is_some() { sharding } else { self.sharding()? };
-        self.refuse("tablespace", "TABLESPACE for an index")?;
+        self.behind("tablespace", Self::default_tablespace)?;
         let predicate = self.behind("where", Self::expression)?;
 
         let index = CreateIndex {
@@ -43,6 +43,7 @@ impl Grammar<'_, '_> {
             table_name,
             using,
             columns,
+            class_options,
             sharding,
             include,
             nulls_not_distinct,
@@ -52,8 +53,25 @@ impl Grammar<'_, '_> {
         Ok(TableStatement::CreateIndex(Box::new(index)).into())
     }
 
-    /// `{column | call | (expression)} [COLLATE name] [operator class] [ASC | DESC] [NULLS {FIRST | LAST}]`.
+    /// The name of a tablespace, of which there is only one.
+    pub(super) fn default_tablespace(&mut self) -> Result<()> {
+        let name = self.name()?.value;
+        if name.eq_ignore_ascii_case("pg_default") {
+            return Ok(());
+        }
+        Err(SqlError::new(sql_error::code::UNDEFINED_OBJECT, format!("tablespace \"{name}\" does not exist")))
+    }
+
+    /// An index element without parameters.
     pub(super) fn index_column(&mut self) -> Result<IndexColumn> {
+        match self.index_element()? {
+            (column, options) if options.is_empty() => Ok(column),
+            _ => Err(SqlError::syntax("operator class parameters are not allowed here")),
+        }
+    }
+
+    /// `{column | call | (expression)} [COLLATE name] [class [(parameter, …)]] [ASC | DESC] [NULLS {FIRST | LAST}]`.
+    pub(super) fn index_element(&mut self) -> Result<(IndexColumn, Vec<SqlOption>)> {
         let is_call =
             self.category().is_some_and(|kind| kind != Category::Reserved) && matches!(self.peek_nth(1), "(" | ".");
         let mut expr = match self.at("(") || is_call || self.at_special_call() {
@@ -65,12 +83,16 @@ impl Grammar<'_, '_> {
         }
         let has_class = self.at_name() && !self.at("nulls first") && !self.at("nulls last");
         let operator_class = has_class.then(|| self.qualified_name()).transpose()?;
+        let options = if has_class && self.at("(") { self.storage_parameters()? } else { Vec::new() };
         let asc = self.parser.parse_asc_desc();
-        Ok(IndexColumn { column: self.with_nulls(expr, asc), operator_class })
+        Ok((IndexColumn { column: self.with_nulls(expr, asc), operator_class }, options))
     }
 
     /// `[USING HASH [WITH (bucket_count = n)]]` after the columns of a key or an index.
     pub(super) fn sharding(&mut self) -> Result<Option<HashSharding>> {
+        if self.at("using index tablespace") {
+            return Ok(None);
+        }
         self.refuse("using index", "USING INDEX")?;
         let Some(method) = self.behind("using", Self::name)? else { return Ok(None) };
         if !method.value.eq_ignore_ascii_case("hash") {

@@ -64,9 +64,10 @@ fn key(context: &Context, table: &Table, index: &IndexDescriptor, style: Style) 
     let elements = keys.iter().zip(&exclusion.operators).map(|(key, operator)| format!("{key} WITH {operator}"));
     let condition = predicate(table, index).map(|condition| Printer(context).styled(condition, Some(table), style));
     format!(
-        "EXCLUDE USING {} ({}){}{}{deferral}",
+        "EXCLUDE USING {} ({}){}{}{}{deferral}",
         exclusion.method,
         Vec::from_iter(elements).join(", "),
+        include_clause(table, index),
         with_clause(&index.options),
         condition.map(|condition| format!(" WHERE ({condition})")).unwrap_or_default(),
     )

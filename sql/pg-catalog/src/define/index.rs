@@ -3,19 +3,19 @@
 use std::sync::Arc;
 
 use sql_catalog::definition::{NodeKind, Root, StoredDefinition, Tree};
-use sql_catalog::pg_catalog::Context;
 use sql_catalog::pg_catalog::context::index_columns;
+use sql_catalog::pg_catalog::{Context, OperatorClass};
 use sql_catalog::{IndexColumn, IndexDescriptor, Table};
 use sql_context::names::quote_identifier;
 
-use super::{column_names, table_name, with_clause};
+use super::{column_names, option_list, table_name, with_clause};
 use crate::Printer;
 use crate::deparse::{Style, sort_order};
 
 /// The whole statement.
 pub(crate) fn definition(context: &Context, table: &Arc<Table>, index: &IndexDescriptor, style: Style) -> String {
     let name = table_name(context, table, style);
-    format!("{} {name} USING {} {}", head(index), index.declared_method(), body(context, table, index, style))
+    format!("{} {name} USING {} {}", head(index), index.declared_method().name(), body(context, table, index, style))
 }
 
 /// The condition of a partial index.
@@ -53,12 +53,17 @@ pub(super) fn body(context: &Context, table: &Table, index: &IndexDescriptor, st
 
 /// Each key with its collation, operator class and order, unless those are the defaults.
 pub(super) fn keys(context: &Context, table: &Table, index: &IndexDescriptor, style: Style) -> Vec<String> {
-    let key = |part: &IndexColumn| {
-        let (key, collate) = Printer(context).index_key(table, table.column_by_id(part.column_id)?, style);
-        let class = index.operator_class(part.column_id).map(|name| format!(" {}", context.class_display_name(name)));
+    let key = |(place, part): (usize, &IndexColumn)| {
+        let column = table.column_by_id(part.column_id)?;
+        let (key, collate) = Printer(context).index_key(table, column, style);
+
+        let options = index.class_options.get(place).map(|options| option_list(options)).unwrap_or_default();
+        let is_shown = index.operator_class(column.id).is_some() || !options.is_empty();
+        let class = is_shown.then(|| OperatorClass::of_column(index, column).ok()).flatten();
+        let class = class.map(|class| format!(" {}{options}", context.class_display_name(class)));
         Some(key + &collate + &class.unwrap_or_default() + sort_order(part.descending, part.nulls_first))
     };
-    index.declared_columns().iter().filter_map(key).collect()
+    index.declared_columns().iter().enumerate().filter_map(key).collect()
 }
 
 pub(super) fn include_clause(table: &Table, index: &IndexDescriptor) -> String {

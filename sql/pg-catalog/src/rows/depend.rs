@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use sql_catalog::Catalog;
 use sql_catalog::dependency::{DependencyKind, ObjectAddress, Part};
-use sql_catalog::pg_catalog::{Context, OF_TRIGRAMS, SystemTable};
+use sql_catalog::pg_catalog::{Context, SystemTable};
 use sql_context::Row;
 use sql_types::PgType;
 
@@ -45,11 +45,9 @@ pub(super) fn pg_depend(table: &SystemTable, context: &Context) -> Vec<Row> {
     for ty in context.composites() {
         push(("pg_class", ty.relation_id(), 0), ("pg_type", ty.id, 0), 'i');
     }
-    for (id, name, _) in OF_TRIGRAMS {
-        if let Some(extension) = context.extension_of_class(name) {
-            push(("pg_opclass", id, 0), ("pg_extension", extension.id, 0), 'e');
-            push(("pg_opfamily", id, 0), ("pg_extension", extension.id, 0), 'e');
-        }
+    for (class, extension) in context.extension_classes() {
+        push(("pg_opclass", class.id, 0), ("pg_extension", extension.id, 0), 'e');
+        push(("pg_opfamily", class.id, 0), ("pg_extension", extension.id, 0), 'e');
     }
     rows.finish()
 }

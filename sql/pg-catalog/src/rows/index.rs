@@ -52,7 +52,13 @@ pub(super) fn pg_index(table: &SystemTable, context: &Context, selection: &Selec
                 int2(if part.descending { DESCENDING } else { 0 } | if part.nulls_first { NULLS_FIRST } else { 0 })
             });
             let class = |column: &ColumnDescriptor| {
-                OperatorClass::find(index.method, column.ty, index.operator_class(column.id))
+                // An exclusion constraint may be without `btree_gist`.
+                let is_listed =
+                    |class: &&OperatorClass| class.extension.is_none() || context.extension_of_class(class).is_some();
+                OperatorClass::of_column(index, column)
+                    .ok()
+                    .filter(is_listed)
+                    .or_else(|| OperatorClass::find(sql_catalog::IndexMethod::Btree, column.ty, None).ok())
                     .map_or(0, |class| class.id)
             };
             rows.push([

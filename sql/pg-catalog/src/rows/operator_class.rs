@@ -1,37 +1,39 @@
 //! `pg_opclass` and `pg_opfamily`.
 
-use sql_catalog::pg_catalog::OF_TRIGRAMS;
 use sql_context::Row;
-use sql_types::PgType;
+use sql_types::Datum;
 
 use super::{Context, Rows, SystemTable, oid, text};
 
 pub(super) fn pg_opclass(table: &SystemTable, context: &Context) -> Vec<Row> {
-    let mut rows =
-        Rows::new(table, ["oid", "opcmethod", "opcname", "opcnamespace", "opcowner", "opcfamily", "opcintype"]);
-    for (id, name, method) in OF_TRIGRAMS {
-        if let Some(extension) = context.extension_of_class(name) {
-            rows.push([
-                oid(id),
-                oid(method.oid()),
-                text(name),
-                oid(extension.schema_id),
-                oid(extension.owner),
-                oid(id),
-                oid(PgType::Text.oid()),
-            ]);
-        }
+    let names = ["oid", "opcmethod", "opcname", "opcnamespace", "opcowner", "opcfamily", "opcintype", "opcdefault"];
+    let mut rows = Rows::new(table, names);
+    for (class, extension) in context.extension_classes() {
+        rows.push([
+            oid(class.id),
+            oid(class.method),
+            text(&*class.name),
+            oid(extension.schema_id),
+            oid(extension.owner),
+            oid(class.id),
+            oid(class.input),
+            Datum::Bool(class.is_default),
+        ]);
     }
     rows.finish()
 }
 
-/// Each class of `pg_trgm` is a family by itself, under the same OID.
+/// Each class of an extension is a family by itself, under the same OID.
 pub(super) fn pg_opfamily(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows = Rows::new(table, ["oid", "opfmethod", "opfname", "opfnamespace", "opfowner"]);
-    for (id, name, method) in OF_TRIGRAMS {
-        if let Some(extension) = context.extension_of_class(name) {
-            rows.push([oid(id), oid(method.oid()), text(name), oid(extension.schema_id), oid(extension.owner)]);
-        }
+    for (class, extension) in context.extension_classes() {
+        rows.push([
+            oid(class.id),
+            oid(class.method),
+            text(&*class.name),
+            oid(extension.schema_id),
+            oid(extension.owner),
+        ]);
     }
     rows.finish()
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sql_catalog::pg_catalog::context::{index_columns, listed_columns, shown_columns, shown_indexes, system_schema_id};
 use sql_catalog::pg_catalog::{Context, SystemTable};
-use sql_catalog::{ColumnDescriptor, FIRST_INDEX_ID, IndexMethod, SUPERUSER_OID, Table};
+use sql_catalog::{ColumnDescriptor, FIRST_INDEX_ID, SUPERUSER_OID, Table};
 use sql_context::Row;
 use sql_types::Datum;
 
@@ -154,11 +154,7 @@ fn classes<'c>(context: &'c Context, selection: &Selection) -> Vec<Class<'c>> {
             name: &index.name,
             schema_id: table.schema_id,
             owner: table.owner,
-            access_method: match index.declared_method() {
-                "hash" => IndexMethod::Hash.oid(),
-                "gist" | "spgist" => IndexMethod::Gist.oid(),
-                _ => index.method.oid(),
-            },
+            access_method: index.declared_method().oid(),
             kind: 'i',
             columns: index.declared_columns().len() + index.included.len(),
             checks: 0,

@@ -9,7 +9,7 @@ mod extended;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use sql_bind::tree::{Bound, ColumnId, Columns, Comparison, Equal, Expr, Node, Op, Path, Rel, Scan};
+use sql_bind::tree::{Bound, ColumnId, Columns, Comparison, Equal, Expr, Node, Op, Path, Rel, Scan, SearchOperator};
 use sql_catalog::ColumnStatistics;
 use sql_error::stack::level;
 use sql_types::{Datum, compare};
@@ -169,7 +169,7 @@ impl<'a> Analyzed<'a> {
 /// How many rows a path leads to; `None` where statistics do not tell.
 pub(crate) fn rows_of_path(scan: &Scan, path: &Path) -> Option<f64> {
     let (mut rows, index) = (scan.statistics.as_ref()?.rows as f64, path.index_in(&scan.table));
-    if index.predicate.is_some() || path.is_search() {
+    if index.predicate.is_some() {
         return None;
     }
     let column = |at: usize| Column::of(scan, scan.table.position_of_id(index.columns.get(at)?.column_id)?);
@@ -185,6 +185,10 @@ pub(crate) fn rows_of_path(scan: &Scan, path: &Path) -> Option<f64> {
         }
     }
     rows *= extended::all_equal([scan], fixed);
+    if path.is_search() {
+        return Some(rows * searched_fraction(path, |at| column(index.implicit_columns + at))?);
+    }
+
     let mut bounds = Vec::new();
     for bound in &path.bounds {
         match bound {
@@ -194,6 +198,23 @@ pub(crate) fn rows_of_path(scan: &Scan, path: &Path) -> Option<f64> {
         }
     }
     Some(if bounds.is_empty() { rows } else { rows * column(path.equal.len())?.within(&bounds) })
+}
+
+/// The fraction of the rows that a search of an inverted index finds, if it only compares ordered columns.
+fn searched_fraction<'a>(path: &Path, column: impl Fn(usize) -> Option<Column<'a>>) -> Option<f64> {
+    let mut fraction = 1.0;
+    let mut bounds = BTreeMap::<usize, Vec<_>>::new();
+    for bound in &path.bounds {
+        let Bound::Search(at, operator, value) = bound else { continue };
+        match operator {
+            SearchOperator::Compare(Comparison::Equal) => fraction *= column(*at)?.equal(value.as_const()),
+            SearchOperator::Compare(by) => bounds.entry(*at).or_default().push((*by, value)),
+            SearchOperator::AnyOf => fraction *= column(*at)?.among(value),
+            SearchOperator::IsNull => fraction *= column(*at)?.statistics.null_fraction,
+            SearchOperator::Prefix | SearchOperator::Symbol(_) => return None,
+        }
+    }
+    bounds.iter().try_fold(fraction, |fraction, (at, bounds)| Some(fraction * column(*at)?.within(bounds)))
 }
 
 impl<'a> Column<'a> {

@@ -15,6 +15,7 @@
 //! The path that fixes most is taken, unless statistics say that another reads far less. They may be old, so they overrule nothing narrowly.
 
 mod regions;
+mod search;
 
 use sql_bind::tree::{Access, Bound, Comparison, Equal, Expr, Op, Path, Scan, SearchOperator, SubqueryKind, Traits};
 use sql_catalog::{ColumnStatistics, IndexColumn};
@@ -95,7 +96,6 @@ pub(super) fn is_wide(scan: &Scan, path: &Path) -> bool {
         Equal::Value(value) | Equal::Any(value) | Equal::Rows(value) => is_known(value),
         Equal::Null | Equal::Region(_) => true,
     };
-    let is_bounded = |bound: &Bound| matches!(bound, Bound::Compare(_, values) if values.iter().all(is_known));
     let Some(table) = scan.statistics.as_ref().filter(|_| path.index.is_some()) else { return false };
 
     // Counts alone cannot tell a rare value or a short range from an average one.
@@ -104,7 +104,14 @@ pub(super) fn is_wide(scan: &Scan, path: &Path) -> bool {
         !matches!(path.equal.get(at), Some(Equal::Null | Equal::Region(_)))
             && column.is_some_and(ColumnStatistics::lacks_values)
     };
-    let used_columns = path.equal.len() + usize::from(!path.bounds.is_empty());
+    let is_bounded = |bound: &Bound| match bound {
+        Bound::Compare(_, values) => values.iter().all(is_known),
+        Bound::Search(column, _, value) => {
+            is_known(value) && !is_guessed((path.equal.len(), &path.index_in(&scan.table).declared_columns()[*column]))
+        }
+        Bound::Like(_) | Bound::NotNull => false,
+    };
+    let used_columns = path.equal.len() + usize::from(!path.bounds.is_empty() && !path.is_search());
 
     path.equal.iter().all(is_fixed)
         && !path.index_in(&scan.table).columns.iter().take(used_columns).enumerate().any(is_guessed)
@@ -130,7 +137,7 @@ fn best_path(scan: &Scan, conditions: &[&Expr]) -> (Path, Vec<usize>) {
     let usable = (0..scan.table.indexes.len()).filter(|index| scan.is_covered(&scan.table.indexes[*index], conditions));
     let secondary = usable.filter_map(|index| match scan.table.indexes[index].is_inverted() {
         true if scan.table.has_deep_jsonb(&scan.table.indexes[index]) => None,
-        true => search(scan, index, conditions).map(|path| (path, Vec::new())),
+        true => search::path(scan, index, conditions).map(|path| (path, Vec::new())),
         false => Some(path_along(scan, Some(index), conditions)),
     });
     secondary.fold(path_along(scan, None, conditions), |best, next| {
@@ -151,30 +158,13 @@ fn score(scan: &Scan, path: &Path) -> (bool, usize, usize, usize, bool, bool) {
     let single = columns.iter().filter(|equal| matches!(equal, Equal::Value(_))).count();
     let nulls = columns.iter().filter(|equal| matches!(equal, Equal::Null)).count();
     let is_partial = path.index_in(&scan.table).predicate.is_some();
-    // A search counts as a list of values does.
-    let fixed = columns.len() - nulls + usize::from(path.is_search());
+    // A search counts as a list of values does, unless it only bounds ordered columns.
+    let is_selective = |bound: &Bound| {
+        use SearchOperator::{AnyOf, Compare, Symbol};
+        matches!(bound, Bound::Search(_, Symbol(_) | AnyOf | Compare(Comparison::Equal), _))
+    };
+    let fixed = columns.len() - nulls + usize::from(path.bounds.iter().any(is_selective));
     (path.is_unique(&scan.table), fixed, single, path.bounds.len().min(2) + nulls, is_partial, has_region)
-}
-
-/// The search of an inverted index for all conditions that it serves.
-fn search(scan: &Scan, index: usize, conditions: &[&Expr]) -> Option<Path> {
-    let bounds = conditions.iter().filter_map(|condition| {
-        let (Op::Call(function), [left, right]) = (&condition.op, &condition.args[..]) else { return None };
-        let (symbol, key, value) = match function.name {
-            "<@" => ("@>", right, left),
-            symbol @ ("&&" | "%" | "@@") if is_value(scan, left) => (symbol, right, left),
-            other => (other, left, right),
-        };
-        let operator = SearchOperator::ALL.into_iter().find(|operator| operator.symbol() == symbol)?;
-        if operator == SearchOperator::Matches && key.ty.base != PgType::TsVector {
-            return None;
-        }
-        let column =
-            scan.table.indexes[index].declared_columns().iter().position(|part| as_key(scan, part, key).is_some())?;
-        is_value(scan, value).then(|| Bound::Search(column, operator, value.clone()))
-    });
-    let equal = Vec::from_iter(scan.table.is_regional().then(|| regions::choose(scan, conditions).0));
-    Some(Path { index: Some(index), equal, bounds: bounds.collect() }).filter(Path::is_search)
 }
 
 fn path_along(scan: &Scan, index: Option<usize>, conditions: &[&Expr]) -> (Path, Vec<usize>) {
@@ -229,6 +219,7 @@ fn as_key(scan: &Scan, part: &IndexColumn, expr: &Expr) -> Option<bool> {
         (Op::Cast(_), Some(Int2 | Int4), Int4 | Int8 | Numeric | Float8)
         | (Op::Cast(_), Some(Int8), Numeric)
         | (Op::Cast(_), Some(Date), Timestamp | TimestampTz)
+        | (Op::Cast(_), Some(PgType::Cidr), PgType::Inet)
         | (Op::Cast(_), Some(Varchar), Text)
             if expr.ty.typmod < 0 =>
         {

@@ -40,7 +40,7 @@ visit_fields! {
         ids: [id: Own, index_id: Own, parent: Reference],
         nested: [],
         plain: [is_deferrable_primary, is_clustered, is_replica_identity,
-            name, columns, implicit_columns, included, method, operator_classes, unique, nulls_not_distinct,
+            name, columns, implicit_columns, included, method, operator_classes, class_options, unique, nulls_not_distinct,
             constraint, deferrability, exclusion, predicate, bucket_count, options, partitions, zone]
     }
     CheckDescriptor { ids: [id: Own], nested: [expression], plain: [name, not_valid, no_inherit, only_inherited] }

@@ -6,7 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use sql_catalog::dependency::{Edge, Part};
-use sql_catalog::{Descriptor, FIRST_USER_ID, PG_TRGM, TableDescriptor, TypeDefinition};
+use sql_catalog::pg_catalog::OperatorClass;
+use sql_catalog::{Descriptor, FIRST_USER_ID, TableDescriptor, TypeDefinition};
 use sql_error::{SqlError, code};
 
 use super::draft::{Draft, contents_of, database_of, describe, is_relation};
@@ -71,10 +72,10 @@ fn needed_by(draft: &Draft<'_>, object: &Descriptor) -> Vec<u32> {
     needed.extend(stored_functions(draft, object));
 
     if let Descriptor::Table(table) = object
-        && table.indexes.iter().flat_map(|index| &index.operator_classes).any(|(_, name)| name.ends_with("_trgm_ops"))
         && let Some(database) = database_of(draft.source, table.id)
     {
-        needed.extend(draft.source.extension(database, PG_TRGM).map(|extension| extension.id));
+        let classes = Vec::from_iter(OperatorClass::all().filter(|class| needed.contains(&class.id)));
+        needed.extend(classes.iter().filter_map(|class| Some(draft.source.extension(database, class.extension?)?.id)));
     }
     needed
 }

@@ -48,10 +48,10 @@ pub(super) fn with_persistence(
 
 /// Applies `SET (…)` or `RESET (…)` to an index.
 pub(super) fn tune_index(index: &mut IndexDescriptor, change: &TableChange) -> Result<(), SqlError> {
-    let method = index.declared_method().to_owned();
+    let method = index.declared_method().name();
     match change {
         TableChange::Sql(AlterTableOperation::SetOptionsParens { options }) => {
-            storage_parameters::set(&mut index.options, options, Target::Index(&method))?
+            storage_parameters::set(&mut index.options, options, Target::Index(method))?
         }
         TableChange::ResetOptions(names) => storage_parameters::reset(&mut index.options, names),
         _ => {

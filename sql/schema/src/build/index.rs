@@ -2,16 +2,13 @@
 
 use sql_bind::{Site, normalize};
 use sql_catalog::definition::{Callee, NodeKind};
-use sql_catalog::pg_catalog::{Context, OperatorClass};
-use sql_catalog::{ColumnDescriptor, IndexColumn, IndexDescriptor, IndexMethod};
+use sql_catalog::{IndexColumn, IndexDescriptor};
 use sql_error::{SqlError, code};
-use sql_types::PgType;
 use sqlparser::ast::Expr;
 
 use super::{TableBuilder, check_constraint_name, missing_column};
 use crate::definitions::{calls_routine, draft, resolver};
 use crate::index_definition::{Element, IndexDefinition, IndexExpression};
-use crate::user_type::{check_indexable, is_pseudo_type};
 
 impl TableBuilder<'_> {
     /// Replaces the hidden row ID by a primary key.
@@ -42,6 +39,7 @@ impl TableBuilder<'_> {
     async fn index(&mut self, definition: IndexDefinition, is_primary: bool) -> Result<IndexDescriptor, SqlError> {
         let mut index = IndexDescriptor {
             method: definition.method,
+            class_options: definition.class_options,
             unique: definition.unique,
             constraint: definition.constraint,
             nulls_not_distinct: definition.nulls_not_distinct,
@@ -59,6 +57,7 @@ impl TableBuilder<'_> {
             index.included.push(self.named_column(name, index.constraint)?);
         }
         index.predicate = definition.predicate.map(|predicate| self.expression_column(&predicate, true)).transpose()?;
+        self.resolve_method(&mut index)?;
 
         let (columns, suffix) = match &index.exclusion {
             _ if is_primary => (String::new(), "pkey"),
@@ -84,16 +83,12 @@ impl TableBuilder<'_> {
         };
         let column = self.table.column_by_id(column_id).expect("the column was just found or added");
 
-        check_key_type(column, index.method, element.operator_class.as_deref(), &self.context)?;
         if index.columns.iter().any(|earlier| earlier.column_id == column_id) {
             let message = format!("column \"{}\" appears twice in the constraint", column.name);
             return Err(SqlError::new(code::DUPLICATE_COLUMN, message));
         }
 
-        let class = OperatorClass::find(index.method, column.ty, element.operator_class.as_deref()).ok();
-        index
-            .operator_classes
-            .extend(class.filter(|class| !class.is_default).map(|class| (column_id, class.name.clone())));
+        index.operator_classes.extend(element.operator_class.clone().map(|name| (column_id, name)));
         index.columns.push(IndexColumn { column_id, descending: element.descending, nulls_first: element.nulls_first });
         Ok(())
     }
@@ -156,31 +151,4 @@ impl TableBuilder<'_> {
             _ => None,
         }
     }
-}
-
-/// Refuses a key column whose type the index method or the operator class does not support.
-pub(super) fn check_key_type(
-    column: &ColumnDescriptor,
-    method: IndexMethod,
-    class: Option<&str>,
-    context: &Context,
-) -> Result<(), SqlError> {
-    let of_trigrams = class.filter(|name| OperatorClass::is_of_trigrams(name));
-    if let Some(name) = of_trigrams.filter(|name| context.extension_of_class(name).is_none()) {
-        let message = format!("operator class \"{name}\" does not exist for access method \"{}\"", method.name());
-        return Err(SqlError::new(code::UNDEFINED_OBJECT, message).hint("CREATE EXTENSION pg_trgm brings it."));
-    }
-    if is_pseudo_type(column.ty)
-        || (method == IndexMethod::Gist && of_trigrams.is_none() && column.ty != PgType::TsVector)
-    {
-        return Err(SqlError::unsupported(format!("a {} index on {}", method.name(), column.ty.typname())));
-    }
-    if method.is_inverted() || class.is_some() {
-        OperatorClass::find(method, column.ty, class)?;
-    }
-    if !column.full_type().is_comparable() {
-        let message = format!("data type {} has no default operator class for access method \"btree\"", column.ty);
-        return Err(SqlError::new(code::UNDEFINED_OBJECT, message));
-    }
-    check_indexable(&context.catalog, column)
 }

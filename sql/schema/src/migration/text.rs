@@ -1,6 +1,6 @@
 //! Stores definitions as the SQL text that cluster version 4 reads.
 
-use sql_catalog::definition::{RangeKind, Reference, StoredDefinition};
+use sql_catalog::definition::{Callee, NodeKind, RangeKind, Reference, StoredDefinition};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{Descriptor, TableDescriptor, ViewDefinition};
 use sql_error::SqlError;
@@ -131,6 +131,9 @@ fn refuse_new_built_ins(descriptor: &Descriptor) -> Result<(), SqlError> {
         if let Some(name) = tree.built_in_calls().find(|name| is_new(name)) {
             return Err(SqlError::unsupported(format!("{name}() in a stored definition")));
         }
+        if let Some(name) = tree.nodes.iter().find_map(|node| new_text_operation(&node.kind)) {
+            return Err(SqlError::unsupported(format!("{name} in a stored definition")));
+        }
         for range in &tree.ranges {
             if let RangeKind::System { name, .. } = &range.kind
                 && is_new(name)
@@ -140,6 +143,18 @@ fn refuse_new_built_ins(descriptor: &Descriptor) -> Result<(), SqlError> {
         }
     }
     Ok(())
+}
+
+/// Nodes of version 4 have neither word similarity nor the bytewise comparison operators.
+fn new_text_operation(kind: &NodeKind) -> Option<&str> {
+    let name = match kind {
+        NodeKind::Operator { symbol, .. } => symbol.as_str(),
+        NodeKind::Call(call) if let Callee::Extension(_, name) = &call.callee => name,
+        _ => return None,
+    };
+    let is_new = matches!(name, "word_similarity" | "strict_word_similarity" | "~<~" | "~<=~" | "~>=~" | "~>~")
+        || (sql_functions::is_trigram_operator(name) && !matches!(name, "%" | "<->"));
+    is_new.then_some(name)
 }
 
 /// The functions and row types that a descriptor's trees use. Text cannot name row types, so its context must imply them.

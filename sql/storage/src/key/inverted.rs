@@ -6,10 +6,16 @@
 //!   {"a": {"b": [1, 2]}, "c": {}}   a.b=1  a.b=2  key a  key c        arrays are no part of a path
 //! ```
 //!
+//! [`TermKind`] lists the other kinds of column.
+//!
 //! Every row that satisfies a search has its terms, but not the other way round: long terms are cut, and arrays flattened. So whoever
 //! searches tests the condition again.
 //!
 //! Source: PostgreSQL 15 manual, 8.14.4 (jsonb indexing) and chapter 70 (GIN).
+
+mod hierarchy;
+mod interval;
+mod kind;
 
 use std::collections::BTreeSet;
 
@@ -20,6 +26,7 @@ use sql_types::tsquery::{Kind, Node, Operator};
 use sql_types::{Datum, JsonKind, Jsonb, JsonbRef, Special};
 
 use super::{jsonb, put_value};
+pub use kind::TermKind;
 
 /// Bytes of a term; what follows does not tell terms apart.
 const TERM_BYTES: usize = 256;
@@ -30,6 +37,64 @@ const TOP_KEY: u8 = 1;
 
 /// Bytes that no other term begins with.
 pub type Term = Vec<u8>;
+
+/// Consecutive terms that a search reads.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TermRange {
+    /// Inclusive.
+    pub start: Term,
+    /// Exclusive. `None` means the terms that begin with `start`.
+    pub end: Option<Term>,
+}
+
+impl From<Term> for TermRange {
+    fn from(start: Term) -> Self {
+        TermRange { start, end: None }
+    }
+}
+
+impl TermRange {
+    /// The terms of the non-NULL values on one side of a value, which is given by its ascending key.
+    pub fn beside(key: &[u8], is_above: bool, is_inclusive: bool) -> Self {
+        let is_inclusive = is_inclusive || key.len() >= TERM_BYTES;
+        let bound = if is_above == is_inclusive { term(key) } else { successor(&term(key)) };
+        match is_above {
+            true => TermRange { start: bound, end: Some(term(&[encoding::NULL_LAST])) },
+            false => TermRange { start: term(&[]), end: Some(bound) },
+        }
+    }
+
+    /// The terms that are in both ranges, if there can be any.
+    pub fn intersection(&self, other: &Self) -> Option<Self> {
+        let (start, end) = (self.start.clone().max(other.start.clone()), self.end().min(other.end()));
+        let is_prefix = [self, other].iter().any(|own| own.end.is_none() && own.start == start && own.end() == end);
+        (start < end).then(|| TermRange { start, end: (!is_prefix).then_some(end) })
+    }
+
+    /// The same range after a common prefix.
+    #[must_use]
+    pub fn after(&self, prefix: &[u8]) -> Self {
+        TermRange { start: [prefix, &self.start].concat(), end: self.end.as_ref().map(|end| [prefix, end].concat()) }
+    }
+
+    /// The exclusive end.
+    pub fn end(&self) -> Term {
+        self.end.clone().unwrap_or_else(|| successor(&self.start))
+    }
+
+    fn inclusive(first: Term, last: &[u8]) -> Self {
+        TermRange { start: first, end: Some(successor(last)) }
+    }
+}
+
+fn successor(term: &[u8]) -> Term {
+    kv_types::keys::prefix_end(term).to_vec()
+}
+
+/// The term of a whole value, from its ascending key. Terms sort as the keys do, but long keys may share one.
+pub fn ordered_term(key: &[u8]) -> Term {
+    term(key)
+}
 
 /// The terms of an array, a jsonb, a tsvector or a text; NULL has none.
 pub fn terms_of(value: &Datum) -> BTreeSet<Term> {
@@ -46,7 +111,7 @@ pub fn terms_of(value: &Datum) -> BTreeSet<Term> {
 }
 
 /// Terms of every value that contains this one. A key is left out where a scalar under it implies it.
-pub fn terms_of_contained(value: &Datum) -> BTreeSet<Term> {
+fn terms_of_contained(value: &Datum) -> BTreeSet<Term> {
     fn has_scalar(value: JsonbRef<'_>) -> bool {
         value.is_scalar() || value.elements().chain(value.members().map(|(_, member)| member)).any(has_scalar)
     }
@@ -63,17 +128,12 @@ pub fn terms_of_contained(value: &Datum) -> BTreeSet<Term> {
 }
 
 /// The terms of which a jsonb has one if the operator `?` finds this key in it.
-pub fn terms_of_key(key: &str) -> [Term; 2] {
+fn terms_of_key(key: &str) -> [Term; 2] {
     [of_top_key(key), of_scalar(&mut Vec::new(), Jsonb::string(key).root())]
 }
 
-/// Terms that every text has which is LIKE or ILIKE a pattern.
-pub fn terms_of_pattern(pattern: &str) -> BTreeSet<Term> {
-    of_trigrams(&trigram::of_pattern(pattern))
-}
-
 /// Lists of terms, or of how terms begin. A tsvector that matches a tsquery has one of each list.
-pub fn terms_of_query(query: &Datum) -> Vec<Vec<Term>> {
+fn terms_of_query(query: &Datum) -> Vec<Vec<Term>> {
     match query {
         Datum::Special(special) if let Special::TsQuery(query) = &**special => {
             query.0.as_ref().map_or(vec![Vec::new()], required_by)

@@ -128,8 +128,8 @@ impl<'a> Builder<'a> {
                 let symbol = symbol_of(op);
                 let args = self.operands([left, right])?;
 
-                let is_trigram =
-                    matches!(&*symbol, "%" | "<->") && args.iter().all(|arg| self.tree[*arg].ty.base.is_string());
+                let is_trigram = sql_functions::is_trigram_operator(&symbol)
+                    && args.iter().all(|arg| self.tree[*arg].ty.base.is_string());
                 let extension = self.context.catalog.extension(self.context.session.database_id, PG_TRGM);
                 (NodeKind::Operator { symbol, extension: extension.filter(|_| is_trigram).map(|found| found.id) }, args)
             }

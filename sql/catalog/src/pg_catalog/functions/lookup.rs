@@ -5,8 +5,8 @@ use sql_error::{SqlError, code};
 use sql_types::{Datum, Encoding, PgType};
 
 use super::{Definition, fallible, oid_argument, optional, strict};
+use crate::pg_catalog::Context;
 use crate::pg_catalog::builtin::{function_name, row_of};
-use crate::pg_catalog::{Context, OF_TRIGRAMS};
 
 pub(super) const FUNCTIONS: &[Definition] = &[
     strict("pg_table_is_visible", PgType::Bool, (1, 1), |context, arguments| {
@@ -109,8 +109,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
 /// True for a row of a system table; NULL for an unknown OID.
 fn visible(context: &Context, table: &str, arguments: &[Datum]) -> Datum {
     let is_from_extension = |id: u32| {
-        matches!(table, "pg_opclass" | "pg_opfamily")
-            && OF_TRIGRAMS.iter().any(|(own, name, _)| *own == id && context.extension_of_class(name).is_some())
+        matches!(table, "pg_opclass" | "pg_opfamily") && context.extension_classes().any(|(class, _)| class.id == id)
     };
     oid_argument(arguments, 0)
         .filter(|id| row_of(table, *id).is_some() || is_from_extension(*id))

@@ -1,6 +1,8 @@
 //! Expressions and access paths as EXPLAIN writes them.
 
-use sql_bind::tree::{Bound, ColumnId, Effect, Equal, Expr, Node, Op, Path, Rel, SortKey, SubqueryKind};
+use sql_bind::tree::{
+    Bound, ColumnId, Effect, Equal, Expr, Node, Op, Path, Rel, SearchOperator, SortKey, SubqueryKind,
+};
 use sql_catalog::Table;
 use sql_error::stack::level;
 use sql_types::{Datum, to_text};
@@ -128,7 +130,16 @@ impl Printer<'_, '_> {
                 format!("(ROW({}) {} ROW({}))", rest[..values.len()].join(", "), by.symbol(), self.list(values, ", "))
             }
             Bound::Like(pattern) => format!("({} ~~ {})", rest[0], self.expr(pattern)),
-            Bound::Search(column, by, value) => format!("({} {} {})", rest[*column], by.symbol(), self.expr(value)),
+            Bound::Search(column, by, value) => {
+                let (name, value) = (&rest[*column], self.expr(value));
+                match by {
+                    SearchOperator::Compare(by) => format!("({name} {} {value})", by.symbol()),
+                    SearchOperator::AnyOf => format!("({name} = ANY ({value}))"),
+                    SearchOperator::IsNull => format!("({name} IS NULL)"),
+                    SearchOperator::Prefix => format!("({name} ~~ {value})"),
+                    SearchOperator::Symbol(symbol) => format!("({name} {symbol} {value})"),
+                }
+            }
             Bound::NotNull => format!("({} IS NOT NULL)", rest[0]),
         });
         equal.filter(|text| !text.is_empty()).chain(bounds).collect::<Vec<_>>().join(" AND ")

@@ -15,6 +15,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use futures::future::try_join_all;
+use sql_storage::TermRange;
 use txn::{GetOptions, LockStrength, Transaction};
 
 use super::Requirement;
@@ -58,7 +59,10 @@ struct Group {
 impl Intersection {
     pub fn new(prefix: &[u8], requirements: &[Requirement]) -> Self {
         let group = |Requirement { column, terms, needed }: &Requirement| {
-            let list = |term: &Vec<u8>| PostingList::new(term_prefix(prefix, *column, term), is_whole(term));
+            let prefix = term_prefix(prefix, *column, &[]);
+            let list = |range: &TermRange| {
+                PostingList::new(range.after(&prefix), range.end.is_none() && is_whole(&range.start))
+            };
             Group { lists: terms.iter().map(list).collect(), needed: *needed }
         };
         let groups = requirements.iter().take(REQUIREMENTS_MAX).map(group).collect();

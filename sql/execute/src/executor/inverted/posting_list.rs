@@ -1,6 +1,7 @@
-//! The rows that have one term, read piece by piece. A row is named by its encoded primary key.
+//! The rows that have one term or a range of terms, read piece by piece. A row is named by its encoded primary key.
 
 use bytes::Bytes;
+use sql_storage::TermRange;
 use txn::{GetOptions, ScanRequest, Transaction};
 
 use crate::executor::Result;
@@ -36,18 +37,22 @@ pub(super) enum Read {
 
 #[derive(Clone)]
 pub(super) struct PostingList {
+    /// The key before the row. Empty for a range of terms.
     prefix: Vec<u8>,
+    end: Bytes,
     /// Sorted. Has every row of the list that is below the horizon and still of interest.
     pub rows: Vec<Bytes>,
     pub horizon: Horizon,
-    /// For a word prefix, whose entries are not in row order: the rows so far, and the rest of the next key.
+    /// For a range of terms, whose entries are not in row order: the rows so far, and the next key.
     unsorted: Option<(Vec<Bytes>, Bytes)>,
 }
 
 impl PostingList {
-    pub fn new(prefix: Vec<u8>, is_whole_term: bool) -> Self {
-        let unsorted = (!is_whole_term).then(Default::default);
-        PostingList { prefix, rows: Vec::new(), horizon: Horizon::Before(Bytes::new()), unsorted }
+    pub fn new(keys: TermRange, is_whole_term: bool) -> Self {
+        let end = keys.end().into();
+        let (prefix, unsorted) =
+            if is_whole_term { (keys.start, None) } else { (Vec::new(), Some((Vec::new(), keys.start.into()))) };
+        PostingList { prefix, end, rows: Vec::new(), horizon: Horizon::Before(Bytes::new()), unsorted }
     }
 
     pub fn is_in_row_order(&self) -> bool {
@@ -89,12 +94,12 @@ impl PostingList {
             max_bytes: max_rows * PAGE_BYTES_PER_ENTRY,
             own_writes: options.own_writes,
             kind: options.kind,
-            ..ScanRequest::over(start, kv_types::keys::prefix_end(&self.prefix))
+            ..ScanRequest::over(start, self.end.clone())
         };
         let page = transaction.scan(&request).await?;
 
         let rows = page.rows.into_iter().map(|entry| entry.value);
-        let resume = page.resume.filter(|rest| rest.start.starts_with(&self.prefix));
+        let resume = page.resume.filter(|rest| rest.start < self.end);
         let next = resume.map(|rest| rest.start.slice(self.prefix.len()..));
         match (self.unsorted.take(), next) {
             (None, next) => {
