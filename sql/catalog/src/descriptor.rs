@@ -54,7 +54,7 @@ pub use sequence::{Counter, SequenceDescriptor};
 pub use statistics::{StatisticsDescriptor, StatisticsKind};
 pub use trigger::{Command, Firing, PolicyDescriptor, RowSecurity, TriggerDescriptor};
 pub use tuning::ColumnTuning;
-pub use user_type::{DomainDefinition, DroppedAttribute, EnumLabel, TypeDefinition, TypeDescriptor};
+pub use user_type::{DomainDefinition, DroppedAttribute, EnumLabel, RangeDefinition, TypeDefinition, TypeDescriptor};
 pub use view::{Abbreviation, BaseRelation, Dependency, Updatability, ViewDefinition};
 
 /// One object of the catalog.

@@ -85,8 +85,9 @@ pub use descriptor::{
     Abbreviation, BaseRelation, CheckDescriptor, ColumnDescriptor, ColumnTuning, Counter, DatabaseDescriptor,
     Deferrability, Dependency, Descriptor, DomainDefinition, DroppedAttribute, EnumLabel, Exclusion,
     ForeignKeyDescriptor, Identity, IndexColumn, IndexDescriptor, IndexMethod, Locale, OnCommit, PartitionDescriptor,
-    ReferentialAction, RelationKind, SchemaDescriptor, SequenceDescriptor, StatisticsDescriptor, StatisticsKind,
-    TableDescriptor, TableLock, TablePart, TypeDefinition, TypeDescriptor, Updatability, ViewDefinition,
+    RangeDefinition, ReferentialAction, RelationKind, SchemaDescriptor, SequenceDescriptor, StatisticsDescriptor,
+    StatisticsKind, TableDescriptor, TableLock, TablePart, TypeDefinition, TypeDescriptor, Updatability,
+    ViewDefinition,
 };
 pub use descriptor::{
     Acl, AclItem, Command, DATABASE_OWNER_OID, DefaultPrivileges, Firing, Membership, ObjectKind, PUBLIC,

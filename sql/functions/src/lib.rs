@@ -57,7 +57,9 @@ pub use builtin::signatures;
 pub use letters::Letters;
 pub use like::like_prefix;
 pub use registry::{FunctionContext, Resolved, Rows, Volatility};
-pub use resolve::{choose_routine, exists, is_absent, no_function, not_unique, resolve, resolve_variadic};
+pub use resolve::{
+    choose_routine, exists, is_absent, no_function, not_unique, range_constructor, resolve, resolve_variadic,
+};
 pub use strings::BYTE_OF;
 pub use system_columns::{CTID_OF, SAMPLE_OF, XMIN_OF};
 pub use text_search::concatenated_tsvector;

@@ -50,7 +50,10 @@ fn construct(call: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
             SqlError::syntax("invalid range bound flags").hint("Valid values are \"[]\", \"[)\", \"(]\", and \"()\".")
         );
     };
-    give(call, range::span(Cut::lower(a[0].clone(), opening == b'['), Cut::upper(a[1].clone(), closing == b']'))?)
+    give(
+        call,
+        range::span(call.result, Cut::lower(a[0].clone(), opening == b'['), Cut::upper(a[1].clone(), closing == b']'))?,
+    )
 }
 
 fn gather(call: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {

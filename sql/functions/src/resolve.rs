@@ -214,3 +214,23 @@ fn about(code: &'static str, name: &str, types: &[PgType], what: &str) -> (&'sta
     words.insert(words.len().saturating_sub(1), name.to_owned());
     ("operator", SqlError::new(code, format!("operator {what}: {}", words.join(" "))))
 }
+
+/// The constructor of a user-defined range or multirange type, if it takes these arguments. With `spreads`, the last
+/// one follows VARIADIC.
+pub fn range_constructor(ty: PgType, given: &[PgType], spreads: bool) -> Option<Resolved> {
+    // The built-in constructors work for any type.
+    let (model, types) = match (ty.is_multirange(), spreads, given.len()) {
+        (true, true, 1) => (PgType::NumMultirange, vec![ty.range()?.array()?]),
+        (true, false, count) => (PgType::NumMultirange, vec![ty.range()?; count]),
+        (false, false, count @ (2 | 3)) => {
+            (PgType::NumRange, [ty.subtype()?, ty.subtype()?, PgType::Text][..count].to_vec())
+        }
+        _ => return None,
+    };
+    let mut overloads = TABLE.0.get(model.typname())?.iter();
+    let overload = overloads.find(|overload| overload.is_variadic || overload.args.len() == given.len())?;
+
+    let fits = given.iter().zip(&types).all(|(from, to)| cast_context(*from, *to) == Some(CastContext::Implicit));
+    let (name, typmods) = ("range_constructor", vec![-1; types.len()]);
+    fits.then(|| Resolved { name, overload, types, typmods, spreads, result: ty.into(), letters: Default::default() })
+}

@@ -12,6 +12,8 @@ pub enum TypeStatement {
     CreateEnum { name: ObjectName, labels: Vec<String> },
     /// `CREATE TYPE name AS (attributes)`.
     CreateComposite { name: ObjectName, attributes: Vec<ColumnDef> },
+    /// `CREATE TYPE name AS RANGE (SUBTYPE = subtype [, attribute = name] …)`.
+    CreateRange { name: ObjectName, subtype: DataType, attributes: Vec<(String, ObjectName)> },
     /// `CREATE DOMAIN name [AS] over options`.
     CreateDomain { name: ObjectName, over: DataType, options: Vec<ColumnOptionDef> },
     /// `ALTER {TYPE | DOMAIN} name change`.

@@ -63,6 +63,7 @@ impl Plan {
 
         assign_ids(&mut draft, first_id);
         matching::check_compatible(&draft, &reused)?;
+        matching::check_range_pairs(&draft, &reused)?;
 
         let mut objects = Vec::from_iter(std::mem::take(&mut draft.objects).into_values());
         objects.sort_by_key(creation_order);

@@ -52,7 +52,7 @@ fn remove_collations(descriptor: &mut Descriptor) -> bool {
         Descriptor::Type(ty) => match &mut ty.definition {
             TypeDefinition::Composite(fields) => fields.iter_mut().for_each(|field| remove(&mut field.ty.collation)),
             TypeDefinition::Domain(domain) => remove(&mut domain.over.collation),
-            TypeDefinition::Enum(_) => {}
+            TypeDefinition::Enum(_) | TypeDefinition::Range(_) | TypeDefinition::Multirange(_) => {}
         },
         Descriptor::Database(database) => is_lost = !std::mem::take(&mut database.locale).is_default(),
         _ => {}

@@ -1,10 +1,11 @@
-//! CREATE, ALTER and DROP of enums, composite types and domains.
+//! CREATE, ALTER and DROP of enums, composite types, domains and ranges.
 
 mod alter;
 mod composite;
 mod domain;
 pub(crate) mod drop;
 pub(crate) mod enums;
+mod range;
 
 use sql_bind::{find_type_named, name_parts};
 use sql_catalog::{
@@ -41,6 +42,9 @@ pub(crate) async fn run_type_statement(
             let definition = new_composite(ddl, attributes).await?;
             create_type(ddl, name, definition).await.map(|()| ("CREATE", false))?
         }
+        TypeStatement::CreateRange { name, subtype, attributes } => {
+            range::create_range(ddl, name, subtype, attributes).await.map(|()| ("CREATE", false))?
+        }
         TypeStatement::CreateDomain { name, over, options } => {
             let definition = new_domain(ddl, statement, name, over, options).await?;
             create_type(ddl, name, definition).await.map(|()| ("CREATE", true))?
@@ -61,17 +65,7 @@ async fn create_type(ddl: &mut Ddl<'_>, name: &ObjectName, definition: TypeDefin
     let (catalog, view) = (ddl.catalog(), ddl.view());
     let (schema_id, name) = place(&catalog, &view, name)?;
     let id = ddl.node.manager.allocate_ids(TypeDescriptor::OIDS).await?;
-    let ty = TypeDescriptor {
-        id,
-        schema_id,
-        name,
-        owner: view.user().id,
-        acl: Acl::default(),
-        definition,
-        dropped_attributes: Vec::new(),
-        named_types: Vec::new(),
-        comment: None,
-    };
+    let ty = new_type(&view, id, (schema_id, name), definition);
 
     // A dump of a multi-region database contains its region enum.
     if let Some(regions) = catalog.type_in(schema_id, &ty.name).filter(|old| catalog.is_region_type(old.id))
@@ -84,6 +78,25 @@ async fn create_type(ddl: &mut Ddl<'_>, name: &ObjectName, definition: TypeDefin
 
     check_name_is_free(&catalog, &ty)?;
     put_type(ddl, ty).await
+}
+
+fn new_type(
+    view: &SessionView,
+    id: u32,
+    (schema_id, name): (u32, String),
+    definition: TypeDefinition,
+) -> TypeDescriptor {
+    TypeDescriptor {
+        id,
+        schema_id,
+        name,
+        owner: view.user().id,
+        acl: Acl::default(),
+        definition,
+        dropped_attributes: Vec::new(),
+        named_types: Vec::new(),
+        comment: None,
+    }
 }
 
 /// COMMENT ON a type or a domain. Tables' copies of a type have no comment, so they do not change.

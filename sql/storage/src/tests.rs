@@ -102,7 +102,7 @@ fn ranges(ty: PgType, subtype: PgType) -> impl Strategy<Value = Datum> {
     let bound = || (datum(subtype), any::<bool>());
     proptest::collection::vec((bound(), bound()), 1..if ty.is_multirange() { 4 } else { 2 }).prop_map(move |bounds| {
         let spans = bounds.into_iter().filter_map(|((lower, has_lower), (upper, has_upper))| {
-            range::span(Cut::lower(lower, has_lower), Cut::upper(upper, has_upper)).ok()?
+            range::span(ty, Cut::lower(lower, has_lower), Cut::upper(upper, has_upper)).ok()?
         });
         Datum::range(ty, range::union(spans.collect()))
     })

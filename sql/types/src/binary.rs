@@ -76,7 +76,7 @@ pub fn decode_binary(bytes: &[u8], ty: PgType, typmod: i32, settings: &TypeSetti
             value
         }
         ty if ty.is_oid() => Datum::Oid(u32::from_be_bytes(fixed(bytes)?)),
-        ty if let Some(subtype) = ty.subtype() => range::decode(bytes, ty, subtype)?,
+        ty if ty.range().is_some() => range::decode(bytes, ty, settings)?,
         ty => match ty.element() {
             Some(element) => decode_array(bytes, ty, element, typmod, settings)?,
             None => return Err(SqlError::unsupported(format!("binary input of type {}", ty.typname()))),
@@ -166,7 +166,7 @@ pub fn encode_binary(
         }
         Datum::Oid(oid) => out.extend_from_slice(&oid.to_be_bytes()),
         Datum::Array(array) => encode_array(array, ty, typmod, encoding, out)?,
-        Datum::Range(value) => range::encode(value, out)?,
+        Datum::Range(value) => range::encode(value, encoding, out)?,
     }
     Ok(())
 }

@@ -74,7 +74,7 @@ pub use input::utf8;
 pub use jsonb::{JsonKind, Jsonb, JsonbBuilder, JsonbForm, JsonbRef};
 pub use network::Network;
 pub use numeric::Numeric;
-pub use pg_type::{PgType, UserKind};
+pub use pg_type::{PgType, Subtype, UserKind};
 pub use settings::{Names, TypeSettings};
 pub use sql_name::{format_type, from_sql_name, from_sqlparser, interval_modifier, unbounded_type_name};
 pub use style::{DateOrder, DateStyle, IntervalStyle, TextStyle};

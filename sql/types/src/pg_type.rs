@@ -5,15 +5,21 @@
 
 mod user;
 
-/// The kind of a user-defined type. The numbers are stored, as part of [`PgType::code`].
+pub use user::Subtype;
+
+/// The kind of a user-defined type. It is stored as part of [`PgType::code`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum UserKind {
     /// Labels in a declared order.
-    Enum = 0,
+    Enum,
     /// A row of named fields.
-    Composite = 1,
+    Composite,
     /// Another type with constraints. Only declarations and the wire name one so: a value has the base type, see [`crate::Domain`].
-    Domain = 2,
+    Domain,
+    /// A range. It carries the type of its bounds, so that its values can be used without a catalog.
+    Range(Subtype),
+    /// The multirange of the range type whose OID is less by [`PgType::MULTIRANGE_OFFSET`].
+    Multirange(Subtype),
 }
 
 macro_rules! pg_types {
@@ -67,6 +73,7 @@ macro_rules! pg_types {
                     PgType::User(UserKind::Enum, _) => 'E',
                     PgType::User(UserKind::Composite, _) => 'C',
                     PgType::User(UserKind::Domain, _) => 'U',
+                    PgType::User(UserKind::Range(_) | UserKind::Multirange(_), _) => 'R',
                     _ => 'A',
                 }
             }
@@ -269,7 +276,7 @@ impl PgType {
         matches!(self, PgType::Int2Vector | PgType::OidVector)
     }
 
-    /// Each range type, with its multirange type and the type of its bounds.
+    /// Each built-in range type, with its multirange type and the type of its bounds.
     pub const RANGES: [(PgType, PgType, PgType); 6] = [
         (PgType::Int4Range, PgType::Int4Multirange, PgType::Int4),
         (PgType::Int8Range, PgType::Int8Multirange, PgType::Int8),
@@ -280,7 +287,15 @@ impl PgType {
     ];
 
     fn range_entry(self) -> Option<(PgType, PgType, PgType)> {
-        PgType::RANGES.into_iter().find(|(range, multirange, _)| self == *range || self == *multirange)
+        let (subtype, oid) = match self {
+            PgType::User(UserKind::Range(subtype), oid) => (subtype, oid),
+            PgType::User(UserKind::Multirange(subtype), oid) => (subtype, oid.checked_sub(Self::MULTIRANGE_OFFSET)?),
+            _ => {
+                return PgType::RANGES.into_iter().find(|(range, multirange, _)| self == *range || self == *multirange);
+            }
+        };
+        let multirange = PgType::User(UserKind::Multirange(subtype), oid + Self::MULTIRANGE_OFFSET);
+        Some((PgType::User(UserKind::Range(subtype), oid), multirange, subtype.ty()))
     }
 
     /// Of a range type or a multirange type, the range type.

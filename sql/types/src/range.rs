@@ -6,18 +6,23 @@
 
 use sql_error::{SqlError, code};
 
+use super::PgType;
 use super::arithmetic::{BinaryOperator, arithmetic};
 use super::compare::{compare, compare_cuts};
 use super::datum::{Cut, Datum, Span};
 
-/// The span between two bounds, if anything lies between them. One of integers or dates includes its lower bound and not its upper.
+/// The span between two bounds, if anything lies between them. In a built-in type, one of integers or dates includes
+/// its lower bound and not its upper.
 ///
 /// # Errors
 /// 22000 when the bounds are in the wrong order; 22003 or 22008 when a bound has no successor.
-pub fn span(lower: Cut, upper: Cut) -> Result<Option<Span>, SqlError> {
+pub fn span(ty: PgType, lower: Cut, upper: Cut) -> Result<Option<Span>, SqlError> {
     if lower.value().zip(upper.value()).is_some_and(|(lower, upper)| compare(lower, upper).is_gt()) {
         let message = "range lower bound must be less than or equal to range upper bound";
         return Err(SqlError::new(code::DATA_EXCEPTION, message));
+    }
+    if ty.user_oid().is_some() {
+        return Ok(between(&lower, &upper));
     }
     let Some(Span { lower, upper }) = between(&lower, &upper) else { return Ok(None) };
     Ok(between(&canonical(lower)?, &canonical(upper)?))

@@ -1,4 +1,4 @@
-//! The types that users make: enums, composites, domains.
+//! The types that users make: enums, composites, domains, ranges.
 //!
 //! ```text
 //!   declared as   PgType of its values   Type::domain   Datum
@@ -29,6 +29,8 @@ pub enum UserType {
     Composite(Arc<[Field]>, Vec<usize>),
     /// The type that it was declared over.
     Domain(Type),
+    /// A range or a multirange, which its kind describes fully.
+    Range(UserKind),
 }
 
 /// Types that users have made, by OID.
@@ -53,6 +55,7 @@ impl UserTypes {
                 UserType::Enum(_) => UserKind::Enum,
                 UserType::Composite(..) => UserKind::Composite,
                 UserType::Domain(_) => UserKind::Domain,
+                UserType::Range(kind) => kind,
             };
             Some(PgType::User(kind, oid))
         };

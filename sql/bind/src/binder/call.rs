@@ -140,9 +140,43 @@ impl Binder<'_> {
     pub(super) fn named_call(&mut self, name: &ast::ObjectName, args: &[FunctionArg]) -> Result<Expr> {
         let call = match self.made_function(name, args)? {
             Some(call) => call,
+            None if let Some(ty) = self.constructed_type(name) => {
+                let (spreads, args) = (args.last().and_then(spread_array).is_some(), self.arguments("", args)?);
+                self.construct_range(name, ty, args, spreads)?
+            }
             None => self.built_in_function(name, args)?,
         };
         Ok(self.record_call(name, args, call))
+    }
+
+    /// The user-defined range or multirange type that a function name stands for.
+    pub(super) fn constructed_type(&self, name: &ast::ObjectName) -> Option<PgType> {
+        if self.pinned.is_some() {
+            return self.pinned_constructor(name);
+        }
+        let parts = name_parts(name).ok().filter(|parts| !matches!(&parts[..], [only] if is_implemented(only)))?;
+        let ty = super::find_type_named(self.context.catalog, self.context.session, &parts).ok()??;
+        ty.range().is_some().then_some(ty)
+    }
+
+    pub(super) fn construct_range(
+        &mut self,
+        name: &ast::ObjectName,
+        ty: PgType,
+        mut args: Vec<Expr>,
+        spreads: bool,
+    ) -> Result<Expr> {
+        let given = Vec::from_iter(args.iter().map(|arg| arg.ty.base));
+        if !spreads && matches!(given[..], [only] if only == ty || only.is_string()) {
+            self.record_cast_call();
+            return self.coerce(args.remove(0), ty);
+        }
+
+        let Some(function) = sql_functions::range_constructor(ty, &given, spreads) else {
+            return Err(no_function(&function_name(name)?, &given));
+        };
+        self.record_callee(ty.oid());
+        self.call_of(function, args)
     }
 
     fn built_in_function(&mut self, name: &ast::ObjectName, args: &[FunctionArg]) -> Result<Expr> {

@@ -138,6 +138,13 @@ impl Binder<'_> {
         self.pinned_node(name).is_some_and(|node| node.kind == NodeKind::ImplicitCast)
     }
 
+    /// The range type whose constructor a stored definition calls.
+    pub(super) fn pinned_constructor(&self, name: &ast::ObjectName) -> Option<sql_types::PgType> {
+        let node = self.pinned_node(name)?;
+        matches!(&node.kind, NodeKind::Call(call) if matches!(call.callee, Callee::Constructor(_)))
+            .then_some(node.ty.base)
+    }
+
     pub(super) fn pinned_routine(&self, name: &ast::ObjectName) -> Result<Option<Arc<RoutineDescriptor>>> {
         let Some(Node { kind: NodeKind::Call(call), .. }) = self.pinned_node(name) else { return Ok(None) };
         let Callee::Routine(id) = call.callee else { return Ok(None) };

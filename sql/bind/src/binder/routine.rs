@@ -126,6 +126,12 @@ impl Binder<'_> {
             (None, _) if is_built_in && spreads(&args) && args.iter().rev().skip(1).all(|(name, _)| name.is_none()) => {
                 self.spread_call(own, args.into_iter().map(|(_, value)| value).collect()).map(Some)
             }
+            (None, _)
+                if let Some(ty) = self.constructed_type(name)
+                    && args.iter().all(|(name, _)| name.is_none()) =>
+            {
+                self.construct_range(name, ty, args.into_iter().map(|(_, value)| value).collect(), false).map(Some)
+            }
             (None, _) => Err(no_function(&parts.join("."), &given(&args))),
         }
     }

@@ -261,6 +261,9 @@ pub enum Callee {
     /// The user-defined function with this OID.
     #[serde(rename = "routine")]
     Routine(u32),
+    /// The constructor of the user-defined range or multirange type with this OID.
+    #[serde(rename = "constructor")]
+    Constructor(u32),
 }
 
 /// The notation of a [`Call`].

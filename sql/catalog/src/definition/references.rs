@@ -80,6 +80,7 @@ impl Tree {
             NodeKind::Call(call) => match call.callee {
                 Callee::BuiltIn(_) => None,
                 Callee::Extension(id, _) => Some(Reference::Extension(id)),
+                Callee::Constructor(id) => Some(Reference::Type(id)),
                 Callee::Routine(id) => Some(Reference::Routine(id)),
             },
             NodeKind::Field(field) => field_reference(field),

@@ -9,8 +9,8 @@ use super::address::{Edge, ObjectAddress, Part};
 use crate::FIRST_USER_ID;
 use crate::definition::{Reference, StoredDefinition};
 use crate::descriptor::{
-    ColumnDescriptor, Descriptor, IndexDescriptor, RoutineDescriptor, RoutineType, TableDescriptor, TypeDescriptor,
-    ViewDefinition,
+    ColumnDescriptor, Descriptor, IndexDescriptor, RoutineDescriptor, RoutineType, TableDescriptor, TypeDefinition,
+    TypeDescriptor, ViewDefinition,
 };
 use crate::operator_class::OperatorClass;
 
@@ -173,6 +173,17 @@ impl Collector {
         self.add_own(Part::ArrayType, Part::Whole, Internal);
         for (id, attribute) in ty.numbered_attributes() {
             self.add(Part::Column(id), ObjectAddress::of_type(attribute.ty.declared()), Normal);
+        }
+
+        match &ty.definition {
+            TypeDefinition::Range(range) => {
+                let function = range.difference.filter(|id| *id >= crate::FIRST_USER_ID);
+                self.add(Part::Whole, function.map(ObjectAddress::whole), Normal);
+            }
+            TypeDefinition::Multirange(_) => {
+                self.add(Part::Whole, ty.pg_type().range().and_then(ObjectAddress::of_type), Internal)
+            }
+            _ => {}
         }
 
         let Some(domain) = ty.domain() else { return };

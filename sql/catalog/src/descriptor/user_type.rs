@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use sql_types::{EnumValue, Field, PgType, Type, UserKind, UserType};
+use sql_types::{Collation, EnumValue, Field, PgType, Subtype, Type, UserKind, UserType};
 
 use super::CheckDescriptor;
 use super::acl::Acl;
 use crate::definition::StoredDefinition;
 
-/// An enum, a composite type or a domain.
+/// An enum, a composite type, a domain, a range or a multirange.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct TypeDescriptor {
     /// OID: the first of [`TypeDescriptor::OIDS`].
@@ -53,6 +53,29 @@ pub enum TypeDefinition {
     /// Another type with constraints.
     #[serde(rename = "domain")]
     Domain(DomainDefinition),
+    /// A range. The next descriptor is that of its multirange type.
+    #[serde(rename = "range")]
+    Range(RangeDefinition),
+    /// The multirange type of the previous descriptor.
+    #[serde(rename = "multirange")]
+    Multirange(Subtype),
+}
+
+/// A range type. Its bounds compare in the default order of their type, and text by its bytes.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct RangeDefinition {
+    /// The type of the bounds.
+    #[serde(rename = "subtype")]
+    pub subtype: Subtype,
+    /// The declared collation.
+    #[serde(rename = "collation")]
+    pub collation: Collation,
+    /// The OID of the B-tree operator class.
+    #[serde(rename = "operator_class")]
+    pub operator_class: u32,
+    /// The OID of the `subtype_diff` function. Indexes do not need it.
+    #[serde(rename = "difference")]
+    pub difference: Option<u32>,
 }
 
 /// A former attribute of a composite type.
@@ -112,10 +135,12 @@ impl TypeDescriptor {
 
     /// How declarations refer to it.
     pub fn pg_type(&self) -> PgType {
-        let kind = match self.definition {
+        let kind = match &self.definition {
             TypeDefinition::Enum(_) => UserKind::Enum,
             TypeDefinition::Composite(_) => UserKind::Composite,
             TypeDefinition::Domain(_) => UserKind::Domain,
+            TypeDefinition::Range(range) => UserKind::Range(range.subtype),
+            TypeDefinition::Multirange(subtype) => UserKind::Multirange(*subtype),
         };
         PgType::User(kind, self.id)
     }
@@ -180,6 +205,8 @@ impl TypeDescriptor {
             TypeDefinition::Enum(labels) => UserType::Enum(labels.iter().map(value).collect()),
             TypeDefinition::Composite(attributes) => UserType::Composite(attributes[..].into(), self.dropped_slots()),
             TypeDefinition::Domain(domain) => UserType::Domain(domain.over.clone()),
+            TypeDefinition::Range(range) => UserType::Range(UserKind::Range(range.subtype)),
+            TypeDefinition::Multirange(subtype) => UserType::Range(UserKind::Multirange(*subtype)),
         }
     }
 }

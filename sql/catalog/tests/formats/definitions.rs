@@ -102,7 +102,9 @@ fn node(golden: &mut Golden) -> Node {
 }
 
 fn call(golden: &mut Golden) -> Call {
-    golden.json_variants(variants! { Callee: BuiltIn("abs".into()), Extension(1, "similarity".into()), Routine(2) });
+    golden.json_variants(
+        variants! { Callee: BuiltIn("abs".into()), Extension(1, "similarity".into()), Routine(2), Constructor(3) },
+    );
     golden.json_variants(variants! { CallSyntax: Plain, Star, Keyword, Standard });
 
     let call = Call {

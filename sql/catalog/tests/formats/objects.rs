@@ -121,7 +121,16 @@ fn user_type(golden: &mut Golden) -> TypeDescriptor {
         checks: vec![tables::check()],
     };
     let domain = golden.json("DomainDefinition", domain);
-    golden.json_variants(variants!(TypeDefinition: Enum(vec![label.clone()]), Composite(vec![field]), Domain(domain)));
+    let subtype = sql_types::Subtype::of(PgType::Float8).unwrap();
+    let range = sql_catalog::RangeDefinition {
+        subtype,
+        collation: Default::default(),
+        operator_class: 3123,
+        difference: Some(219),
+    };
+    let range = golden.json("RangeDefinition", range);
+    golden.json_variants(variants!(TypeDefinition: Enum(vec![label.clone()]), Composite(vec![field]), Domain(domain),
+        Range(range), Multirange(subtype)));
 
     let descriptor = TypeDescriptor {
         id: 1,

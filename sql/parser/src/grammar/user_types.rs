@@ -1,7 +1,7 @@
 //! CREATE, ALTER and DROP of types and domains. Each rule begins at TYPE or DOMAIN.
 
 use sql_error::SqlError;
-use sqlparser::ast::{DropBehavior, Ident};
+use sqlparser::ast::{DropBehavior, Ident, ObjectName};
 
 use super::{Grammar, Result};
 use crate::ddl::{ColumnDef, ColumnOption, ColumnOptionDef};
@@ -9,17 +9,18 @@ use crate::statement::StatementKind;
 use crate::type_statement::{AttributeChange, TypeChange, TypeStatement};
 
 impl Grammar<'_, '_> {
-    /// `TYPE name AS [ENUM] (…)`, `DOMAIN name [AS] type [option …]`.
+    /// `TYPE name AS [ENUM | RANGE] (…)`, `DOMAIN name [AS] type [option …]`.
     pub(super) fn create_type(&mut self) -> Result<StatementKind> {
         let (is_domain, name) = (self.advance() == "domain", self.qualified_name()?);
         let statement = if is_domain {
             self.take("as");
             TypeStatement::CreateDomain { name, over: self.data_type()?, options: self.domain_options()? }
+        } else if self.take("as range") {
+            self.range_type(name)?
         } else if self.at("(") || self.at_end() {
             return Err(SqlError::unsupported("CREATE TYPE of a base type"));
         } else {
             self.expect("as")?;
-            self.refuse("range", "CREATE TYPE AS RANGE")?;
             match self.take("enum") {
                 true => TypeStatement::CreateEnum { name, labels: self.possibly_empty_tuple(Self::string)? },
                 false => {
@@ -28,6 +29,27 @@ impl Grammar<'_, '_> {
             }
         };
         Ok(StatementKind::Type(Box::new(statement)))
+    }
+
+    fn range_type(&mut self, name: ObjectName) -> Result<TypeStatement> {
+        let (mut subtype, mut attributes) = (None, Vec::<(String, ObjectName)>::new());
+        self.tuple(|grammar| {
+            let attribute = grammar.advance().to_owned();
+            grammar.expect("=")?;
+            if attributes.iter().any(|(earlier, _)| *earlier == attribute)
+                || (attribute == "subtype" && subtype.is_some())
+            {
+                return Err(SqlError::syntax("conflicting or redundant options"));
+            }
+            match &*attribute {
+                "subtype" => subtype = Some(grammar.data_type()?),
+                _ => attributes.push((attribute, grammar.qualified_name()?)),
+            }
+            Ok(())
+        })?;
+
+        let subtype = subtype.ok_or_else(|| SqlError::syntax("type attribute \"subtype\" is required"))?;
+        Ok(TypeStatement::CreateRange { name, subtype, attributes })
     }
 
     /// `{TYPE | DOMAIN} name change`.

@@ -72,6 +72,7 @@ fn function_name(scope: Scope<'_>, node: &Node, call: &Call) -> String {
             Some(schema) => format!("{schema}.{}", quote_identifier(name)),
             None => quote_identifier(name),
         },
+        Callee::Constructor(_) => context.type_name(node.ty.base, -1),
         Callee::Routine(id) => match context.catalog.routine(*id) {
             Some(routine) if matches_built_in(scope, &routine.name, node) => {
                 context.name_in_schema(routine.schema_id, &routine.name)

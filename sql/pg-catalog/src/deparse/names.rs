@@ -276,6 +276,7 @@ pub(super) fn default_name<'a>(tree: &'a Tree, catalog: &'a Catalog, range: &'a 
         RangeKind::Functions { calls, .. } => match &tree[*calls.first()?].kind {
             NodeKind::Call(call) => match &call.callee {
                 Callee::BuiltIn(name) | Callee::Extension(_, name) => name.rsplit('.').next()?,
+                Callee::Constructor(id) => catalog.type_by_id(*id).map_or(MISSING, |ty| &ty.name),
                 Callee::Routine(id) => catalog.routine(*id).map_or(MISSING, |routine| &routine.name),
             },
             _ => range.columns.first()?,

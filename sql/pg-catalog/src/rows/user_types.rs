@@ -1,4 +1,4 @@
-//! Enums, composite types and domains in `pg_type`, `pg_enum` and `pg_constraint`.
+//! User-defined types in `pg_type`, `pg_enum`, `pg_range` and `pg_constraint`.
 
 use sql_catalog::pg_catalog::context::collation_id;
 use sql_catalog::pg_catalog::{Context, SystemTable};
@@ -15,6 +15,8 @@ use crate::Printer;
 const ARRAY_FUNCTIONS: [u32; 4] = [750, 751, 2400, 2401];
 const ENUM_FUNCTIONS: [u32; 4] = [3506, 3507, 3532, 3533];
 const RECORD_FUNCTIONS: [u32; 4] = [2290, 2291, 2402, 2403];
+const RANGE_FUNCTIONS: [u32; 4] = [3834, 3835, 3836, 3837];
+const MULTIRANGE_FUNCTIONS: [u32; 4] = [4231, 4232, 4233, 4234];
 /// A domain has these for input, and those of its base for output.
 const DOMAIN_INPUT: [u32; 2] = [2597, 2598];
 /// `array_subscript_handler`.
@@ -57,6 +59,8 @@ pub(super) fn pg_type(table: &SystemTable, context: &Context) -> Vec<Row> {
     let first_function = table.columns.iter().position(|column| column.name == "typinput").unwrap_or_default();
     let functions = |base: PgType| match base {
         PgType::UserArray(..) => ARRAY_FUNCTIONS.map(oid),
+        _ if base.is_multirange() => MULTIRANGE_FUNCTIONS.map(oid),
+        _ if base.range().is_some() => RANGE_FUNCTIONS.map(oid),
         PgType::User(..) => if base.is_row() { RECORD_FUNCTIONS } else { ENUM_FUNCTIONS }.map(oid),
         _ => {
             let row = built_in.iter().find(|row| row[0] == oid(base.oid()));
@@ -90,6 +94,8 @@ fn type_row(
         TypeDefinition::Enum(_) => 'e',
         TypeDefinition::Composite(_) => 'c',
         TypeDefinition::Domain(_) => 'd',
+        TypeDefinition::Range(_) => 'r',
+        TypeDefinition::Multirange(_) => 'm',
     };
     let over: Option<&Type> = domain.map(|domain| &domain.over);
     let default = optional(domain.and_then(|domain| Some(Printer(context).expression(domain.default.as_ref()?, None))));
@@ -139,6 +145,24 @@ pub(super) fn pg_enum(table: &SystemTable, context: &Context) -> Vec<Row> {
                 text(&*label.label),
             ]);
         }
+    }
+    rows.finish()
+}
+
+pub(super) fn pg_range(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows =
+        Rows::new(table, ["rngtypid", "rngsubtype", "rngmultitypid", "rngcollation", "rngsubopc", "rngsubdiff"]);
+    for ty in context.types() {
+        let TypeDefinition::Range(range) = &ty.definition else { continue };
+        let subtype = Type { collation: range.collation, ..range.subtype.ty().into() };
+        rows.push([
+            oid(ty.id),
+            oid(subtype.base.oid()),
+            oid(ty.id + PgType::MULTIRANGE_OFFSET),
+            oid(collation_id(&subtype)),
+            oid(range.operator_class),
+            oid(range.difference.unwrap_or(0)),
+        ]);
     }
     rows.finish()
 }

@@ -117,7 +117,7 @@ impl VisitIds for Callee {
     fn visit_ids(&mut self, visit: &mut Visitor<'_>) {
         match self {
             Callee::BuiltIn(_) => {}
-            Callee::Extension(id, _) | Callee::Routine(id) => visit(IdKind::Reference, id),
+            Callee::Extension(id, _) | Callee::Routine(id) | Callee::Constructor(id) => visit(IdKind::Reference, id),
         }
     }
 }

@@ -176,6 +176,8 @@ impl VisitIds for TypeDefinition {
             TypeDefinition::Enum(labels) => labels.visit_ids(visit),
             TypeDefinition::Composite(attributes) => attributes.visit_ids(visit),
             TypeDefinition::Domain(domain) => domain.visit_ids(visit),
+            TypeDefinition::Range(range) => range.difference.iter_mut().for_each(|id| visit(IdKind::Reference, id)),
+            TypeDefinition::Multirange(_) => {}
         }
     }
 }

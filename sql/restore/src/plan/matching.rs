@@ -176,6 +176,20 @@ pub(super) fn check_function_indexes(
     Ok(())
 }
 
+/// A multirange type is found by its range type's OID, so both must be new, or match one existing pair.
+pub(super) fn check_range_pairs(draft: &Draft<'_>, reused: &BTreeSet<u32>) -> Result<(), SqlError> {
+    for ty in draft.objects.keys().chain(reused).filter_map(|id| draft.source.type_by_id(*id)) {
+        let range = ty.pg_type().range().map(|range| draft.ids.pg_type(range));
+        if range != draft.ids.pg_type(ty.pg_type()).range() {
+            let message =
+                format!("multirange type \"{}\" and its range type match existing types only in part", ty.name);
+            return Err(SqlError::new(code::DATATYPE_MISMATCH, message)
+                .hint("Restore into an empty database with the option into_db."));
+        }
+    }
+    Ok(())
+}
+
 fn type_difference(old: &TypeDescriptor, new: &TypeDescriptor) -> Option<String> {
     match (&old.definition, &new.definition) {
         (TypeDefinition::Enum(old), TypeDefinition::Enum(new)) => {
@@ -194,6 +208,10 @@ fn type_difference(old: &TypeDescriptor, new: &TypeDescriptor) -> Option<String>
             let added =
                 valid.find(|new| old.checks.iter().all(|old| old.not_valid || old.expression != new.expression))?;
             Some(format!("The backup's rows may violate constraint \"{}\".", added.name))
+        }
+        (TypeDefinition::Range(_), TypeDefinition::Range(_))
+        | (TypeDefinition::Multirange(_), TypeDefinition::Multirange(_)) => {
+            (old.pg_type().subtype() != new.pg_type().subtype()).then(|| "The subtypes differ.".to_owned())
         }
         _ => Some("They are different kinds of type.".to_owned()),
     }

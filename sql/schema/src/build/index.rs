@@ -146,6 +146,7 @@ impl TableBuilder<'_> {
             NodeKind::Column(reference) => self.column_label(reference.column),
             NodeKind::Call(call) => match &call.callee {
                 Callee::BuiltIn(name) | Callee::Extension(_, name) => Some(name),
+                Callee::Constructor(id) => Some(&self.context.catalog.type_by_id(*id)?.name),
                 Callee::Routine(id) => Some(&self.context.catalog.routine(*id)?.name),
             },
             _ => None,

@@ -30,8 +30,8 @@ pub(super) fn put_stored(
             unpadded.unpad();
             put_datum(out, header, &unpadded, form);
         }
-        None => put_datum(out, header, datum, form),
-        Some(_) => put_datum(out, header, &stored(datum, ty, types, form), form),
+        Some(_) if !holds_ranges(ty) => put_datum(out, header, &stored(datum, ty, types, form), form),
+        _ => put_datum(out, header, datum, form),
     }
 }
 
@@ -45,6 +45,7 @@ pub(super) fn take_stored(
     types: &UserTypes,
 ) -> Result<Datum, SqlError> {
     match ty {
+        PgType::User(..) | PgType::UserArray(..) if holds_ranges(ty) => take_datum(input, kind, ty),
         PgType::User(..) => restored(take_datum(input, kind, PgType::Bytea)?, ty, types),
         PgType::UserArray(..) => restored(take_datum(input, kind, PgType::ByteaArray)?, ty, types),
         PgType::Bpchar | PgType::BpcharArray => {
@@ -54,6 +55,11 @@ pub(super) fn take_stored(
         }
         _ => take_datum(input, kind, ty),
     }
+}
+
+/// User-defined ranges are stored as built-in ones are.
+fn holds_ranges(ty: PgType) -> bool {
+    ty.element().unwrap_or(ty).range().is_some()
 }
 
 fn stored(datum: &Datum, ty: PgType, types: &UserTypes, form: JsonbForm) -> Datum {

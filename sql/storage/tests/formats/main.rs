@@ -115,7 +115,8 @@ fn type_codes() {
     for &ty in PgType::ALL {
         golden.json(ty.typname(), ty);
     }
-    for (label, kind) in golden::variants!(UserKind: Enum, Composite, Domain) {
+    let subtype = golden.json("Subtype", sql_types::Subtype::of(PgType::Float8).unwrap());
+    for (label, kind) in golden::variants!(UserKind: Enum, Composite, Domain, Range(subtype), Multirange(subtype)) {
         golden.json(label, PgType::User(kind, 16_384));
         golden.json(&format!("{label}, array"), PgType::UserArray(kind, 16_384));
     }

@@ -12,6 +12,7 @@ pub(super) fn decode(bytes: &[u8], ty: PgType, settings: &TypeSettings) -> Resul
     match settings.user_types.get(ty)? {
         UserType::Enum(_) => parse_text(&settings.style.encoding.decode(bytes)?, ty, -1, settings),
         UserType::Composite(fields, _) => decode_record(bytes, fields, settings),
+        UserType::Range(_) => super::range::decode(bytes, ty, settings),
         UserType::Domain(over) => decode_binary(bytes, over.declared(), over.typmod, settings),
     }
 }

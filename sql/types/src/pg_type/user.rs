@@ -4,10 +4,66 @@ use serde::{Deserialize, Serialize};
 
 use super::{PgType, UserKind};
 
-/// The kinds in the order of their numbers in [`PgType::code`], which is part of the format on disk.
-const KINDS: [UserKind; 3] = [UserKind::Enum, UserKind::Composite, UserKind::Domain];
+/// The built-in type of a user-defined range's bounds. Its OID is held in two bytes, which keeps a [`PgType`] at eight.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Subtype([u8; 2]);
+
+const _: () = assert!(size_of::<PgType>() == 8);
+
+impl Subtype {
+    /// `None` unless the type is built in.
+    pub fn of(ty: PgType) -> Option<Subtype> {
+        u16::try_from(ty.oid()).ok().filter(|_| ty.user_oid().is_none()).map(|oid| Subtype(oid.to_be_bytes()))
+    }
+
+    /// The type.
+    pub fn ty(self) -> PgType {
+        PgType::from_oid(u16::from_be_bytes(self.0).into()).expect("a subtype is built in")
+    }
+}
+
+impl Serialize for Subtype {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.ty().serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Subtype {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Subtype, D::Error> {
+        Subtype::of(PgType::deserialize(deserializer)?)
+            .ok_or_else(|| serde::de::Error::custom("a subtype must be built in"))
+    }
+}
+
+impl UserKind {
+    /// Part of the format on disk. The OID of a subtype is above the low four bits.
+    fn number(self) -> u64 {
+        match self {
+            UserKind::Enum => 0,
+            UserKind::Composite => 1,
+            UserKind::Domain => 2,
+            UserKind::Range(subtype) => u64::from(subtype.ty().oid()) << 4 | 3,
+            UserKind::Multirange(subtype) => u64::from(subtype.ty().oid()) << 4 | 4,
+        }
+    }
+
+    fn from_number(number: u64) -> Option<UserKind> {
+        let subtype = || Subtype::of(PgType::from_oid((number >> 4) as u32)?);
+        match number {
+            0 => Some(UserKind::Enum),
+            1 => Some(UserKind::Composite),
+            2 => Some(UserKind::Domain),
+            _ if number & 15 == 3 => subtype().map(UserKind::Range),
+            _ if number & 15 == 4 => subtype().map(UserKind::Multirange),
+            _ => None,
+        }
+    }
+}
 
 impl PgType {
+    /// From the OID of a user-defined range type to that of its multirange type. Stored types depend on this value.
+    pub const MULTIRANGE_OFFSET: u32 = 3;
+
     /// OIDs from here on belong to the row types of relations, and are not allocated. Stored types depend on this value.
     pub const FIRST_ROW_TYPE_OID: u32 = 1 << 30;
 
@@ -40,8 +96,8 @@ impl PgType {
     #[inline]
     pub fn code(self) -> u64 {
         match self {
-            PgType::User(kind, oid) => (2 * kind as u64 + 1) << 32 | u64::from(oid),
-            PgType::UserArray(kind, oid) => (2 * kind as u64 + 2) << 32 | u64::from(oid),
+            PgType::User(kind, oid) => (2 * kind.number() + 1) << 32 | u64::from(oid),
+            PgType::UserArray(kind, oid) => (2 * kind.number() + 2) << 32 | u64::from(oid),
             built_in => u64::from(built_in.oid()),
         }
     }
@@ -49,7 +105,7 @@ impl PgType {
     /// The type of a [`PgType::code`].
     pub fn from_code(code: u64) -> Option<PgType> {
         let Some(tag) = (code >> 32).checked_sub(1) else { return PgType::from_oid(code as u32) };
-        let ty = PgType::User(*KINDS.get(tag as usize / 2)?, code as u32);
+        let ty = PgType::User(UserKind::from_number(tag / 2)?, code as u32);
         if tag % 2 == 0 { Some(ty) } else { ty.array() }
     }
 }

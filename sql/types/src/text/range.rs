@@ -72,7 +72,7 @@ impl Reader<'_> {
         let value = |text: Option<String>| {
             text.map_or(Ok(Datum::Null), |text| parse_text(&text, self.subtype, -1, self.settings))
         };
-        span(Cut::lower(value(lower)?, includes_lower), Cut::upper(value(upper)?, closing == ']'))
+        span(self.ty, Cut::lower(value(lower)?, includes_lower), Cut::upper(value(upper)?, closing == ']'))
     }
 
     /// The text of a bound, none if nothing is written; and the character that ends it.
@@ -98,9 +98,11 @@ impl Reader<'_> {
 /// Appends the text of a range or a multirange.
 pub(super) fn format(range: &RangeValue, settings: &TypeSettings, out: &mut String) {
     let (subtype, is_multirange) = (range.ty.subtype().unwrap_or(PgType::Text), range.ty.is_multirange());
-    // Of all that calls for quotes, numbers and dates have only the blank.
+    let needs_quotes = |one: char| one.is_ascii_whitespace() || "\"\\()[],\x0b".contains(one);
     let bound = |cut: &Cut| match cut.value().map(|value| to_text(value, subtype, -1, settings)) {
-        Some(text) if text.contains(' ') => format!("\"{text}\""),
+        Some(text) if text.is_empty() || text.contains(needs_quotes) => {
+            format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\"\""))
+        }
         text => text.unwrap_or_default(),
     };
     out.extend(is_multirange.then_some('{'));

@@ -65,6 +65,7 @@ impl<'a> Builder<'a> {
                 name => Callee::BuiltIn(name),
             },
             CallTarget::Object(id) if self.context.catalog.routine(id).is_some() => Callee::Routine(id),
+            CallTarget::Object(id) if self.context.catalog.type_by_id(id).is_some() => Callee::Constructor(id),
             CallTarget::Object(id) => Callee::Extension(id, name_parts(name)?.pop().unwrap_or_default()),
         };
 

@@ -162,7 +162,7 @@ impl Expander<'_> {
         let tree = self.tree;
         let mut name = match &call.callee {
             Callee::BuiltIn(name) | Callee::Extension(_, name) => name.split('.').map(quoted).collect(),
-            Callee::Routine(_) => vec![pin(id.0)],
+            Callee::Routine(_) | Callee::Constructor(_) => vec![pin(id.0)],
         };
         let over = call.over.map(|window| self.window(&tree[window], &mut name[0]));
 
