@@ -91,3 +91,31 @@ fn intersections_agree_with_scans() {
         }
     });
 }
+
+#[test]
+fn brin_and_gist_read_few_keys() {
+    in_runtime(async {
+        let (tasks, keys) = (Tasks::deterministic(tokio::runtime::Handle::current()), Arc::new(AtomicUsize::new(0)));
+        let counting = |_, range| Arc::new(Counting(range, keys.clone())) as Arc<dyn Sender>;
+        let node = nodes_behind(1, 7, SqlSettings::default(), tasks.clone(), tasks, counting).await.remove(0);
+        let mut a = session(&node).await;
+        let load = "CREATE TABLE t (id int PRIMARY KEY, room int, during int4range, n int, host inet);
+            INSERT INTO t SELECT g, g % 2, int4range(g * 10, g * 10 + 20), g, '10.0.0.0'::inet + g
+                FROM generate_series(0, 1999) g;
+            ALTER TABLE t ADD EXCLUDE USING gist (during WITH &&, room WITH =);
+            CREATE INDEX ON t USING brin (host, n); ANALYZE t";
+        run(&mut a, load).await.expect("loaded");
+
+        for (statement, rows) in [
+            ("SELECT id FROM t WHERE during @> 5005", 2),
+            ("SELECT id FROM t WHERE room = 1 AND during && '[5000,5015)'", 2),
+            ("SELECT id FROM t WHERE n BETWEEN 700 AND 709", 10),
+            ("SELECT id FROM t WHERE host << '10.0.3.16/28'", 16),
+            ("INSERT INTO t VALUES (-1, 0, '[20000,20001)') RETURNING id", 1),
+        ] {
+            keys.store(0, Ordering::Relaxed);
+            assert_eq!(run(&mut a, statement).await.expect(statement).len(), rows, "{statement}");
+            assert!(keys.load(Ordering::Relaxed) < 200, "{statement}: {keys:?} keys");
+        }
+    });
+}

@@ -39,7 +39,7 @@ fn index_entries_of_every_kind() {
         ("NULLS NOT DISTINCT", index(2, &[2, 3], json!({"unique": true, "nulls_not_distinct": true}))),
         ("deferrable", index(2, &[2], json!({"unique": true, "deferrability": "initially_deferred"}))),
         ("hash-sharded", index(2, &[2], json!({"bucket_count": 2048}))),
-        ("inverted", index(2, &[4, 2], json!({"method": "gin"}))),
+        ("inverted", index(2, &[4, 2], json!({"method": "gin", "operator_classes": [[2, "gin_trgm_ops"]]}))),
     ];
 
     for (layout, buckets) in [("plain table", None), ("hash-sharded table", Some(2048))] {
@@ -73,13 +73,41 @@ fn index_entries_of_a_regional_table() {
 
     let row = [Datum::Int4(7), Datum::Text("a".to_owned()), table.regions[0].value.clone(), Datum::Null];
     golden.bytes("row key", &row_key(&table, &row).unwrap());
-    let secondary =
-        [("non-unique", json!({})), ("unique", json!({"unique": true})), ("inverted", json!({"method": "gin"}))];
+    let secondary = [
+        ("non-unique", json!({})),
+        ("unique", json!({"unique": true})),
+        ("inverted", json!({"method": "gin", "operator_classes": [[2, "gin_trgm_ops"]]})),
+    ];
     for (kind, mut options) in secondary {
         options["implicit_columns"] = json!(1);
         let index = serde_json::from_value(index(2, &[3, 2], options)).unwrap();
         let entry = index_entries(&table, &index, &row).unwrap().next().unwrap();
         golden.bytes(&format!("{kind}, key"), &entry.key);
         golden.bytes(&format!("{kind}, value"), &entry.value);
+    }
+}
+
+#[test]
+fn gist_entries() {
+    let mut golden = golden::open!("gist_entries");
+    let gist = serde_json::from_value(index(2, &[2, 3], json!({"method": "gist"}))).unwrap();
+
+    for (ty, text) in [
+        (PgType::Int4Multirange, "{(,-5),[1,300),[400,)}"),
+        (PgType::DateRange, "empty"),
+        (PgType::NumRange, "[-1.5,2]"),
+        (PgType::TsRange, "[2026-01-02,2026-01-03)"),
+        (PgType::Inet, "10.1.2.3/8"),
+        (PgType::Circle, "<(1,5),2>"),
+        (PgType::Hstore, "a=>1,b=>NULL"),
+        (PgType::LtreeArray, "{a.b}"),
+    ] {
+        let mut descriptor = table(index(1, &[1], json!({"unique": true}))).descriptor().clone();
+        descriptor.columns[2].ty = ty;
+        let value = sql_types::parse_text(text, ty, -1, &Default::default()).unwrap();
+        let row = [Datum::Int4(7), Datum::Text("a".to_owned()), value, Datum::Null];
+        for (number, entry) in index_entries(&Table::new(descriptor), &gist, &row).unwrap().enumerate() {
+            golden.bytes(&format!("{}, key {number}", ty.typname()), &entry.key);
+        }
     }
 }

@@ -104,7 +104,7 @@ impl<'r> ExclusionCheck<'r> {
             Some(ranges) => ranges.iter().map(|range| range.after(&prefix)).collect(),
             None => vec![prefix.into()],
         };
-        Ok(Search::of_terms(table, index, &ranges, key))
+        Ok(Search::of_terms(table, index, ranges, key))
     }
 
     fn error(&self, row: &[Datum], both: &[Datum], context: FunctionContext<'_>) -> SqlError {

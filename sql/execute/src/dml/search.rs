@@ -61,11 +61,24 @@ impl<'a> Search<'a> {
             }
         };
 
-        Ok(Search { is_primary: index.id == table.primary.id, scan, ..Self::of_terms(table, index, &[], skipped) })
+        Ok(Search {
+            is_primary: index.id == table.primary.id,
+            scan,
+            ..Self::of_terms(table, index, Vec::new(), skipped)
+        })
     }
 
     /// For these parts of an inverted index, in every region. A row may be found more than once.
-    pub fn of_terms(table: &'a Table, index: &IndexDescriptor, ranges: &[TermRange], skipped: Bytes) -> Self {
+    pub fn of_terms(table: &'a Table, index: &IndexDescriptor, mut ranges: Vec<TermRange>, skipped: Bytes) -> Self {
+        ranges.sort_by(|one, other| one.start.cmp(&other.start));
+        ranges.dedup_by(|next, kept| {
+            let overlaps = next.start < kept.end();
+            if overlaps {
+                kept.end = Some(kept.end().max(next.end()));
+            }
+            overlaps
+        });
+
         let mut unread = VecDeque::new();
         let regions = table.regions.iter().map(|region| &region.key[..]);
         for region in if table.is_regional() { regions.collect() } else { vec![&[][..]] } {

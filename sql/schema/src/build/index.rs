@@ -83,9 +83,13 @@ impl TableBuilder<'_> {
         };
         let column = self.table.column_by_id(column_id).expect("the column was just found or added");
 
-        if index.columns.iter().any(|earlier| earlier.column_id == column_id) {
+        let is_repeated = index.columns.iter().any(|earlier| earlier.column_id == column_id);
+        if is_repeated && index.constraint {
             let message = format!("column \"{}\" appears twice in the constraint", column.name);
             return Err(SqlError::new(code::DUPLICATE_COLUMN, message));
+        }
+        if is_repeated && (index.unique || index.operator_class(column_id) != element.operator_class.as_deref()) {
+            return Err(SqlError::unsupported("a column twice in a unique index, or with two operator classes"));
         }
 
         index.operator_classes.extend(element.operator_class.clone().map(|name| (column_id, name)));
