@@ -34,10 +34,10 @@ const EDGES: &[(&str, &[&str])] = &[
     ("sql-stats", &[]),
     ("sql-jobs", &["kv-types", "txn"]),
     ("sql-storage", &["kv-types"]),
-    ("sql-catalog", &["kv-types", "txn", "sql-storage"]),
-    ("sql-destination", &["sql-catalog"]),
-    ("sql-functions", &["sql-storage", "sql-catalog"]),
     ("sql-extensions", &[]),
+    ("sql-catalog", &["kv-types", "txn", "sql-storage", "sql-extensions"]),
+    ("sql-destination", &["sql-catalog"]),
+    ("sql-functions", &["sql-storage", "sql-extensions", "sql-catalog"]),
     ("sql-bind", &["sql-parser", "sql-catalog", "sql-functions"]),
     (
         "sql-pg-catalog",

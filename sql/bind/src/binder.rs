@@ -12,6 +12,7 @@ mod conditional;
 mod domain;
 mod expansion;
 mod expression;
+mod extension;
 mod from;
 mod grouping;
 mod hierarchy;

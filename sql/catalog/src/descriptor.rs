@@ -47,8 +47,8 @@ pub use role::{
     SIGNAL_BACKEND_OID, SUPERUSER_OID, WRITE_ALL_DATA_OID, WRITE_SERVER_FILES_OID,
 };
 pub use routine::{
-    EXTENSIONS, Extension, ExtensionDescriptor, Language, PG_STAT_STATEMENTS, PG_TRGM, PLPGSQL, Parameter,
-    ParameterMode, PlannerHints, RoutineDescriptor, RoutineType, RoutineVolatility,
+    ExtensionDescriptor, Language, Parameter, ParameterMode, PlannerHints, RoutineDescriptor, RoutineType,
+    RoutineVolatility,
 };
 pub use sequence::{Counter, SequenceDescriptor};
 pub use statistics::{StatisticsDescriptor, StatisticsKind};

@@ -96,8 +96,8 @@ pub use descriptor::{
 };
 pub use descriptor::{DatabaseRegions, Placement, REGION_COLUMN, REGION_TYPE, SurvivalGoal, TableLocality};
 pub use descriptor::{
-    EXTENSIONS, Extension, ExtensionDescriptor, Language, PG_STAT_STATEMENTS, PG_TRGM, PLPGSQL, Parameter,
-    ParameterMode, PlannerHints, RoutineDescriptor, RoutineType, RoutineVolatility,
+    ExtensionDescriptor, Language, Parameter, ParameterMode, PlannerHints, RoutineDescriptor, RoutineType,
+    RoutineVolatility,
 };
 pub use descriptor::{PartitionBound, PartitionKey, PartitionStrategy, RangeDatum};
 pub use descriptor::{PendingChange, Shadow, ShadowState};
@@ -111,6 +111,7 @@ pub use lock_mode::{ExplicitLock, LockMode, TableUse};
 pub use private::PrivateObjects;
 pub use readable::{index_of_key, readable_end, readable_key};
 pub use snapshot::{Catalog, EnabledRoles, RelationRef};
+pub use sql_extensions::{EXTENSIONS, Extension, Member as ExtensionMember, PG_STAT_STATEMENTS, PG_TRGM, PLPGSQL};
 pub use statistics::{
     ColumnSet, ColumnStatistics, ExtendedStatistics, Sample, Statistics, TableStatistics, has_distribution,
 };

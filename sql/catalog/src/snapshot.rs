@@ -6,6 +6,7 @@
 mod constants;
 mod current_access;
 mod dependencies;
+mod extensions;
 mod hierarchy;
 mod legacy;
 mod names;

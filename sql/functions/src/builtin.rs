@@ -54,6 +54,7 @@ pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
     ];
     of_text.iter().chain(&of_json).chain(&others).for_each(|register| register(&mut registry));
     registry.add_catalog_functions();
+    super::extensions::register(&mut registry);
     registry
 });
 

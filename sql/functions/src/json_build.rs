@@ -145,6 +145,7 @@ pub(super) fn write(out: &mut String, datum: &Datum, ty: PgType, settings: &Type
             }
             out.push('}');
         }
+        _ if let Some(json) = cast_to_json(datum, settings) => write(out, &json?, PgType::Json, settings)?,
         _ if is_number(datum) || matches!(datum, Datum::Json(_) | Datum::Jsonb(_)) => {
             format_text(datum, ty, -1, settings, out)
         }
@@ -158,4 +159,11 @@ fn written_array(array: &ArrayValue, separator: &str, settings: &TypeSettings) -
     let values = array.values.iter().map(|value| written(value, array.element, settings));
     let items = array.nest(values.collect::<Result<_, _>>()?, |inner| format!("[{}]", inner.join(",")));
     Ok(format!("[{}]", items.join(separator)))
+}
+
+/// Converts a value whose type has its own cast to json, as hstore does.
+pub(super) fn cast_to_json(datum: &Datum, settings: &TypeSettings) -> Option<Result<Datum, SqlError>> {
+    let ty = datum.as_special()?.ty();
+    let context = sql_types::cast_context(ty, PgType::Json).filter(|_| ty.category() != 'S')?;
+    Some(sql_types::cast(datum.clone(), ty, PgType::Json, -1, context, settings))
 }

@@ -20,6 +20,7 @@ mod conversions;
 mod degrees;
 mod digest;
 mod enums;
+mod extensions;
 mod extract;
 mod format;
 mod geometry;
@@ -56,10 +57,11 @@ pub use aggregate::{Accumulator, AggregateFunction, aggregate_names, is_aggregat
 pub use builtin::signatures;
 pub use letters::Letters;
 pub use like::like_prefix;
-pub use registry::{FunctionContext, Resolved, Rows, Volatility};
+pub use registry::{FunctionContext, Resolved, Rows};
 pub use resolve::{
     choose_routine, exists, is_absent, no_function, not_unique, range_constructor, resolve, resolve_variadic,
 };
+pub use sql_extensions::Volatility;
 pub use strings::BYTE_OF;
 pub use system_columns::{CTID_OF, SAMPLE_OF, XMIN_OF};
 pub use text_search::concatenated_tsvector;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use sql_catalog::{Catalog, pg_catalog};
 use sql_context::{SessionView, interrupt};
 use sql_error::{SqlError, checkpoint};
+use sql_extensions::{Extension, Function, Volatility};
 use sql_types::{Datum, Field, PgType, Type, TypeSettings};
 
 use super::letters::Letters;
@@ -34,6 +35,7 @@ pub(super) struct Call<'a> {
     /// The arguments' type modifiers, where a cast has not done away with them.
     pub typmods: &'a [i32],
     pub result: PgType,
+    pub origin: Option<&'static Origin>,
     /// See [`Resolved::letters`].
     pub letters: Letters,
 }
@@ -56,7 +58,7 @@ pub type Rows = Box<dyn Iterator<Item = Result<Datum, SqlError>> + Send>;
 pub(super) type Body<T = Datum> = fn(&Call<'_>, &[Datum]) -> Result<T, SqlError>;
 
 #[derive(Clone, Copy)]
-enum Implementation {
+pub(super) enum Implementation {
     Value(Body),
     Rows(Body<Rows>),
     Catalog(&'static pg_catalog::Definition),
@@ -99,19 +101,6 @@ pub(super) enum Ret {
     Columns(&'static [(&'static str, PgType)]),
 }
 
-/// Whether a function gives the same for the same arguments.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Volatility {
-    /// Always, so that it may be computed when a statement is planned.
-    Immutable,
-    /// Within a statement.
-    Stable,
-    /// It may differ from call to call.
-    Volatile,
-    /// It changes something, too.
-    Effects,
-}
-
 /// One row of the table.
 pub(super) struct Overload {
     pub args: Vec<Arg>,
@@ -122,7 +111,25 @@ pub(super) struct Overload {
     /// Its time and its result are in proportion to its arguments.
     is_cheap: bool,
     volatility: Volatility,
-    implementation: Implementation,
+    pub implementation: Implementation,
+    pub origin: Option<Origin>,
+}
+
+/// The source of an overload that an extension provides.
+pub(super) struct Origin {
+    pub extension: &'static Extension,
+    pub function: &'static Function,
+    /// There are built-in overloads of the same name.
+    pub shares_name: bool,
+}
+
+impl Origin {
+    /// Whether the overload is a candidate. It competes with built-in ones only if an argument has one of the extension's
+    /// types, so databases without the extension are not affected.
+    pub fn applies_to(&self, given: &[PgType]) -> bool {
+        !self.shares_name
+            || given.iter().any(|ty| ty.is_from_extension() && self.extension.pg_types().any(|own| own == *ty))
+    }
 }
 
 /// The table under construction.
@@ -147,6 +154,7 @@ impl Registry {
             is_cheap,
             volatility,
             implementation,
+            origin: None,
         });
         overloads.last_mut().expect("one was just added")
     }
@@ -190,6 +198,14 @@ impl Overload {
         let mut registry = Registry::default();
         registry.polymorphic("", &args, Ret::Is(PgType::Void), |_, _| Ok(Datum::Null));
         registry.0.into_values().flatten().next().expect("one was just added")
+    }
+
+    /// Takes the properties that an extension declares.
+    pub fn set_origin(&mut self, origin: Origin) {
+        self.is_strict = origin.function.is_strict;
+        self.is_cheap = origin.function.is_cheap;
+        self.volatility = origin.function.volatility;
+        self.origin = Some(origin);
     }
 
     /// The last argument repeats.
@@ -278,6 +294,11 @@ impl Resolved {
                 || self.name.starts_with("regexp_"))
     }
 
+    /// The name of the extension that implements it.
+    pub fn extension(&self) -> Option<&'static str> {
+        self.overload.origin.as_ref().map(|origin| origin.extension.name)
+    }
+
     /// What the arguments must be cast to.
     pub fn argument_types(&self) -> &[PgType] {
         &self.types
@@ -361,6 +382,7 @@ impl Resolved {
             types: &self.types,
             typmods: &self.typmods,
             result: self.result.base,
+            origin: self.overload.origin.as_ref(),
             letters: self.letters,
         };
         Ok((!self.is_strict() || !arguments.iter().any(Datum::is_null)).then_some(call))

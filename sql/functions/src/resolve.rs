@@ -120,6 +120,9 @@ fn declared(overload: &Overload, place: usize) -> Arg {
 }
 
 fn fit(overload: &Overload, given: &[PgType]) -> Option<Vec<PgType>> {
+    if overload.origin.as_ref().is_some_and(|origin| !origin.applies_to(given)) {
+        return None;
+    }
     if given.len() != overload.args.len() && !(overload.is_variadic && given.len() + 1 >= overload.args.len()) {
         return None;
     }

@@ -16,6 +16,10 @@ pub enum RoutineStatement {
     CreateTrigger(NewTrigger),
     /// `CREATE EXTENSION [IF NOT EXISTS] name [SCHEMA schema] [VERSION version]`.
     CreateExtension { name: Ident, if_not_exists: bool, schema: Option<Ident>, version: Option<String> },
+    /// `ALTER EXTENSION name SET SCHEMA schema`.
+    MoveExtension { name: Ident, schema: Ident },
+    /// `ALTER EXTENSION name UPDATE [TO version]`.
+    UpdateExtension { name: Ident, version: Option<String> },
     /// `DROP EXTENSION [IF EXISTS] name, … [CASCADE]`.
     DropExtensions { names: Vec<Ident>, if_exists: bool, cascade: bool },
 }

@@ -39,13 +39,17 @@ pub fn print(function: PrintFunction, context: &Context, arguments: &[Datum]) ->
         PrintFunction::Function => routine.map(|routine| routine::routine_definition(context, routine)),
         PrintFunction::FunctionResult => match routine {
             Some(routine) => routine::routine_result(context, routine),
-            None => function_signature(id).map(|signature| signature.result.to_owned()),
+            None => function_signature(id)
+                .map(|signature| signature.result.to_owned())
+                .or_else(|| context.member_result(id)),
         },
         PrintFunction::FunctionArguments | PrintFunction::FunctionIdentityArguments => match routine {
             Some(routine) => {
                 Some(routine::routine_arguments(context, routine, function == PrintFunction::FunctionArguments))
             }
-            None => function_signature(id).map(|signature| signature.arguments.to_owned()),
+            None => function_signature(id)
+                .map(|signature| signature.arguments.to_owned())
+                .or_else(|| context.member_arguments(id, ", ")),
         },
         PrintFunction::ArgumentDefault => routine.and_then(|routine| {
             let position = oid_argument(arguments, 1)?.checked_sub(1)?;

@@ -9,6 +9,7 @@ mod comment;
 mod constraint;
 mod counters;
 mod depend;
+mod extension;
 mod index;
 mod information;
 mod jobs;
@@ -72,12 +73,14 @@ pub fn rows(table: &SystemTable, context: &Context, selection: &Selection) -> Ve
         (_, Some(make)) => make(table, context),
         _ => Vec::new(),
     };
-    builtin::rows(table).iter().map(Cow::from).chain(own.into_iter().map(Cow::Owned)).collect()
+    let of_extensions = extension::maker(table).into_iter().flat_map(|make| make(table, context));
+    builtin::rows(table).iter().map(Cow::from).chain(of_extensions.chain(own).map(Cow::Owned)).collect()
 }
 
 /// The rows of a table that depends on neither the catalog, the session nor the cluster.
 pub fn constant_rows(table: &SystemTable) -> Option<&'static [Row]> {
-    let is_constant = table.kind == 'r' && lookup_maker(table).is_none() && maker(table).is_none();
+    let is_constant =
+        table.kind == 'r' && lookup_maker(table).is_none() && maker(table).or(extension::maker(table)).is_none();
     is_constant.then(|| builtin::rows(table))
 }
 
@@ -219,3 +222,8 @@ fn option_list(options: &[(String, String)]) -> Datum {
 
 const TRUE: Datum = Datum::Bool(true);
 const FALSE: Datum = Datum::Bool(false);
+
+/// The OIDs of the input, output, receive and send functions of array types.
+const ARRAY_FUNCTIONS: [u32; 4] = [750, 751, 2400, 2401];
+/// `array_subscript_handler`.
+const ARRAY_SUBSCRIPTS: u32 = 6179;

@@ -21,7 +21,7 @@ use crate::database::{
 };
 use crate::drop::drop_named;
 use crate::drop_index::drop_indexes;
-use crate::extension::{create_extension, drop_extensions};
+use crate::extension::{create_extension, drop_extensions, move_extension, update_extension};
 use crate::grant::{alter_default_privileges, grant_privileges};
 use crate::host::Scope;
 use crate::index::{create_index, rename_index};
@@ -223,6 +223,8 @@ async fn run_routine_statement(ddl: &mut Ddl<'_>, about: &RoutineStatement) -> R
         RoutineStatement::CreateExtension { name, if_not_exists, schema, version } => {
             create_extension(ddl, normalize(name), *if_not_exists, schema.as_ref(), version.as_deref()).await
         }
+        RoutineStatement::MoveExtension { name, schema } => move_extension(ddl, name, schema).await,
+        RoutineStatement::UpdateExtension { name, version } => update_extension(ddl, name, version.as_deref()).await,
         RoutineStatement::DropExtensions { names, if_exists, cascade } => {
             drop_extensions(ddl, names, *if_exists, *cascade).await
         }

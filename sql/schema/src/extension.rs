@@ -1,7 +1,8 @@
-//! CREATE and DROP EXTENSION. An extension loads no code: it makes built-in functions visible in a schema.
+//! CREATE, ALTER and DROP EXTENSION. An extension loads no code: it makes built-in types and functions visible in a schema.
 
+use kv_types::version::Feature;
 use sql_bind::normalize;
-use sql_catalog::{Descriptor, Extension, ExtensionDescriptor, PLPGSQL, Privileges};
+use sql_catalog::{Catalog, Descriptor, Extension, ExtensionDescriptor, PLPGSQL, Privileges};
 use sql_error::{SqlError, code};
 use sqlparser::ast::Ident;
 
@@ -9,6 +10,11 @@ use crate::context::{CommandTag, Ddl, done};
 use crate::dependents::drop_descriptors;
 use crate::names::place;
 use crate::ownership::require_on_database;
+use crate::schema::new_schema;
+
+const NEW_EXTENSIONS: Feature = Feature::catalog_v5("this extension");
+/// Stored text names an extension's functions by their schema.
+const MOVED_EXTENSIONS: Feature = Feature::catalog_v5("ALTER EXTENSION SET SCHEMA");
 
 pub(crate) async fn create_extension(
     ddl: &mut Ddl<'_>,
@@ -27,19 +33,15 @@ pub(crate) async fn create_extension(
         ddl.notice(format!("{message}, skipping"));
         return done("CREATE EXTENSION");
     }
-    let Some(extension) = Extension::named(&name) else {
-        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, format!("extension \"{name}\" is not available"))
-            .hint("The view pg_available_extensions lists those that are built in."));
-    };
-    if let Some(version) = version.filter(|version| *version != extension.version) {
-        return Err(SqlError::unsupported(format!("version {version} of the extension \"{name}\"")));
-    }
+    let extension = available(&name, version)?;
     require_on_database(ddl, Privileges::CREATE)?;
     if !extension.is_trusted() {
         ddl.roles().require_superuser(&format!("create extension \"{name}\""))?;
     }
     if name == sql_catalog::PG_STAT_STATEMENTS {
-        ddl.node.cluster.require(kv_types::version::Feature::STATEMENT_STATISTICS)?;
+        ddl.node.cluster.require(Feature::STATEMENT_STATISTICS)?;
+    } else if extension.needs_version_5 {
+        ddl.node.cluster.require(NEW_EXTENSIONS)?;
     }
     if schema.is_some_and(|schema| normalize(schema) == "pg_catalog") {
         return Err(SqlError::unsupported("an extension in pg_catalog"));
@@ -49,9 +51,53 @@ pub(crate) async fn create_extension(
         &view,
         &Vec::from_iter(schema.cloned().into_iter().chain([Ident::with_quote('"', name)])).into(),
     )?;
+    check_names_are_free(&catalog, extension, schema_id)?;
+
     let (id, comment) = (ddl.node.manager.allocate_id().await?, Some(extension.comment.to_owned()));
     let extension = ExtensionDescriptor { id, schema_id, name, owner: view.user().id, comment };
     ddl.put_descriptor(Descriptor::Extension(extension)).await.and(done("CREATE EXTENSION"))
+}
+
+pub(crate) async fn move_extension(ddl: &mut Ddl<'_>, name: &Ident, schema: &Ident) -> Result<CommandTag, SqlError> {
+    let extension = extension_to_change(ddl, name).await?;
+    ddl.node.cluster.require(MOVED_EXTENSIONS)?;
+
+    let schema_id = new_schema(ddl, schema, extension.schema_id)?;
+    if schema_id != extension.schema_id {
+        check_names_are_free(&ddl.catalog(), available(&extension.name, None)?, schema_id)?;
+        ddl.put_descriptor(Descriptor::Extension(ExtensionDescriptor { schema_id, ..extension })).await?;
+    }
+    done("ALTER EXTENSION")
+}
+
+/// Each extension has one version, so an installed one is always up to date.
+pub(crate) async fn update_extension(
+    ddl: &mut Ddl<'_>,
+    name: &Ident,
+    version: Option<&str>,
+) -> Result<CommandTag, SqlError> {
+    let installed = extension_to_change(ddl, name).await?;
+    let Extension { name, version, .. } = available(&installed.name, version)?;
+    ddl.notice(format!("version \"{version}\" of extension \"{name}\" is already installed"));
+    done("ALTER EXTENSION")
+}
+
+fn available(name: &str, version: Option<&str>) -> Result<&'static Extension, SqlError> {
+    let Some(extension) = Extension::named(name) else {
+        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, format!("extension \"{name}\" is not available"))
+            .hint("The view pg_available_extensions lists those that are built in."));
+    };
+    match version.filter(|version| *version != extension.version) {
+        Some(version) => Err(SqlError::unsupported(format!("version {version} of the extension \"{name}\""))),
+        None => Ok(extension),
+    }
+}
+
+fn check_names_are_free(catalog: &Catalog, extension: &Extension, schema_id: u32) -> Result<(), SqlError> {
+    match extension.pg_types().find_map(|ty| catalog.type_in(schema_id, ty.typname())) {
+        Some(taken) => Err(SqlError::new(code::DUPLICATE_OBJECT, format!("type \"{}\" already exists", taken.name))),
+        None => Ok(()),
+    }
 }
 
 /// Finds an extension, and requires its ownership.

@@ -105,6 +105,7 @@ fn granted_object(
             Some(ty) if ty.relation().is_some() => {
                 Err(SqlError::unsupported("a privilege on the row type of a relation"))
             }
+            Some(ty) if ty.is_from_extension() => Err(SqlError::unsupported("a privilege on an extension's type")),
             Some(ty) => Ok(ty.oid()),
             None if sql_types::from_sql_name(&own).is_some() => {
                 Err(SqlError::unsupported("a privilege on a built-in type"))

@@ -116,6 +116,7 @@ pub(crate) async fn comment_on_type(
             ddl.roles().require_ownership(ty.securable())?;
             ddl.put_descriptor(Descriptor::Type(TypeDescriptor { comment, ..TypeDescriptor::clone(ty) })).await
         }
+        None if named.is_from_extension() => Err(SqlError::unsupported("a comment on an extension's type")),
         None => Err(SqlError::unsupported("a comment on an array type")),
     }
 }
@@ -129,7 +130,8 @@ async fn type_named(ddl: &mut Ddl<'_>, name: &ObjectName) -> Result<Option<PgTyp
 /// Refuses to give a table a name that a type has: in PostgreSQL each table is a type too.
 pub(crate) fn check_no_type(catalog: &Catalog, schema_id: u32, name: &str) -> Result<(), SqlError> {
     let hint = "A relation has an associated type of the same name, so you must use a name that doesn't conflict with any existing type.";
-    catalog.type_in(schema_id, name).map_or(Ok(()), |_| Err(type_exists(name).hint(hint)))
+    let is_taken = catalog.type_in(schema_id, name).is_some() || catalog.extension_type_in(schema_id, name).is_some();
+    if is_taken { Err(type_exists(name).hint(hint)) } else { Ok(()) }
 }
 
 /// Requires the USAGE privilege on a user-defined type.
@@ -151,6 +153,7 @@ pub(crate) fn check_indexable(catalog: &Catalog, column: &ColumnDescriptor) -> R
 fn check_name_is_free(catalog: &Catalog, ty: &TypeDescriptor) -> Result<(), SqlError> {
     match (catalog.type_in(ty.schema_id, &ty.name), catalog.relation(ty.schema_id, &ty.name)) {
         (Some(_), _) | (_, Some(RelationRef::Table(_))) => Err(type_exists(&ty.name)),
+        _ if catalog.extension_type_in(ty.schema_id, &ty.name).is_some() => Err(type_exists(&ty.name)),
         (_, Some(_)) if ty.pg_type().is_row() => Err(exists_already(&ty.name)),
         _ => Ok(()),
     }

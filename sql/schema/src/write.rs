@@ -10,6 +10,8 @@ use sql_error::SqlError;
 use crate::context::Ddl;
 use crate::{collation, definitions, grant, ownership, row_type};
 
+const NEW_BASE_TYPES: Feature = Feature::catalog_v5("a stored object that uses this data type");
+
 impl Ddl<'_> {
     /// Writes an object. A table's version rises.
     pub(crate) async fn put_descriptor(&mut self, mut descriptor: Descriptor) -> Result<(), SqlError> {
@@ -37,6 +39,12 @@ impl Ddl<'_> {
         ownership::check_roles_exist(&mut descriptor, &context.catalog)?;
         drop(context);
         ownership::check_gated_roles(self, &mut descriptor)?;
+        if let Err(gated) = self.node.cluster.require(NEW_BASE_TYPES)
+            && descriptor.has_version_5_types()
+            && !self.catalog().descriptor(descriptor.id()).is_some_and(|old| old.has_version_5_types())
+        {
+            return Err(gated);
+        }
         Box::pin(row_type::admit_uses(self, &descriptor)).await?;
 
         self.lock_for_write(descriptor.id(), Some(&descriptor)).await?;

@@ -41,6 +41,10 @@ impl Binder<'_> {
 
     /// A value with the subscripts that follow it.
     pub(super) fn subscripted(&mut self, value: Expr, chain: &[AccessExpr]) -> Result<Expr> {
+        if value.ty.base == PgType::Hstore {
+            let key = self.hstore_subscript(chain)?;
+            return self.call("->", vec![value, key]);
+        }
         if value.ty.base == PgType::Jsonb {
             return chain.iter().try_fold(value, |value, access| {
                 let step = self.jsonb_subscript(access)?;
@@ -73,6 +77,12 @@ impl Binder<'_> {
             return Err(too_deep());
         }
         let ty = column.full_type();
+        if ty.base == PgType::Hstore {
+            let args =
+                vec![before, self.hstore_subscript(chain)?, self.assigned_part(value, &PgType::Text.into(), column)?];
+            let after = self.call("hstore_subscript_assign", args)?;
+            return self.assign(after, column);
+        }
         if ty.base == PgType::Jsonb {
             let steps = chain.iter().map(|access| self.jsonb_subscript(access)).collect::<Result<Vec<_>>>()?;
             let empty = if steps.first().is_some_and(|first| first.ty.base == PgType::Int4) { "[]" } else { "{}" };
@@ -99,6 +109,13 @@ impl Binder<'_> {
             return Err(SqlError::new(code::DATATYPE_MISMATCH, message).hint(hint));
         }
         self.cast(value, wanted, CastContext::Assignment)
+    }
+
+    fn hstore_subscript(&mut self, chain: &[AccessExpr]) -> Result<Expr> {
+        let [AccessExpr::Subscript(Subscript::Index { index })] = chain else {
+            return fail(code::FEATURE_NOT_SUPPORTED, "hstore allows only one subscript");
+        };
+        self.bind_as(index, PgType::Text, "an hstore subscript")
     }
 
     /// A subscript of jsonb: an integer or a text.

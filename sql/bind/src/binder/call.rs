@@ -232,6 +232,10 @@ impl Binder<'_> {
                 self.record_cast_call();
                 self.coerce(args.remove(0), ty)
             }
+            (_, [only]) if let Some(ty) = self.extension_cast(name, only.ty.base) => {
+                self.record_cast_call();
+                self.coerce(args.remove(0), ty)
+            }
             _ if let Some(function) = SizeFunction::named(name) => self.size_call(function, args),
             _ if let Some(advisory) = Advisory::named(name) => self.advisory(name, advisory, args),
             _ if EFFECTS.iter().any(|(known, ..)| *known == name) => self.effect(name, args),
@@ -289,10 +293,14 @@ impl Binder<'_> {
 
     /// A function or an operator of the registry.
     pub fn call(&mut self, name: &str, args: Vec<Expr>) -> Result<Expr> {
-        self.call_of(sql_functions::resolve(name, &types_of(&args))?, args)
+        let function = sql_functions::resolve(name, &types_of(&args))?;
+        match function.extension() {
+            Some(extension) => self.extension_call(extension, function, args),
+            None => self.call_of(function, args),
+        }
     }
 
-    fn call_of(&mut self, mut function: Resolved, args: Vec<Expr>) -> Result<Expr> {
+    pub(super) fn call_of(&mut self, mut function: Resolved, args: Vec<Expr>) -> Result<Expr> {
         let args = self.coerce_all(args, function.argument_types())?;
         if let Some(call) = self.legacy_call(&function, &args)? {
             return Ok(call);

@@ -67,7 +67,8 @@ impl Binder<'_> {
         if let Some(by) = Comparison::by_symbol(symbol) {
             return self.compare(by, left, right);
         }
-        if sql_functions::is_trigram_operator(symbol) && left.ty.base.is_string() && right.ty.base.is_string() {
+        let is_text = |ty: PgType| ty.is_string() || ty.category() == 'S';
+        if sql_functions::is_trigram_operator(symbol) && is_text(left.ty.base) && is_text(right.ty.base) {
             return self.trigram_operator(symbol, left, right);
         }
         let arithmetic = [Add, Subtract, Multiply, Divide, Modulo, Power].into_iter().find(|op| op.symbol() == symbol);
@@ -304,6 +305,7 @@ fn comparison_types(symbol: &str, left: &Type, right: &Type) -> Result<[PgType; 
         [Varchar, Unknown] => [Varchar, Text],
         [Unknown, ty] | [ty, Unknown] => [ty.or_text(); 2],
         [Bpchar, Varchar] | [Varchar, Bpchar] => [Bpchar; 2],
+        [PgType::Citext, other] | [other, PgType::Citext] if other.is_string() => [Text; 2],
         [Time, Interval] | [Interval, Time] => [Interval; 2],
         both @ [one, other]
             if one == other || (is_whole(one) && is_whole(other)) || (one.is_string() && other.is_string()) =>

@@ -120,7 +120,7 @@ impl Binder<'_> {
                 Err(SqlError::unsupported(format!("the function {own}")))
             }
             (None, _) if (is_built_in || extension.is_some()) && args.iter().all(|(name, _)| name.is_none()) => {
-                extension.into_iter().for_each(|id| self.record_callee(id));
+                extension.filter(|_| !is_built_in).into_iter().for_each(|id| self.record_callee(id));
                 self.built_in_call(own, args.into_iter().map(|(_, value)| value).collect()).map(Some)
             }
             (None, _) if is_built_in && spreads(&args) && args.iter().rev().skip(1).all(|(name, _)| name.is_none()) => {

@@ -110,6 +110,11 @@ pub(super) fn resolve_type(
         );
     };
     if has_modifiers {
+        if let DataType::Custom(_, modifiers) = element
+            && let Some(typmod) = found.modifier(modifiers)
+        {
+            return Ok(Type::new(found.array().filter(|_| is_array).unwrap_or(found), typmod?));
+        }
         return fail(code::SYNTAX_ERROR, format!("type modifier is not allowed for type \"{}\"", parts.join(".")));
     }
     catalog.user_types().resolve(&found.array().filter(|_| is_array).unwrap_or(found).into())

@@ -67,6 +67,15 @@ impl Tree {
         found
     }
 
+    /// The type of each node, and of each entry in a column definition list.
+    pub(crate) fn declared_types(&self) -> impl Iterator<Item = PgType> {
+        let listed = self.ranges.iter().flat_map(|range| match &range.kind {
+            RangeKind::Functions { column_types, .. } => &column_types[..],
+            _ => &[],
+        });
+        self.nodes.iter().map(|node| &node.ty).chain(listed).map(Type::declared)
+    }
+
     fn node_reference(&self, node: &Node) -> Option<Reference> {
         match &node.kind {
             NodeKind::Constant(_) | NodeKind::Cast | NodeKind::ImplicitCast => type_reference(&node.ty),

@@ -73,8 +73,11 @@ impl ObjectAddress {
         Self::new(descriptor, Part::Whole)
     }
 
-    /// A user-defined type or its array type; `None` for a built-in type.
+    /// A user's or an extension's type, or its array type; `None` for a built-in type.
     pub fn of_type(ty: PgType) -> Option<Self> {
+        if ty.is_from_extension() {
+            return Some(Self::whole(ty.oid()));
+        }
         Some(Self::new(ty.user_oid()?, if ty.is_array() { Part::ArrayType } else { Part::Whole }).canonical())
     }
 

@@ -263,5 +263,7 @@ fn referenced_objects(owner: u32, definition: &StoredDefinition) -> Vec<ObjectAd
         Reference::Object(_, oid) => user_object(oid),
         Reference::OwnRow | Reference::WholeRow(_) | Reference::Label(_) => None,
     };
-    references.iter().filter_map(address).collect()
+    let types = definition.resolved().into_iter().flat_map(|tree| tree.declared_types());
+    let from_extensions = types.filter(|ty| ty.is_from_extension()).filter_map(ObjectAddress::of_type);
+    references.iter().filter_map(address).chain(from_extensions).collect()
 }

@@ -240,7 +240,7 @@ pub struct ExtensionDescriptor {
     /// The schema that its functions are found in.
     #[serde(rename = "schema_id")]
     pub schema_id: u32,
-    /// That of one of the [`EXTENSIONS`].
+    /// That of one of the [`crate::EXTENSIONS`].
     #[serde(rename = "name")]
     pub name: String,
     /// The role that owns it.
@@ -249,92 +249,4 @@ pub struct ExtensionDescriptor {
     /// What COMMENT ON has said of it.
     #[serde(rename = "comment")]
     pub comment: Option<String>,
-}
-
-/// One of PostgreSQL's extensions that is built in.
-#[derive(Debug)]
-pub struct Extension {
-    /// Its name.
-    pub name: &'static str,
-    /// The version that PostgreSQL 15 comes with.
-    pub version: &'static str,
-    /// What PostgreSQL says of it.
-    pub comment: &'static str,
-    /// The names of its functions, with spaces between them. Those that the registry lacks are refused by name.
-    functions: &'static str,
-}
-
-/// The extension that every database has, in `pg_catalog`, and its OID.
-pub const PLPGSQL: (Extension, u32) =
-    (Extension { name: "plpgsql", version: "1.0", comment: "PL/pgSQL procedural language", functions: "" }, 13_536);
-
-/// The name of the extension that brings trigrams.
-pub const PG_TRGM: &str = "pg_trgm";
-
-/// The name of the extension that shows statement statistics.
-pub const PG_STAT_STATEMENTS: &str = "pg_stat_statements";
-
-/// Those that CREATE EXTENSION takes besides.
-pub const EXTENSIONS: [Extension; 5] = [
-    // What it is for, equality in an exclusion constraint, needs nothing here.
-    Extension {
-        name: "btree_gist",
-        version: "1.7",
-        comment: "support for indexing common datatypes in GiST",
-        functions: "",
-    },
-    Extension {
-        name: PG_STAT_STATEMENTS,
-        version: "1.10",
-        comment: "track planning and execution statistics of all SQL statements executed",
-        functions: "pg_stat_statements pg_stat_statements_info pg_stat_statements_reset",
-    },
-    Extension {
-        name: PG_TRGM,
-        version: "1.6",
-        comment: "text similarity measurement and index searching based on trigrams",
-        functions: "similarity show_trgm show_limit set_limit word_similarity strict_word_similarity",
-    },
-    Extension {
-        name: "pgcrypto",
-        version: "1.3",
-        comment: "cryptographic functions",
-        functions: "digest hmac gen_random_bytes gen_random_uuid crypt gen_salt encrypt decrypt encrypt_iv decrypt_iv armor \
-            dearmor pgp_sym_encrypt pgp_sym_decrypt pgp_sym_encrypt_bytea pgp_sym_decrypt_bytea pgp_pub_encrypt \
-            pgp_pub_decrypt pgp_pub_encrypt_bytea pgp_pub_decrypt_bytea pgp_key_id pgp_armor_headers",
-    },
-    Extension {
-        name: "uuid-ossp",
-        version: "1.1",
-        comment: "generate universally unique identifiers (UUIDs)",
-        functions: "uuid_generate_v1 uuid_generate_v1mc uuid_generate_v3 uuid_generate_v4 uuid_generate_v5 uuid_nil uuid_ns_dns \
-            uuid_ns_oid uuid_ns_url uuid_ns_x500",
-    },
-];
-
-impl Extension {
-    /// The one of this name.
-    pub fn named(name: &str) -> Option<&'static Extension> {
-        EXTENSIONS.iter().find(|extension| extension.name == name)
-    }
-
-    /// The one that has a function of this name.
-    pub fn of_function(name: &str) -> Option<&'static Extension> {
-        EXTENSIONS.iter().find(|extension| extension.functions().any(|own| own == name))
-    }
-
-    /// Whether roles other than superusers may create it.
-    pub fn is_trusted(&self) -> bool {
-        self.name != PG_STAT_STATEMENTS
-    }
-
-    /// The names of its functions.
-    pub fn functions(&self) -> impl Iterator<Item = &'static str> {
-        self.functions.split_whitespace()
-    }
-
-    /// Whether a function of one is there without it too: PostgreSQL has the first built in, and earlier builds had the second.
-    pub fn is_always_there(function: &str) -> bool {
-        matches!(function, "gen_random_uuid" | "uuid_generate_v4")
-    }
 }

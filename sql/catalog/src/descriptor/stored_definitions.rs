@@ -16,6 +16,23 @@ impl Descriptor {
         }
     }
 
+    /// Whether it uses a base type that cluster version 4 cannot decode.
+    pub fn has_version_5_types(&self) -> bool {
+        let own = match self {
+            Descriptor::Table(table) => table.columns.iter().map(|column| column.ty).collect(),
+            Descriptor::Type(ty) => ty
+                .attributes()
+                .iter()
+                .map(|field| field.ty.base)
+                .chain(ty.domain().map(|domain| domain.over.base))
+                .collect(),
+            Descriptor::Routine(routine) => routine.types().map(|ty| ty.pg_type()).collect(),
+            _ => Vec::new(),
+        };
+        let trees = self.stored_definitions().into_iter().filter_map(|definition| definition.resolved());
+        trees.flat_map(|tree| tree.declared_types()).chain(own).any(|ty| ty.needs_version_5())
+    }
+
     /// Whether it contains a resolved tree, which cluster version 4 cannot decode.
     pub fn has_trees(&self) -> bool {
         let copies = if let Descriptor::Table(table) = self { &table.types[..] } else { &[] };

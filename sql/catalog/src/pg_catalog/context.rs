@@ -1,5 +1,6 @@
 //! Whose catalog it is, and who asks: the objects of one database, and which of them the search path shows.
 
+mod extensions;
 mod operator_classes;
 mod routines;
 mod statistics;
@@ -293,27 +294,30 @@ impl Names for Context {
     }
 
     fn user_type_name(&self, oid: u32) -> Option<String> {
-        self.catalog.type_by_id(oid).map(|ty| self.type_display_name(ty))
+        let of_user = self.catalog.type_by_id(oid).map(|ty| self.type_display_name(ty));
+        of_user.or_else(|| PgType::from_oid(oid).filter(|ty| ty.is_from_extension()).map(|ty| self.type_name(ty, -1)))
     }
 
     fn function_oid(&self, name: &str) -> Option<u32> {
         match self.routines_called(name)[..] {
             [only] => Some(only.id),
-            _ => function_id(&built_in_name(name)?),
+            _ => built_in_name(name).and_then(|name| function_id(&name)).or_else(|| self.find_member(name, None)),
         }
     }
 
     fn signature_oid(&self, signature: &str) -> Option<u32> {
         let built_in =
             || self.read_signature(signature).and_then(|(name, types)| function_taking(&built_in_name(name)?, &types));
-        self.routine_of_signature(signature).map(|routine| routine.id).or_else(built_in)
+        let member = || self.read_signature(signature).and_then(|(name, types)| self.find_member(name, Some(&types)));
+        self.routine_of_signature(signature).map(|routine| routine.id).or_else(built_in).or_else(member)
     }
 
     fn signature(&self, oid: u32) -> Option<String> {
         if let Some(routine) = self.catalog.routine(oid) {
             return Some(self.routine_signature(routine));
         }
-        written_signature(&quote_identifier(function_name(oid)?), &function_inputs(oid)?)
+        let Some(name) = function_name(oid) else { return self.member_signature(oid) };
+        written_signature(&quote_identifier(name), &function_inputs(oid)?)
     }
 
     fn operator_oid(&self, signature: &str) -> Option<u32> {
@@ -323,13 +327,15 @@ impl Names for Context {
     }
 
     fn operator_signature(&self, oid: u32) -> Option<String> {
-        let operator = operators().iter().find(|operator| operator.id == oid)?;
+        let Some(operator) = operators().iter().find(|operator| operator.id == oid) else {
+            return self.member_signature(oid);
+        };
         written_signature(operator.symbol, &operator.sides)
     }
 
     fn function_name(&self, oid: u32) -> Option<String> {
         let of_user = self.catalog.routine(oid).map(|routine| self.routine_display_name(routine));
-        of_user.or_else(|| function_name(oid).map(quote_identifier))
+        of_user.or_else(|| function_name(oid).map(quote_identifier)).or_else(|| self.member_name(oid))
     }
 }
 

@@ -12,7 +12,9 @@ impl Catalog {
     pub fn edges_to(&self, id: u32) -> Vec<Edge> {
         let mut edges: Vec<Edge> = self.graph.edges_to(id).map(|edge| self.completed(edge)).collect();
 
-        for (alias, part) in self.aliases(id) {
+        for (alias, part) in
+            self.aliases(id).into_iter().chain(self.extension_types(id).map(|ty| (ty.oid(), Part::Whole)))
+        {
             let local = self.graph.edges_to(alias).filter(|edge| self.share_database(edge.dependent.descriptor, id));
             edges.extend(local.map(|edge| Edge { referenced: ObjectAddress::new(id, part), ..edge }));
         }
@@ -40,7 +42,7 @@ impl Catalog {
 
     /// The IDs of the descriptors that this one and its parts depend on directly.
     pub fn referenced_ids(&self, id: u32) -> BTreeSet<u32> {
-        self.graph.edges_from(id).iter().map(|edge| edge.referenced.descriptor).collect()
+        self.graph.edges_from(id).iter().map(|edge| self.provider(id, edge.referenced.descriptor)).collect()
     }
 
     /// The object that this one is an internal part of.

@@ -57,7 +57,9 @@ impl Catalog {
             [] => return Err(SqlError::new(code::SYNTAX_ERROR, "a type has no name")),
         };
         Ok(schemas.into_iter().filter_map(|schema| self.schema(database_id, schema)).find_map(|schema| {
-            let named = |name: &str| self.type_in(schema.id, name).map(|ty| ty.pg_type());
+            let named = |name: &str| {
+                self.type_in(schema.id, name).map(|ty| ty.pg_type()).or_else(|| self.extension_type_in(schema.id, name))
+            };
             let elements = std::iter::successors(name.strip_prefix('_'), |rest| rest.strip_prefix('_'));
             let mut elements = elements.filter_map(|element| self.type_in(schema.id, element));
             named(name).or_else(|| elements.find(|ty| self.array_type_name(ty) == *name)?.pg_type().array())

@@ -50,6 +50,7 @@ impl Claims {
         }
 
         for referenced in changed.descriptor(id).into_iter().flat_map(|new| added_references(base, new)) {
+            let referenced = changed.provider(id, referenced);
             // Nobody else sees the objects that the transaction has created.
             if base.table(referenced).is_some() || base.descriptor(referenced).is_some() {
                 claims.add(Resource::Object(referenced), LockStrength::KeyShare);
@@ -214,7 +215,8 @@ fn names(catalog: &Catalog, id: u32) -> BTreeSet<Bytes> {
         }
         Descriptor::Extension(extension) => {
             let database = catalog.schema_by_id(schema).map_or(0, |schema| schema.database_id);
-            key(Namespace::Extension, database, &extension.name)
+            let types = catalog.extension_types(id).map(|ty| key(Namespace::Relation, schema, ty.typname()));
+            return types.chain([key(Namespace::Extension, database, &extension.name)]).collect();
         }
         Descriptor::Schema(schema) => key(Namespace::Schema, schema.database_id, &schema.name),
         Descriptor::Database(database) => key(Namespace::Database, 0, &database.name),

@@ -3,7 +3,7 @@
 use sql_error::SqlError;
 use sql_types::{Datum, Dimension, Jsonb, JsonbBuilder, JsonbRef, PgType, TypeSettings};
 
-use crate::json_build::{is_number, key, keys, scalar_text};
+use crate::json_build::{cast_to_json, is_number, key, keys, scalar_text};
 use crate::registry::{Arg, Body, Call, Registry, Ret};
 
 type Result<T> = std::result::Result<T, SqlError>;
@@ -56,6 +56,7 @@ pub(crate) fn add(out: &mut JsonbBuilder, datum: &Datum, ty: PgType, settings: &
             }
             out.end();
         }
+        _ if let Some(json) = cast_to_json(datum, settings) => add(out, &json?, PgType::Json, settings)?,
         _ if is_number(datum) => out.value(scalar_text(datum, ty, settings).parse::<Jsonb>()?.root()),
         _ => out.string(&scalar_text(datum, ty, settings)),
     }

@@ -177,6 +177,19 @@ impl Grammar<'_, '_> {
         Ok(RoutineStatement::CreateExtension { name, if_not_exists, schema, version })
     }
 
+    /// `EXTENSION name {SET SCHEMA schema | UPDATE [TO version]}`.
+    pub(super) fn alter_extension(&mut self) -> Result<RoutineStatement> {
+        self.advance();
+        let name = self.name()?;
+        self.refuse_any("ALTER EXTENSION … ", &["add", "drop"])?;
+
+        if self.one_of([("set schema", true), ("update", false)])? {
+            return Ok(RoutineStatement::MoveExtension { name, schema: self.name()? });
+        }
+        let version = self.take("to").then(|| self.option_text()).transpose()?;
+        Ok(RoutineStatement::UpdateExtension { name, version })
+    }
+
     /// `DO [LANGUAGE name] 'body' [LANGUAGE name]`.
     pub(super) fn do_block(&mut self) -> Result<StatementKind> {
         self.advance();

@@ -143,6 +143,7 @@ impl Grammar<'_, '_> {
             "index" => self.alter_index(),
             "type" | "domain" => self.alter_type(),
             "sequence" => self.alter_sequence(),
+            "extension" => self.alter_extension().map(routine),
             "schema" | "database" if matches!(self.peek_nth(2), "owner" | "rename") => {
                 self.alter_schema_or_database().map(object)
             }

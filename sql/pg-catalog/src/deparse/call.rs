@@ -63,10 +63,25 @@ pub(super) fn extension_qualifier(scope: Scope<'_>, id: u32) -> Option<String> {
     context.schema_name_of(schema_id).filter(|_| is_hidden).map(quote_identifier)
 }
 
+/// The same for the extension whose overload of an operator or a built-in function this node uses. Without it, PostgreSQL
+/// would restore a comparison of citext as one of text.
+pub(super) fn overload_qualifier(scope: Scope<'_>, name: &str, node: &Node) -> Option<String> {
+    node.args.iter().find(|arg| scope.tree[**arg].ty.base.is_from_extension())?;
+
+    let mut types = Vec::from_iter(node.args.iter().map(|arg| scope.tree[*arg].ty.clone()));
+    if let NodeKind::Any(_) | NodeKind::All(_) = node.kind {
+        types[1].base = types[1].base.element()?;
+    }
+
+    let extension = sql_functions::resolve(name.trim_start_matches('!'), &types).ok()?.extension()?;
+    extension_qualifier(scope, scope.context.catalog.extension(scope.context.session.database_id, extension)?.id)
+}
+
 fn function_name(scope: Scope<'_>, node: &Node, call: &Call) -> String {
     let context = scope.context;
     match &call.callee {
         Callee::BuiltIn(name) if is_keyword(call) => name.to_uppercase(),
+        Callee::BuiltIn(name) if let Some(schema) = overload_qualifier(scope, name, node) => format!("{schema}.{name}"),
         Callee::BuiltIn(name) => Vec::from_iter(name.split('.').map(quote_identifier)).join("."),
         Callee::Extension(id, name) => match extension_qualifier(scope, *id) {
             Some(schema) => format!("{schema}.{}", quote_identifier(name)),

@@ -7,7 +7,7 @@ use sql_catalog::definition::{
 use sql_context::names::quote_identifier;
 use sql_error::stack::level;
 
-use super::call::{extension_qualifier, invocation, is_keyword};
+use super::call::{extension_qualifier, invocation, is_keyword, overload_qualifier};
 use super::constant;
 use super::layout::{comma_separated, parenthesize, when};
 use super::names::MISSING;
@@ -191,7 +191,10 @@ fn operator(scope: Scope<'_>, node: &Node, symbol: &str, extension: Option<u32>)
         return scope.group(operand(scope, first, 0) + &String::from_iter(steps));
     }
 
-    let symbol = match extension.and_then(|id| extension_qualifier(scope, id)) {
+    let symbol = match extension
+        .and_then(|id| extension_qualifier(scope, id))
+        .or_else(|| overload_qualifier(scope, symbol, node))
+    {
         Some(schema) => format!("OPERATOR({schema}.{symbol})"),
         None => symbol.to_owned(),
     };
@@ -212,6 +215,8 @@ fn quantified(scope: Scope<'_>, node: &Node, symbol: &str, quantifier: &str) -> 
     if matches!(right.kind, NodeKind::Subquery(SubqueryKind::Scalar, _)) {
         array += &format!("::{}", scope.type_name(&right.ty));
     }
+    let symbol = overload_qualifier(scope, symbol, node)
+        .map_or(symbol.to_owned(), |schema| format!("OPERATOR({schema}.{symbol})"));
     scope.group(format!("{} {symbol} {quantifier} ({array})", operand(scope, node, 0)))
 }
 

@@ -60,6 +60,11 @@ static FUNCTION_CASTS: LazyLock<BTreeSet<(u32, u32)>> = LazyLock::new(|| {
 
 /// The single best overload for arguments of these types.
 pub(super) fn choose(name: &str, given: &[PgType]) -> Option<&'static Overload> {
+    // An extension may have a better overload, so the binder's casts must stay.
+    if given.iter().any(|ty| ty.is_from_extension()) {
+        return None;
+    }
+
     let scored = OVERLOADS.get(name)?.iter().filter_map(|overload| Some((overload.score(given)?, overload)));
     let scored = Vec::from_iter(scored);
 

@@ -51,6 +51,7 @@ pub(super) fn left_chain<'a>(tree: &'a Tree, last: &'a Node) -> Vec<(&'a Node, &
     let mut node = last;
 
     while let NodeKind::Operator { symbol, extension: None } = &node.kind
+        && !node.ty.base.is_from_extension()
         && arithmetic_rank(node) == rank
         && (rank.is_some() || symbol == "||")
     {

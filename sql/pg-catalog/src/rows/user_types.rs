@@ -8,19 +8,16 @@ use sql_types::{Datum, PgType, Type};
 
 use super::attribute::{declared_typmod, physical};
 use super::roles::acl;
-use super::{Rows, TRUE, builtin, char, int4, oid, optional, text};
+use super::{ARRAY_FUNCTIONS, ARRAY_SUBSCRIPTS, Rows, TRUE, builtin, char, extension, int4, oid, optional, text};
 use crate::Printer;
 
 /// The OIDs of PostgreSQL's functions for text input, text output, binary input and binary output.
-const ARRAY_FUNCTIONS: [u32; 4] = [750, 751, 2400, 2401];
 const ENUM_FUNCTIONS: [u32; 4] = [3506, 3507, 3532, 3533];
 const RECORD_FUNCTIONS: [u32; 4] = [2290, 2291, 2402, 2403];
 const RANGE_FUNCTIONS: [u32; 4] = [3834, 3835, 3836, 3837];
 const MULTIRANGE_FUNCTIONS: [u32; 4] = [4231, 4232, 4233, 4234];
 /// A domain has these for input, and those of its base for output.
 const DOMAIN_INPUT: [u32; 2] = [2597, 2598];
-/// `array_subscript_handler`.
-const ARRAY_SUBSCRIPTS: u32 = 6179;
 
 const TYPE_COLUMNS: [&str; 28] = [
     "oid",
@@ -56,6 +53,7 @@ const TYPE_COLUMNS: [&str; 28] = [
 pub(super) fn pg_type(table: &SystemTable, context: &Context) -> Vec<Row> {
     let context = &crate::legacy::with_resolved(context, context.types().map(|ty| ty.id));
     let (built_in, mut rows) = (builtin::rows(table), Rows::new(table, TYPE_COLUMNS));
+    let of_extensions = extension::pg_type(table, context);
     let first_function = table.columns.iter().position(|column| column.name == "typinput").unwrap_or_default();
     let functions = |base: PgType| match base {
         PgType::UserArray(..) => ARRAY_FUNCTIONS.map(oid),
@@ -63,7 +61,7 @@ pub(super) fn pg_type(table: &SystemTable, context: &Context) -> Vec<Row> {
         _ if base.range().is_some() => RANGE_FUNCTIONS.map(oid),
         PgType::User(..) => if base.is_row() { RECORD_FUNCTIONS } else { ENUM_FUNCTIONS }.map(oid),
         _ => {
-            let row = built_in.iter().find(|row| row[0] == oid(base.oid()));
+            let row = built_in.iter().chain(&of_extensions).find(|row| row[0] == oid(base.oid()));
             std::array::from_fn(|at| row.map_or(oid(0), |row| row[first_function + at].clone()))
         }
     };

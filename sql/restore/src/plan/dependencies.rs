@@ -68,7 +68,9 @@ fn add_supporting_objects(draft: &mut Draft<'_>) -> Result<BTreeSet<u32>, SqlErr
 }
 
 fn needed_by(draft: &Draft<'_>, object: &Descriptor) -> Vec<u32> {
-    let mut needed = Vec::from_iter(object.edges().iter().map(|edge| edge.referenced.descriptor));
+    let mut needed = Vec::from_iter(
+        object.edges().iter().map(|edge| draft.source.provider(object.id(), edge.referenced.descriptor)),
+    );
     needed.extend(stored_functions(draft, object));
     if let Descriptor::Type(ty) = object {
         needed.extend(ty.pg_type().multirange().map(sql_types::PgType::oid));

@@ -23,6 +23,9 @@ pub(super) async fn alter_type(
     change: &TypeChange,
 ) -> Result<(), SqlError> {
     let Some(named) = type_named(ddl, name).await? else { return Err(undefined_type(name)?) };
+    if named.is_from_extension() {
+        return Err(SqlError::unsupported("altering an extension's type"));
+    }
     ddl.catalog().type_by_id(named.oid()).iter().try_for_each(|ty| ddl.roles().require_ownership(ty.securable()))?;
 
     if ddl.catalog().is_region_type(named.oid()) && !matches!(change, TypeChange::SetOwner(_)) {

@@ -1,6 +1,7 @@
 //! DROP TYPE and DROP DOMAIN.
 
 use sql_bind::name_parts;
+use sql_catalog::Extension;
 use sql_catalog::dependency::ObjectAddress;
 use sql_error::{SqlError, code};
 use sql_types::from_sql_name;
@@ -39,6 +40,11 @@ async fn type_to_drop(ddl: &mut Ddl<'_>, name: &ObjectName, is_domain: bool) -> 
     let target = match found.or_else(|| from_sql_name(&written)) {
         Some(ty) if is_domain && catalog.domains_of(ty).next().is_none() => {
             return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{written}\" is not a domain")));
+        }
+        Some(ty) if let Some(Extension { name, .. }) = Extension::of_type(ty) => {
+            let message = format!("cannot drop type {ty} because extension {name} requires it");
+            return Err(SqlError::new(code::DEPENDENT_OBJECTS_STILL_EXIST, message)
+                .hint(format!("You can drop extension {name} instead.")));
         }
         Some(ty) => ObjectAddress::of_type(ty).ok_or_else(|| {
             let message = format!("cannot drop type {ty} because it is required by the database system");

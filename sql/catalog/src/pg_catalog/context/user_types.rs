@@ -39,7 +39,10 @@ impl Context {
     pub(in crate::pg_catalog) fn is_type_visible(&self, ty: &TypeDescriptor) -> bool {
         let has_one = |schema: &u32| match *schema {
             PG_CATALOG_OID => PgType::from_typname(&ty.name).is_some(),
-            schema => self.catalog.type_in(schema, &ty.name).is_some(),
+            schema => {
+                self.catalog.type_in(schema, &ty.name).is_some()
+                    || self.catalog.extension_type_in(schema, &ty.name).is_some()
+            }
         };
         self.searched_schemas().into_iter().find(has_one) == Some(ty.schema_id)
     }
@@ -48,6 +51,9 @@ impl Context {
     pub fn type_name(&self, ty: PgType, typmod: i32) -> String {
         match ty.user_oid().and_then(|id| self.catalog.type_by_id(id)) {
             Some(found) => self.type_display_name(found) + if ty.is_array() { "[]" } else { "" },
+            None if let Some(schema) = self.extension_type_qualifier(ty) => {
+                format!("{}.{}", quote_identifier(schema), sql_types::format_type(ty, typmod))
+            }
             None => sql_types::format_type(ty, typmod),
         }
     }
@@ -58,7 +64,7 @@ impl Context {
             Some(found) => {
                 (found.schema_id, if ty.is_array() { self.catalog.array_type_name(found) } else { found.name.clone() })
             }
-            None => (PG_CATALOG_OID, ty.typname().to_owned()),
+            None => (self.extension_type_schema(ty).unwrap_or(PG_CATALOG_OID), ty.typname().to_owned()),
         }
     }
 

@@ -16,12 +16,16 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     strict("pg_type_is_visible", PgType::Bool, (1, 1), |context, arguments| {
         let known = oid_argument(arguments, 0).and_then(|oid| context.catalog.user_types().by_oid(oid));
         let of_user = known.and_then(|ty| context.catalog.type_by_id(ty.user_oid()?));
-        known.map_or(Datum::Null, |_| Datum::Bool(of_user.is_none_or(|ty| context.is_type_visible(ty))))
+        let is_visible = of_user.is_none_or(|ty| context.is_type_visible(ty));
+        known.map_or(Datum::Null, |ty| Datum::Bool(is_visible && context.extension_type_qualifier(ty).is_none()))
     }),
     strict("pg_function_is_visible", PgType::Bool, (1, 1), |context, arguments| {
         let oid = oid_argument(arguments, 0).unwrap_or(0);
         let of_user = context.catalog.routine(oid).map(|routine| context.is_routine_visible(routine));
-        of_user.or_else(|| function_name(oid).map(|_| true)).map_or(Datum::Null, Datum::Bool)
+        of_user
+            .or_else(|| function_name(oid).map(|_| true))
+            .or_else(|| context.is_member_visible(oid))
+            .map_or(Datum::Null, Datum::Bool)
     }),
     strict("pg_statistics_obj_is_visible", PgType::Bool, (1, 1), |context, arguments| {
         oid_argument(arguments, 0).and_then(|id| context.is_statistics_visible(id)).map_or(Datum::Null, Datum::Bool)

@@ -154,6 +154,7 @@ pub(super) fn data_type(ty: PgType) -> Datum {
     match ty {
         PgType::User(..) => text("USER-DEFINED"),
         ty if ty.is_array() && !matches!(ty, PgType::Int2Vector | PgType::OidVector) => text("ARRAY"),
+        ty if ty.is_from_extension() => text("USER-DEFINED"),
         ty => text(format_type(ty, -1)),
     }
 }

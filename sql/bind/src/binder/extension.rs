@@ -1,0 +1,39 @@
+//! The functions and operators of extensions.
+
+use sql_catalog::{EXTENSIONS, Extension};
+use sql_functions::{FunctionContext, Resolved, no_function};
+use sql_types::{PgType, cast_context};
+
+use super::{Binder, Result, find_type_named};
+use crate::tree::Expr;
+
+impl Binder<'_> {
+    /// A call of an overload that this extension provides.
+    pub(super) fn extension_call(&mut self, extension: &str, function: Resolved, args: Vec<Expr>) -> Result<Expr> {
+        let FunctionContext { catalog, session } = self.context;
+
+        // The name of a function was looked up on the search path. An operator needs only the extension.
+        let is_operator = Extension::of_function(function.name).is_none();
+        if is_operator && self.pinned.is_none() && catalog.extension(session.database_id, extension).is_none() {
+            return Err(no_function(function.name, &Vec::from_iter(args.iter().map(|arg| arg.ty.base))));
+        }
+
+        // `populate_record` returns a row of its first argument's type, whose domains it cannot check.
+        let row =
+            args.first().map(|arg| arg.ty.clone()).filter(|ty| ty.base.is_row() && ty.base == function.result.base);
+        let call = self.call_of(function, args)?;
+        match row {
+            Some(ty) => self.constrained(call, &ty),
+            None => Ok(call),
+        }
+    }
+
+    /// The extension's type that `name(value)` casts to, as in `citext('a')`.
+    pub(super) fn extension_cast(&self, name: &str, from: PgType) -> Option<PgType> {
+        let ty = EXTENSIONS.iter().flat_map(Extension::pg_types).find(|ty| ty.typname() == name)?;
+        cast_context(from, ty).filter(|_| !from.is_array())?;
+        find_type_named(self.context.catalog, self.context.session, &[name.to_owned()])
+            .ok()?
+            .filter(|found| *found == ty)
+    }
+}

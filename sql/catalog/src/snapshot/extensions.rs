@@ -1,0 +1,39 @@
+//! The types of installed extensions. They have fixed OIDs and no descriptors, so the extension's descriptor stands for them.
+
+use std::sync::Arc;
+
+use sql_types::PgType;
+
+use super::Catalog;
+use crate::{Extension, ExtensionDescriptor};
+
+impl Catalog {
+    /// The types and array types of the extension with this OID.
+    pub fn extension_types(&self, id: u32) -> impl Iterator<Item = PgType> {
+        self.extensions
+            .get(&id)
+            .and_then(|installed| Extension::named(&installed.name))
+            .into_iter()
+            .flat_map(Extension::pg_types)
+    }
+
+    /// The type of this name that an extension has put into a schema.
+    pub fn extension_type_in(&self, schema_id: u32, name: &str) -> Option<PgType> {
+        let installed = self.extensions().filter(|extension| extension.schema_id == schema_id);
+        installed.flat_map(|extension| self.extension_types(extension.id)).find(|ty| ty.typname() == name)
+    }
+
+    /// The extension that provides a type in a database.
+    pub fn extension_of_type(&self, database_id: u32, ty: PgType) -> Option<&Arc<ExtensionDescriptor>> {
+        ty.is_from_extension().then(|| self.extension(database_id, Extension::of_type(ty)?.name))?
+    }
+
+    /// The descriptor that `dependent` needs because it refers to an OID: the extension, if that is the OID of a member.
+    pub fn provider(&self, dependent: u32, referenced: u32) -> u32 {
+        let extension = PgType::from_oid(referenced).and_then(|ty| {
+            let schema = self.schema_by_id(self.descriptor(dependent)?.schema_id()?)?;
+            self.extension_of_type(schema.database_id, ty)
+        });
+        extension.map_or(referenced, |extension| extension.id)
+    }
+}

@@ -1,0 +1,106 @@
+//! The declaration of an extension.
+
+use sql_types::PgType;
+
+use crate::Function;
+
+/// The OIDs of the pseudo-types that input and output functions are declared with.
+const CSTRING: u32 = 2275;
+const INTERNAL: u32 = 2281;
+
+/// An extension that is compiled into the server.
+pub struct Extension {
+    /// Its name.
+    pub name: &'static str,
+    /// The version whose interface it follows.
+    pub version: &'static str,
+    /// Its description in `pg_available_extensions`.
+    pub comment: &'static str,
+    /// Nodes of cluster version 4 do not have it.
+    pub needs_version_5: bool,
+    /// Its base types.
+    pub types: &'static [ExtensionType],
+    /// Its functions, in groups. Add new ones at the end, because their OIDs follow from their positions.
+    pub(crate) function_groups: &'static [&'static [Function]],
+    /// The names of further functions, separated by spaces. The engine implements them, or refuses them by name.
+    pub(crate) other_functions: &'static str,
+    /// The OID of its first [`Member`].
+    pub(crate) first_oid: u32,
+}
+
+/// A base type of an extension.
+pub struct ExtensionType {
+    /// The type.
+    pub ty: PgType,
+    /// The names of its input, output, receive and send functions, by which some drivers recognize it.
+    pub io_functions: [&'static str; 4],
+}
+
+/// A function or an operator, as the system catalogs list it.
+pub struct Member {
+    /// Its OID, which is the same in all databases.
+    pub oid: u32,
+    /// Its name or symbol.
+    pub name: &'static str,
+    /// The OIDs of its argument types.
+    pub args: Vec<u32>,
+    /// The OID of its result type.
+    pub result: u32,
+    /// Its declaration. Input and output functions have none.
+    pub function: Option<&'static Function>,
+    /// For an operator, the OID of its function.
+    pub operator_of: Option<u32>,
+}
+
+impl Extension {
+    /// An extension without objects.
+    pub(crate) const fn new(name: &'static str, version: &'static str, comment: &'static str) -> Extension {
+        Extension {
+            name,
+            version,
+            comment,
+            needs_version_5: true,
+            types: &[],
+            function_groups: &[],
+            other_functions: "",
+            first_oid: 0,
+        }
+    }
+
+    /// Its types and their array types.
+    pub fn pg_types(&self) -> impl Iterator<Item = PgType> + use<> {
+        self.types.iter().flat_map(|own| [own.ty].into_iter().chain(own.ty.array()))
+    }
+
+    /// The functions that its module implements.
+    pub fn functions(&self) -> impl Iterator<Item = &'static Function> + use<> {
+        self.function_groups.iter().copied().flatten()
+    }
+
+    /// Its functions and operators.
+    pub fn members(&self) -> Vec<Member> {
+        let mut members = Vec::new();
+        let mut add = |name, args, result, function, operator_of| {
+            let oid = self.first_oid + members.len() as u32;
+            members.push(Member { oid, name, args, result, function, operator_of });
+            oid
+        };
+
+        for ExtensionType { ty, io_functions } in self.types {
+            let own = ty.oid();
+            let signatures = [(CSTRING, own), (own, CSTRING), (INTERNAL, own), (own, PgType::Bytea.oid())];
+            for (name, (argument, result)) in io_functions.iter().zip(signatures) {
+                add(*name, vec![argument], result, None, None);
+            }
+        }
+
+        for function in self.functions() {
+            let args = Vec::from_iter(function.args.iter().map(|ty| ty.oid()));
+            let oid = add(function.name, args.clone(), function.result.oid(), Some(function), None);
+            for symbol in function.operators {
+                add(*symbol, args.clone(), function.result.oid(), Some(function), Some(oid));
+            }
+        }
+        members
+    }
+}
