@@ -28,7 +28,8 @@ const HOLD_TIME: Duration = Duration::from_secs(19);
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Statements that need the new cluster version.
-const GATED: [&str; 9] = [
+const GATED: [&str; 10] = [
+    "CREATE TABLE by_key (k int) PARTITION BY LIST (k)",
     "GRANT pg_read_server_files TO root",
     "BACKUP INTO 'nodelocal://1/upgrade'",
     "CREATE EXTENSION pg_stat_statements",

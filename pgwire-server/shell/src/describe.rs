@@ -13,10 +13,17 @@ use crate::shell::Shell;
 
 const RELATIONS: &str = "pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace";
 const KIND: &str = "CASE c.relkind WHEN 'v' THEN 'view' WHEN 'm' THEN 'materialized view' WHEN 'i' THEN 'index'
-    WHEN 'S' THEN 'sequence' WHEN 'c' THEN 'composite type' ELSE 'table' END";
+    WHEN 'I' THEN 'index' WHEN 'S' THEN 'sequence' WHEN 'c' THEN 'composite type' ELSE 'table' END";
 
 /// What `\d NAME` prints below the columns. `$1` is the relation's OID.
-const SECTIONS: [(&str, &str); 5] = [
+const SECTIONS: [(&str, &str); 8] = [
+    ("Partition key", "SELECT pg_catalog.pg_get_partkeydef($1::oid)"),
+    ("Parents", "SELECT inhparent::regclass::text FROM pg_inherits WHERE inhrelid = $1"),
+    (
+        "Children",
+        "SELECT pg_catalog.concat_ws(' ', inhrelid::regclass::text, pg_catalog.pg_get_expr(relpartbound, inhrelid))
+            FROM pg_inherits JOIN pg_class c ON c.oid = inhrelid WHERE inhparent = $1",
+    ),
     ("Indexes", "SELECT pg_catalog.pg_get_indexdef(indexrelid) FROM pg_index WHERE $1 IN (indrelid, indexrelid)"),
     (
         "Constraints",
@@ -78,7 +85,7 @@ fn listing(command: &str, pattern: &Pattern) -> Option<String> {
         "dv" => relations("v", owner),
         "dm" => relations("m", owner),
         "ds" => relations("S", owner),
-        "di" => relations("i", "(SELECT indrelid::regclass FROM pg_index WHERE indexrelid = c.oid) AS \"table\""),
+        "di" => relations("iI", "(SELECT indrelid::regclass FROM pg_index WHERE indexrelid = c.oid) AS \"table\""),
         "dp" | "z" => relations("rpvmS", "pg_catalog.array_to_string(relacl, pg_catalog.chr(10)) AS privileges"),
         "df" => (
             "nspname AS schema, proname AS name, pg_catalog.pg_get_function_arguments(p.oid) AS arguments,

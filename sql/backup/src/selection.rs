@@ -81,12 +81,14 @@ impl Selection {
         })
     }
 
-    /// Adds the schemas of databases, the objects of schemas, and the sequences of tables.
+    /// Adds the schemas of databases, the objects of schemas, and the sequences and descendants of tables.
     fn with_contents(&self, mut ids: BTreeSet<u32>) -> BTreeSet<u32> {
         loop {
             let added = self.matching(|one| {
                 let owner = if let Descriptor::Sequence(sequence) = one { sequence.owned_by } else { None };
-                let mut containers = parent(one).into_iter().chain(owner.map(|(table, _)| table));
+                let parents = if let Descriptor::Table(table) = one { &table.parents[..] } else { &[] };
+                let mut containers =
+                    parent(one).into_iter().chain(owner.map(|(table, _)| table)).chain(parents.iter().copied());
                 !ids.contains(&one.id()) && containers.any(|id| ids.contains(&id))
             });
             if added.is_empty() {

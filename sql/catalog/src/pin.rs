@@ -176,7 +176,7 @@ impl Pin {
 
     async fn cover_table(&mut self, transaction: &Transaction, table: &Table, may_hide: bool) -> Result<(), SqlError> {
         let old = self.at_snapshot.table(table.id).cloned();
-        let has_rows = old.as_ref().is_some_and(|old| has_same_rows(old, table));
+        let has_rows = old.as_ref().is_some_and(|old| has_same_rows(old, table)) && self.keeps_partitions(table);
         let has_indexes = self.hidden.contains(&table.id)
             || old.as_ref().is_some_and(|old| table.indexes.iter().all(|index| can_read(old, index.index_id)));
         if table.is_plain_view() || (has_rows && has_indexes) {
@@ -201,6 +201,15 @@ impl Pin {
             return Ok(());
         }
         Err(table_changed(table))
+    }
+
+    /// Whether the rows that a partitioned table had at the snapshot are still where its bounds say. A new partition
+    /// takes over keys from the default one.
+    fn keeps_partitions(&self, table: &Table) -> bool {
+        let (old, new) = (&self.at_snapshot, &self.committed);
+        !table.is_partitioned()
+            || (old.children_are_in(new, table.id)
+                && (old.default_partition(table.id).is_none() || new.children_are_in(old, table.id)))
     }
 
     async fn is_empty_at(&self, table: &Table, snapshot: Timestamp) -> Result<bool, SqlError> {
@@ -313,10 +322,11 @@ fn can_read(table: &Table, index_id: u32) -> bool {
     table.indexes.iter().any(|index| index.index_id == index_id)
 }
 
-/// Whether rows from the time of `old` are valid rows of `new`. Plans rely on NOT NULL.
+/// Whether rows from the time of `old` are valid rows of `new`. Plans rely on NOT NULL and on partition bounds.
 fn has_same_rows(old: &Table, new: &Table) -> bool {
     let mut required = new.columns.iter().filter(|column| !column.nullable);
     old.primary.index_id == new.primary.index_id
+        && (!new.is_partition() || (&old.parents, &old.partition_bound) == (&new.parents, &new.partition_bound))
         && (keeps_labels(old, new) || mutation::is(Mutant::SnapshotOutlivesRegion))
         && required.all(|column| old.column_by_id(column.id).map_or(column.missing.is_some(), |old| !old.nullable))
 }

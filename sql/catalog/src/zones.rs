@@ -95,7 +95,7 @@ fn database_spans(catalog: &Catalog, database_id: u32) -> Vec<SpanConfig> {
     }
 
     for table in catalog.stored_tables(database_id) {
-        let zones = TableZones { database, table };
+        let zones = TableZones { catalog, database, table };
         if !zones.is_configured() {
             continue;
         }
@@ -112,7 +112,7 @@ fn database_spans(catalog: &Catalog, database_id: u32) -> Vec<SpanConfig> {
         spans.extend(zones.of_table());
         if let Some(shadow) = table.shadow() {
             // It may have another locality than the public table.
-            let zones = TableZones { database, table: &shadow.table };
+            let zones = TableZones { catalog, database, table: &shadow.table };
             spans.extend(table.shadow_indexes().flat_map(|index| zones.of_index(index)));
         }
     }
@@ -129,7 +129,7 @@ impl Catalog {
     /// The zones of a version of a table; `None` if its database is gone.
     pub fn zones_of<'a>(&'a self, table: &'a TableDescriptor) -> Option<TableZones<'a>> {
         let database = self.database_by_id(self.schema_by_id(table.schema_id)?.database_id)?;
-        Some(TableZones { database, table })
+        Some(TableZones { catalog: self, database, table })
     }
 
     /// Whether some of a table's data is forbidden on some nodes, so that its values must not be stored outside its ranges.

@@ -19,6 +19,7 @@ pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
         make::register,
         template::register,
         system::register,
+        crate::partition_tree::register,
         regions::register,
         system_columns::register,
         hashes::register,

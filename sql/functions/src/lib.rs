@@ -38,6 +38,7 @@ mod moments;
 mod networks;
 mod notations;
 mod ordered_set;
+mod partition_tree;
 mod ranges;
 mod regexp;
 mod regions;

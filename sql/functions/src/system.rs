@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use PgType::{Bool, Int4, Name, Regclass, Regtype, Text};
+use PgType::{Bool, Int4, Name, Regtype, Text};
 use sql_catalog::pg_catalog::{self, SystemTable, acl_item_in};
 use sql_context::settings::names_user;
 use sql_error::{SqlError, checkpoint, code};
@@ -13,8 +13,6 @@ use super::registry::{Arg, Call, Registry, Ret, fields_of, text};
 const OPTION: &[(&str, PgType)] = &[("option_name", Text), ("option_value", Text)];
 const GRANT: &[(&str, PgType)] =
     &[("grantor", PgType::Oid), ("grantee", PgType::Oid), ("privilege_type", Text), ("is_grantable", Bool)];
-const PARTITION: &[(&str, PgType)] =
-    &[("relid", Regclass), ("parentrelid", Regclass), ("isleaf", Bool), ("level", Int4)];
 static SETTING: LazyLock<Vec<(&str, PgType)>> =
     LazyLock::new(|| pg_settings().columns.iter().map(|column| (column.name, column.ty)).collect());
 
@@ -75,9 +73,6 @@ pub(super) fn register(r: &mut Registry) {
     .stable();
     r.polymorphic("pg_typeof", &[Arg::Any], Ret::Is(Regtype), |call, _| Ok(Datum::Oid(call.types[0].oid())))
         .called_on_null();
-    // No table is a partition of another one here. psql asks about each that has to do with a foreign key.
-    r.set("pg_partition_ancestors", &[Arg::Is(Regclass)], Ret::Is(Regclass), |_, _| Ok(Box::new(std::iter::empty())));
-    r.set("pg_partition_tree", &[Arg::Is(Regclass)], Ret::Columns(PARTITION), |_, _| Ok(Box::new(std::iter::empty())));
     settings(r);
     connection(r);
     monitoring(r);

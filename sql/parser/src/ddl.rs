@@ -5,8 +5,8 @@
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
-    CheckConstraint, ConstraintCharacteristics, DataType, Expr, GeneratedAs, Ident, IndexColumn, ObjectName,
-    ObjectType, ReferentialAction, SqlOption, Visit, Visitor,
+    ConstraintCharacteristics, DataType, Expr, GeneratedAs, Ident, IndexColumn, ObjectName, ObjectType,
+    ReferentialAction, SqlOption, Visit, Visitor,
 };
 
 use crate::object_statement::SequenceClauses;
@@ -64,6 +64,15 @@ pub struct KeyConstraint {
     pub include: Vec<Ident>,
     pub with: Vec<SqlOption>,
     pub characteristics: Option<ConstraintCharacteristics>,
+}
+
+/// `CHECK (expr) [NO INHERIT] [[NOT] ENFORCED]`.
+#[derive(Clone, Debug, PartialEq)]
+pub struct CheckConstraint {
+    pub name: Option<Ident>,
+    pub expr: Box<Expr>,
+    pub no_inherit: bool,
+    pub enforced: Option<bool>,
 }
 
 /// `USING HASH [WITH (bucket_count = n)]` after the columns of a key or an index.
@@ -126,6 +135,7 @@ pub struct DropObjects {
     pub cascade: bool,
 }
 
+visit_fields!(CheckConstraint: expr);
 visit_fields!(ColumnDef: options);
 visit_fields!(ColumnOptionDef: option);
 visit_fields!(CreateIndex: columns, predicate);

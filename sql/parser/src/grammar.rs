@@ -26,6 +26,7 @@ mod maintenance;
 mod merge;
 mod names;
 mod operand;
+mod partition;
 mod peers;
 mod plpgsql;
 mod query;

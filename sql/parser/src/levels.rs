@@ -71,7 +71,7 @@ fn of_dml(dml: &Dml) -> Result<usize, SqlError> {
 fn of_table_statement(statement: &TableStatement) -> Result<usize, SqlError> {
     let of_exclusion =
         |exclusion: &ExclusionConstraint| Ok(measured(&exclusion.elements)?.max(measured(&exclusion.predicate)?));
-    let parts: Vec<Result<usize, SqlError>> = match statement {
+    let mut parts: Vec<Result<usize, SqlError>> = match statement {
         TableStatement::Create { elements, .. } => elements
             .iter()
             .map(|element| match element {
@@ -100,6 +100,7 @@ fn of_table_statement(statement: &TableStatement) -> Result<usize, SqlError> {
         TableStatement::CreateSequence(_) | TableStatement::Drop(_) => return Ok(0),
         TableStatement::Refresh { .. } | TableStatement::Reindex { .. } => return Ok(KEPT_LEVELS_MAX),
     };
+    parts.extend(statement.partition_expressions().into_iter().map(measured));
     parts.into_iter().try_fold(0, |most, levels| Ok(most.max(levels?)))
 }
 

@@ -45,6 +45,7 @@ mod levels;
 mod lexer;
 mod object_statement;
 mod parse;
+mod partition_clause;
 pub mod plpgsql;
 mod redact;
 mod region_statement;
@@ -75,6 +76,7 @@ pub use parse::{
     called_names, parse, parse_counted, parse_expression, parse_plpgsql, parse_view, position_of, string_literals,
     with_standard_strings,
 };
+pub use partition_clause::{BoundClause, DetachMode, LinkChange, PartitionByClause, TableBase};
 pub use redact::{redact_secrets, redacted_statement};
 pub use region_statement::{LocalityClause, RegionChange, RegionClauses, RegionReport};
 pub use routine_statement::{

@@ -6,14 +6,20 @@ use sqlparser::ast::{
 };
 
 use crate::ddl::{ColumnDef, CreateIndex, CreateSequence, DropObjects, TableConstraint};
+use crate::partition_clause::{LinkChange, PartitionByClause, TableBase};
 use crate::region_statement::LocalityClause;
 
 /// DDL for tables, views, indexes and sequences.
 #[derive(Clone, Debug)]
 #[allow(missing_docs, reason = "each variant shows the syntax that its fields stand for")]
 pub enum TableStatement {
-    /// `CREATE TABLE new (elements)`.
-    Create { new: NewRelation, elements: Vec<TableElement> },
+    /// `CREATE TABLE new (elements) [base] [partition_by]`.
+    Create {
+        new: NewRelation,
+        elements: Vec<TableElement>,
+        base: Option<TableBase>,
+        partition_by: Option<PartitionByClause>,
+    },
     /// `CREATE TABLE new AS query [WITH [NO] DATA]`, `SELECT … INTO new …`.
     CreateAs { new: NewRelation, query: crate::dml::Preparable, with_data: bool },
     /// `CREATE [OR REPLACE] VIEW new AS query`.
@@ -22,8 +28,8 @@ pub enum TableStatement {
     CreateMaterialized { new: NewRelation, query: KeptQuery, with_data: bool },
     /// `REFRESH MATERIALIZED VIEW [CONCURRENTLY] name [WITH [NO] DATA]`.
     Refresh { name: ObjectName, concurrently: bool, with_data: bool },
-    /// `ALTER kind [IF EXISTS] name changes`.
-    Alter { kind: ObjectType, if_exists: bool, name: ObjectName, changes: Vec<TableChange> },
+    /// `ALTER kind [IF EXISTS] [ONLY] name changes`.
+    Alter { kind: ObjectType, if_exists: bool, only: bool, name: ObjectName, changes: Vec<TableChange> },
     /// `REINDEX kind [CONCURRENTLY] name`, of an index, a table, a schema or a database.
     Reindex { kind: ObjectType, concurrently: bool, name: ObjectName },
     /// CREATE INDEX.
@@ -32,6 +38,27 @@ pub enum TableStatement {
     CreateSequence(Box<CreateSequence>),
     /// DROP of relations or schemas.
     Drop(DropObjects),
+}
+
+impl TableStatement {
+    /// The expressions of its partition key and bound.
+    pub fn partition_expressions(&self) -> Vec<&Expr> {
+        match self {
+            TableStatement::Create { base, partition_by, .. } => {
+                let keys = partition_by.iter().flat_map(|clause| &clause.keys).map(|key| &key.column.expr);
+                match base {
+                    Some(TableBase::PartitionOf(_, bound)) => keys.chain(bound.expressions()).collect(),
+                    _ => keys.collect(),
+                }
+            }
+            TableStatement::Alter { changes, .. }
+                if let [TableChange::Link(LinkChange::Attach(_, bound))] = &changes[..] =>
+            {
+                bound.expressions()
+            }
+            _ => Vec::new(),
+        }
+    }
 }
 
 /// What all statements say that make a table or a view.
@@ -68,7 +95,7 @@ pub struct KeptQuery {
 #[derive(Clone, Debug)]
 #[expect(clippy::large_enum_variant, reason = "they are few, and short-lived")]
 pub enum TableElement {
-    /// A column with its own constraints.
+    /// A column with its own constraints. In a partition or a typed table, its type is `DataType::Unspecified`.
     Column(ColumnDef),
     /// PRIMARY KEY, UNIQUE, CHECK or FOREIGN KEY.
     Constraint(TableConstraint),
@@ -108,6 +135,12 @@ pub enum TableChange {
     /// `ADD constraint [NOT VALID]`.
     #[allow(missing_docs, reason = "the syntax shows what the fields stand for")]
     AddConstraint { constraint: TableConstraint, not_valid: bool },
+    /// ATTACH PARTITION, DETACH PARTITION, INHERIT or NO INHERIT.
+    Link(LinkChange),
+    /// `OF type`, or `NOT OF`.
+    OfType(Option<ObjectName>),
+    /// `ALTER COLUMN name DROP EXPRESSION`, and whether IF EXISTS follows.
+    DropExpression(Ident, bool),
     /// `ADD … EXCLUDE …`.
     AddExclusion(ExclusionConstraint),
     /// `ALTER COLUMN name` and what is about its identity.

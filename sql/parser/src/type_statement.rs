@@ -36,8 +36,8 @@ pub enum TypeChange {
     AddValue { if_not_exists: bool, label: String, is_before: bool, neighbor: Option<String> },
     /// `RENAME VALUE old TO new`.
     RenameValue { old: String, new: String },
-    /// `RENAME ATTRIBUTE old TO new`.
-    RenameAttribute { old: Ident, new: Ident },
+    /// `RENAME ATTRIBUTE old TO new [CASCADE]`.
+    RenameAttribute { old: Ident, new: Ident, cascade: bool },
     /// `{ADD | ALTER | DROP} ATTRIBUTE …, …`.
     Attributes(Vec<AttributeChange>),
     /// `SET DEFAULT expression`, `DROP DEFAULT`.
@@ -58,10 +58,10 @@ pub enum TypeChange {
 #[derive(Clone, Debug)]
 #[allow(missing_docs, reason = "each variant shows the syntax that its fields stand for")]
 pub enum AttributeChange {
-    /// `ADD ATTRIBUTE name type`.
-    Add(ColumnDef),
-    /// `ALTER ATTRIBUTE name [SET DATA] TYPE type`.
-    SetType(ColumnDef),
+    /// `ADD ATTRIBUTE name type [CASCADE]`.
+    Add { definition: ColumnDef, cascade: bool },
+    /// `ALTER ATTRIBUTE name [SET DATA] TYPE type [CASCADE]`.
+    SetType { definition: ColumnDef, cascade: bool },
     /// `DROP ATTRIBUTE [IF EXISTS] name [CASCADE]`.
     Drop { if_exists: bool, name: Ident, cascade: bool },
 }

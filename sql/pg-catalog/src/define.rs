@@ -2,6 +2,7 @@
 
 pub(crate) mod constraint;
 pub(crate) mod index;
+pub(crate) mod partition;
 mod placement;
 pub(crate) mod routine;
 mod sequence;

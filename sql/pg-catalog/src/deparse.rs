@@ -26,9 +26,10 @@ mod query;
 mod scope;
 
 use sql_catalog::TableDescriptor;
-use sql_catalog::definition::{NodeKind, Root, Tree};
+use sql_catalog::definition::{Constant, NodeKind, Root, Tree};
 use sql_catalog::pg_catalog::Context;
 use sql_context::names::quote_identifier;
+use sql_types::PgType;
 
 pub(crate) use expression::sort_order;
 use names::Namespace;
@@ -63,6 +64,16 @@ pub(crate) fn index_key(context: &Context, tree: &Tree, table: &TableDescriptor,
         layout::parenthesize(!is_bare, expression::uncast(scope, root))
     });
     (key, collate)
+}
+
+/// Prints a constant. With `is_typed` it gets a cast, unless its spelling implies its type.
+pub(crate) fn value(context: &Context, value: &Constant, ty: PgType, is_typed: bool) -> String {
+    let mut tree = Tree::default();
+    tree.root = Root::Expression(tree.add(NodeKind::Constant(value.clone()), Vec::new(), ty));
+    print(context, &tree, None, Style::Plain, |scope| match is_typed {
+        true => constant::typed(scope, value, &ty.into()),
+        false => constant::literal(scope, value, ty),
+    })
 }
 
 fn print(

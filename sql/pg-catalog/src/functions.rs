@@ -11,7 +11,7 @@ use sql_catalog::pg_catalog::{Context, PrintFunction, existing_relation, oid_arg
 use sql_error::SqlError;
 use sql_types::Datum;
 
-use crate::define::{constraint, index, routine, table_name};
+use crate::define::{constraint, index, partition, routine, table_name};
 use crate::deparse::Style;
 use crate::{Printer, legacy};
 
@@ -36,6 +36,10 @@ pub fn print(function: PrintFunction, context: &Context, arguments: &[Datum]) ->
         PrintFunction::Expression => arguments[0].as_str().map(|plain| expression(context, plain, second, style)),
         PrintFunction::Index => index(context, id, second, style),
         PrintFunction::Constraint => constraint::definition(context, id, style),
+        PrintFunction::PartitionKey => context.catalog.table(id).and_then(|table| partition::key(context, table)),
+        PrintFunction::PartitionConstraint => {
+            context.catalog.table(id).and_then(|table| partition::constraint(context, table))
+        }
         PrintFunction::Function => routine.map(|routine| routine::routine_definition(context, routine)),
         PrintFunction::FunctionResult => match routine {
             Some(routine) => routine::routine_result(context, routine),

@@ -16,10 +16,11 @@ use sql_types::{Datum, row_bytes};
 use crate::Selection;
 
 /// The tables whose rows depend on no setting and no privilege.
-const TABLES: [&str; 3] = ["pg_attribute", "pg_class", "pg_depend"];
+const TABLES: [&str; 3] = ["pg_attribute", "pg_depend", "pg_inherits"];
 /// The tables that are cached for one combination of users and settings, since they may print names and constants.
-const SESSION_TABLES: [&str; 15] = [
+const SESSION_TABLES: [&str; 16] = [
     "pg_attrdef",
+    "pg_class",
     "pg_constraint",
     "pg_default_acl",
     "pg_description",

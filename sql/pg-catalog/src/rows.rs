@@ -10,6 +10,7 @@ mod constraint;
 mod counters;
 mod depend;
 mod extension;
+mod hierarchy;
 mod index;
 mod information;
 mod jobs;
@@ -139,6 +140,8 @@ fn maker(table: &SystemTable) -> Option<Maker> {
     }
     Some(match table.name {
         "pg_tables" => relation::pg_tables,
+        "pg_inherits" => hierarchy::pg_inherits,
+        "pg_partitioned_table" => hierarchy::pg_partitioned_table,
         "pg_views" => relation::pg_views,
         "pg_matviews" => relation::pg_matviews,
         "pg_type" => user_types::pg_type,

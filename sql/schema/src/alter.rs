@@ -4,15 +4,21 @@ pub(crate) mod column;
 mod column_type;
 mod constraint;
 mod identity;
+mod link;
 mod locality;
 mod order;
+mod recursion;
+mod removal;
 pub(crate) mod rename;
+mod restrictions;
 mod tuning;
+pub(crate) mod typed;
 
 use std::sync::Arc;
 
 use sql_bind::dml::find_column;
 use sql_bind::{find_relation, name_parts, normalize};
+use sql_catalog::dependency::Part;
 use sql_catalog::{Descriptor, RelationRef, SequenceDescriptor, Table, TableDescriptor};
 use sql_error::{SqlError, code};
 use sql_parser::{SequenceChange, Statement, TableChange};
@@ -25,10 +31,12 @@ use sqlparser::ast::{
 pub(crate) use constraint::named as constraint_named;
 
 use self::order::{Pass, in_execution_order, pass_of};
-use crate::alter::column::{add_column, alter_column, drop_column};
+use self::removal::drop_part;
+use self::restrictions::Restrictions;
+use crate::alter::column::{add_column, alter_column, drop_expression};
 use crate::alter::column_type::alter_types;
 use crate::alter::constraint::{
-    add_constraint, add_using_index, drop_constraint, rename_constraint, set_deferrability, validate_constraint,
+    add_constraint, add_using_index, rename_constraint, set_deferrability, validate_constraint,
 };
 use crate::alter::identity::alter_identity;
 use crate::alter::locality::set_locality;
@@ -51,6 +59,7 @@ pub(crate) async fn alter_table(
     statement: &Statement,
     (kind, name): (ObjectType, &ObjectName),
     if_exists: bool,
+    only: bool,
     changes: &[TableChange],
 ) -> Result<CommandTag, SqlError> {
     let (parts, tag) = (name_parts(name)?, format!("ALTER {kind}"));
@@ -86,21 +95,55 @@ pub(crate) async fn alter_table(
         found => found?,
     };
     check_kind(&found, kind, changes)?;
-
-    let affects_users = changes.iter().any(changes_row_type) && has_users_to_update(&ddl.catalog(), found.id);
-    let stored_in = if affects_users { storing_column(&ddl.catalog(), PgType::row_of(found.id).oid()) } else { None };
-    let is_online = !affects_users && changes.iter().any(|change| can_run_online(&found, change));
-    let online = if is_online { Online::IfLarge } else { Online::Never };
-
-    let change = Change::begin_as_owner(ddl, found.id, online).await?;
-    let mapping = Box::pin(apply_changes(ddl, statement, &change.source, changes)).await?;
-    if let Some(column) = stored_in
-        && (mapping.needs_rewrite() || changes_values(&found, &*ddl.locked_table(found.id).await?))
-    {
-        let message = format!("cannot alter table \"{}\" because column \"{column}\" uses its row type", found.name);
-        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
+    if found.of_type.is_some() && changes.iter().any(changes_row_type) {
+        let message = format!("cannot change the columns of typed table \"{}\"", found.name);
+        return Err(SqlError::new(code::WRONG_OBJECT_TYPE, message).hint("Use ALTER TYPE ... CASCADE."));
     }
-    change.finish(ddl, statement, mapping).await.and(done(tag))
+    Box::pin(alter_tree(ddl, statement, &found, only, changes)).await.and(done(tag))
+}
+
+/// Alters a table and its descendants. All descriptors change before any row does.
+async fn alter_tree(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    table: &Table,
+    only: bool,
+    changes: &[TableChange],
+) -> Result<(), SqlError> {
+    let catalog = ddl.catalog();
+    let ids = recursion::affected_tables(ddl, table, changes, only)?;
+    let affects_users = |id: u32| changes.iter().any(changes_row_type) && has_users_to_update(&catalog, id);
+
+    // A job changes the rows of one table, and nothing that is tied to it.
+    let is_alone = ids.len() == 1
+        && !table.is_partitioned()
+        && !affects_users(table.id)
+        && !changes.iter().any(|change| {
+            matches!(change, TableChange::Link(_)) || (table.of_type.is_some() && changes_row_type(change))
+        });
+    let is_online = is_alone && changes.iter().any(|change| can_run_online(table, change));
+    if !is_online {
+        ddl.lock_tables(&ids, ddl.lock_mode).await?;
+    }
+
+    let mut tree = Vec::new();
+    for id in ids {
+        let change = Change::begin(ddl, id, if is_online { Online::IfLarge } else { Online::Never }).await?;
+        tree.push((change, RowMapping::default()));
+    }
+    Box::pin(apply_changes(ddl, statement, &mut tree, only, changes)).await?;
+
+    for (Change { source, .. }, mapping) in &tree {
+        if affects_users(source.id)
+            && let Some(column) = storing_column(&catalog, PgType::row_of(source.id).oid())
+            && (mapping.needs_rewrite() || changes_values(source, &*ddl.locked_table(source.id).await?))
+        {
+            let message =
+                format!("cannot alter table \"{}\" because column \"{column}\" uses its row type", source.name);
+            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
+        }
+    }
+    Change::finish_all(ddl, statement, tree).await
 }
 
 fn changes_row_type(change: &TableChange) -> bool {
@@ -137,73 +180,97 @@ fn can_run_online(table: &Table, change: &TableChange) -> bool {
     }
 }
 
-/// Applies the subcommands to the descriptors. Returns how the rows must change.
+/// Applies the subcommands to the descriptors of `tree`, which starts with the named table, and records how rows must change.
 async fn apply_changes(
     ddl: &mut Ddl<'_>,
     statement: &Statement,
-    original: &Arc<Table>,
+    tree: &mut [(Change, RowMapping)],
+    only: bool,
     changes: &[TableChange],
-) -> Result<RowMapping, SqlError> {
-    let mut table = original.clone();
-    let mut mapping = RowMapping::default();
-
-    let changes = in_execution_order(original, changes);
+) -> Result<(), SqlError> {
+    let changes = in_execution_order(&tree[0].0.source, changes);
     for changes in changes.chunk_by(|one, next| [pass_of(one), pass_of(next)] == [Pass::Type; 2]) {
-        table = match &changes[0] {
-            TableChange::ColumnType { .. } => {
-                alter_types(ddl, statement, original, &table, changes, &mut mapping).await?
-            }
-            TableChange::AddColumn { if_not_exists, column_def } => {
-                add_column(ddl, statement, table, column_def, *if_not_exists, &mut mapping).await?
-            }
-            TableChange::AddConstraint { constraint, not_valid } => {
-                add_constraint(ddl, statement, &table, constraint, *not_valid).await?
-            }
-            TableChange::AddExclusion(exclusion) => {
-                add_index(ddl, statement, &table, IndexDefinition::of_exclusion(exclusion)?).await?
-            }
-            TableChange::Identity(column, change) => {
-                alter_identity(ddl, statement, &table, &normalize(column), change).await?
-            }
-            TableChange::Triggers(words, which) => set_firing(ddl, &table, words, which).await?,
-            TableChange::RowSecurity(is_on) => {
-                put_changed(ddl, &table, |table| table.row_security.is_enabled = *is_on).await?
-            }
-            TableChange::ForceRowSecurity(is_on) => {
-                put_changed(ddl, &table, |table| table.row_security.is_forced = *is_on).await?
-            }
-            TableChange::ResetOptions(names) => {
-                put_changed(ddl, &table, |table| storage_parameters::reset(&mut table.options, names)).await?
-            }
-            TableChange::AddUsingIndex { name, is_primary, index } => {
-                let name = normalize(name.as_ref().unwrap_or(index));
-                add_using_index(ddl, statement, &table, &normalize(index), name, *is_primary).await?
-            }
-            TableChange::Deferrability(name, when) => set_deferrability(ddl, &table, &normalize(name), *when).await?,
-            TableChange::Tune(column, change) => {
-                let changed = tuning::with_tuned_column(&table, column, change, &ddl.activity)?;
-                ddl.put_table(changed).await?
-            }
-            TableChange::Unlogged(is_unlogged) => {
-                let changed = tuning::with_persistence(&table, *is_unlogged, &ddl.catalog())?;
-                ddl.put_table(changed).await?
-            }
-            TableChange::Needless(reason) => {
-                ddl.notice(format!("there is nothing to change: {reason}"));
-                table
-            }
-            TableChange::SetLocality(clause) => set_locality(ddl, statement, &table, clause, &mut mapping).await?,
-            TableChange::SetSchema(schema) => set_schema(ddl, &table, schema).await?,
-            TableChange::Sql(operation) => alter_once(ddl, statement, table, operation).await?,
-        };
+        let old = ddl.locked_table(tree[0].0.source.id).await?;
+        changes.iter().try_for_each(|change| Restrictions::new(&ddl.catalog(), &old, only).check(change))?;
+
+        let reached = if !only && recursion::is_repeated(&old, &changes[0]) { tree.len() } else { 1 };
+        for (change, mapping) in &mut tree[..reached] {
+            apply_to_table(ddl, statement, &change.source, only, changes, mapping).await?;
+        }
+        if tree.len() > 1 {
+            Box::pin(recursion::copy_additions(ddl, statement, &old, tree, only)).await?;
+        }
     }
-    Ok(mapping)
+    Ok(())
+}
+
+/// Applies one subcommand, or all type changes. `original` is the table before the statement.
+async fn apply_to_table(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    original: &Arc<Table>,
+    only: bool,
+    changes: &[TableChange],
+    mapping: &mut RowMapping,
+) -> Result<Arc<Table>, SqlError> {
+    let table = ddl.locked_table(original.id).await?;
+    Ok(match &changes[0] {
+        TableChange::Link(change) => Box::pin(link::change_link(ddl, statement, &table, change)).await?,
+        TableChange::OfType(name) => typed::set_type(ddl, &table, name.as_ref()).await?,
+        TableChange::DropExpression(name, if_exists) => {
+            drop_expression(ddl, &table, &normalize(name), *if_exists).await?
+        }
+        TableChange::ColumnType { .. } => alter_types(ddl, statement, original, &table, changes, mapping).await?,
+        TableChange::AddColumn { if_not_exists, column_def } => {
+            add_column(ddl, statement, table, column_def, *if_not_exists, mapping).await?
+        }
+        TableChange::AddConstraint { constraint, not_valid } => {
+            add_constraint(ddl, statement, &table, constraint, *not_valid).await?
+        }
+        TableChange::AddExclusion(exclusion) => {
+            add_index(ddl, statement, &table, IndexDefinition::of_exclusion(exclusion)?).await?
+        }
+        TableChange::Identity(column, change) => {
+            alter_identity(ddl, statement, &table, &normalize(column), change).await?
+        }
+        TableChange::Triggers(words, which) => set_firing(ddl, &table, words, which).await?,
+        TableChange::RowSecurity(is_on) => {
+            put_changed(ddl, &table, |table| table.row_security.is_enabled = *is_on).await?
+        }
+        TableChange::ForceRowSecurity(is_on) => {
+            put_changed(ddl, &table, |table| table.row_security.is_forced = *is_on).await?
+        }
+        TableChange::ResetOptions(names) => {
+            put_changed(ddl, &table, |table| storage_parameters::reset(&mut table.options, names)).await?
+        }
+        TableChange::AddUsingIndex { name, is_primary, index } => {
+            let name = normalize(name.as_ref().unwrap_or(index));
+            add_using_index(ddl, statement, &table, &normalize(index), name, *is_primary).await?
+        }
+        TableChange::Deferrability(name, when) => set_deferrability(ddl, &table, &normalize(name), *when).await?,
+        TableChange::Tune(column, change) => {
+            let changed = tuning::with_tuned_column(&table, column, change, &ddl.activity)?;
+            ddl.put_table(changed).await?
+        }
+        TableChange::Unlogged(is_unlogged) => {
+            let changed = tuning::with_persistence(&table, *is_unlogged, &ddl.catalog())?;
+            ddl.put_table(changed).await?
+        }
+        TableChange::Needless(reason) => {
+            ddl.notice(format!("there is nothing to change: {reason}"));
+            table
+        }
+        TableChange::SetLocality(clause) => set_locality(ddl, statement, &table, clause, mapping).await?,
+        TableChange::SetSchema(schema) => set_schema(ddl, &table, schema).await?,
+        TableChange::Sql(operation) => alter_once(ddl, statement, table, only, operation).await?,
+    })
 }
 
 async fn alter_once(
     ddl: &mut Ddl<'_>,
     statement: &Statement,
     table: Arc<Table>,
+    only: bool,
     operation: &Operation,
 ) -> Result<Arc<Table>, SqlError> {
     let cascades = |behavior: &Option<DropBehavior>| *behavior == Some(DropBehavior::Cascade);
@@ -215,7 +282,7 @@ async fn alter_once(
                 return Ok(table);
             }
             let id = table.columns[find_column(&table, &name)?].id;
-            drop_column(ddl, table, id, cascades(drop_behavior)).await
+            drop_part(ddl, &table, Part::Column(id), only, cascades(drop_behavior)).await
         }
         Operation::RenameColumn { old_column_name, new_column_name } => {
             rename_column(ddl, &table, old_column_name, new_column_name).await
@@ -233,7 +300,7 @@ async fn alter_once(
                     ddl.notice(format!("{}, skipping", error.message));
                     Ok(table)
                 }
-                id => drop_constraint(ddl, &table, id?, cascades(drop_behavior)).await,
+                id => drop_part(ddl, &table, Part::Constraint(id?), only, cascades(drop_behavior)).await,
             }
         }
         Operation::RenameTable { table_name: RenameTableNameKind::As(name) | RenameTableNameKind::To(name) } => {

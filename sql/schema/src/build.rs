@@ -2,9 +2,12 @@
 
 mod index;
 mod index_method;
+mod inherit;
 mod like;
 mod locality;
+mod partition_key;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sql_bind::{Site, find_collation, find_type, normalize};
@@ -17,7 +20,9 @@ use sql_catalog::{
 use sql_error::{SqlError, code};
 use sql_execute::dml::exclusion::ExclusionCheck;
 use sql_execute::dml::rules::Rules;
-use sql_parser::ddl::{ColumnDef, ColumnOption, ColumnOptionDef, ForeignKeyConstraint, TableConstraint};
+use sql_parser::ddl::{
+    CheckConstraint, ColumnDef, ColumnOption, ColumnOptionDef, ForeignKeyConstraint, TableConstraint,
+};
 use sql_parser::{LocalityClause, SequenceClauses, Statement, TableElement};
 use sql_types::{PgType, Type};
 use sqlparser::ast::{self, DataType, Expr};
@@ -39,6 +44,8 @@ pub(crate) struct TableBuilder<'a> {
     pub sequences: Vec<SequenceDescriptor>,
     /// To be added once the table is written, as they may refer to it.
     pub foreign_keys: Vec<ForeignKeyConstraint>,
+    /// To be reported when the table is written.
+    pub notices: Vec<String>,
     context: Context,
     pub statement: &'a Statement,
     manager: Arc<CatalogManager>,
@@ -58,6 +65,7 @@ pub(crate) fn table_builder<'a>(
         table: table.clone(),
         sequences: Vec::new(),
         foreign_keys: Vec::new(),
+        notices: Vec::new(),
         context: ddl.context(),
         statement,
         manager: ddl.node.manager.clone(),
@@ -80,8 +88,15 @@ impl TableBuilder<'_> {
         elements: &[TableElement],
         locality: Option<&LocalityClause>,
     ) -> Result<(), SqlError> {
+        let mut declared = BTreeSet::new();
         for element in elements {
             match element {
+                TableElement::Column(column) if !declared.insert(normalize(&column.name)) => {
+                    return Err(duplicate_column(&normalize(&column.name)));
+                }
+                TableElement::Column(column) if column.data_type == DataType::Unspecified => {
+                    self.add_options_only(column).await?
+                }
                 TableElement::Column(column) => self.declare_column(column).await?,
                 TableElement::Like(name, included) => self.add_like(name, included).await?,
                 _ => {}
@@ -108,10 +123,16 @@ impl TableBuilder<'_> {
         Ok(())
     }
 
-    /// Adds a nullable column without a default.
+    /// Adds a nullable column without a default, or redeclares an inherited one.
     pub fn add_plain_column(&mut self, name: &str, ty: &Type) -> Result<&mut ColumnDescriptor, SqlError> {
-        if self.table.column(name).is_some() {
-            return Err(SqlError::new(code::DUPLICATE_COLUMN, format!("column \"{name}\" specified more than once")));
+        if let Some(existing) = self.table.column(name) {
+            if !existing.only_inherited {
+                return Err(duplicate_column(name));
+            }
+            self.notices.push(format!("merging column \"{name}\" with inherited definition"));
+            let column = self.column_mut(name)?;
+            *column = ColumnDescriptor::new(column.id, name, ty);
+            return Ok(column);
         }
         crate::user_type::require_usage(&self.context.catalog, &self.context.session, ty)?;
         if is_pseudo_type(ty.base) {
@@ -206,10 +227,7 @@ impl TableBuilder<'_> {
     async fn add_row_expressions(&mut self, definition: &ColumnDef) -> Result<(), SqlError> {
         for ColumnOptionDef { name, option } in &definition.options {
             match option {
-                ColumnOption::Check(check) => {
-                    refuse_unenforced(check.enforced)?;
-                    self.add_check(name.as_ref().map(normalize), &check.expr).await?;
-                }
+                ColumnOption::Check(check) => self.add_check(name.as_ref(), check).await?,
                 ColumnOption::Generated(expr) => self.set_generated(definition, expr)?,
                 _ => {}
             }
@@ -239,10 +257,7 @@ impl TableBuilder<'_> {
         match constraint {
             TableConstraint::PrimaryKey(primary) => self.set_primary(IndexDefinition::of_primary_key(primary)?).await,
             TableConstraint::Unique(unique) => self.add_index(IndexDefinition::of_unique(unique)?).await.map(drop),
-            TableConstraint::Check(check) => {
-                refuse_unenforced(check.enforced)?;
-                self.add_check(check.name.as_ref().map(normalize), &check.expr).await
-            }
+            TableConstraint::Check(check) => self.add_check(check.name.as_ref(), check).await,
             TableConstraint::ForeignKey(key) => {
                 self.foreign_keys.push(key.clone());
                 Ok(())
@@ -250,13 +265,19 @@ impl TableBuilder<'_> {
         }
     }
 
-    async fn add_check(&mut self, name: Option<String>, expr: &Expr) -> Result<(), SqlError> {
-        let expression = self.resolve(expr, Site::Check(&draft(&self.table)))?;
-        self.add_stored_check(name, expression.into()).await.map(drop)
+    async fn add_check(&mut self, name: Option<&ast::Ident>, check: &CheckConstraint) -> Result<(), SqlError> {
+        refuse_unenforced(check.enforced)?;
+        let expression = self.resolve(&check.expr, Site::Check(&draft(&self.table)))?;
+        self.add_stored_check(name.map(normalize), expression.into(), check.no_inherit).await.map(drop)
     }
 
     /// Returns the constraint's OID.
-    async fn add_stored_check(&mut self, name: Option<String>, expression: StoredDefinition) -> Result<u32, SqlError> {
+    async fn add_stored_check(
+        &mut self,
+        name: Option<String>,
+        expression: StoredDefinition,
+        no_inherit: bool,
+    ) -> Result<u32, SqlError> {
         // A check on one column is named after it.
         let column = match expression.own_columns()[..] {
             [only] => self.table.column_by_id(only).map_or("", |column| &column.name),
@@ -266,7 +287,7 @@ impl TableBuilder<'_> {
         let name = constraint_name(&self.table, name, column, "check")?;
 
         let id = self.manager.allocate_id().await?;
-        self.table.checks.push(CheckDescriptor::new(id, name, expression));
+        self.table.checks.push(CheckDescriptor { no_inherit, ..CheckDescriptor::new(id, name, expression) });
         Ok(id)
     }
 
@@ -392,6 +413,10 @@ pub(crate) fn name_of_column(name: &ast::Ident) -> Result<String, SqlError> {
 pub(crate) fn check_column_name(table: &Table, name: &str) -> Result<(), SqlError> {
     let message = || format!("column \"{name}\" of relation \"{}\" already exists", table.name);
     table.column(name).map_or(Ok(()), |_| Err(SqlError::new(code::DUPLICATE_COLUMN, message())))
+}
+
+fn duplicate_column(name: &str) -> SqlError {
+    SqlError::new(code::DUPLICATE_COLUMN, format!("column \"{name}\" specified more than once"))
 }
 
 fn missing_column(name: &str, constraint: bool) -> SqlError {

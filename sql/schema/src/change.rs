@@ -70,15 +70,15 @@ impl Change {
 
         let source = ddl.locked_table(table_id).await?;
         let savepoint = if is_job { Some(ddl.state()?.clone()) } else { None };
-        ddl.planned_table = Some(table_id);
+        ddl.planned_tables.insert(table_id);
         Ok(Change { source, before: ddl.catalog(), savepoint, blocking_mode, online })
     }
 
     /// Does the row work that the changed descriptors need, or leaves it and them to a job.
     pub async fn finish(self, ddl: &mut Ddl<'_>, statement: &Statement, mapping: RowMapping) -> Result<(), SqlError> {
         let plan = plan(ddl, &self.source, mapping).await?;
-        ddl.planned_table = None;
-        let Some(savepoint) = &self.savepoint else { return Box::pin(blocking::run(ddl, &plan)).await };
+        ddl.planned_tables.remove(&self.source.id);
+        let Some(savepoint) = &self.savepoint else { return Box::pin(blocking::run(ddl, &[plan])).await };
 
         let Some(reason) = reason_to_block(ddl, &self, &plan) else {
             let submitted = Box::pin(submit::submit(ddl, &self, savepoint, statement, plan)).await;
@@ -92,7 +92,26 @@ impl Change {
         let (mut locker, state) = ddl.host.locker();
         let state = state.as_mut().expect("the statement has changed descriptors");
         Box::pin(locker.lock_for_change(&mut state.writer, &tables, self.blocking_mode)).await?;
-        Box::pin(blocking::run(ddl, &plan)).await
+        Box::pin(blocking::run(ddl, &[plan])).await
+    }
+
+    /// [`Change::finish`] for the tables of a hierarchy. REQUIRES: if there are several, none is a job.
+    pub async fn finish_all(
+        ddl: &mut Ddl<'_>,
+        statement: &Statement,
+        mut changes: Vec<(Change, RowMapping)>,
+    ) -> Result<(), SqlError> {
+        if changes.len() == 1 {
+            let (change, mapping) = changes.remove(0);
+            return change.finish(ddl, statement, mapping).await;
+        }
+
+        let mut plans = Vec::new();
+        for (change, mapping) in changes {
+            plans.push(plan(ddl, &change.source, mapping).await?);
+            ddl.planned_tables.remove(&change.source.id);
+        }
+        Box::pin(blocking::run(ddl, &plans)).await
     }
 
     /// The changed tables, and those at the other end of the foreign keys that are changed or validated.
@@ -119,7 +138,7 @@ pub(crate) async fn put_with_row_work(
     target: TableDescriptor,
 ) -> Result<(), SqlError> {
     ddl.put_table(target).await?;
-    if ddl.planned_table == Some(source.id) {
+    if ddl.planned_tables.contains(&source.id) {
         return Ok(());
     }
     if ddl.lock_mode == LockMode::ShareUpdateExclusive {
@@ -128,7 +147,7 @@ pub(crate) async fn put_with_row_work(
     }
 
     let plan = plan(ddl, source, RowMapping::default()).await?;
-    Box::pin(blocking::run(ddl, &plan)).await
+    Box::pin(blocking::run(ddl, &[plan])).await
 }
 
 /// Compares the table with `source`. If its rows must be rewritten, all of its indexes get new key spans.

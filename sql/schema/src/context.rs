@@ -1,6 +1,6 @@
 //! The context that one DDL statement runs in.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use sql_catalog::pg_catalog::Context;
@@ -39,8 +39,8 @@ pub struct Node {
 /// The context of one DDL statement.
 pub struct Ddl<'a> {
     pub(crate) host: Box<dyn Host + 'a>,
-    /// The table whose row work is deferred until its change is fully planned.
-    pub(crate) planned_table: Option<u32>,
+    /// The tables whose row work is deferred until their changes are fully planned.
+    pub(crate) planned_tables: BTreeSet<u32>,
     pub(crate) node: Node,
     pub(crate) activity: Arc<Activity>,
     /// The mode in which the statement locks the tables that it changes.
@@ -54,7 +54,7 @@ impl<'a> Ddl<'a> {
     pub fn new(host: impl Host + 'a, node: Node, activity: Arc<Activity>) -> Self {
         Ddl {
             host: Box::new(host),
-            planned_table: None,
+            planned_tables: BTreeSet::new(),
             node,
             activity,
             lock_mode: LockMode::AccessExclusive,

@@ -3,16 +3,19 @@
 use std::sync::Arc;
 
 use kv_types::version::Feature;
-use sql_catalog::{Descriptor, OnCommit, Table, TableDescriptor};
+use sql_bind::{find_relation, find_table, name_parts};
+use sql_catalog::{Descriptor, LockMode, OnCommit, Table, TableDescriptor};
 use sql_error::{SqlError, code};
-use sql_parser::{NewRelation, Statement, StatementKind, TableElement};
+use sql_parser::{BoundClause, NewRelation, PartitionByClause, Statement, StatementKind, TableBase, TableElement};
 use sql_types::{Datum, Type};
 use sqlparser::ast;
 
 use crate::build::{TableBuilder, blank_table, name_of_column, table_builder};
 use crate::context::{CommandTag, Ddl, done};
 use crate::foreign_key::put_foreign_key;
+use crate::inheritance::{check_parent, check_persistence, invalid_object};
 use crate::names::exists_already;
+use crate::partition_bound;
 use crate::row_id::set_row_id_key;
 use crate::storage_parameters::{self, Target};
 use crate::temporary::place_object;
@@ -22,14 +25,76 @@ pub(crate) async fn create_table(
     statement: &Statement,
     new: &NewRelation,
     elements: &[TableElement],
+    base: Option<&TableBase>,
+    partition_by: Option<&PartitionByClause>,
 ) -> Result<CommandTag, SqlError> {
-    if let Some(blank) = begin_relation(ddl, new, new.is_temporary, false).await? {
-        let mut builder = table_builder(ddl, &blank, statement);
-        builder.add_elements(elements, new.locality.as_ref()).await?;
-        let commits_next = ddl.host.may_run_jobs() && matches!(**statement.kind, StatementKind::Table(_));
-        write_new_table(ddl, builder, commits_next).await?;
+    let Some(mut blank) = begin_relation(ddl, new, new.is_temporary, false).await? else { return done("CREATE TABLE") };
+    match base {
+        None => {}
+        Some(TableBase::Inherits(_)) if partition_by.is_some() => {
+            return Err(invalid_object("cannot create partitioned table as inheritance child"));
+        }
+        Some(TableBase::Inherits(names)) => Box::pin(set_parents(ddl, &mut blank, names)).await?,
+        Some(TableBase::PartitionOf(name, bound)) => {
+            Box::pin(set_bound(ddl, statement, &mut blank, name, bound)).await?
+        }
+        Some(TableBase::OfType(name)) => blank.of_type = Some(crate::user_type::type_of_table(ddl, name).await?.id),
     }
-    done("CREATE TABLE")
+    let parents = Vec::from_iter(blank.parents.iter().filter_map(|id| ddl.table_by_id(*id)));
+    let narrowed =
+        Vec::from_iter(blank.parents.iter().flat_map(|id| partition_bound::default_tree(&ddl.catalog(), *id)));
+
+    let mut builder = table_builder(ddl, &blank, statement);
+    blank.of_type.iter().try_for_each(|id| builder.add_attributes(*id))?;
+    parents.iter().try_for_each(|parent| builder.inherit_columns(parent))?;
+    builder.add_elements(elements, new.locality.as_ref()).await?;
+    if !parents.is_empty() {
+        builder.merge_parents(&parents, elements).await?;
+    }
+    partition_by.iter().try_for_each(|clause| builder.set_partition_key(clause))?;
+
+    let commits_next = ddl.host.may_run_jobs() && matches!(**statement.kind, StatementKind::Table(_));
+    write_new_table(ddl, builder, commits_next).await?;
+    for parent in &parents {
+        ddl.raise_version(parent.id).await?;
+    }
+    Box::pin(partition_bound::verify_rows(ddl, &[], &narrowed)).await.and(done("CREATE TABLE"))
+}
+
+/// Finds and locks the tables of INHERITS.
+async fn set_parents(
+    ddl: &mut Ddl<'_>,
+    table: &mut TableDescriptor,
+    names: &[ast::ObjectName],
+) -> Result<(), SqlError> {
+    for name in names {
+        let parent = find_relation(&ddl.catalog(), &ddl.view(), &name_parts(name)?)?;
+        check_parent(ddl, &parent, table)?;
+        table.parents.push(parent.id);
+    }
+    ddl.lock_parents(&table.parents).await
+}
+
+/// Finds and locks the table of PARTITION OF.
+async fn set_bound(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    table: &mut TableDescriptor,
+    name: &ast::ObjectName,
+    clause: &BoundClause,
+) -> Result<(), SqlError> {
+    let catalog = ddl.catalog();
+    let parent = find_table(&catalog, &ddl.view(), &name_parts(name)?)?;
+    ddl.roles().require_ownership(parent.securable())?;
+    check_persistence(&catalog, &parent, table, "create")?;
+
+    let affected = [vec![parent.id], partition_bound::default_tree(&catalog, parent.id)].concat();
+    ddl.lock_tables(&affected, LockMode::AccessExclusive).await?;
+
+    table.partition_bound = Some(partition_bound::resolve(ddl, statement, &parent, &table.name, clause).await?);
+    table.parents = vec![parent.id];
+    table.locality = parent.locality.clone();
+    Ok(())
 }
 
 /// `params` is `None` for WITH NO DATA.
@@ -113,6 +178,7 @@ async fn write_new_table(
         set_row_id_key(&mut builder.table, ddl.node.manager.allocate_id().await?);
     }
     builder.verify()?;
+    builder.notices.into_iter().for_each(|notice| ddl.notice(notice));
 
     ddl.state()?.writer.gather_locks();
     for sequence in builder.sequences {

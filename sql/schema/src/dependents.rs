@@ -61,7 +61,10 @@ async fn locked_plan(ddl: &mut Ddl<'_>, targets: &[ObjectAddress], cascade: bool
         return Err(still_needed(&context, targets, &plan));
     }
 
-    let ids: Vec<u32> = plan.parts.keys().copied().collect();
+    // Dropping a partition changes where its parent routes rows.
+    let dropped = plan.parts.iter().filter(|(_, parts)| parts.contains(&Part::Whole));
+    let parents = dropped.filter_map(|(id, _)| Some(context.catalog.partition_parent(context.catalog.table(*id)?)?.id));
+    let ids = Vec::from_iter(BTreeSet::from_iter(plan.parts.keys().copied().chain(parents)));
     ddl.lock_tables(&ids, ddl.lock_mode).await?;
     Ok(plan)
 }

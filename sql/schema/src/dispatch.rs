@@ -71,7 +71,10 @@ async fn run_statement(
     let before = ddl.catalog();
     let tag = match kind {
         StatementKind::Table(table) => Box::pin(run_table_statement(ddl, statement, table, params)).await,
-        StatementKind::Type(user_type) => Box::pin(run_type_statement(ddl, statement, user_type)).await,
+        StatementKind::Type(user_type) => {
+            let tag = Box::pin(run_type_statement(ddl, statement, user_type)).await?;
+            Box::pin(crate::alter::typed::follow_type(ddl, statement, user_type, &before)).await.and(Ok(tag))
+        }
         StatementKind::CreateSchema { if_not_exists, name, owner, elements } => {
             if let Some(schema) = Box::pin(create_schema(ddl, name.as_ref(), owner.as_ref(), *if_not_exists)).await? {
                 Box::pin(fill_schema(ddl, statement, &schema, elements)).await?;
@@ -122,7 +125,9 @@ async fn run_table_statement(
     params: &Arc<[Datum]>,
 ) -> Result<CommandTag, SqlError> {
     match about_table {
-        TableStatement::Create { new, elements } => create_table(ddl, statement, new, elements).await,
+        TableStatement::Create { new, elements, base, partition_by } => {
+            create_table(ddl, statement, new, elements, base.as_ref(), partition_by.as_ref()).await
+        }
         TableStatement::CreateAs { new, query, with_data } => {
             create_table_as(ddl, statement, new, query, with_data.then_some(params)).await
         }
@@ -143,8 +148,8 @@ async fn run_table_statement(
         TableStatement::Reindex { kind, name, concurrently } => {
             reindex::reindex(ddl, statement, (*kind, name), *concurrently).await
         }
-        TableStatement::Alter { kind, if_exists, name, changes } => {
-            alter_table(ddl, statement, (*kind, name), *if_exists, changes).await
+        TableStatement::Alter { kind, if_exists, only, name, changes } => {
+            alter_table(ddl, statement, (*kind, name), *if_exists, *only, changes).await
         }
     }
 }

@@ -38,6 +38,14 @@ pub(crate) async fn follow_changes(ddl: &mut Ddl<'_>, statement: &Statement, bef
             continue;
         }
 
+        if after.has_children(table.id) && table.partition_columns().any(|column| stale.contains(&column.id)) {
+            return Err(SqlError::unsupported(format!(
+                "changing a function that the partition key of \"{}\" calls",
+                table.name
+            ))
+            .hint("Detach the partitions first. Attaching them again validates their rows."));
+        }
+
         ddl.lock_mode = LockMode::AccessExclusive;
         let change = Change::begin(ddl, table.id, Online::Never).await?;
         let mut indexes = Vec::new();

@@ -65,12 +65,23 @@ impl Ddl<'_> {
 
     /// Locks the tables among these objects in order to change them, in one round.
     pub(crate) async fn lock_tables(&mut self, ids: &[u32], mode: LockMode) -> Result<(), SqlError> {
+        ids.iter().filter_map(|id| self.table_by_id(*id)).try_for_each(|table| self.host.check_not_in_use(&table))?;
+        self.acquire_tables(ids, mode).await
+    }
+
+    /// Locks tables that gain or lose an inheritance child. They may be in use: a trigger can create a child of its table.
+    pub(crate) async fn lock_parents(&mut self, ids: &[u32]) -> Result<(), SqlError> {
+        self.acquire_tables(ids, LockMode::ShareUpdateExclusive).await?;
+        ids.iter().for_each(|id| _ = self.locked.entry(*id).or_insert(LockMode::ShareUpdateExclusive));
+        Ok(())
+    }
+
+    async fn acquire_tables(&mut self, ids: &[u32], mode: LockMode) -> Result<(), SqlError> {
         let catalog = self.catalog();
         let own_schema = catalog.schema(self.activity.database_id, &self.host.settings().temporary_schema);
 
         let mut wanted = Vec::new();
         for table in ids.iter().filter_map(|id| catalog.table(*id)) {
-            self.host.check_not_in_use(table)?;
             if own_schema.is_none_or(|own| own.id != table.schema_id) && self.locked.get(&table.id) < Some(&mode) {
                 wanted.push(table.id);
             }

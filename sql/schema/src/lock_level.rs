@@ -5,7 +5,8 @@
 use sql_catalog::LockMode;
 use sql_parser::ddl::TableConstraint;
 use sql_parser::{
-    AccessStatement, ObjectStatement, RoutineStatement, StatementKind, TableChange, TableStatement, TuningChange,
+    AccessStatement, LinkChange, ObjectStatement, RoutineStatement, StatementKind, TableChange, TableStatement,
+    TuningChange,
 };
 use sqlparser::ast::{AlterTableOperation as Operation, ObjectType};
 
@@ -39,6 +40,7 @@ fn of_change(change: &TableChange) -> LockMode {
     match change {
         TableChange::Tune(_, TuningChange::Storage(_)) => LockMode::AccessExclusive,
         TableChange::Tune(..)
+        | TableChange::Link(LinkChange::Attach(..))
         | TableChange::Needless(_)
         | TableChange::ResetOptions(_)
         | TableChange::Sql(Operation::SetOptionsParens { .. } | Operation::ValidateConstraint { .. }) => {

@@ -21,7 +21,7 @@ pub async fn lock_tables(ddl: &mut Ddl<'_>, statement: &Lock) -> Result<CommandT
         let table = ddl.find_to_change(|catalog, view| find_relation(catalog, view, &parts)).await?;
         ddl.roles().require(table.securable(), needed_for(mode))?;
 
-        for table in with_bases(ddl, table, mode)? {
+        for table in with_bases(ddl, table, target.only, mode)? {
             match lock(ddl, &table, mode, statement.nowait).await {
                 Err(error) if statement.nowait && error.code == code::LOCK_NOT_AVAILABLE => {
                     return Err(not_available(&table));
@@ -54,7 +54,8 @@ pub(crate) async fn lock(ddl: &mut Ddl<'_>, table: &Table, mode: LockMode, nowai
 }
 
 /// A table, or a view and all relations that it reads. The role that reads for a view must be allowed to lock them.
-fn with_bases(ddl: &Ddl<'_>, table: Arc<Table>, mode: LockMode) -> Result<Vec<Arc<Table>>, SqlError> {
+/// Descendants are included, and need no privilege.
+fn with_bases(ddl: &Ddl<'_>, table: Arc<Table>, only: bool, mode: LockMode) -> Result<Vec<Arc<Table>>, SqlError> {
     let catalog = ddl.catalog();
     let mut all = vec![table];
     let mut next = 0;
@@ -70,6 +71,11 @@ fn with_bases(ddl: &Ddl<'_>, table: Arc<Table>, mode: LockMode) -> Result<Vec<Ar
             }
         }
     }
+
+    let parents = all.iter().skip(usize::from(only));
+    let descendants =
+        Vec::from_iter(parents.flat_map(|table| catalog.table_tree(table.id).into_iter().skip(1)).cloned());
+    all.extend(descendants.into_iter().filter(|table| !crate::inheritance::is_of_other_session(ddl, table)));
     Ok(all)
 }
 

@@ -154,6 +154,9 @@ fn without_shared_indexes(table: &TableDescriptor, other: &TableDescriptor) -> T
     table.indexes.retain(|index| !other.has_index_at(index.index_id));
 
     let indexes = &table.indexes;
-    table.columns.retain(|column| !column.is_virtual() || indexes.iter().any(|index| index.needs_column(column.id)));
+    let key = Vec::from_iter(table.partition_columns().map(|column| column.id));
+    table.columns.retain(|column| {
+        !column.is_virtual() || key.contains(&column.id) || indexes.iter().any(|index| index.needs_column(column.id))
+    });
     table
 }

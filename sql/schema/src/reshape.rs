@@ -96,6 +96,10 @@ async fn update_table(ddl: &mut Ddl<'_>, old: &Arc<Table>, resized: &[u32]) -> R
     let is_outdated =
         |index: &IndexDescriptor| columns(index).iter().any(|column| uses_whole_value(column, is_resized));
 
+    if old.partition_columns().any(|column| uses_whole_value(column, is_resized)) {
+        return Err(SqlError::unsupported("adding or dropping a field of a type in a partition key")
+            .detail(format!("Table \"{}\" is partitioned by the type.", old.name)));
+    }
     let mut fixed = old.all_indexes().filter(|index| index.id == old.primary.id || !index.partitions.is_empty());
     if let Some(index) = fixed.find(|index| is_outdated(index)) {
         return Err(SqlError::unsupported(

@@ -61,7 +61,7 @@ pub(crate) async fn place_new_regions(ddl: &mut Ddl<'_>, database: &DatabaseDesc
     let (catalog, committed) = (ddl.catalog(), ddl.node.manager.current());
     let mut tables = Vec::new();
     for table in catalog.tables_of(database.id).filter(|table| table.region_column().is_some()) {
-        let zones = TableZones { database, table };
+        let zones = TableZones { catalog: &catalog, database, table };
         let of_index = |index: &IndexDescriptor| {
             let Some(old) = committed.table(table.id).filter(|old| old.has_index_at(index.index_id)) else {
                 return zones.of_index(index);

@@ -59,6 +59,7 @@ impl Names {
     }
 
     fn add_table_statement(&mut self, statement: &TableStatement) {
+        statement.partition_expressions().into_iter().for_each(|expr| self.add(expr));
         match statement {
             TableStatement::Create { elements, .. } => elements.iter().for_each(|element| match element {
                 TableElement::Column(column) => self.add_column(column),

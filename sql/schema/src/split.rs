@@ -29,6 +29,7 @@ pub async fn split_at(
 ) -> Result<Vec<Row>, SqlError> {
     let running = ddl.running(params.clone());
     let (table, index) = table_or_index(&running.catalog, &running.view, name)?;
+    crate::inheritance::require_own_ranges(&table)?;
     crate::temporary::share(ddl, table.id).await?;
 
     let index = index.as_ref().unwrap_or(&table.primary);

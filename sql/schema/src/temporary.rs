@@ -70,7 +70,7 @@ pub async fn act_on_commit(ddl: &mut Ddl<'_>) -> Result<(), SqlError> {
     for table in due {
         if table.on_commit == Some(OnCommit::Drop) {
             drop_silently(ddl, table.id).await?;
-        } else {
+        } else if ddl.table_by_id(table.id).is_some() {
             let table = ddl.locked_table(table.id).await?;
             ddl.put_emptied(table.descriptor().clone()).await?;
         }

@@ -11,20 +11,36 @@ use sql_execute::dml::triggers::Triggers;
 use sqlparser::ast;
 
 use crate::context::{CommandTag, Ddl, done};
+use crate::inheritance::is_of_other_session;
 
 pub(crate) async fn truncate(ddl: &mut Ddl<'_>, truncate: &ast::Truncate) -> Result<CommandTag, SqlError> {
     let mut tables = Vec::new();
     for target in &truncate.table_names {
         let parts = name_parts(&target.name)?;
-        let id = ddl.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await?.id;
-        let table = ddl.locked_table_if(id, may_truncate).await?;
+        let table = ddl.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await?;
+        may_truncate(&ddl.roles(), &table)?;
         if table.kind().has_query() {
             return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", table.name)));
         }
-        tables.extend(Some(table.id).filter(|id| !tables.contains(id)));
+        if target.only && table.is_partitioned() {
+            return Err(SqlError::new(code::WRONG_OBJECT_TYPE, "cannot truncate only a partitioned table")
+                .hint("Omit ONLY, or truncate the partitions."));
+        }
+
+        // Descendants need no privilege of their own.
+        for member in
+            ddl.catalog().table_tree(table.id).into_iter().filter(|member| !target.only || member.id == table.id)
+        {
+            if !tables.contains(&member.id) && !is_of_other_session(ddl, member) {
+                tables.push(member.id);
+            }
+        }
     }
+    ddl.lock_tables(&tables, ddl.lock_mode).await?;
+
+    let named = tables.len();
     add_referencing(ddl, &mut tables, truncate.cascade == Some(ast::CascadeOption::Cascade))?;
-    for id in &tables {
+    for id in &tables[named..] {
         ddl.locked_table_if(*id, may_truncate).await?;
     }
     fire_for_truncation(ddl, &tables, true).await?;

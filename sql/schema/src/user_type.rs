@@ -127,6 +127,19 @@ async fn type_named(ddl: &mut Ddl<'_>, name: &ObjectName) -> Result<Option<PgTyp
     find_type_named(&ddl.catalog(), &ddl.view(), &name_parts(name)?)
 }
 
+/// The composite type that a typed table names.
+pub(crate) async fn type_of_table(ddl: &mut Ddl<'_>, name: &ObjectName) -> Result<TypeDescriptor, SqlError> {
+    let Some(named) = type_named(ddl, name).await? else { return Err(undefined_type(name)?) };
+    let catalog = ddl.catalog();
+    let Some(ty) = catalog
+        .type_by_id(named.oid())
+        .filter(|ty| matches!(ty.definition, TypeDefinition::Composite(_)) && named.relation().is_none())
+    else {
+        return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("type {named} is not a composite type")));
+    };
+    ddl.roles().require(ty.securable(), Privileges::USAGE).map(|()| TypeDescriptor::clone(ty))
+}
+
 /// Refuses to give a table a name that a type has: in PostgreSQL each table is a type too.
 pub(crate) fn check_no_type(catalog: &Catalog, schema_id: u32, name: &str) -> Result<(), SqlError> {
     let hint = "A relation has an associated type of the same name, so you must use a name that doesn't conflict with any existing type.";

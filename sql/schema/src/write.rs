@@ -21,6 +21,7 @@ impl Ddl<'_> {
         }
 
         if let Descriptor::Table(table) = &mut descriptor {
+            crate::inheritance::check_descriptor(self, table)?;
             prepare_function_indexes(self, table).await?;
         }
 
@@ -58,7 +59,7 @@ impl Ddl<'_> {
         Box::pin(state.writer.put(&transaction, descriptor)).await?;
         self.note_if_temporary(id, schema_id);
 
-        if self.planned_table != Some(id) {
+        if !self.planned_tables.contains(&id) {
             let former = former.as_ref().map(|table| table.descriptor());
             Box::pin(crate::residency::place_new_indexes(self, id, former)).await?;
         }
@@ -80,6 +81,12 @@ impl Ddl<'_> {
         self.put_descriptor(Descriptor::Table(Box::new(descriptor))).await?;
         let catalog = self.catalog();
         catalog.table(id).cloned().ok_or_else(|| SqlError::internal("a table vanished while it was written"))
+    }
+
+    /// Gives a locked table whose children have changed a new version, so that waiting statements are planned again.
+    pub(crate) async fn raise_version(&mut self, id: u32) -> Result<(), SqlError> {
+        let Some(table) = self.catalog().descriptor(id) else { return Ok(()) };
+        Box::pin(self.put_descriptor(table)).await
     }
 
     pub(crate) async fn delete_descriptor(&mut self, id: u32) -> Result<(), SqlError> {

@@ -279,6 +279,11 @@ fn zone_owner(ddl: &mut Ddl<'_>, target: &ZoneTarget) -> Result<Owner, SqlError>
         }
         ZoneTarget::Partition(name, relation) => {
             let (name, (table, index)) = (normalize(name), table_or_index(&catalog, &view, relation)?);
+            if index.is_none()
+                && let Some(partition) = catalog.with_partitions(table.id)[1..].iter().find(|own| own.name == name)
+            {
+                return Ok(Owner::Table(Arc::clone(partition)));
+            }
             let index = index.unwrap_or_else(|| table.primary.clone());
             let missing = || SqlError::new(code::UNDEFINED_OBJECT, format!("partition \"{name}\" does not exist"));
             let at = index.partitions.iter().position(|partition| partition.name == name).ok_or_else(missing)?;
@@ -297,6 +302,7 @@ async fn zone_levels(ddl: &mut Ddl<'_>, owner: &Owner) -> Result<Vec<Level>, Sql
     let parent = |owner: &Owner| match owner {
         Owner::Range(NamedZone::Default) => None,
         Owner::Range(NamedZone::System) | Owner::Database(_) => Some(Owner::Range(NamedZone::Default)),
+        Owner::Table(table) if let Some(parent) = catalog.partition_parent(table) => Some(Owner::Table(parent.clone())),
         Owner::Table(_) => catalog.database_by_id(view.database_id).cloned().map(Owner::Database),
         Owner::Index(table, _) => Some(Owner::Table(table.clone())),
         Owner::Partition(table, index, _) => Some(Owner::Index(table.clone(), index.clone())),

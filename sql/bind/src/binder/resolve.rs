@@ -39,6 +39,10 @@ pub enum Site<'a> {
     IndexExpression(&'a Arc<Table>),
     /// The WHERE clause of an index.
     IndexPredicate(&'a Arc<Table>),
+    /// An expression of PARTITION BY.
+    PartitionKey(&'a Arc<Table>),
+    /// A value of FOR VALUES, for this key column.
+    PartitionBound(&'a ColumnDescriptor),
     /// An expression of CREATE STATISTICS.
     Statistics(&'a Arc<Table>),
     /// The USING clause of ALTER COLUMN TYPE, with the column as it will be.
@@ -53,6 +57,8 @@ impl<'a> Site<'a> {
             Site::Generated(..) => "column generation expression",
             Site::IndexExpression(_) => "index expression",
             Site::IndexPredicate(_) => "index predicate",
+            Site::PartitionKey(_) => "partition key expression",
+            Site::PartitionBound(_) => "partition bound",
             Site::Statistics(_) => "statistics expression",
             Site::Transform(..) => "transform expression",
         }
@@ -60,18 +66,26 @@ impl<'a> Site<'a> {
 
     fn table(self) -> Option<&'a Arc<Table>> {
         match self {
-            Site::Default(_) | Site::ParameterDefault(_) | Site::DomainCheck(_) => None,
+            Site::Default(_) | Site::ParameterDefault(_) | Site::DomainCheck(_) | Site::PartitionBound(_) => None,
             Site::Check(table)
             | Site::Generated(table, _)
             | Site::IndexExpression(table)
             | Site::IndexPredicate(table)
+            | Site::PartitionKey(table)
             | Site::Statistics(table)
             | Site::Transform(table, _) => Some(table),
         }
     }
 
     fn must_be_immutable(self) -> bool {
-        matches!(self, Site::Generated(..) | Site::IndexExpression(_) | Site::IndexPredicate(_) | Site::Statistics(_))
+        matches!(
+            self,
+            Site::Generated(..)
+                | Site::IndexExpression(_)
+                | Site::IndexPredicate(_)
+                | Site::PartitionKey(_)
+                | Site::Statistics(_)
+        )
     }
 }
 
@@ -135,9 +149,10 @@ impl Binder<'_> {
         }
 
         match site {
-            Site::Default(column) | Site::Generated(_, column) | Site::Transform(_, column) => {
-                self.assign(bound, column)
-            }
+            Site::Default(column)
+            | Site::PartitionBound(column)
+            | Site::Generated(_, column)
+            | Site::Transform(_, column) => self.assign(bound, column),
             Site::ParameterDefault(ty) if !ty.base.has_no_values() => {
                 self.assign_to(bound, ty, || "argument of DEFAULT".to_owned())
             }

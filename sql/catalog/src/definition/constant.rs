@@ -31,3 +31,15 @@ pub enum Constant {
     #[serde(rename = "record")]
     Record(Vec<(u32, Constant)>),
 }
+
+impl Constant {
+    /// Whether it is or contains the enum label with this OID.
+    pub fn has_label(&self, label: u32) -> bool {
+        match self {
+            Constant::Null | Constant::Text(_) | Constant::Object(_) => false,
+            Constant::Label(id) => *id == label,
+            Constant::Array { elements, .. } => elements.iter().any(|element| element.has_label(label)),
+            Constant::Record(fields) => fields.iter().any(|(_, field)| field.has_label(label)),
+        }
+    }
+}

@@ -84,6 +84,8 @@ impl Collector {
         table.columns.iter().filter(|column| column.is_nameable()).for_each(|column| self.column(column));
         table.primary_key().into_iter().chain(&table.indexes).for_each(|index| self.index(table, index));
 
+        self.hierarchy(table);
+
         for check in &table.checks {
             self.attach(Part::Constraint(check.id), &check.expression.own_columns());
             self.definition(Part::Constraint(check.id), &check.expression);
@@ -130,6 +132,21 @@ impl Collector {
         table.all_indexes().for_each(|index| link(Part::Index, index.id, index.parent));
         table.foreign_keys.iter().for_each(|key| link(Part::Constraint, key.id, key.parent));
         table.triggers.iter().for_each(|trigger| link(Part::Trigger, trigger.id, trigger.parent));
+    }
+
+    fn hierarchy(&mut self, table: &TableDescriptor) {
+        let parents = table.parents.iter().copied().map(ObjectAddress::whole);
+        self.add(Part::Whole, parents, if table.is_partition() { Auto } else { Normal });
+        self.add(Part::Whole, table.of_type.map(ObjectAddress::whole), Normal);
+
+        // A table cannot lose its partition key, so it is dropped with anything that the key needs.
+        for id in table.partition_inputs() {
+            self.add_own(Part::Column(id), Part::Whole, Internal);
+        }
+        for expression in table.partition_columns().filter_map(|column| column.generated.as_ref()) {
+            let referenced = referenced_objects(table.id, expression).into_iter();
+            self.add(Part::Whole, referenced.filter(|object| object.descriptor != table.id), Normal);
+        }
     }
 
     fn column(&mut self, column: &ColumnDescriptor) {

@@ -89,6 +89,22 @@ impl PartitionStrategy {
     }
 }
 
+impl PartitionBound {
+    /// The values that it names.
+    pub fn constants(&self) -> Vec<&Constant> {
+        match self {
+            PartitionBound::Default | PartitionBound::Hash { .. } => Vec::new(),
+            PartitionBound::List(values) => values.iter().collect(),
+            PartitionBound::Range { from, to } => {
+                let datums = from.iter().chain(to);
+                datums
+                    .filter_map(|datum| if let RangeDatum::Value(value) = datum { Some(value) } else { None })
+                    .collect()
+            }
+        }
+    }
+}
+
 impl TableDescriptor {
     /// Whether all of its rows are in partitions.
     pub fn is_partitioned(&self) -> bool {
@@ -103,6 +119,14 @@ impl TableDescriptor {
     /// The columns of its partition key, in order. Empty unless it is partitioned.
     pub fn partition_columns(&self) -> impl Iterator<Item = &ColumnDescriptor> {
         self.partition_key.iter().flat_map(|key| &key.columns).filter_map(|id| self.column_by_id(*id))
+    }
+
+    /// The IDs of the stored columns that its partition key uses, directly or in expressions.
+    pub fn partition_inputs(&self) -> impl Iterator<Item = u32> {
+        self.partition_columns().flat_map(|column| match &column.generated {
+            Some(expression) => expression.own_columns(),
+            None => vec![column.id],
+        })
     }
 
     /// Its column that corresponds to the column `id` of an ancestor or a descendant. Row IDs and virtual columns have none.

@@ -41,6 +41,10 @@ pub enum PrintFunction {
     Index,
     /// `pg_get_constraintdef`.
     Constraint,
+    /// `pg_get_partkeydef`.
+    PartitionKey,
+    /// `pg_get_partition_constraintdef`.
+    PartitionConstraint,
     /// `pg_get_function_result`.
     FunctionResult,
     /// `pg_get_function_arguments`.

@@ -1,6 +1,6 @@
 //! The parents and children of tables.
 //!
-//! Only a child's descriptor stores the link. DDL that adds or removes one also raises the parent's version.
+//! Only a child's descriptor stores the link. DDL that adds one, or removes a partition, also raises the parent's version.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -45,6 +45,37 @@ impl Catalog {
     /// The default partition of a partitioned table.
     pub fn default_partition(&self, id: u32) -> Option<&Arc<Table>> {
         self.children(id).find(|child| child.partition_bound == Some(PartitionBound::Default))
+    }
+
+    /// Whether a table has the same children with the same bounds in another catalog.
+    pub fn has_same_children(&self, other: &Catalog, id: u32) -> bool {
+        self.children_are_in(other, id) && other.children_are_in(self, id)
+    }
+
+    /// Whether each child of a table is its child in `other` too, with the same bound.
+    pub(crate) fn children_are_in(&self, other: &Catalog, id: u32) -> bool {
+        self.children(id).all(|own| {
+            other
+                .table(own.id)
+                .is_some_and(|same| same.parents.contains(&id) && same.partition_bound == own.partition_bound)
+        })
+    }
+
+    /// Removes a table's link to one of its parents. It keeps the columns, checks and zone variables that it inherited.
+    pub fn unlink(&self, table: &mut TableDescriptor, parent: u32) {
+        for (name, value) in self.partition_ancestors(table).into_iter().flat_map(|ancestor| &ancestor.zone) {
+            table.zone.entry(name.clone()).or_insert_with(|| value.clone());
+        }
+        table.parents.retain(|id| *id != parent);
+        table.partition_bound = None;
+
+        let unlinked = table.clone();
+        for column in &mut table.columns {
+            column.only_inherited &= self.column_inheritance_count(&unlinked, &column.name) > 0;
+        }
+        for check in &mut table.checks {
+            check.only_inherited &= self.check_inheritance_count(&unlinked, &check.name) > 0;
+        }
     }
 
     /// The number of direct parents from which a table inherits the column of this name.

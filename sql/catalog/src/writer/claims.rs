@@ -126,9 +126,10 @@ pub(super) fn assert_consistent(newest: &Catalog, changed: &Catalog, ids: &BTree
     }
 }
 
+/// A table's children count as part of it. Otherwise two transactions could attach partitions that overlap.
 fn is_unchanged(old: &Catalog, new: &Catalog, id: u32) -> bool {
     match old.table(id).zip(new.table(id)) {
-        Some((old, new)) => is_same_definition(old, new),
+        Some((before, after)) => is_same_definition(before, after) && old.has_same_children(new, id),
         None => old.descriptor(id) == new.descriptor(id),
     }
 }
@@ -136,7 +137,11 @@ fn is_unchanged(old: &Catalog, new: &Catalog, id: u32) -> bool {
 /// `None` for a new object.
 fn strength_of_change(base: &Catalog, changed: &Catalog, id: u32) -> Option<LockStrength> {
     Some(match (base.descriptor(id)?, changed.descriptor(id)) {
-        (Descriptor::Table(old), Some(Descriptor::Table(new))) if only_adds_indexes(&old, &new) => LockStrength::Share,
+        (Descriptor::Table(old), Some(Descriptor::Table(new)))
+            if only_adds_indexes(&old, &new) && base.has_same_children(changed, id) =>
+        {
+            LockStrength::Share
+        }
         (old, Some(new)) if keeps_references(&old, &new) => LockStrength::NoKeyUpdate,
         _ => LockStrength::Exclusive,
     })

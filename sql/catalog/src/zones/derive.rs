@@ -1,4 +1,4 @@
-//! The zones of a table, as a pure function of its descriptor and its database's.
+//! The zones of a table, as a pure function of its descriptor, its database's, and those of the partitioned tables above it.
 //!
 //! Invariant (`zones_follow_locality`): in a multi-region database, the number and the places of replicas and leases
 //! depend only on the regions, the survival goal, the placement and the table's locality.
@@ -12,7 +12,7 @@ use kv_types::zone::{
 use sql_storage::{KeyColumn, encode_key};
 
 use crate::{
-    DatabaseDescriptor, DatabaseRegions, IndexDescriptor, IndexKeys, Placement, SurvivalGoal, TableDescriptor,
+    Catalog, DatabaseDescriptor, DatabaseRegions, IndexDescriptor, IndexKeys, Placement, SurvivalGoal, TableDescriptor,
     TableLocality, index_span,
 };
 
@@ -59,19 +59,26 @@ impl DatabaseRegions {
 /// A table with the database that it inherits from.
 #[derive(Clone, Copy, Debug)]
 pub struct TableZones<'a> {
+    /// The catalog that has the table's ancestors, if it is a partition.
+    pub catalog: &'a Catalog,
     /// The database.
     pub database: &'a DatabaseDescriptor,
     /// The table, in any version.
     pub table: &'a TableDescriptor,
 }
 
-impl TableZones<'_> {
+impl<'a> TableZones<'a> {
+    /// The zones of the database, of the partitioned tables above the table, and of the table, outermost first.
+    fn levels(self) -> impl Iterator<Item = &'a ZoneOptions> {
+        let ancestors = self.catalog.partition_ancestors(self.table).into_iter().rev().map(|table| &table.zone);
+        std::iter::once(&self.database.zone).chain(ancestors).chain([&self.table.zone])
+    }
+
     /// Whether the table or its database sets any variable.
     pub(super) fn is_configured(self) -> bool {
         let mut indexes = self.table.all_indexes().chain(self.table.shadow_indexes());
         self.database.regions.is_some()
-            || !self.database.zone.is_empty()
-            || !self.table.zone.is_empty()
+            || self.levels().any(|zone| !zone.is_empty())
             || indexes.any(|index| !index.zone.is_empty() || !index.partitions.is_empty())
     }
 
@@ -82,15 +89,14 @@ impl TableZones<'_> {
         }
         let indexes = self.table.all_indexes().chain(self.table.shadow_indexes());
         let own = indexes.flat_map(|index| index.partitions.iter().map(|part| &part.zone).chain([&index.zone]));
-        let mut constraints =
-            own.chain([&self.table.zone, &self.database.zone]).filter_map(|zone| zone.get(CONSTRAINTS));
+        let mut constraints = own.chain(self.levels()).filter_map(|zone| zone.get(CONSTRAINTS));
         constraints.any(|text| Constraints::parse(text).is_some_and(|constraints| constraints.is_confining()))
     }
 
     /// What the table sets, with what it inherits from its database.
     pub(super) fn options(self) -> ZoneOptions {
         let derived = self.database.regions.iter().flat_map(|regions| regions.zone(&self.table.locality));
-        self.database.zone.clone().into_iter().chain(self.table.zone.clone()).chain(derived).collect()
+        self.levels().flat_map(ZoneOptions::clone).chain(derived).collect()
     }
 
     /// The span of the table, and within it those of its public indexes.

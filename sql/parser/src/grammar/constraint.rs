@@ -1,13 +1,11 @@
 //! The constraints of a table, and SET CONSTRAINTS.
 
 use sql_error::{SqlError, code};
-use sqlparser::ast::{
-    CheckConstraint, ConstraintCharacteristics, DeferrableInitial, Ident, IndexColumn, ReferentialAction,
-};
+use sqlparser::ast::{ConstraintCharacteristics, DeferrableInitial, Ident, IndexColumn, ReferentialAction};
 use sqlparser::parser::Parser;
 
 use super::{Grammar, Result};
-use crate::ddl::{ForeignKeyConstraint, KeyConstraint, TableConstraint};
+use crate::ddl::{CheckConstraint, ForeignKeyConstraint, KeyConstraint, TableConstraint};
 use crate::statement::StatementKind;
 use crate::table_statement::{ExclusionConstraint, TableElement};
 
@@ -35,6 +33,15 @@ impl Grammar<'_, '_> {
             }
             _ => TableConstraint::Check(self.check_constraint(name)?),
         }))
+    }
+
+    /// `[NOT VALID]` after a table constraint. The NO INHERIT of a check may follow it.
+    pub(super) fn not_valid(&mut self, constraint: &mut TableConstraint) -> bool {
+        let not_valid = self.take("not valid");
+        if let TableConstraint::Check(check) = constraint {
+            check.no_inherit |= self.take("no inherit");
+        }
+        not_valid
     }
 
     /// `REFERENCES table [(column, …)] [MATCH …] [ON {DELETE | UPDATE} action] …`, behind these columns.
@@ -166,11 +173,11 @@ impl Grammar<'_, '_> {
     pub(super) fn check_constraint(&mut self, name: Option<Ident>) -> Result<CheckConstraint> {
         self.expect("check")?;
         let expr = Box::new(self.parenthesized(Self::expression)?);
-        self.refuse("no inherit", "NO INHERIT")?;
+        let no_inherit = self.take("no inherit");
         let when = self.characteristics()?.unwrap_or_default();
         if when.deferrable == Some(true) || when.initially == Some(DeferrableInitial::Deferred) {
             return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "CHECK constraints cannot be marked DEFERRABLE"));
         }
-        Ok(CheckConstraint { name, expr, enforced: when.enforced })
+        Ok(CheckConstraint { name, expr, no_inherit, enforced: when.enforced })
     }
 }

@@ -255,8 +255,9 @@ impl Grammar<'_, '_> {
         use TruncateIdentityOption::{Continue, Restart};
         self.advance();
         let table = self.take("table");
-        let names = self.list(Self::table_name)?.into_iter();
-        let table_names = names.map(|name| TruncateTableTarget { name, only: false, has_asterisk: false }).collect();
+        let table_names = self.list(|grammar| {
+            Ok(TruncateTableTarget { only: grammar.at("only"), name: grammar.table_name()?, has_asterisk: false })
+        })?;
         let identity = self.choose([("restart", Restart), ("continue", Continue)]);
         if identity.is_some() {
             self.expect("identity")?;

@@ -41,8 +41,9 @@ impl Grammar<'_, '_> {
         ];
         self.advance();
         self.take("table");
-        let names = self.list(Self::table_name)?.into_iter();
-        let tables = names.map(|name| LockTableTarget { name, only: false, has_asterisk: false }).collect();
+        let tables = self.list(|grammar| {
+            Ok(LockTableTarget { only: grammar.at("only"), name: grammar.table_name()?, has_asterisk: false })
+        })?;
         let lock_mode = self.behind("in", |grammar| {
             let mode = grammar.choose(MODES).map_or_else(|| grammar.unexpected(), Ok)?;
             grammar.expect("mode").map(|()| mode)

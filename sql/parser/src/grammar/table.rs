@@ -2,12 +2,14 @@
 
 use sql_error::SqlError;
 use sqlparser::ast::{
-    AlterColumnOperation, AlterTableOperation as Operation, DeferrableInitial, GeneratedAs, Ident, IndexColumn,
-    ObjectName, ObjectType, OnCommit, Owner, RenameTableNameKind, ReplicaIdentity, SqlOption, TablespaceOption,
+    AlterColumnOperation, AlterTableOperation as Operation, DataType, DeferrableInitial, GeneratedAs, Ident,
+    IndexColumn, ObjectName, ObjectType, OnCommit, Owner, RenameTableNameKind, ReplicaIdentity, SqlOption,
+    TablespaceOption,
 };
 
 use super::{Grammar, Result};
-use crate::ddl::{ColumnDef, ColumnOption, ColumnOptionDef};
+use crate::ddl::{ColumnDef, ColumnOption, ColumnOptionDef, TableConstraint};
+use crate::partition_clause::{LinkChange, TableBase};
 use crate::statement::StatementKind;
 use crate::table_statement::{NewRelation, TableChange, TableElement, TableStatement, TuningChange};
 
@@ -16,16 +18,10 @@ const LIKE_OPTIONS: [&str; 9] =
     ["comments", "compression", "constraints", "defaults", "generated", "identity", "indexes", "statistics", "storage"];
 
 /// How PostgreSQL's changes of a table begin that Meridian does not have.
-const ABSENT_CHANGES: [&str; 14] = [
-    "attach partition",
+const ABSENT_CHANGES: [&str; 8] = [
     "cluster on",
-    "detach partition",
     "disable rule",
     "enable rule",
-    "inherit",
-    "no inherit",
-    "not of",
-    "of",
     "replica identity full",
     "replica identity nothing",
     "replica identity using index",
@@ -34,8 +30,7 @@ const ABSENT_CHANGES: [&str; 14] = [
 ];
 
 /// The same of a column.
-const ABSENT_COLUMN_CHANGES: [&str; 5] =
-    ["drop expression", "options", "set compression", "set not visible", "set visible"];
+const ABSENT_COLUMN_CHANGES: [&str; 4] = ["options", "set compression", "set not visible", "set visible"];
 
 /// The changes of a table that make no difference, and why.
 const NEEDLESS_CHANGES: [(&str, &str); 2] = [
@@ -48,15 +43,24 @@ impl Grammar<'_, '_> {
     pub(super) fn create_table(&mut self, is_temporary: bool, is_unlogged: bool) -> Result<StatementKind> {
         self.advance();
         let mut new = NewRelation { is_unlogged, ..self.new_relation(is_temporary)? };
-        self.refuse_any("CREATE TABLE ", &["of", "partition of"])?;
-        if !self.at("(") || (self.peek_nth(1) != ")" && matches!(self.peek_nth(2), "," | ")")) {
+
+        let (elements, base) = if let Some(ty) = self.behind("of", Self::qualified_name)? {
+            (self.optional_tuple(Self::untyped_element)?, Some(TableBase::OfType(ty)))
+        } else if let Some(parent) = self.behind("partition of", Self::qualified_name)? {
+            (self.optional_tuple(Self::untyped_element)?, Some(TableBase::PartitionOf(parent, self.bound_clause()?)))
+        } else if !self.at("(") || (self.peek_nth(1) != ")" && matches!(self.peek_nth(2), "," | ")")) {
             new.columns = self.optional_tuple(Self::name)?;
             self.table_options(&mut new)?;
             return self.create_table_as(new);
-        }
-        let elements = if self.take("( )") { Vec::new() } else { self.tuple(Self::table_element)? };
+        } else {
+            let elements = if self.take("( )") { Vec::new() } else { self.tuple(Self::table_element)? };
+            let parents = self.behind("inherits", |grammar| grammar.tuple(Self::qualified_name))?;
+            (elements, parents.map(TableBase::Inherits))
+        };
+
+        let partition_by = self.behind("partition by", Self::partition_key)?;
         self.table_options(&mut new)?;
-        Ok(StatementKind::Table(Box::new(TableStatement::Create { new, elements })))
+        Ok(TableStatement::Create { new, elements, base, partition_by }.into())
     }
 
     /// `[IF NOT EXISTS] name`.
@@ -76,7 +80,7 @@ impl Grammar<'_, '_> {
 
     /// `[WITH (…) | WITHOUT OIDS] [ON COMMIT …] [TABLESPACE name] [LOCALITY …]`.
     pub(super) fn table_options(&mut self, new: &mut NewRelation) -> Result<()> {
-        self.refuse_any("CREATE TABLE … ", &["inherits", "partition by", "using"])?;
+        self.refuse("using", "CREATE TABLE … USING")?;
         new.options = self.behind("with", Self::storage_parameters)?.unwrap_or_default();
         self.take("without oids");
         new.on_commit = self.behind("on commit", |grammar| {
@@ -93,9 +97,26 @@ impl Grammar<'_, '_> {
         Ok(())
     }
 
+    /// A constraint or `column [WITH OPTIONS] option …`, of a partition or a typed table.
+    fn untyped_element(&mut self) -> Result<TableElement> {
+        if self.at_constraint() {
+            return self.table_element();
+        }
+        let name = self.name()?;
+        self.take("with options");
+        self.column_with_options(name, DataType::Unspecified).map(TableElement::Column)
+    }
+
     fn table_element(&mut self) -> Result<TableElement> {
         if self.at_constraint() {
-            return self.table_constraint();
+            let mut element = self.table_constraint()?;
+            if let TableElement::Constraint(constraint @ (TableConstraint::Check(_) | TableConstraint::ForeignKey(_))) =
+                &mut element
+            {
+                // A new table is empty, so the constraint is valid all the same.
+                self.not_valid(constraint);
+            }
+            return Ok(element);
         }
         let Some(table) = self.behind("like", Self::qualified_name)? else {
             return self.column_definition().map(TableElement::Column);
@@ -115,8 +136,13 @@ impl Grammar<'_, '_> {
     }
 
     fn column_definition(&mut self) -> Result<ColumnDef> {
-        let (name, data_type, mut options) = (self.name()?, self.data_type()?, Vec::new());
+        let (name, data_type) = (self.name()?, self.data_type()?);
         self.refuse_any("", &["compression", "options"])?;
+        self.column_with_options(name, data_type)
+    }
+
+    fn column_with_options(&mut self, name: Ident, data_type: DataType) -> Result<ColumnDef> {
+        let mut options = Vec::new();
         loop {
             let constraint = self.behind("constraint", Self::name)?;
             match self.column_option(&name)? {
@@ -169,26 +195,40 @@ impl Grammar<'_, '_> {
     pub(super) fn alter_table(&mut self) -> Result<StatementKind> {
         self.advance();
         self.refuse("all in tablespace", "ALTER TABLE ALL IN TABLESPACE")?;
-        let (if_exists, name) = (self.if_exists(), self.table_name()?);
+        let (if_exists, only, name) = (self.if_exists(), self.at("only"), self.table_name()?);
         if !if_exists && self.at_change_of_ranges() {
             return self.change_of_ranges(name);
         }
-        self.changes(ObjectType::Table, if_exists, name)
+
+        let changes = match self.attach_or_detach()? {
+            Some(change) => vec![TableChange::Link(change)],
+            None => self.subcommands()?,
+        };
+        Ok(TableStatement::Alter { kind: ObjectType::Table, if_exists, only, name, changes }.into())
     }
 
     /// What follows the name of a table or a view behind ALTER.
     pub(super) fn changes(&mut self, kind: ObjectType, if_exists: bool, name: ObjectName) -> Result<StatementKind> {
+        Ok(TableStatement::Alter { kind, if_exists, only: false, name, changes: self.subcommands()? }.into())
+    }
+
+    fn subcommands(&mut self) -> Result<Vec<TableChange>> {
         if let Some(schema) = self.behind("set schema", Self::name)? {
-            let changes = vec![TableChange::SetSchema(schema)];
-            return Ok(StatementKind::Table(Box::new(TableStatement::Alter { kind, if_exists, name, changes })));
+            return Ok(vec![TableChange::SetSchema(schema)]);
         }
-        let changes = self.list(|grammar| {
+        self.list(|grammar| {
             grammar.refuse_any("ALTER TABLE ", &ABSENT_CHANGES)?;
             match grammar.peek() {
                 _ if let Some(reason) = grammar.choose(NEEDLESS_CHANGES) => Ok(TableChange::Needless(reason)),
                 _ if grammar.take("set logged") => Ok(TableChange::Unlogged(false)),
                 _ if grammar.take("set unlogged") => Ok(TableChange::Unlogged(true)),
                 _ if grammar.take("set locality") => grammar.locality().map(TableChange::SetLocality),
+                _ if grammar.take("inherit") => Ok(TableChange::Link(LinkChange::Inherit(grammar.qualified_name()?))),
+                _ if grammar.take("no inherit") => {
+                    Ok(TableChange::Link(LinkChange::NoInherit(grammar.qualified_name()?)))
+                }
+                _ if grammar.take("of") => Ok(TableChange::OfType(Some(grammar.qualified_name()?))),
+                _ if grammar.take("not of") => Ok(TableChange::OfType(None)),
                 _ if grammar.take("add") => grammar.addition(),
                 _ if grammar.take("alter constraint") => {
                     Ok(TableChange::Deferrability(grammar.name()?, grammar.characteristics()?))
@@ -198,8 +238,7 @@ impl Grammar<'_, '_> {
                 "enable" | "disable" | "force" | "no" => grammar.enable_or_disable(),
                 _ => grammar.table_change().map(TableChange::Sql),
             }
-        })?;
-        Ok(StatementKind::Table(Box::new(TableStatement::Alter { kind, if_exists, name, changes })))
+        })
     }
 
     /// What turns triggers or row-level security on or off.
@@ -265,8 +304,8 @@ impl Grammar<'_, '_> {
         if self.at_constraint() {
             return Ok(match self.table_constraint()? {
                 TableElement::Exclusion(exclusion) => TableChange::AddExclusion(exclusion),
-                TableElement::Constraint(constraint) => {
-                    TableChange::AddConstraint { constraint, not_valid: self.take("not valid") }
+                TableElement::Constraint(mut constraint) => {
+                    TableChange::AddConstraint { not_valid: self.not_valid(&mut constraint), constraint }
                 }
                 _ => unreachable!("it is a constraint"),
             });
@@ -311,6 +350,9 @@ impl Grammar<'_, '_> {
         let column_name = self.name()?;
         if let Some(change) = self.tuning_change()? {
             return Ok(TableChange::Tune(column_name, change));
+        }
+        if self.take("drop expression") {
+            return Ok(TableChange::DropExpression(column_name, self.if_exists()));
         }
         if self.take("type") || self.take("set data type") {
             let data_type = self.data_type()?;

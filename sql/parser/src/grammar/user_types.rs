@@ -88,31 +88,26 @@ impl Grammar<'_, '_> {
             TypeChange::RenameValue { old, new }
         } else if self.take("rename attribute") {
             let (old, new) = self.old_to_new(Self::name)?;
-            self.drop_behavior();
-            TypeChange::RenameAttribute { old, new }
+            TypeChange::RenameAttribute { old, new, cascade: self.drop_behavior() == Some(DropBehavior::Cascade) }
         } else {
             TypeChange::Attributes(self.list(Self::attribute_change)?)
         })
     }
 
-    /// Except after DROP, CASCADE is about typed tables, of which there are none.
     fn attribute_change(&mut self) -> Result<AttributeChange> {
-        let change = if self.take("add") {
+        let cascades = |grammar: &mut Self| grammar.drop_behavior() == Some(DropBehavior::Cascade);
+        Ok(if self.take("add") {
             self.expect("attribute")?;
-            AttributeChange::Add(self.attribute()?)
+            AttributeChange::Add { definition: self.attribute()?, cascade: cascades(self) }
         } else if self.take("alter") {
             self.expect("attribute")?;
             let name = self.name()?;
             self.expect(if self.at("set") { "set data type" } else { "type" })?;
-            AttributeChange::SetType(self.attribute_named(name)?)
+            AttributeChange::SetType { definition: self.attribute_named(name)?, cascade: cascades(self) }
         } else {
             self.expect("drop attribute")?;
-            let (if_exists, name) = (self.if_exists(), self.name()?);
-            let cascade = self.drop_behavior() == Some(DropBehavior::Cascade);
-            return Ok(AttributeChange::Drop { if_exists, name, cascade });
-        };
-        self.drop_behavior();
-        Ok(change)
+            AttributeChange::Drop { if_exists: self.if_exists(), name: self.name()?, cascade: cascades(self) }
+        })
     }
 
     fn domain_change(&mut self) -> Result<TypeChange> {

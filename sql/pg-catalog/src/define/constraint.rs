@@ -48,7 +48,8 @@ pub(super) fn of_table(context: &Context, table: &Table, id: u32, style: Style) 
 
 fn check(context: &Context, check: &CheckDescriptor, table: Option<&TableDescriptor>, style: Style) -> String {
     let condition = Printer(context).styled(&check.expression, table, style);
-    format!("CHECK ({condition}){}", validity_clause(check.not_valid))
+    let inheritance = if check.no_inherit { " NO INHERIT" } else { "" };
+    format!("CHECK ({condition}){inheritance}{}", validity_clause(check.not_valid))
 }
 
 fn key(context: &Context, table: &Table, index: &IndexDescriptor, style: Style) -> String {

@@ -5,7 +5,7 @@ use sql_catalog::pg_catalog::context::shown_columns;
 use sql_catalog::{ColumnDescriptor, Identity, IndexMethod, Table};
 use sql_context::names::quote_identifier;
 
-use super::{column_names, constraint, index, placement, sequence, with_clause};
+use super::{column_names, constraint, index, partition, placement, sequence, table_name, with_clause};
 use crate::Printer;
 use crate::deparse::Style;
 
@@ -24,6 +24,17 @@ pub fn create_statement(context: &Context, table: &Table) -> String {
             method => format!("USING {} ", method.name()),
         };
         statements.push(format!("{} {name} {method}{}", index::head(index), index::body(context, table, index, STYLE)));
+    }
+
+    for parent in table.parents.iter().filter_map(|id| context.catalog.table(*id)) {
+        let parent = table_name(context, parent, STYLE);
+        statements.push(match partition::bound(context, table) {
+            Some(bound) => format!("ALTER TABLE {parent} ATTACH PARTITION {name} {bound}"),
+            None => format!("ALTER TABLE {name} INHERIT {parent}"),
+        });
+    }
+    if let Some(ty) = table.of_type.and_then(|id| context.catalog.type_by_id(id)) {
+        statements.push(format!("ALTER TABLE {name} OF {}", context.type_declaration(ty.pg_type(), -1)));
     }
 
     statements.extend(placement::statements(table));
@@ -45,6 +56,7 @@ fn relation(context: &Context, table: &Table) -> String {
     }
 
     let mut text = format!("{head} (\n    {}\n)", elements(context, table).join(",\n    "));
+    text.extend(partition::key(context, table).map(|key| format!(" PARTITION BY {key}")));
     if !table.options.is_empty() {
         let options = Vec::from_iter(table.options.iter().map(|(name, value)| format!("{name}={value}")));
         text += &format!(" WITH ({})", options.join(", "));

@@ -26,6 +26,8 @@ struct Attribute<'a> {
     tuning: Option<&'a ColumnTuning>,
     identity: &'static str,
     is_generated: bool,
+    is_local: bool,
+    inheritance_count: usize,
     acl: &'a Acl,
 }
 
@@ -42,6 +44,8 @@ impl<'a> Attribute<'a> {
             tuning: None,
             identity: "",
             is_generated: false,
+            is_local: true,
+            inheritance_count: 0,
             acl: &Acl(None),
         }
     }
@@ -53,6 +57,7 @@ impl<'a> Attribute<'a> {
             is_generated: column.generated.is_some(),
             missing: column.missing.as_deref(),
             tuning: Some(&column.tuning),
+            is_local: !column.only_inherited,
             acl: &column.acl,
             identity: match column.identity {
                 Some(Identity::Always) => "a",
@@ -70,7 +75,7 @@ pub(crate) fn has_default(column: &ColumnDescriptor) -> bool {
     column.default.is_some() && column.identity.is_none() && !column.hidden
 }
 
-const ATTRIBUTE_COLUMNS: [&str; 22] = [
+const ATTRIBUTE_COLUMNS: [&str; 23] = [
     "attrelid",
     "attname",
     "atttypid",
@@ -89,6 +94,7 @@ const ATTRIBUTE_COLUMNS: [&str; 22] = [
     "attidentity",
     "attgenerated",
     "attislocal",
+    "attinhcount",
     "attcollation",
     "attacl",
     "attoptions",
@@ -119,7 +125,8 @@ pub(super) fn pg_attribute(table: &SystemTable, context: &Context, selection: &S
             Datum::Bool(attribute.missing.is_some()),
             text(attribute.identity),
             text(if attribute.is_generated { "s" } else { "" }),
-            TRUE,
+            Datum::Bool(attribute.is_local),
+            int4(attribute.inheritance_count),
             oid(collation_id(&attribute.ty)),
             acl(context, attribute.acl),
             attribute.tuning.map_or(Datum::Null, |tuning| option_list(&tuning.options)),
@@ -154,7 +161,10 @@ fn attributes<'c>(context: &'c Context, selection: &Selection) -> Vec<Attribute<
         all.extend(columns.map(|(at, column)| Attribute::plain(system.oid, at + 1, column.name, column.ty)));
     }
     for table in selection.tables(context) {
-        all.extend(listed_columns(context, table).map(|column| Attribute::of(table.id, column)));
+        all.extend(listed_columns(context, table).map(|column| Attribute {
+            inheritance_count: context.catalog.column_inheritance_count(table, &column.name),
+            ..Attribute::of(table.id, column)
+        }));
         for index in shown_indexes(table) {
             let columns = index_columns(table, index).into_iter().enumerate();
             all.extend(columns.map(|(at, column)| {

@@ -8,11 +8,11 @@ use sql_context::Row;
 use sql_types::{Datum, PgType};
 
 use super::builtin::operators;
-use super::{Rows, TRUE, char, int2, oid, optional, text};
+use super::{Rows, char, int2, int4, oid, optional, text};
 use crate::{Printer, Selection};
 
 /// The columns of `pg_constraint` that there is something to say in.
-const TOLD: [&str; 23] = [
+const TOLD: [&str; 25] = [
     "oid",
     "conname",
     "connamespace",
@@ -26,6 +26,8 @@ const TOLD: [&str; 23] = [
     "confupdtype",
     "confdeltype",
     "confmatchtype",
+    "conparentid",
+    "coninhcount",
     "conislocal",
     "connoinherit",
     "conkey",
@@ -65,6 +67,7 @@ pub(super) fn pg_constraint(table: &SystemTable, context: &Context, selection: &
             };
             let [across, referenced, own] =
                 foreign.and_then(|key| equality_operators(context, user, key)).unwrap_or_default();
+            let [parent, inheritance_count, is_local, no_inherit] = inheritance(context, user, id);
             rows.push([
                 oid(id),
                 text(name),
@@ -79,8 +82,10 @@ pub(super) fn pg_constraint(table: &SystemTable, context: &Context, selection: &
                 char(foreign.map_or(' ', |key| key.on_update.spelling().1)),
                 char(foreign.map_or(' ', |key| key.on_delete.spelling().1)),
                 char(foreign.map_or(' ', |key| if key.is_match_full { 'f' } else { 's' })),
-                TRUE,
-                Datum::Bool(kind != 'c'),
+                parent,
+                inheritance_count,
+                is_local,
+                no_inherit,
                 key,
                 foreign.map_or(Datum::Null, |key| of_ids(&key.referenced_columns)),
                 foreign
@@ -95,6 +100,19 @@ pub(super) fn pg_constraint(table: &SystemTable, context: &Context, selection: &
         }
     }
     [rows.finish(), super::user_types::domain_constraints(table, context)].concat()
+}
+
+/// `conparentid`, `coninhcount`, `conislocal` and `connoinherit` of a table's constraint.
+fn inheritance(context: &Context, table: &Table, id: u32) -> [Datum; 4] {
+    if let Some(check) = table.checks.iter().find(|check| check.id == id) {
+        let count = context.catalog.check_inheritance_count(table, &check.name);
+        return [oid(0), int4(count), Datum::Bool(!check.only_inherited), Datum::Bool(check.no_inherit)];
+    }
+
+    let parent = context.catalog.parent_constraint(table.id, id);
+    let is_cloned = table.is_partitioned() && table.foreign_keys.iter().any(|key| key.id == id);
+    let is_local = parent.is_none();
+    [oid(parent.unwrap_or(0)), int4(usize::from(!is_local)), Datum::Bool(is_local), Datum::Bool(is_local && !is_cloned)]
 }
 
 /// The operators that compare referenced with referencing columns, and each side with itself.

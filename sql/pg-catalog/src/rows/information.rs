@@ -115,7 +115,7 @@ fn tables(table: &SystemTable, context: &Context, selection: &Selection) -> Vec<
                 None => "BASE TABLE",
             }),
             yes_or_no(WritePath::of(&context.catalog, user, Command::Insert, false).is_ok()),
-            yes_or_no(false),
+            yes_or_no(user.of_type.is_some()),
         ]);
     }
     rows.finish()

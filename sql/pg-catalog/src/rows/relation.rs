@@ -10,6 +10,7 @@ use sql_types::Datum;
 
 use super::roles::acl;
 use super::{FALSE, Rows, TRUE, char, int2, int4, oid, option_list, optional, text};
+use crate::define::partition;
 use crate::deparse::Style;
 use crate::{Printer, Selection};
 
@@ -19,6 +20,7 @@ const HEAP: u32 = 2;
 const PAGE_BYTES: usize = 8192;
 
 /// One relation, as far as `pg_class` tells relations apart.
+#[derive(Default)]
 struct Class<'a> {
     id: u32,
     /// Where its rows are: what changes when it is truncated or rewritten.
@@ -32,9 +34,11 @@ struct Class<'a> {
     checks: usize,
     has_indexes: bool,
     options: Datum,
+    is_partition: bool,
+    has_children: bool,
 }
 
-const CLASS_COLUMNS: [&str; 22] = [
+const CLASS_COLUMNS: [&str; 26] = [
     "oid",
     "relname",
     "relnamespace",
@@ -57,6 +61,10 @@ const CLASS_COLUMNS: [&str; 22] = [
     "relforcerowsecurity",
     "relacl",
     "relpages",
+    "relispartition",
+    "relhassubclass",
+    "relpartbound",
+    "reloftype",
 ];
 
 pub(super) fn pg_class(table: &SystemTable, context: &Context, selection: &Selection) -> Vec<Row> {
@@ -92,7 +100,7 @@ pub(super) fn pg_class(table: &SystemTable, context: &Context, selection: &Selec
                 'p'
             }),
             Datum::Bool(view.is_none_or(|view| view.is_populated)),
-            char(if matches!(class.kind, 'r' | 'm') { 'd' } else { 'n' }),
+            char(if matches!(class.kind, 'r' | 'm' | 'p') { 'd' } else { 'n' }),
             oid(row_types.get(&class.id).copied().unwrap_or(0)),
             Datum::Bool(has_triggers(context, class.id)),
             Datum::Bool(view.is_some()),
@@ -100,6 +108,10 @@ pub(super) fn pg_class(table: &SystemTable, context: &Context, selection: &Selec
             Datum::Bool(user.is_some_and(|table| table.row_security.is_forced)),
             granted.map_or(Datum::Null, |granted| acl(context, granted)),
             int4(pages),
+            Datum::Bool(class.is_partition),
+            Datum::Bool(class.has_children),
+            optional(user.and_then(|table| partition::bound(context, table))),
+            oid(user.and_then(|table| table.of_type).unwrap_or(0)),
         ]);
     }
     rows.finish()
@@ -110,6 +122,13 @@ fn analyzed_sizes(context: &Context, selection: &Selection) -> BTreeMap<u32, (f3
     let mut sizes = BTreeMap::new();
     for table in selection.tables(context) {
         let Some(statistics) = context.catalog.statistics.of(table) else { continue };
+        if table.is_partitioned() {
+            let tree = context.catalog.table_tree(table.id).into_iter();
+            let rows = tree.filter_map(|member| context.catalog.statistics.of(member)).map(|found| found.rows as f32);
+            sizes.insert(table.id, (rows.sum(), 0));
+            continue;
+        }
+
         let size = |columns: Vec<&ColumnDescriptor>| {
             let found = columns.into_iter().filter_map(|column| statistics.column(column));
             let width: f64 = found.map(|column| column.width as f64 * (1.0 - column.null_fraction)).sum();
@@ -150,12 +169,18 @@ fn classes<'c>(context: &'c Context, selection: &Selection) -> Vec<Class<'c>> {
         classes.push(user_table(context, table));
         classes.extend(shown_indexes(table).map(|index| Class {
             id: index.id,
-            place: if index.index_id == FIRST_INDEX_ID { index.id } else { index.index_id },
+            place: match index.index_id {
+                _ if table.is_partitioned() => 0,
+                FIRST_INDEX_ID => index.id,
+                place => place,
+            },
             name: &index.name,
             schema_id: table.schema_id,
             owner: table.owner,
             access_method: index.declared_method().oid(),
-            kind: 'i',
+            kind: if table.is_partitioned() { 'I' } else { 'i' },
+            is_partition: index.parent.is_some(),
+            has_children: context.catalog.attached_indexes(table.id, index.id).next().is_some(),
             columns: index.declared_columns().len() + index.included.len(),
             checks: 0,
             has_indexes: false,
@@ -172,9 +197,7 @@ fn classes<'c>(context: &'c Context, selection: &Selection) -> Vec<Class<'c>> {
             access_method: 0,
             kind: 'S',
             columns: 3,
-            checks: 0,
-            has_indexes: false,
-            options: Datum::Null,
+            ..Class::default()
         },
     ));
     classes.extend(context.composites().map(|ty| Class {
@@ -186,9 +209,7 @@ fn classes<'c>(context: &'c Context, selection: &Selection) -> Vec<Class<'c>> {
         access_method: 0,
         kind: 'c',
         columns: ty.attributes().len(),
-        checks: 0,
-        has_indexes: false,
-        options: Datum::Null,
+        ..Class::default()
     }));
     classes
 }
@@ -203,25 +224,26 @@ fn system(table: &'static SystemTable) -> Class<'static> {
         access_method: if table.kind == 'r' { HEAP } else { 0 },
         kind: table.kind,
         columns: table.columns.len(),
-        checks: 0,
-        has_indexes: false,
-        options: Datum::Null,
+        ..Class::default()
     }
 }
 
 fn user_table<'c>(context: &Context, table: &'c Table) -> Class<'c> {
+    let has_rows = table.kind().has_storage() && !table.is_partitioned();
     Class {
         id: table.id,
         place: match table.primary.index_id {
-            _ if !table.kind().has_storage() => 0,
+            _ if !has_rows => 0,
             FIRST_INDEX_ID => table.id,
             place => place,
         },
         name: &table.name,
         schema_id: table.schema_id,
         owner: table.owner,
-        access_method: if table.kind().has_storage() { HEAP } else { 0 },
-        kind: table.kind().code(),
+        access_method: if has_rows { HEAP } else { 0 },
+        kind: if table.is_partitioned() { 'p' } else { table.kind().code() },
+        is_partition: table.is_partition(),
+        has_children: context.catalog.has_children(table.id),
         columns: listed_columns(context, table).map(|column| column.id as usize).max().unwrap_or(0),
         checks: table.checks.len(),
         has_indexes: shown_indexes(table).next().is_some(),
@@ -234,7 +256,7 @@ pub(super) fn pg_tables(table: &SystemTable, context: &Context) -> Vec<Row> {
         table,
         ["schemaname", "tablename", "tableowner", "hasindexes", "hasrules", "hastriggers", "rowsecurity"],
     );
-    for class in classes(context, &Selection::All).into_iter().filter(|class| class.kind == 'r') {
+    for class in classes(context, &Selection::All).into_iter().filter(|class| matches!(class.kind, 'r' | 'p')) {
         rows.push([
             optional(context.schema_name_of(class.schema_id)),
             text(class.name),

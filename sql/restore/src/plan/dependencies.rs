@@ -20,12 +20,34 @@ use crate::request::{
 /// Adds the objects that the selected ones need, and removes those that the options allow skipping. Returns the backup's
 /// OIDs of the objects for which existing ones are used.
 pub(super) fn complete(draft: &mut Draft<'_>) -> Result<BTreeSet<u32>, SqlError> {
+    detach_orphans(draft);
     let reused = match draft.request.selection {
         Selection::Relations(_) => add_supporting_objects(draft)?,
         Selection::Cluster | Selection::Databases(_) => BTreeSet::new(),
     };
     while skip_unsatisfied(draft)? {}
     Ok(reused)
+}
+
+/// Makes ordinary tables of the partitions and children whose parents are not restored.
+fn detach_orphans(draft: &mut Draft<'_>) {
+    let restored = BTreeSet::from_iter(draft.objects.keys().copied());
+    for object in draft.objects.values_mut() {
+        let Descriptor::Table(table) = object else { continue };
+        let missing = Vec::from_iter(table.parents.iter().copied().filter(|id| !restored.contains(id)));
+        if missing.is_empty() {
+            continue;
+        }
+
+        missing.iter().for_each(|parent| draft.source.unlink(table, *parent));
+        table.primary.parent = None;
+        table.indexes.iter_mut().for_each(|index| index.parent = None);
+        table.foreign_keys.iter_mut().for_each(|key| key.parent = None);
+        table.triggers.retain(|trigger| trigger.parent.is_none());
+        draft
+            .notices
+            .push(format!("table \"{}\" is detached from its parent, which is not being restored", table.name));
+    }
 }
 
 fn add_supporting_objects(draft: &mut Draft<'_>) -> Result<BTreeSet<u32>, SqlError> {

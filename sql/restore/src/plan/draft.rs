@@ -38,7 +38,7 @@ impl<'a> Draft<'a> {
     }
 }
 
-/// The selected objects with their contents. A table includes the sequences that it owns.
+/// The selected objects with their contents. A table includes its descendants and the sequences that it owns.
 pub(super) fn selected_objects(source: &Catalog, selection: &Selection) -> BTreeSet<u32> {
     let whole = |database: u32| contents_of(source, database).chain([database]);
     match selection {
@@ -49,6 +49,8 @@ pub(super) fn selected_objects(source: &Catalog, selection: &Selection) -> BTree
             .collect(),
         Selection::Databases(ids) => ids.iter().copied().flat_map(whole).collect(),
         Selection::Relations(ids) => {
+            let descendants = ids.iter().flat_map(|id| source.table_tree(*id)).map(|table| table.id);
+            let ids = Vec::from_iter(descendants.chain(ids.iter().copied()));
             let sequences = ids.iter().flat_map(|id| source.owned_sequences(*id, None)).map(|sequence| sequence.id);
             sequences.chain(ids.iter().copied()).collect()
         }

@@ -35,7 +35,13 @@ pub(super) fn assign(
 
     if matches!(request.selection, Selection::Relations(_)) {
         match object {
-            Descriptor::Table(table) => name_parts(draft, catalog, table),
+            Descriptor::Table(table) => {
+                if request.new_name.is_some() && new_name.is_none() {
+                    let schema_id = table.schema_id;
+                    make_unique(draft, "child table", &mut table.name, |name| is_taken(catalog, schema_id, name));
+                }
+                name_parts(draft, catalog, table);
+            }
             Descriptor::Sequence(sequence) if sequence.owned_by.is_some() => {
                 make_unique(draft, "sequence", &mut sequence.name, |name| is_taken(catalog, sequence.schema_id, name));
             }

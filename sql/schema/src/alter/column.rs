@@ -5,7 +5,6 @@ use std::sync::Arc;
 use sql_bind::dml::{default_of, find_column};
 use sql_bind::normalize;
 use sql_bind::tree::{EvalContext, Traits};
-use sql_catalog::dependency::{ObjectAddress, Part};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{ColumnDescriptor, Descriptor, Table};
 use sql_error::{SqlError, code};
@@ -17,7 +16,6 @@ use sqlparser::ast::AlterColumnOperation;
 use crate::build::{check_column_name, table_builder};
 use crate::context::Ddl;
 use crate::definitions::functions;
-use crate::dependents::drop_objects;
 use crate::foreign_key::put_foreign_key;
 use crate::plan::RowMapping;
 use crate::scan::has_rows;
@@ -86,19 +84,22 @@ fn constant_default(context: &Context, column: &ColumnDescriptor) -> Result<Opti
     }
 }
 
-/// Drops a column, with the table's indexes and constraints that use it.
-pub(crate) async fn drop_column(
+/// Turns a generated column into an ordinary one, which keeps its values.
+pub(super) async fn drop_expression(
     ddl: &mut Ddl<'_>,
-    table: Arc<Table>,
-    id: u32,
-    cascade: bool,
+    table: &Table,
+    name: &str,
+    if_exists: bool,
 ) -> Result<Arc<Table>, SqlError> {
-    if table.column_by_id(id).is_some_and(ColumnDescriptor::is_row_id) {
-        return Err(SqlError::unsupported("dropping the hidden row ID"));
+    let mut changed = table.descriptor().clone();
+    if changed.columns[find_column(table, name)?].generated.take().is_none() {
+        let message = format!("column \"{name}\" of relation \"{}\" is not a stored generated column", table.name);
+        if !if_exists {
+            return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+        }
+        ddl.notice(format!("{message}, skipping"));
     }
-
-    drop_objects(ddl, &[ObjectAddress::new(table.id, Part::Column(id))], cascade).await?;
-    ddl.locked_table(table.id).await
+    ddl.put_table(changed).await
 }
 
 pub(super) async fn alter_column(

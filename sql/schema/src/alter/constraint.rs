@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use sql_catalog::dependency::{ObjectAddress, Part};
-use sql_catalog::{IndexColumn, Table};
+use sql_catalog::{CheckDescriptor, IndexColumn, Table};
 use sql_context::names::is_named;
 use sql_error::{SqlError, code};
 use sql_parser::Statement;
@@ -12,7 +11,6 @@ use sqlparser::ast::ConstraintCharacteristics;
 
 use crate::build::{check_constraint_name, table_builder};
 use crate::context::Ddl;
-use crate::dependents::drop_objects;
 use crate::foreign_key::put_foreign_key;
 use crate::index::add_index;
 use crate::index_definition::{IndexDefinition, deferrability};
@@ -28,10 +26,25 @@ pub(super) async fn add_constraint(
     let mut builder = table_builder(ddl, table, statement);
     match constraint {
         TableConstraint::ForeignKey(key) => put_foreign_key(ddl, table, key, not_valid).await,
-        TableConstraint::Check(_) => {
+        TableConstraint::Check(check) => {
+            let name = check.name.as_ref().map(sql_bind::normalize).filter(|_| !table.is_partition());
+            let inherited = builder
+                .table
+                .checks
+                .extract_if(.., |own| own.only_inherited && Some(&own.name) == name.as_ref())
+                .next();
             builder.add_constraint(constraint).await?;
             builder.verify()?;
             builder.table.checks.last_mut().into_iter().for_each(|added| added.not_valid = not_valid);
+
+            // A child can declare a check that it has only inherited so far.
+            if let Some(inherited) = inherited
+                && let Some(added) = builder.table.checks.last_mut()
+            {
+                crate::inheritance::check_mergeable(&ddl.context(), table, &inherited, added)?;
+                ddl.notice(format!("merging constraint \"{}\" with inherited definition", added.name));
+                *added = CheckDescriptor { only_inherited: false, ..inherited };
+            }
             ddl.put_table(builder.table).await
         }
         _ if not_valid => Err(SqlError::unsupported("NOT VALID for a PRIMARY KEY or UNIQUE constraint")),
@@ -154,17 +167,6 @@ pub(super) async fn rename_constraint(
         .chain(descriptor.foreign_keys.iter_mut().map(|key| (key.id, &mut key.name)));
     names.filter(|(own, _)| *own == id).for_each(|(_, name)| name.clone_from(&new));
     ddl.put_table(descriptor).await
-}
-
-/// Drops the constraint with this OID. A table that loses its primary key is rewritten with a hidden row ID.
-pub(super) async fn drop_constraint(
-    ddl: &mut Ddl<'_>,
-    table: &Table,
-    id: u32,
-    cascade: bool,
-) -> Result<Arc<Table>, SqlError> {
-    drop_objects(ddl, &[ObjectAddress::new(table.id, Part::Constraint(id))], cascade).await?;
-    ddl.locked_table(table.id).await
 }
 
 /// The OID of a table's constraint.

@@ -2,9 +2,9 @@
 
 use sql_bind::normalize;
 use sql_catalog::Table;
-use sql_parser::ddl::{ColumnDef, ColumnOption, ForeignKeyConstraint, TableConstraint};
+use sql_parser::ddl::{CheckConstraint, ColumnDef, ColumnOption, ForeignKeyConstraint, TableConstraint};
 use sql_parser::{IdentityChange, TableChange};
-use sqlparser::ast::{AlterColumnOperation, AlterTableOperation as Operation, CheckConstraint};
+use sqlparser::ast::{AlterColumnOperation, AlterTableOperation as Operation};
 
 /// The passes, in order. Within one, subcommands run as written.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,7 +51,7 @@ pub(super) fn pass_of(change: &TableChange) -> Pass {
         TableChange::AddConstraint { constraint: PrimaryKey(_) | Unique(_), .. } => return Pass::Key,
         TableChange::AddConstraint { .. } => return Pass::Constraint,
         TableChange::AddExclusion(_) | TableChange::AddUsingIndex { .. } => return Pass::Key,
-        TableChange::Identity(_, IdentityChange::Drop(_)) => return Pass::Drop,
+        TableChange::Identity(_, IdentityChange::Drop(_)) | TableChange::DropExpression(..) => return Pass::Drop,
         TableChange::Identity(_, IdentityChange::Add(..)) => return Pass::Constraint,
         TableChange::ColumnType { .. } => return Pass::Type,
         _ => return Pass::Rest,

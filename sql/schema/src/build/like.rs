@@ -3,19 +3,24 @@
 use sql_bind::{find_relation, name_parts};
 use sql_catalog::definition::StoredDefinition;
 use sql_catalog::{
-    ColumnDescriptor, IndexDescriptor, Privileges, SequenceDescriptor, StatisticsDescriptor, Table, TablePart,
+    ColumnDescriptor, IndexDescriptor, Privileges, RelationRef, SequenceDescriptor, StatisticsDescriptor, Table,
+    TablePart,
 };
-use sql_error::{SqlError, code};
+use sql_error::SqlError;
 use sqlparser::ast::ObjectName;
 
 use super::TableBuilder;
-use crate::definitions::uses_whole_row;
 use crate::index_definition::{IndexDefinition, IndexExpression};
 use crate::names::free_name;
 
 impl TableBuilder<'_> {
     /// Adds the columns of another table, and the `included` kinds of its other parts.
     pub(super) async fn add_like(&mut self, name: &ObjectName, included: &[&str]) -> Result<(), SqlError> {
+        if let (Some(RelationRef::Composite(id)), _) =
+            crate::names::resolve(&self.context.catalog, &self.context.session, name)?
+        {
+            return self.add_attributes(id);
+        }
         let model = find_relation(&self.context.catalog, &self.context.session, &name_parts(name)?)?;
         self.context.roles().require(model.securable(), Privileges::SELECT)?;
 
@@ -34,7 +39,7 @@ impl TableBuilder<'_> {
 
         for check in model.checks.iter().filter(|_| included.contains(&"constraints")) {
             let expression = self.remapped(&model, &check.expression)?;
-            let id = self.add_stored_check(Some(check.name.clone()), expression).await?;
+            let id = self.add_stored_check(Some(check.name.clone()), expression, check.no_inherit).await?;
             copies.push([check.id, id].map(TablePart::Constraint));
         }
 
@@ -52,6 +57,18 @@ impl TableBuilder<'_> {
             self.table.set_comment(copy, model.comment(original));
         }
         Ok(())
+    }
+
+    /// Adds a column for each attribute of a composite type.
+    pub fn add_attributes(&mut self, type_id: u32) -> Result<(), SqlError> {
+        let ty = self
+            .context
+            .catalog
+            .type_by_id(type_id)
+            .cloned()
+            .ok_or_else(|| SqlError::internal("a composite type is missing"))?;
+        self.context.roles().require(ty.securable(), Privileges::USAGE)?;
+        ty.attributes().iter().try_for_each(|field| self.add_plain_column(&field.name, &field.ty).map(drop))
     }
 
     /// Returns the ID of the copy.
@@ -92,14 +109,7 @@ impl TableBuilder<'_> {
 
     /// An expression of the model, over the copies of its columns.
     fn remapped(&self, model: &Table, expression: &StoredDefinition) -> Result<StoredDefinition, SqlError> {
-        if uses_whole_row(expression) {
-            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "cannot convert whole-row table reference")
-                .detail(format!("A constraint or index contains a whole-row reference to table \"{}\".", model.name)));
-        }
-
-        let copy_of =
-            |id| model.column_by_id(id).and_then(|column| self.table.column(&column.name)).map_or(id, |copy| copy.id);
-        Ok(expression.resolved().map_or_else(|| expression.clone(), |tree| tree.with_column_ids(copy_of).into()))
+        crate::inheritance::remapped((expression, model), &self.table)
     }
 
     /// Returns the OID of the copy.

@@ -15,14 +15,24 @@ use crate::plan::ChangePlan;
 use crate::scan::{IndexedRows, Pages};
 use crate::verify::{duplicate_error, verify_exclusions, verify_foreign_key, verify_rows};
 
-/// REQUIRES: the transaction has written the plan's target.
-pub(super) async fn run(ddl: &mut Ddl<'_>, plan: &ChangePlan) -> Result<(), SqlError> {
+/// REQUIRES: the transaction has written the plans' targets.
+pub(super) async fn run(ddl: &mut Ddl<'_>, plans: &[ChangePlan]) -> Result<(), SqlError> {
     // A statement cannot be retried once it has loaded rows, so all tables are acquired first.
-    let foreign_keys = plan.foreign_keys_to_validate(&ddl.catalog());
+    let foreign_keys = Vec::from_iter(plans.iter().flat_map(|plan| plan.foreign_keys_to_validate(&ddl.catalog())));
     for (_, key) in &foreign_keys {
         ddl.host.use_tables(&[key.referenced_table], &[]).await?;
     }
 
+    for plan in plans {
+        change_rows(ddl, plan).await?;
+    }
+    for (table, key) in &foreign_keys {
+        verify_foreign_key(&ddl.running(Arc::from([])), table, key, None).await?;
+    }
+    Ok(())
+}
+
+async fn change_rows(ddl: &mut Ddl<'_>, plan: &ChangePlan) -> Result<(), SqlError> {
     Box::pin(crate::residency::place_new_indexes(ddl, plan.target.id, Some(&plan.source))).await?;
 
     let table = &Arc::new(Table::new(plan.additions()));
@@ -41,10 +51,6 @@ pub(super) async fn run(ddl: &mut Ddl<'_>, plan: &ChangePlan) -> Result<(), SqlE
         let filled = ddl.host.serve_alteration(&running, table.id, Box::pin(fill_indexes(&running, table))).await;
         ddl.host.leave();
         filled?;
-    }
-
-    for (table, key) in &foreign_keys {
-        verify_foreign_key(&ddl.running(Arc::from([])), table, key, None).await?;
     }
     Ok(())
 }

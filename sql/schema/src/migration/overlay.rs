@@ -128,8 +128,8 @@ impl Overlay {
 fn uses_existing_definitions(statement: &StatementKind) -> bool {
     match statement {
         StatementKind::Table(table) => match &**table {
-            TableStatement::Create { elements, .. } => {
-                elements.iter().any(|element| matches!(element, TableElement::Like(..)))
+            TableStatement::Create { elements, base, .. } => {
+                base.is_some() || elements.iter().any(|element| matches!(element, TableElement::Like(..)))
             }
             TableStatement::CreateView { or_replace, .. } => *or_replace,
             TableStatement::CreateAs { .. }

@@ -93,11 +93,13 @@ pub(super) async fn release(
 
 fn check_definitions(Alteration { ty, context, .. }: &Alteration, region: &str) -> Result<(), SqlError> {
     let label = ty.labels().iter().find(|label| label.label == region);
-    let label = Reference::Label(label.ok_or_else(|| SqlError::internal("the region enum lacks a region"))?.id);
+    let label = label.ok_or_else(|| SqlError::internal("the region enum lacks a region"))?.id;
 
     for user in users_of(&context.catalog, ty.id).into_iter().filter_map(|id| context.catalog.descriptor(id)) {
         let mut trees = user.stored_definitions().into_iter().filter_map(|definition| definition.resolved());
-        if trees.any(|tree| tree.references().contains(&label))
+        let bounds = context.catalog.children(user.id()).filter_map(|child| child.partition_bound.as_ref());
+        let is_in_bound = bounds.flat_map(|bound| bound.constants()).any(|value| value.has_label(label));
+        if (is_in_bound || trees.any(|tree| tree.references().contains(&Reference::Label(label))))
             && let Some(object) = user.securable()
         {
             return Err(in_use(region, &format!("the definition of {} \"{}\" names it", object.word, object.name)));

@@ -80,7 +80,7 @@ async fn alter_definition(
             }
         }
         TypeChange::RenameValue { old, new } => rename_label(ty, old, new)?,
-        TypeChange::RenameAttribute { old, new } => rename_attribute(ty, &normalize(old), normalize(new))?,
+        TypeChange::RenameAttribute { old, new, .. } => rename_attribute(ty, &normalize(old), normalize(new))?,
         TypeChange::Attributes(changes) => return alter_attributes(ddl, alteration, changes).await,
         of_domain => alter_domain(ddl, statement, &mut alteration, of_domain).await?,
     }

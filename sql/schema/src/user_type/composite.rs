@@ -55,12 +55,12 @@ pub(super) async fn alter_attributes(
 
     let Alteration { ty, context, .. } = &mut alteration;
     for change in changes {
-        if let AttributeChange::SetType(definition) = change {
+        if let AttributeChange::SetType { definition, .. } = change {
             set_type(ty, definition, context)?;
         }
     }
     for change in changes {
-        if let AttributeChange::Add(definition) = change {
+        if let AttributeChange::Add { definition, .. } = change {
             let new = attribute(definition, ty.attributes().len(), context)?;
             check_name_is_new(ty, &new.name)?;
             attributes_mut(ty)?.push(new);

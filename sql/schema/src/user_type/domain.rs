@@ -63,6 +63,10 @@ pub(super) async fn new_domain(
                 domain.default = Some(resolve_default(ddl, statement, &domain, &name, default)?);
                 has_default = true;
             }
+            ColumnOption::Check(check) if check.no_inherit => {
+                let message = "check constraints for domains cannot be marked NO INHERIT";
+                return Err(SqlError::new(code::INVALID_OBJECT_DEFINITION, message));
+            }
             ColumnOption::Check(check) => {
                 refuse_unenforced(check.enforced)?;
                 let check = new_check(ddl, statement, &domain, &name, constraint.as_ref(), &check.expr).await?;

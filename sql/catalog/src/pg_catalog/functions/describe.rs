@@ -21,6 +21,8 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     printing("pg_get_expr", (2, 3), PrintFunction::Expression),
     printing("pg_get_indexdef", (1, 3), PrintFunction::Index),
     printing("pg_get_constraintdef", (1, 2), PrintFunction::Constraint),
+    printing("pg_get_partkeydef", (1, 1), PrintFunction::PartitionKey),
+    printing("pg_get_partition_constraintdef", (1, 1), PrintFunction::PartitionConstraint),
     printing("pg_get_function_result", (1, 1), PrintFunction::FunctionResult),
     printing("pg_get_function_arguments", (1, 1), PrintFunction::FunctionArguments),
     printing("pg_get_function_identity_arguments", (1, 1), PrintFunction::FunctionIdentityArguments),
@@ -37,11 +39,8 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     strict("pg_get_statisticsobjdef_columns", PgType::Text, (1, 1), |context, arguments| {
         optional(oid_argument(arguments, 0).and_then(|id| context.statistics_columns(id)))
     }),
-    // There are no partitioned tables, and all bodies of functions are texts.
+    // All bodies of functions are texts.
     strict("pg_get_function_sqlbody", PgType::Text, (1, 1), super::null),
-    strict("pg_partition_root", PgType::Regclass, (1, 1), super::null),
-    strict("pg_get_partkeydef", PgType::Text, (1, 1), super::null),
-    strict("pg_get_partition_constraintdef", PgType::Text, (1, 1), super::null),
     strict("obj_description", PgType::Text, (1, 2), object_description),
     strict("shobj_description", PgType::Text, (2, 2), object_description),
     strict("col_description", PgType::Text, (2, 2), |context, arguments| {

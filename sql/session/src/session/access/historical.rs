@@ -85,9 +85,11 @@ impl HistoricalAccess {
         }
         self.routines_are_guards |= guards.calls_routines;
 
-        for id in guards.relations {
+        let trees = guards.relations.iter().flat_map(|id| self.past.table_tree(*id));
+        for id in Vec::from_iter(trees.map(|table| table.id)) {
             let Some(table) = self.past.table(id).filter(|_| !self.unchanged.contains(&id)) else { continue };
             if !self.current.table(id).is_some_and(|now| has_same_layout(table, now))
+                || !self.past.has_same_children(&self.current, id)
                 || !has_same_rows(shared, transaction, table).await?
             {
                 return Err(denied(table, "A policy, view or routine decides access by it, and it has changed since."));

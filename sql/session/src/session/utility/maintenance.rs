@@ -25,7 +25,9 @@ impl Session {
         };
         let tables: Vec<_> = match named {
             [] => catalog.tables().filter(|table| is_here(table.schema_id)).cloned().collect(),
-            _ => named.iter().filter_map(table_of).collect(),
+            _ => {
+                named.iter().filter_map(table_of).flat_map(|table| catalog.with_partitions(table.id)).cloned().collect()
+            }
         };
         let roles = catalog.enabled_in(&view);
         let target = view.settings.integer("default_statistics_target");

@@ -1,0 +1,53 @@
+//! `pg_inherits` and `pg_partitioned_table`.
+
+use sql_catalog::pg_catalog::context::{attribute_number, collation_id, shown_indexes};
+use sql_catalog::pg_catalog::{Context, OperatorClass, SystemTable};
+use sql_catalog::{ColumnDescriptor, IndexMethod};
+use sql_context::Row;
+use sql_types::{Datum, PgType};
+
+use super::{Rows, int2, int4, oid, optional, text};
+use crate::Printer;
+
+pub(super) fn pg_inherits(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows = Rows::new(table, ["inhrelid", "inhparent", "inhseqno"]);
+    for child in context.tables() {
+        for (position, parent) in child.parents.iter().enumerate() {
+            rows.push([oid(child.id), oid(*parent), int4(position + 1)]);
+        }
+        for (index, parent) in shown_indexes(child).filter_map(|index| Some((index.id, index.parent?))) {
+            rows.push([oid(index), oid(parent), int4(1)]);
+        }
+    }
+    rows.finish()
+}
+
+pub(super) fn pg_partitioned_table(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows = Rows::new(
+        table,
+        ["partrelid", "partstrat", "partnatts", "partdefid", "partattrs", "partclass", "partcollation", "partexprs"],
+    );
+    for user in context.tables() {
+        let Some(key) = &user.partition_key else { continue };
+        let vector = |ty, value: fn(&ColumnDescriptor) -> Datum| {
+            Datum::vector(ty, user.partition_columns().map(value).collect())
+        };
+        let expressions = user.partition_columns().filter_map(|column| column.generated.as_ref());
+        let expressions =
+            Vec::from_iter(expressions.map(|expression| Printer(context).expression(expression, Some(user))));
+
+        rows.push([
+            oid(user.id),
+            text(&key.strategy.name()[..1]),
+            int2(key.columns.len()),
+            oid(context.catalog.default_partition(user.id).map_or(0, |default| default.id)),
+            vector(PgType::Int2, |column| int2(attribute_number(column))),
+            vector(PgType::Oid, |column| {
+                oid(OperatorClass::find(IndexMethod::Btree, column.ty, None).map_or(0, |class| class.id))
+            }),
+            vector(PgType::Oid, |column| oid(collation_id(&column.full_type()))),
+            optional((!expressions.is_empty()).then(|| expressions.join(", "))),
+        ]);
+    }
+    rows.finish()
+}
