@@ -257,3 +257,46 @@ async fn a_function_does_not_return_shifted_fields() {
     ok(&mut a, "BEGIN; ALTER TABLE t DROP a").await;
     assert_eq!(behind(&mut a, &mut b, "SELECT a FROM all_t()").await, "42804");
 }
+
+const HIERARCHY: &str =
+    "CREATE TABLE p (k int) PARTITION BY LIST (k); CREATE TABLE p0 PARTITION OF p FOR VALUES IN (0);
+    CREATE TABLE x (k int); CREATE TABLE y (k int)";
+
+#[tokio::test(start_paused = true)]
+async fn waiting_statements_see_the_new_hierarchy() {
+    let attach = "ALTER TABLE p ATTACH PARTITION x FOR VALUES IN (1)";
+    let races = [
+        (attach, "ALTER TABLE p ATTACH PARTITION y FOR VALUES IN (1)", "42P17"),
+        (attach, "CREATE TABLE z PARTITION OF p FOR VALUES IN (1)", "42P17"),
+        (attach, "INSERT INTO x VALUES (2)", "23514"),
+        (attach, "ALTER TABLE p ADD v int; SELECT v FROM x", "ok"),
+        (attach, "CREATE UNIQUE INDEX ON p (k); INSERT INTO x VALUES (1), (1)", "23505"),
+        (attach, "DROP TABLE p; TABLE x", "42P01"),
+        ("INSERT INTO x VALUES (2)", attach, "23514"),
+        ("ALTER TABLE p ADD v int", attach, "42804"),
+        ("ALTER TABLE p DETACH PARTITION p0", "INSERT INTO p VALUES (0)", "23514"),
+        ("DROP TABLE p0", "INSERT INTO p VALUES (0)", "23514"),
+        ("CREATE TABLE z PARTITION OF p DEFAULT", "INSERT INTO p VALUES (5)", "ok"),
+        ("LOCK p", "TABLE p0", "ok"),
+        ("ALTER TABLE x INHERIT y", "ALTER TABLE y INHERIT x", "42P07"),
+        ("CREATE TABLE z () INHERITS (x)", "ALTER TABLE x ADD v int; SELECT v FROM z", "ok"),
+    ];
+    for (first, second, expected) in races {
+        let (_nodes, mut a, mut b, _) = cluster().await;
+        ok(&mut a, HIERARCHY).await;
+        ok(&mut a, &format!("BEGIN; {first}")).await;
+        ok(&mut b, "BEGIN; SELECT 1").await;
+        assert_eq!(behind(&mut a, &mut b, second).await, expected, "{second} after {first}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_old_snapshot_is_not_pruned_by_new_bounds() {
+    let (_nodes, mut a, mut b, _) = cluster().await;
+    ok(&mut a, HIERARCHY).await;
+    ok(&mut a, "CREATE TABLE rest PARTITION OF p DEFAULT; INSERT INTO p VALUES (1)").await;
+    ok(&mut b, "BEGIN ISOLATION LEVEL REPEATABLE READ; TABLE other").await;
+
+    ok(&mut a, "UPDATE other SET n = 1; DELETE FROM p; CREATE TABLE p1 PARTITION OF p FOR VALUES IN (1); INSERT INTO p VALUES (1)").await;
+    assert_eq!(outcome(&mut b, "SELECT * FROM p WHERE k = 1").await, "40001");
+}
