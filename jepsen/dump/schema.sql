@@ -62,6 +62,12 @@ INSERT INTO "Odd Name" (x, "select", during) VALUES (1, E'two\nlines\\', '[1,5)'
 -- Routines, triggers, policies, privileges and extensions. Roles are not in a dump, so these are some that every cluster has.
 CREATE EXTENSION pgcrypto;
 CREATE EXTENSION "uuid-ossp";
+CREATE EXTENSION citext;
+CREATE EXTENSION hstore SCHEMA app;
+CREATE EXTENSION ltree;
+CREATE TABLE members (email citext PRIMARY KEY CHECK (email <> 'root'), traits app.hstore DEFAULT 'a=>1', teams ltree[]);
+CREATE VIEW admins AS SELECT strpos(email, 'A'), traits OPERATOR(app.->) 'a' AS a FROM members WHERE email IN ('ann', 'bo');
+INSERT INTO members VALUES ('Ann', DEFAULT, '{a.b}');
 CREATE SCHEMA guarded AUTHORIZATION pg_monitor;
 CREATE FUNCTION guarded.touch() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN NEW.at = now(); RETURN NEW; END $$;
 CREATE FUNCTION guarded.pair(a int, b text DEFAULT 'x', OUT c int, OUT d text) LANGUAGE sql STABLE SECURITY DEFINER

@@ -29,7 +29,7 @@ pub fn by_type(table: &'static str) -> Vec<(PgType, &'static str)> {
     let mut all = Vec::new();
     for (names, values) in table.lines().filter_map(|line| line.split_once('\t')) {
         for name in names.split(' ') {
-            let ty = PgType::from_typname(name).expect("the table names built-in types");
+            let ty = *PgType::ALL.iter().find(|ty| ty.typname() == name).expect("the table names built-in types");
             all.extend(values.split('\t').map(|value| (ty, value)));
         }
     }

@@ -28,11 +28,13 @@ const HOLD_TIME: Duration = Duration::from_secs(19);
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Statements that need the new cluster version.
-const GATED: [&str; 10] = [
+const GATED: [&str; 12] = [
     "CREATE TABLE by_key (k int) PARTITION BY LIST (k)",
     "GRANT pg_read_server_files TO root",
     "BACKUP INTO 'nodelocal://1/upgrade'",
     "CREATE EXTENSION pg_stat_statements",
+    "CREATE EXTENSION citext",
+    "CREATE TABLE transaction_ids (id xid8)",
     "CREATE DATABASE regional PRIMARY REGION r1 REGIONS r2, r3",
     "CREATE VIEW gateway AS SELECT gateway_region()",
     "CREATE FUNCTION twice(n int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 2 * n'; \

@@ -72,7 +72,7 @@ fn operators_and_casts() -> Vec<Call> {
     // Arrays are cast element by element, so a few array types suffice.
     let is_swept = |ty: &PgType| match ty.element() {
         Some(element) => ty.is_vector() || POLYMORPHIC.contains(&element),
-        None => !ty.has_no_values() && !matches!(ty, PgType::Void | PgType::Unknown),
+        None => !ty.has_no_values() && !matches!(ty, PgType::Void | PgType::Unknown | PgType::Collated),
     };
     let swept: Vec<PgType> = PgType::ALL.iter().copied().filter(is_swept).collect();
     let mut calls = Vec::new();

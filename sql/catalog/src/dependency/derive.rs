@@ -196,6 +196,7 @@ impl Collector {
             TypeDefinition::Range(range) => {
                 let function = range.difference.filter(|id| *id >= crate::FIRST_USER_ID);
                 self.add(Part::Whole, function.map(ObjectAddress::whole), Normal);
+                self.add(Part::Whole, ty.pg_type().subtype().and_then(ObjectAddress::of_type), Normal);
             }
             TypeDefinition::Multirange(_) => {
                 self.add(Part::Whole, ty.pg_type().range().and_then(ObjectAddress::of_type), Internal)

@@ -12,9 +12,7 @@ impl Catalog {
     pub fn edges_to(&self, id: u32) -> Vec<Edge> {
         let mut edges: Vec<Edge> = self.graph.edges_to(id).map(|edge| self.completed(edge)).collect();
 
-        for (alias, part) in
-            self.aliases(id).into_iter().chain(self.extension_types(id).map(|ty| (ty.oid(), Part::Whole)))
-        {
+        for (alias, part) in self.aliases(id) {
             let local = self.graph.edges_to(alias).filter(|edge| self.share_database(edge.dependent.descriptor, id));
             edges.extend(local.map(|edge| Edge { referenced: ObjectAddress::new(id, part), ..edge }));
         }
@@ -90,7 +88,8 @@ impl Catalog {
             array.into_iter().chain([(ty.relation_id(), Part::Whole)]).collect()
         } else if let Some(extension) = self.extensions.get(&id) {
             let classes = OperatorClass::all().filter(|class| class.extension == Some(&extension.name));
-            classes.map(|class| (class.id, Part::Whole)).collect()
+            let members = classes.map(|class| class.id).chain(self.extension_types(id).map(|ty| ty.oid()));
+            members.map(|oid| (oid, Part::Whole)).collect()
         } else {
             Vec::new()
         }

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use sql_types::PgType;
 
 use super::Catalog;
-use crate::{Extension, ExtensionDescriptor};
+use crate::operator_class::OperatorClass;
+use crate::{Extension, ExtensionDescriptor, FIRST_USER_ID};
 
 impl Catalog {
     /// The types and array types of the extension with this OID.
@@ -30,9 +31,13 @@ impl Catalog {
 
     /// The descriptor that `dependent` needs because it refers to an OID: the extension, if that is the OID of a member.
     pub fn provider(&self, dependent: u32, referenced: u32) -> u32 {
-        let extension = PgType::from_oid(referenced).and_then(|ty| {
-            let schema = self.schema_by_id(self.descriptor(dependent)?.schema_id()?)?;
-            self.extension_of_type(schema.database_id, ty)
+        let name = match PgType::from_oid(referenced).and_then(Extension::of_type) {
+            Some(extension) => Some(extension.name),
+            None if referenced >= FIRST_USER_ID => None,
+            None => OperatorClass::all().find(|class| class.id == referenced).and_then(|class| class.extension),
+        };
+        let extension = name.and_then(|name| {
+            self.extension(self.schema_by_id(self.descriptor(dependent)?.schema_id()?)?.database_id, name)
         });
         extension.map_or(referenced, |extension| extension.id)
     }

@@ -6,7 +6,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use sql_catalog::dependency::{Edge, Part};
-use sql_catalog::pg_catalog::OperatorClass;
 use sql_catalog::{Descriptor, FIRST_USER_ID, TableDescriptor, TypeDefinition};
 use sql_error::{SqlError, code};
 
@@ -96,13 +95,6 @@ fn needed_by(draft: &Draft<'_>, object: &Descriptor) -> Vec<u32> {
     needed.extend(stored_functions(draft, object));
     if let Descriptor::Type(ty) = object {
         needed.extend(ty.pg_type().multirange().map(sql_types::PgType::oid));
-    }
-
-    if let Descriptor::Table(table) = object
-        && let Some(database) = database_of(draft.source, table.id)
-    {
-        let classes = Vec::from_iter(OperatorClass::all().filter(|class| needed.contains(&class.id)));
-        needed.extend(classes.iter().filter_map(|class| Some(draft.source.extension(database, class.extension?)?.id)));
     }
     needed
 }
