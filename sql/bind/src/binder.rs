@@ -60,7 +60,7 @@ pub use routine_type::routine_type;
 pub use scope::{Clause, ColumnInfo};
 pub use source::Source;
 pub use type_name::{find_stored_type, find_type, find_type_named};
-pub use variable::{HiddenFields, VariableName, Variables};
+pub use variable::{HiddenFields, TransitionTable, VariableName, Variables};
 pub use volatility::depends_on_session;
 pub(crate) use with::binding_order;
 pub use written::{Written, WrittenRow};

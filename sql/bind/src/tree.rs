@@ -29,7 +29,7 @@ pub use expr::{
 };
 pub use rel::{
     Aggregate, AggregateCall, Cte, Frame, FrameBound, FrameUnits, JoinKind, LockWait, LockedTable, Node, Probe, Rel,
-    RowLock, Scan, SetKind, SetOperation, SortKey, Window, WindowCall, WindowFunction,
+    RowLock, Scan, SetKind, SetOperation, SortKey, StepSource, Window, WindowCall, WindowFunction,
 };
 
 /// A column of a statement: its place among all of them, and in the row that the statement is executed with.

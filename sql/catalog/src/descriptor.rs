@@ -52,7 +52,7 @@ pub use routine::{
 };
 pub use sequence::{Counter, SequenceDescriptor};
 pub use statistics::{StatisticsDescriptor, StatisticsKind};
-pub use trigger::{Command, Firing, PolicyDescriptor, RowSecurity, TriggerDescriptor};
+pub use trigger::{Command, ConstraintTrigger, Firing, PolicyDescriptor, RowSecurity, TriggerDescriptor};
 pub use tuning::ColumnTuning;
 pub use user_type::{DomainDefinition, DroppedAttribute, EnumLabel, RangeDefinition, TypeDefinition, TypeDescriptor};
 pub use view::{Abbreviation, BaseRelation, Dependency, Updatability, ViewDefinition};
@@ -394,7 +394,8 @@ impl TableDescriptor {
         let keys = self.primary_key().into_iter().chain(&self.indexes).filter(|index| index.constraint);
         let keys = keys.map(|index| (index.id, &*index.name, index.deferrability));
         let checks = self.checks.iter().map(|check| (check.id, &*check.name, Deferrability::NotDeferrable));
-        keys.chain(checks).chain(self.foreign_keys.iter().map(|key| (key.id, &*key.name, key.deferrability)))
+        let foreign_keys = self.foreign_keys.iter().map(|key| (key.id, &*key.name, key.deferrability));
+        keys.chain(checks).chain(foreign_keys).chain(self.triggers.iter().filter_map(TriggerDescriptor::as_constraint))
     }
 
     /// The comment on it or on one of its parts.

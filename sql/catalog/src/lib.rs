@@ -90,8 +90,8 @@ pub use descriptor::{
     ViewDefinition,
 };
 pub use descriptor::{
-    Acl, AclItem, Command, DATABASE_OWNER_OID, DefaultPrivileges, Firing, Membership, ObjectKind, PUBLIC,
-    PolicyDescriptor, Privileges, READ_ALL_STATS_OID, READ_SERVER_FILES_OID, RoleDescriptor, RowSecurity,
+    Acl, AclItem, Command, ConstraintTrigger, DATABASE_OWNER_OID, DefaultPrivileges, Firing, Membership, ObjectKind,
+    PUBLIC, PolicyDescriptor, Privileges, READ_ALL_STATS_OID, READ_SERVER_FILES_OID, RoleDescriptor, RowSecurity,
     SUPERUSER_OID, Securable, TriggerDescriptor, WRITE_SERVER_FILES_OID, grant, revoke,
 };
 pub use descriptor::{DatabaseRegions, Placement, REGION_COLUMN, REGION_TYPE, SurvivalGoal, TableLocality};

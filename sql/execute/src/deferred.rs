@@ -1,4 +1,4 @@
-//! The checks of deferred constraints, from the statements that caused them to the commit.
+//! Deferred constraint checks and trigger events, from the statements that caused them to the commit.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,6 +12,7 @@ use sql_types::row_bytes;
 
 use crate::postponed::PostponedChecks;
 use crate::referrers::LiveReferrers;
+use crate::routines::TriggerCall;
 
 /// A constraint that may be broken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -66,6 +67,25 @@ pub struct DeferredChecks {
 struct State {
     modes: ConstraintModes,
     checks: Vec<Arc<Deferred>>,
+    triggers: Vec<DeferredTrigger>,
+    /// The positions of the triggers that have fired, in the order in which they did.
+    fired: Vec<usize>,
+}
+
+/// An event of a deferred constraint trigger. Unlike a check, it is undone with the write that caused it.
+#[derive(Debug)]
+struct DeferredTrigger {
+    call: TriggerCall,
+    has_fired: bool,
+    _held: Hold,
+}
+
+/// The state that a savepoint, an exception handler or a retry restores.
+#[derive(Clone, Debug)]
+pub struct DeferredMark {
+    modes: ConstraintModes,
+    triggers: usize,
+    fired: usize,
 }
 
 /// The deferred checks of one batch.
@@ -77,15 +97,27 @@ pub(crate) struct Deferred {
 
 /// What SET CONSTRAINTS has said: whether all are deferred, and since then whether single ones are, by OID.
 #[derive(Clone, Debug, Default)]
-pub struct ConstraintModes {
+struct ConstraintModes {
     all: Option<bool>,
     named: BTreeMap<u32, bool>,
+}
+
+impl ConstraintModes {
+    fn is_deferred(&self, constraint: u32, declared: Deferrability) -> bool {
+        let said = self.named.get(&constraint).copied().or(self.all);
+        !declared.is_immediate() && said.unwrap_or(declared == Deferrability::InitiallyDeferred)
+    }
+
+    fn defers(&self, call: &TriggerCall) -> bool {
+        call.table.triggers[call.place].constraint.is_some_and(|own| self.is_deferred(own.id, own.deferrability))
+    }
 }
 
 impl DeferredChecks {
     /// Whether there is nothing to check.
     pub fn is_empty(&self) -> bool {
-        self.state.lock().checks.is_empty()
+        let state = self.state.lock();
+        state.checks.is_empty() && state.triggers.is_empty()
     }
 
     /// The transaction has ended.
@@ -103,20 +135,50 @@ impl DeferredChecks {
         modes.named.extend(constraints.iter().map(|id| (*id, are_deferred)));
     }
 
-    /// The modes as they are, for a savepoint.
-    pub fn modes(&self) -> ConstraintModes {
-        self.state.lock().modes.clone()
+    /// The current modes and trigger events.
+    pub fn mark(&self) -> DeferredMark {
+        let state = self.state.lock();
+        DeferredMark { modes: state.modes.clone(), triggers: state.triggers.len(), fired: state.fired.len() }
     }
 
-    /// Goes back to the modes of a savepoint.
-    pub fn restore(&self, modes: ConstraintModes) {
-        self.state.lock().modes = modes;
+    /// Goes back to a mark. A trigger that has fired since must fire again, because its effects are undone.
+    pub fn restore(&self, mark: &DeferredMark) {
+        let State { modes, triggers, fired, .. } = &mut *self.state.lock();
+        modes.clone_from(&mark.modes);
+        for position in fired.drain(mark.fired.min(fired.len())..) {
+            triggers[position].has_fired = false;
+        }
+        triggers.truncate(mark.triggers);
+    }
+
+    /// Whether a trigger has yet to fire on a table whose OID passes a test.
+    pub fn has_pending_triggers(&self, is_meant: impl Fn(u32) -> bool) -> bool {
+        self.state.lock().triggers.iter().any(|event| !event.has_fired && is_meant(event.call.table.id))
     }
 
     pub(crate) fn is_deferred(&self, constraint: u32, declared: Deferrability) -> bool {
-        let modes = &self.state.lock().modes;
-        let said = modes.named.get(&constraint).copied().or(modes.all);
-        !declared.is_immediate() && said.unwrap_or(declared == Deferrability::InitiallyDeferred)
+        self.state.lock().modes.is_deferred(constraint, declared)
+    }
+
+    pub(crate) fn defers(&self, call: &TriggerCall) -> bool {
+        self.state.lock().modes.defers(call)
+    }
+
+    pub(crate) fn add_trigger(&self, call: TriggerCall, memory: &ClientMemory) -> Result<(), SqlError> {
+        let held = memory.hold(size_of::<DeferredTrigger>() + call.old.heap_bytes() + call.new.heap_bytes())?;
+        self.state.lock().triggers.push(DeferredTrigger { call, has_fired: false, _held: held });
+        Ok(())
+    }
+
+    /// Marks the first due trigger at or after `position` as fired, and moves `position` to it.
+    pub(crate) fn next_trigger(&self, position: &mut usize, is_commit: bool) -> Option<TriggerCall> {
+        let State { modes, triggers, fired, .. } = &mut *self.state.lock();
+        let is_due = |event: &DeferredTrigger| !event.has_fired && (is_commit || !modes.defers(&event.call));
+        *position += triggers.get(*position..)?.iter().position(is_due)?;
+
+        fired.push(*position);
+        triggers[*position].has_fired = true;
+        Some(triggers[*position].call.clone())
     }
 
     pub(crate) fn add(&self, checks: Checks, memory: &ClientMemory) -> Result<(), SqlError> {

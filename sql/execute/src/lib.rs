@@ -50,4 +50,4 @@ pub use kept_rows::KeptRows;
 pub use rows::{Batch, Cell, RowStream, Rows, SuspendedQuery};
 pub use running::{Resources, Running};
 pub use sequences::{CounterHandover, NodeSequences, SessionSequences};
-pub use step_rows::StepRows;
+pub use step_rows::{StepRows, TransitionRows};

@@ -21,7 +21,7 @@ use sql_error::{SqlError, code};
 use sql_types::{Datum, Field, PgType, UserTypes};
 use tokio::sync::{Notify, oneshot};
 
-use crate::KeptRows;
+use crate::{KeptRows, TransitionRows};
 
 /// What is to be executed.
 #[derive(Debug)]
@@ -35,7 +35,7 @@ pub enum Invocation {
 }
 
 /// Why a trigger fires.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct TriggerCall {
     /// Its table.
     pub table: Arc<Table>,
@@ -49,6 +49,8 @@ pub struct TriggerCall {
     pub old: Datum,
     /// The same as it becomes.
     pub new: Datum,
+    /// The rows of its transition tables, if it declares any.
+    pub transition: Option<Arc<TransitionRows>>,
 }
 
 /// Where the values go, each as a row of one column.

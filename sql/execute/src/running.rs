@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use kv_types::version::Feature;
-use sql_bind::tree::{EvalContext, Expr};
+use sql_bind::tree::{EvalContext, Expr, StepSource};
 use sql_catalog::{Catalog, SequenceDescriptor, Table};
 use sql_context::SessionView;
 use sql_context::apart::Apart;
@@ -24,7 +24,7 @@ use crate::outbox::{Message, Outbox, Request};
 use crate::peers::Peers;
 use crate::routines::{Invocation, Routines, check_fields};
 use crate::spill::SpillSpace;
-use crate::step_rows::StepRows;
+use crate::step_rows::{StepRows, TransitionRows};
 use crate::{AdvisoryLocks, KeptRows, SessionSequences};
 
 /// A node has so many workers at most, and one for so many bytes that statements may hold: a worker's pages are not counted there.
@@ -119,6 +119,8 @@ pub struct Running {
     pub may_load: bool,
     /// The rows of its WITH queries that are executed apart from it.
     pub steps: Vec<Arc<StepRows>>,
+    /// The transition tables of the trigger whose function it is part of.
+    pub transition: Option<Arc<TransitionRows>>,
     /// Who executes the routines that it calls; none unless it calls any.
     pub routines: Option<Arc<Routines>>,
     /// What all statements of the node share.
@@ -158,6 +160,16 @@ impl Running {
     /// Whether the statement and its data-modifying WITH queries take turns, one row at a time.
     pub(crate) fn interleaves_steps(&self) -> bool {
         self.steps.first().is_some_and(|step| step.is_on_demand())
+    }
+
+    /// The rows that a step node reads.
+    pub(crate) fn step_rows(&self, source: StepSource) -> &Arc<StepRows> {
+        let transition = || self.transition.as_ref().expect("only a trigger's statements can name its tables");
+        match source {
+            StepSource::Query(place) => &self.steps[place],
+            StepSource::OldRows => &transition().old,
+            StepSource::NewRows => &transition().new,
+        }
     }
 
     /// Has the session execute a routine.

@@ -52,6 +52,25 @@ impl Streamed {
     }
 }
 
+/// The rows of transition tables: those that one command has changed in one table.
+#[derive(Debug)]
+pub struct TransitionRows {
+    pub(crate) old: Arc<StepRows>,
+    pub(crate) new: Arc<StepRows>,
+}
+
+impl TransitionRows {
+    pub(crate) fn new(memory: &ClientMemory) -> Arc<Self> {
+        let empty = || StepRows::complete(KeptRows::new(memory));
+        Arc::new(TransitionRows { old: empty(), new: empty() })
+    }
+
+    pub(crate) fn push(&self, old: Option<Row>, new: Option<Row>) -> Result<(), SqlError> {
+        old.into_iter().try_for_each(|row| self.old.rows.lock().push(row))?;
+        new.into_iter().try_for_each(|row| self.new.rows.lock().push(row))
+    }
+}
+
 /// The writing end of rows that are produced on demand.
 #[derive(Debug)]
 pub(crate) struct StepProducer {

@@ -1,6 +1,6 @@
 //! The statements about functions, procedures, triggers and extensions.
 
-use sqlparser::ast::{DataType, Expr, Ident, ObjectName, Owner};
+use sqlparser::ast::{ConstraintCharacteristics, DataType, Expr, Ident, ObjectName, Owner};
 
 /// One of them.
 #[derive(Clone, Debug)]
@@ -128,6 +128,12 @@ pub struct NewTrigger {
     pub condition: Option<String>,
     pub function: ObjectName,
     pub arguments: Vec<String>,
+    /// `REFERENCING OLD TABLE name`.
+    pub old_table: Option<String>,
+    /// `REFERENCING NEW TABLE name`.
+    pub new_table: Option<String>,
+    /// For CREATE CONSTRAINT TRIGGER: `[FROM table] [deferrability]`.
+    pub constraint: Option<(Option<ObjectName>, Option<ConstraintCharacteristics>)>,
 }
 
 /// What is kept for a setting: with a role, a database or a routine.

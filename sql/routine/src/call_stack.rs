@@ -8,6 +8,7 @@ use sql_bind::Variables;
 use sql_catalog::{RoutineDescriptor, Table};
 use sql_context::memory::ClientMemory;
 use sql_error::{SqlError, code};
+use sql_execute::TransitionRows;
 use sql_parser::Statement;
 
 use crate::body::Body;
@@ -30,6 +31,8 @@ pub(crate) enum Usage {
         table: u32,
         /// They have variables, which shift the indexes of the others.
         hidden_columns: usize,
+        /// The trigger, if it has transition tables, whose names plans depend on.
+        referencing: Option<u32>,
     },
 }
 
@@ -42,6 +45,8 @@ pub struct CallStack<P> {
     pub(crate) altered_tables: Vec<u32>,
     /// Whether one of the running routines computes an index entry.
     pub(crate) computes_index_entry: bool,
+    /// The transition tables of the innermost routine.
+    pub transition: Option<Arc<TransitionRows>>,
     /// The number of writing statements that routines have executed.
     pub(crate) writes: u64,
     /// The number of calls and loop iterations so far.
@@ -67,6 +72,7 @@ impl<P> CallStack<P> {
             tables_in_use: Vec::new(),
             altered_tables: Vec::new(),
             computes_index_entry: false,
+            transition: None,
             writes: 0,
             steps: 0,
             variables: None,
@@ -121,6 +127,7 @@ impl<P> CallStack<P> {
         self.depth = 0;
         self.computes_index_entry = false;
         self.variables = None;
+        self.transition = None;
         self.tables_in_use.clear();
         self.altered_tables.clear();
     }

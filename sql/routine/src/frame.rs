@@ -5,7 +5,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use sql_bind::{HiddenFields, VariableName, Variables};
+use sql_bind::{HiddenFields, TransitionTable, VariableName, Variables};
 use sql_catalog::pg_catalog::Context;
 use sql_context::memory::{ClientMemory, Hold, PIECE_BYTES};
 use sql_error::{SqlError, code};
@@ -25,6 +25,7 @@ pub(crate) struct Frame<'a> {
     slots: Vec<Slot>,
     conflict: NameConflict,
     hidden: Vec<HiddenFields>,
+    pub transition_tables: Vec<TransitionTable>,
 }
 
 /// A [`VariableName`] that borrows from the routine, so that a call does not allocate it.
@@ -76,6 +77,7 @@ impl<'a> Frame<'a> {
             slots: Vec::with_capacity(USUAL_VARIABLES),
             conflict,
             hidden: Vec::new(),
+            transition_tables: Vec::new(),
         }
     }
 
@@ -92,6 +94,7 @@ impl<'a> Frame<'a> {
             types,
             conflict: self.conflict,
             hidden: self.hidden.clone(),
+            transition_tables: self.transition_tables.clone(),
         }
     }
 

@@ -164,6 +164,7 @@ fn invoke<H: Host>(host: &mut H, invocation: Invocation) -> BoxFuture<'_, Result
                     Usage::Trigger {
                         table: call.table.id,
                         hidden_columns: call.hidden.as_ref().map_or(0, |fields| fields.len()),
+                        referencing: call.transition.as_ref().map(|_| call.table.triggers[call.place].id),
                     },
                 )
             }
@@ -175,7 +176,10 @@ fn invoke<H: Host>(host: &mut H, invocation: Invocation) -> BoxFuture<'_, Result
         host.call_stack().push()?;
         let was_for_index = host.call_stack().computes_index_entry;
         host.call_stack().computes_index_entry |= usage == Usage::Index;
+        let transition = if let Invocation::Trigger(call) = &invocation { call.transition.clone() } else { None };
+        let outer_transition = std::mem::replace(&mut host.call_stack().transition, transition);
         let values = run_body(host, &routine, &body, invocation).await;
+        host.call_stack().transition = outer_transition;
         host.call_stack().computes_index_entry = was_for_index;
         host.call_stack().pop();
         values

@@ -8,8 +8,8 @@ mod rows;
 pub(crate) use checks::check_shadowing;
 
 use futures::future::BoxFuture;
-use sql_bind::name_parts;
-use sql_bind::tree::RoutineCall;
+use sql_bind::tree::{RoutineCall, StepSource};
+use sql_bind::{TransitionTable, name_parts};
 use sql_catalog::{RoutineDescriptor, RoutineType, RoutineVolatility};
 use sql_error::stack::level_async;
 use sql_error::{SqlError, code};
@@ -121,6 +121,10 @@ pub(crate) async fn run_trigger<H: Host>(
     ];
 
     let mut interpreter = Interpreter::new(host, invoke, body, Some(routine), result)?;
+    for (name, source) in [(&trigger.old_table, StepSource::OldRows), (&trigger.new_table, StepSource::NewRows)] {
+        let declare = |name| TransitionTable { name, source, fields: row.fields.clone().unwrap_or_default() };
+        interpreter.frame.transition_tables.extend(name.clone().map(declare));
+    }
     for (name, value) in [("new", call.new), ("old", call.old)] {
         let variable = interpreter.frame.declare(Some(&routine.name), name, row.clone(), value);
         if let Some(fields) = &call.hidden {

@@ -47,11 +47,13 @@ pub(crate) async fn run_dynamic<H: Host>(
     host: &mut H,
     text: &str,
     params: Vec<(Datum, Type)>,
+    caller: &Frame<'_>,
     is_volatile: bool,
     fetch: Fetch,
 ) -> Result<StatementResult, SqlError> {
     let _hold = host.state().memory.hold(text.len() * BYTES_PER_SOURCE_BYTE)?;
     let mut frame = Frame::new(NameConflict::UseColumn);
+    frame.transition_tables.clone_from(&caller.transition_tables);
     for (number, (value, ty)) in (1..).zip(params) {
         let variable = frame.add(ty, value);
         frame.number(variable, number);

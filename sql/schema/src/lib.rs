@@ -70,6 +70,7 @@ mod survival;
 mod temporary;
 mod temporary_store;
 mod trigger;
+mod trigger_clauses;
 mod truncate;
 mod type_change;
 mod user_type;

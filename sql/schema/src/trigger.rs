@@ -16,6 +16,7 @@ use sqlparser::ast::{Ident, ObjectName};
 use crate::context::{CommandTag, Ddl, done};
 use crate::definitions::functions;
 use crate::routine::routine_named;
+use crate::trigger_clauses::{check_transition_tables, new_constraint};
 
 pub(crate) async fn create_trigger(ddl: &mut Ddl<'_>, new: &NewTrigger) -> Result<CommandTag, SqlError> {
     let (name, parts) = (normalize(&new.name), name_parts(&new.table)?);
@@ -42,17 +43,15 @@ pub(crate) async fn create_trigger(ddl: &mut Ddl<'_>, new: &NewTrigger) -> Resul
         refuse_new_generated(&ddl.context(), &table, condition)?;
     }
 
+    check_transition_tables(ddl, &table, new)?;
     let function = trigger_function(ddl, &new.function)?;
-    let columns = new
-        .columns
-        .iter()
-        .map(|column| Ok(table.columns[find_column(&table, &normalize(column))?].id))
-        .collect::<Result<_, SqlError>>()?;
+    let columns = updated_columns(&table, &new.columns)?;
+    let constraint = new_constraint(ddl, &table, new).await?;
 
     let mut descriptor = table.descriptor().clone();
     let old = descriptor.triggers.extract_if(.., |trigger| trigger.name == name).next();
     let id = match old {
-        Some(old) if new.or_replace => old.id,
+        Some(old) if new.or_replace && old.constraint.is_none() => old.id,
         Some(_) => return Err(part_exists(true, &name, &table)),
         None => ddl.node.manager.allocate_id().await?,
     };
@@ -72,10 +71,26 @@ pub(crate) async fn create_trigger(ddl: &mut Ddl<'_>, new: &NewTrigger) -> Resul
         function,
         arguments,
         firing,
+        old_table: new.old_table.clone(),
+        new_table: new.new_table.clone(),
+        constraint,
     });
 
     descriptor.triggers.sort_by(|one, other| one.name.cmp(&other.name));
     ddl.put_table(descriptor).await.and(done("CREATE TRIGGER"))
+}
+
+/// The IDs of the columns after UPDATE OF.
+fn updated_columns(table: &Table, names: &[Ident]) -> Result<Vec<u32>, SqlError> {
+    let mut ids = Vec::new();
+    for name in names.iter().map(normalize) {
+        let id = table.columns[find_column(table, &name)?].id;
+        if ids.contains(&id) {
+            return Err(SqlError::new(code::DUPLICATE_COLUMN, format!("column \"{name}\" specified more than once")));
+        }
+        ids.push(id);
+    }
+    Ok(ids)
 }
 
 /// The OID of the function that a new trigger names.

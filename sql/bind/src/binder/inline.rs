@@ -68,6 +68,7 @@ impl Binder<'_> {
             types,
             conflict: NameConflict::UseColumn,
             hidden: Vec::new(),
+            transition_tables: Vec::new(),
         };
         statement.as_of.is_none().then(|| Inlinable {
             levels: statement.levels() + largest,

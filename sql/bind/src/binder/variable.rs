@@ -12,8 +12,8 @@ use sqlparser::ast;
 
 use super::expression::field_named;
 use super::query::only_expression;
-use super::{Binder, Result, fail};
-use crate::tree::{Expr, Node, Op, Traits};
+use super::{Binder, Output, Result, fail};
+use crate::tree::{Expr, Node, Op, Rel, StepSource, Traits};
 
 /// The variables that a statement can name.
 #[derive(Clone, Debug)]
@@ -26,6 +26,19 @@ pub struct Variables {
     pub conflict: NameConflict,
     /// The hidden columns of NEW and OLD.
     pub hidden: Vec<HiddenFields>,
+    /// The transition tables of the running trigger.
+    pub transition_tables: Vec<TransitionTable>,
+}
+
+/// A table that a trigger declares with REFERENCING.
+#[derive(Clone, Debug)]
+pub struct TransitionTable {
+    /// Its name.
+    pub name: String,
+    /// Whether it has the old or the new rows.
+    pub source: StepSource,
+    /// Its columns.
+    pub fields: Arc<[Field]>,
 }
 
 /// The hidden columns of a trigger's row. Its type lacks them, so each is a variable that is named like a field.
@@ -151,6 +164,19 @@ impl<'a> Binder<'a> {
             }
         };
         fields.iter().try_fold(value, |row, name| field_named(self.with_fields(&row.ty), row, name))
+    }
+
+    pub(crate) fn transition_table(&self, name: &str) -> Option<&'a TransitionTable> {
+        let Known::Parameters(variables) = self.variables else { return None };
+        variables.transition_tables.iter().find(|table| table.name == name)
+    }
+
+    pub(super) fn read_transition_table(&mut self, name: &str) -> Option<(Rel, Vec<Output>)> {
+        let table = self.transition_table(name)?;
+        let (names, ids): (_, Vec<_>) =
+            table.fields.iter().map(|field| (field.name.clone(), self.new_column(field.ty.clone()))).unzip();
+        let columns = self.named_columns(names, &ids);
+        Some((Rel::leaf(Node::Step(table.source, name.to_owned(), ids)), columns))
     }
 
     /// Whether `$1` and its like are variables.

@@ -10,7 +10,7 @@ use sqlparser::ast::{self, SetExpr};
 
 use super::scope::rename;
 use super::{Binder, Output, Query, Result, fail, is_bare, name_parts, normalize, refuse_any};
-use crate::tree::{ColumnId, Cte, JoinKind, Node, Op, Rel, SetKind};
+use crate::tree::{ColumnId, Cte, JoinKind, Node, Op, Rel, SetKind, StepSource};
 
 /// A query that FROM can name.
 pub(super) struct Named {
@@ -94,18 +94,20 @@ impl Binder<'_> {
         self.named.drain(..).filter_map(unread).collect()
     }
 
-    /// Reads the WITH query of this name, if there is one.
+    /// Reads the WITH query or the transition table of this name, if there is one.
     pub(super) fn read_named(&mut self, name: &str) -> Result<Option<(Rel, Vec<Output>)>> {
-        let Some(place) = self.named.iter().rposition(|named| named.name == name) else { return Ok(None) };
+        let Some(place) = self.named.iter().rposition(|named| named.name == name) else {
+            return Ok(self.read_transition_table(name));
+        };
         let (names, ids): (_, Vec<_>) =
             self.named[place].columns.clone().into_iter().map(|(name, ty)| (name, self.new_column(ty))).unzip();
         let mut columns = self.named_columns(names, &ids);
         let node = match &self.named[place].rows {
             Rows::Bound(cte) => Node::Cte(cte.clone(), ids),
-            Rows::Step(place) => Node::Step(*place, name.to_owned(), ids),
+            Rows::Step(place) => Node::Step(StepSource::Query(*place), name.to_owned(), ids),
             &Rows::Unread { place: step, is_returning: true } => {
                 self.named[place].rows = Rows::Step(step);
-                Node::Step(step, name.to_owned(), ids)
+                Node::Step(StepSource::Query(step), name.to_owned(), ids)
             }
             Rows::Unread { .. } => {
                 let message = format!("WITH query \"{name}\" does not have a RETURNING clause");

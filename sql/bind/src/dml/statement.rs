@@ -6,7 +6,7 @@ use sql_types::Field;
 
 use super::bound::{BoundQuery, BoundWrite};
 use super::{change, insert, merge};
-use crate::binder::{Binder, Query, binding_order, normalize};
+use crate::binder::{Binder, Query, binding_order, name_parts, normalize};
 use crate::tree::Traits;
 
 /// A bound statement whose body or WITH clause modifies rows.
@@ -97,6 +97,13 @@ fn bind_item(
 }
 
 fn bind_write(write: &Write, binder: &mut Binder<'_>) -> Result<Box<BoundWrite>, SqlError> {
+    if let [name] = &name_parts(&write.table)?[..]
+        && binder.transition_table(name).is_some()
+    {
+        let message = format!("relation \"{name}\" cannot be the target of a modifying statement");
+        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
+    }
+
     let bound = match &write.command {
         Command::Insert(insert) => insert::bind(write, insert, binder),
         Command::Update(set, rows) => change::bind(write, Some(set), rows, binder),

@@ -41,8 +41,8 @@ pub enum Node {
     Functions(Vec<(ColumnId, Expr)>, Option<ColumnId>),
     /// The rows of a WITH query, under these columns.
     Cte(Arc<Cte>, Vec<ColumnId>),
-    /// The rows of a WITH query that is executed before the statement proper: its place among those, its name, and the columns.
-    Step(usize, String, Vec<ColumnId>),
+    /// Rows that are computed apart from the statement proper, with their name and columns.
+    Step(StepSource, String, Vec<ColumnId>),
     /// The rows of the last round of the recursion that counts its rounds in this column.
     WorkTable(ColumnId, Vec<ColumnId>),
     /// The rows for which all of these hold.
@@ -539,4 +539,15 @@ impl Rel {
         });
         traits
     }
+}
+
+/// Where the rows of a [`Node::Step`] come from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StepSource {
+    /// The WITH query or source query at this position among the statement's steps.
+    Query(usize),
+    /// The OLD TABLE of the running trigger.
+    OldRows,
+    /// Its NEW TABLE.
+    NewRows,
 }

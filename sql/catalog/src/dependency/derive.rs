@@ -103,6 +103,10 @@ impl Collector {
             self.add_own(part, Part::Whole, Auto);
             self.add(part, columns(table.id, &trigger.columns).chain(user_object(trigger.function)), Normal);
             trigger.condition.iter().for_each(|condition| self.query(part, condition));
+            if let Some(constraint) = trigger.constraint {
+                self.add_own(Part::Constraint(constraint.id), part, Internal);
+                self.add(part, constraint.referenced.map(ObjectAddress::whole), Auto);
+            }
         }
 
         self.partition_parts(table);

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::constraint::Deferrability;
 use super::view::ViewDefinition;
 
 /// What a statement does to a table.
@@ -59,6 +60,29 @@ pub struct TriggerDescriptor {
     /// In which sessions it fires.
     #[serde(rename = "firing")]
     pub firing: Firing,
+    /// The name after `REFERENCING OLD TABLE`.
+    #[serde(rename = "old_table", default, skip_serializing_if = "Option::is_none")]
+    pub old_table: Option<String>,
+    /// The name after `REFERENCING NEW TABLE`.
+    #[serde(rename = "new_table", default, skip_serializing_if = "Option::is_none")]
+    pub new_table: Option<String>,
+    /// Present for a constraint trigger.
+    #[serde(rename = "constraint", default, skip_serializing_if = "Option::is_none")]
+    pub constraint: Option<ConstraintTrigger>,
+}
+
+/// The constraint that a trigger stands for. It has the trigger's name.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ConstraintTrigger {
+    /// Its OID in `pg_constraint`.
+    #[serde(rename = "id")]
+    pub id: u32,
+    /// Whether the trigger may wait for the commit.
+    #[serde(rename = "deferrability")]
+    pub deferrability: Deferrability,
+    /// The table after FROM. The trigger is dropped with it.
+    #[serde(rename = "referenced")]
+    pub referenced: Option<u32>,
 }
 
 /// In which sessions a trigger fires, by their `session_replication_role`.
@@ -132,6 +156,16 @@ impl Command {
 }
 
 impl TriggerDescriptor {
+    /// Whether it has a REFERENCING clause.
+    pub fn has_transition_tables(&self) -> bool {
+        self.old_table.is_some() || self.new_table.is_some()
+    }
+
+    /// The OID, name and deferrability of its constraint.
+    pub fn as_constraint(&self) -> Option<(u32, &str, Deferrability)> {
+        self.constraint.map(|constraint| (constraint.id, &*self.name, constraint.deferrability))
+    }
+
     /// `BEFORE`, `INSTEAD OF` or `AFTER`.
     pub fn timing(&self) -> &'static str {
         match (self.is_instead, self.is_before) {

@@ -253,8 +253,19 @@ fn trigger(golden: &mut Golden, condition: ViewDefinition) -> TriggerDescriptor 
         function: 3,
         arguments: vec!["x".into()],
         firing: Firing::Always,
+        old_table: None,
+        new_table: None,
+        constraint: None,
     };
     golden.json("TriggerDescriptor, cloned", TriggerDescriptor { parent: Some(8), ..trigger.clone() });
+    let constraint = ConstraintTrigger { id: 7, deferrability: Deferrability::InitiallyDeferred, referenced: Some(8) };
+    let with_clauses = TriggerDescriptor {
+        old_table: Some("before".into()),
+        new_table: Some("after".into()),
+        constraint: Some(golden.json("ConstraintTrigger", constraint)),
+        ..trigger.clone()
+    };
+    golden.json("TriggerDescriptor, transition tables and constraint", with_clauses);
     golden.json("TriggerDescriptor", trigger)
 }
 

@@ -134,10 +134,20 @@ async fn process(running: &Running, event: Event, pending: &mut Pending) -> Resu
             Box::pin(act(running, removal, &[&key], pending)).await?;
             if pending.finish_actions(1) { Ok(()) } else { recheck(running, pending.take_failed(), None).await }
         }
-        Event::RowTrigger(call) => fire(running, call).await.map(drop),
-        Event::StatementTriggers(command, calls) => {
-            if pending.dequeue_statement_triggers(command) {
+        Event::RowTrigger(call) if running.deferred.defers(&call) => {
+            if running.view.users.is_restricted {
+                return Err(restricted_deferral());
+            }
+            running.deferred.add_trigger(call, &running.memory)
+        }
+        Event::RowTrigger(call) => {
+            pending.close_round(&call);
+            fire(running, call).await.map(drop)
+        }
+        Event::StatementTriggers(round, calls) => {
+            if pending.dequeue_statement_triggers(round) {
                 for call in calls {
+                    pending.close_round(&call);
                     fire(running, call).await?;
                 }
             }
@@ -223,6 +233,23 @@ async fn defer(running: &Running, checks: Checks) -> Result<(), SqlError> {
     for (subject, events) in checks {
         if Box::pin(first_violation(running, subject, &keys_of(&events))).await?.is_some() {
             return Err(restricted_deferral());
+        }
+    }
+    Ok(())
+}
+
+/// Fires deferred triggers in the order of their events, including those that they queue themselves: all of them before
+/// the commit, otherwise those that are no longer deferred.
+///
+/// # Errors
+/// Those of their functions.
+pub async fn fire_deferred(running: &Running, is_commit: bool) -> Result<(), SqlError> {
+    let mut position = 0;
+    while let Some(call) = running.deferred.next_trigger(&mut position, is_commit) {
+        // The event of a dropped trigger is discarded. A table that is not known yet was created by an earlier trigger.
+        let id = call.table.triggers[call.place].id;
+        if running.catalog.table(call.table.id).is_none_or(|table| table.triggers.iter().any(|own| own.id == id)) {
+            fire(running, call).await?;
         }
     }
     Ok(())

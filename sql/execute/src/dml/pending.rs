@@ -18,7 +18,7 @@ use txn::LockStrength;
 use super::parent_key::ParentKey;
 use crate::deferred::{Check, Checks, EventOrder, KeyedEvents, Subject};
 use crate::routines::TriggerCall;
-use crate::step_rows::StepProducer;
+use crate::step_rows::{StepProducer, TransitionRows};
 
 /// What a key takes in a set besides its bytes.
 const KEY_OVERHEAD_BYTES: usize = 64;
@@ -48,7 +48,10 @@ struct Queue {
     failed: Checks,
     /// The commands whose BEFORE STATEMENT triggers have fired, each with the number of its queued
     /// [`Event::StatementTriggers`].
-    begun: BTreeMap<TableCommand, usize>,
+    begun: BTreeMap<Round, usize>,
+    /// For each command, the number of its current round and the rows captured in it.
+    rounds: BTreeMap<TableCommand, (usize, Option<Arc<TransitionRows>>)>,
+    memory: ClientMemory,
     /// Caches whether an action runs user code.
     runs_user_code: BTreeMap<Removal, bool>,
     /// The keys of the rows that must not be changed a second time.
@@ -65,7 +68,7 @@ pub(super) enum Event {
     Action(Removal, Row),
     RowTrigger(TriggerCall),
     /// Skipped if a cascade has queued the same triggers again meanwhile.
-    StatementTriggers(TableCommand, Vec<TriggerCall>),
+    StatementTriggers(Round, Vec<TriggerCall>),
 }
 
 /// Foreign key events that run no user code.
@@ -89,6 +92,10 @@ pub(super) struct Reference {
 /// A table's OID, and a command on that table.
 type TableCommand = (u32, Command);
 
+/// The changes of a command that share their statement triggers and transition tables. Once a trigger has seen those
+/// tables, a cascade's further changes begin a new round.
+type Round = (TableCommand, usize);
+
 /// A foreign key whose referenced rows were changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Removal {
@@ -109,6 +116,8 @@ impl Pending {
             actions_left: 0,
             failed: Checks::new(),
             begun: BTreeMap::new(),
+            rounds: BTreeMap::new(),
+            memory: memory.clone(),
             runs_user_code: BTreeMap::new(),
             touched: BTreeSet::new(),
             skipped: BTreeMap::new(),
@@ -223,10 +232,25 @@ impl Pending {
 
     /// Returns whether the statement begins this command for the first time.
     pub(super) fn begin(&mut self, command: TableCommand) -> bool {
-        let begun = &mut self.queue.lock().begun;
-        let is_first = !begun.contains_key(&command);
-        begun.entry(command).or_default();
+        let queue = &mut *self.queue.lock();
+        let round = queue.round(command);
+        let is_first = !queue.begun.contains_key(&round);
+        queue.begun.entry(round).or_default();
         is_first
+    }
+
+    /// The transition tables of a command's current round.
+    pub(super) fn transition_rows(&mut self, command: TableCommand) -> Arc<TransitionRows> {
+        let Queue { rounds, memory, .. } = &mut *self.queue.lock();
+        rounds.entry(command).or_default().1.get_or_insert_with(|| TransitionRows::new(memory)).clone()
+    }
+
+    /// Ends the round whose transition tables a trigger is about to see.
+    pub(super) fn close_round(&mut self, call: &TriggerCall) {
+        let Some(seen) = &call.transition else { return };
+        let queue = &mut *self.queue.lock();
+        let (number, rows) = queue.rounds.entry((call.table.id, call.event)).or_default();
+        *number += usize::from(rows.take_if(|current| Arc::ptr_eq(current, seen)).is_some());
     }
 
     pub(super) fn fire_after_statement(
@@ -235,16 +259,17 @@ impl Pending {
         calls: Vec<TriggerCall>,
     ) -> Result<(), SqlError> {
         let queue = &mut *self.queue.lock();
-        *queue.begun.entry(command).or_default() += 1;
+        let round = queue.round(command);
+        *queue.begun.entry(round).or_default() += 1;
 
         let bytes = size_of_val(&calls[..]);
-        queue.push(Event::StatementTriggers(command, calls), bytes)
+        queue.push(Event::StatementTriggers(round, calls), bytes)
     }
 
-    /// Notes that an [`Event::StatementTriggers`] is due. Returns whether it is the last one queued for its command.
-    pub(super) fn dequeue_statement_triggers(&mut self, command: TableCommand) -> bool {
+    /// Notes that an [`Event::StatementTriggers`] is due. Returns whether it is the last one queued for its round.
+    pub(super) fn dequeue_statement_triggers(&mut self, round: Round) -> bool {
         let queue = &mut *self.queue.lock();
-        let queued = queue.begun.entry(command).or_default();
+        let queued = queue.begun.entry(round).or_default();
         *queued -= 1;
         *queued == 0
     }
@@ -280,6 +305,10 @@ impl Pending {
 }
 
 impl Queue {
+    fn round(&self, command: TableCommand) -> Round {
+        (command, self.rounds.get(&command).map_or(0, |(number, _)| *number))
+    }
+
     fn push(&mut self, event: Event, heap_bytes: usize) -> Result<(), SqlError> {
         self.held.grow(size_of::<Event>() + heap_bytes)?;
         self.events.push(event);

@@ -94,7 +94,7 @@ impl Triggers {
     pub(super) async fn end(&self, running: &Running, pending: &mut Pending) -> Result<(), SqlError> {
         let mut calls = Vec::new();
         for trigger in self.of_kind(false, false) {
-            calls.extend(self.call(running, trigger, None, None).await?);
+            calls.extend(self.call(running, trigger, None, None).await?.map(|call| with_transition(call, pending)));
         }
         if calls.is_empty() { Ok(()) } else { pending.fire_after_statement((self.table.id, self.event), calls) }
     }
@@ -128,6 +128,29 @@ impl Triggers {
         Ok(true)
     }
 
+    /// Whether one of them has a transition table.
+    pub(super) fn captures(&self) -> bool {
+        self.firing.iter().any(|(place, _)| self.table.triggers[*place].has_transition_tables())
+    }
+
+    /// Adds a changed row to the transition tables that they declare.
+    pub(super) fn capture(
+        &self,
+        old: Option<&[Datum]>,
+        new: Option<&[Datum]>,
+        pending: &mut Pending,
+    ) -> Result<(), SqlError> {
+        if !self.captures() {
+            return Ok(());
+        }
+
+        let triggers = || self.firing.iter().map(|(place, _)| &self.table.triggers[*place]);
+        let visible = |row: &[Datum]| values_at(row, &self.table.visible_positions);
+        let old = old.filter(|_| triggers().any(|trigger| trigger.old_table.is_some()));
+        let new = new.filter(|_| triggers().any(|trigger| trigger.new_table.is_some()));
+        pending.transition_rows((self.table.id, self.event)).push(old.map(visible), new.map(visible))
+    }
+
     /// Leaves those AFTER a row to the end of the statement.
     pub(super) async fn after_row(
         &self,
@@ -137,11 +160,15 @@ impl Triggers {
         new: Option<&[Datum]>,
         pending: &mut Pending,
     ) -> Result<(), SqlError> {
+        if turn == Turn::BeforeForeignKeys {
+            self.capture(old, new, pending)?;
+        }
         for trigger in self.of_kind(false, true) {
             let is_early = self.table.triggers[trigger.0].name.as_str() < FOREIGN_KEY_TRIGGER_PREFIX;
             if is_early == (turn == Turn::BeforeForeignKeys)
                 && let Some(call) = self.call(running, trigger, old, new).await?
             {
+                let call = with_transition(call, pending);
                 pending.fire_later(call)?;
             }
         }
@@ -179,6 +206,7 @@ impl Triggers {
             hidden: self.hidden.clone(),
             old: record(old)?,
             new: record(new)?,
+            transition: None,
         }))
     }
 
@@ -190,6 +218,12 @@ impl Triggers {
         });
         Datum::record_with_hidden(fields, values_at(row, &self.table.visible_positions), hidden)
     }
+}
+
+/// Gives the call of an AFTER trigger its transition tables, which keep growing until it fires.
+fn with_transition(call: TriggerCall, pending: &mut Pending) -> TriggerCall {
+    let is_declared = call.table.triggers[call.place].has_transition_tables();
+    TriggerCall { transition: is_declared.then(|| pending.transition_rows((call.table.id, call.event))), ..call }
 }
 
 /// Has the session execute a trigger's function, and returns its result.

@@ -116,7 +116,7 @@ impl Grammar<'_, '_> {
             _ if has_scope && !is_temporary => self.unexpected(),
             "view" if !is_unlogged => self.create_view(or_replace, is_temporary),
             "function" | "procedure" if !is_temporary && !is_unlogged => self.create_routine(or_replace).map(routine),
-            "trigger" if !is_temporary && !is_unlogged => self.create_trigger(or_replace).map(routine),
+            "trigger" | "constraint" if !is_temporary && !is_unlogged => self.create_trigger(or_replace).map(routine),
             _ if or_replace => self.absent_object("CREATE "),
             "table" => self.create_table(is_temporary, is_unlogged),
             "sequence" => self.create_sequence(is_temporary),
@@ -181,7 +181,7 @@ impl Grammar<'_, '_> {
 
     /// 0A000 if PostgreSQL has the kind of object that comes next, else 42601.
     pub(super) fn absent_object(&mut self, verb: &str) -> Result<StatementKind> {
-        self.refuse_any(verb, &["recursive view", "constraint trigger", "user mapping"])?;
+        self.refuse_any(verb, &["recursive view", "user mapping"])?;
         while self.choose(["trusted", "procedural"].map(|word| (word, ()))).is_some() {}
         self.refuse_any(verb, &OBJECTS)?;
         self.unexpected()

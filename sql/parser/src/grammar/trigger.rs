@@ -1,6 +1,6 @@
 //! Triggers and policies. Each rule for CREATE, ALTER or DROP begins behind that word.
 
-use sql_error::SqlError;
+use sql_error::{SqlError, code};
 
 use super::{Grammar, Result};
 use crate::{AccessStatement, NamedPart, NewTrigger, ObjectStatement, PolicyClauses, RoutineStatement};
@@ -15,8 +15,13 @@ impl Grammar<'_, '_> {
 
     /// See [`NewTrigger`].
     pub(super) fn create_trigger(&mut self, or_replace: bool) -> Result<RoutineStatement> {
-        self.advance();
+        let is_constraint = self.take("constraint");
+        self.expect("trigger")?;
         let name = self.name()?;
+        if is_constraint && !self.at("after") {
+            return self.unexpected();
+        }
+
         let is_instead = self.take("instead of");
         let is_before = is_instead || self.one_of([("before", true), ("after", false)])?;
         let (mut events, mut columns) = (Vec::new(), Vec::new());
@@ -32,7 +37,14 @@ impl Grammar<'_, '_> {
         }
         self.expect("on")?;
         let table = self.qualified_name()?;
-        self.refuse("referencing", "a transition table")?;
+        let mut constraint = None;
+        if is_constraint {
+            constraint = Some((self.behind("from", Self::qualified_name)?, self.characteristics()?));
+            if !self.at("for each row") {
+                return self.unexpected();
+            }
+        }
+        let [old_table, new_table] = self.behind("referencing", Self::transition_tables)?.unwrap_or_default();
         let level = self.behind("for", |grammar| {
             grammar.take("each");
             grammar.one_of([("row", true), ("statement", false)])
@@ -58,7 +70,28 @@ impl Grammar<'_, '_> {
             condition,
             function,
             arguments,
+            old_table,
+            new_table,
+            constraint,
         }))
+    }
+
+    /// `{OLD | NEW} TABLE [AS] name …`. Returns the old and the new table's name.
+    fn transition_tables(&mut self) -> Result<[Option<String>; 2]> {
+        let mut names = [None, None];
+        loop {
+            let (index, word) = self.one_of([("old", (0, "OLD")), ("new", (1, "NEW"))])?;
+            self.refuse("row", "ROW variable naming in the REFERENCING clause")?;
+            self.expect("table")?;
+            self.take("as");
+            if names[index].replace(self.folded()?).is_some() {
+                let message = format!("{word} TABLE cannot be specified multiple times");
+                return Err(SqlError::new(code::INVALID_OBJECT_DEFINITION, message));
+            }
+            if !matches!(self.peek(), "old" | "new") {
+                return Ok(names);
+            }
+        }
     }
 
     /// See [`PolicyClauses`].

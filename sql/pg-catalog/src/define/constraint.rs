@@ -16,7 +16,7 @@ pub(crate) fn definition(context: &Context, id: u32, style: Style) -> Option<Str
         Some(found) => Some(check(context, found, None, style)),
         None => context.tables().find_map(|table| match table.foreign_keys.iter().find(|key| key.id == id) {
             Some(key) => foreign_key(context, table, &without_implicit_columns(context, key)?),
-            None => of_table(context, table, id, style),
+            None => of_table(context, table, id, style).or_else(|| trigger(table, id)),
         }),
     }
 }
@@ -93,6 +93,11 @@ fn foreign_key(context: &Context, table: &Table, key: &ForeignKeyDescriptor) -> 
         key.deferrability.clause(),
         validity_clause(key.not_valid),
     ))
+}
+
+fn trigger(table: &Table, id: u32) -> Option<String> {
+    let found = table.triggers.iter().filter_map(|trigger| trigger.constraint).find(|own| own.id == id)?;
+    Some(format!("TRIGGER{}", found.deferrability.clause()))
 }
 
 fn validity_clause(not_valid: bool) -> &'static str {

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use sql_catalog::pg_catalog::Context;
-use sql_catalog::{Command, Parameter, ParameterMode, RoutineDescriptor, RoutineVolatility, Table, TriggerDescriptor};
+use sql_catalog::{
+    Command, Deferrability, Parameter, ParameterMode, RoutineDescriptor, RoutineVolatility, Table, TriggerDescriptor,
+};
 use sql_context::names::{is_name_list, quote_identifier};
 use sql_types::identifiers::name_list;
 
@@ -117,15 +119,40 @@ pub(crate) fn trigger_definition(
     let condition = trigger.condition.as_ref().map(|condition| Printer(context).query(condition, table, style));
 
     format!(
-        "CREATE TRIGGER {} {} {} ON {} FOR EACH {} {}{}",
+        "CREATE {}TRIGGER {} {} {} ON {}{} FOR EACH {} {}{}",
+        if trigger.constraint.is_some() { "CONSTRAINT " } else { "" },
         quote_identifier(&trigger.name),
         trigger.timing(),
         events.collect::<Vec<_>>().join(" OR "),
         table_name(context, table, style),
+        trigger_clauses(context, trigger),
         trigger.level(),
         condition.map(|condition| format!("WHEN ({condition}) ")).unwrap_or_default(),
         trigger_action(context, trigger),
     )
+}
+
+/// The clauses between a trigger's table and FOR EACH.
+fn trigger_clauses(context: &Context, trigger: &TriggerDescriptor) -> String {
+    let mut text = String::new();
+    if let Some(constraint) = trigger.constraint {
+        if let Some(referenced) = constraint.referenced.and_then(|id| context.relation(id)) {
+            text += &format!(" FROM {}", context.display_name(&referenced));
+        }
+        text += match constraint.deferrability {
+            Deferrability::NotDeferrable => " NOT DEFERRABLE INITIALLY IMMEDIATE",
+            Deferrability::InitiallyImmediate => " DEFERRABLE INITIALLY IMMEDIATE",
+            Deferrability::InitiallyDeferred => " DEFERRABLE INITIALLY DEFERRED",
+        };
+    }
+
+    if trigger.has_transition_tables() {
+        text += " REFERENCING";
+    }
+    for (word, name) in [("OLD", &trigger.old_table), ("NEW", &trigger.new_table)] {
+        text.extend(name.iter().map(|name| format!(" {word} TABLE AS {}", quote_identifier(name))));
+    }
+    text
 }
 
 /// `EXECUTE FUNCTION …`.

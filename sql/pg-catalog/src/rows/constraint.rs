@@ -63,6 +63,9 @@ pub(super) fn pg_constraint(table: &SystemTable, context: &Context, selection: &
                 }
                 (_, Some(check), _) => ('c', of_ids(&check.expression.own_columns()), check.not_valid),
                 (.., Some(key)) => ('f', of_ids(&key.columns), key.not_valid),
+                _ if user.triggers.iter().any(|own| own.constraint.is_some_and(|own| own.id == id)) => {
+                    ('t', Datum::Null, false)
+                }
                 _ => continue,
             };
             let [across, referenced, own] =

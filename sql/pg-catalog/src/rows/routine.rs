@@ -1,7 +1,7 @@
 //! Routines, triggers and extensions.
 
-use sql_catalog::EXTENSIONS;
 use sql_catalog::pg_catalog::{Context, SystemTable};
+use sql_catalog::{Deferrability, EXTENSIONS};
 use sql_catalog::{Extension, PG_CATALOG_OID, PLPGSQL, Parameter, ParameterMode, RoutineDescriptor, SUPERUSER_OID};
 use sql_context::Row;
 use sql_types::{Datum, PgType};
@@ -101,6 +101,10 @@ pub(super) fn pg_trigger(table: &SystemTable, context: &Context, selection: &Sel
         "tgqual",
         "tgoldtable",
         "tgnewtable",
+        "tgconstraint",
+        "tgconstrrelid",
+        "tgdeferrable",
+        "tginitdeferred",
     ];
     let mut rows = Rows::new(table, names);
     for user in selection.tables(context) {
@@ -123,8 +127,14 @@ pub(super) fn pg_trigger(table: &SystemTable, context: &Context, selection: &Sel
                 optional(
                     trigger.condition.as_ref().map(|condition| Printer(context).query(condition, user, Style::Plain)),
                 ),
-                Datum::Null,
-                Datum::Null,
+                optional(trigger.old_table.as_deref()),
+                optional(trigger.new_table.as_deref()),
+                oid(trigger.constraint.map_or(0, |own| own.id)),
+                oid(trigger.constraint.and_then(|own| own.referenced).unwrap_or(0)),
+                Datum::Bool(trigger.constraint.is_some_and(|own| !own.deferrability.is_immediate())),
+                Datum::Bool(
+                    trigger.constraint.is_some_and(|own| own.deferrability == Deferrability::InitiallyDeferred),
+                ),
             ]);
         }
     }

@@ -1,11 +1,12 @@
 //! The OIDs in descriptors.
 
 use sql_catalog::{
-    Abbreviation, Acl, AclItem, BaseRelation, CheckDescriptor, ColumnDescriptor, Counter, DatabaseDescriptor,
-    DatabaseRegions, DefaultPrivileges, Dependency, Descriptor, DomainDefinition, EnumLabel, ExtensionDescriptor,
-    ForeignKeyDescriptor, IndexDescriptor, Membership, Parameter, PolicyDescriptor, RoleDescriptor, RoutineDescriptor,
-    RoutineType, RowSecurity, SchemaDescriptor, SequenceDescriptor, StatisticsDescriptor, TableDescriptor, TablePart,
-    TriggerDescriptor, TypeDefinition, TypeDescriptor, Updatability, ViewDefinition,
+    Abbreviation, Acl, AclItem, BaseRelation, CheckDescriptor, ColumnDescriptor, ConstraintTrigger, Counter,
+    DatabaseDescriptor, DatabaseRegions, DefaultPrivileges, Dependency, Descriptor, DomainDefinition, EnumLabel,
+    ExtensionDescriptor, ForeignKeyDescriptor, IndexDescriptor, Membership, Parameter, PolicyDescriptor,
+    RoleDescriptor, RoutineDescriptor, RoutineType, RowSecurity, SchemaDescriptor, SequenceDescriptor,
+    StatisticsDescriptor, TableDescriptor, TablePart, TriggerDescriptor, TypeDefinition, TypeDescriptor, Updatability,
+    ViewDefinition,
 };
 
 use super::visit::{IdKind, Ids, VisitIds, Visitor, visit_fields};
@@ -52,9 +53,10 @@ visit_fields! {
     }
     TriggerDescriptor {
         ids: [id: Own, parent: Reference, function: Reference],
-        nested: [condition],
-        plain: [name, is_before, is_instead, is_for_each_row, events, columns, arguments, firing]
+        nested: [condition, constraint],
+        plain: [name, is_before, is_instead, is_for_each_row, events, columns, arguments, firing, old_table, new_table]
     }
+    ConstraintTrigger { ids: [id: Own, referenced: Reference], nested: [], plain: [deferrability] }
     StatisticsDescriptor { ids: [id: Own], nested: [], plain: [name, columns, kinds] }
     RowSecurity { ids: [], nested: [policies], plain: [is_enabled, is_forced] }
     PolicyDescriptor { ids: [id: Own, roles: Role], nested: [using, check], plain: [name, command, is_permissive] }

@@ -68,7 +68,7 @@ impl<'a, H: Host> Interpreter<'a, H> {
         }
         self.is_stale = true;
         let checks = self.host.postponed_checks().mark();
-        let result = Box::pin(statements::run_dynamic(self.host, text, params, is_volatile, fetch)).await;
+        let result = Box::pin(statements::run_dynamic(self.host, text, params, &self.frame, is_volatile, fetch)).await;
 
         self.host.postponed_checks().amend(checks, || {
             let (text, context) = (text.to_owned(), self.error_context());

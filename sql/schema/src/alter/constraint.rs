@@ -159,6 +159,9 @@ pub(super) async fn rename_constraint(
         return Err(exists_already(&new));
     }
     check_constraint_name(table, &new)?;
+    if table.triggers.iter().filter_map(|trigger| trigger.constraint).any(|constraint| constraint.id == id) {
+        return Err(SqlError::unsupported("RENAME CONSTRAINT of a constraint trigger").hint("Use ALTER TRIGGER."));
+    }
 
     let indexes = std::iter::once(&mut descriptor.primary).chain(&mut descriptor.indexes);
     let names = indexes

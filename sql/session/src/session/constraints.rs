@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use sql_bind::name_parts;
+use sql_context::CancelToken;
 use sql_context::names::unaliased_schema;
 use sql_error::{RetryScope, SqlError, code};
 use sql_execute::Running;
-use sql_execute::dml::constraints::check_deferred;
+use sql_execute::dml::constraints::{check_deferred, fire_deferred};
 use sqlparser::ast::ObjectName;
 
 use super::{Outcome, Session, done};
@@ -43,8 +44,25 @@ impl Session {
         handle.pin.cover_tables(&handle.transaction, &used, false).await
     }
 
-    /// Checks the due constraints. An exclusion constraint may call user functions.
+    /// The token that stops [`Session::before_commit`]. Only user code can keep that from ending.
+    pub(super) fn commit_cancel_token(&self) -> CancelToken {
+        let running = self.activity.state.lock().running.clone();
+        running.filter(|_| self.deferred.has_pending_triggers(|_| true)).unwrap_or_default()
+    }
+
+    /// Fires the due triggers, and then checks the due constraints. An exclusion constraint may call user functions.
     async fn check_deferred(&mut self, is_commit: bool) -> Result<(), SqlError> {
+        if self.deferred.has_pending_triggers(|_| true) {
+            // The triggers would run with the privileges of the operation's role.
+            self.settings.refuse_if_restricted("fire deferred trigger")?;
+            self.read_cursors_ahead(|_| true).await?;
+            let running = Running { routines: Some(Arc::default()), ..self.running(Arc::from([])) };
+            running.transaction.set_non_blocking(false);
+            sql_routine::serve(self, running.routines.clone(), &[], Box::pin(fire_deferred(&running, is_commit)))
+                .await?;
+            self.cover_deferred_checks().await?;
+        }
+
         let running = Running { routines: Some(Arc::default()), ..self.running(Arc::from([])) };
         sql_routine::serve(self, running.routines.clone(), &[], Box::pin(check_deferred(&running, is_commit))).await
     }
@@ -61,13 +79,21 @@ impl Session {
         running.transaction.statement();
         self.cover_deferred_checks().await.map_err(of_whole_transaction)?;
 
+        let session_mark = Box::new(self.mark());
+        let advisory_mark = self.advisory_locks.mark();
+        let notices = self.notices.len();
         let mut attempt = 0;
         loop {
             attempt += 1;
             let mark = running.transaction.statement();
             match self.check_deferred(true).await {
                 Err(error) if error.retry == RetryScope::Statement && attempt < CHECK_ATTEMPTS => {
+                    if !self.advisory_locks.undo(advisory_mark).await {
+                        return Err(of_whole_transaction(error));
+                    }
                     running.transaction.rewind(mark)?;
+                    self.notices.truncate(notices);
+                    Box::pin(self.go_back(&session_mark)).await;
                 }
                 Err(error) => return Err(of_whole_transaction(error)),
                 Ok(()) => break,

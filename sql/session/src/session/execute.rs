@@ -171,6 +171,7 @@ impl Session {
         }
         self.rest();
         let Err(error) = committed else { return Ok(()) };
+        self.abandon_routines();
         self.release_advisory_locks().await;
         Err(Box::pin(self.in_words(error)).await)
     }
@@ -340,6 +341,7 @@ impl Session {
         transaction.set_non_blocking(may_push && is_query);
         let ddl = handle.ddl.clone().map(Box::new);
         let (mark, requests) = (transaction.statement(), handle.outbox.count());
+        let deferred = planned.may_change_settings().then(|| Box::new(self.deferred.mark()));
         let limit = RowLimit::of_portal(options, self.open.explicit);
         let mut result = {
             let run = pin!(self.run_limited(&planned, &prepared.statement, params, limit));
@@ -365,6 +367,7 @@ impl Session {
                     return Err(error.retrying(RetryScope::Transaction));
                 };
                 handle.outbox.go_back(requests);
+                deferred.iter().for_each(|mark| self.deferred.restore(mark));
                 self.open.restore_ddl(ddl.map(|ddl| *ddl));
                 transaction.rewind(mark)?;
                 Err(error)

@@ -110,6 +110,8 @@ impl Planned {
             Plan::Modify(_) => true,
             Plan::Utility => match &**statement.kind {
                 StatementKind::Table(_) | StatementKind::Execute(_) => true,
+                // Deferred triggers may fire.
+                StatementKind::SetConstraints { are_deferred, .. } => !are_deferred,
                 StatementKind::Copy(copy) => {
                     !copy.is_output || matches!(copy.source, CopySource::Query(Preparable::Dml(_)))
                 }

@@ -15,7 +15,7 @@ use sql_catalog::Table;
 use sql_context::memory::Hold;
 use sql_error::{SqlError, code};
 use sql_execute::AdvisoryMark;
-use sql_execute::deferred::ConstraintModes;
+use sql_execute::deferred::DeferredMark;
 use sql_schema::DdlState;
 use sqlparser::ast;
 
@@ -41,7 +41,7 @@ pub(super) struct Savepoint {
 pub(super) struct SessionMark {
     settings: SettingsMark,
     read_only: bool,
-    constraint_modes: ConstraintModes,
+    deferred: DeferredMark,
     advisory_locks: AdvisoryMark,
     ddl: Option<DdlState>,
     /// How many requests were in the outbox.
@@ -122,7 +122,7 @@ impl Session {
         SessionMark {
             settings: self.settings.mark(),
             read_only: self.modes().is_read_only,
-            constraint_modes: self.deferred.modes(),
+            deferred: self.deferred.mark(),
             advisory_locks: self.advisory_locks.mark(),
             ddl,
             requests,
@@ -140,7 +140,7 @@ impl Session {
         self.open.restore_ddl(mark.ddl.clone());
         self.settings.go_back(&mark.settings, &mut self.parameter_changes);
         self.force_read_only(mark.read_only);
-        self.deferred.restore(mark.constraint_modes.clone());
+        self.deferred.restore(&mark.deferred);
     }
 
     /// Whether rows may go straight into a table's ranges, where nothing takes them back and every reader finds them: no block of a

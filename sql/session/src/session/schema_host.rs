@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use sql_catalog::{Catalog, FrozenCatalog, Locker, RoutineDescriptor, Table, TableUse};
 use sql_context::{SessionBase, SessionView};
-use sql_error::SqlError;
+use sql_error::{SqlError, code};
 use sql_execute::Running;
 use sql_execute::dml::insert::InsertPlan;
 use sql_execute::dml::modification::Modification;
@@ -67,6 +67,10 @@ impl Host for SchemaHost<'_> {
     }
 
     fn check_not_in_use(&self, table: &Table) -> Result<(), SqlError> {
+        if self.session.deferred.has_pending_triggers(|id| id == table.id) {
+            let message = format!("cannot alter \"{}\" because it has pending trigger events", table.name);
+            return Err(SqlError::new(code::OBJECT_IN_USE, message).hint("Run SET CONSTRAINTS ALL IMMEDIATE first."));
+        }
         self.session.calls.refuse_if_in_use(table)
     }
 

@@ -213,6 +213,7 @@ impl Session {
             is_outermost: !self.calls.is_within(),
             may_load: false,
             steps: Vec::new(),
+            transition: self.calls.transition.clone(),
             routines: None,
             resources: self.shared.resources.clone(),
             memory: self.memory.clone(),
@@ -228,8 +229,10 @@ impl Session {
                 || !self.deferred.is_empty()
                 || !self.advisory_locks.is_empty()
                 || self.may_have_lost_table_locks())
-            && let Err(error) =
-                self.untimed().hold(&Default::default(), contained_async(0, Box::pin(self.before_commit()))).await
+            && let Err(error) = self
+                .untimed()
+                .hold(&self.commit_cancel_token(), contained_async(0, Box::pin(self.before_commit())))
+                .await
         {
             Box::pin(self.roll_back()).await;
             return Err(error);

@@ -140,6 +140,8 @@ pub(super) fn triggers(table: &SystemTable, context: &Context) -> Vec<Row> {
         "action_statement",
         "action_orientation",
         "action_timing",
+        "action_reference_old_table",
+        "action_reference_new_table",
     ];
     let mut rows = Rows::new(table, names);
     let roles = context.roles();
@@ -169,6 +171,8 @@ pub(super) fn triggers(table: &SystemTable, context: &Context) -> Vec<Row> {
                     text(trigger_action(context, trigger)),
                     text(trigger.level()),
                     text(trigger.timing()),
+                    optional(trigger.old_table.as_deref()),
+                    optional(trigger.new_table.as_deref()),
                 ]);
             }
         }
