@@ -39,3 +39,14 @@ pub enum Direction {
     /// To the row that lies so far from the one at hand.
     Relative(i64),
 }
+
+impl Direction {
+    /// `FORWARD count`, which goes backward if the count is negative.
+    pub(crate) fn by(count: i64) -> Direction {
+        match count {
+            0 => Direction::Relative(0),
+            1.. => Direction::Forward(count.unsigned_abs()),
+            _ => Direction::Backward(count.unsigned_abs()),
+        }
+    }
+}

@@ -111,7 +111,13 @@ pub fn parse_view(text: &str) -> Result<Statement, SqlError> {
 pub fn parse_plpgsql(text: &str) -> Result<(Program, Vec<Statement>), SqlError> {
     let read = grammar::read(Arc::from(text), Origin::Client, &mut |_| Ok(()), |grammar| grammar.program());
     let (program, texts) = read.map_err(SqlError::without_position)?;
-    let statements = texts.iter().map(|text| parse_view(text).map_err(SqlError::without_position));
+    let statements = texts.iter().map(|(text, cursor)| {
+        let statement = parse_view(text).map_err(SqlError::without_position);
+        match cursor {
+            Some(options) => statement.map(|statement| statement.into_cursor(options.scrolls)),
+            None => statement,
+        }
+    });
     Ok((program, statements.collect::<Result<_, _>>()?))
 }
 

@@ -5,6 +5,7 @@
 //!
 //! Source: PostgreSQL 15 manual, chapter 43.
 
+use crate::cursor_statement::Direction;
 use crate::routine_statement::TypeSyntax;
 
 /// The place of a statement or an expression in that list.
@@ -52,6 +53,47 @@ pub enum Declaration {
     Variable { ty: TypeSyntax, is_constant: bool, is_not_null: bool, default: Option<Sql> },
     /// `ALIAS FOR name`.
     Alias(String),
+    /// A bound cursor.
+    Cursor(BoundCursor),
+}
+
+/// `[[NO] SCROLL] CURSOR [(name type, …)] FOR query`.
+#[derive(Debug)]
+#[allow(missing_docs, reason = "the syntax shows what the fields stand for")]
+pub struct BoundCursor {
+    pub parameters: Vec<(String, TypeSyntax)>,
+    pub query: CursorQuery,
+}
+
+/// The statement that supplies a cursor's rows.
+#[derive(Debug)]
+pub struct CursorQuery {
+    /// SCROLL or NO SCROLL, if either is written.
+    pub scrolls: Option<bool>,
+    /// The statement.
+    pub source: Source,
+}
+
+/// A statement about a cursor variable.
+#[derive(Debug)]
+pub enum CursorAction {
+    /// `OPEN cursor [[NO] SCROLL] FOR source`.
+    Open(CursorQuery),
+    /// `OPEN cursor [(argument, …)]`, with the arguments in the order of the parameters.
+    OpenBound(Vec<Sql>),
+    /// `FETCH [movement FROM] cursor INTO target, …`, or MOVE if there are no targets.
+    Fetch(Movement, Vec<Target>),
+    /// `CLOSE cursor`.
+    Close,
+}
+
+/// The direction of FETCH or MOVE.
+#[derive(Clone, Copy, Debug)]
+pub enum Movement {
+    /// One without a count.
+    Fixed(Direction),
+    /// The count's expression, and the direction for its value.
+    Counted(Sql, fn(i64) -> Direction),
 }
 
 /// A statement, and the line of the body that it begins in.
@@ -95,6 +137,10 @@ pub enum Action {
     Run { source: Source, into: Vec<Target>, is_strict: bool },
     /// `GET [STACKED] DIAGNOSTICS target = item, …`.
     Diagnostics { is_stacked: bool, items: Vec<(Target, String)> },
+    /// OPEN, FETCH, MOVE or CLOSE.
+    Cursor(Target, CursorAction),
+    /// `{COMMIT | ROLLBACK} [AND [NO] CHAIN]`.
+    EndTransaction { commits: bool, chains: bool },
 }
 
 /// The parts of the name of a variable, or of one of its fields.
@@ -119,8 +165,10 @@ pub enum Iteration {
     Integers { name: String, is_reverse: bool, from: Sql, to: Sql, by: Option<Sql> },
     /// `FOR target, … IN source`.
     Rows(Vec<Target>, Source),
-    /// `FOREACH target, … IN ARRAY array`.
-    Elements(Vec<Target>, Sql),
+    /// `FOR record IN cursor [(argument, …)]`.
+    Cursor { record: Target, cursor: Target, arguments: Vec<Sql> },
+    /// `FOREACH target, … [SLICE dimensions] IN ARRAY array`.
+    Elements(Vec<Target>, usize, Sql),
 }
 
 /// `RAISE [level] [condition | 'format', argument, …] [USING option = value, …]`.
@@ -148,6 +196,7 @@ impl Action {
             Action::Loop { iteration: Iteration::While(_), .. } => "WHILE",
             Action::Loop { iteration: Iteration::Integers { .. }, .. } => "FOR with integer loop variable",
             Action::Loop { iteration: Iteration::Rows(..), .. } => "FOR over SELECT rows",
+            Action::Loop { iteration: Iteration::Cursor { .. }, .. } => "FOR over cursor",
             Action::Loop { .. } => "FOREACH over array",
             Action::Leave { is_exit: true, .. } => "EXIT",
             Action::Leave { .. } => "CONTINUE",
@@ -160,6 +209,12 @@ impl Action {
             Action::Run { source: Source::Execute(..), .. } => "EXECUTE",
             Action::Run { .. } => "SQL statement",
             Action::Diagnostics { .. } => "GET DIAGNOSTICS",
+            Action::Cursor(_, CursorAction::Open(_) | CursorAction::OpenBound(_)) => "OPEN",
+            Action::Cursor(_, CursorAction::Fetch(_, into)) if into.is_empty() => "MOVE",
+            Action::Cursor(_, CursorAction::Fetch(..)) => "FETCH",
+            Action::Cursor(_, CursorAction::Close) => "CLOSE",
+            Action::EndTransaction { commits: true, .. } => "COMMIT",
+            Action::EndTransaction { .. } => "ROLLBACK",
         }
     }
 }

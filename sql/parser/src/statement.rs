@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use sql_context::memory::Hold;
-use sql_error::stack::Deep;
+use sql_error::stack::{Deep, with_room};
 use sqlparser::ast::{self, Expr, Ident, ObjectName};
 
 use crate::annotations::Annotations;
 use crate::copy_statement::CopyStatement;
-use crate::cursor_statement::CursorStatement;
+use crate::cursor_statement::{CursorOptions, CursorStatement};
 use crate::dml::{Body, Command, Dml, Preparable};
 use crate::session_statement::{Execute, Explain, Set, TransactionMode};
 
@@ -271,6 +271,23 @@ impl Statement {
     pub fn inner(&self, statement: Preparable) -> Self {
         let kind = Arc::new(Deep::new(self.levels(), statement.into()));
         Statement { kind, as_of: None, ..self.clone() }
+    }
+
+    /// Turns a query into the DECLARE of a cursor that is named when it is opened. Other statements stay as they are.
+    #[must_use]
+    pub fn into_cursor(self, scrolls: Option<bool>) -> Self {
+        let Some(ast::Statement::Query(query)) = self.ast() else { return self };
+        let declare = CursorStatement::Declare {
+            name: Ident::new(""),
+            options: CursorOptions { scrolls, ..CursorOptions::default() },
+            query: with_room(self.levels(), || query.clone()),
+        };
+        Statement { kind: Arc::new(Deep::new(self.levels(), StatementKind::Cursor(declare))), ..self }
+    }
+
+    /// Whether it is CALL or DO, whose routine may end the transaction.
+    pub fn runs_procedure(&self) -> bool {
+        matches!(&**self.kind, StatementKind::Do { .. } | StatementKind::Sql(ast::Statement::Call(_)))
     }
 
     /// The query of an INSERT or CREATE TABLE AS, if it has `AS OF SYSTEM TIME`. The clause applies only to that query.

@@ -1,7 +1,7 @@
 //! The routines that a session is executing, and its cache of parsed bodies.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use sql_bind::Variables;
@@ -12,6 +12,7 @@ use sql_execute::TransitionRows;
 use sql_parser::Statement;
 
 use crate::body::Body;
+use crate::result::StatementResult;
 
 /// Limit on nested routine calls.
 const DEPTH_MAX: usize = 128;
@@ -39,6 +40,11 @@ pub(crate) enum Usage {
 /// A session's routine state. `P` is the host's plan type.
 pub struct CallStack<P> {
     pub(crate) depth: usize,
+    /// The depth at which a procedure may end the transaction: only CALL and DO lie between it and the client.
+    pub non_atomic_depth: usize,
+    /// The queries and cursors of the FOR loops that may have to outlive their transaction.
+    pub(crate) loop_queries: Vec<Weak<Mutex<StatementResult>>>,
+    pub(crate) loop_cursors: Vec<Weak<str>>,
     /// The tables of the statements that are waiting for a routine.
     pub(crate) tables_in_use: Vec<u32>,
     /// The subset that is being altered.
@@ -69,6 +75,9 @@ impl<P> CallStack<P> {
     fn new(bodies: Arc<Bodies<P>>) -> Self {
         CallStack {
             depth: 0,
+            non_atomic_depth: 0,
+            loop_queries: Vec::new(),
+            loop_cursors: Vec::new(),
             tables_in_use: Vec::new(),
             altered_tables: Vec::new(),
             computes_index_entry: false,
@@ -125,6 +134,7 @@ impl<P> CallStack<P> {
     /// Empties the stack after the outermost statement has failed, possibly by cancellation in the middle of a call.
     pub fn abandon(&mut self) {
         self.depth = 0;
+        self.non_atomic_depth = 0;
         self.computes_index_entry = false;
         self.variables = None;
         self.transition = None;

@@ -29,7 +29,7 @@ pub(crate) struct Frame<'a> {
 }
 
 /// A [`VariableName`] that borrows from the routine, so that a call does not allocate it.
-struct Name<'a> {
+pub(crate) struct Name<'a> {
     label: Option<&'a str>,
     name: Cow<'a, str>,
     variable: usize,
@@ -178,6 +178,11 @@ impl<'a> Frame<'a> {
         self.slots.truncate(variables);
         self.values.truncate(variables);
         self.names.truncate(names);
+    }
+
+    /// Replaces the names that were declared after the first `count`, and returns them.
+    pub fn replace_names(&mut self, count: usize, names: Vec<Name<'a>>) -> Vec<Name<'a>> {
+        self.names.splice(count.., names).collect()
     }
 
     pub fn value(&self, variable: usize) -> &Datum {

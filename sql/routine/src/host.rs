@@ -11,7 +11,7 @@ use sql_context::{SessionBase, User};
 use sql_error::SqlError;
 use sql_execute::postponed::PostponedChecks;
 use sql_execute::{RowStream, SuspendedQuery};
-use sql_parser::Statement;
+use sql_parser::{CursorStatement, Statement};
 use sql_types::Datum;
 use txn::Transaction;
 
@@ -81,6 +81,15 @@ pub trait Host: Send + Sync + 'static {
     /// Computes up to `count` more rows of a query that [`Fetch::Batch`] suspended.
     fn fetch_more(&mut self, query: SuspendedQuery, count: usize) -> BoxFuture<'_, Result<RowStream, SqlError>>;
 
+    /// Executes FETCH, MOVE or CLOSE.
+    fn run_cursor_statement(&mut self, statement: CursorStatement) -> BoxFuture<'_, Result<StatementResult, SqlError>>;
+
+    /// A name that no cursor has.
+    fn new_cursor_name(&mut self) -> Result<String, SqlError>;
+
+    /// Commits or rolls back, and begins the next transaction.
+    fn end_transaction(&mut self, end: TransactionEnd) -> BoxFuture<'_, Result<(), SqlError>>;
+
     /// Records the session state at the start of a block that has exception handlers.
     fn begin_subtransaction(&mut self) -> BoxFuture<'_, Result<(Arc<Transaction>, Self::Mark), SqlError>>;
 
@@ -104,6 +113,18 @@ pub struct HostState<'a> {
     pub transaction: Option<&'a Arc<Transaction>>,
     /// Whether the client has sent BEGIN.
     pub is_in_block: bool,
+    /// Whether a procedure has begun the transaction, and has not read or written in it yet.
+    pub is_transaction_unused: bool,
+}
+
+/// COMMIT or ROLLBACK in a procedure.
+pub struct TransactionEnd {
+    /// COMMIT rather than ROLLBACK.
+    pub commits: bool,
+    /// AND CHAIN.
+    pub chains: bool,
+    /// The cursors of the enclosing FOR loops, which stay open.
+    pub loop_cursors: Vec<Arc<str>>,
 }
 
 /// A reason to run with another role or other settings.

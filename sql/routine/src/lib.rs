@@ -34,7 +34,7 @@ mod values;
 
 pub use body::StatementPlan;
 pub use call_stack::CallStack;
-pub use host::{Host, HostState, Scope};
+pub use host::{Host, HostState, Scope, TransactionEnd};
 pub use invoke::{run_do, serve, serve_alteration};
 pub use result::{Fetch, StatementResult};
 pub use validate::{check_body, check_strings};

@@ -20,7 +20,7 @@ use sql_error::{SqlError, code};
 use sql_execute::postponed::PostponedChecks;
 use sql_execute::routines::{Invocation, LocalCalls};
 use sql_execute::{KeptRows, RowStream, SuspendedQuery};
-use sql_parser::Statement;
+use sql_parser::{CursorStatement, Statement};
 use sql_types::Datum;
 use txn::Transaction;
 
@@ -28,7 +28,7 @@ use crate::body::StatementPlan;
 use crate::call_stack::CallStack;
 use crate::expression::{SimpleExpr, eval_context};
 use crate::frame::Frame;
-use crate::host::{Host, HostState, Scope};
+use crate::host::{Host, HostState, Scope, TransactionEnd};
 use crate::result::{Fetch, StatementResult};
 
 const REFUSAL: &str = "a routine needs its session";
@@ -184,6 +184,7 @@ impl<P: Send + Sync + 'static> Host for LocalHost<P> {
             memory,
             transaction: None,
             is_in_block: false,
+            is_transaction_unused: false,
         }
     }
 
@@ -236,6 +237,18 @@ impl<P: Send + Sync + 'static> Host for LocalHost<P> {
     }
 
     fn fetch_more(&mut self, _: SuspendedQuery, _: usize) -> BoxFuture<'_, Result<RowStream, SqlError>> {
+        Box::pin(async move { refuse() })
+    }
+
+    fn run_cursor_statement(&mut self, _: CursorStatement) -> BoxFuture<'_, Result<StatementResult, SqlError>> {
+        Box::pin(async move { refuse() })
+    }
+
+    fn new_cursor_name(&mut self) -> Result<String, SqlError> {
+        refuse()
+    }
+
+    fn end_transaction(&mut self, _: TransactionEnd) -> BoxFuture<'_, Result<(), SqlError>> {
         Box::pin(async move { refuse() })
     }
 

@@ -2,10 +2,14 @@
 
 mod assignment;
 mod checks;
+mod cursors;
 mod errors;
 mod rows;
+mod transaction;
 
-pub(crate) use checks::check_shadowing;
+pub(crate) use checks::{check_return, check_shadowing};
+
+use std::collections::BTreeMap;
 
 use futures::future::BoxFuture;
 use sql_bind::tree::{RoutineCall, StepSource};
@@ -49,6 +53,10 @@ struct Interpreter<'a, H: Host> {
     returned: KeptRows,
     /// The errors being handled, innermost last.
     handled: Vec<SqlError>,
+    /// The number of enclosing blocks whose handlers would catch an error.
+    subtransactions: usize,
+    /// The bound cursors, by their variables.
+    cursors: BTreeMap<usize, cursors::DeclaredCursor<'a>>,
     /// The current step. While an error propagates, the step that raised it.
     at: Option<&'a Step>,
 }
@@ -176,6 +184,8 @@ impl<'a, H: Host> Interpreter<'a, H> {
             row_count: 0,
             returned,
             handled: Vec::new(),
+            subtransactions: 0,
+            cursors: BTreeMap::new(),
             at: None,
         })
     }
@@ -272,6 +282,7 @@ impl<'a, H: Host> Interpreter<'a, H> {
             Declaration::Variable { ty, is_constant, is_not_null, default } => {
                 (self.declared_type(ty)?, *is_constant, *is_not_null, *default)
             }
+            Declaration::Cursor(cursor) => return self.declare_cursor(label, name, cursor),
             Declaration::Alias(other) => {
                 let known = self.frame.resolve(std::slice::from_ref(other)).ok().map(|(variable, _)| variable);
                 let missing = || SqlError::new(code::UNDEFINED_OBJECT, format!("variable \"{other}\" does not exist"));
@@ -374,6 +385,8 @@ impl<'a, H: Host> Interpreter<'a, H> {
             Action::Raise(raise) => Box::pin(self.raise(raise)).await?,
             Action::Assert { condition, message } => Box::pin(self.assert(*condition, *message)).await?,
             Action::Diagnostics { is_stacked, items } => self.diagnostics(*is_stacked, items)?,
+            Action::Cursor(cursor, action) => Box::pin(self.cursor_action(cursor, action)).await?,
+            Action::EndTransaction { commits, chains } => Box::pin(self.end_transaction(*commits, *chains)).await?,
             Action::Nothing => {}
         }
         Ok(Flow::Next)
@@ -470,6 +483,9 @@ impl<'a, H: Host> Interpreter<'a, H> {
                 outer => break outer,
             }
         };
+        if let rows::LoopState::Cursor(_, cursor) = state {
+            Box::pin(self.end_cursor_loop(cursor)).await?;
+        }
         if !matches!(iteration, Iteration::While(_)) {
             self.frame.set(self.found, Datum::Bool(has_run));
         }

@@ -9,7 +9,7 @@ use sql_execute::{KeptRows, RowStream, SuspendedQuery};
 use sql_types::{Datum, Field, Type};
 
 /// The rows of a statement that a routine needs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fetch {
     /// Only the row count.
     Count,
@@ -21,6 +21,8 @@ pub enum Fetch {
     Batch(usize),
     /// All rows.
     All,
+    /// None for now: they become those of a new cursor with this name and SCROLL option.
+    Cursor(Arc<str>, Option<bool>),
 }
 
 /// The rows and the row count of a statement. The default is the result of a statement that has neither.
@@ -62,7 +64,7 @@ impl StatementResult {
             Fetch::Count => 0,
             Fetch::FirstAndCount => 1,
             Fetch::First(rows) => rows,
-            Fetch::Batch(_) | Fetch::All => usize::MAX,
+            Fetch::Batch(_) | Fetch::All | Fetch::Cursor(..) => usize::MAX,
         };
 
         let mut kept = KeptRows::new(memory);

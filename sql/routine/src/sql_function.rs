@@ -52,7 +52,7 @@ pub(crate) async fn run<H: Host>(
         }
 
         let checks = host.postponed_checks().mark();
-        let result = Box::pin(statements::run_static(host, body, index, &frame, is_volatile, fetch)).await;
+        let result = Box::pin(statements::run_static(host, body, index, &frame, is_volatile, fetch.clone())).await;
         host.postponed_checks().add_context(checks, position);
 
         let mut result = result.map_err(locate)?;

@@ -60,9 +60,15 @@ pub(crate) async fn run_dynamic<H: Host>(
     }
 
     let mut result = StatementResult::default();
-    for statement in parse_statements(text)? {
+    let mut statements = parse_statements(text)?;
+    if let Fetch::Cursor(_, scrolls) = fetch {
+        let not_one = |_| SqlError::new(code::INVALID_CURSOR_DEFINITION, "cannot open multi-query plan as cursor");
+        let [only] = <[Statement; 1]>::try_from(statements).map_err(not_one)?;
+        statements = vec![only.into_cursor(scrolls)];
+    }
+    for statement in statements {
         let plan = host.plan_nested(&statement, &|| frame.variables(), None).await?;
-        result = run_plan(host, &plan, &statement, &frame, is_volatile, fetch).await?;
+        result = run_plan(host, &plan, &statement, &frame, is_volatile, fetch.clone()).await?;
     }
     Ok(result)
 }
@@ -75,7 +81,7 @@ async fn run_plan<H: Host>(
     is_volatile: bool,
     fetch: Fetch,
 ) -> Result<StatementResult, SqlError> {
-    check_nestable(statement)?;
+    check_nestable(statement, host.state().is_transaction_unused)?;
     if host.call_stack().computes_index_entry && !plan.tables.is_empty() {
         return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "a function in an index cannot use tables")
             .hint("Store the function's result in a generated column, and index that."));
@@ -96,7 +102,7 @@ async fn run_plan<H: Host>(
         let has_rows = ty.base.element().unwrap_or(ty.base).is_row();
         params.push(if has_rows { with_current_fields(&host.context(), value, ty.base)? } else { value });
     }
-    let mut result = host.execute_nested(plan, statement, params.into(), is_volatile, fetch).await?;
+    let mut result = host.execute_nested(plan, statement, params.into(), is_volatile, fetch.clone()).await?;
 
     result.fields = result.columns.as_ref().map(|columns| fields_of(&host.context(), columns)).transpose()?;
     result.targets.clone_from(&plan.call_targets);
@@ -107,13 +113,15 @@ async fn run_plan<H: Host>(
 }
 
 /// Rejects the statements that only a client can run.
-fn check_nestable(statement: &Statement) -> Result<(), SqlError> {
-    let controls = statement.begins_transaction() || statement.ends_transaction() || statement.sets_transaction();
+fn check_nestable(statement: &Statement, is_transaction_unused: bool) -> Result<(), SqlError> {
+    let controls = statement.begins_transaction()
+        || statement.ends_transaction()
+        || (statement.sets_transaction() && !is_transaction_unused);
     let feature = match &**statement.kind {
         StatementKind::Sql(ast::Statement::Savepoint { .. } | ast::Statement::ReleaseSavepoint { .. }) => "a savepoint",
         StatementKind::Copy(_) => "COPY",
         StatementKind::Sql(ast::Statement::Discard { .. }) => "DISCARD",
-        StatementKind::Cursor(_) => "a cursor",
+
         _ if controls => "controlling the transaction",
         _ if statement.as_of.is_some() => "AS OF SYSTEM TIME",
         _ => return Ok(()),

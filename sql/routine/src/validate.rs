@@ -22,6 +22,7 @@ use crate::{plpgsql, statements, values};
 pub async fn check_body<H: Host>(host: &mut H, routine: Arc<RoutineDescriptor>) -> Result<(), SqlError> {
     let body = Body::parse(routine.language, &routine.body, host.state().memory)?;
     if let Some(program) = &body.program {
+        plpgsql::check_return(program, &routine)?;
         let warnings = plpgsql::check_shadowing(program, &routine, &host.state().session.settings)?;
         warnings.into_iter().try_for_each(|warning| host.send_notice("WARNING", warning))?;
     }

@@ -23,6 +23,7 @@ mod pipeline;
 mod plan;
 mod planning;
 mod prepared;
+mod procedure;
 mod row_limit;
 mod savepoint;
 mod schema_host;
@@ -135,6 +136,8 @@ pub struct Session {
     prepared: BTreeMap<String, (Arc<Prepared>, Hold)>,
     /// The cursors that have outlived their transactions.
     held_cursors: cursor::Cursors,
+    cursor_counters: cursor::CursorCounters,
+    procedure: procedure::ProcedureState,
     memory: ClientMemory,
     /// `None` in simulation, where all sessions share a thread and computing takes no time.
     limits: Option<Arc<SessionLimits>>,
@@ -188,6 +191,8 @@ impl Session {
             open: Open::default(),
             prepared: BTreeMap::new(),
             held_cursors: BTreeMap::new(),
+            cursor_counters: cursor::CursorCounters::default(),
+            procedure: procedure::ProcedureState::default(),
             settings_hold: memory.nothing(),
             notices_hold: memory.nothing(),
             limits,

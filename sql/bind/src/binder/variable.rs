@@ -7,7 +7,7 @@ use sql_context::Column;
 use sql_error::{SqlError, code};
 use sql_parser::Statement;
 use sql_parser::plpgsql::NameConflict;
-use sql_types::{Field, Type};
+use sql_types::{Field, PgType, Type};
 use sqlparser::ast;
 
 use super::expression::field_named;
@@ -177,6 +177,12 @@ impl<'a> Binder<'a> {
             table.fields.iter().map(|field| (field.name.clone(), self.new_column(field.ty.clone()))).unzip();
         let columns = self.named_columns(names, &ids);
         Some((Rel::leaf(Node::Step(table.source, name.to_owned(), ids)), columns))
+    }
+
+    /// The number of the parameter that holds the refcursor variable of this name, if there is one.
+    pub(crate) fn cursor_variable(&mut self, name: &str) -> Option<usize> {
+        let value = self.or_variable(&[name.to_owned()], Err(SqlError::no_cursor(name))).ok()?;
+        if let (Op::Param(number), PgType::Refcursor) = (&value.op, value.ty.base) { Some(*number) } else { None }
     }
 
     /// Whether `$1` and its like are variables.

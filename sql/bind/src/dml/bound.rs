@@ -111,6 +111,8 @@ pub struct BoundConflictUpdate {
 pub struct CurrentOf {
     /// The cursor's name.
     pub cursor: String,
+    /// If that is a variable of a routine, the parameter that holds the cursor's name.
+    pub variable: Option<usize>,
     /// The number of the statement's own parameters, which precede those of the key.
     pub own_params: usize,
 }

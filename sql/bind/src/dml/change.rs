@@ -90,8 +90,11 @@ pub(super) fn bind(
         rel = rel.join(JoinKind::Inner, others, Vec::new());
     }
     rel = rel.filter(conditions);
-    let current_of =
-        rows.cursor.as_ref().map(|name| CurrentOf { cursor: normalize(name), own_params: binder.params.len() });
+    let current_of = rows.cursor.as_ref().map(|name| CurrentOf {
+        cursor: normalize(name),
+        variable: binder.cursor_variable(&normalize(name)),
+        own_params: binder.params.len(),
+    });
     if let Some(current_of) = &current_of {
         rel = rel.filter(key_equals_params(&written, &key, current_of.own_params, binder));
     }

@@ -235,8 +235,9 @@ fn searches_regions_for_keys(Scan { table, access, .. }: &Scan) -> bool {
 
 /// Adds the key of the cursor's row to the statement's parameters. Returns `None` if that row was deleted.
 fn at_cursor(current_of: &CurrentOf, running: &Running, rules: &Rules) -> Result<Option<Running>, SqlError> {
-    let key =
-        CursorPosition::find(&running.cursors, &current_of.cursor)?.key_in(&rules.table, rules.hierarchy.as_deref())?;
+    let variable = current_of.variable.map(|number| &running.params[number]).filter(|name| !name.is_null());
+    let name = variable.map_or(&*current_of.cursor, |name| name.encoded_text());
+    let key = CursorPosition::find(&running.cursors, name)?.key_in(&rules.table, rules.hierarchy.as_deref())?;
     let own = running.params.iter().take(current_of.own_params).cloned();
     Ok(key.map(|key| Running { params: own.chain(key).collect(), ..running.clone() }))
 }

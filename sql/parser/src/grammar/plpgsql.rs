@@ -1,10 +1,13 @@
 //! PL/pgSQL. The SQL in a body is only cut out here, by the words that end it, and is parsed by itself afterwards.
 
+mod cursor;
+
 use sql_error::stack::too_deep;
 use sql_error::{SqlError, code};
 use sqlparser::tokenizer::Token;
 
 use super::{Grammar, Result};
+use crate::cursor_statement::CursorOptions;
 use crate::lexer::{END, STRING};
 use crate::plpgsql::{
     Action, Block, CASE_OPERAND, Declaration, Iteration, NameConflict, Program, Raise, Source, Sql, Step, Target,
@@ -19,22 +22,24 @@ const RAISE_OPTIONS: [&str; 9] =
 /// What is known while a body is read.
 #[derive(Default)]
 struct Body {
-    /// The SQL that was cut out.
-    texts: Vec<String>,
+    /// The SQL that was cut out. The query of a cursor has that cursor's options.
+    texts: Vec<(String, Option<CursorOptions>)>,
+    /// The declarations in scope, the innermost last.
+    declared: Vec<cursor::Declared>,
     /// The blocks and loops around the statement at hand: their labels, and whether they are loops.
     around: Vec<(Option<String>, bool)>,
 }
 
 impl Body {
     fn add(&mut self, text: String) -> Sql {
-        self.texts.push(text);
+        self.texts.push((text, None));
         self.texts.len() - 1
     }
 }
 
 impl<'g> Grammar<'g, '_> {
     /// A body that is the whole text, and the texts of its SQL.
-    pub fn program(&mut self) -> Result<(Program, Vec<String>)> {
+    pub fn program(&mut self) -> Result<(Program, Vec<(String, Option<CursorOptions>)>)> {
         let choices = [
             ("error", NameConflict::Error),
             ("use_variable", NameConflict::UseVariable),
@@ -82,7 +87,9 @@ impl<'g> Grammar<'g, '_> {
                 if declarations.iter().any(|(earlier, _)| *earlier == name) {
                     return Err(SqlError::syntax(format!("duplicate declaration at or near \"{name}\"")));
                 }
-                declarations.push((name, self.declaration(body)?));
+                let declaration = self.declaration(body)?;
+                body.declare(label.as_ref(), &name, &declaration);
+                declarations.push((name, declaration));
                 self.expect(";")?;
             }
         }
@@ -100,6 +107,7 @@ impl<'g> Grammar<'g, '_> {
             handlers.push((conditions, self.steps(body)?));
         }
         body.around.pop();
+        body.declared.truncate(body.declared.len() - declarations.len());
         self.expect("end")?;
         self.end_label(label.as_ref()).map(|()| Block { label, declarations, steps, handlers })
     }
@@ -113,8 +121,8 @@ impl<'g> Grammar<'g, '_> {
         if self.take("alias for") {
             return self.variable_name().map(Declaration::Alias);
         }
-        if matches!(self.peek(), "cursor" | "scroll" | "refcursor") || self.at("no scroll") {
-            return Err(SqlError::unsupported("a cursor in PL/pgSQL"));
+        if matches!(self.peek(), "cursor" | "scroll") || self.at("no scroll") {
+            return self.bound_cursor(body).map(Declaration::Cursor);
         }
         let (is_constant, ty) = (self.take("constant"), self.type_syntax()?);
         self.refuse("collate", "COLLATE for a variable")?;
@@ -200,8 +208,11 @@ impl<'g> Grammar<'g, '_> {
             _ if label.is_some() => return self.unexpected(),
             "if" | "case" => self.choice(body)?,
             "exit" | "continue" => self.leave(body)?,
-            "open" | "fetch" | "move" | "close" => return Err(SqlError::unsupported("a cursor in PL/pgSQL")),
-            "commit" | "rollback" => return Err(SqlError::unsupported("ending a transaction within a routine")),
+            "open" | "fetch" | "move" | "close" => self.cursor_action(body)?,
+            "commit" | "rollback" => Action::EndTransaction {
+                commits: self.advance() == "commit",
+                chains: !self.take("and no chain") && self.take("and chain"),
+            },
             _ if self.take("null") => Action::Nothing,
             _ if self.take("return next") => Action::ReturnNext(self.optional_value(body)?),
             _ if self.take("return query") => Action::ReturnQuery(self.source_of_rows(body)?),
@@ -253,9 +264,10 @@ impl<'g> Grammar<'g, '_> {
             self.iteration(body)?
         } else if self.take("foreach") {
             let targets = self.list(Self::target)?;
-            self.refuse("slice", "FOREACH … SLICE")?;
+            let slice = self.behind("slice", Self::signed_number)?.map_or(Ok(0), |digits| digits.parse());
+            let slice = slice.map_err(|_| SqlError::syntax("SLICE must be a non-negative integer"))?;
             self.expect("in array")?;
-            Iteration::Elements(targets, self.value(&["loop"], body)?)
+            Iteration::Elements(targets, slice, self.value(&["loop"], body)?)
         } else {
             Iteration::While(self.behind("while", |grammar| grammar.value(&["loop"], body))?)
         };
@@ -271,6 +283,9 @@ impl<'g> Grammar<'g, '_> {
     fn iteration(&mut self, body: &mut Body) -> Result<Iteration> {
         let targets = self.list(Self::target)?;
         self.expect("in")?;
+        if self.at_bound_cursor(body) {
+            return self.cursor_loop(&targets, body);
+        }
         if self.at("execute") {
             return Ok(Iteration::Rows(targets, self.source_of_rows(body)?));
         }

@@ -3,8 +3,8 @@
 use sql_catalog::RoutineDescriptor;
 use sql_context::settings::Settings;
 use sql_error::{SqlError, code};
-use sql_parser::plpgsql::{Action, Block, Iteration, NameConflict, Program, Step};
-use sql_types::{Datum, Type};
+use sql_parser::plpgsql::{Action, Block, Declaration, Iteration, NameConflict, Program, Step};
+use sql_types::{Datum, PgType, Type};
 
 use super::Interpreter;
 use crate::host::Host;
@@ -41,6 +41,33 @@ pub(crate) fn check_shadowing(
     if setting == ERRORS && !search.found.is_empty() { Err(search.found.remove(0)) } else { Ok(search.found) }
 }
 
+/// Rejects a new routine in which every call reaches an invalid RETURN. PostgreSQL rejects such a statement anywhere,
+/// but earlier releases did not, and a routine may never reach it.
+pub(crate) fn check_return(program: &Program, routine: &RoutineDescriptor) -> Result<(), SqlError> {
+    let mut actions = program.block.steps.iter().map(|step| &step.action);
+    let first = actions.find(|action| {
+        matches!(
+            action,
+            Action::Return(_) | Action::Block(_) | Action::Choose { .. } | Action::Loop { .. } | Action::Leave { .. }
+        )
+    });
+    let Some(Action::Return(value)) = first.filter(|_| program.block.handlers.is_empty()) else { return Ok(()) };
+
+    let kind = match routine.result.pg_type() {
+        _ if routine.returns_set => "returning set",
+        _ if routine.parameters.iter().any(|parameter| parameter.mode.is_output()) => "with OUT parameters",
+        PgType::Void => "returning void",
+        _ => return value.map(drop).ok_or_else(|| SqlError::syntax("missing expression at or near \";\"")),
+    };
+    match value {
+        None => Ok(()),
+        Some(_) if routine.is_procedure => Err(SqlError::syntax("RETURN cannot have a parameter in a procedure")),
+        Some(_) => {
+            Err(SqlError::new(code::DATATYPE_MISMATCH, format!("RETURN cannot have a parameter in function {kind}")))
+        }
+    }
+}
+
 /// A search for declarations that hide a variable.
 struct Shadowing<'a> {
     visible: Vec<&'a str>,
@@ -49,10 +76,13 @@ struct Shadowing<'a> {
 
 impl<'a> Shadowing<'a> {
     fn block(&mut self, block: &'a Block) {
-        for (name, _) in &block.declarations {
-            if self.visible.contains(&name.as_str()) {
-                let message = format!("variable \"{name}\" shadows a previously defined variable");
-                self.found.push(SqlError::new(code::DUPLICATE_ALIAS, message));
+        for (name, declaration) in &block.declarations {
+            let parameters = if let Declaration::Cursor(cursor) = declaration { &cursor.parameters[..] } else { &[] };
+            for name in parameters.iter().map(|(name, _)| name).chain([name]) {
+                if self.visible.contains(&name.as_str()) {
+                    let message = format!("variable \"{name}\" shadows a previously defined variable");
+                    self.found.push(SqlError::new(code::DUPLICATE_ALIAS, message));
+                }
             }
             self.visible.push(name);
         }

@@ -23,7 +23,9 @@ impl<'a, H: Host> Interpreter<'a, H> {
 
         let nested = self.is_volatile().then(|| transaction.nest());
         let immediate_checks = self.host.postponed_checks().pause();
+        self.subtransactions += 1;
         let result = self.steps(&block.steps).await;
+        self.subtransactions -= 1;
         drop(immediate_checks);
         let error = match result {
             Ok(flow) => return Ok(flow),

@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use sql_error::{SqlError, code};
 use sql_parser::plpgsql::{Iteration, Source, Sql, Target};
 use sql_types::{Datum, Field, PgType, Type};
 
 use super::Interpreter;
+use super::cursors::OpenCursor;
 use crate::host::Host;
 use crate::result::{Fetch, StatementResult};
 use crate::statements;
@@ -22,7 +24,9 @@ pub(super) enum LoopState<'a> {
     /// The variable, its next value, its last one, and the step.
     Integers(usize, i64, i64, i64),
     /// The fetched rows, in reverse order.
-    Rows(&'a [Target], Arc<[Field]>, StatementResult),
+    Rows(&'a [Target], Arc<[Field]>, Arc<Mutex<StatementResult>>),
+    /// The record variable, and the cursor that fills it.
+    Cursor(&'a Target, OpenCursor),
     /// The array elements in reverse order, and their type.
     Elements(&'a [Target], Vec<Datum>, Type),
 }
@@ -32,7 +36,10 @@ impl<'a, H: Host> Interpreter<'a, H> {
         let is_volatile = self.is_volatile();
         self.is_stale = true;
         let checks = self.host.postponed_checks().mark();
+        let delegates = usize::from(self.body.statements[sql].runs_procedure() && self.may_end_transaction());
+        self.host.call_stack().non_atomic_depth += delegates;
         let result = Box::pin(statements::run_static(self.host, self.body, sql, &self.frame, is_volatile, fetch)).await;
+        self.host.call_stack().non_atomic_depth -= delegates;
         self.host.postponed_checks().add_context(checks, || self.error_context());
         result
     }
@@ -49,7 +56,7 @@ impl<'a, H: Host> Interpreter<'a, H> {
         }
     }
 
-    async fn run_source(&mut self, source: &Source, fetch: Fetch) -> Result<StatementResult, SqlError> {
+    pub(super) async fn run_source(&mut self, source: &Source, fetch: Fetch) -> Result<StatementResult, SqlError> {
         let in_statement = |error: SqlError, text: &str| error.context(format!("SQL statement \"{text}\""));
         let (text, using) = match source {
             Source::Written(sql) => {
@@ -84,21 +91,32 @@ impl<'a, H: Host> Interpreter<'a, H> {
     }
 
     /// The next row of a FOR loop.
-    async fn next_row(&mut self, result: &mut StatementResult) -> Result<Option<Vec<Datum>>, SqlError> {
-        if result.rows.is_empty()
-            && let Some(query) = result.suspended.take()
-        {
+    async fn next_row(&mut self, result: &Mutex<StatementResult>) -> Result<Option<Vec<Datum>>, SqlError> {
+        if result.lock().rows.is_empty() {
             let count = self.batch_rows(LATER_BATCH_ROWS);
-            self.is_stale = true;
-            let checks = self.host.postponed_checks().mark();
-            let rows = self.host.fetch_more(*query, count).await;
-            self.host.postponed_checks().add_context(checks, || self.error_context());
-
-            let columns = result.columns.take().unwrap_or_default();
-            *result = StatementResult::from_rows(columns, rows?, Fetch::All, self.host.state().memory).await?;
-            result.rows.reverse();
+            self.resume_loop_query(result, count).await?;
         }
-        Ok(result.rows.pop())
+        Ok(result.lock().rows.pop())
+    }
+
+    /// Computes up to `count` more rows of a FOR loop's query, if that is suspended.
+    pub(super) async fn resume_loop_query(
+        &mut self,
+        result: &Mutex<StatementResult>,
+        count: usize,
+    ) -> Result<(), SqlError> {
+        let Some(query) = result.lock().suspended.take() else { return Ok(()) };
+        self.is_stale = true;
+        let checks = self.host.postponed_checks().mark();
+        let rows = self.host.fetch_more(*query, count).await;
+        self.host.postponed_checks().add_context(checks, || self.error_context());
+
+        let mut more = StatementResult::from_rows(Arc::default(), rows?, Fetch::All, self.host.state().memory).await?;
+        let mut result = result.lock();
+        more.rows.reverse();
+        more.rows.append(&mut result.rows);
+        *result = more;
+        Ok(())
     }
 
     /// Runs a query, and returns its fields and rows.
@@ -109,7 +127,7 @@ impl<'a, H: Host> Interpreter<'a, H> {
         Ok((result.fields.take().ok_or_else(no_query)?, result))
     }
 
-    fn set_row_count(&mut self, count: u64) {
+    pub(super) fn set_row_count(&mut self, count: u64) {
         self.row_count = count;
         self.frame.set(self.found, Datum::Bool(count > 0));
     }
@@ -195,7 +213,12 @@ impl<'a, H: Host> Interpreter<'a, H> {
     }
 
     /// Assigns a row to a row variable or to a list of variables. Extra values are dropped, and missing ones are NULL.
-    fn assign_row(&mut self, targets: &[Target], mut row: Vec<Datum>, fields: &Arc<[Field]>) -> Result<(), SqlError> {
+    pub(super) fn assign_row(
+        &mut self,
+        targets: &[Target],
+        mut row: Vec<Datum>,
+        fields: &Arc<[Field]>,
+    ) -> Result<(), SqlError> {
         let (places, context) =
             (targets.iter().map(|target| self.place(target)).collect::<Result<Vec<_>, _>>()?, self.host.context());
         let padding = Field { name: String::new(), ty: PgType::Unknown.into() };
@@ -251,9 +274,21 @@ impl<'a, H: Host> Interpreter<'a, H> {
                 if result.rows.is_empty() {
                     self.assign_row(targets, vec![Datum::Null; fields.len()], &fields)?;
                 }
+                let result = Arc::new(Mutex::new(result));
+                let queries = &mut self.host.call_stack().loop_queries;
+                queries.retain(|query| query.strong_count() > 0);
+                queries.push(Arc::downgrade(&result));
                 LoopState::Rows(targets, fields, result)
             }
-            Iteration::Elements(targets, array) => match self.value(*array).await? {
+            Iteration::Cursor { record, cursor, arguments } => {
+                let cursor = Box::pin(self.start_cursor_loop(cursor, arguments)).await?;
+                self.frame.declare(label.map(String::as_str), &record[0], PgType::Record, Datum::Null);
+                LoopState::Cursor(record, cursor)
+            }
+            Iteration::Elements(targets, slice, array) => match self.value(*array).await? {
+                (array @ Datum::Array(_), ty) if *slice > 0 => {
+                    LoopState::Elements(targets, self.slices(targets, &array, *slice)?, ty.base.into())
+                }
                 (Datum::Null, _) => {
                     return Err(SqlError::new(code::NULL_VALUE_NOT_ALLOWED, "FOREACH expression must not be null"));
                 }
@@ -266,6 +301,28 @@ impl<'a, H: Host> Interpreter<'a, H> {
                 }
             },
         })
+    }
+
+    /// The subarrays that have an array's last `slice` dimensions, in reverse order.
+    fn slices(&self, targets: &[Target], value: &Datum, slice: usize) -> Result<Vec<Datum>, SqlError> {
+        let dimensions = value.dimensions();
+        let (Datum::Array(array), Some(outer)) = (value, dimensions.len().checked_sub(slice)) else {
+            let message = format!("slice dimension ({slice}) is out of the valid range 0..{}", dimensions.len());
+            return Err(SqlError::new(code::ARRAY_SUBSCRIPT_ERROR, message));
+        };
+        if targets.len() > 1 || !self.place(&targets[0])?.ty.base.is_array() {
+            let message = "FOREACH ... SLICE loop variable must be of an array type";
+            return Err(SqlError::new(code::DATATYPE_MISMATCH, message));
+        }
+
+        let shape = &dimensions[outer..];
+        let length = shape.iter().map(|dimension| dimension.length as usize).product();
+        array
+            .values
+            .chunks(length)
+            .rev()
+            .map(|values| Datum::shaped_array(array.element, values.to_vec(), shape))
+            .collect()
     }
 
     async fn bound(&mut self, sql: Sql, what: &str) -> Result<i64, SqlError> {
@@ -302,6 +359,7 @@ impl<'a, H: Host> Interpreter<'a, H> {
                 Some(row) => self.assign_row(targets, row, fields)?,
                 None => return Ok(false),
             },
+            LoopState::Cursor(record, cursor) => return Box::pin(self.next_of_cursor(cursor, record)).await,
             LoopState::Elements(targets, elements, ty) => match (elements.pop(), &targets[..]) {
                 (None, _) => return Ok(false),
                 (Some(element), [only]) => self.assign(&self.place(only)?, (element, ty.clone()))?,

@@ -88,7 +88,7 @@ impl Session {
             let mark = running.transaction.statement();
             match self.check_deferred(true).await {
                 Err(error) if error.retry == RetryScope::Statement && attempt < CHECK_ATTEMPTS => {
-                    if !self.advisory_locks.undo(advisory_mark).await {
+                    if self.has_used_cursors(session_mark.cursors) || !self.advisory_locks.undo(advisory_mark).await {
                         return Err(of_whole_transaction(error));
                     }
                     running.transaction.rewind(mark)?;

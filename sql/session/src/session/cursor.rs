@@ -17,7 +17,9 @@
 //!
 //! Source: the PostgreSQL 15 manual on these statements.
 
+mod mark;
 mod portal;
+mod routine;
 mod rows;
 
 use std::collections::BTreeMap;
@@ -30,7 +32,7 @@ use sql_context::memory::Hold;
 use sql_error::stack::contained_async;
 use sql_error::{RetryScope, SqlError, code};
 use sql_execute::dml::foreign_key::changed_along;
-use sql_execute::{CursorPosition, KeptRows, RowStream, Running, executor};
+use sql_execute::{CursorPosition, CursorTargets, KeptRows, RowStream, Running, executor};
 use sql_parser::{CursorOptions, CursorStatement, Direction, Statement, StatementKind};
 use sql_types::Datum;
 use txn::CommitOutcome;
@@ -38,6 +40,7 @@ use txn::CommitOutcome;
 use super::plan::{CursorPlan, Planned};
 use super::row_limit::RowLimit;
 use super::{ExecuteOptions, Outcome, Prepared, RowsTag, Session, done};
+pub(super) use mark::CursorMark;
 use rows::CursorRows;
 
 /// What a cursor takes, beside its text and its rows.
@@ -48,6 +51,15 @@ const STREAMING_MAX: usize = 16;
 
 /// Cursors by name.
 pub(super) type Cursors = BTreeMap<String, Cursor>;
+
+/// A session's counters for its cursors.
+#[derive(Default)]
+pub(super) struct CursorCounters {
+    /// Rises with each [`CursorMark`].
+    clock: u64,
+    /// The number of generated names.
+    unnamed: u64,
+}
 
 /// An open cursor.
 pub(crate) struct Cursor {
@@ -61,8 +73,9 @@ pub(crate) struct Cursor {
     is_failed: bool,
     /// The tables that its query reads, by ID.
     tables: Vec<u32>,
-    /// How many statements its transaction had completed once it was open.
-    opened_after: u64,
+    /// The [`CursorCounters::clock`] when it was opened, and when it was last moved.
+    opened_at: u64,
+    used_at: u64,
     position: Arc<CursorPosition>,
     listing: Listing,
 }
@@ -128,23 +141,23 @@ impl Session {
         if cursor.is_holdable || !options.end_of_implicit { Ok(()) } else { self.require_block("DECLARE CURSOR") }
     }
 
-    /// DECLARE.
+    /// DECLARE or OPEN. With `may_suspend`, a query that calls volatile routines computes only the fetched rows.
     pub(super) async fn declare(
         &mut self,
+        name: &str,
+        may_suspend: bool,
         plan: &CursorPlan,
         planned: &Planned,
         statement: &Statement,
         params: &Arc<[Datum]>,
     ) -> Result<Outcome, SqlError> {
-        let CursorPlan { name, options, query, columns, targets } = plan;
-        if self.cursor(name).is_some() {
-            return Err(SqlError::new(code::DUPLICATE_CURSOR, format!("cursor \"{name}\" already exists")));
-        }
-        let hold = self.memory.hold(CURSOR_BYTES + statement.text.len() + sql_types::row_bytes(params))?;
+        let CursorPlan { options, query, columns, targets, .. } = plan;
+        self.check_cursor_name(name)?;
         let running = Running { cursors: Vec::new(), ..self.running_plan(planned, params) };
         let streaming = self.open.cursors.values().filter(|cursor| cursor.rows.is_streaming()).count();
-        let may_wait = self.open.explicit && streaming < STREAMING_MAX;
-        let streams = may_wait && !planned.is_eager;
+        let may_wait = may_suspend && streaming < STREAMING_MAX;
+        // A query must not read on while its routine executes other statements.
+        let streams = may_wait && !planned.is_eager && !self.calls.is_within();
         let limit = RowLimit::Resumable(0);
         let stream = if may_wait && planned.suspends_after(limit, query).is_some() {
             Ok(self.start_suspended(query, running, &planned.tables, 0).await?)
@@ -172,6 +185,33 @@ impl Session {
         } else if !streams {
             rows.read_ahead().await?;
         }
+        let cursor = self.new_cursor(name, *options, columns.clone(), rows, targets.clone(), statement, params)?;
+        self.open.cursors.insert(name.to_owned(), Cursor { tables: planned.tables.clone(), ..cursor });
+        done("DECLARE CURSOR")
+    }
+
+    fn check_cursor_name(&self, name: &str) -> Result<(), SqlError> {
+        match self.cursor(name) {
+            Some(_) => Err(SqlError::new(code::DUPLICATE_CURSOR, format!("cursor \"{name}\" already exists"))),
+            None => Ok(()),
+        }
+    }
+
+    /// A cursor before its first row, listed in `pg_cursors`.
+    fn new_cursor(
+        &self,
+        name: &str,
+        options: CursorOptions,
+        columns: Arc<[Column]>,
+        rows: CursorRows,
+        targets: CursorTargets,
+        statement: &Statement,
+        params: &[Datum],
+    ) -> Result<Cursor, SqlError> {
+        // A routine that its query has called may have taken the name.
+        self.check_cursor_name(name)?;
+        let hold =
+            self.memory.hold(CURSOR_BYTES + 4 * name.len() + statement.text.len() + sql_types::row_bytes(params))?;
         let listed = OpenCursor {
             text: statement.text.clone(),
             is_holdable: options.is_holdable,
@@ -179,20 +219,23 @@ impl Session {
             is_scrollable: rows.scrolls(),
             created_micros: self.now_micros(),
         };
-        self.activity.state.lock().cursors.insert(name.clone(), listed);
-        let cursor = Cursor {
-            options: *options,
-            columns: columns.clone(),
+        self.activity.state.lock().cursors.insert(name.to_owned(), listed);
+
+        let now = self.cursor_counters.clock;
+        let position = CursorPosition::new(name, Some(targets), &self.memory);
+        position.go_back_to(now);
+        Ok(Cursor {
+            options,
+            columns,
             rows,
             is_failed: false,
-            tables: planned.tables.clone(),
+            tables: Vec::new(),
             is_portal: false,
-            opened_after: self.open.statements + 1,
-            position: CursorPosition::new(name, Some(targets.clone()), &self.memory),
-            listing: Listing { activity: self.activity.clone(), name: name.clone(), _hold: hold },
-        };
-        self.open.cursors.insert(name.clone(), cursor);
-        done("DECLARE CURSOR")
+            opened_at: now,
+            used_at: now,
+            position,
+            listing: Listing { activity: self.activity.clone(), name: name.to_owned(), _hold: hold },
+        })
     }
 
     /// FETCH, MOVE, CLOSE.
@@ -200,7 +243,8 @@ impl Session {
         match statement {
             CursorStatement::Fetch { name, direction, is_move } => {
                 let fetched = self.fetch(&normalize(name), *direction, *is_move).await;
-                fetched.map_err(|error| error.retrying(RetryScope::None))
+                // A routine's caller can be retried if that opens the cursor again.
+                fetched.map_err(|error| if self.calls.is_within() { error } else { error.retrying(RetryScope::None) })
             }
             CursorStatement::Close { name: Some(name) } if self.close_cursor(&normalize(name)) => done("CLOSE CURSOR"),
             CursorStatement::Close { name: Some(name) } => Err(SqlError::no_cursor(&normalize(name))),
@@ -236,6 +280,9 @@ impl Session {
     }
 
     async fn fetch(&mut self, name: &str, direction: Direction, is_move: bool) -> Result<Outcome, SqlError> {
+        if let Some(cursor) = self.open.cursors.get_mut(name).or_else(|| self.held_cursors.get_mut(name)) {
+            cursor.used_at = self.cursor_counters.clock;
+        }
         self.resume_cursor(name, direction).await?;
         let cursor = self.open.cursors.get_mut(name).or_else(|| self.held_cursors.get_mut(name));
         let cursor = cursor.ok_or_else(|| SqlError::no_cursor(name))?;
@@ -260,7 +307,6 @@ impl Session {
 
     /// Before a statement runs, or runs again: keeps what it is going to write from the cursors of its transaction.
     pub(super) async fn shield_cursors(&mut self, planned: &Planned, statement: &Statement) -> Result<(), SqlError> {
-        self.take_cursors_back_to(self.open.statements);
         // EXECUTE comes here again, with the plan of what it executes.
         if !planned.may_change_rows(statement) || matches!(**statement.kind, StatementKind::Execute(_)) {
             return Ok(());
@@ -282,12 +328,6 @@ impl Session {
             }
         }
         Ok(())
-    }
-
-    /// What the statements of the transaction have done from the one of this number on is undone.
-    pub(super) fn take_cursors_back_to(&mut self, statement: u64) {
-        self.open.cursors.retain(|_, cursor| cursor.opened_after <= statement);
-        self.open.cursors.values().for_each(|cursor| cursor.position.go_back_to(statement));
     }
 
     /// Before COMMIT: the cursors that outlive the transaction compute their rows. If one fails, the transaction is rolled back.

@@ -20,7 +20,7 @@ use super::plan::{Plan, Planned};
 use super::row_limit::RowLimit;
 use super::transaction::{Handle, Open};
 use super::utility::explain;
-use super::{ExecuteOptions, Outcome, Prepared, RowsTag, Session, tracking};
+use super::{ExecuteOptions, Outcome, Prepared, RowsTag, Session, procedure, tracking};
 
 /// How often a statement, or an implicit transaction, is tried before its client hears of a conflict.
 const ATTEMPTS: u32 = 64;
@@ -230,6 +230,8 @@ impl Session {
     ) -> Result<Outcome, SqlError> {
         let (mut attempt, notices, audit_mark) = (0, self.notices.len(), self.audit.mark());
         let (mut deadline, advisory_mark) = (self.deadline(options), self.advisory_locks.mark());
+        let cursor_mark = self.mark_cursors();
+        let transactions_ended = self.procedure.ended;
         self.wait_for_turn(prepared, &options.cancel, &mut deadline).await?;
         loop {
             attempt += 1;
@@ -269,7 +271,11 @@ impl Session {
                 Err(error) if let Some(as_of) = &mut self.open.as_of => as_of.retry_further_back(error),
                 Err(error) => error,
             };
+            if self.procedure.ended != transactions_ended {
+                return Err(procedure::without_retry(error));
+            }
             let again = match error.retry {
+                _ if self.has_used_cursors(cursor_mark) => false,
                 RetryScope::None => false,
                 RetryScope::Statement => true,
                 RetryScope::Transaction => first && prepared.statement.can_be_repeated(),
@@ -281,20 +287,26 @@ impl Session {
             tracking::statement_retried(self, &error);
             self.audit.log_rollback(audit_mark);
             self.notices.truncate(notices);
+            self.take_cursors_back_to(cursor_mark);
             self.schema_jobs.iter_mut().for_each(Vec::clear);
             if let Some(settings) = settings {
                 self.settings.go_back(&settings, &mut self.parameter_changes);
             }
             if error.retry == RetryScope::Transaction {
-                let attempts = self.open.attempts + 1;
-                let handle = self.open.handle.take();
-                Box::pin(self.discard(handle)).await;
-                self.open.attempts = attempts;
-                if !self.take_older_snapshot(&error) {
-                    let spread = self.shared.random.range(0, 1 + u64::from(attempt.min(20)));
-                    tokio::time::sleep(Duration::from_millis(spread)).await;
-                }
+                Box::pin(self.restart_transaction(&error, attempt)).await;
             }
+        }
+    }
+
+    /// Discards the transaction of a failed attempt, and pauses before the next.
+    async fn restart_transaction(&mut self, error: &SqlError, attempt: u32) {
+        let attempts = self.open.attempts + 1;
+        let handle = self.open.handle.take();
+        self.discard(handle).await;
+        self.open.attempts = attempts;
+        if !self.take_older_snapshot(error) {
+            let spread = self.shared.random.range(0, 1 + u64::from(attempt.min(20)));
+            tokio::time::sleep(Duration::from_millis(spread)).await;
         }
     }
 
@@ -343,7 +355,9 @@ impl Session {
         let (mark, requests) = (transaction.statement(), handle.outbox.count());
         let deferred = planned.may_change_settings().then(|| Box::new(self.deferred.mark()));
         let limit = RowLimit::of_portal(options, self.open.explicit);
-        let mut result = {
+        let mut result = if is_alone && prepared.statement.runs_procedure() && self.open.as_of.is_none() {
+            Box::pin(procedure::run(self, &planned, &prepared.statement, params, options, deadline)).await
+        } else {
             let run = pin!(self.run_limited(&planned, &prepared.statement, params, limit));
             deadline.hold(&options.cancel, contained_async(planned.levels, run)).await
         };
@@ -437,7 +451,17 @@ impl Session {
             }
             Plan::Empty => Ok(Outcome::Empty),
             Plan::Utility => Box::pin(self.run_utility(statement, params)).await,
-            Plan::Cursor(cursor) => Box::pin(self.declare(cursor, planned, statement, params)).await,
+            Plan::Cursor(cursor) => {
+                Box::pin(self.declare(
+                    &cursor.name,
+                    self.open.explicit && !self.calls.is_within(),
+                    cursor,
+                    planned,
+                    statement,
+                    params,
+                ))
+                .await
+            }
             Plan::Rows(query) if let Some(count) = planned.suspends_after(limit, query) => {
                 let running = self.running_plan(planned, params);
                 let rows = Box::pin(self.start_suspended(query, running, &planned.tables, count)).await?;

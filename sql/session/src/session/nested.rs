@@ -6,12 +6,13 @@ use futures::future::BoxFuture;
 use sql_bind::Variables;
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{Catalog, RoutineDescriptor};
+use sql_context::memory::ClientMemory;
 use sql_error::stack::contained_async;
 use sql_error::{RetryScope, SqlError};
 use sql_execute::postponed::PostponedChecks;
 use sql_execute::{RowStream, SuspendedQuery};
-use sql_parser::Statement;
-use sql_routine::{CallStack, Fetch, Host, HostState, Scope, StatementPlan, StatementResult};
+use sql_parser::{CursorStatement, Statement, StatementKind};
+use sql_routine::{CallStack, Fetch, Host, HostState, Scope, StatementPlan, StatementResult, TransactionEnd};
 use sql_types::Datum;
 use txn::Transaction;
 
@@ -60,6 +61,7 @@ impl Host for Session {
             memory: &self.memory,
             transaction: self.open.handle.as_ref().map(|handle| &handle.transaction),
             is_in_block: self.open.explicit,
+            is_transaction_unused: self.open.is_unused,
         }
     }
 
@@ -181,7 +183,7 @@ impl Host for Session {
                 self.use_planned(planned).await?;
             }
 
-            let nested = NestedStatement { planned, statement, params, fetch };
+            let nested = NestedStatement { planned, statement, params, fetch, is_volatile };
             let call = super::tracking::NestedCall::begin(self, statement, planned);
             let result = if is_volatile { nested.run_volatile(self).await } else { nested.run(self).await };
             if let Some(call) = call {
@@ -190,6 +192,9 @@ impl Host for Session {
             let result = result?;
 
             self.report = None;
+            if statement.sets_transaction() {
+                self.settings.show_modes(self.modes());
+            }
             self.take_asked_settings()?;
             if plan.write_command.is_some() {
                 self.hold_writes().await?;
@@ -202,6 +207,22 @@ impl Host for Session {
         Box::pin(self.resume_query(query, count))
     }
 
+    fn run_cursor_statement(&mut self, statement: CursorStatement) -> BoxFuture<'_, Result<StatementResult, SqlError>> {
+        Box::pin(async move {
+            self.handle().await?.transaction.require_sequential()?;
+            let outcome = self.use_cursor(&statement).await?;
+            result_of(outcome, Fetch::All, &self.memory).await
+        })
+    }
+
+    fn new_cursor_name(&mut self) -> Result<String, SqlError> {
+        Ok(self.generate_cursor_name())
+    }
+
+    fn end_transaction(&mut self, end: TransactionEnd) -> BoxFuture<'_, Result<(), SqlError>> {
+        Box::pin(super::procedure::end_transaction(self, end))
+    }
+
     fn begin_subtransaction(&mut self) -> BoxFuture<'_, Result<(Arc<Transaction>, Subtransaction), SqlError>> {
         Box::pin(async move {
             let transaction = self.handle().await?.transaction.clone();
@@ -210,6 +231,7 @@ impl Host for Session {
                 // Otherwise the block could catch the timeout of an earlier statement's check.
                 self.deferred.postponed.verify().await?;
             }
+            self.open.is_unused = false;
             Ok((transaction, Subtransaction(self.mark())))
         })
     }
@@ -272,6 +294,7 @@ struct NestedStatement<'a> {
     statement: &'a Statement,
     params: Arc<[Datum]>,
     fetch: Fetch,
+    is_volatile: bool,
 }
 
 impl NestedStatement<'_> {
@@ -283,7 +306,14 @@ impl NestedStatement<'_> {
         let is_expression =
             matches!(planned.plan, Plan::Rows(_)) && planned.tables.is_empty() && !planned.calls_routines;
         let is_ddl = planned.tables.is_empty() && planned.resolves_names_late(self.statement);
-        if is_expression || (transaction.isolation() != txn::Isolation::ReadCommitted && !is_ddl) {
+        let is_neutral =
+            (is_expression && !planned.is_eager) || matches!(**self.statement.kind, StatementKind::Set { .. });
+        let is_first = !is_neutral && std::mem::take(&mut session.open.is_unused);
+        let shares_snapshot = transaction.isolation() != txn::Isolation::ReadCommitted && !is_ddl;
+        if is_first && shares_snapshot && !self.statement.runs_procedure() {
+            return Box::pin(self.run_first(session)).await;
+        }
+        if is_expression || shares_snapshot || self.statement.sets_transaction() {
             let _nested = transaction.nest();
             return self.run(session).await;
         }
@@ -291,16 +321,21 @@ impl NestedStatement<'_> {
         let mark = session.mark();
         let advisory_mark = session.advisory_locks.mark();
         let notices = session.notices.len();
+        let transactions_ended = session.procedure.ended;
         let mut attempts = 0;
         loop {
             let nested = transaction.nest_with_snapshot();
             let error = match self.run_at_snapshot(session).await {
+                result if session.procedure.ended != transactions_ended => return result,
                 Err(error) if error.retry == RetryScope::Statement && (is_ddl || nested.can_rewind()) => error,
                 result => return result,
             };
 
             attempts += 1;
-            if attempts == ATTEMPTS_MAX || !Box::pin(session.advisory_locks.undo(advisory_mark)).await {
+            if attempts == ATTEMPTS_MAX
+                || session.has_used_cursors(mark.cursors)
+                || !Box::pin(session.advisory_locks.undo(advisory_mark)).await
+            {
                 return Err(error.retrying(RetryScope::Transaction));
             }
             let is_row_conflict = nested.can_rewind();
@@ -315,6 +350,38 @@ impl NestedStatement<'_> {
             if !is_row_conflict && !adopts_newer_catalog(session)? {
                 return Err(error);
             }
+        }
+    }
+
+    /// Executes the first statement after a procedure's COMMIT or ROLLBACK. The procedure cannot be retried any more,
+    /// but this statement can, because nothing else has used its snapshot.
+    async fn run_first(&self, session: &mut Session) -> Result<StatementResult, SqlError> {
+        let transaction = session.open_handle().transaction.clone();
+        let mark = session.mark();
+        let advisory_mark = session.advisory_locks.mark();
+        let notices = session.notices.len();
+
+        let mut attempts = 0;
+        loop {
+            let statement = transaction.statement();
+            let nested = transaction.nest();
+            let error = match self.run(session).await {
+                Err(error) if error.retry == RetryScope::Statement => error,
+                result => return result,
+            };
+            drop(nested);
+
+            attempts += 1;
+            if attempts == ATTEMPTS_MAX
+                || session.has_used_cursors(mark.cursors)
+                || !session.advisory_locks.undo(advisory_mark).await
+            {
+                return Err(error);
+            }
+            transaction.rewind(statement)?;
+            session.notices.truncate(notices);
+            session.go_back(&mark).await;
+            session.use_tables(&self.planned.tables, &self.planned.row_modes).await?;
         }
     }
 
@@ -333,6 +400,13 @@ impl NestedStatement<'_> {
     }
 
     async fn run(&self, session: &mut Session) -> Result<StatementResult, SqlError> {
+        if let Fetch::Cursor(name, scrolls) = &self.fetch {
+            let open =
+                session.open_cursor((name, *scrolls), self.is_volatile, self.planned, self.statement, &self.params);
+            contained_async(self.planned.levels, Box::pin(open)).await.map_err(SqlError::without_position)?;
+            return Ok(StatementResult::default());
+        }
+
         let limit = match self.fetch {
             Fetch::First(rows) => RowLimit::Final(rows),
             Fetch::Batch(rows) if self.planned.is_eager => RowLimit::Resumable(rows),
@@ -340,12 +414,15 @@ impl NestedStatement<'_> {
         };
 
         let run = Box::pin(session.run_limited(self.planned, self.statement, &self.params, limit));
-        match contained_async(self.planned.levels, run).await.map_err(SqlError::without_position)? {
-            Outcome::Rows { columns, rows, .. } => {
-                StatementResult::from_rows(columns, rows, self.fetch, &session.memory).await
-            }
-            Outcome::Command { tag } => Ok(StatementResult::from_tag(&tag)),
-            _ => Ok(StatementResult::default()),
-        }
+        let outcome = contained_async(self.planned.levels, run).await.map_err(SqlError::without_position)?;
+        result_of(outcome, self.fetch.clone(), &session.memory).await
+    }
+}
+
+async fn result_of(outcome: Outcome, fetch: Fetch, memory: &ClientMemory) -> Result<StatementResult, SqlError> {
+    match outcome {
+        Outcome::Rows { columns, rows, .. } => StatementResult::from_rows(columns, rows, fetch, memory).await,
+        Outcome::Command { tag } => Ok(StatementResult::from_tag(&tag)),
+        _ => Ok(StatementResult::default()),
     }
 }

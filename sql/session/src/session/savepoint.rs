@@ -19,6 +19,7 @@ use sql_execute::deferred::DeferredMark;
 use sql_schema::DdlState;
 use sqlparser::ast;
 
+use super::cursor::CursorMark;
 use super::settings::SettingsMark;
 use super::{ExecuteOptions, Outcome, Session};
 
@@ -30,8 +31,7 @@ pub(super) struct Savepoint {
     name: String,
     writes: txn::Savepoint,
     session: SessionMark,
-    /// How many statements were completed.
-    statements: u64,
+
     /// What the savepoint itself takes.
     _hold: Hold,
 }
@@ -49,6 +49,7 @@ pub(super) struct SessionMark {
     /// How many strong table locks were held.
     table_locks: usize,
     audited: u64,
+    pub cursors: CursorMark,
 }
 
 impl Session {
@@ -63,8 +64,8 @@ impl Session {
         self.deadline(options).hold(&options.cancel, Box::pin(self.handle())).await?;
         let hold = self.memory.hold(SAVEPOINT_BYTES + name.value.len() + self.settings.held_bytes())?;
         let (writes, session) = (self.handle().await?.transaction.savepoint()?, self.mark());
-        let statements = self.open.statements;
-        self.open.savepoints.push(Savepoint { name: normalize(name), writes, session, statements, _hold: hold });
+
+        self.open.savepoints.push(Savepoint { name: normalize(name), writes, session, _hold: hold });
         // From here on the transaction cannot be begun anew behind the client's back.
         self.open.statements += 1;
         super::done("SAVEPOINT")
@@ -98,7 +99,7 @@ impl Session {
         self.require_block("ROLLBACK TO SAVEPOINT")?;
         let at = self.find_savepoint(name)?;
         self.open.savepoints.truncate(at + 1);
-        self.take_cursors_back_to(self.open.savepoints[at].statements);
+        self.take_cursors_back_to(self.open.savepoints[at].session.cursors);
         let (writes, mark) = (self.open.savepoints[at].writes, self.open.savepoints[at].session.clone());
         let handle = self.open.handle.as_mut().ok_or_else(|| SqlError::internal("a savepoint without transaction"))?;
         let held = handle.transaction.roll_back_to(writes)?;
@@ -128,11 +129,13 @@ impl Session {
             requests,
             table_locks: self.open.locked.len(),
             audited: self.audit.mark(),
+            cursors: self.mark_cursors(),
         }
     }
 
     /// Undoes all since a mark but the writes, which are undone already.
     pub(super) async fn go_back(&mut self, mark: &SessionMark) {
+        self.take_cursors_back_to(mark.cursors);
         self.audit.log_rollback(mark.audited);
         self.advisory_locks.roll_back_to(mark.advisory_locks).await;
         let handle = self.open_handle();

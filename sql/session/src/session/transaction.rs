@@ -48,6 +48,8 @@ pub(crate) struct Open {
     pub as_of: Option<AsOf>,
     /// Statements completed in it.
     pub statements: u64,
+    /// A procedure has begun it, and has not read or written in it yet.
+    pub is_unused: bool,
     /// Times it was tried before; raises its priority.
     pub attempts: u32,
     /// Existing tables that are locked, to be altered or by LOCK TABLE.

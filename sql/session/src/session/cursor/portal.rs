@@ -12,8 +12,8 @@ use std::sync::Arc;
 
 use sql_context::activity::OpenCursor;
 use sql_context::{Column, Row};
+use sql_error::SqlError;
 use sql_error::stack::contained_async;
-use sql_error::{SqlError, code};
 use sql_execute::{CursorPosition, CursorTargets, RowStream};
 use sql_parser::{CursorOptions, Direction};
 use sql_types::Datum;
@@ -28,9 +28,7 @@ impl Session {
     /// # Errors
     /// 42P03 if the name is taken; 53200.
     pub fn register_portal(&mut self, name: &str, prepared: &Prepared) -> Result<(), SqlError> {
-        if self.cursor(name).is_some() {
-            return Err(SqlError::new(code::DUPLICATE_CURSOR, format!("cursor \"{name}\" already exists")));
-        }
+        self.check_cursor_name(name)?;
         // The name is stored four times.
         let hold = self.memory.hold(CURSOR_BYTES + 4 * name.len())?;
 
@@ -51,7 +49,8 @@ impl Session {
             is_portal: true,
             is_failed: true,
             tables: Vec::new(),
-            opened_after: self.open.statements,
+            opened_at: self.cursor_counters.clock,
+            used_at: self.cursor_counters.clock,
             position: CursorPosition::new(name, Some(targets), &self.memory),
             listing: Listing { activity: self.activity.clone(), name: name.to_owned(), _hold: hold },
         };
