@@ -21,6 +21,10 @@ pub(crate) struct Splitter {
     /// The statement has more than spaces and comments.
     has_code: bool,
     parentheses: usize,
+    /// The open BEGIN ATOMIC block, and the CASE expressions within it.
+    blocks: usize,
+    /// The last word was BEGIN.
+    is_after_begin: bool,
     context: Context,
 }
 
@@ -42,7 +46,7 @@ impl Splitter {
             if self.is_unfinished() || !is_code {
                 self.statement.push_str(token);
             }
-            if is_code && token == ";" && self.parentheses == 0 {
+            if is_code && token == ";" && self.parentheses == 0 && self.blocks == 0 {
                 complete.extend(std::mem::take(self).finish());
             }
         }
@@ -100,8 +104,19 @@ impl Splitter {
             }
             bytes => length = bytes.iter().take_while(|byte| is_in_name(**byte) || **byte == b'$').count().max(1),
         }
+        self.count_blocks(&text[..length]);
         self.has_code = true;
         length
+    }
+
+    fn count_blocks(&mut self, token: &str) {
+        let is = |word: &str| self.parentheses == 0 && token.eq_ignore_ascii_case(word);
+        if (self.is_after_begin && is("atomic")) || (self.blocks > 0 && is("case")) {
+            self.blocks += 1;
+        } else if is("end") {
+            self.blocks = self.blocks.saturating_sub(1);
+        }
+        self.is_after_begin = is("begin");
     }
 }
 
@@ -125,6 +140,7 @@ mod tests {
             "DO $é$ $$;\n $é$;",
             "SELECT a$b$, $1 -- ;\n;",
             "SELECT /* /* ; */ ;\n */ (1;2);",
+            "CREATE PROCEDURE p() BEGIN ATOMIC SELECT CASE WHEN true THEN 1 END;\nEND;",
             r"\d a;b",
         ];
         let mut splitter = Splitter::default();

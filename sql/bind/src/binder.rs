@@ -2,6 +2,7 @@
 
 mod aggregate;
 mod array;
+mod assigned_value;
 mod builder;
 mod call;
 mod coerce;
@@ -39,6 +40,7 @@ mod routine_type;
 mod scope;
 mod select;
 mod source;
+mod standard_body;
 mod stored;
 mod subquery;
 mod traversal;
@@ -50,6 +52,7 @@ mod window;
 mod with;
 mod written;
 
+pub(crate) use assigned_value::{is_default, row_fields};
 pub use call::is_built_in;
 pub use collation::find_collation;
 pub use names::{find_relation, find_table, name_parts, normalize};
@@ -59,6 +62,7 @@ pub use routine::ProcedureCall;
 pub use routine_type::routine_type;
 pub use scope::{Clause, ColumnInfo};
 pub use source::Source;
+pub use standard_body::expand_body;
 pub use type_name::{find_stored_type, find_type, find_type_named};
 pub use variable::{HiddenFields, TransitionTable, VariableName, Variables};
 pub use volatility::depends_on_session;

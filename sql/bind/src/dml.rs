@@ -34,6 +34,6 @@ pub use insert::copy_condition;
 pub use partition_key::BoundPartitionKey;
 pub use row_exprs::RowExprs;
 pub use rules::{BoundRowCheck, BoundRules};
-pub use statement::{BoundBody, BoundStatement, BoundStep};
+pub use statement::{BoundBody, BoundStatement, BoundStep, resolve_statement};
 pub use target::{related_tables, written_table};
 pub use triggers::BoundTriggers;

@@ -24,6 +24,6 @@ pub mod tree;
 pub use binder::index_functions;
 pub use binder::{
     Binder, Clause, ColumnInfo, HiddenFields, Output, ProcedureCall, Query, Site, Source, TransitionTable,
-    VariableName, Variables, depends_on_session, find_collation, find_relation, find_stored_type, find_table,
-    find_type, find_type_named, is_bare, is_built_in, name_parts, normalize, routine_type,
+    VariableName, Variables, depends_on_session, expand_body, find_collation, find_relation, find_stored_type,
+    find_table, find_type, find_type_named, is_bare, is_built_in, name_parts, normalize, routine_type,
 };

@@ -24,6 +24,7 @@ mod range;
 mod references;
 mod stored;
 mod tree;
+mod write;
 
 pub use constant::Constant;
 pub use field::{FieldOwner, FieldRef};
@@ -38,3 +39,4 @@ pub use range::{FunctionColumn, Join, JoinKind, Range, RangeKind, Sample};
 pub use references::Reference;
 pub use stored::StoredDefinition;
 pub use tree::{Definition, Root, Tree};
+pub use write::{ConflictClause, Insertion, SetClause, WhenClause, Write, WriteAction};

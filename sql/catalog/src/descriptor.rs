@@ -48,7 +48,7 @@ pub use role::{
 };
 pub use routine::{
     ExtensionDescriptor, Language, Parameter, ParameterMode, PlannerHints, RoutineDescriptor, RoutineType,
-    RoutineVolatility,
+    RoutineVolatility, StandardBody,
 };
 pub use sequence::{Counter, SequenceDescriptor};
 pub use statistics::{StatisticsDescriptor, StatisticsKind};

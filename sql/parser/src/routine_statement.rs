@@ -66,6 +66,15 @@ pub enum TypeSyntax {
 pub enum RoutineOption {
     /// `AS 'body'`.
     Body(String),
+    /// `BEGIN ATOMIC statement; … END` or `RETURN value`.
+    StandardBody {
+        /// Whether it is the former.
+        is_atomic: bool,
+        /// The text of each statement, with SELECT in place of RETURN.
+        statements: Vec<String>,
+        /// The positions of the RETURN statements.
+        returns: Vec<usize>,
+    },
     /// `LANGUAGE name`.
     Language(String),
     /// `immutable`, `stable` or `volatile`.

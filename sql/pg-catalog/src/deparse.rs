@@ -24,10 +24,11 @@ mod overloads;
 mod precedence;
 mod query;
 mod scope;
+mod write;
 
-use sql_catalog::TableDescriptor;
-use sql_catalog::definition::{Constant, NodeKind, Root, Tree};
+use sql_catalog::definition::{Body, Constant, NodeKind, Root, Tree};
 use sql_catalog::pg_catalog::Context;
+use sql_catalog::{RoutineDescriptor, TableDescriptor};
 use sql_context::names::quote_identifier;
 use sql_types::PgType;
 
@@ -47,6 +48,23 @@ pub(crate) fn definition(context: &Context, tree: &Tree, owner: Option<&TableDes
             query::query(scope, root, ColumnNames { of_view: &names, are_visible: true })
         }
     })
+}
+
+/// Prints a statement of a routine's standard body.
+pub(crate) fn statement(context: &Context, tree: &Tree, routine: &RoutineDescriptor, is_return: bool) -> String {
+    let Root::Query(root) = tree.root else { return String::new() };
+    let indent = usize::from(routine.standard_body.as_ref().is_some_and(|body| body.is_atomic));
+    let text = print(context, tree, None, Style::Plain, |scope| {
+        let scope = Scope { routine: Some(routine), indent, ..scope };
+        match &scope.tree[root].body {
+            Body::Select(select) if is_return && select.targets.len() == 1 => {
+                let value = format!("RETURN {}", expression::uncast(scope, select.targets[0].value));
+                if indent == 0 { layout::finish(&value, false) } else { value }
+            }
+            _ => query::subquery(scope, root, false),
+        }
+    });
+    text.trim_start().to_owned()
 }
 
 /// Prints an expression as a key of CREATE INDEX. Returns the key and its COLLATE clause, which may be empty.
@@ -90,6 +108,7 @@ fn print(
     }
 
     let names = Namespace::outermost(&tree, owner);
-    let scope = Scope { context, tree: &tree, names: &names, style, indent: 0, print_query: query::subquery };
+    let scope =
+        Scope { context, tree: &tree, names: &names, style, indent: 0, routine: None, print_query: query::subquery };
     layout::finish(&text(scope), style != Style::Source)
 }

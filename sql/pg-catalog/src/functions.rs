@@ -41,6 +41,7 @@ pub fn print(function: PrintFunction, context: &Context, arguments: &[Datum]) ->
             context.catalog.table(id).and_then(|table| partition::constraint(context, table))
         }
         PrintFunction::Function => routine.map(|routine| routine::routine_definition(context, routine)),
+        PrintFunction::FunctionBody => routine.and_then(|routine| routine::standard_body(context, routine)),
         PrintFunction::FunctionResult => match routine {
             Some(routine) => routine::routine_result(context, routine),
             None => function_signature(id)

@@ -3,8 +3,8 @@
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
-use sql_catalog::Language;
 use sql_catalog::pg_catalog::Context;
+use sql_catalog::{Language, RoutineDescriptor};
 use sql_context::Column;
 use sql_context::memory::{ClientMemory, Hold};
 use sql_error::SqlError;
@@ -48,6 +48,15 @@ pub(crate) struct Body<P> {
 }
 
 impl<P> Body<P> {
+    pub fn of(routine: &RoutineDescriptor, memory: &ClientMemory) -> Result<Self, SqlError> {
+        match sql_bind::expand_body(routine) {
+            Some(statements) => {
+                Ok(Body::new(None, statements, memory.hold(routine.body.len() * BYTES_PER_SOURCE_BYTE)?))
+            }
+            None => Body::parse(routine.language, &routine.body, memory),
+        }
+    }
+
     pub fn parse(language: Language, text: &str, memory: &ClientMemory) -> Result<Self, SqlError> {
         let hold = memory.hold(text.len() * BYTES_PER_SOURCE_BYTE)?;
         let (program, statements) = match language {
@@ -55,14 +64,18 @@ impl<P> Body<P> {
             Language::Plpgsql => parse_plpgsql(text).map(|(program, statements)| (Some(program), statements))?,
         };
 
-        Ok(Body {
+        Ok(Body::new(program, statements, hold))
+    }
+
+    fn new(program: Option<Program>, statements: Vec<Statement>, hold: Hold) -> Self {
+        Body {
             program,
             plans: Mutex::new(vec![None; statements.len()]),
             targets: vec![OnceLock::new(); statements.len()],
             bindings: Mutex::default(),
             statements,
             _hold: hold,
-        })
+        }
     }
 
     pub fn evaluator(&self, context: Context, settings_version: u64) -> Evaluator<'_> {

@@ -174,7 +174,7 @@ impl<P> CallStack<P> {
         if bodies.len() >= BODIES_MAX {
             bodies.clear();
         }
-        let body = Arc::new(Body::parse(routine.language, &routine.body, memory)?);
+        let body = Arc::new(Body::of(routine, memory)?);
         bodies.insert(key, (routine.clone(), body.clone()));
         Ok(body)
     }

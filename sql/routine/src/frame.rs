@@ -6,6 +6,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use sql_bind::{HiddenFields, TransitionTable, VariableName, Variables};
+use sql_catalog::definition::StoredDefinition;
 use sql_catalog::pg_catalog::Context;
 use sql_context::memory::{ClientMemory, Hold, PIECE_BYTES};
 use sql_error::{SqlError, code};
@@ -26,6 +27,8 @@ pub(crate) struct Frame<'a> {
     conflict: NameConflict,
     hidden: Vec<HiddenFields>,
     pub transition_tables: Vec<TransitionTable>,
+    /// The stored form of the current statement, in a standard body.
+    pub definition: Option<&'a StoredDefinition>,
 }
 
 /// A [`VariableName`] that borrows from the routine, so that a call does not allocate it.
@@ -78,6 +81,7 @@ impl<'a> Frame<'a> {
             conflict,
             hidden: Vec::new(),
             transition_tables: Vec::new(),
+            definition: None,
         }
     }
 
@@ -95,6 +99,7 @@ impl<'a> Frame<'a> {
             conflict: self.conflict,
             hidden: self.hidden.clone(),
             transition_tables: self.transition_tables.clone(),
+            definition: self.definition.and_then(StoredDefinition::resolved).cloned(),
         }
     }
 

@@ -26,12 +26,13 @@ pub(crate) async fn run<H: Host>(
     args: Vec<Datum>,
 ) -> Result<KeptRows, SqlError> {
     let routine = &call.routine;
-    let frame = input_frame(call, args);
+    let mut frame = input_frame(call, args);
     let is_volatile = routine.volatility == RoutineVolatility::Volatile;
     let returns_rows = call.result.base != PgType::Void;
 
     let mut returned = KeptRows::new(host.state().memory);
     for index in 0..body.statements.len() {
+        frame.definition = routine.resolved_statements().get(index);
         let fetch = match returns_rows && index + 1 == body.statements.len() {
             true if routine.returns_set => Fetch::All,
             true => Fetch::First(1),

@@ -20,7 +20,7 @@ use crate::{plpgsql, statements, values};
 /// # Errors
 /// Syntax and planning errors; 42P13 for a wrong result type.
 pub async fn check_body<H: Host>(host: &mut H, routine: Arc<RoutineDescriptor>) -> Result<(), SqlError> {
-    let body = Body::parse(routine.language, &routine.body, host.state().memory)?;
+    let body = Body::of(&routine, host.state().memory)?;
     if let Some(program) = &body.program {
         plpgsql::check_return(program, &routine)?;
         let warnings = plpgsql::check_shadowing(program, &routine, &host.state().session.settings)?;
@@ -33,9 +33,10 @@ pub async fn check_body<H: Host>(host: &mut H, routine: Arc<RoutineDescriptor>) 
     let context = host.context();
     let call =
         RoutineCall::new(FunctionContext { catalog: &context.catalog, session: &context.session }, routine, None)?;
-    let frame = input_frame(&call, Vec::new());
+    let mut frame = input_frame(&call, Vec::new());
     let mut columns = None;
     for index in 0..body.statements.len() {
+        frame.definition = call.routine.resolved_statements().get(index);
         columns = match statements::plan_static(host, &body, index, &frame).await {
             // The callers may have privileges that the creator lacks.
             Err(error) if error.code == code::INSUFFICIENT_PRIVILEGE => return Ok(()),

@@ -63,6 +63,7 @@ mod sequence;
 mod setting_value;
 mod split;
 mod staging;
+mod standard_body;
 mod state;
 mod statistics;
 mod storage_parameters;

@@ -52,12 +52,14 @@ pub(crate) async fn create_routine(ddl: &mut Ddl<'_>, new: &NewRoutine) -> Resul
         settings: Vec::new(),
         hints: PlannerHints::default(),
         body: String::new(),
+        standard_body: None,
         named_types: Vec::new(),
         comment: None,
     };
 
     apply_options(ddl, &mut routine, &new.options)?;
     check_definition(&context, &routine)?;
+    crate::standard_body::resolve(ddl, &mut routine, &new.options)?;
     for ty in routine.types() {
         crate::user_type::require_usage(&context.catalog, &context.session, &ty.pg_type().into())?;
     }
@@ -98,7 +100,7 @@ fn apply_options(ddl: &Ddl<'_>, routine: &mut RoutineDescriptor, options: &[Rout
             RoutineOption::Setting(change) => change_settings(ddl, &mut routine.settings, change)?,
             _ if is_repeated => return Err(SqlError::syntax("conflicting or redundant options")),
             RoutineOption::Body(body) => ddl.host.check_strings(body).map(|()| routine.body.clone_from(body))?,
-            RoutineOption::Language(_) => {}
+            RoutineOption::Language(_) | RoutineOption::StandardBody { .. } => {}
             RoutineOption::SecurityDefiner(is_definer) => routine.is_security_definer = *is_definer,
             _ if routine.is_procedure => return Err(invalid("invalid attribute in procedure definition")),
             RoutineOption::Volatility("immutable") => routine.volatility = RoutineVolatility::Immutable,
@@ -269,6 +271,8 @@ fn language_of(options: &[RoutineOption]) -> Result<Language, SqlError> {
     let name = options
         .iter()
         .find_map(|option| if let RoutineOption::Language(name) = option { Some(name.to_lowercase()) } else { None });
+    let is_standard = matches!(options.last(), Some(RoutineOption::StandardBody { .. }));
+    let name = name.or_else(|| is_standard.then(|| "sql".to_owned()));
     let language = match &*name.ok_or_else(|| invalid("no language specified"))? {
         "sql" => Language::Sql,
         "plpgsql" => Language::Plpgsql,
@@ -276,7 +280,7 @@ fn language_of(options: &[RoutineOption]) -> Result<Language, SqlError> {
         name => return Err(SqlError::new(code::UNDEFINED_OBJECT, format!("language \"{name}\" does not exist"))),
     };
 
-    if options.iter().any(|option| matches!(option, RoutineOption::Body(_))) {
+    if is_standard || options.iter().any(|option| matches!(option, RoutineOption::Body(_))) {
         Ok(language)
     } else {
         Err(invalid("no function body specified"))

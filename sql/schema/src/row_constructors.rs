@@ -54,6 +54,8 @@ impl Refit<'_> {
                 domain.checks.iter_mut().for_each(|check| refit(&mut check.expression, PgType::Bool));
             }
             Descriptor::Routine(routine) => {
+                let statements = routine.standard_body.iter_mut().flat_map(|body| &mut body.statements);
+                statements.for_each(|stored| refit(stored, PgType::Unknown));
                 for parameter in &mut routine.parameters {
                     let ty = self.before.type_of(parameter.ty).map_or(PgType::Unknown, |ty| ty.base);
                     parameter.default.iter_mut().for_each(|stored| refit(stored, ty));

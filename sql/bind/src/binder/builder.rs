@@ -4,18 +4,21 @@ mod call;
 mod expression;
 mod query;
 mod range;
+mod write;
 
 use std::collections::BTreeMap;
 
 use sql_catalog::definition::{
     ColumnRef, FieldOwner, FieldRef, NodeId, NodeKind, QueryId, Range, RangeId, RangeKind, Tree, WindowId,
 };
+use sql_error::SqlError;
 use sql_functions::FunctionContext;
 use sql_parser::Annotations;
 use sql_types::{Datum, Field, Type};
 use sqlparser::ast;
 
 use super::recording::{Recording, unrecorded};
+use super::variable::VariableName;
 use super::{Output, Result};
 
 /// The state of one definition under construction.
@@ -75,7 +78,26 @@ impl<'a> Builder<'a> {
 
     /// One of the columns of a `*`.
     fn star_column(&mut self, column: &Output) -> Result<NodeId> {
-        self.reference(self.recording.reference(&column.expr), &column.expr.ty)
+        match self.recording.reference(&column.expr) {
+            None if self.recording.variables.is_some() => Err(star_of_parameter()),
+            recorded => self.reference(recorded, &column.expr.ty),
+        }
+    }
+
+    /// An input of a routine, or a field within one, by its qualified name.
+    fn parameter(&mut self, parts: &[String]) -> Result<NodeId> {
+        let variables = self.recording.variables.as_ref().ok_or_else(unrecorded)?;
+        let (input, path) = VariableName::find(&variables.names, parts).ok_or_else(unrecorded)?;
+
+        let mut ty = variables.types[input].clone();
+        let mut node = self.tree.add(NodeKind::Parameter(input), Vec::new(), ty.clone());
+        for name in path {
+            let (stored, field) =
+                self.fields(&ty).into_iter().find(|(_, field)| field.name == *name).ok_or_else(unrecorded)?;
+            ty = field.ty;
+            node = self.tree.add(NodeKind::Field(stored), vec![node], ty.clone());
+        }
+        Ok(node)
     }
 
     fn constant(&mut self, value: &Datum, ty: impl Into<Type>) -> Result<NodeId> {
@@ -101,4 +123,8 @@ impl<'a> Builder<'a> {
         };
         fields.iter().enumerate().map(stored).collect()
     }
+}
+
+fn star_of_parameter() -> SqlError {
+    SqlError::unsupported("parameter.* in an unquoted SQL function body").hint("Write SELECT (parameter).* instead.")
 }

@@ -146,7 +146,7 @@ impl Binder<'_> {
     /// Gives the type text to what has met nothing.
     pub(super) fn resolve_unknown(&mut self, expr: Expr) -> Result<Expr> {
         let ty = match expr.op {
-            Op::Param(number) => self.params.infer(number, PgType::Text),
+            Op::Param(number) if expr.ty.base == PgType::Unknown => self.params.infer(number, PgType::Text),
             _ => expr.ty.base.or_text(),
         };
         self.coerce(expr, ty)

@@ -11,6 +11,7 @@
 
 mod expression;
 mod query;
+mod write;
 
 use sql_catalog::definition::Tree;
 use sql_parser::Annotations;

@@ -13,6 +13,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use sql_catalog::definition::Reference;
 use sql_catalog::{Catalog, ColumnDescriptor, RoutineDescriptor};
 use sql_context::names::{is_temporary_schema, quote_identifier};
 use sql_context::{SessionBase, SessionView};
@@ -51,6 +52,15 @@ impl Reachable {
 
             let database_id = catalog.schema_by_id(routine.schema_id).map_or(0, |schema| schema.database_id);
             let path = search_path(&routine.settings).unwrap_or(path);
+            if let Some(body) = &routine.standard_body {
+                let trees = body.statements.iter().filter_map(|statement| statement.resolved());
+                for reference in trees.flat_map(|tree| tree.references()) {
+                    if let Reference::Routine(callee) = reference {
+                        pending.push((callee, path.clone()));
+                    }
+                }
+                continue;
+            }
             for (qualifier, name) in sql_parser::called_names(&routine.body) {
                 let schemas = qualifier.map_or_else(|| path.clone(), |schema| vec![normalize(&schema)]);
                 let schemas = schemas.iter().filter(|name| !is_temporary_schema(name));

@@ -4,14 +4,14 @@
 
 use sql_catalog::{Language, Privileges, RoutineVolatility};
 use sql_error::stack::{level, with_room};
-use sql_parser::plpgsql::NameConflict;
 use sql_parser::{Statement, parse};
 use sql_types::{Datum, PgType};
 use sqlparser::ast;
 
 use super::query::only_expression;
 use super::scope::Scope;
-use super::variable::{Known, VariableName, Variables};
+use super::standard_body::{expand_body, input_variables};
+use super::variable::{Known, Variables};
 use super::{Binder, Clause};
 use crate::tree::{ColumnId, Expr, Node, Op, Rel, RoutineCall, Traits};
 
@@ -61,15 +61,10 @@ impl Binder<'_> {
             return None;
         }
 
-        let [statement] = <[Statement; 1]>::try_from(parse(&routine.body).ok()?).ok()?;
-        let types = args.iter().map(|arg| arg.ty.clone()).collect();
-        let variables = Variables {
-            names: VariableName::of_inputs(routine),
-            types,
-            conflict: NameConflict::UseColumn,
-            hidden: Vec::new(),
-            transition_tables: Vec::new(),
-        };
+        let statements = expand_body(routine).or_else(|| parse(&routine.body).ok())?;
+        let [statement] = <[Statement; 1]>::try_from(statements).ok()?;
+        let mut variables = input_variables(routine, args.iter().map(|arg| arg.ty.clone()).collect());
+        variables.definition = routine.resolved_statements().first().and_then(|stored| stored.resolved()).cloned();
         statement.as_of.is_none().then(|| Inlinable {
             levels: statement.levels() + largest,
             statement,
@@ -86,7 +81,7 @@ impl Binder<'_> {
         let Inlinable { statement, variables, depth, levels } = self.inlinable(call, args)?;
         let body = only_expression(&statement)?;
 
-        let mut inner = Binder::of_statement(self.context, &statement, &[]);
+        let mut inner = Binder::of_statement(self.context, &statement, &[]).pinned_to(variables.definition.as_ref());
         inner.variables = Known::Arguments(&variables, args, depth);
         inner.columns = std::mem::take(&mut self.columns);
         let bound = with_room(levels, || {
@@ -137,7 +132,7 @@ impl Binder<'_> {
         let Inlinable { statement, variables, depth, levels } = self.inlinable(callee, args)?;
         let Some(ast::Statement::Query(query)) = statement.ast() else { return None };
 
-        let mut inner = Binder::of_statement(self.context, &statement, &[]);
+        let mut inner = Binder::of_statement(self.context, &statement, &[]).pinned_to(variables.definition.as_ref());
         inner.variables = Known::Arguments(&variables, args, depth);
         inner.columns = std::mem::take(&mut self.columns);
         inner.scopes = self.scopes.iter().map(|_| Scope::default()).collect();

@@ -49,8 +49,14 @@ impl Binder<'_> {
         bound
     }
 
+    /// For a whole statement that may be the expansion of a definition.
+    pub(super) fn pinned_to(self, definition: Option<&Definition>) -> Self {
+        let pinned = definition.cloned().map(|definition| Pinned { definition, depth: 0, last_field: None });
+        Binder { pinned, ..self }
+    }
+
     /// The definition and the index that a pin refers to.
-    fn pin(&self, pin: &str) -> Option<(&Tree, usize)> {
+    pub(super) fn pin(&self, pin: &str) -> Option<(&Tree, usize)> {
         Some((&self.pinned.as_ref()?.definition, pin_index(pin)?))
     }
 
@@ -77,6 +83,9 @@ impl Binder<'_> {
                 self.pinned_item(*range).and_then(|item| self.system_column(item, name)).map(|column| column.expr)
             }
             NodeKind::OutputColumn(name) => self.anonymous_column(name),
+            &NodeKind::Parameter(input) => {
+                return self.or_variable(&[format!("${}", input + 1)], Err(missing("parameter")));
+            }
             NodeKind::DomainValue => self.anonymous_column("value"),
             _ => None,
         };

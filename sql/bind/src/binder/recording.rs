@@ -11,12 +11,14 @@ use std::borrow::Cow;
 use std::cell::RefMut;
 use std::collections::{BTreeMap, BTreeSet};
 
+use sql_catalog::WritePath;
 use sql_catalog::definition::{ColumnRef, NodeKind, RangeId};
 use sql_error::SqlError;
 use sql_types::{Datum, PgType, Type};
 use sqlparser::ast;
 
 use super::scope::Item;
+use super::variable::Variables;
 use super::{Binder, Output, Result};
 use crate::tree::{Expr, Tag};
 
@@ -42,6 +44,12 @@ pub(super) struct Recording {
     /// The types of whole rows, each with its relation's OID. Column aliases make such a type an anonymous record.
     pub row_types: Vec<(Type, u32)>,
     pub grouped_tables: BTreeSet<u32>,
+    /// The relations that a routine's statement writes, each with its range entries: itself, and then `excluded`.
+    pub written: Vec<(WritePath, Vec<RangeId>)>,
+    /// Indexes of `written`, by the relation's name.
+    pub written_names: BySyntax<usize>,
+    /// The inputs of that routine.
+    pub variables: Option<Variables>,
     /// The target of the call that is being finished.
     target: CallTarget,
 }

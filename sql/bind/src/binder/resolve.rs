@@ -257,7 +257,7 @@ impl Binder<'_> {
         Ok(stored)
     }
 
-    fn recorded<T>(&mut self, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<(T, Recording)> {
+    pub(super) fn recorded<T>(&mut self, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<(T, Recording)> {
         self.recording = Some(Box::default());
         let bound = bind(self);
         let recording = self.recording.take().unwrap_or_default().into_inner();

@@ -47,6 +47,11 @@ impl Binder<'_> {
         self
     }
 
+    /// Whether the statement is bound only to be defined or looked at.
+    pub(crate) fn is_unchecked(&self) -> bool {
+        !self.rights.is_checked
+    }
+
     /// For an expression that a client has just written: its names need USAGE on their schemas.
     #[must_use]
     pub fn checking_names(mut self) -> Self {

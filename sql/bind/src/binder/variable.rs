@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use sql_catalog::definition::{Definition, NodeKind};
 use sql_context::Column;
 use sql_error::{SqlError, code};
 use sql_parser::Statement;
@@ -28,6 +29,8 @@ pub struct Variables {
     pub hidden: Vec<HiddenFields>,
     /// The transition tables of the running trigger.
     pub transition_tables: Vec<TransitionTable>,
+    /// The stored form of the statement, if it is part of a standard body.
+    pub definition: Option<Definition>,
 }
 
 /// A table that a trigger declares with REFERENCING.
@@ -100,6 +103,7 @@ impl<'a> Binder<'a> {
     #[must_use]
     pub fn with_variables(self, variables: Option<&'a Variables>) -> Self {
         Binder { variables: variables.map_or(Known::None, Known::Parameters), ..self }
+            .pinned_to(variables.and_then(|variables| variables.definition.as_ref()))
     }
 
     /// Binds `SELECT expression`, and describes its column. `None` if the statement is anything else, or needs the executor
@@ -163,7 +167,9 @@ impl<'a> Binder<'a> {
                 Expr::new(Op::Param(number), Vec::new(), ty.clone())
             }
         };
-        fields.iter().try_fold(value, |row, name| field_named(self.with_fields(&row.ty), row, name))
+        let mut value = fields.iter().try_fold(value, |row, name| field_named(self.with_fields(&row.ty), row, name))?;
+        self.record_reference(&mut value, || Some(NodeKind::Parameter(variable)));
+        Ok(value)
     }
 
     pub(crate) fn transition_table(&self, name: &str) -> Option<&'a TransitionTable> {

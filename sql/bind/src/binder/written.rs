@@ -16,15 +16,18 @@ use sql_catalog::{BaseRelation, Command, EnabledRoles, Hierarchy, Privileges, Ta
 use sql_error::{SqlError, code};
 use sqlparser::ast::{self, GroupByExpr, SetExpr, TableFactor};
 
+use super::expansion::pin_index;
 use super::rights::Rights;
 use super::scope::Item;
-use super::{Binder, Clause, Output, Result, fail};
+use super::standard_body::TargetOrigin;
+use super::{fail, Binder, Clause, Output, Result, normalize};
 use crate::tree::{ColumnId, Columns, Expr, Node, Op, Rel};
 
 /// What a statement names to write to, and where its rows go.
 #[derive(Clone)]
 pub struct Written {
     path: WritePath,
+    origin: TargetOrigin,
     /// As whom each relation of the path is used.
     rights: Vec<Rights>,
     /// Set if the statement may write descendants of the table.
@@ -54,6 +57,22 @@ impl Written {
     /// The table that gets the rows, or the view whose INSTEAD OF triggers do.
     pub fn table(&self) -> &Arc<Table> {
         self.path.end()
+    }
+
+    /// The name of a target column, which a stored statement pins by its ID.
+    pub(crate) fn column_name(&self, name: &ast::Ident) -> String {
+        let pinned = self.pinned_id(name).and_then(|id| self.named().column_by_id(id));
+        pinned.map_or_else(|| normalize(name), |column| column.name.clone())
+    }
+
+    /// The same for the constraint of ON CONFLICT.
+    pub(crate) fn constraint_name(&self, name: &ast::Ident) -> String {
+        let pinned = self.pinned_id(name).and_then(|id| self.table().all_indexes().find(|index| index.id == id));
+        pinned.map_or_else(|| normalize(name), |index| index.name.clone())
+    }
+
+    fn pinned_id(&self, name: &ast::Ident) -> Option<u32> {
+        pin_index(&name.value).filter(|_| matches!(self.origin, TargetOrigin::Pinned(_)))?.try_into().ok()
     }
 
     /// Whose privileges on that count.
@@ -162,12 +181,12 @@ impl Binder<'_> {
     ///
     /// # Errors
     /// As [`WritePath::of`]; 42501 if a view does not grant the command.
-    pub fn written(&mut self, named: &Arc<Table>, command: Command) -> Result<Written> {
+    pub fn written(&mut self, name: &ast::ObjectName, named: &Arc<Table>, command: Command) -> Result<Written> {
         let path = WritePath::of(self.context.catalog, named, command, true)?;
         self.tables.extend(path.relations().iter().map(|relation| relation.id));
         let below = path.relations().iter().map(|view| self.rights_within(view.id));
         let rights = std::iter::once(self.rights.clone()).chain(below).take(path.relations().len()).collect();
-        let written = Written { path, rights, hierarchy: None };
+        let written = Written { origin: self.target_origin(name, &path), path, rights, hierarchy: None };
         for (view, rights) in written.views() {
             match command {
                 Command::Delete => rights.counted().require(view.securable(), Privileges::DELETE)?,
@@ -204,7 +223,8 @@ impl Binder<'_> {
             }
         };
         let (views, item) = self.through(written.path.relations(), item)?;
-        let item = self.name_item(item, written.named(), alias);
+        let mut item = self.name_item(item, written.named(), alias);
+        self.identify_target(written.origin, &mut item);
         self.scope().items.push(item);
         Ok((rel, WrittenRow { columns, views }))
     }

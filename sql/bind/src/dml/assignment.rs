@@ -5,10 +5,10 @@ use sql_context::Row;
 use sql_error::{SqlError, code};
 use sql_parser::dml::{Assignment, TargetColumn};
 use sql_types::Datum;
-use sqlparser::ast::{self, FunctionArg, FunctionArgExpr};
+use sqlparser::ast;
 
 use super::defaults::{default_of, refuse_generated_update};
-use crate::binder::{Binder, Clause, Written, name_parts, normalize};
+use crate::binder::{Binder, Clause, Written, is_default, normalize, row_fields};
 use crate::tree::{ColumnId, Columns, Expr};
 
 /// The column positions that receive the values of a SET clause.
@@ -116,7 +116,7 @@ impl SetClause<'_> {
         let targets = targets.iter().map(|target| resolve_target(self.written, target, Privileges::UPDATE));
         let targets = targets.collect::<Result<Vec<_>, _>>()?;
 
-        match (if *is_row { fields(value) } else { Some(vec![value]) }, value) {
+        match (if *is_row { row_fields(value) } else { Some(vec![value]) }, value) {
             (Some(values), _) if values.len() == targets.len() => {
                 targets.into_iter().zip(values).try_for_each(|(target, value)| self.add_value(target, value, binder))
             }
@@ -179,29 +179,6 @@ fn new_value(value: &ast::Expr, written: &Written, position: usize, binder: &mut
     binder.bind_assigned(value, column)
 }
 
-/// The fields of `(a, b)` or of `ROW(a, b)`.
-fn fields(row: &ast::Expr) -> Option<Vec<&ast::Expr>> {
-    match row {
-        ast::Expr::Tuple(fields) => Some(fields.iter().collect()),
-        ast::Expr::Function(ast::Function { name, args: ast::FunctionArguments::List(list), .. })
-            if name_parts(name).ok()? == ["row"] =>
-        {
-            list.args
-                .iter()
-                .map(
-                    |arg| if let FunctionArg::Unnamed(FunctionArgExpr::Expr(field)) = arg { Some(field) } else { None },
-                )
-                .collect()
-        }
-        _ => None,
-    }
-}
-
-/// Whether an expression is the word DEFAULT.
-pub(super) fn is_default(expr: &ast::Expr) -> bool {
-    matches!(expr, ast::Expr::Identifier(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("default"))
-}
-
 /// The position of the column that is assigned to, and how much of it is.
 pub(super) type ResolvedTarget<'s> = (usize, Part<'s>);
 
@@ -254,7 +231,7 @@ pub(super) fn resolve_target<'s>(
     target: &'s TargetColumn,
     privilege: Privileges,
 ) -> Result<ResolvedTarget<'s>, SqlError> {
-    let position = written.position(find_column(written.named(), &normalize(&target.name))?, privilege)?;
+    let position = written.position(find_column(written.named(), &written.column_name(&target.name))?, privilege)?;
     let part = match (&target.fields[..], &target.subscripts[..]) {
         ([], []) => Part::Whole,
         ([], subscripts) => Part::Subscripts(subscripts),

@@ -10,7 +10,7 @@ use super::bound::{BoundChange, BoundConflict, BoundConflictUpdate};
 use super::row_exprs::RowExprs;
 use super::rules::BoundRowCheck;
 use super::target::Target;
-use crate::binder::{Binder, Clause, normalize};
+use crate::binder::{Binder, Clause};
 use crate::tree::{Columns, Expr, Node};
 
 pub(super) fn bind(clause: &OnConflict, target: &Target, binder: &mut Binder<'_>) -> Result<BoundConflict, SqlError> {
@@ -93,7 +93,7 @@ fn find_arbiters<'t>(
         None => return Ok(candidates.collect()),
         Some(ConflictTarget::Index { elements, predicate }) => (elements, predicate.as_deref()),
         Some(ConflictTarget::Constraint(name)) => {
-            let name = normalize(name);
+            let name = written.constraint_name(name);
             let message = format!("constraint \"{name}\" for table \"{}\" does not exist", table.name);
             let found = candidates.find(|index| index.name == name);
             return found.map(|index| vec![index]).ok_or_else(|| SqlError::new(code::UNDEFINED_OBJECT, message));
@@ -107,7 +107,8 @@ fn find_arbiters<'t>(
 
     let bind_element = |element: &ast::Expr| match element {
         ast::Expr::Identifier(name) => {
-            let position = written.position(find_column(written.named(), &normalize(name))?, Privileges::SELECT)?;
+            let position =
+                written.position(find_column(written.named(), &written.column_name(name))?, Privileges::SELECT)?;
             Ok(binder.column(row.columns[position]))
         }
         expr => binder.in_clause(Clause::Plain("index expression"), |binder| binder.bind_resolved(expr)),
@@ -128,6 +129,8 @@ fn find_arbiters<'t>(
             && scan.is_covered(index, &predicate.iter().collect::<Vec<_>>())
     };
     let message = "there is no unique or exclusion constraint matching the ON CONFLICT specification";
-    let found = Some(candidates.filter(fits).collect::<Vec<_>>()).filter(|found| !found.is_empty());
+    // A dump creates routines before indexes, so a stored statement needs its arbiter only when it runs.
+    let found =
+        Some(candidates.filter(fits).collect::<Vec<_>>()).filter(|found| !found.is_empty() || binder.is_unchecked());
     found.ok_or_else(|| SqlError::new(code::INVALID_COLUMN_REFERENCE, message))
 }

@@ -10,14 +10,14 @@ use sql_parser::dml::{Insert, InsertColumns, TargetColumn, Write};
 use sql_types::Datum;
 use sqlparser::ast::{self, SetExpr};
 
-use super::assignment::{Part, ResolvedTarget, is_default, resolve_target};
+use super::assignment::{Part, ResolvedTarget, resolve_target};
 use super::bound::{BoundAction, BoundNewRows, BoundQuery, BoundWrite};
 use super::conflict;
 use super::defaults::{default_of, refuse_generated};
 use super::row_exprs::RowExprs;
 use super::rules::BoundRules;
 use super::target::{Target, select_if, written};
-use crate::binder::{Binder, Clause, Query, Source, Written, is_bare};
+use crate::binder::{Binder, Clause, Query, Source, Written, is_bare, is_default};
 use crate::tree::{Expr, Node, Rel};
 
 impl BoundNewRows {

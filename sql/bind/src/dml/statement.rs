@@ -1,13 +1,17 @@
 //! A whole data-modifying statement, with its WITH clause.
 
+use sql_catalog::definition::Definition;
 use sql_error::{SqlError, code};
+use sql_functions::FunctionContext;
 use sql_parser::dml::{Body, Command, Dml, WithItem, Write};
+use sql_parser::{Statement, StatementKind};
 use sql_types::Field;
+use sqlparser::ast;
 
 use super::bound::{BoundQuery, BoundWrite};
 use super::{change, insert, merge};
 use crate::binder::{Binder, Query, binding_order, name_parts, normalize};
-use crate::tree::Traits;
+use crate::tree::{RoutineCall, Traits};
 
 /// A bound statement whose body or WITH clause modifies rows.
 pub struct BoundStatement {
@@ -54,6 +58,22 @@ impl BoundStatement {
         unread.retain(|index| matches!(steps[*index].1, BoundStep::Write(_)));
         Ok(BoundStatement { steps, unread, body })
     }
+}
+
+/// Resolves a statement of a routine's standard body.
+///
+/// # Errors
+/// Those of binding, except for missing privileges on tables.
+pub fn resolve_statement(
+    context: FunctionContext<'_>,
+    call: &RoutineCall,
+    statement: &Statement,
+) -> Result<Definition, SqlError> {
+    Binder::resolve_body_statement(context, call, statement, |binder, kind| match kind {
+        StatementKind::Dml(dml) => BoundStatement::bind(dml, binder).map(drop),
+        StatementKind::Sql(ast::Statement::Query(query)) => binder.resolved_query(query).map(drop),
+        _ => Err(SqlError::internal("a standard body has a utility statement")),
+    })
 }
 
 /// Binds a WITH item and makes its name visible. Returns it if it must be a step, which is to get this index.

@@ -9,7 +9,7 @@ use sqlparser::ast;
 
 use super::bound::{BoundChange, BoundReturning};
 use super::row_exprs::RowExprs;
-use crate::binder::{Binder, Clause, Written, WrittenRow, find_relation, name_parts, normalize};
+use crate::binder::{Binder, Clause, Written, WrittenRow, normalize};
 use crate::tree::{ColumnId, Columns, Expr, Rel};
 
 /// The target relation, in the binder's scope.
@@ -90,8 +90,8 @@ pub(super) fn written(
     removes_keys: bool,
     binder: &mut Binder<'_>,
 ) -> Result<Written, SqlError> {
-    let named = find_relation(binder.context.catalog, binder.context.session, &name_parts(name)?)?;
-    let mut written = binder.written(&named, command)?;
+    let named = binder.find_target(name)?;
+    let mut written = binder.written(name, &named, command)?;
     if command == Command::Insert && written.table().is_partitioned() {
         include_descendants(&mut written, false, removes_keys, binder);
     }
@@ -113,14 +113,14 @@ pub(super) fn include_descendants(written: &mut Written, is_only: bool, removes_
 /// Resolves the target of a statement that does not accept views.
 ///
 /// # Errors
-/// `refusal` of the name of a view; as [`find_relation`]; 42809 for a materialized view.
+/// `refusal` of the name of a view; as [`crate::find_relation`]; 42809 for a materialized view.
 pub fn written_table(
     name: &ast::ObjectName,
     removes_keys: bool,
     binder: &mut Binder<'_>,
     refusal: impl FnOnce(&str) -> SqlError,
 ) -> Result<Written, SqlError> {
-    match find_relation(binder.context.catalog, binder.context.session, &name_parts(name)?)? {
+    match binder.find_target(name)? {
         view if view.is_plain_view() => Err(refusal(&view.name)),
         _ => written(name, Command::Insert, removes_keys, binder),
     }

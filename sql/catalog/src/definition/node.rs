@@ -68,6 +68,9 @@ pub enum NodeKind {
     /// `VALUE` in a domain constraint.
     #[serde(rename = "domain_value")]
     DomainValue,
+    /// The input of a routine at this index, from 0.
+    #[serde(rename = "parameter")]
+    Parameter(usize),
     /// An explicit cast to the node's type.
     #[serde(rename = "cast")]
     Cast,

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::node::{NodeId, QueryId, RangeId, SortKey, WindowId};
+use super::write::Write;
 
 /// A query, or one operand of a set operation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -61,6 +62,9 @@ pub enum Body {
     /// A parenthesized query that has some of the same clauses as the outer one.
     #[serde(rename = "nested")]
     Nested(QueryId),
+    /// A statement of a routine, or one of its WITH items, that modifies rows.
+    #[serde(rename = "write")]
+    Write(Box<Write>),
 }
 
 /// A set operator.

@@ -233,6 +233,7 @@ impl Collector {
             RoutineType::Row(table) => Some(ObjectAddress::new(table, Part::RowType)),
         });
         self.add(Part::Whole, types, Normal);
+        routine.resolved_statements().iter().for_each(|statement| self.definition(Part::Whole, statement));
 
         for default in routine.parameters.iter().filter_map(|parameter| parameter.default.as_ref()) {
             self.definition(Part::Whole, default);

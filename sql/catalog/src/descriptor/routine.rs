@@ -6,7 +6,7 @@ use sql_types::PgType;
 use super::acl::Acl;
 use crate::definition::StoredDefinition;
 
-/// A function or a procedure. Its body is kept as text, and its names are looked for when it runs.
+/// A function or a procedure. The names in a quoted body are resolved when it runs.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RoutineDescriptor {
     /// OID.
@@ -57,12 +57,29 @@ pub struct RoutineDescriptor {
     /// Its text.
     #[serde(rename = "body")]
     pub body: String,
+    /// The resolved form of a BEGIN ATOMIC or RETURN body. It is executed and printed instead of the text.
+    #[serde(rename = "standard_body", default, skip_serializing_if = "Option::is_none")]
+    pub standard_body: Option<StandardBody>,
     /// The OIDs of the types that users have made and that its defaults name.
     #[serde(rename = "named_types")]
     pub named_types: Vec<u32>,
     /// What COMMENT ON has said of it.
     #[serde(rename = "comment")]
     pub comment: Option<String>,
+}
+
+/// An unquoted SQL body, which is resolved when its routine is created.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct StandardBody {
+    /// BEGIN ATOMIC rather than a single RETURN.
+    #[serde(rename = "is_atomic")]
+    pub is_atomic: bool,
+    /// The statements.
+    #[serde(rename = "statements")]
+    pub statements: Vec<StoredDefinition>,
+    /// The positions of those that were written as `RETURN value`. They are stored as `SELECT value`.
+    #[serde(rename = "returns")]
+    pub returns: Vec<usize>,
 }
 
 /// What a routine is written in.
@@ -198,6 +215,12 @@ impl RoutineDescriptor {
     pub fn computes_same_as(&self, other: &RoutineDescriptor) -> bool {
         (self.language, &self.body, &self.parameters, self.is_strict, &self.settings)
             == (other.language, &other.body, &other.parameters, other.is_strict, &other.settings)
+            && self.standard_body == other.standard_body
+    }
+
+    /// The statements of its standard body, if it has one.
+    pub fn resolved_statements(&self) -> &[StoredDefinition] {
+        self.standard_body.as_ref().map_or(&[], |body| &body.statements)
     }
 
     /// The parameters that it is given values for.

@@ -9,9 +9,12 @@ impl Descriptor {
         match self {
             Descriptor::Table(table) => table.stored_definitions().collect(),
             Descriptor::Type(ty) => ty.stored_definitions().collect(),
-            Descriptor::Routine(routine) => {
-                routine.parameters.iter().flat_map(|parameter| &parameter.default).collect()
-            }
+            Descriptor::Routine(routine) => routine
+                .parameters
+                .iter()
+                .flat_map(|parameter| &parameter.default)
+                .chain(routine.resolved_statements())
+                .collect(),
             _ => Vec::new(),
         }
     }

@@ -47,6 +47,8 @@ pub enum PrintFunction {
     PartitionConstraint,
     /// `pg_get_function_result`.
     FunctionResult,
+    /// `pg_get_function_sqlbody`.
+    FunctionBody,
     /// `pg_get_function_arguments`.
     FunctionArguments,
     /// `pg_get_function_identity_arguments`.

@@ -66,7 +66,8 @@ fn with_privileges_of(mut object: Descriptor, now: &Descriptor) -> Descriptor {
         }
         // An old body must not run with the privileges of a new owner.
         (Descriptor::Routine(routine), Descriptor::Routine(now)) => {
-            routine.is_security_definer &= now.is_security_definer && (is_same_owner || routine.body == now.body);
+            routine.is_security_definer &= now.is_security_definer
+                && (is_same_owner || (&routine.body, &routine.standard_body) == (&now.body, &now.standard_body));
         }
         _ => {}
     }

@@ -74,6 +74,7 @@ fn node(golden: &mut Golden) -> Node {
         SystemColumn(RANGE, "ctid".into()),
         OutputColumn("column1".into()),
         DomainValue,
+        Parameter(1),
         Cast,
         ImplicitCast,
         Collate(Collation::C),
@@ -148,6 +149,7 @@ fn query(golden: &mut Golden) -> Query {
         Values(vec![vec![NODE]]),
         SetOperation { operator: SetOperator::Union, is_all: true, left: QueryId(0), right: QUERY },
         Nested(QUERY),
+        Write(Box::new(write(golden))),
     };
     golden.json_variants(bodies);
 
@@ -231,4 +233,34 @@ fn range(golden: &mut Golden) -> Range {
         column_aliases: vec![(1, "b".into())],
     };
     golden.json("Range", range)
+}
+
+fn write(golden: &mut Golden) -> Write {
+    golden.json_variants(variants! { SetClause: Column(NODE, Some(NODE)), Row(vec![NODE], QUERY) });
+    let assignments = vec![SetClause::Column(NODE, None)];
+    let conflict = ConflictClause {
+        constraint: Some(NODE),
+        elements: vec![NODE],
+        predicate: Some(NODE),
+        assignments: assignments.clone(),
+        filter: Some(NODE),
+    };
+    let conflict = Some(golden.json("ConflictClause", conflict));
+    let insertion = Insertion {
+        columns: vec![NODE],
+        overrides_system_value: true,
+        rows: vec![vec![Some(NODE), None]],
+        query: Some(QUERY),
+        conflict,
+    };
+    let insertion = golden.json("Insertion", insertion);
+    let when = WhenClause { is_matched: true, condition: Some(NODE), action: Some(WriteAction::Delete) };
+    let when = golden.json("WhenClause", when);
+    golden.json_variants(variants! { WriteAction: Insert(insertion), Update(assignments), Delete, Merge(vec![when]) });
+
+    let returning = Some(vec![("id".into(), NODE)]);
+    golden.json(
+        "Write",
+        Write { target: RANGE, from: vec![RANGE], filter: Some(NODE), action: WriteAction::Delete, returning },
+    )
 }

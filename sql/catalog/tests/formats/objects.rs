@@ -205,8 +205,16 @@ fn routine(golden: &mut Golden) -> RoutineDescriptor {
         settings: vec![("search_path".into(), "shop".into())],
         hints: golden.json("PlannerHints", hints),
         body: "table item".into(),
+        standard_body: None,
         named_types: vec![4],
         comment: comment(),
     };
+    let body = StandardBody {
+        is_atomic: true,
+        statements: vec![definition::Definition::next_value(5).into()],
+        returns: vec![0],
+    };
+    let standard_body = Some(golden.json("StandardBody", body));
+    golden.json("RoutineDescriptor, standard body", RoutineDescriptor { standard_body, ..routine.clone() });
     golden.json("RoutineDescriptor", routine)
 }

@@ -101,10 +101,11 @@ impl Grammar<'_, '_> {
     fn routine_options(&mut self, is_new: bool) -> Result<Vec<RoutineOption>> {
         let mut options = Vec::new();
         while !self.at_end() && (is_new || !self.take("restrict")) {
-            self.refuse_any(
-                "a routine with ",
-                &["begin atomic", "return", "support", "transform", "window", "depends on"],
-            )?;
+            if is_new && (self.at("begin atomic") || self.at("return")) {
+                options.push(self.nested(Self::standard_body)?);
+                break;
+            }
+            self.refuse_any("a routine with ", &["support", "transform", "window", "depends on"])?;
             if self.take("external") && !self.at("security") {
                 return self.unexpected();
             }
@@ -134,6 +135,34 @@ impl Grammar<'_, '_> {
             });
         }
         Ok(options)
+    }
+
+    /// See [`RoutineOption::StandardBody`].
+    fn standard_body(&mut self) -> Result<RoutineOption> {
+        let is_atomic = self.take("begin atomic");
+        let (mut statements, mut returns) = (Vec::new(), Vec::new());
+        while if is_atomic { !self.take("end") } else { statements.is_empty() } {
+            let first = self.parser.index();
+            if self.take("return") {
+                self.expression()?;
+                returns.push(statements.len());
+                statements.push(format!("SELECT {}", self.text_since(first + 1)));
+            } else if !self.at(";") {
+                let verb = self.peek().to_uppercase();
+                if !matches!(self.statement()?, StatementKind::Dml(_) | StatementKind::Sql(Statement::Query(_))) {
+                    return Err(SqlError::unsupported(format!("{verb} in an unquoted SQL function body")));
+                }
+                statements.push(self.text_since(first).to_owned());
+            }
+            if is_atomic {
+                self.expect(";")?;
+            }
+        }
+
+        if self.dialect.as_of.borrow().is_some() {
+            return Err(SqlError::unsupported("AS OF SYSTEM TIME within a routine"));
+        }
+        Ok(RoutineOption::StandardBody { is_atomic, statements, returns })
     }
 
     /// `{FUNCTION | PROCEDURE | ROUTINE} routine change`.

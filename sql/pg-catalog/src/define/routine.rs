@@ -95,12 +95,33 @@ pub(crate) fn routine_definition(context: &Context, routine: &RoutineDescriptor)
         format!(" SET {} TO {}", quote_identifier(name), values.join(", "))
     }));
 
+    if let Some(body) = standard_body(context, routine) {
+        return format!("{}\n{body}\n", lines.join("\n"));
+    }
+
     let mut tag = format!("${}", routine.kind());
     while routine.body.contains(&tag) {
         tag.push('x');
     }
     lines.push(format!("AS {tag}${}{tag}$\n", routine.body));
     lines.join("\n")
+}
+
+/// `BEGIN ATOMIC … END` or `RETURN …`; `None` for a quoted body.
+pub(crate) fn standard_body(context: &Context, routine: &RoutineDescriptor) -> Option<String> {
+    let body = routine.standard_body.as_ref()?;
+    let trees = body.statements.iter().filter_map(|statement| statement.resolved()).enumerate();
+    let mut texts =
+        trees.map(|(at, tree)| crate::deparse::statement(context, tree, routine, body.returns.contains(&at)));
+    if !body.is_atomic {
+        return texts.next();
+    }
+    Some(format!("BEGIN ATOMIC\n{}END", String::from_iter(texts.map(|text| format!(" {text};\n")))))
+}
+
+/// The text of a quoted body; empty for a standard one.
+pub(crate) fn quoted_body(routine: &RoutineDescriptor) -> &str {
+    if routine.standard_body.is_some() { "" } else { &routine.body }
 }
 
 /// `CREATE TRIGGER …`.

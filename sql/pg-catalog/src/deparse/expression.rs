@@ -106,6 +106,7 @@ fn operation(scope: Scope<'_>, node: &Node) -> String {
         NodeKind::SystemColumn(range, name) => column(scope, *range, name),
         NodeKind::WholeRow(range) => whole_row(scope, *range),
         NodeKind::OutputColumn(name) => quote_identifier(name),
+        NodeKind::Parameter(input) => parameter(scope, *input),
         NodeKind::DomainValue => "VALUE".to_owned(),
         NodeKind::Cast | NodeKind::ImplicitCast => cast(scope, node),
         NodeKind::Collate(collation) => {
@@ -352,5 +353,16 @@ fn test_name(test: Test) -> &'static str {
         Test::True => "TRUE",
         Test::False => "FALSE",
         Test::Unknown => "UNKNOWN",
+    }
+}
+
+/// An input of a routine. Its name is qualified wherever a column could hide it.
+fn parameter(scope: Scope<'_>, input: usize) -> String {
+    let named = scope.routine.and_then(|routine| Some((&routine.name, &routine.inputs().nth(input)?.name)));
+    match named.filter(|(routine, name)| !name.is_empty() && scope.names.all_entries().all(|own| own.name != **routine))
+    {
+        None => format!("${}", input + 1),
+        Some((_, name)) if scope.names.all_entries().next().is_none() => quote_identifier(name),
+        Some((routine, name)) => format!("{}.{}", quote_identifier(routine), quote_identifier(name)),
     }
 }

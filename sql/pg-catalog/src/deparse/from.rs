@@ -48,7 +48,7 @@ pub(super) fn item(scope: Scope<'_>, id: RangeId) -> String {
 }
 
 /// A relation's name, qualified if the search path does not find it or a WITH query could hide it.
-fn relation(scope: Scope<'_>, relation: Option<Relation>) -> String {
+pub(super) fn relation(scope: Scope<'_>, relation: Option<Relation>) -> String {
     let Some(relation) = relation else { return MISSING.to_owned() };
     let is_hidden = scope.tree.queries.iter().flat_map(|query| &query.with).any(|cte| cte.name == relation.name());
     if is_hidden { scope.context.qualified_name(&relation) } else { scope.context.display_name(&relation) }

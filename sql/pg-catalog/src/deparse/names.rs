@@ -29,7 +29,7 @@ pub(super) struct Namespace<'a> {
 }
 
 /// The names of a range entry.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Entry {
     /// Empty for a join without an alias.
     pub name: String,
@@ -39,6 +39,7 @@ pub(super) struct Entry {
     hidden: Vec<Column>,
 }
 
+#[derive(Clone)]
 pub(super) struct Column {
     /// See [`ColumnRef::column`].
     id: u32,
@@ -87,6 +88,11 @@ impl<'a> Namespace<'a> {
         found.map(|column| column.name.as_str())
     }
 
+    /// A level with one of its entries alone, whose columns need no qualifier.
+    pub fn only(&self, range: RangeId) -> Namespace<'static> {
+        Namespace { outer: None, entries: BTreeMap::from([(range, self.entry(range).clone())]) }
+    }
+
     /// Whether this is an expression over a single row, whose columns need no qualifier.
     pub fn is_single_row(&self) -> bool {
         self.outer.is_none() && self.entries.len() == 1
@@ -102,7 +108,7 @@ impl<'a> Namespace<'a> {
         self.all_entries().flat_map(|entry| &entry.columns).any(|column| column.name == name)
     }
 
-    fn all_entries(&self) -> impl Iterator<Item = &Entry> {
+    pub fn all_entries(&self) -> impl Iterator<Item = &Entry> {
         self.levels().flat_map(|level| level.entries.values())
     }
 

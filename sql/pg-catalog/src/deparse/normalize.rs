@@ -314,6 +314,7 @@ pub(super) fn output_type(tree: &Tree, query: QueryId, index: usize) -> Option<T
         Body::SetOperation { left, right, .. } => {
             output_type(tree, *left, index).filter(|ty| Some(ty) == output_type(tree, *right, index).as_ref())
         }
+        Body::Write(write) => Some(tree[write.returning.as_ref()?.get(index)?.1].ty.clone()),
         Body::Nested(inner) => output_type(tree, *inner, index),
     })
 }

@@ -39,6 +39,7 @@ pub(super) fn query(outer: Scope<'_>, id: QueryId, columns: ColumnNames<'_>) -> 
             Body::SetOperation { operator, is_all, left, right } => {
                 set_operation(scope, (*operator, *is_all), [*left, *right], columns)
             }
+            Body::Write(write) => super::write::statement(scope, write),
             Body::Nested(inner) => format!("({})", query(scope, *inner, columns)),
         };
         let locks = this.locks.iter().map(|clause| lock(scope, *clause, from));

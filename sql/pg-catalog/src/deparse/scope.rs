@@ -1,5 +1,6 @@
 //! The state that the printing functions pass down the tree.
 
+use sql_catalog::RoutineDescriptor;
 use sql_catalog::definition::{QueryId, Tree};
 use sql_catalog::pg_catalog::Context;
 use sql_types::Type;
@@ -32,6 +33,8 @@ pub(super) struct Scope<'a> {
     pub tree: &'a Tree,
     pub names: &'a Namespace<'a>,
     pub style: Style,
+    /// The routine whose body this is.
+    pub routine: Option<&'a RoutineDescriptor>,
     /// The indentation, in columns.
     pub indent: usize,
     /// Prints a subquery; the flag says that the outer query sees its column names. Expressions and FROM items call this

@@ -46,6 +46,9 @@ pub(super) fn maker(table: &SystemTable) -> Option<Maker> {
         "udt_privileges" | "role_udt_grants" => privileges::udt_privileges,
         "views" => views,
         "view_table_usage" | "view_column_usage" => usage::view_usage,
+        "routine_column_usage" | "routine_routine_usage" | "routine_sequence_usage" | "routine_table_usage" => {
+            usage::routine_usage
+        }
         "view_routine_usage" => usage::view_routine_usage,
         "column_udt_usage" => usage::column_udt_usage,
         "column_column_usage" => usage::column_column_usage,

@@ -8,11 +8,11 @@ use sql_types::{Datum, PgType};
 
 use super::roles::acl;
 use super::{FALSE, Rows, TRUE, char, int2, oid, optional, text, texts};
-use crate::define::routine::parameter_default;
+use crate::define::routine::{parameter_default, quoted_body, standard_body};
 use crate::deparse::Style;
 use crate::{Printer, Selection};
 
-const PROC_COLUMNS: [&str; 26] = [
+const PROC_COLUMNS: [&str; 27] = [
     "oid",
     "proname",
     "pronamespace",
@@ -37,6 +37,7 @@ const PROC_COLUMNS: [&str; 26] = [
     "proargnames",
     "proargdefaults",
     "prosrc",
+    "prosqlbody",
     "proconfig",
     "proacl",
 ];
@@ -81,7 +82,8 @@ fn proc_row(context: &Context, routine: &RoutineDescriptor) -> [Datum; PROC_COLU
             text(&*parameter.name)
         }),
         optional(Some(defaults.join(", ")).filter(|all| !all.is_empty())),
-        text(&*routine.body),
+        text(quoted_body(routine)),
+        optional(standard_body(context, routine)),
         texts(routine.settings.iter().map(|(name, value)| format!("{name}={value}"))),
         acl(context, &routine.acl),
     ]

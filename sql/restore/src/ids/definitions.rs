@@ -62,6 +62,7 @@ impl VisitIds for NodeKind {
             | NodeKind::SystemColumn(_, _)
             | NodeKind::OutputColumn(_)
             | NodeKind::DomainValue
+            | NodeKind::Parameter(_)
             | NodeKind::Cast
             | NodeKind::ImplicitCast
             | NodeKind::Collate(_)

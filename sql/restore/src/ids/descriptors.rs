@@ -4,7 +4,7 @@ use sql_catalog::{
     Abbreviation, Acl, AclItem, BaseRelation, CheckDescriptor, ColumnDescriptor, ConstraintTrigger, Counter,
     DatabaseDescriptor, DatabaseRegions, DefaultPrivileges, Dependency, Descriptor, DomainDefinition, EnumLabel,
     ExtensionDescriptor, ForeignKeyDescriptor, IndexDescriptor, Membership, Parameter, PolicyDescriptor,
-    RoleDescriptor, RoutineDescriptor, RoutineType, RowSecurity, SchemaDescriptor, SequenceDescriptor,
+    RoleDescriptor, RoutineDescriptor, RoutineType, RowSecurity, SchemaDescriptor, SequenceDescriptor, StandardBody,
     StatisticsDescriptor, TableDescriptor, TablePart, TriggerDescriptor, TypeDefinition, TypeDescriptor, Updatability,
     ViewDefinition,
 };
@@ -86,10 +86,11 @@ visit_fields! {
 
     RoutineDescriptor {
         ids: [id: Own, schema_id: Reference, owner: Role, named_types: Reference],
-        nested: [acl, parameters, result],
+        nested: [acl, parameters, result, standard_body],
         plain: [name, is_procedure, language, returns_set, volatility, is_strict, is_security_definer, settings, hints,
             body, comment]
     }
+    StandardBody { ids: [], nested: [statements], plain: [is_atomic, returns] }
     Parameter { ids: [], nested: [ty, default], plain: [name, mode] }
 
     RoleDescriptor {

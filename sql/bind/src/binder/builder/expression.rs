@@ -70,7 +70,10 @@ impl<'a> Builder<'a> {
             Ast::Identifier(word) if value.reference.is_none() => {
                 return Ok(self.built_in(&normalize(word), CallSyntax::Keyword, Vec::new(), ty));
             }
-            Ast::Identifier(_) | Ast::CompoundIdentifier(_) | Ast::QualifiedWildcard(..) => {
+            Ast::CompoundIdentifier(parts) if matches!(value.reference, Some(NodeKind::Parameter(_))) => {
+                return self.parameter(&Vec::from_iter(parts.iter().map(normalize)));
+            }
+            Ast::Value(_) | Ast::Identifier(_) | Ast::CompoundIdentifier(_) | Ast::QualifiedWildcard(..) => {
                 return self.reference(value.reference.as_ref(), ty);
             }
             Ast::CompoundFieldAccess { root, access_chain } => return self.indirection(root, access_chain),

@@ -46,7 +46,7 @@ impl<'a> Builder<'a> {
         })
     }
 
-    fn add_query(&mut self, build: impl FnOnce(&mut Self) -> Result<Query>) -> Result<QueryId> {
+    pub(super) fn add_query(&mut self, build: impl FnOnce(&mut Self) -> Result<Query>) -> Result<QueryId> {
         let outer = std::mem::take(&mut self.scope);
         let mut query = level(|| build(self))?;
         let inner = std::mem::replace(&mut self.scope, outer);
@@ -109,7 +109,7 @@ impl<'a> Builder<'a> {
         Ok(select)
     }
 
-    fn targets(&mut self, item: &'a SelectItem) -> Result<Vec<Target>> {
+    pub(super) fn targets(&mut self, item: &'a SelectItem) -> Result<Vec<Target>> {
         let columns = match item {
             SelectItem::UnnamedExpr(expr) => {
                 return Ok(vec![Target { name: name_of(expr), value: self.expression(expr)? }]);
@@ -126,7 +126,9 @@ impl<'a> Builder<'a> {
                 });
                 return Ok(targets.collect());
             }
-            SelectItem::QualifiedWildcard(Wildcard::ObjectName(name), _) => self.recording.stars.get(name)?,
+            SelectItem::QualifiedWildcard(Wildcard::ObjectName(name), _) => {
+                self.recording.stars.find(name).ok_or_else(super::star_of_parameter)?
+            }
             star => self.recording.stars.get(star)?,
         };
         columns
@@ -169,7 +171,7 @@ impl<'a> Builder<'a> {
         })
     }
 
-    fn cte(&mut self, syntax: &'a ast::Cte) -> Result<Cte> {
+    pub(super) fn cte(&mut self, syntax: &'a ast::Cte) -> Result<Cte> {
         let traversal = self.annotations.traversal(&syntax.alias.name);
         let search = traversal.and_then(|traversal| traversal.search.as_ref()).map(|search| Search {
             is_depth_first: search.is_depth_first,

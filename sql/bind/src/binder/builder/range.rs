@@ -50,7 +50,7 @@ impl<'a> Builder<'a> {
         item.inputs.iter().map(|input| self.column_ref(*input)).collect()
     }
 
-    fn factor(&mut self, syntax: &'a TableFactor) -> Result<RangeId> {
+    pub(super) fn factor(&mut self, syntax: &'a TableFactor) -> Result<RangeId> {
         if let TableFactor::NestedJoin { table_with_joins, alias: None } = syntax {
             return self.joined(table_with_joins);
         }

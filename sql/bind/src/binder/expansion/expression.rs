@@ -49,6 +49,7 @@ impl Expander<'_> {
             | NodeKind::WholeRow(_)
             | NodeKind::SystemColumn(..)
             | NodeKind::OutputColumn(_)
+            | NodeKind::Parameter(_)
             | NodeKind::DomainValue => Ast::value(ast::Value::Placeholder(pin(id.0).value)),
             NodeKind::Cast => self.cast(id),
             NodeKind::ImplicitCast => self.expression(args[0]),

@@ -14,13 +14,23 @@ use crate::binder::is_bare;
 
 impl Expander<'_> {
     pub fn query(&mut self, id: QueryId) -> Box<ast::Query> {
+        let with = level(|| self.with_clause(id));
+        self.query_after(with, id)
+    }
+
+    pub(super) fn with_clause(&mut self, id: QueryId) -> Option<ast::With> {
+        let stored = &self.tree[id];
+        (!stored.with.is_empty()).then(|| ast::With {
+            with_token: AttachedToken::empty(),
+            recursive: stored.is_recursive,
+            cte_tables: stored.with.iter().map(|cte| self.cte(cte)).collect(),
+        })
+    }
+
+    /// A query with this WITH clause instead of its own.
+    pub(super) fn query_after(&mut self, with: Option<ast::With>, id: QueryId) -> Box<ast::Query> {
         level(|| {
             let stored = &self.tree[id];
-            let with = (!stored.with.is_empty()).then(|| ast::With {
-                with_token: AttachedToken::empty(),
-                recursive: stored.is_recursive,
-                cte_tables: stored.with.iter().map(|cte| self.cte(cte)).collect(),
-            });
             let mut query = syntax::query_of(with, self.body(&stored.body));
 
             if !stored.order_by.is_empty() {
@@ -60,6 +70,7 @@ impl Expander<'_> {
                 left: self.set_operand(*left),
                 right: self.set_operand(*right),
             },
+            Body::Write(_) => unreachable!("only a statement and its WITH items modify rows"),
             Body::Nested(query) => SetExpr::Query(self.query(*query)),
         })
     }
@@ -110,7 +121,7 @@ impl Expander<'_> {
         }
     }
 
-    fn cte(&mut self, cte: &Cte) -> ast::Cte {
+    pub(super) fn cte(&mut self, cte: &Cte) -> ast::Cte {
         use ast::CteAsMaterialized::{Materialized, NotMaterialized};
         let name = ast::Ident { span: self.next_span(), ..quoted(&cte.name) };
 
@@ -157,7 +168,7 @@ impl Expander<'_> {
         }
     }
 
-    fn joined(&mut self, mut id: RangeId) -> ast::TableWithJoins {
+    pub(super) fn joined(&mut self, mut id: RangeId) -> ast::TableWithJoins {
         let tree = self.tree;
         let mut joins = Vec::new();
 
@@ -181,7 +192,7 @@ impl Expander<'_> {
         ast::TableWithJoins { relation: level(|| self.factor(id)), joins }
     }
 
-    fn factor(&mut self, id: RangeId) -> TableFactor {
+    pub(super) fn factor(&mut self, id: RangeId) -> TableFactor {
         let tree = self.tree;
         let mut alias = syntax::alias(true, pin(id.0), Vec::new());
 

@@ -39,8 +39,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     strict("pg_get_statisticsobjdef_columns", PgType::Text, (1, 1), |context, arguments| {
         optional(oid_argument(arguments, 0).and_then(|id| context.statistics_columns(id)))
     }),
-    // All bodies of functions are texts.
-    strict("pg_get_function_sqlbody", PgType::Text, (1, 1), super::null),
+    printing("pg_get_function_sqlbody", (1, 1), PrintFunction::FunctionBody),
     strict("obj_description", PgType::Text, (1, 2), object_description),
     strict("shobj_description", PgType::Text, (2, 2), object_description),
     strict("col_description", PgType::Text, (2, 2), |context, arguments| {

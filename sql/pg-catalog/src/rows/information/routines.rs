@@ -10,7 +10,7 @@ use super::columns::{data_type, type_identifier};
 use super::visibility::modifiable_tables;
 use super::{Context, Datum, Row, Rows, SystemTable, catalog, optional, schema, text, yes_or_no};
 use crate::Printer;
-use crate::define::routine::{parameter_default, trigger_action};
+use crate::define::routine::{parameter_default, quoted_body, trigger_action};
 use crate::deparse::Style;
 use crate::rows::int4;
 
@@ -72,7 +72,7 @@ pub(super) fn routines(table: &SystemTable, context: &Context) -> Vec<Row> {
             in_schema,
             ty,
             text(if routine.language == Language::Sql { "SQL" } else { "EXTERNAL" }),
-            optional(roles.has(routine.owner).then_some(&*routine.body)),
+            optional(roles.has(routine.owner).then_some(quoted_body(routine))),
             text(routine.language.entry().0.to_uppercase()),
             yes_or_no(routine.volatility == RoutineVolatility::Immutable),
             of_function(yes_or_no(routine.is_strict)),

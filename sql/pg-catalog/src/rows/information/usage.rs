@@ -1,5 +1,8 @@
 //! What uses the tables, columns, types and routines that the current user owns. Each row has its view's columns in their order.
 
+use std::collections::BTreeSet;
+
+use sql_catalog::definition::Reference;
 use sql_catalog::{Table, ViewDefinition};
 
 use super::columns::type_identifier;
@@ -38,6 +41,43 @@ pub(super) fn view_routine_usage(_: &SystemTable, context: &Context) -> Vec<Row>
         }
     }
     rows
+}
+
+/// `routine_table_usage` and its like: the objects in parameter defaults and standard bodies.
+pub(super) fn routine_usage(view: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for routine in context.routines() {
+        let defaults = routine.parameters.iter().flat_map(|parameter| &parameter.default);
+        let trees = defaults.chain(routine.resolved_statements()).filter_map(|stored| stored.resolved());
+        let names = [specific_name(routine), text(&*routine.name)];
+        let own = names.map(|name| [catalog(context), schema(context, routine.schema_id), name]).concat();
+        for reference in BTreeSet::from_iter(trees.flat_map(|tree| tree.references())) {
+            let used = used_object(view, context, reference);
+            rows.extend(used.map(|used| [&own[..view.columns.len() - used.len()], &used].concat()));
+        }
+    }
+    rows
+}
+
+/// The last columns of a row of such a view, if it lists this object.
+fn used_object(view: &SystemTable, context: &Context, reference: Reference) -> Option<Row> {
+    let (owner, schema_id, names) = match (view.name, reference) {
+        ("routine_table_usage", Reference::Relation(id)) => {
+            context.catalog.table(id).map(|used| (used.owner, used.schema_id, vec![text(&*used.name)]))?
+        }
+        ("routine_column_usage", Reference::Column(id, column)) => {
+            let used = context.catalog.table(id)?;
+            (used.owner, used.schema_id, vec![text(&*used.name), text(&*used.column_by_id(column)?.name)])
+        }
+        ("routine_sequence_usage", Reference::Object(_, id)) => {
+            context.catalog.sequence(id).map(|used| (used.owner, used.schema_id, vec![text(&*used.name)]))?
+        }
+        ("routine_routine_usage", Reference::Routine(id)) => {
+            context.catalog.routine(id).map(|used| (used.owner, used.schema_id, vec![specific_name(used)]))?
+        }
+        _ => return None,
+    };
+    context.roles().has(owner).then(|| [vec![catalog(context), schema(context, schema_id)], names].concat())
 }
 
 pub(super) fn column_udt_usage(_: &SystemTable, context: &Context) -> Vec<Row> {

@@ -1,0 +1,109 @@
+//! INSERT, UPDATE, DELETE and MERGE, in the body of a routine.
+//!
+//! A target column is a column node of the written relation. A value of `None` stands for DEFAULT.
+
+use serde::{Deserialize, Serialize};
+
+use super::node::{NodeId, QueryId, RangeId};
+
+/// A statement that modifies rows.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Write {
+    /// The written relation. Under ON CONFLICT DO UPDATE, the next range entry is `excluded`.
+    #[serde(rename = "target")]
+    pub target: RangeId,
+    /// The entries after FROM or USING.
+    #[serde(rename = "from")]
+    pub from: Vec<RangeId>,
+    /// The WHERE clause, or the ON clause of MERGE.
+    #[serde(rename = "filter")]
+    pub filter: Option<NodeId>,
+    /// The command.
+    #[serde(rename = "action")]
+    pub action: WriteAction,
+    /// The names and values after RETURNING.
+    #[serde(rename = "returning")]
+    pub returning: Option<Vec<(String, NodeId)>>,
+}
+
+/// A command, or the action of a clause of MERGE.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum WriteAction {
+    /// `INSERT`.
+    #[serde(rename = "insert")]
+    Insert(Insertion),
+    /// `UPDATE SET`.
+    #[serde(rename = "update")]
+    Update(Vec<SetClause>),
+    /// `DELETE`.
+    #[serde(rename = "delete")]
+    Delete,
+    /// `MERGE`.
+    #[serde(rename = "merge")]
+    Merge(Vec<WhenClause>),
+}
+
+/// The clauses of INSERT. Without rows and a query, it has DEFAULT VALUES.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Insertion {
+    /// The target columns, even if none were written.
+    #[serde(rename = "columns")]
+    pub columns: Vec<NodeId>,
+    /// `OVERRIDING SYSTEM VALUE`.
+    #[serde(rename = "overrides_system_value")]
+    pub overrides_system_value: bool,
+    /// The rows of a plain VALUES list.
+    #[serde(rename = "rows")]
+    pub rows: Vec<Vec<Option<NodeId>>>,
+    /// Any other source.
+    #[serde(rename = "query")]
+    pub query: Option<QueryId>,
+    /// `ON CONFLICT`.
+    #[serde(rename = "conflict")]
+    pub conflict: Option<ConflictClause>,
+}
+
+/// One assignment.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum SetClause {
+    /// `column = value`.
+    #[serde(rename = "column")]
+    Column(NodeId, Option<NodeId>),
+    /// `(column, …) = (query)`.
+    #[serde(rename = "row")]
+    Row(Vec<NodeId>, QueryId),
+}
+
+/// An ON CONFLICT clause.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ConflictClause {
+    /// `ON CONSTRAINT`: its index, as a `regclass` constant.
+    #[serde(rename = "constraint")]
+    pub constraint: Option<NodeId>,
+    /// The columns and expressions that select the arbiters.
+    #[serde(rename = "elements")]
+    pub elements: Vec<NodeId>,
+    /// Their WHERE clause.
+    #[serde(rename = "predicate")]
+    pub predicate: Option<NodeId>,
+    /// Empty for DO NOTHING.
+    #[serde(rename = "assignments")]
+    pub assignments: Vec<SetClause>,
+    /// The WHERE clause of DO UPDATE.
+    #[serde(rename = "filter")]
+    pub filter: Option<NodeId>,
+}
+
+/// A WHEN clause of MERGE.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct WhenClause {
+    /// MATCHED rather than NOT MATCHED.
+    #[serde(rename = "is_matched")]
+    pub is_matched: bool,
+    /// The condition after AND.
+    #[serde(rename = "condition")]
+    pub condition: Option<NodeId>,
+    /// `None` for DO NOTHING.
+    #[serde(rename = "action")]
+    pub action: Option<WriteAction>,
+}
