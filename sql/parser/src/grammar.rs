@@ -50,7 +50,7 @@ pub use query::select_from;
 pub mod syntax {
     pub use super::call::{call_of, function, positional};
     pub use super::expression::{cast, prefix_operator};
-    pub use super::from::{alias, is_only, table, table_sample};
+    pub use super::from::{alias, call_and_definitions, defined_call, is_only, table, table_sample};
     pub use super::query::{query_of, select_of};
 }
 

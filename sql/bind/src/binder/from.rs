@@ -7,13 +7,14 @@ use sql_catalog::{Command, RelationRef, Table, pg_catalog};
 use sql_error::stack::level;
 use sql_error::{SqlError, code};
 use sql_parser::ROWS_FROM;
+use sql_parser::syntax::call_and_definitions;
 use sql_types::{Datum, PgType};
 use sqlparser::ast::{self, JoinConstraint, JoinOperator, TableFactor};
 
 use super::call::{function_name, positional};
 use super::column_name::name_of;
 use super::expression::fields_of;
-use super::json_record::needs_definitions;
+use super::json_record::{missing_definitions, needs_definitions};
 use super::lock::{LockMode, Lockable};
 use super::names::undefined_table;
 use super::scope::{Item, only_column, visible};
@@ -232,6 +233,11 @@ impl Binder<'_> {
                 } else {
                     calls = self.table_calls(name, args)?;
                 }
+                let definitions =
+                    alias.as_ref().filter(|alias| alias.columns.iter().any(|own| own.data_type.is_some()));
+                if let Some(alias) = definitions {
+                    self.define_result(&mut calls, self.alias_fields(&alias.columns, *with_ordinality)?)?;
+                }
                 let only =
                     if let ([(_, call)], false) = (&calls[..], *with_ordinality) { Some(call.clone()) } else { None };
                 let (mut rel, item) = self.functions(calls, *with_ordinality, alias.as_ref())?;
@@ -239,7 +245,10 @@ impl Binder<'_> {
                 if let Some(body) = only.and_then(|call| self.inlined_query(&call, &columns)) {
                     (rel, self.calls_routines) = (body, called_routines);
                 }
-                ((rel, item), alias)
+                match definitions {
+                    Some(alias) => ((rel, Item { name: Some(normalize(&alias.name)), ..item }), &None),
+                    None => ((rel, item), alias),
+                }
             }
             TableFactor::Derived { lateral, subquery, alias, .. } => {
                 let (lock, hidden) = (self.lock_mode(None, alias.as_ref()), if *lateral { 0 } else { start });
@@ -278,10 +287,18 @@ impl Binder<'_> {
 
     /// The same within ROWS FROM, where it may also be a function with a syntax of its own.
     fn listed_calls(&mut self, call: &ast::Expr) -> Result<Vec<(String, Expr)>> {
-        match plain_arguments(call) {
+        let (call, columns) = call_and_definitions(call);
+        let mut calls = match plain_arguments(call) {
             Some((name, args)) => self.table_calls(name, args),
             None => Ok(vec![(name_of(call), self.bind_resolved(call)?)]),
+        }?;
+        if !columns.is_empty() {
+            self.define_result(
+                &mut calls,
+                self.defined_fields(columns.iter().map(|own| (&own.name, &own.data_type)))?,
+            )?;
         }
+        Ok(calls)
     }
 
     /// TABLESAMPLE. A table has no pages to choose among: by either method each row is chosen by itself.
@@ -441,7 +458,7 @@ impl Binder<'_> {
         let (mut columns, mut fields) = (Vec::new(), Vec::new());
         for (name, (id, call)) in names.iter().zip(&calls) {
             if matches!(call.op, Op::Routine(_)) && call.ty == PgType::Record.into() {
-                return Err(SqlError::unsupported("a function in FROM that returns record without OUT parameters"));
+                return Err(missing_definitions());
             }
             if call.ty.base.is_row() {
                 for Output { name, expr } in fields_of(self, &self.column(*id))? {

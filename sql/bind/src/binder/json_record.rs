@@ -1,4 +1,4 @@
-//! `json_to_record` and its kin in FROM, whose rows are as a column definition list says.
+//! Column definition lists in FROM: for users' functions that return `record`, and for `json_to_record` and its kin.
 //!
 //! ```text
 //!   json_to_record(j) AS t(a int, b text)   ─▶   json_populate_record(ROW(NULL::int AS a, NULL::text AS b), j) AS t
@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use sql_error::code;
+use sql_error::{SqlError, code};
 use sql_types::{CastContext, Datum, Field, PgType, Type};
 use sqlparser::ast;
 
@@ -14,7 +14,7 @@ use super::call::function_name;
 use super::coerce::can_cast;
 use super::scope::Item;
 use super::{Binder, Result, fail, normalize};
-use crate::tree::{Expr, Op, Rel};
+use crate::tree::{Expr, Op, Rel, RoutineCall};
 
 /// Whether a call takes its row type from a column definition list.
 pub(super) fn needs_definitions(function: &str, alias: Option<&ast::TableAlias>) -> bool {
@@ -44,10 +44,7 @@ impl Binder<'_> {
             let types: Vec<String> = args.iter().map(|arg| arg.ty.base.to_string()).collect();
             return fail(code::UNDEFINED_FUNCTION, format!("function {name}({}) does not exist", types.join(", ")));
         }
-        let fields = self.defined_fields(alias.map_or(&[], |alias| &alias.columns))?;
-        if is_numbered {
-            return fail(code::SYNTAX_ERROR, "WITH ORDINALITY cannot be used with a column definition list");
-        }
+        let fields = self.alias_fields(alias.map_or(&[], |alias| &alias.columns), is_numbered)?;
         args.insert(0, base_row(base, fields)?);
         let call = self.call(&name.replace("_to_", "_populate_"), args)?;
         let call = self.record_call(function, written, call);
@@ -55,13 +52,46 @@ impl Binder<'_> {
         Ok((rel, Item { name: alias.map(|alias| normalize(&alias.name)), ..item }))
     }
 
-    fn defined_fields(&self, columns: &[ast::TableAliasColumnDef]) -> Result<Arc<[Field]>> {
-        if columns.is_empty() || columns.iter().any(|column| column.data_type.is_none()) {
-            let message = "a column definition list is required for functions returning \"record\"";
+    /// Gives the only one of these calls, to a user's function that returns `record`, the type of a definition list.
+    pub(super) fn define_result(&self, calls: &mut [(String, Expr)], fields: Arc<[Field]>) -> Result<()> {
+        let [(_, call)] = calls else {
+            return fail(code::SYNTAX_ERROR, "several functions cannot share a column definition list");
+        };
+        if call.ty != PgType::Record.into() {
+            let message =
+                "a column definition list is only allowed for functions returning \"record\" without OUT parameters";
             return fail(code::SYNTAX_ERROR, message);
         }
+        let Op::Routine(callee) = &mut call.op else {
+            return Err(SqlError::unsupported("a column definition list for this built-in function"));
+        };
+
+        call.ty = Type::record(fields);
+        *callee = Arc::new(RoutineCall { result: call.ty.clone(), ..RoutineCall::clone(callee) });
+        if let (Some(mut recording), Some(index)) = (self.recorder(), call.tag.index()) {
+            recording.values[index].ty = call.ty.clone();
+            recording.values[index].is_defined = true;
+        }
+        Ok(())
+    }
+
+    /// The column definition list after an alias.
+    pub(super) fn alias_fields(&self, columns: &[ast::TableAliasColumnDef], is_numbered: bool) -> Result<Arc<[Field]>> {
+        if columns.is_empty() || columns.iter().any(|column| column.data_type.is_none()) {
+            return Err(missing_definitions());
+        }
+        if is_numbered {
+            return fail(code::SYNTAX_ERROR, "WITH ORDINALITY cannot be used with a column definition list");
+        }
+        self.defined_fields(columns.iter().filter_map(|column| Some((&column.name, column.data_type.as_ref()?))))
+    }
+
+    pub(super) fn defined_fields<'s>(
+        &self,
+        columns: impl Iterator<Item = (&'s ast::Ident, &'s ast::DataType)>,
+    ) -> Result<Arc<[Field]>> {
         let mut fields = Vec::<Field>::new();
-        for (name, data_type) in columns.iter().filter_map(|column| Some((&column.name, column.data_type.as_ref()?))) {
+        for (name, data_type) in columns {
             let name = normalize(name);
             if fields.iter().any(|field| field.name == name) {
                 return fail(code::DUPLICATE_COLUMN, format!("column name \"{name}\" specified more than once"));
@@ -91,4 +121,8 @@ fn base_row(given: Option<Expr>, fields: Arc<[Field]>) -> Result<Expr> {
         }
         _ => Ok(Expr::constant(Datum::record(fields.clone(), vec![Datum::Null; fields.len()])?, ty)),
     }
+}
+
+pub(super) fn missing_definitions() -> SqlError {
+    SqlError::syntax("a column definition list is required for functions returning \"record\"")
 }

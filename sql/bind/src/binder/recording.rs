@@ -62,6 +62,8 @@ pub(super) struct Value {
     /// The value of a literal.
     pub literal: Option<Datum>,
     pub target: CallTarget,
+    /// It is a call whose type comes from a column definition list.
+    pub is_defined: bool,
     /// Each type that it was coerced to, with the value of an untyped literal in that type.
     pub coercions: Vec<(PgType, Option<Datum>)>,
 }
@@ -131,7 +133,14 @@ impl Recording {
         let index = self.values.len();
         let ty = expr.ty.clone();
 
-        self.values.push(Value { ty, reference, literal: None, target: CallTarget::BuiltIn, coercions: Vec::new() });
+        self.values.push(Value {
+            ty,
+            reference,
+            literal: None,
+            target: CallTarget::BuiltIn,
+            is_defined: false,
+            coercions: Vec::new(),
+        });
         expr.tag = Tag::new(index);
         index
     }

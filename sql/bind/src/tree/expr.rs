@@ -120,7 +120,7 @@ pub enum Op {
 }
 
 /// A routine, with the types that it has in one call.
-#[derive(Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct RoutineCall {
     /// Which one.
     pub routine: Arc<RoutineDescriptor>,

@@ -123,6 +123,9 @@ pub struct FunctionColumn {
     /// The field, if the call returns rows. One that the definition does not use may have been dropped.
     #[serde(rename = "field", default, skip_serializing_if = "Option::is_none")]
     pub field: Option<FieldRef>,
+    /// Its type is the next of `column_types`, from a list that belongs to the call of a user's function.
+    #[serde(rename = "is_defined", default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_defined: bool,
 }
 
 /// A join. Without `on` and `using` it is a cross product.
@@ -160,6 +163,15 @@ pub enum JoinKind {
     /// `FULL`.
     #[serde(rename = "full")]
     Full,
+}
+
+impl Range {
+    /// The column definition list of one of its calls: each name, with the index of its type in `column_types`.
+    pub fn defined_columns(&self, call: usize) -> Vec<(&str, usize)> {
+        let RangeKind::Functions { outputs, .. } = &self.kind else { return Vec::new() };
+        let defined = outputs.iter().zip(&self.columns).filter(|(output, _)| output.is_defined).enumerate();
+        defined.filter(|(_, (output, _))| output.call == call).map(|(ty, (_, name))| (name.as_str(), ty)).collect()
+    }
 }
 
 impl From<RangeKind> for Range {

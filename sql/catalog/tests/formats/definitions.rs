@@ -216,7 +216,7 @@ fn range(golden: &mut Golden) -> Range {
         Subquery { query: QUERY, is_lateral: true },
         Functions {
             calls: vec![NODE],
-            outputs: vec![golden.json("FunctionColumn", FunctionColumn { call: 0, field: Some(FIELD) })],
+            outputs: vec![golden.json("FunctionColumn", FunctionColumn { call: 0, field: Some(FIELD), is_defined: true })],
             column_types: vec![PgType::Text.into()],
             with_ordinality: true,
             is_lateral: true,

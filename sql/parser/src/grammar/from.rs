@@ -3,9 +3,9 @@
 use sql_context::names::Category;
 use sql_error::{SqlError, code};
 use sqlparser::ast::{
-    Expr, FunctionArg, Ident, Join, JoinConstraint, JoinOperator, ObjectName, TableAlias, TableAliasColumnDef,
-    TableFactor, TableSample, TableSampleKind, TableSampleMethod, TableSampleModifier, TableSampleQuantity,
-    TableWithJoins,
+    CastKind, ColumnDef, DataType, Expr, FunctionArg, Ident, Join, JoinConstraint, JoinOperator, ObjectName,
+    TableAlias, TableAliasColumnDef, TableFactor, TableSample, TableSampleKind, TableSampleMethod, TableSampleModifier,
+    TableSampleQuantity, TableWithJoins,
 };
 
 use super::call::positional;
@@ -140,8 +140,15 @@ impl Grammar<'_, '_> {
             return self.unexpected();
         }
         let call = self.nested(Self::operand)?;
-        self.refuse("as (", "a column definition list within ROWS FROM")?;
-        if is_special || matches!(call, Expr::Function(_)) { Ok(call) } else { self.unexpected() }
+        if !is_special && !matches!(call, Expr::Function(_)) {
+            return self.unexpected();
+        }
+
+        let column = |grammar: &mut Self| Ok((grammar.name()?, grammar.data_type()?));
+        Ok(match self.behind("as", |grammar| grammar.tuple(column))? {
+            Some(columns) => defined_call(call, columns),
+            None => call,
+        })
     }
 
     /// What stands behind a function: `[WITH ORDINALITY] [[AS] name [(column [type], …)] | AS (column type, …)]`.
@@ -225,4 +232,18 @@ pub fn table(name: ObjectName, is_only: bool, alias: Option<TableAlias>) -> Tabl
 pub fn alias(explicit: bool, name: Ident, columns: Vec<Ident>) -> TableAlias {
     let columns = columns.into_iter().map(|name| TableAliasColumnDef { name, data_type: None }).collect();
     TableAlias { explicit, name, columns, at: None }
+}
+
+/// `call AS (name type, …)` within ROWS FROM. sqlparser has no node for it, so it is a cast to a table type.
+pub fn defined_call(call: Expr, columns: Vec<(Ident, DataType)>) -> Expr {
+    let columns = columns.into_iter().map(|(name, data_type)| ColumnDef { name, data_type, options: Vec::new() });
+    super::expression::cast(CastKind::Cast, Box::new(call), DataType::Table(Some(columns.collect())))
+}
+
+/// An entry of ROWS FROM, and its column definition list, which may be empty.
+pub fn call_and_definitions(entry: &Expr) -> (&Expr, &[ColumnDef]) {
+    match entry {
+        Expr::Cast { expr, data_type: DataType::Table(Some(columns)), .. } => (expr, columns),
+        call => (call, &[]),
+    }
 }

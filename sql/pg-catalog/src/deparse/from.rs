@@ -36,7 +36,11 @@ pub(super) fn item(scope: Scope<'_>, id: RangeId) -> String {
             let is_lateral = *is_lateral
                 || calls.iter().any(|call| has_columns(scope.tree, *call, &|range| scope.names.is_local(range)));
             let ordinality = when(*with_ordinality, " WITH ORDINALITY");
-            format!("{}{}{ordinality}", when(is_lateral, "LATERAL "), functions(inner, calls))
+            format!(
+                "{}{}{ordinality}",
+                when(is_lateral, "LATERAL "),
+                defined_functions(inner, id).unwrap_or_else(|| functions(inner, calls))
+            )
         }
         RangeKind::Owner => MISSING.to_owned(),
     };
@@ -60,6 +64,7 @@ fn alias(scope: Scope<'_>, id: RangeId) -> String {
     let name = quote_identifier(&entry.name);
 
     let (has_column_list, types) = match &range.kind {
+        kind if lists_definitions(kind) => (true, &[][..]),
         RangeKind::Functions { column_types, .. } => (true, &column_types[..]),
         RangeKind::Subquery { .. } | RangeKind::Cte(_) if !range.column_aliases.is_empty() => (true, &[][..]),
         _ => (entry.needs_column_aliases(), &[][..]),
@@ -98,6 +103,26 @@ fn join(scope: Scope<'_>, id: RangeId, join: &Join) -> String {
     let is_nested = matches!(scope.tree[join.right].kind, RangeKind::Join(_));
     let right = parenthesize(scope.is_pretty() && is_nested, item(scope, join.right));
     format!("{}{}{words} {right}{condition}", item(scope, join.left), scope.line(5))
+}
+
+/// Whether column definition lists must be printed within ROWS FROM, rather than after the alias.
+fn lists_definitions(kind: &RangeKind) -> bool {
+    let RangeKind::Functions { calls, outputs, with_ordinality, .. } = kind else { return false };
+    (calls.len() > 1 || *with_ordinality) && outputs.iter().any(|output| output.is_defined)
+}
+
+fn defined_functions(scope: Scope<'_>, id: RangeId) -> Option<String> {
+    let range = Some(&scope.tree[id]).filter(|range| lists_definitions(&range.kind))?;
+    let RangeKind::Functions { calls, column_types, .. } = &range.kind else { return None };
+    let entry = |(index, call): (usize, &NodeId)| {
+        let column =
+            |(name, ty): (&str, usize)| format!("{} {}", quote_identifier(name), scope.type_name(&column_types[ty]));
+        match comma_separated(range.defined_columns(index).into_iter().map(column)) {
+            list if list.is_empty() => functions(scope, &[*call]),
+            list => format!("{} AS ({list})", functions(scope, &[*call])),
+        }
+    };
+    Some(format!("ROWS FROM({})", comma_separated(calls.iter().enumerate().map(entry))))
 }
 
 fn functions(scope: Scope<'_>, calls: &[NodeId]) -> String {

@@ -243,7 +243,8 @@ impl Builder<'_> {
     fn function_columns(&self, range: &Range, outputs: &[FunctionColumn]) -> Vec<Column> {
         let mut columns = Vec::new();
         for (index, name) in range.columns.iter().enumerate() {
-            let Some(&FunctionColumn { call, field: Some(FieldRef::Declared(owner, _)) }) = outputs.get(index) else {
+            let Some(&FunctionColumn { call, field: Some(FieldRef::Declared(owner, _)), .. }) = outputs.get(index)
+            else {
                 columns.push(Column::new(index as u32 + 1, name));
                 continue;
             };
@@ -252,7 +253,7 @@ impl Builder<'_> {
             }
 
             for (field, name) in self.catalog.declared_fields(owner) {
-                let wanted = FunctionColumn { call, field: Some(FieldRef::Declared(owner, field)) };
+                let wanted = FunctionColumn { call, field: Some(FieldRef::Declared(owner, field)), is_defined: false };
                 let known = (1..).zip(outputs).find(|(_, output)| **output == wanted);
                 columns.push(known.map_or_else(|| Column::added(columns.len(), name), |(id, _)| Column::new(id, name)));
             }

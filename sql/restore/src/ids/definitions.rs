@@ -24,7 +24,7 @@ visit_fields! {
         plain: [syntax, argument_names, is_variadic, is_distinct, order_by, within_group, filter, over]
     }
     Range { ids: [], nested: [kind], plain: [alias, columns, column_aliases] }
-    FunctionColumn { ids: [], nested: [field], plain: [call] }
+    FunctionColumn { ids: [], nested: [field], plain: [call, is_defined] }
 }
 
 impl VisitIds for PgType {

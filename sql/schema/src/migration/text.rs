@@ -135,6 +135,11 @@ fn refuse_new_built_ins(descriptor: &Descriptor) -> Result<(), SqlError> {
             return Err(SqlError::unsupported(format!("{name} in a stored definition")));
         }
         for range in &tree.ranges {
+            if let RangeKind::Functions { outputs, .. } = &range.kind
+                && outputs.iter().any(|output| output.is_defined)
+            {
+                return Err(SqlError::unsupported("a column definition list in a stored definition"));
+            }
             if let RangeKind::System { name, .. } = &range.kind
                 && is_new(name)
             {

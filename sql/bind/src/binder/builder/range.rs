@@ -3,7 +3,7 @@
 use sql_catalog::definition::{ColumnRef, FunctionColumn, Join, JoinKind, NodeId, Range, RangeId, RangeKind, Sample};
 use sql_catalog::pg_catalog;
 use sql_error::stack::level;
-use sql_parser::syntax::is_only;
+use sql_parser::syntax::{call_and_definitions, is_only};
 use sqlparser::ast::{self, JoinConstraint, TableFactor};
 
 use super::Builder;
@@ -65,6 +65,9 @@ impl<'a> Builder<'a> {
                 let calls = self.table_calls(name, args)?;
                 let written =
                     alias.iter().flat_map(|alias| &alias.columns).filter_map(|column| column.data_type.as_ref());
+                let entries = args.iter().filter_map(|arg| positional(arg).ok());
+                let written = written
+                    .chain(entries.flat_map(|entry| call_and_definitions(entry).1).map(|column| &column.data_type));
                 let kind = RangeKind::Functions {
                     calls: calls.iter().map(|(call, _)| *call).collect(),
                     outputs: self.function_columns(&calls),
@@ -130,7 +133,7 @@ impl<'a> Builder<'a> {
 
         let mut calls = Vec::new();
         for call in args {
-            let call = positional(call)?;
+            let (call, _) = call_and_definitions(positional(call)?);
             match plain_arguments(call) {
                 Some((name, args)) => calls.extend(self.table_calls(name, args)?),
                 None => calls.push((self.expression(call)?, self.recording.value(call)?)),
@@ -144,9 +147,13 @@ impl<'a> Builder<'a> {
         for (call, (_, value)) in calls.iter().enumerate() {
             if value.ty.base.is_row() {
                 let fields = self.fields(&value.ty).into_iter();
-                columns.extend(fields.map(|(field, _)| FunctionColumn { call, field: Some(field) }));
+                columns.extend(fields.map(|(field, _)| FunctionColumn {
+                    call,
+                    field: Some(field),
+                    is_defined: value.is_defined,
+                }));
             } else {
-                columns.push(FunctionColumn { call, field: None });
+                columns.push(FunctionColumn { call, field: None, is_defined: false });
             }
         }
         columns

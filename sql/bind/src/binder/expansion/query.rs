@@ -1,8 +1,8 @@
 //! Queries and their range entries.
 
 use sql_catalog::definition::{
-    Body, Callee, Cte, Grouping, JoinKind, Key, Lock, LockStrength, LockWait, NodeKind, QueryId, RangeId, RangeKind,
-    Sample, Select, SetOperator,
+    Body, Callee, Cte, Grouping, JoinKind, Key, Lock, LockStrength, LockWait, NodeId, NodeKind, QueryId, RangeId,
+    RangeKind, Sample, Select, SetOperator,
 };
 use sql_error::stack::level;
 use sql_parser::{Cycle, ROWS_FROM, Search, Traversal, syntax};
@@ -215,8 +215,9 @@ impl Expander<'_> {
                 alias: Some(alias),
                 sample: None,
             },
-            RangeKind::Functions { calls, column_types, with_ordinality, is_lateral, .. } => {
+            RangeKind::Functions { calls, column_types, outputs, with_ordinality, is_lateral, .. } => {
                 let (name, args) = if !column_types.is_empty()
+                    && outputs.iter().all(|output| !output.is_defined)
                     && let NodeKind::Call(call) = &tree[calls[0]].kind
                     && let Callee::BuiltIn(name) = &call.callee
                 {
@@ -225,7 +226,8 @@ impl Expander<'_> {
                     }));
                     (quoted(name), self.arguments(call, &tree[calls[0]].args))
                 } else {
-                    (ROWS_FROM.into(), self.expressions(calls).into_iter().map(syntax::positional).collect())
+                    let entries = calls.iter().enumerate().map(|(index, call)| self.listed_call(id, index, *call));
+                    (ROWS_FROM.into(), entries.map(syntax::positional).collect())
                 };
 
                 TableFactor::Function {
@@ -241,6 +243,14 @@ impl Expander<'_> {
                 TableFactor::NestedJoin { table_with_joins: Box::new(self.joined(*join)), alias: Some(alias) }
             }
         }
+    }
+
+    /// The entry of ROWS FROM at this index, with its column definition list.
+    fn listed_call(&mut self, range: RangeId, index: usize, call: NodeId) -> Ast {
+        let columns = self.tree[range].defined_columns(index).into_iter();
+        let columns = Vec::from_iter(columns.map(|(name, ty)| (quoted(name), pinned_type(&[range.0, ty]))));
+        let call = self.expression(call);
+        if columns.is_empty() { call } else { syntax::defined_call(call, columns) }
     }
 
     fn sample(&mut self, sample: Sample) -> ast::TableSampleKind {
