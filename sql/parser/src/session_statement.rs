@@ -5,6 +5,7 @@
 use sqlparser::ast::{Expr, Ident, ObjectName, UtilityOption};
 
 use crate::dml::Preparable;
+use crate::table_statement::{NewRelation, TableStatement};
 
 /// A transaction mode, as the setting that it assigns: `READ ONLY` is `transaction_read_only = on`.
 #[derive(Clone, Copy, Debug)]
@@ -35,6 +36,8 @@ pub enum Set {
 pub struct Execute {
     pub name: Ident,
     pub arguments: Vec<Expr>,
+    /// The table of `CREATE TABLE … AS EXECUTE`, and whether it is WITH DATA.
+    pub into: Option<Box<(NewRelation, bool)>>,
 }
 
 /// `EXPLAIN {[ANALYZE] [VERBOSE] | (option [value], …)} statement`. The two keywords are parsed as options.
@@ -42,6 +45,8 @@ pub struct Execute {
 pub struct Explain {
     pub options: Vec<UtilityOption>,
     pub statement: Explained,
+    /// The CREATE TABLE AS or CREATE MATERIALIZED VIEW whose query that is.
+    pub creation: Option<Box<TableStatement>>,
 }
 
 /// The statement that EXPLAIN describes.

@@ -120,6 +120,29 @@ pub(crate) async fn create_table_as(
     done(format!("SELECT {}", ddl.host.insert_source(table, params).await?))
 }
 
+/// The name of a relation that EXPLAIN is asked about; `None` if IF NOT EXISTS would skip it.
+///
+/// # Errors
+/// 42P07 if it exists.
+pub fn name_to_create(ddl: &mut Ddl<'_>, new: &NewRelation) -> Result<Option<String>, SqlError> {
+    let (catalog, view) = (ddl.catalog(), ddl.view());
+    let (schema_id, name) = if new.is_temporary {
+        let schema = catalog.schema(view.database_id, &view.temporary_schema);
+        (schema.map(|schema| schema.id), sql_bind::name_parts(&new.name)?.pop().unwrap_or_default())
+    } else {
+        crate::names::place(&catalog, &view, &new.name).map(|(id, name)| (Some(id), name))?
+    };
+
+    match schema_id.and_then(|id| catalog.relation(id, &name)) {
+        None => Ok(Some(name)),
+        Some(_) if new.if_not_exists => {
+            ddl.notice(format!("relation \"{name}\" already exists, skipping"));
+            Ok(None)
+        }
+        Some(_) => Err(exists_already(&name)),
+    }
+}
+
 /// An empty descriptor for a new table or view; `None` if IF NOT EXISTS skips it.
 pub(crate) async fn begin_relation(
     ddl: &mut Ddl<'_>,

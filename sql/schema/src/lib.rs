@@ -81,6 +81,7 @@ mod write;
 mod zone;
 
 pub use context::{Ddl, Node};
+pub use create::name_to_create;
 pub use definitions::summarize;
 pub use dispatch::execute;
 pub use host::{Host, Scope, SubmittedJob, Work};

@@ -7,10 +7,11 @@ use sqlparser::ast::{
 };
 
 use super::{Grammar, Result};
-use crate::SettingChange;
+use crate::dml::Preparable;
 use crate::lexer::STRING;
 use crate::session_statement::{Execute, Explain, Explained, Set, TransactionMode};
 use crate::statement::StatementKind;
+use crate::{CursorStatement, SettingChange, TableStatement};
 
 impl Grammar<'_, '_> {
     /// `{BEGIN [WORK | TRANSACTION] | START TRANSACTION} [mode, …]`.
@@ -151,7 +152,7 @@ impl Grammar<'_, '_> {
     /// `EXECUTE name [(value, …)]`.
     pub(super) fn execute(&mut self) -> Result<Execute> {
         self.advance();
-        Ok(Execute { name: self.name()?, arguments: self.optional_tuple(Self::expression)? })
+        Ok(Execute { name: self.name()?, arguments: self.optional_tuple(Self::expression)?, into: None })
     }
 
     /// `DEALLOCATE [PREPARE] {name | ALL}`.
@@ -173,13 +174,28 @@ impl Grammar<'_, '_> {
             keywords.into_iter().flatten().map(|name| UtilityOption { name: Ident::new(name), arg: None }).collect()
         };
 
-        self.refuse_any("EXPLAIN ", &["create", "declare", "refresh"])?;
-        let statement = if self.at("execute") {
-            Explained::Execute(self.execute()?)
-        } else {
-            Explained::Statement(self.preparable()?)
+        self.refuse("refresh", "EXPLAIN REFRESH")?;
+
+        let kind = match self.peek() {
+            "create" | "declare" | "execute" => self.nested(Self::statement)?,
+            _ => super::view::select_into(self.preparable()?),
         };
-        Ok(StatementKind::Explain(Explain { options, statement }))
+        let (statement, creation) = match kind {
+            StatementKind::Execute(execute) => (Explained::Execute(execute), None),
+            StatementKind::Dml(dml) => (Explained::Statement(Preparable::Dml(dml)), None),
+            StatementKind::Sql(Statement::Query(query))
+            | StatementKind::Cursor(CursorStatement::Declare { query, .. }) => {
+                (Explained::Statement(Preparable::Query(query)), None)
+            }
+            StatementKind::Table(table) if let Some(query) = source_of(&table) => {
+                (Explained::Statement(query), Some(table))
+            }
+            _ => return Err(SqlError::syntax("EXPLAIN takes only those CREATE statements that run a query")),
+        };
+        if creation.is_some() && self.dialect.as_of.borrow().is_some() {
+            return Err(SqlError::unsupported("EXPLAIN CREATE with AS OF SYSTEM TIME"));
+        }
+        Ok(StatementKind::Explain(Explain { options, statement, creation }))
     }
 
     /// `name [value]`, as EXPLAIN and VACUUM have them.
@@ -299,4 +315,13 @@ impl Grammar<'_, '_> {
 
 fn setting(name: &str) -> ObjectName {
     vec![Ident::new(name)].into()
+}
+
+/// The query that fills a new table or materialized view.
+fn source_of(statement: &TableStatement) -> Option<Preparable> {
+    match statement {
+        TableStatement::CreateAs { query, .. } => Some(query.clone()),
+        TableStatement::CreateMaterialized { query, .. } => Some(Preparable::Query(query.tree.clone())),
+        _ => None,
+    }
 }

@@ -43,7 +43,11 @@ impl Grammar<'_, '_> {
     /// `AS query [WITH [NO] DATA]`.
     pub(super) fn create_table_as(&mut self, new: NewRelation) -> Result<StatementKind> {
         self.expect("as")?;
-        self.refuse("execute", "CREATE TABLE AS EXECUTE")?;
+        if self.at("execute") {
+            let mut execute = self.execute()?;
+            execute.into = Some(Box::new((new, self.with_data()?)));
+            return Ok(StatementKind::Execute(execute));
+        }
         let (query, with_data) = (self.top_level_query()?, self.with_data()?);
         Ok(StatementKind::Table(Box::new(TableStatement::CreateAs { new, query, with_data })))
     }

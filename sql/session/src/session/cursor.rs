@@ -107,7 +107,9 @@ impl Session {
     /// What the rows of a statement would consist of if it were executed now: those of FETCH and EXECUTE depend on what they name.
     pub fn columns_of(&self, prepared: &Prepared) -> Option<Arc<[Column]>> {
         match &**prepared.statement.kind {
-            StatementKind::Execute(execute) => self.prepared(&normalize(&execute.name)).ok()?.columns.clone(),
+            StatementKind::Execute(execute) if execute.into.is_none() => {
+                self.prepared(&normalize(&execute.name)).ok()?.columns.clone()
+            }
             _ => self
                 .fetched_by(prepared)
                 .map(|cursor| cursor.columns.clone())

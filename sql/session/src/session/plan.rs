@@ -244,8 +244,8 @@ fn plan(
         StatementKind::Cursor(CursorStatement::Declare { name, options, query }) => {
             Some((Plan::Cursor(Box::new(CursorPlan::bind(name, *options, query, binder)?)), None))
         }
-        StatementKind::Explain(Explain { statement: Explained::Statement(inner), .. }) => {
-            bind_only(inner, binder).map(|()| None)?
+        StatementKind::Explain(Explain { statement: Explained::Statement(inner), creation, .. }) => {
+            binder.where_reached(creation.is_none(), |binder| bind_only(inner, binder)).map(|()| None)?
         }
         StatementKind::Table(_) if matches!(binder.source, Source::Pending) => None,
         StatementKind::Table(table) if let TableStatement::CreateAs { query, .. } = &**table => {
@@ -370,6 +370,7 @@ impl Planned {
                 true
             }
             Plan::Utility if let StatementKind::Backup(backup) = &**statement.kind => backup.creates_job(),
+            Plan::Utility if let StatementKind::Execute(execute) = &**statement.kind => execute.into.is_some(),
             Plan::Utility if let StatementKind::Schedule(syntax) = &**statement.kind => {
                 !matches!(syntax, sql_parser::ScheduleStatement::Show(_))
             }

@@ -2,6 +2,7 @@
 
 pub(super) mod backup;
 mod cluster;
+mod create_as;
 pub(super) mod explain;
 mod explain_logical;
 mod jobs;
@@ -84,10 +85,16 @@ impl Session {
             StatementKind::Prepare { name, data_types, statement: inner } => {
                 self.run_prepare(name, data_types, statement.inner(inner.clone())).await
             }
-            StatementKind::Execute(Execute { name, arguments }) => {
+            StatementKind::Execute(Execute { name, arguments, into }) => {
                 let prepared = self.prepared(&normalize(name))?;
                 let params = Box::pin(self.execute_arguments(statement, &prepared, arguments)).await?;
-                Box::pin(self.run_nested(&prepared, params)).await
+                match into {
+                    Some(into) => {
+                        let creation = create_as::of_prepared(&prepared.statement, into)?;
+                        Box::pin(create_as::run(self, statement, &prepared.statement, creation, &params.into())).await
+                    }
+                    None => Box::pin(self.run_nested(&prepared, params)).await,
+                }
             }
             StatementKind::Deallocate { name } => self.deallocate(name.as_ref()),
             StatementKind::Explain(explain) => Box::pin(self.explain(statement, explain, params)).await,

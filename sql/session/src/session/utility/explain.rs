@@ -10,9 +10,11 @@ use sql_error::{SqlError, code};
 use sql_execute::report::{Constants, Format, Property, Report, ReportOptions, modifying};
 use sql_execute::{RowStream, SessionSequences, executor};
 use sql_parser::{Explain, Explained, Statement, StatementKind};
+use sql_routine::StatementResult;
 use sql_types::{Datum, PgType};
 use txn::{CommitOutcome, Cost, RegionTrace, Transaction};
 
+use super::create_as;
 use crate::session::plan::Plan;
 use crate::session::{Outcome, RowsTag, Session};
 use crate::shared::Shared;
@@ -93,18 +95,14 @@ impl Session {
     ) -> Result<Outcome, SqlError> {
         let options = options(explain)?;
         let trace = RegionTrace::current().or_else(|| region_trace(&self.shared, statement));
-        let (statement, given, params) = match &explain.statement {
-            Explained::Statement(inner) => {
-                (statement.inner(inner.clone()), Vec::from_iter(params.iter().map(Datum::natural_type)), params.clone())
-            }
-            Explained::Execute(execute) => {
-                let prepared = self.prepared(&sql_bind::normalize(&execute.name))?;
-                let params = Box::pin(self.execute_arguments(statement, &prepared, &execute.arguments)).await?;
-                (prepared.statement.clone(), prepared.given.clone(), params.into())
-            }
-        };
-
+        let (statement, given, params) = Box::pin(self.explained(statement, explain, params)).await?;
         self.handle().await?;
+        let mut creation = None;
+        if let Some(kind) = create_as::of_explained(explain, &statement)? {
+            let Some(name) = create_as::new_name(self, &kind).await? else { return Ok(outcome(options, Vec::new())) };
+            creation = options.analyze.then_some((kind, name));
+        }
+
         let begun = self.shared.database.now()?;
         let planned = self.plan(&statement, &given).await?;
         if options.logical {
@@ -121,6 +119,13 @@ impl Session {
         }
         let _traced = trace.as_ref().map(|trace| Traced::begin(trace, &running));
         report.nodes = match &planned.plan {
+            Plan::Rows(plan) if let Some((kind, name)) = creation.take() => {
+                let source = guarded(|| Ok(executor::explain(plan, &running, Constants::Shown)))?;
+                let created = Box::pin(create_as::run(self, &statement, &statement, kind, &params)).await?;
+                let rows =
+                    if let Outcome::Command { tag } = created { StatementResult::from_tag(&tag).count } else { None };
+                modifying(source, "INSERT", &name, Some((self.since(begun), rows.unwrap_or(0))))
+            }
             Plan::Rows(plan) if options.analyze => {
                 let routines = running.routines.clone();
                 let analyzed = Box::pin(async {
@@ -157,6 +162,25 @@ impl Session {
         let outcome = told(&report);
         self.report = (options.analyze && (trace.is_some() || planned.writes(&statement).is_some())).then_some(report);
         outcome
+    }
+
+    /// The statement within an EXPLAIN, with the types and values of its parameters.
+    async fn explained(
+        &mut self,
+        statement: &Statement,
+        explain: &Explain,
+        params: &Arc<[Datum]>,
+    ) -> Result<(Statement, Vec<Option<PgType>>, Arc<[Datum]>), SqlError> {
+        Ok(match &explain.statement {
+            Explained::Statement(inner) => {
+                (statement.inner(inner.clone()), Vec::from_iter(params.iter().map(Datum::natural_type)), params.clone())
+            }
+            Explained::Execute(execute) => {
+                let prepared = self.prepared(&sql_bind::normalize(&execute.name))?;
+                let params = self.execute_arguments(statement, &prepared, &execute.arguments).await?;
+                (prepared.statement.clone(), prepared.given.clone(), params.into())
+            }
+        })
     }
 
     /// The time since a reading of the clock; none if the clock no longer answers.
