@@ -174,6 +174,12 @@ fn acyclic_tree(ddl: &Ddl<'_>, parent: &Table, child: &Table) -> Result<Vec<u32>
 
 /// Requires that an existing table has the columns and checks that it would inherit.
 fn check_compatible(context: &Context, parent: &Table, child: &Table) -> Result<(), SqlError> {
+    if let Some(trigger) = child.triggers.iter().find(|own| own.is_for_each_row && own.has_transition_tables()) {
+        let message = format!("trigger \"{}\" prevents table \"{}\" from having a parent", trigger.name, child.name);
+        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message)
+            .detail("ROW triggers with transition tables are not supported on partitions or inheritance children."));
+    }
+
     for inherited in parent.columns.iter().filter(|column| !column.hidden) {
         let name = &inherited.name;
         let own = child

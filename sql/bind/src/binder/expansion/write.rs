@@ -1,7 +1,7 @@
 //! The statements of a routine. A written relation is pinned by its range entry; its columns and constraints by their IDs.
 
-use sql_catalog::definition::{RangeKind, 
-    Body, ConflictClause, Constant, Cte, Insertion, NodeId, NodeKind, QueryId, SetClause, WhenClause, Write,
+use sql_catalog::definition::{
+    Body, ConflictClause, Constant, Cte, Insertion, NodeId, NodeKind, QueryId, RangeKind, SetClause, WhenClause, Write,
     WriteAction,
 };
 use sql_parser::{StatementKind, dml, syntax};
@@ -54,7 +54,7 @@ impl Expander<'_> {
         let returning = stored.returning.as_ref().map(|items| items.iter().map(item).collect());
 
         let name = pin(stored.target.0);
-let is_only = matches!(self.tree[stored.target].kind, RangeKind::Relation { is_only: true, .. });
+        let is_only = matches!(self.tree[stored.target].kind, RangeKind::Relation { is_only: true, .. });
         Box::new(dml::Write { table: vec![name.clone()].into(), is_only, alias: Some(name), command, returning })
     }
 
