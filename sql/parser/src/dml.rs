@@ -79,11 +79,12 @@ pub struct Insert {
     pub on_conflict: Option<Box<OnConflict>>,
 }
 
-/// `[(target, …)] [OVERRIDING SYSTEM VALUE]`.
+/// `[(target, …)] [OVERRIDING {SYSTEM | USER} VALUE]`.
 #[derive(Clone, Debug)]
 pub struct InsertColumns {
     pub targets: Vec<TargetColumn>,
     pub overrides_system_value: bool,
+    pub overrides_user_value: bool,
 }
 
 /// `name[.field…][[subscript]…]`: a column that receives a value, or a part of one.

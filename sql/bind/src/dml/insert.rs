@@ -61,13 +61,13 @@ pub fn copy_condition(table: &Arc<Table>, condition: &ast::Expr, mut binder: Bin
 pub(super) fn bind(write: &Write, insert: &Insert, binder: &mut Binder<'_>) -> Result<BoundWrite, SqlError> {
     let written = written(&write.table, Command::Insert, insert.on_conflict.is_some(), binder)?;
     let table = written.table().clone();
-    let input = match &insert.source {
+    let mut input = match &insert.source {
         Some(query) if !matches!(binder.source, Source::Pending) => {
-            Input::of_query(&insert.columns.targets, &written, query, binder)?
+            Input::of_query(&insert.columns, &written, query, binder)?
         }
         _ => Input::default(),
     };
-    input.check_allowed(&insert.columns, &written)?;
+    input.admit(&insert.columns, &written)?;
 
     let (mut returning, mut conflict, mut reads_table) = (None, None, false);
     if write.returning.is_some() || insert.on_conflict.is_some() {
@@ -102,7 +102,7 @@ pub(super) struct Input {
 
 impl Input {
     fn of_query(
-        names: &[TargetColumn],
+        columns: &InsertColumns,
         written: &Written,
         query: &ast::Query,
         binder: &mut Binder<'_>,
@@ -115,12 +115,12 @@ impl Input {
             let clause = if values.rows.len() == 1 { Clause::Sets("VALUES") } else { Clause::Row("VALUES") };
             let values = binder.without_stars(values)?;
             let rows = Vec::from_iter(values.rows.iter().map(|row| &row[..]));
-            return binder.nested(|binder| Self::of_values(names, written, &rows, clause, binder));
+            return binder.nested(|binder| Self::of_values(columns, written, &rows, clause, binder));
         }
 
         let Query { rel, outputs } = binder.source_query(query)?;
         let mut input = Input { rel, ..Input::default() };
-        for (target, output) in resolve_targets(names, written, outputs.len())?.into_iter().zip(outputs) {
+        for (target, output) in resolve_targets(&columns.targets, written, outputs.len())?.into_iter().zip(outputs) {
             input.push(target, output.expr, written.table(), binder)?;
         }
         Ok(input)
@@ -128,7 +128,7 @@ impl Input {
 
     /// Unlike in a query, each value is cast to its column's type separately, and may be DEFAULT.
     pub fn of_values(
-        names: &[TargetColumn],
+        columns: &InsertColumns,
         written: &Written,
         rows: &[&[ast::Expr]],
         clause: Clause,
@@ -144,7 +144,7 @@ impl Input {
             !part.is_whole() || !rows.iter().all(|row| is_default(&row[*index]))
         };
         let (targets, defaulted): (Vec<_>, Vec<_>) =
-            resolve_targets(names, written, width)?.into_iter().enumerate().partition(is_given);
+            resolve_targets(&columns.targets, written, width)?.into_iter().enumerate().partition(is_given);
         let defaulted = defaulted.into_iter().map(|(_, (position, _))| position).collect();
 
         let mut input = Input { defaulted, ..Input::default() };
@@ -154,6 +154,10 @@ impl Input {
             binder.in_clause(clause, |binder| {
                 targets.iter().try_for_each(|&(index, target @ (position, part))| {
                     let value = match is_default(&row[index]) && part.is_whole() {
+                        // The value is discarded, so it must not advance the sequence.
+                        true if columns.overrides_user_value && table.columns[position].identity.is_some() => {
+                            Expr::constant(Datum::Null, table.columns[position].full_type())
+                        }
                         true => default_of(&table.columns[position], binder.context.catalog, binder.context.session)?,
                         false => part.bind(&row[index], binder)?,
                     };
@@ -168,9 +172,16 @@ impl Input {
         Ok(input)
     }
 
-    /// Rejects values for generated columns, and checks the INSERT privilege on all target columns.
-    pub fn check_allowed(&self, columns: &InsertColumns, written: &Written) -> Result<(), SqlError> {
+    /// Applies OVERRIDING, rejects values for generated columns, and checks the INSERT privilege on all target columns.
+    pub fn admit(&mut self, columns: &InsertColumns, written: &Written) -> Result<(), SqlError> {
         let table = written.table();
+        while columns.overrides_user_value
+            && let Some(at) = self.positions.iter().position(|position| table.columns[*position].identity.is_some())
+        {
+            self.defaulted.push(self.positions.remove(at));
+            self.values.remove(at);
+        }
+
         for position in &self.positions {
             refuse_generated(&table.columns[*position], columns.overrides_system_value)?;
         }

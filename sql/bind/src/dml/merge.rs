@@ -93,8 +93,8 @@ impl When {
                 Some((MergeAction::Change(BoundChange::bind_checked(written, None, binder)?), Vec::new()))
             }
             dml::MergeAction::Insert(columns, values) => {
-                let input = Input::of_values(&columns.targets, written, &[&values[..]], Clause::Row("VALUES"), binder)?;
-                input.check_allowed(columns, written)?;
+                let mut input = Input::of_values(columns, written, &[&values[..]], Clause::Row("VALUES"), binder)?;
+                input.admit(columns, written)?;
                 let new_rows = BoundNewRows::bind(written.table(), &input.positions, binder.context)?;
                 Some((MergeAction::Insert(new_rows), input.values))
             }

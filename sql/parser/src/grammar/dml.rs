@@ -93,17 +93,24 @@ impl Grammar<'_, '_> {
         })
     }
 
-    /// `[(column, …)] [OVERRIDING SYSTEM VALUE]`.
+    /// `[(column, …)] [OVERRIDING {SYSTEM | USER} VALUE]`.
     pub(super) fn insert_columns(&mut self, has_columns: bool) -> Result<InsertColumns> {
         let targets = if has_columns { self.optional_tuple(Self::target_column)? } else { Vec::new() };
-        self.refuse("overriding user value", "OVERRIDING USER VALUE")?;
-        let overriding = self.behind("overriding", |grammar| grammar.expect("system value"))?;
-        Ok(InsertColumns { targets, overrides_system_value: overriding.is_some() })
+        let is_system =
+            self.behind("overriding", |grammar| grammar.one_of([("system value", true), ("user value", false)]))?;
+        Ok(InsertColumns {
+            targets,
+            overrides_system_value: is_system == Some(true),
+            overrides_user_value: is_system == Some(false),
+        })
     }
 
     /// `[DEFAULT VALUES]`, which allows neither a column list nor OVERRIDING.
     pub(super) fn default_values(&mut self, columns: &InsertColumns) -> Result<bool> {
-        let is_default = columns.targets.is_empty() && !columns.overrides_system_value && self.take("default");
+        let is_default = columns.targets.is_empty()
+            && !columns.overrides_system_value
+            && !columns.overrides_user_value
+            && self.take("default");
         if is_default {
             self.expect("values")?;
         }

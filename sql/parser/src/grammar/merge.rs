@@ -54,7 +54,7 @@ impl Grammar<'_, '_> {
         Ok(MergeClause { is_matched, condition, action })
     }
 
-    /// `[(column, …)] [OVERRIDING SYSTEM VALUE] {VALUES (value, …) | DEFAULT VALUES}`.
+    /// `[(column, …)] [OVERRIDING {SYSTEM | USER} VALUE] {VALUES (value, …) | DEFAULT VALUES}`.
     fn merge_insert(&mut self) -> Result<MergeAction> {
         let columns = self.insert_columns(true)?;
         if self.default_values(&columns)? {
