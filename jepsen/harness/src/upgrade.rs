@@ -28,7 +28,7 @@ const HOLD_TIME: Duration = Duration::from_secs(19);
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Statements that need the new cluster version.
-const GATED: [&str; 12] = [
+const GATED: [&str; 13] = [
     "CREATE TABLE by_key (k int) PARTITION BY LIST (k)",
     "GRANT pg_read_server_files TO root",
     "BACKUP INTO 'nodelocal://1/upgrade'",
@@ -39,6 +39,7 @@ const GATED: [&str; 12] = [
     "CREATE VIEW gateway AS SELECT gateway_region()",
     "CREATE FUNCTION twice(n int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 2 * n'; \
      CREATE TABLE doubled (n int, m int GENERATED ALWAYS AS (twice(n)) STORED)",
+    "CREATE FUNCTION thrice(n int) RETURNS int RETURN 3 * n",
     "CREATE TABLE item_history (was s1.items)",
     "ALTER DATABASE postgres CONNECTION LIMIT 500",
     "SET CLUSTER SETTING server.time_until_store_dead = '10m'",

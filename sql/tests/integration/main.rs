@@ -23,6 +23,7 @@ mod memory;
 mod object_locks;
 mod online_changes;
 mod queries_as_views;
+mod routine_retries;
 mod routine_snapshots;
 mod scans;
 mod scripts;
