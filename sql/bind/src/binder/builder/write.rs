@@ -174,6 +174,7 @@ impl<'a> Builder<'a> {
 
         let rows =
             rows.iter().map(|row| row.iter().map(|value| self.assigned(value)).collect()).collect::<Result<_>>()?;
+        crate::binder::refuse_any(&[(names.overrides_user_value, "OVERRIDING USER VALUE in a BEGIN ATOMIC body")])?;
         Ok(Insertion { columns, overrides_system_value: names.overrides_system_value, rows, query, conflict: None })
     }
 

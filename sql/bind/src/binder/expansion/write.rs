@@ -103,7 +103,14 @@ impl Expander<'_> {
     fn insertion(&mut self, stored: &Insertion) -> (dml::InsertColumns, Vec<Vec<Ast>>) {
         let rows = stored.rows.iter().map(|row| row.iter().map(|value| self.assigned(*value)).collect()).collect();
         let targets = self.target_columns(&stored.columns);
-        (dml::InsertColumns { targets, overrides_system_value: stored.overrides_system_value }, rows)
+        (
+            dml::InsertColumns {
+                targets,
+                overrides_system_value: stored.overrides_system_value,
+                overrides_user_value: false,
+            },
+            rows,
+        )
     }
 
     fn insert(&mut self, stored: &Insertion) -> dml::Insert {
