@@ -105,6 +105,7 @@ pub struct CreateIndex {
     pub concurrently: bool,
     pub if_not_exists: bool,
     pub name: Option<Ident>,
+    pub only: bool,
     pub table_name: ObjectName,
     pub using: Option<Ident>,
     pub columns: Vec<IndexColumn>,

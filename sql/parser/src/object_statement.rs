@@ -28,6 +28,8 @@ pub enum ObjectStatement {
     Rename { kind: ObjectType, name: Ident, new: Ident },
     /// `ALTER INDEX [IF EXISTS] name RENAME TO new`.
     RenameIndex { if_exists: bool, name: ObjectName, new: Ident },
+    /// `ALTER INDEX name ATTACH PARTITION partition`.
+    AttachIndex { name: ObjectName, partition: ObjectName },
     /// About roles, privileges and policies.
     Access(AccessStatement),
     /// About routines, triggers and extensions.

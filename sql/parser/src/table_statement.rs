@@ -156,7 +156,9 @@ pub enum TableChange {
     AddUsingIndex { name: Option<Ident>, is_primary: bool, index: Ident },
     /// `ALTER CONSTRAINT name`, and when it is to be checked.
     Deferrability(Ident, Option<ConstraintCharacteristics>),
-    /// SET WITHOUT OIDS or SET WITHOUT CLUSTER, with the reason why every table is like that already.
+    /// `CLUSTER ON index`, or SET WITHOUT CLUSTER.
+    ClusterOn(Option<Ident>),
+    /// SET WITHOUT OIDS, with the reason why every table is like that already.
     Needless(&'static str),
     /// `SET UNLOGGED` if true, else `SET LOGGED`.
     Unlogged(bool),

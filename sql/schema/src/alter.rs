@@ -4,6 +4,7 @@ pub(crate) mod column;
 mod column_type;
 mod constraint;
 mod identity;
+mod index_marks;
 mod link;
 mod locality;
 mod order;
@@ -256,6 +257,7 @@ async fn apply_to_table(
             let changed = tuning::with_persistence(&table, *is_unlogged, &ddl.catalog())?;
             ddl.put_table(changed).await?
         }
+        TableChange::ClusterOn(index) => index_marks::set_clustered(ddl, &table, index.as_ref()).await?,
         TableChange::Needless(reason) => {
             ddl.notice(format!("there is nothing to change: {reason}"));
             table
@@ -314,7 +316,7 @@ async fn alter_once(
             crate::view::check_may_have_check_option(&changed)?;
             ddl.put_table(changed).await
         }
-        Operation::ReplicaIdentity { identity: ast::ReplicaIdentity::Default } => Ok(table),
+        Operation::ReplicaIdentity { identity } => index_marks::set_replica_identity(ddl, &table, identity).await,
         other => Err(SqlError::unsupported(format!("ALTER TABLE {other}"))),
     }
 }
@@ -365,7 +367,8 @@ fn check_kind(table: &Table, kind: ObjectType, changes: &[TableChange]) -> Resul
             TableChange::Sql(RenameTable { .. } | RenameColumn { .. } | OwnerTo { .. } | SetOptionsParens { .. })
                 | TableChange::ResetOptions(_)
                 | TableChange::SetSchema(_)
-        ) || (matches!(change, TableChange::Tune(..) | TableChange::SetLocality(_)) && !table.is_plain_view())
+        ) || (matches!(change, TableChange::Tune(..) | TableChange::ClusterOn(_) | TableChange::SetLocality(_))
+            && !table.is_plain_view())
     };
     if !table.kind().has_query() || changes.iter().all(fits_views) {
         return Ok(());

@@ -120,8 +120,11 @@ impl Change {
 
         let (old, new) = (&plan.source.foreign_keys, &plan.target.foreign_keys);
         let changed_keys = old.iter().chain(new).filter(|key| old.contains(key) != new.contains(key));
-        tables.extend(changed_keys.map(|key| key.referenced_table));
-        tables.extend(plan.foreign_keys_to_validate(after).iter().flat_map(|(of, key)| [of.id, key.referenced_table]));
+        tables.extend(changed_keys.flat_map(|key| after.ids_with_partitions(key.referenced_table)));
+        for (table, key) in plan.foreign_keys_to_validate(after) {
+            tables.insert(table.id);
+            tables.extend(after.ids_with_partitions(key.referenced_table));
+        }
 
         tables.extend(crate::row_type::newly_copied(Some(&plan.source), &plan.target));
         tables.insert(self.source.id);
@@ -197,7 +200,7 @@ fn reason_to_block(ddl: &Ddl<'_>, change: &Change, plan: &ChangePlan) -> Option<
 }
 
 async fn runs_as_job(ddl: &mut Ddl<'_>, table_id: u32, online: Online) -> Result<bool, SqlError> {
-    let Some(table) = ddl.table_by_id(table_id) else { return Ok(false) };
+    let Some(table) = ddl.table_by_id(table_id).filter(|table| !table.is_partitioned()) else { return Ok(false) };
     let is_new = ddl.host.state().is_some_and(|state| state.created.contains(&table_id));
     if online == Online::Never || is_new || !table.kind().has_storage() || ddl.catalog().is_temporary(table.schema_id) {
         return Ok(false);

@@ -80,6 +80,11 @@ impl<'a> Ddl<'a> {
         self.catalog().table(id).cloned()
     }
 
+    /// The IDs of a table's direct partitions.
+    pub(crate) fn partitions_of(&self, id: u32) -> Vec<u32> {
+        self.catalog().children(id).filter(|child| child.is_partition()).map(|child| child.id).collect()
+    }
+
     /// The roles whose privileges the statement has.
     pub(crate) fn roles(&self) -> EnabledRoles {
         self.catalog().enabled_in(self.host.settings())

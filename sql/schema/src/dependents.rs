@@ -71,7 +71,8 @@ async fn locked_plan(ddl: &mut Ddl<'_>, targets: &[ObjectAddress], cascade: bool
 
 fn refuse_internal_parts(context: &Context, targets: &[ObjectAddress]) -> Result<(), SqlError> {
     for target in targets {
-        if let Some(owner) = context.catalog.internal_owner(*target)
+        if let Some(owner) =
+            context.catalog.partition_owner(*target).or_else(|| context.catalog.internal_owner(*target))
             && !targets.iter().any(|other| other.contains(owner))
         {
             let [target, owner] = [*target, owner].map(|object| describe(context, object));

@@ -27,6 +27,7 @@ use crate::host::Scope;
 use crate::index::{create_index, rename_index};
 use crate::migration::Overlay;
 use crate::ownership::{drop_owned, reassign_owned};
+use crate::partition_parts::{self, attach_index};
 use crate::policy::put_policy;
 use crate::region::database::alter_regions;
 use crate::reindex;
@@ -86,6 +87,7 @@ async fn run_statement(
         _ => Err(SqlError::unsupported(statement.verbs())),
     }?;
 
+    Box::pin(partition_parts::follow(ddl, statement, kind, &before)).await?;
     Box::pin(reshape::update_users(ddl, &before)).await?;
     Box::pin(crate::function_indexes::follow_changes(ddl, statement, &before)).await?;
     Ok(tag)
@@ -179,6 +181,7 @@ async fn run_object_statement(ddl: &mut Ddl<'_>, about: &ObjectStatement) -> Res
             Box::pin(rename_schema(ddl, name, normalize(new))).await
         }
         ObjectStatement::Rename { name, new, .. } => rename_database(ddl, name, normalize(new)).await,
+        ObjectStatement::AttachIndex { name, partition } => Box::pin(attach_index(ddl, name, partition)).await,
         ObjectStatement::RenameIndex { if_exists, name, new } => {
             rename_index(ddl, name, *if_exists, normalize(new)).await
         }

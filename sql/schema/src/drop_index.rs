@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use sql_catalog::RelationRef;
-use sql_error::SqlError;
+use sql_error::{SqlError, code};
 use sql_parser::Statement;
 use sql_parser::ddl::DropObjects;
 
@@ -31,7 +31,9 @@ pub(crate) async fn drop_indexes(
     }
 
     // Cascades could make two jobs of one statement change the same table.
-    let online = match indexes.cascade && by_table.keys().flatten().count() > 1 {
+    let is_partitioned = |id: &u32| catalog.table(*id).is_some_and(|table| table.is_partitioned());
+    let cascades = indexes.cascade || by_table.keys().flatten().any(is_partitioned);
+    let online = match cascades && by_table.keys().flatten().count() > 1 {
         true => Online::Never,
         false => Online::of_index_statement(indexes.concurrently),
     };
@@ -45,6 +47,11 @@ pub(crate) async fn drop_indexes(
         };
 
         require_to_drop(ddl, table.securable(), table.schema_id)?;
+        if indexes.concurrently && table.is_partitioned() && !catalog.is_temporary(table.schema_id) {
+            let message = format!("cannot drop partitioned index \"{}\" concurrently", group.names[0]);
+            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
+        }
+
         let change = Change::begin(ddl, table.id, online).await?;
         drop_named(ddl, &group).await?;
         change.finish(ddl, statement, RowMapping::default()).await?;

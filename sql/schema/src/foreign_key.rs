@@ -2,20 +2,25 @@
 //!
 //! The referenced table is locked too, because its writers must enforce the constraint.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use kv_types::version::Feature;
 use sql_bind::{find_table, name_parts, normalize};
 use sql_catalog::{
-    ColumnDescriptor, ForeignKeyDescriptor, IndexDescriptor, Privileges, ReferentialAction, Table, TableDescriptor,
+    Catalog, ForeignKeyDescriptor, IndexDescriptor, KeyComparison, Privileges, ReferentialAction, Table,
+    TableDescriptor,
 };
 use sql_error::{SqlError, code};
 use sql_parser::ddl::ForeignKeyConstraint;
-use sql_types::{PgType, common_type};
 use sqlparser::ast::{self, Ident};
 
 use crate::build::constraint_name;
 use crate::context::Ddl;
 use crate::index_definition::deferrability;
+
+/// Older nodes would look up the values without converting them.
+const CONVERTING_KEYS: Feature = Feature::catalog_v5("a foreign key between columns of different types");
 
 /// Adds a foreign key to the descriptor of a locked table.
 pub(crate) async fn put_foreign_key(
@@ -27,18 +32,19 @@ pub(crate) async fn put_foreign_key(
     let parts = name_parts(&key.foreign_table)?;
     let referenced = ddl.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await?;
     ddl.roles().require_on_columns(&referenced, &[], Privileges::REFERENCES)?;
-    ddl.lock_tables(&[referenced.id], ddl.lock_mode.min(sql_catalog::LockMode::ShareRowExclusive)).await?;
+    ddl.lock_with_partitions(referenced.id, ddl.lock_mode.min(sql_catalog::LockMode::ShareRowExclusive)).await?;
     check_kinds(ddl, table, &referenced)?;
 
     let columns = column_ids(table, &key.columns)?;
-    let (index, referenced_columns) = referenced_key(&referenced, &key.referred_columns)?;
+    let (index, referenced_columns) = referenced_key(&ddl.catalog(), &referenced, &key.referred_columns)?;
     let positions: Vec<usize> = referenced_columns.iter().filter_map(|id| referenced.position_of_id(*id)).collect();
     ddl.roles().require_on_columns(&referenced, &positions, Privileges::REFERENCES)?;
     if columns.len() != referenced_columns.len() {
         return Err(invalid("number of referencing and referenced columns for foreign key disagree"));
     }
 
-    let set_on_delete = column_ids(table, &key.set_on_delete)?;
+    let (mut set_on_delete, mut seen) = (column_ids(table, &key.set_on_delete)?, BTreeSet::new());
+    set_on_delete.retain(|id| seen.insert(*id));
     if set_on_delete.iter().any(|id| !columns.contains(id)) {
         let message = "a column referenced in ON DELETE SET action must be part of foreign key";
         return Err(SqlError::new(code::INVALID_COLUMN_REFERENCE, message));
@@ -60,7 +66,7 @@ pub(crate) async fn put_foreign_key(
         deferrability: deferrability(key.characteristics)?,
         not_valid,
     };
-    check_columns(&added, table, &referenced)?;
+    check_columns(ddl, &added, table, &referenced)?;
     let mut table = table.descriptor().clone();
     table.foreign_keys.push(added);
     ddl.put_table(table).await
@@ -84,48 +90,61 @@ fn check_kinds(ddl: &mut Ddl<'_>, table: &Table, referenced: &Table) -> Result<(
     Err(SqlError::new(code::INVALID_TABLE_DEFINITION, message))
 }
 
-/// Refuses a foreign key whose columns have different key encodings, or whose actions would write a generated column.
+/// Refuses a foreign key whose actions would write a generated column.
+pub(crate) fn check_actions(key: &ForeignKeyDescriptor, table: &TableDescriptor) -> Result<(), SqlError> {
+    let sets = key.on_update.writes() || (key.on_delete.writes() && key.on_delete != ReferentialAction::Cascade);
+    if sets && key.columns.iter().filter_map(|id| table.column_by_id(*id)).any(|column| column.generated.is_some()) {
+        return Err(SqlError::syntax("invalid action for foreign key constraint containing generated column"));
+    }
+    Ok(())
+}
+
+/// Like [`check_actions`], and also refuses columns that cannot be compared.
 pub(crate) fn check_columns(
+    ddl: &Ddl<'_>,
     key: &ForeignKeyDescriptor,
     table: &TableDescriptor,
     referenced: &TableDescriptor,
 ) -> Result<(), SqlError> {
+    check_actions(key, table)?;
+
     let pairs = key.columns.iter().zip(&key.referenced_columns);
     for (own, other) in pairs.filter_map(|(own, other)| table.column_by_id(*own).zip(referenced.column_by_id(*other))) {
-        let sets = key.on_update.writes() || (key.on_delete.writes() && key.on_delete != ReferentialAction::Cascade);
-        if own.generated.is_some() && sets {
-            return Err(SqlError::syntax("invalid action for foreign key constraint containing generated column"));
-        }
-        if !have_equal_keys(own, other) {
-            let (types, names) =
-                (format!("{} and {}", own.ty, other.ty), format!("\"{}\" and \"{}\"", own.name, other.name));
-            return Err(match common_type([own.ty, other.ty].into_iter()) {
-                Ok(_) => SqlError::unsupported(format!("a foreign key between columns of the types {types}")),
-                Err(_) => SqlError::new(
-                    code::DATATYPE_MISMATCH,
-                    format!("foreign key constraint \"{}\" cannot be implemented", key.name),
-                )
-                .detail(format!("Key columns {names} are of incompatible types: {types}.")),
-            });
+        let Some(comparison) = KeyComparison::new(own.ty, other.ty) else {
+            let message = format!("foreign key constraint \"{}\" cannot be implemented", key.name);
+            return Err(SqlError::new(code::DATATYPE_MISMATCH, message).detail(format!(
+                "Key columns \"{}\" and \"{}\" are of incompatible types: {} and {}.",
+                own.name, other.name, own.ty, other.ty
+            )));
+        };
+        if comparison.converts() {
+            ddl.node.cluster.require(CONVERTING_KEYS)?;
         }
     }
     Ok(())
 }
 
-fn have_equal_keys(one: &ColumnDescriptor, other: &ColumnDescriptor) -> bool {
-    let are_both = |is_such: fn(PgType) -> bool| is_such(one.ty) && is_such(other.ty);
-    one.ty == other.ty || are_both(PgType::is_integer) || are_both(|ty| matches!(ty, PgType::Text | PgType::Varchar))
-}
-
 /// The unique index on these columns, or the primary key if none are named; and the IDs of the columns.
-fn referenced_key<'t>(table: &'t Table, names: &[Ident]) -> Result<(&'t IndexDescriptor, Vec<u32>), SqlError> {
+fn referenced_key<'t>(
+    catalog: &Catalog,
+    table: &'t Table,
+    names: &[Ident],
+) -> Result<(&'t IndexDescriptor, Vec<u32>), SqlError> {
     let of_table = format!("referenced table \"{}\"", table.name);
     if names.is_empty() {
-        let missing = || SqlError::new(code::UNDEFINED_OBJECT, format!("there is no primary key for {of_table}"));
-        return table.primary_key().map(|index| (index, index.declared_column_ids().collect())).ok_or_else(missing);
+        return match table.primary_constraint().filter(|index| catalog.is_index_valid(table, index)) {
+            Some(index) if index.has_unique_keys() => Ok((index, index.declared_column_ids().collect())),
+            Some(_) => {
+                let message = format!("cannot use a deferrable primary key for {of_table}");
+                Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message))
+            }
+            None => Err(SqlError::new(code::UNDEFINED_OBJECT, format!("there is no primary key for {of_table}"))),
+        };
     }
+
     let ids = column_ids(table, names)?;
-    let fits = |index: &&IndexDescriptor| index.unique && is_key_of(index, &ids);
+    let fits =
+        |index: &&IndexDescriptor| index.unique && is_key_of(index, &ids) && catalog.is_index_valid(table, index);
     let fitting = table.primary_key().into_iter().chain(&table.indexes).filter(fits);
     match fitting.min_by_key(|index| (!index.has_unique_keys(), index.declared_columns().len() != ids.len())) {
         Some(index) if index.has_unique_keys() => Ok((index, ids)),

@@ -29,6 +29,11 @@ pub(crate) async fn create_index(
     if let Some(schema) = catalog.schema_by_id(table.schema_id).filter(|schema| !catalog.is_temporary(schema.id)) {
         ddl.roles().require(schema.securable(), Privileges::CREATE)?;
     }
+    if create.concurrently && table.is_partitioned() {
+        let message = format!("cannot create index on partitioned table \"{}\" concurrently", table.name);
+        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message)
+            .hint("Create it ON ONLY the table, then create and attach an index for each partition."));
+    }
     check_class_schemas(&create.columns, &ddl.context())?;
 
     let name = create.name.as_ref().map(sql_bind::normalize);

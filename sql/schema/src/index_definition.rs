@@ -81,10 +81,7 @@ impl IndexDefinition {
 
     /// The index of a PRIMARY KEY constraint.
     pub fn of_primary_key(primary: &KeyConstraint) -> Result<Self, SqlError> {
-        if !deferrability(primary.characteristics)?.is_immediate() {
-            return Err(SqlError::unsupported("a DEFERRABLE primary key"));
-        }
-        Self::of_key(primary)
+        Ok(IndexDefinition { deferrability: deferrability(primary.characteristics)?, ..Self::of_key(primary)? })
     }
 
     /// The index of a UNIQUE constraint.

@@ -42,6 +42,7 @@ mod names;
 mod ownership;
 mod partition;
 mod partition_bound;
+mod partition_parts;
 pub mod password;
 mod plan;
 mod policy;

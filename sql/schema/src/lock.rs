@@ -98,6 +98,12 @@ impl Ddl<'_> {
         self.begin_ddl().await
     }
 
+    /// Locks a table and its partitions at all levels.
+    pub(crate) async fn lock_with_partitions(&mut self, id: u32, mode: LockMode) -> Result<(), SqlError> {
+        let ids = self.catalog().ids_with_partitions(id);
+        self.lock_tables(&ids, mode).await
+    }
+
     /// Takes the table locks that writing or deleting an object needs, unless the statement has them.
     pub(crate) async fn lock_for_write(&mut self, id: u32, new: Option<&Descriptor>) -> Result<(), SqlError> {
         if self.host.locker().0.pin.committed().table(id).is_some() && !self.locked.contains_key(&id) {

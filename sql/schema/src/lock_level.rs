@@ -42,6 +42,7 @@ fn of_change(change: &TableChange) -> LockMode {
         TableChange::Tune(..)
         | TableChange::Link(LinkChange::Attach(..))
         | TableChange::Needless(_)
+        | TableChange::ClusterOn(_)
         | TableChange::ResetOptions(_)
         | TableChange::Sql(Operation::SetOptionsParens { .. } | Operation::ValidateConstraint { .. }) => {
             LockMode::ShareUpdateExclusive

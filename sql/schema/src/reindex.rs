@@ -31,6 +31,12 @@ pub(crate) async fn reindex(
                 ddl.notice("REINDEX does nothing: the primary index is the table itself");
             }
             rebuild(ddl, statement, change, Some(&[index_id])).await?;
+
+            let catalog = ddl.catalog();
+            for (partition, index_id) in catalog.part_tree(table_id, index_id).into_iter().skip(1) {
+                let change = Change::begin(ddl, partition.id, online).await?;
+                rebuild(ddl, statement, change, Some(&[index_id])).await?;
+            }
         }
         ObjectType::Table => match ddl.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await {
             Err(_) if is_system_table(&parts) => {
@@ -38,8 +44,12 @@ pub(crate) async fn reindex(
                 ddl.notice("REINDEX does nothing: system catalogs have no indexes")
             }
             found => {
-                let change = Change::begin_as_owner(ddl, found?.id, online).await?;
-                rebuild(ddl, statement, change, None).await?;
+                let table = found?;
+                ddl.roles().require_ownership(table.securable())?;
+                for id in ddl.catalog().ids_with_partitions(table.id) {
+                    let change = Change::begin(ddl, id, online).await?;
+                    rebuild(ddl, statement, change, None).await?;
+                }
             }
         },
         _ => {
@@ -61,7 +71,7 @@ pub(crate) async fn rebuild(
 ) -> Result<(), SqlError> {
     let mut table = change.source.descriptor().clone();
     for index in &mut table.indexes {
-        if only.is_none_or(|ids| ids.contains(&index.id)) {
+        if !change.source.is_partitioned() && only.is_none_or(|ids| ids.contains(&index.id)) {
             ddl.mark_stale(table.id, index.index_id);
             index.index_id = ddl.node.manager.allocate_id().await?;
             ddl.begin_index(table.id, index).await?;
@@ -75,7 +85,7 @@ pub(crate) async fn rebuild(
 }
 
 /// The OIDs of an index's table and of the index.
-fn find_index(catalog: &Catalog, view: &SessionView, name: &ObjectName) -> Result<(u32, u32), SqlError> {
+pub(crate) fn find_index(catalog: &Catalog, view: &SessionView, name: &ObjectName) -> Result<(u32, u32), SqlError> {
     match resolve(catalog, view, name)? {
         (Some(RelationRef::Index { table, index }), _) => Ok((table, index)),
         (Some(_), name) => Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{name}\" is not an index"))),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use kv_types::version::Feature;
 use sql_bind::dml::find_column;
 use sql_bind::{Binder, Clause, find_relation, name_parts, normalize};
+use sql_catalog::dependency::{ObjectAddress, Part};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{
     BuiltInTrigger, Command, Firing, Privileges, Table, TableDescriptor, TablePart, TriggerDescriptor, ViewDefinition,
@@ -15,6 +16,7 @@ use sqlparser::ast::{Ident, ObjectName};
 
 use crate::context::{CommandTag, Ddl, done};
 use crate::definitions::functions;
+use crate::dependents::drop_objects;
 use crate::routine::routine_named;
 use crate::trigger_clauses::{check_transition_tables, new_constraint};
 
@@ -51,7 +53,7 @@ pub(crate) async fn create_trigger(ddl: &mut Ddl<'_>, new: &NewTrigger) -> Resul
     let mut descriptor = table.descriptor().clone();
     let old = descriptor.triggers.extract_if(.., |trigger| trigger.name == name).next();
     let id = match old {
-        Some(old) if new.or_replace && old.constraint.is_none() => old.id,
+        Some(old) if new.or_replace && old.constraint.is_none() && old.parent.is_none() => old.id,
         Some(_) => return Err(part_exists(true, &name, &table)),
         None => ddl.node.manager.allocate_id().await?,
     };
@@ -183,6 +185,9 @@ pub(crate) async fn drop_named_part(
         {
             ddl.notice(format!("{}, skipping", error.message));
         }
+        Ok((table, TablePart::Trigger(id))) => {
+            drop_objects(ddl, &[ObjectAddress::new(table.id, Part::Trigger(id))], false).await?;
+        }
         found => {
             let (table, found) = found?;
             let mut descriptor = table.descriptor().clone();
@@ -196,6 +201,11 @@ pub(crate) async fn drop_named_part(
 
 pub(crate) async fn rename_part(ddl: &mut Ddl<'_>, part: &NamedPart, name: String) -> Result<CommandTag, SqlError> {
     let (table, found) = part_to_change(ddl, part).await?;
+    if let Some(clone) = table.triggers.iter().find(|own| found == TablePart::Trigger(own.id) && own.parent.is_some()) {
+        let message = format!("cannot rename trigger \"{}\" on table \"{}\"", clone.name, table.name);
+        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message)
+            .hint("Rename the trigger on the partitioned table instead."));
+    }
     if part_named(&table, part.is_trigger, &name).is_some() {
         return Err(part_exists(part.is_trigger, &name, &table));
     }

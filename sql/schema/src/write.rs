@@ -12,6 +12,9 @@ use crate::{collation, definitions, grant, ownership, row_type};
 
 const NEW_BASE_TYPES: Feature = Feature::catalog_v5("a stored object that uses this data type");
 
+/// Older nodes would turn it into a UNIQUE constraint.
+const DEFERRABLE_PRIMARY_KEYS: Feature = Feature::catalog_v5("a DEFERRABLE primary key");
+
 impl Ddl<'_> {
     /// Writes an object. A table's version rises.
     pub(crate) async fn put_descriptor(&mut self, mut descriptor: Descriptor) -> Result<(), SqlError> {
@@ -75,6 +78,11 @@ impl Ddl<'_> {
             && descriptor.clear_gated_hints()
         {
             self.activity.warn(gated.detail("The tuning hint was not stored."));
+        }
+
+        let defers = |table: &TableDescriptor| table.indexes.iter().any(|index| index.is_deferrable_primary);
+        if defers(&descriptor) && self.table_by_id(descriptor.id).is_none_or(|old| !defers(&old)) {
+            self.node.cluster.require(DEFERRABLE_PRIMARY_KEYS)?;
         }
 
         let id = descriptor.id;

@@ -88,6 +88,8 @@ fn find_arbiters<'t>(
 ) -> Result<Vec<&'t IndexDescriptor>, SqlError> {
     let table = written.table();
     let candidates = table.primary_key().into_iter().chain(&table.indexes);
+    let catalog = binder.context.catalog;
+    let candidates = candidates.filter(|index| catalog.is_index_valid(table, index));
     let mut candidates = candidates.filter(|index| index.unique || index.exclusion.is_some());
     let (elements, predicate) = match named {
         None => return Ok(candidates.collect()),

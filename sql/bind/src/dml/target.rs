@@ -130,7 +130,7 @@ pub fn written_table(
 pub fn related_tables(catalog: &Catalog, table: &Table, removes_keys: bool) -> BTreeSet<u32> {
     let (mut related, mut written, mut todo) = (BTreeSet::from([table.id]), BTreeSet::from([table.id]), vec![table]);
     while let Some(table) = todo.pop() {
-        related.extend(table.foreign_keys.iter().map(|key| key.referenced_table));
+        related.extend(table.foreign_keys.iter().flat_map(|key| catalog.ids_with_partitions(key.referenced_table)));
         for (referring, key) in catalog.references_to(table.id).filter(|_| removes_keys) {
             related.insert(referring.id);
             if (key.on_delete.writes() || key.on_update.writes()) && written.insert(referring.id) {

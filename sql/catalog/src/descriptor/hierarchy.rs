@@ -129,6 +129,11 @@ impl TableDescriptor {
         })
     }
 
+    /// The IDs of the [matching columns](Self::matching_column).
+    pub fn matching_ids(&self, relative: &TableDescriptor, ids: &[u32]) -> Vec<u32> {
+        ids.iter().filter_map(|id| Some(self.matching_column(relative, *id)?.id)).collect()
+    }
+
     /// Its column that corresponds to the column `id` of an ancestor or a descendant. Row IDs and virtual columns have none.
     pub fn matching_column(&self, relative: &TableDescriptor, id: u32) -> Option<&ColumnDescriptor> {
         let other = relative.column_by_id(id).filter(|column| column.is_nameable())?;

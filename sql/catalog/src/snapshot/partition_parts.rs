@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use super::{Catalog, paired_with};
-use crate::{ForeignKeyDescriptor, IndexDescriptor, Table, TableDescriptor};
+use crate::{ForeignKeyDescriptor, IndexDescriptor, Table, TableDescriptor, TriggerDescriptor};
 
 impl Catalog {
     /// A table and its partitions at all levels, parents first. Keys and triggers do not extend to inheritance children.
@@ -42,6 +42,17 @@ impl Catalog {
     /// Whether an index covers all rows of its table. One made with ON ONLY does once every partition has an attached index.
     pub fn is_index_valid(&self, table: &TableDescriptor, index: &IndexDescriptor) -> bool {
         !table.is_partitioned() || self.part_tree(table.id, index.id).len() == self.table_tree(table.id).len()
+    }
+
+    /// The OIDs of a constraint and of its copies in partitions.
+    pub fn constraint_with_copies(&self, table: &TableDescriptor, constraint: u32) -> Vec<u32> {
+        let constraint_of = |trigger: &TriggerDescriptor| trigger.constraint.as_ref().map(|own| own.id);
+        let trigger = table.triggers.iter().find(|trigger| constraint_of(trigger) == Some(constraint));
+
+        let copies = self.part_tree(table.id, trigger.map_or(constraint, |trigger| trigger.id)).into_iter();
+        copies
+            .map(|(table, id)| table.triggers.iter().find(|own| own.id == id).and_then(constraint_of).unwrap_or(id))
+            .collect()
     }
 
     /// The OIDs of an index, foreign key or trigger and of its copies in partitions, each with its table, parents first.

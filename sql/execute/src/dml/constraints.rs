@@ -122,9 +122,12 @@ fn repeated_searches<'a>(running: &'a Running, events: &'a [Event]) -> Vec<(Fore
     }
     searches.retain(|_, searches| searches.len() > 1);
 
-    Vec::from_iter(searches.into_iter().filter_map(|((table, constraint), searches)| {
-        Some((ForeignKey::of(&running.catalog, table, constraint)?, searches.into_iter().flatten().collect()))
-    }))
+    let mut repeated = Vec::new();
+    for ((table, constraint), searches) in searches {
+        let Some(key) = ForeignKey::of(&running.catalog, table, constraint) else { continue };
+        repeated.extend(key.leaves(&running.catalog).into_iter().flatten().map(|leaf| (leaf, searches.concat())));
+    }
+    repeated
 }
 
 async fn process(running: &Running, event: Event, pending: &mut Pending) -> Result<(), SqlError> {

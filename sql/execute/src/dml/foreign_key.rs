@@ -7,12 +7,15 @@
 //!
 //! A key that was found then and goes afterwards is met by the second line, so that a statement keeps only what is in doubt.
 
+mod conversion;
+mod partitions;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
-use sql_catalog::{Catalog, Command, ForeignKeyDescriptor, IndexDescriptor, ReferentialAction, Table};
+use sql_catalog::{Catalog, Command, ForeignKeyDescriptor, IndexDescriptor, KeySide, ReferentialAction, Table};
 use sql_context::Row;
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
@@ -20,6 +23,8 @@ use sql_storage::{KeyColumn, encode_key};
 use sql_types::{Datum, PgType, compare};
 use txn::ReadKind;
 
+use self::conversion::Conversion;
+use self::partitions::KeyRouter;
 use super::error_detail;
 use super::parent_key::{ParentKey, are_there};
 use super::pending::{Pending, Reference, Removal};
@@ -31,7 +36,8 @@ use crate::deferred::{Check, EventOrder, Subject, restricted_deferral};
 use crate::referrers::Referrers;
 use crate::regional::{home, rivals_of};
 
-/// A foreign key with the two tables that it joins. Its keys are values in the order of its columns.
+/// A foreign key with the two tables that it joins. Its keys are values in the order of its columns, converted to the
+/// types in which they are compared.
 pub struct ForeignKey<'c> {
     pub(super) descriptor: &'c ForeignKeyDescriptor,
     pub(super) table: &'c Table,
@@ -39,6 +45,8 @@ pub struct ForeignKey<'c> {
     /// Where its columns stand in the one, and in the other.
     pub(super) positions: Vec<usize>,
     pub(super) referenced_positions: Vec<usize>,
+    conversion: Conversion,
+    router: KeyRouter,
 }
 
 impl<'c> ForeignKey<'c> {
@@ -47,7 +55,18 @@ impl<'c> ForeignKey<'c> {
         let referenced = catalog.table(descriptor.referenced_table).ok_or_else(|| lost(descriptor))?;
         let positions = table.positions_of_ids(&descriptor.columns);
         let referenced_positions = referenced.positions_of_ids(&descriptor.referenced_columns);
-        Ok(ForeignKey { descriptor, table, referenced, positions, referenced_positions })
+        let types = positions.iter().zip(&referenced_positions);
+        let conversion =
+            Conversion::new(types.map(|(own, other)| (table.columns[*own].ty, referenced.columns[*other].ty)));
+        Ok(ForeignKey {
+            descriptor,
+            table,
+            referenced,
+            positions,
+            referenced_positions,
+            conversion,
+            router: KeyRouter::default(),
+        })
     }
 
     /// The one with this OID, unless it or its table has been dropped.
@@ -60,7 +79,7 @@ impl<'c> ForeignKey<'c> {
     pub async fn violations(&self, running: &Running, rows: &[Row]) -> Result<Vec<(usize, SqlError)>, SqlError> {
         let (mut wanted, mut violations) = (Vec::new(), Vec::new());
         for (at, row) in rows.iter().enumerate() {
-            match self.key_of(row) {
+            match self.key_of(running, row) {
                 Ok(key) => wanted.extend(key.map(|key| (at, key))),
                 Err(mixed) => violations.push((at, mixed)),
             }
@@ -121,7 +140,22 @@ impl<'c> ForeignKey<'c> {
         keys: &Keys<'k>,
         visit: impl Fn(Bytes, (usize, &'k [Datum])) -> Result<Option<T>, SqlError>,
     ) -> Result<Option<T>, SqlError> {
-        let visit_row = |row_key, row: Row| match keys.get(&comparable(self.positions.iter().map(|at| &row[*at]))) {
+        for leaf in self.leaves(&running.catalog)? {
+            if let Some(found) = leaf.own_referring_rows(running, keys, &visit).await? {
+                return Ok(Some(found));
+            }
+        }
+        Ok(None)
+    }
+
+    /// [`Self::referring_rows`] in a table that is not partitioned.
+    async fn own_referring_rows<'k, T>(
+        &self,
+        running: &Running,
+        keys: &Keys<'k>,
+        visit: &impl Fn(Bytes, (usize, &'k [Datum])) -> Result<Option<T>, SqlError>,
+    ) -> Result<Option<T>, SqlError> {
+        let visit_row = |row_key, row: Row| match keys.get(&comparable(&self.referencing_values(running, &row)?)) {
             Some(key) => visit(row_key, *key),
             None => Ok(None),
         };
@@ -139,7 +173,8 @@ impl<'c> ForeignKey<'c> {
         };
         for region in regions {
             for key in keys.values() {
-                let values = region.into_iter().chain(places.iter().map(|place| &key.1[*place]));
+                let Some(own) = self.conversion.searched(key.1, &running.view.types) else { continue };
+                let values = region.into_iter().chain(places.iter().map(|place| &own[*place]));
                 prefixes.insert(key_prefix(self.table, index, values)?, *key);
             }
         }
@@ -215,7 +250,13 @@ impl<'c> ForeignKey<'c> {
     fn best_index(&self) -> (&'c IndexDescriptor, Vec<usize>) {
         let skipped = usize::from(lacks_region(self.table, &self.descriptor.columns));
         let with_places = |index: &'c IndexDescriptor| {
-            let place = |id| self.descriptor.columns.iter().position(|own| *own == id);
+            let place = |id| {
+                self.descriptor
+                    .columns
+                    .iter()
+                    .position(|own| *own == id)
+                    .filter(|at| self.conversion.is_searchable(*at))
+            };
             (index, index.columns[skipped..].iter().map_while(|part| place(part.column_id)).collect::<Vec<_>>())
         };
         let others = self
@@ -229,9 +270,9 @@ impl<'c> ForeignKey<'c> {
     }
 
     /// The key that a row refers to; none if it has NULLs.
-    fn key_of(&self, row: &[Datum]) -> Result<Option<Row>, SqlError> {
+    fn key_of(&self, running: &Running, row: &[Datum]) -> Result<Option<Row>, SqlError> {
         match self.positions.iter().filter(|position| row[**position].is_null()).count() {
-            0 => Ok(Some(values_at(row, &self.positions))),
+            0 => self.referencing_values(running, row).map(Some),
             nulls if nulls == self.positions.len() || !self.descriptor.is_match_full => Ok(None),
             _ => Err(self
                 .error(self.on_writing())
@@ -239,15 +280,34 @@ impl<'c> ForeignKey<'c> {
         }
     }
 
+    /// Equal values may convert to different keys, as `citext` does to `text`.
+    fn changes_reference(&self, old: &[Datum], new: &[Datum]) -> bool {
+        self.positions.iter().enumerate().any(|(place, at)| match self.conversion.is_searchable(place) {
+            true => compare(&old[*at], &new[*at]).is_ne(),
+            false => !are_identical(&old[*at], &new[*at]),
+        })
+    }
+
+    fn referencing_values(&self, running: &Running, row: &[Datum]) -> Result<Row, SqlError> {
+        self.conversion.compared(KeySide::Referencing, values_at(row, &self.positions), &running.view.types)
+    }
+
     /// Where the referenced table has something if it has a key.
     fn stored_key(&self, running: &Running, key: &[Datum]) -> Result<ParentKey, SqlError> {
         let ForeignKeyDescriptor { referenced_index, referenced_columns, .. } = self.descriptor;
         let index = self.referenced.all_indexes().find(|index| index.id == *referenced_index);
         let index = index.ok_or_else(|| lost(self.descriptor))?;
+
+        let Some(key) = self.conversion.stored(KeySide::Referenced, key, &running.view.types) else {
+            // No row can match. Nothing is stored in index 0, and different keys must stay different.
+            let mut first = sql_catalog::index_span(self.referenced.id, 0).0.to_vec();
+            first.extend(comparable(key));
+            return Ok(ParentKey { first: first.into(), others: Vec::new() });
+        };
         let values =
             index.column_ids().filter_map(|id| Some(&key[referenced_columns.iter().position(|own| *own == id)?]));
 
-        let table = self.referenced;
+        let (table, index) = self.partition_of(&running.catalog, index, &key)?;
         let region =
             lacks_region(table, referenced_columns).then(|| &table.regions[home(running, table).unwrap_or(0)].value);
         let first = table.keys(index).stored(key_prefix(table, index, region.into_iter().chain(values))?);
@@ -257,6 +317,9 @@ impl<'c> ForeignKey<'c> {
 
     pub(super) fn violation(&self, context: FunctionContext<'_>, why: Check, key: &[Datum]) -> SqlError {
         let (table, referenced, name) = (&self.table.name, &self.referenced.name, &self.descriptor.name);
+        let side = if why == Check::Reference { KeySide::Referencing } else { KeySide::Referenced };
+        let stored = self.conversion.stored(side, key, &context.session.types);
+        let key = stored.as_deref().unwrap_or(key);
         let shown = |table: &Table, positions: &[usize]| match error_detail::key(table, positions, key, context) {
             Some(key) => format!("Key {key}"),
             None => "Key".to_owned(),
@@ -313,8 +376,9 @@ pub(super) struct KeyEvents<'c> {
     running: &'c Running,
     /// The table's own.
     outgoing: Vec<ForeignKey<'c>>,
-    /// Those that refer to it, in the order of their events.
-    incoming: Vec<ForeignKey<'c>>,
+    /// Those that refer to it or to a partitioned table above it, in the order of their events. Each comes with the
+    /// positions of the referenced columns in the written table.
+    incoming: Vec<(ForeignKey<'c>, Vec<usize>)>,
 }
 
 impl<'c> KeyEvents<'c> {
@@ -328,9 +392,14 @@ impl<'c> KeyEvents<'c> {
             events.outgoing.push(ForeignKey::new(&running.catalog, table, key)?);
         }
         for (referring, key) in running.catalog.references_to(table.id).take_while(|_| command != Command::Insert) {
-            events.incoming.push(ForeignKey::new(&running.catalog, referring, key)?);
+            // The key of a partitioned table acts for its clones.
+            if key.parent.is_none() {
+                let key = ForeignKey::new(&running.catalog, referring, key)?;
+                let positions = key.referenced_positions_in(table);
+                events.incoming.push((key, positions));
+            }
         }
-        events.incoming.sort_by_key(|ForeignKey { descriptor, .. }| {
+        events.incoming.sort_by_key(|(ForeignKey { descriptor, .. }, _)| {
             (action_of(descriptor, command == Command::Update) == ReferentialAction::NoAction, descriptor.id)
         });
         Ok(events)
@@ -339,8 +408,8 @@ impl<'c> KeyEvents<'c> {
     /// Notes the keys that a row has come to refer to.
     pub fn note_references(&self, old: Option<&[Datum]>, new: &[Datum], pending: &mut Pending) -> Result<(), SqlError> {
         for key in &self.outgoing {
-            if old.is_none_or(|old| differ(old, new, &key.positions))
-                && let Some(values) = key.key_of(new)?
+            if old.is_none_or(|old| key.changes_reference(old, new))
+                && let Some(values) = key.key_of(self.running, new)?
             {
                 refuse_restricted_deferral(self.running, key.descriptor)?;
                 let subject = Subject { table: key.table.id, constraint: key.descriptor.id, check: Check::Reference };
@@ -354,15 +423,35 @@ impl<'c> KeyEvents<'c> {
 
     /// Notes the keys that go when a row is deleted, or becomes a `new` one.
     pub fn note_removal(&self, old: &[Datum], new: Option<&[Datum]>, pending: &mut Pending) -> Result<(), SqlError> {
-        let is_update = new.is_some();
+        self.note_removed_keys(old, |_| new, pending)
+    }
+
+    /// Notes the keys that go when an UPDATE of the table `named` moves a row out of this partition. For a foreign key to
+    /// the partition itself, the row is deleted.
+    pub fn note_move(&self, old: &[Datum], new: &[Datum], named: u32, pending: &mut Pending) -> Result<(), SqlError> {
+        self.incoming.iter().try_for_each(|(key, _)| key.check_movable(&self.running.catalog, named))?;
+        self.note_removed_keys(old, |key| key.referenced.is_partitioned().then_some(new), pending)
+    }
+
+    fn note_removed_keys<'r>(
+        &self,
+        old: &[Datum],
+        new_for: impl Fn(&ForeignKey<'_>) -> Option<&'r [Datum]>,
+        pending: &mut Pending,
+    ) -> Result<(), SqlError> {
         let number = pending.next_number();
-        for ForeignKey { descriptor: key, table: referring, referenced_positions: positions, .. } in &self.incoming {
+        for (foreign_key, positions) in &self.incoming {
+            let ForeignKey { descriptor: key, table: referring, conversion, .. } = foreign_key;
+            let new = new_for(foreign_key);
+            let is_update = new.is_some();
             let is_kept = |new: &[Datum]| positions.iter().all(|at| are_identical(&old[*at], &new[*at]));
             if positions.iter().any(|at| old[*at].is_null()) || new.is_some_and(is_kept) {
                 continue;
             }
 
-            let (table, constraint, mut values) = (referring.id, key.id, values_at(old, positions));
+            let (table, constraint) = (referring.id, key.id);
+            let mut values =
+                conversion.compared(KeySide::Referenced, values_at(old, positions), &self.running.view.types)?;
             let action = action_of(key, is_update);
             let order = EventOrder { number, constraint };
             if action == ReferentialAction::Restrict {
@@ -388,9 +477,9 @@ pub(super) fn offer_to_referrers(
 ) -> Result<(), SqlError> {
     for key in &table.foreign_keys {
         for referrers in running.deferred.referrers.of(key.id) {
-            let positions = table.positions_of_ids(&key.columns);
+            let key = ForeignKey::new(&running.catalog, table, key)?;
             for (_, row) in rows {
-                referrers.offer(&comparable(positions.iter().map(|at| &row[*at])), &row_key(table, row)?)?;
+                referrers.offer(&comparable(&key.referencing_values(running, row)?), &row_key(table, row)?)?;
             }
         }
     }
@@ -412,11 +501,15 @@ fn runs_user_code(catalog: &Catalog, table: &Table, key: &ForeignKeyDescriptor, 
             continue;
         }
 
-        let fires = table.triggers.iter().any(|trigger| trigger.events.contains(&command));
-        if fires || (updates && table.names_routines) {
-            return true;
+        // A row that moves between partitions fires DELETE and INSERT triggers.
+        let may_move = updates && table.is_partitioned();
+        for table in catalog.with_partitions(table.id) {
+            let fires = table.triggers.iter().any(|trigger| may_move || trigger.events.contains(&command));
+            if fires || (updates && table.names_routines) {
+                return true;
+            }
+            todo.extend(catalog.references_to(table.id).map(|(referring, key)| (&**referring, key, updates)));
         }
-        todo.extend(catalog.references_to(table.id).map(|(referring, key)| (&**referring, key, updates)));
     }
     false
 }
@@ -439,10 +532,6 @@ pub fn changed_along(catalog: &Catalog, tables: &[u32]) -> BTreeSet<u32> {
         }
     }
     changed
-}
-
-fn differ(old: &[Datum], new: &[Datum], positions: &[usize]) -> bool {
-    positions.iter().any(|position| compare(&old[*position], &new[*position]).is_ne())
 }
 
 /// Stricter than equality: a referenced key that changes from 7.5 to 7.50 has changed.

@@ -193,8 +193,8 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Deletes rows that an UPDATE moves to other partitions. Foreign keys that refer to them see an update.
-    pub(super) async fn move_out(&mut self, rows: &mut [Replacement]) -> Result<(), SqlError> {
+    /// Deletes rows that an UPDATE of the table `named` moves to other partitions. Foreign keys that refer to them see an update.
+    pub(super) async fn move_out(&mut self, rows: &mut [Replacement], named: u32) -> Result<(), SqlError> {
         let old_rows = Vec::from_iter(rows.iter_mut().map(|row| row.old.as_mut_slice()));
         self.rules.recompute_old(self.running, old_rows).await?;
 
@@ -202,7 +202,7 @@ impl<'a> Writer<'a> {
         self.count(Counter::Deleted, rows.len());
         for Replacement { key, old, new } in &*rows {
             self.tell_cursors(key, Departure::Moved)?;
-            self.delete_row(key, old, Some(new), &key_events).await?;
+            self.delete_row(key, old, Some((new, named)), &key_events).await?;
         }
         Ok(())
     }
@@ -211,7 +211,7 @@ impl<'a> Writer<'a> {
         &mut self,
         key: &Bytes,
         row: &[Datum],
-        moved: Option<&[Datum]>,
+        moved: Option<(&Row, u32)>,
         key_events: &KeyEvents<'_>,
     ) -> Result<(), SqlError> {
         for index in &self.table.indexes {
@@ -227,7 +227,10 @@ impl<'a> Writer<'a> {
         self.running.transaction.delete(key.clone()).await?;
         self.queue_triggers(Turn::BeforeForeignKeys, Some(row), None).await?;
         self.rules.capture(Some(row), None, self.pending)?;
-        key_events.note_removal(row, moved, self.pending)?;
+        match moved {
+            Some((new, named)) => key_events.note_move(row, new, named, self.pending)?,
+            None => key_events.note_removal(row, None, self.pending)?,
+        }
         self.queue_triggers(Turn::AfterForeignKeys, Some(row), None).await
     }
 

@@ -23,6 +23,7 @@ impl Grammar<'_, '_> {
         let (concurrently, if_not_exists) = (self.take("concurrently"), self.if_not_exists()?);
         let name = if self.at("on") && !if_not_exists { None } else { Some(self.name()?) };
         self.expect("on")?;
+        let only = self.at("only");
         let (table_name, using) = (self.table_name()?, self.behind("using", Self::name)?);
 
         let (columns, class_options) = self.tuple(Self::index_element)?.into_iter().unzip();
@@ -40,6 +41,7 @@ impl Grammar<'_, '_> {
             concurrently,
             if_not_exists,
             name,
+            only,
             table_name,
             using,
             columns,
@@ -146,7 +148,10 @@ impl Grammar<'_, '_> {
         if self.at("set (") || self.at("reset") {
             return self.changes(ObjectType::Index, if_exists, name);
         }
-        self.refuse_any("ALTER INDEX … ", &["alter", "attach partition", "depends on", "no depends on", "set"])?;
+        if !if_exists && let Some(partition) = self.behind("attach partition", Self::qualified_name)? {
+            return Ok(StatementKind::Object(Box::new(ObjectStatement::AttachIndex { name, partition })));
+        }
+        self.refuse_any("ALTER INDEX … ", &["alter", "depends on", "no depends on", "set"])?;
         self.expect("rename to")?;
         Ok(StatementKind::Object(Box::new(ObjectStatement::RenameIndex { if_exists, name, new: self.name()? })))
     }

@@ -18,25 +18,10 @@ const LIKE_OPTIONS: [&str; 9] =
     ["comments", "compression", "constraints", "defaults", "generated", "identity", "indexes", "statistics", "storage"];
 
 /// How PostgreSQL's changes of a table begin that Meridian does not have.
-const ABSENT_CHANGES: [&str; 8] = [
-    "cluster on",
-    "disable rule",
-    "enable rule",
-    "replica identity full",
-    "replica identity nothing",
-    "replica identity using index",
-    "set access method",
-    "set tablespace",
-];
+const ABSENT_CHANGES: [&str; 4] = ["disable rule", "enable rule", "set access method", "set tablespace"];
 
 /// The same of a column.
 const ABSENT_COLUMN_CHANGES: [&str; 4] = ["options", "set compression", "set not visible", "set visible"];
-
-/// The changes of a table that make no difference, and why.
-const NEEDLESS_CHANGES: [(&str, &str); 2] = [
-    ("set without oids", "no table has OIDs"),
-    ("set without cluster", "rows are kept in the order of their primary key"),
-];
 
 impl Grammar<'_, '_> {
     /// `TABLE [IF NOT EXISTS] name {(element, …) option … | [(column, …)] option … AS query}`.
@@ -219,7 +204,9 @@ impl Grammar<'_, '_> {
         self.list(|grammar| {
             grammar.refuse_any("ALTER TABLE ", &ABSENT_CHANGES)?;
             match grammar.peek() {
-                _ if let Some(reason) = grammar.choose(NEEDLESS_CHANGES) => Ok(TableChange::Needless(reason)),
+                _ if grammar.take("set without oids") => Ok(TableChange::Needless("no table has OIDs")),
+                _ if grammar.take("set without cluster") => Ok(TableChange::ClusterOn(None)),
+                _ if grammar.take("cluster on") => Ok(TableChange::ClusterOn(Some(grammar.name()?))),
                 _ if grammar.take("set logged") => Ok(TableChange::Unlogged(false)),
                 _ if grammar.take("set unlogged") => Ok(TableChange::Unlogged(true)),
                 _ if grammar.take("set locality") => grammar.locality().map(TableChange::SetLocality),
@@ -275,8 +262,16 @@ impl Grammar<'_, '_> {
             }
             "owner" => Operation::OwnerTo { new_owner: self.owner()? },
             "replica" => {
-                self.expect("replica identity default")?;
-                Operation::ReplicaIdentity { identity: ReplicaIdentity::Default }
+                self.expect("replica identity")?;
+                let identity = match self.behind("using index", Self::name)? {
+                    Some(index) => ReplicaIdentity::Index(index),
+                    None => self.one_of([
+                        ("default", ReplicaIdentity::Default),
+                        ("full", ReplicaIdentity::Full),
+                        ("nothing", ReplicaIdentity::Nothing),
+                    ])?,
+                };
+                Operation::ReplicaIdentity { identity }
             }
             _ => Operation::SetOptionsParens { options: self.expect("set").and_then(|()| self.storage_parameters())? },
         })

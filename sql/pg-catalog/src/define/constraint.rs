@@ -57,7 +57,7 @@ fn key(context: &Context, table: &Table, index: &IndexDescriptor, style: Style) 
     let deferral = index.deferrability.clause();
 
     let Some(exclusion) = &index.exclusion else {
-        let kind = if index.id == table.primary.id { "PRIMARY KEY" } else { "UNIQUE" };
+        let kind = if table.is_primary_constraint(index) { "PRIMARY KEY" } else { "UNIQUE" };
         let clauses = format!("{}{}{deferral}", index.sharding_clause(), include_clause(table, index));
         return format!("{kind}{} ({}){clauses}", nulls_clause(index), keys.join(", "));
     };

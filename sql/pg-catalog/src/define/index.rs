@@ -15,7 +15,13 @@ use crate::deparse::{Style, sort_order};
 /// The whole statement.
 pub(crate) fn definition(context: &Context, table: &Arc<Table>, index: &IndexDescriptor, style: Style) -> String {
     let name = table_name(context, table, style);
-    format!("{} {name} USING {} {}", head(index), index.declared_method().name(), body(context, table, index, style))
+    let only = if table.is_partitioned() { "ONLY " } else { "" };
+    format!(
+        "{} {only}{name} USING {} {}",
+        head(index),
+        index.declared_method().name(),
+        body(context, table, index, style)
+    )
 }
 
 /// The condition of a partial index.

@@ -59,7 +59,7 @@ pub(super) fn pg_constraint(table: &SystemTable, context: &Context, selection: &
                             .map(attribute_number)
                             .collect(),
                     );
-                    (if id == user.primary.id { 'p' } else { kind }, key, false)
+                    (if user.is_primary_constraint(index) { 'p' } else { kind }, key, false)
                 }
                 (_, Some(check), _) => ('c', of_ids(&check.expression.own_columns()), check.not_valid),
                 (.., Some(key)) => ('f', of_ids(&key.columns), key.not_valid),

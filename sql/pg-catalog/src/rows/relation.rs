@@ -100,7 +100,9 @@ pub(super) fn pg_class(table: &SystemTable, context: &Context, selection: &Selec
                 'p'
             }),
             Datum::Bool(view.is_none_or(|view| view.is_populated)),
-            char(if matches!(class.kind, 'r' | 'm' | 'p') { 'd' } else { 'n' }),
+            char(
+                user.filter(|table| !table.is_plain_view()).map_or('n', |table| table.replica_identity.unwrap_or('d')),
+            ),
             oid(row_types.get(&class.id).copied().unwrap_or(0)),
             Datum::Bool(has_triggers(context, class.id)),
             Datum::Bool(view.is_some()),

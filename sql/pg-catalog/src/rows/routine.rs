@@ -93,6 +93,7 @@ pub(super) fn pg_trigger(table: &SystemTable, context: &Context, selection: &Sel
     let names = [
         "oid",
         "tgrelid",
+        "tgparentid",
         "tgname",
         "tgfoid",
         "tgtype",
@@ -115,6 +116,7 @@ pub(super) fn pg_trigger(table: &SystemTable, context: &Context, selection: &Sel
             rows.push([
                 oid(trigger.id),
                 oid(user.id),
+                oid(trigger.parent.unwrap_or(0)),
                 text(&*trigger.name),
                 oid(trigger.function),
                 int2(

@@ -102,6 +102,16 @@ pub(super) async fn drop_expression(
     ddl.put_table(changed).await
 }
 
+/// Describes the key that keeps a column NOT NULL, if there is one.
+fn identifying_key(table: &Table, column: u32) -> Option<&'static str> {
+    table.all_indexes().filter(|index| index.column_ids().any(|id| id == column)).find_map(|index| {
+        if index.id == table.primary.id || index.is_deferrable_primary {
+            return Some("a primary key");
+        }
+        index.is_replica_identity.then_some("index used as replica identity")
+    })
+}
+
 pub(super) async fn alter_column(
     ddl: &mut Ddl<'_>,
     statement: &Statement,
@@ -134,11 +144,8 @@ pub(super) async fn alter_column(
             let message = format!("column \"{name}\" is the region column of a REGIONAL BY ROW table");
             return Err(SqlError::new(code::INVALID_TABLE_DEFINITION, message));
         }
-        AlterColumnOperation::DropNotNull if table.primary.column_ids().any(|id| id == column.id) => {
-            return Err(SqlError::new(
-                code::INVALID_TABLE_DEFINITION,
-                format!("column \"{name}\" is in a primary key"),
-            ));
+        AlterColumnOperation::DropNotNull if let Some(key) = identifying_key(table, column.id) => {
+            return Err(SqlError::new(code::INVALID_TABLE_DEFINITION, format!("column \"{name}\" is in {key}")));
         }
         AlterColumnOperation::DropNotNull => column.nullable = true,
         AlterColumnOperation::SetNotNull => column.nullable = false,

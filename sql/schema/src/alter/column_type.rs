@@ -98,12 +98,18 @@ async fn check_foreign_keys(ddl: &mut Ddl<'_>, table: &Arc<Table>, mapping: &Row
     let catalog = ddl.catalog();
     let is_converted = |ids: &[u32]| ids.iter().any(|id| mapping.conversion(*id).is_some());
     let outgoing = table.foreign_keys.iter().filter(|key| is_converted(&key.columns)).map(|key| (table, key));
-    let incoming = catalog.references_to(table.id).filter(|(_, key)| is_converted(&key.referenced_columns));
+    let incoming = catalog
+        .references_to(table.id)
+        .filter(|(_, key)| key.referenced_table == table.id && is_converted(&key.referenced_columns));
 
     for (referencing, key) in outgoing.chain(incoming).collect::<Vec<_>>() {
         let referencing = ddl.locked_table(referencing.id).await?;
         let referenced = ddl.locked_table(key.referenced_table).await?;
-        check_columns(key, &referencing, &referenced)?;
+        ddl.lock_with_partitions(referenced.id, ddl.lock_mode).await?;
+        // A clone's table may not have its new types yet, and will match its parent.
+        if key.parent.is_none() {
+            check_columns(ddl, key, &referencing, &referenced)?;
+        }
     }
     Ok(())
 }

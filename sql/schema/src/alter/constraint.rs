@@ -51,6 +51,9 @@ pub(super) async fn add_constraint(
         TableConstraint::Unique(unique) => add_index(ddl, statement, table, IndexDefinition::of_unique(unique)?).await,
         _ => {
             builder.add_constraint(constraint).await?;
+            if let Some(deferrable) = builder.table.indexes.get(table.indexes.len()) {
+                ddl.begin_index(table.id, deferrable).await?;
+            }
             ddl.put_table(builder.table).await
         }
     }
@@ -65,6 +68,10 @@ pub(super) async fn add_using_index(
     name: String,
     is_primary: bool,
 ) -> Result<Arc<Table>, SqlError> {
+    if table.is_partitioned() {
+        return Err(SqlError::unsupported("ADD CONSTRAINT USING INDEX on a partitioned table"));
+    }
+
     let refuse = |code, why: &str| Err(SqlError::new(code, format!("index \"{index}\" {why}")));
     let is_plain = |part: &IndexColumn| {
         !part.descending
@@ -108,6 +115,7 @@ pub(super) async fn add_using_index(
     let table = ddl.put_table(descriptor).await?;
     let mut builder = table_builder(ddl, &table, statement);
     builder.set_primary(definition).await?;
+    builder.table.primary.parent = found.parent;
     ddl.put_table(builder.table).await
 }
 
@@ -123,6 +131,11 @@ pub(super) async fn set_deferrability(
         let message = format!("constraint \"{name}\" of relation \"{}\" is not a foreign key constraint", table.name);
         return Err(SqlError::new(code::WRONG_OBJECT_TYPE, message));
     };
+    if key.parent.is_some() {
+        let message = format!("cannot alter constraint \"{name}\" on relation \"{}\"", table.name);
+        return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+            .hint("Alter the constraint of the partitioned table instead."));
+    }
     key.deferrability = deferrability(when)?;
     ddl.put_table(descriptor).await
 }

@@ -74,6 +74,19 @@ impl<'a> Restrictions<'a> {
                 }
                 self.check_partitions_follow("remove constraint")
             }
+            Operation::DropConstraint { name, .. } => {
+                let name = normalize(name);
+                if table
+                    .constraints()
+                    .any(|(id, own, _)| own == name && catalog.parent_constraint(table.id, id).is_some())
+                {
+                    return Err(invalid_table(format!(
+                        "cannot drop inherited constraint \"{name}\" of relation \"{}\"",
+                        table.name
+                    )));
+                }
+                Ok(())
+            }
             Operation::RenameConstraint { old_name, .. } if let Some(check) = inheritable_check(table, old_name) => {
                 self.check_shared("rename", "constraint", &check.name, Catalog::check_inheritance_count)
             }

@@ -11,19 +11,24 @@ use crate::definitions::{calls_routine, draft, resolver};
 use crate::index_definition::{Element, IndexDefinition, IndexExpression};
 
 impl TableBuilder<'_> {
-    /// Replaces the hidden row ID by a primary key.
+    /// Adds a primary key. Unless it is deferrable, it replaces the hidden row ID.
     pub async fn set_primary(&mut self, definition: IndexDefinition) -> Result<(), SqlError> {
-        if self.table.has_primary_key {
+        if self.table.primary_constraint().is_some() {
             let message = format!("multiple primary keys for table \"{}\" are not allowed", self.table.name);
             return Err(SqlError::new(code::INVALID_TABLE_DEFINITION, message));
         }
         let index = self.index(definition, true).await?;
 
-        self.table.columns.retain(|column| !column.is_row_id());
         for column in self.table.columns.iter_mut().filter(|column| index.column_ids().any(|id| id == column.id)) {
             column.nullable = false;
         }
 
+        if !index.deferrability.is_immediate() {
+            self.table.indexes.push(IndexDescriptor { is_deferrable_primary: true, ..index });
+            return Ok(());
+        }
+
+        self.table.columns.retain(|column| !column.is_row_id());
         self.table.primary = IndexDescriptor { index_id: self.table.primary.index_id, ..index };
         self.table.has_primary_key = true;
         Ok(())

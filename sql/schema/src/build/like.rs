@@ -92,7 +92,7 @@ impl TableBuilder<'_> {
     }
 
     /// Returns the OID of the copy.
-    async fn add_index_like(&mut self, model: &Table, index: &IndexDescriptor) -> Result<u32, SqlError> {
+    pub async fn add_index_like(&mut self, model: &Table, index: &IndexDescriptor) -> Result<u32, SqlError> {
         let mut definition = IndexDefinition::like(model, index)?;
         for key in definition.elements.iter_mut().map(|element| &mut element.expr).chain(&mut definition.predicate) {
             if let IndexExpression::Copied(expression, _) = key {
@@ -100,9 +100,9 @@ impl TableBuilder<'_> {
             }
         }
 
-        if index.id == model.primary.id {
+        if model.is_primary_constraint(index) {
             self.set_primary(definition).await?;
-            return Ok(self.table.primary.id);
+            return Ok(self.table.primary_constraint().expect("it was just added").id);
         }
         Ok(self.add_index(definition).await?.id)
     }

@@ -20,7 +20,8 @@ pub(super) async fn run(ddl: &mut Ddl<'_>, plans: &[ChangePlan]) -> Result<(), S
     // A statement cannot be retried once it has loaded rows, so all tables are acquired first.
     let foreign_keys = Vec::from_iter(plans.iter().flat_map(|plan| plan.foreign_keys_to_validate(&ddl.catalog())));
     for (_, key) in &foreign_keys {
-        ddl.host.use_tables(&[key.referenced_table], &[]).await?;
+        let referenced = ddl.catalog().ids_with_partitions(key.referenced_table);
+        ddl.host.use_tables(&referenced, &[]).await?;
     }
 
     for plan in plans {

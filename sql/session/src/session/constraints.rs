@@ -122,14 +122,18 @@ fn constraints_named(running: &Running, name: &ObjectName, are_deferred: bool) -
     for schema in
         path.iter().filter_map(|name| catalog.schema(view.database_id, unaliased_schema(name, &view.search_path)))
     {
-        let all =
-            catalog.contents_of(schema.id).filter_map(|id| catalog.table(id)).flat_map(|table| table.constraints());
-        let found: Vec<_> = all.filter(|(_, own, _)| *own == name).collect();
+        let tables = catalog.contents_of(schema.id).filter_map(|id| catalog.table(id));
+        let found = Vec::from_iter(tables.filter_map(|table| {
+            table.constraints().find(|(_, own, _)| *own == name).map(|(id, _, when)| (table, id, when))
+        }));
         if are_deferred && found.iter().any(|(.., when)| when.is_immediate()) {
             return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("constraint \"{name}\" is not deferrable")));
         }
         if !found.is_empty() {
-            return Ok(found.into_iter().map(|(id, ..)| id).collect());
+            return Ok(found
+                .into_iter()
+                .flat_map(|(table, id, _)| catalog.constraint_with_copies(table, id))
+                .collect());
         }
     }
     Err(SqlError::new(code::UNDEFINED_OBJECT, format!("constraint \"{name}\" does not exist")))

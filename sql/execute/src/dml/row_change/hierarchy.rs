@@ -139,7 +139,7 @@ impl Members {
             rows.push(row);
             left_over.push(values);
         }
-        Writer::new(running, &rules, pending).move_out(&mut rows).await?;
+        Writer::new(running, &rules, pending).move_out(&mut rows, named.rules.table.id).await?;
         Ok(rows.into_iter().zip(left_over).collect())
     }
 

@@ -66,7 +66,7 @@ pub(super) fn table_constraints(table: &SystemTable, context: &Context, selectio
             ]);
         };
         for index in keys(user) {
-            match index.id == user.primary.id {
+            match user.is_primary_constraint(index) {
                 true => push(&index.name, "PRIMARY KEY", index.deferrability, None),
                 false => push(&index.name, "UNIQUE", index.deferrability, Some(!index.nulls_not_distinct)),
             }
