@@ -76,6 +76,11 @@ fn a_conflict_after_rows_were_sent_is_told_and_the_transaction_ends() {
         run(&mut a, "ROLLBACK").await.expect("rolled back");
         run(&mut a, "UPDATE t SET n = n + 1").await.expect("it goes on");
         assert_eq!(run(&mut b, "SELECT n FROM t").await.expect("read"), [[Datum::Int4(6)]]);
+
+        let (_, advice) = error.hint.as_deref().and_then(|hint| hint.split_once(": ")).expect("a statement");
+        run(&mut a, advice).await.expect("the hint runs");
+        let check = "SELECT count(*) FROM pg_db_role_setting WHERE setconfig[1] LIKE '%isolation=read committed'";
+        assert_eq!(run(&mut a, check).await.expect("read"), [[Datum::Int8(1)]]);
     });
 }
 

@@ -2,8 +2,9 @@
 
 use futures::future::join_all;
 use sql_catalog::KeyFormatter;
+use sql_context::names::quote_identifier;
 use sql_error::{SqlError, code};
-use txn::{Conflict, TxnId};
+use txn::{Conflict, Isolation, TxnId};
 
 use super::Session;
 
@@ -28,6 +29,10 @@ impl Session {
         };
         if !sentences.is_empty() {
             error = error.detail(sentences.join(" "));
+        }
+        let default_level = self.settings.frequent().default_modes.isolation;
+        if error.code == code::SERIALIZATION_FAILURE && default_level.runs_as == Isolation::Serializable {
+            error = error.hint(read_committed_hint(&self.settings.base().database));
         }
         match table {
             Some(table) => error.table(table),
@@ -85,4 +90,13 @@ impl Session {
     async fn transaction_words(&self, other: TxnId) -> String {
         sql_catalog::describe_transaction(&self.shared.manager, self.settings.base(), other).await
     }
+}
+
+/// Applications written for PostgreSQL's default level often do not retry.
+fn read_committed_hint(database: &str) -> String {
+    format!(
+        "Roll back, and try the transaction again. If the application cannot retry, run this and reconnect: \
+         ALTER DATABASE {} SET default_transaction_isolation = 'read committed';",
+        quote_identifier(database)
+    )
 }
