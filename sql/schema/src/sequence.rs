@@ -6,6 +6,7 @@ use kv_types::version::Feature;
 use sql_bind::{name_parts, normalize};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{Acl, Descriptor, Identity, RelationRef, SequenceDescriptor, TableDescriptor};
+use sql_context::SessionView;
 use sql_error::{SqlError, code};
 use sql_execute::CounterHandover;
 use sql_parser::ddl::CreateSequence;
@@ -37,7 +38,7 @@ pub(crate) async fn create_sequence(
         None => PgType::Int8,
     };
     let id = ddl.node.manager.allocate_id().await?;
-    let mut sequence = with_clauses(plain(id, schema_id, &name, view.user().id, ty)?, clauses)?;
+    let mut sequence = with_clauses(plain(&view, id, schema_id, &name, view.user().id, ty)?, clauses)?;
     if let Some(owner) = &clauses.owned_by {
         sequence.owned_by = owner_of(&catalog, &view, owner, &sequence)?;
     }
@@ -174,7 +175,7 @@ pub(crate) fn identity_of(when: GeneratedAs) -> Identity {
 
 pub(crate) fn owner_of(
     catalog: &sql_catalog::Catalog,
-    view: &sql_context::SessionView,
+    view: &SessionView,
     owner: &ast::ObjectName,
     sequence: &SequenceDescriptor,
 ) -> Result<Option<(u32, u32)>, SqlError> {
@@ -205,6 +206,7 @@ pub(crate) fn owner_of(
 
 /// The sequence of a serial or identity column.
 pub(crate) fn sequence_of_column(
+    view: &SessionView,
     id: u32,
     table: &TableDescriptor,
     column_id: u32,
@@ -212,7 +214,7 @@ pub(crate) fn sequence_of_column(
     ty: PgType,
     clauses: &SequenceClauses,
 ) -> Result<SequenceDescriptor, SqlError> {
-    let mut sequence = with_clauses(plain(id, table.schema_id, name, table.owner, ty)?, clauses)?;
+    let mut sequence = with_clauses(plain(view, id, table.schema_id, name, table.owner, ty)?, clauses)?;
     sequence.owned_by = Some((table.id, column_id));
     Ok(sequence)
 }
@@ -265,7 +267,14 @@ fn largest(ty: PgType) -> Result<i64, SqlError> {
     })
 }
 
-fn plain(id: u32, schema_id: u32, name: &str, owner: u32, ty: PgType) -> Result<SequenceDescriptor, SqlError> {
+fn plain(
+    view: &SessionView,
+    id: u32,
+    schema_id: u32,
+    name: &str,
+    owner: u32,
+    ty: PgType,
+) -> Result<SequenceDescriptor, SqlError> {
     Ok(SequenceDescriptor {
         id,
         schema_id,
@@ -278,7 +287,7 @@ fn plain(id: u32, schema_id: u32, name: &str, owner: u32, ty: PgType) -> Result<
         min: 1,
         max: largest(ty)?,
         cycle: false,
-        cache: 0,
+        cache: view.settings.integer("default_sequence_cache").unwrap_or(0) as i64,
         owned_by: None,
         altered_counter: None,
         comment: None,

@@ -43,6 +43,22 @@ fn ddl_is_not_delayed_by_readers_of_the_catalog() {
 }
 
 #[test]
+fn a_default_cache_of_one_orders_serial_columns_across_nodes() {
+    in_runtime(async {
+        let [near, far] = near_and_far().await;
+        let mut clients = [session(&near).await, session(&far).await];
+        run(&mut clients[0], "SET default_sequence_cache = 1").await.expect("set");
+        run(&mut clients[0], "CREATE TABLE t (id serial); CREATE SEQUENCE s").await.expect("created");
+
+        for sequence in ["t_id_seq", "s"] {
+            for (client, expected) in [(0, 1), (1, 2), (0, 3)] {
+                assert_eq!(nextval(&mut clients[client], sequence).await, expected);
+            }
+        }
+    });
+}
+
+#[test]
 fn callers_of_an_uncached_sequence_share_a_trip_and_keep_its_order() {
     in_runtime(async {
         let [near, far] = near_and_far().await;
