@@ -2,19 +2,16 @@
 
 import argparse
 import json
-import subprocess
 import tempfile
 import time
 import urllib.parse
 import urllib.request
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import psycopg
+from servers import eventually, running
 
-T = TypeVar("T")
 Connection = psycopg.Connection[tuple[Any, ...]]
 
 # Every secret contains this, so that one search finds any leak.
@@ -23,31 +20,6 @@ KEY_ID = f"{MARKER}id"
 SECRET = f"{MARKER}+secret/key"
 PASSPHRASE = f"encryption_passphrase = '{MARKER} phrase'"
 FINGERPRINT = "SELECT count(*), md5(string_agg(id || v, ',' ORDER BY id)) FROM t"
-
-
-@contextmanager
-def running(command: list[str], log: Path) -> Iterator[None]:
-    with log.open("w") as output:
-        process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env={})
-    try:
-        yield
-    except Exception:
-        print(log.read_text()[-2000:])
-        raise
-    finally:
-        process.kill()
-        process.wait()
-
-
-def eventually(action: Callable[[], T]) -> T:
-    deadline = time.monotonic() + 120
-    while True:
-        try:
-            return action()
-        except (OSError, psycopg.OperationalError):
-            if time.monotonic() > deadline:
-                raise
-            time.sleep(0.5)
 
 
 class Seaweed:
@@ -103,6 +75,21 @@ def check_round_trip(db: Connection, url: str, options: str) -> None:
     assert db.execute(FINGERPRINT).fetchall() == expected
 
 
+def check_schedule(db: Connection, url: str) -> None:
+    timing = "RECURRING '*/2 * * * * *' FULL BACKUP ALWAYS WITH SCHEDULE OPTIONS retention = '1 second'"
+    (row,) = db.execute(f"CREATE SCHEDULE often FOR BACKUP TABLE t INTO {url} {timing}, on_previous_running = 'skip'")
+    assert MARKER not in str([row, *db.execute("SHOW SCHEDULES")])
+
+    seen: set[tuple[Any, ...]] = set()
+    deadline = time.monotonic() + 120
+    while seen <= (listed := set(db.execute(f"SHOW BACKUPS IN {url}"))):
+        assert time.monotonic() < deadline, f"retention deleted none of {listed}"
+        seen = listed
+        time.sleep(0.2)
+    db.execute(f"DROP SCHEDULE {row[0]}")
+    db.execute(f"SHOW BACKUP FROM LATEST IN {url} WITH check_files")
+
+
 def check_refusals(db: Connection, s3: Seaweed) -> None:
     refused(db, f"BACKUP INTO {s3.url('backups/x', MARKER + 'wrong')}", "42501", "SignatureDoesNotMatch")
     refused(db, f"BACKUP INTO {s3.url('missing/x')}", "58030", "NoSuchBucket")
@@ -147,6 +134,7 @@ def check(db: Connection, s3: Seaweed, log: Path) -> None:
 
     check_round_trip(db, s3.url("backups/plain"), "")
     check_round_trip(db, s3.url("backups/sealed"), f"WITH {PASSPHRASE}")
+    check_schedule(db, s3.url("backups/scheduled"))
     check_refusals(db, s3)
     check_damage(db, s3)
     check_secrecy(db, log)
