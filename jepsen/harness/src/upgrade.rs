@@ -28,7 +28,10 @@ const HOLD_TIME: Duration = Duration::from_secs(19);
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Statements that need the new cluster version.
-const GATED: [&str; 13] = [
+const GATED: [&str; 16] = [
+    "CREATE AGGREGATE product(int) (sfunc = int4mul, stype = int)",
+    "CREATE OPERATOR ### (function = int4mul, leftarg = int, rightarg = int)",
+    "CREATE VIEW own_transaction AS SELECT txid_current()",
     "CREATE TABLE by_key (k int) PARTITION BY LIST (k)",
     "GRANT pg_read_server_files TO root",
     "BACKUP INTO 'nodelocal://1/upgrade'",

@@ -17,6 +17,7 @@ mod extension;
 mod from;
 mod grouping;
 mod hierarchy;
+mod hypothetical;
 pub mod index_functions;
 mod inline;
 mod json_record;
@@ -45,12 +46,15 @@ mod stored;
 mod subquery;
 mod traversal;
 mod type_name;
+mod user_aggregate;
+mod user_operator;
 mod variable;
 mod view;
 mod volatility;
 mod window;
 mod with;
 mod written;
+mod xmax;
 
 pub(crate) use assigned_value::{is_default, row_fields};
 pub use call::is_built_in;
@@ -128,6 +132,8 @@ pub struct Binder<'a> {
     applies_collations: bool,
     /// Whether calls of simple SQL functions are replaced by their bodies.
     inlines: bool,
+    /// Set while an operator is applied that is known to be a built-in one.
+    hides_user_operators: bool,
     rights: rights::Rights,
     variables: variable::Known<'a>,
     /// The queries that enclose what is being bound, the innermost last. Never empty.
@@ -173,6 +179,7 @@ impl<'a> Binder<'a> {
             is_stored_text: false,
             applies_collations: true,
             inlines: true,
+            hides_user_operators: false,
             has_complex_constants: false.into(),
             scopes: vec![Scope::default()],
             named: Vec::new(),

@@ -8,6 +8,7 @@ use sql_types::Type;
 use crate::definition::StoredDefinition;
 
 mod acl;
+mod aggregate;
 mod column;
 mod constraint;
 mod deep_jsonb;
@@ -33,6 +34,7 @@ mod user_type;
 mod view;
 
 pub use acl::{Acl, AclItem, DefaultPrivileges, ObjectKind, PUBLIC, Privileges, Securable, grant, revoke};
+pub use aggregate::{AggregateDefinition, AggregateMode, OperatorDefinition};
 pub use column::{ColumnDescriptor, Identity};
 pub use constraint::{CheckDescriptor, Deferrability, Exclusion, ForeignKeyDescriptor, ReferentialAction};
 pub use hierarchy::{PartitionBound, PartitionKey, PartitionStrategy, RangeDatum};
@@ -78,7 +80,7 @@ pub enum Descriptor {
     /// A role.
     #[serde(rename = "role")]
     Role(RoleDescriptor),
-    /// A function or a procedure.
+    /// A function, a procedure, an aggregate or an operator.
     #[serde(rename = "routine")]
     Routine(RoutineDescriptor),
     /// An extension.
@@ -113,6 +115,12 @@ pub struct DatabaseDescriptor {
     /// Maximum number of sessions in it on each node. Superusers may exceed it.
     #[serde(rename = "connection_limit", default, skip_serializing_if = "Option::is_none")]
     pub connection_limit: Option<u32>,
+    /// `IS_TEMPLATE`, if it differs from the default: see [`DatabaseDescriptor::is_template`].
+    #[serde(rename = "template_flag", default, skip_serializing_if = "Option::is_none")]
+    pub template_flag: Option<bool>,
+    /// `ALLOW_CONNECTIONS false`.
+    #[serde(rename = "refuses_connections", default, skip_serializing_if = "std::ops::Not::not")]
+    pub refuses_connections: bool,
     /// What its sessions begin with: settings and their values.
     #[serde(rename = "settings", default, skip_serializing_if = "Vec::is_empty")]
     pub settings: Vec<(String, String)>,
@@ -341,6 +349,8 @@ impl DatabaseDescriptor {
             default_privileges: Vec::new(),
             locale: Locale::default(),
             connection_limit: None,
+            template_flag: None,
+            refuses_connections: false,
             regions: None,
             zone: ZoneOptions::default(),
             comment: None,

@@ -98,6 +98,11 @@ pub fn id_counter_key() -> Bytes {
     key(b'w', &[])
 }
 
+/// The counter of `pg_current_xact_id()`.
+pub fn transaction_number_key() -> Bytes {
+    key(b'i', &[])
+}
+
 /// A descriptor.
 pub fn descriptor_key(id: u32) -> Bytes {
     key(b'd', &id.to_be_bytes())

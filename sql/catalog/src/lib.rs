@@ -3,6 +3,7 @@
 //! ```text
 //!   \x03q  d <id>              a descriptor: role, database, schema, table, sequence, type, routine or extension
 //!          g <id>              before cluster version 5, serializes the DDL of a database; 0: of databases and roles
+//!          i                   the counter of pg_current_xact_id()
 //!          n <scope> <name>    the lock on a name
 //!          o <id>              the lock on an object
 //!          t                   the strong table locks
@@ -76,6 +77,7 @@ mod statistics;
 mod store;
 mod table;
 mod table_locks;
+pub mod template;
 mod write_path;
 mod writer;
 mod zones;
@@ -120,8 +122,9 @@ pub use write_path::WritePath;
 
 pub use deadlock::describe_transaction;
 pub use descriptor::FIRST_INDEX_ID;
+pub use descriptor::{AggregateDefinition, AggregateMode, OperatorDefinition};
 pub use job_locks::{JobLocks, JobStep};
-pub use keys::{descriptor_span, locked_object, sequence_key, sequence_offset_key};
+pub use keys::{descriptor_span, locked_object, sequence_key, sequence_offset_key, transaction_number_key};
 pub use locker::Locker;
 pub use manager::{CatalogManager, CatalogPeers, CatalogSettings, CutOff};
 pub use pin::{FrozenCatalog, Pin, table_changed};

@@ -6,7 +6,7 @@
 use std::sync::LazyLock;
 
 use sql_error::{SqlError, code};
-use sql_types::{CastContext, PgType, cast_context};
+use sql_types::PgType;
 
 use crate::descriptor::{ColumnDescriptor, IndexDescriptor, IndexMethod};
 
@@ -18,18 +18,6 @@ const ANY_MULTIRANGE: u32 = 4537;
 
 /// PostgreSQL leaves the OIDs from here to 9999 free.
 const FIRST_EXTENSION_CLASS_OID: u32 = 9_001;
-
-/// What a value of one type becomes without a cast where the type or the pseudo-type of an OID is declared, if it fits there.
-pub fn taken_as(given: PgType, declared: u32) -> Option<PgType> {
-    let fits = match (declared, PgType::from_oid(declared)) {
-        (ANY_ARRAY, _) => given.is_array(),
-        (ANY_RANGE, _) => given.range() == Some(given),
-        (ANY_MULTIRANGE, _) => given.multirange() == Some(given),
-        (_, Some(PgType::AnyElement)) => true,
-        (_, ty) => return ty.filter(|ty| cast_context(given, *ty) == Some(CastContext::Implicit)),
-    };
-    (fits || given == PgType::Unknown).then_some(given)
-}
 
 /// A row of `pg_opclass`.
 #[derive(Debug)]

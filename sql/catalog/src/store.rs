@@ -42,6 +42,9 @@ pub(super) async fn bootstrap(transaction: &Transaction) -> Result<(), SqlError>
         put(transaction, &Descriptor::Database(database)).await?;
         put(transaction, &Descriptor::Schema(public)).await?;
     }
+    for descriptor in crate::template::template1() {
+        put(transaction, &descriptor).await?;
+    }
     write_counter(transaction, keys::version_key(), 1).await
 }
 

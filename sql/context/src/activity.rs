@@ -55,6 +55,8 @@ pub struct Activity {
     pub channels: Mutex<BTreeMap<String, u64>>,
     /// Set once it is to end, after [`State::termination_reason`].
     pub termination: CancelToken,
+    /// The state of `random()` after `setseed`.
+    pub seeded_random: crate::SeededRandom,
     sessions: Arc<Sessions>,
 }
 
@@ -67,6 +69,8 @@ pub struct State {
     pub phase: Phase,
     /// The last transaction that it has begun.
     pub transaction: Option<TxnId>,
+    /// The last transaction that was assigned a number by `pg_current_xact_id()`, and that number.
+    pub transaction_number: Option<(TxnId, u64)>,
     /// The last transaction that has held its advisory locks.
     pub advisory_holder: Option<TxnId>,
     /// When the open transaction began, in microseconds since the Unix epoch.
@@ -222,6 +226,7 @@ impl Activity {
             id,
             channels: Mutex::default(),
             termination: CancelToken::new(),
+            seeded_random: crate::SeededRandom::default(),
             sessions: sessions.clone(),
         });
         open.last_id = id;

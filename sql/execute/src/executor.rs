@@ -49,6 +49,7 @@ mod spans;
 mod subquery;
 mod sum;
 mod system_scan;
+mod user_aggregate;
 mod vectorized;
 mod window;
 

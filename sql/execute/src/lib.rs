@@ -39,6 +39,7 @@ mod sequences;
 mod size;
 mod spill;
 mod step_rows;
+mod transaction_id;
 
 pub use advisory::{AdvisoryLocks, AdvisoryMark};
 pub use column_cache::{ColumnCacheSize, ColumnFileRoom};

@@ -45,6 +45,8 @@ enum Kind {
     Regression,
     /// It gathers the values of WITHIN GROUP, for the function of its name to pick from.
     OrderedSet,
+    /// The executor computes it, without an [`Accumulator`].
+    UserDefined,
 }
 
 const NAMES: [(Kind, &str); 16] = [
@@ -104,7 +106,7 @@ impl AggregateFunction {
             (Kind::Min | Kind::Max, [PgType::Name]) | (Kind::Min | Kind::Max | Kind::AnyValue, [Unknown | Varchar]) => {
                 (Some(Text), Text.into())
             }
-            (Kind::Min | Kind::Max, [PgType::Lsn | PgType::Tid]) => (None, given[0].into()),
+            (Kind::Min | Kind::Max, [PgType::Lsn | PgType::Tid | PgType::Xid8]) => (None, given[0].into()),
             (Kind::Min | Kind::Max, [PgType::Cidr]) => (Some(PgType::Inet), PgType::Inet.into()),
             (Kind::Min | Kind::Max, [ty]) if !matches!(ty.category(), 'B' | 'C' | 'G' | 'U' | 'P' | 'R' | 'V') => {
                 (None, Type { domain: None, ..args[0].clone() })
@@ -134,6 +136,11 @@ impl AggregateFunction {
             args: args.iter().map(|ty| wanted.map_or_else(|| ty.clone(), Type::from)).collect(),
             result,
         })
+    }
+
+    /// The signature of a user-defined aggregate. Its name matches no rule for built-in ones.
+    pub fn user_defined(args: Vec<Type>, result: Type) -> Self {
+        AggregateFunction { name: "user_defined", kind: Kind::UserDefined, args, result }
     }
 
     /// How many arguments it takes.

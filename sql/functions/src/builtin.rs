@@ -51,6 +51,8 @@ pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
         series::register,
         arrays::register,
         ordered_set::register,
+        super::snapshots::register,
+        super::transitions::register,
         enums::register,
     ];
     of_text.iter().chain(&of_json).chain(&others).for_each(|register| register(&mut registry));

@@ -39,18 +39,21 @@ mod networks;
 mod notations;
 mod ordered_set;
 mod partition_tree;
+mod polymorphic;
 mod ranges;
 mod regexp;
 mod regions;
 mod registry;
 mod resolve;
 mod series;
+mod snapshots;
 mod specials;
 mod strings;
 mod system;
 mod system_columns;
 mod template;
 mod text_search;
+mod transitions;
 mod trigrams;
 mod uuids;
 
@@ -67,6 +70,8 @@ pub use strings::BYTE_OF;
 pub use system_columns::{CTID_OF, SAMPLE_OF, XMIN_OF};
 pub use text_search::concatenated_tsvector;
 pub use trigrams::{is_trigram_operator, similarity_threshold};
+pub use polymorphic::Polymorphism;
+pub use transitions::is_transition_function;
 
 #[cfg(test)]
 mod tests;

@@ -169,7 +169,9 @@ fn trigonometry(r: &mut Registry) {
     r.strict("radians", &[Float8], Float8, |_, a| scaled(&a[0], f64::to_radians));
     r.strict("pi", &[], Float8, |_, _| double(std::f64::consts::PI));
     r.strict("random", &[], Float8, |call, _| {
-        double((call.context.session.random.next_u64() >> 11) as f64 / (1u64 << 53) as f64)
+        let session = call.context.session;
+        let unseeded = || (session.random.next_u64() >> 11) as f64 / (1u64 << 53) as f64;
+        double(session.activity.seeded_random.draw().unwrap_or_else(unseeded))
     })
     .volatile();
 }

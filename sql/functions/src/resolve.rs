@@ -9,6 +9,7 @@ use sql_error::{SqlError, code};
 use sql_types::{CastContext, PgType, Type, cast_context, common_type};
 
 use super::builtin::TABLE;
+use super::polymorphic::Polymorphism;
 use super::registry::{Arg, Overload, Resolved, Ret, fields_of};
 
 /// What PostgreSQL has and the table has not: a name a line.
@@ -87,31 +88,34 @@ pub fn resolve_variadic(name: &str, args: &[Type]) -> Result<Resolved, SqlError>
 }
 
 /// Chooses among routines that take these types, and the built-in functions of the name if `with_built_in`. Answers the place of the
-/// routine and what the arguments must be cast to; `None` where a built-in function fits best, or nothing fits.
+/// routine; `None` where a built-in function fits best, or nothing fits.
 ///
 /// # Errors
 /// 42725 when there is no best one.
 pub fn choose_routine(
     name: &str,
     given: &[PgType],
-    routines: &[Vec<PgType>],
+    signatures: &[Vec<PgType>],
     with_built_in: bool,
-) -> Result<Option<(usize, Vec<PgType>)>, SqlError> {
+) -> Result<Option<usize>, SqlError> {
     let arg = |ty: &PgType| match ty {
         PgType::AnyElement => Arg::Element,
         PgType::AnyArray => Arg::AnyArray,
+        ty if ty.has_no_values() => Arg::Any,
         ty => Arg::Is(*ty),
     };
     let routines: Vec<Overload> =
-        routines.iter().map(|types| Overload::taking(types.iter().map(arg).collect())).collect();
+        signatures.iter().map(|types| Overload::taking(types.iter().map(arg).collect())).collect();
     let built_in = TABLE.0.get(name).filter(|_| with_built_in).into_iter().flatten();
     let mut candidates: Vec<Candidate<'_>> =
-        built_in.chain(&routines).filter_map(|overload| Some((overload, fit(overload, given)?))).collect();
-    narrow(&mut candidates, given, false);
+        built_in.filter_map(|overload| Some((overload, fit(overload, given)?))).collect();
+    let fitting = routines.iter().zip(signatures).filter(|(_, declared)| Polymorphism::fits(declared, given));
+    candidates.extend(fitting.map(|(routine, _)| (routine, Vec::new())));
+    narrow(&mut candidates, given, is_operator(name));
     let place = |candidate: &Candidate<'_>| routines.iter().position(|routine| std::ptr::eq(routine, candidate.0));
     match &candidates[..] {
         [first, _, ..] if place(first).is_some() => Err(not_unique(name, given)),
-        best => Ok(best.first().and_then(|first| Some((place(first)?, first.1.clone())))),
+        best => Ok(best.first().and_then(place)),
     }
 }
 

@@ -9,6 +9,7 @@
 //!   than there is room for to drop it.
 
 mod access;
+mod aggregate;
 mod backup;
 mod call;
 mod cluster;
@@ -49,7 +50,7 @@ pub use query::select_from;
 /// Constructors for the syntax nodes that the grammar produces.
 pub mod syntax {
     pub use super::call::{call_of, function, positional};
-    pub use super::expression::{cast, prefix_operator};
+    pub use super::expression::{cast, is_absent_operand, prefix_operation, prefix_operator};
     pub use super::from::{alias, call_and_definitions, defined_call, is_only, table, table_sample};
     pub use super::query::{query_of, select_of};
 }

@@ -79,6 +79,7 @@ pub use parse::{
 pub use partition_clause::{BoundClause, DetachMode, LinkChange, PartitionByClause, TableBase};
 pub use redact::{redact_secrets, redacted_statement};
 pub use region_statement::{LocalityClause, RegionChange, RegionClauses, RegionReport};
+pub use routine_statement::{Attribute, AttributeValue};
 pub use routine_statement::{
     NewRoutine, NewTrigger, ObjectClass, ParameterSyntax, RoutineChange, RoutineName, RoutineOption, RoutineStatement,
     SettingChange, TypeSyntax,

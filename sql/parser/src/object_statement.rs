@@ -18,8 +18,8 @@ pub enum ObjectStatement {
     CreateDatabase { if_not_exists: bool, name: Ident, options: Vec<(Ident, Expr)>, regions: RegionClauses },
     /// `ALTER DATABASE name change`.
     AlterRegions { name: Ident, change: RegionChange },
-    /// `ALTER DATABASE name [WITH] CONNECTION LIMIT [=] limit`.
-    LimitConnections { name: Ident, limit: String },
+    /// `ALTER DATABASE name options`. A missing value stands for DEFAULT.
+    AlterDatabase { name: Ident, options: Vec<(String, Option<String>)> },
     /// `DROP DATABASE [IF EXISTS] name [WITH (FORCE)]`.
     DropDatabase { name: Ident, if_exists: bool, force: bool },
     /// `ALTER {SCHEMA | DATABASE} name OWNER TO owner`.

@@ -8,6 +8,17 @@ use sqlparser::ast::{ConstraintCharacteristics, DataType, Expr, Ident, ObjectNam
 pub enum RoutineStatement {
     /// CREATE FUNCTION or CREATE PROCEDURE.
     Create(NewRoutine),
+    /// `CREATE [OR REPLACE] AGGREGATE name [(parameters)] (attributes)`.
+    CreateAggregate {
+        or_replace: bool,
+        name: ObjectName,
+        parameters: Option<Vec<ParameterSyntax>>,
+        attributes: Vec<Attribute>,
+    },
+    /// `CREATE OPERATOR name (attributes)`.
+    CreateOperator { name: ObjectName, attributes: Vec<Attribute> },
+    /// `ALTER OPERATOR operator SET (attributes)`.
+    AlterOperator { operator: RoutineName, attributes: Vec<Attribute> },
     /// `ALTER FUNCTION routine change`.
     Alter { routine: RoutineName, change: RoutineChange },
     /// `DROP FUNCTION [IF EXISTS] routine, … [CASCADE]`.
@@ -36,6 +47,20 @@ pub struct NewRoutine {
     pub result: Option<TypeSyntax>,
     pub returns_set: bool,
     pub options: Vec<RoutineOption>,
+}
+
+/// `name [= value]` in the definition of an aggregate or an operator.
+pub type Attribute = (String, Option<AttributeValue>);
+
+/// The value of an [`Attribute`]. The attribute's name decides which kind it is.
+#[derive(Clone, Debug)]
+pub enum AttributeValue {
+    /// A type.
+    Type(TypeSyntax),
+    /// A function or an operator.
+    Name(ObjectName),
+    /// A string, a number or a word.
+    Text(String),
 }
 
 /// `[mode] [name] type [DEFAULT default]`.
@@ -168,5 +193,7 @@ pub enum ObjectClass {
     Procedure,
     /// Either of the two.
     Routine,
+    Aggregate,
+    Operator,
     Type,
 }

@@ -29,7 +29,7 @@ pub fn print(function: PrintFunction, context: &Context, arguments: &[Datum]) ->
     let id = oid_argument(arguments, 0).unwrap_or(0);
     let style = Style::pretty_if(arguments.last() == Some(&Datum::Bool(true)));
     let second = oid_argument(arguments, 1).unwrap_or(0);
-    let routine = context.catalog.routine(id);
+    let routine = context.catalog.routine(id).filter(|routine| routine.operator.is_none());
 
     Ok(optional(match function {
         PrintFunction::Object => return object::describe(context, arguments),
@@ -39,6 +39,12 @@ pub fn print(function: PrintFunction, context: &Context, arguments: &[Datum]) ->
         PrintFunction::PartitionKey => context.catalog.table(id).and_then(|table| partition::key(context, table)),
         PrintFunction::PartitionConstraint => {
             context.catalog.table(id).and_then(|table| partition::constraint(context, table))
+        }
+        PrintFunction::Function if let Some(routine) = routine.filter(|routine| routine.aggregate.is_some()) => {
+            return Err(SqlError::new(
+                sql_error::code::WRONG_OBJECT_TYPE,
+                format!("\"{}\" is an aggregate function", routine.name),
+            ));
         }
         PrintFunction::Function => routine.map(|routine| routine::routine_definition(context, routine)),
         PrintFunction::FunctionBody => routine.and_then(|routine| routine::standard_body(context, routine)),

@@ -17,7 +17,8 @@ pub fn describe_object(context: &Context, object: ObjectAddress) -> Option<Strin
     } else if let Some(ty) = catalog.type_by_id(id) {
         type_part(context, ty, object.part)
     } else if let Some(routine) = catalog.routine(id) {
-        Some(format!("function {}", context.routine_signature(routine)))
+        let kind = if routine.operator.is_some() { "operator" } else { "function" };
+        Some(format!("{kind} {}", context.routine_signature(routine)))
     } else if let Some(sequence) = catalog.sequence(id) {
         Some(format!("sequence {}", context.display_name(&Relation::Sequence(sequence.clone()))))
     } else {

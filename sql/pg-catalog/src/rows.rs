@@ -3,6 +3,7 @@
 //! A maker names the columns it fills, and gives rows in that order; the other columns hold what PostgreSQL
 //! has where there is nothing to say: false, 0 and "" in the fixed columns of its catalogs, NULL everywhere else.
 
+mod aggregate;
 mod attribute;
 mod cluster;
 mod comment;
@@ -139,6 +140,8 @@ fn maker(table: &SystemTable) -> Option<Maker> {
         return information::maker(table);
     }
     Some(match table.name {
+        "pg_aggregate" => aggregate::pg_aggregate,
+        "pg_operator" => aggregate::pg_operator,
         "pg_tables" => relation::pg_tables,
         "pg_inherits" => hierarchy::pg_inherits,
         "pg_partitioned_table" => hierarchy::pg_partitioned_table,

@@ -14,6 +14,8 @@ mod rebuild;
 mod spans;
 pub(crate) mod state;
 
+pub(crate) use rebuild::needs_rebuild;
+
 use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;

@@ -21,7 +21,9 @@ mod prepare;
 mod request;
 mod select;
 mod show;
+mod template;
 
 pub use job::register;
 pub use prepare::{RestoreOptions, prepare};
 pub use show::{BACKUP_COLUMNS, describe_backup};
+pub use template::translate_ids;

@@ -60,6 +60,7 @@ impl<P> Body<P> {
     pub fn parse(language: Language, text: &str, memory: &ClientMemory) -> Result<Self, SqlError> {
         let hold = memory.hold(text.len() * BYTES_PER_SOURCE_BYTE)?;
         let (program, statements) = match language {
+            Language::Internal => return Err(SqlError::internal("an aggregate or an operator has no body")),
             Language::Sql => (None, parse_statements(text)?),
             Language::Plpgsql => parse_plpgsql(text).map(|(program, statements)| (Some(program), statements))?,
         };

@@ -201,7 +201,7 @@ async fn run_body<H: Host>(
     let has_result = !matches!(&invocation, Invocation::Trigger(call) if !call.table.triggers[call.place].is_before);
     let values = match invocation {
         Invocation::Routine(call, args) => match routine.language {
-            Language::Sql => sql_function::run(host, invoke, body, &call, args).await,
+            Language::Sql | Language::Internal => sql_function::run(host, invoke, body, &call, args).await,
             Language::Plpgsql => plpgsql::run_routine(host, invoke, body, &call, args).await,
         },
         Invocation::Trigger(call) => {

@@ -10,6 +10,7 @@ use sql_error::{SqlError, code};
 use sql_parser::RegionClauses;
 use sqlparser::ast;
 
+use crate::attributes::parse_flag;
 use crate::context::{CommandTag, Ddl, done};
 use crate::definitions::functions;
 use crate::dependents::delete;
@@ -18,6 +19,7 @@ use crate::region::database::create_regions;
 use crate::role::has_attribute;
 use crate::schema::{database_named, database_to_change};
 use crate::setting_value::{parse_connection_limit, setting_text};
+use crate::template::{TEMPLATES, Template};
 
 /// Time for a database's other sessions to end before it is dropped or renamed, as in PostgreSQL.
 const SESSIONS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -34,11 +36,15 @@ pub(crate) async fn create_database(
         return Err(SqlError::denied("permission denied to create database"));
     }
     let mut owner = ddl.view().user().id;
-    let mut connection_limit = None;
+    let mut template_name = None;
+    let mut configured = DatabaseDescriptor::new(0, &name, owner);
     for (option, value) in options {
         match (&*normalize(option), setting_text(value, "")) {
             ("owner", role) => owner = own_role(ddl, &ast::Owner::Ident(ast::Ident::with_quote('"', role)))?,
-            ("connection limit", limit) => connection_limit = database_connection_limit(ddl, &limit)?,
+            ("template", name) => template_name = Some(name),
+            (option @ ("connection_limit" | "is_template" | "allow_connections"), value) => {
+                set_option(ddl, &mut configured, option, Some(&value))?;
+            }
             (option, value) => check_database_option(option, &value)?,
         }
     }
@@ -52,14 +58,19 @@ pub(crate) async fn create_database(
         return Err(SqlError::new(code::DUPLICATE_DATABASE, format!("database \"{name}\" already exists")));
     }
 
+    let template = Box::pin(Template::find(ddl, template_name.as_deref())).await?;
     let id = ddl.node.manager.allocate_id().await?;
     let public = ddl.node.manager.allocate_id().await?;
     ddl.begin_ddl_of(CatalogPart::Database(id)).await?;
-    let database = DatabaseDescriptor {
-        locale: crate::collation::database_locale(options),
-        connection_limit,
-        ..DatabaseDescriptor::new(id, &name, owner)
-    };
+    let mut database =
+        DatabaseDescriptor { id, owner, locale: crate::collation::database_locale(options), ..configured };
+    if let Some(template) = template {
+        template.pass_on_locale(&mut database, options)?;
+        if !template.is_pristine() {
+            wait_until_unused(ddl, &template.database, false).await?;
+            return Box::pin(template.copy(ddl, database, regions)).await.and(done("CREATE DATABASE"));
+        }
+    }
 
     let schema = database.public_schema(public);
     ddl.put_descriptor(Descriptor::Database(database.clone())).await?;
@@ -97,15 +108,47 @@ pub(crate) async fn rename_database(ddl: &mut Ddl<'_>, old: &ast::Ident, name: S
     ddl.put_descriptor(Descriptor::Database(DatabaseDescriptor { name, ..database })).await.and(done("ALTER DATABASE"))
 }
 
-pub(crate) async fn limit_database_connections(
+pub(crate) async fn alter_database(
     ddl: &mut Ddl<'_>,
     name: &ast::Ident,
-    limit: &str,
+    options: &[(String, Option<String>)],
 ) -> Result<CommandTag, SqlError> {
-    let connection_limit = database_connection_limit(ddl, limit)?;
-    let database = database_to_change(ddl, name).await?;
-    ddl.put_descriptor(Descriptor::Database(DatabaseDescriptor { connection_limit, ..database })).await?;
-    done("ALTER DATABASE")
+    let mut database = database_to_change(ddl, name).await?;
+    for (option, value) in options {
+        set_option(ddl, &mut database, option, value.as_deref())?;
+    }
+    ddl.put_descriptor(Descriptor::Database(database)).await.and(done("ALTER DATABASE"))
+}
+
+/// Sets an option that both CREATE and ALTER DATABASE take. `None` is its default.
+fn set_option(
+    ddl: &Ddl<'_>,
+    database: &mut DatabaseDescriptor,
+    option: &str,
+    value: Option<&str>,
+) -> Result<(), SqlError> {
+    let flag = |default: bool| value.map_or(Ok(default), |text| parse_flag(option, text));
+    match option {
+        "connection_limit" => database.connection_limit = database_connection_limit(ddl, value.unwrap_or("-1"))?,
+        "is_template" if flag(false)? == database.is_template() => {}
+        "is_template" => {
+            ddl.node.cluster.require(TEMPLATES)?;
+            database.template_flag = Some(!database.is_template());
+        }
+        "allow_connections" if flag(true)? => database.refuses_connections = false,
+        "allow_connections" if database.id == ddl.activity.database_id => {
+            return Err(SqlError::new(
+                code::INVALID_PARAMETER_VALUE,
+                "cannot disallow connections for current database",
+            ));
+        }
+        "allow_connections" => {
+            ddl.node.cluster.require(Feature::catalog_v5("ALLOW_CONNECTIONS false"))?;
+            database.refuses_connections = true;
+        }
+        _ => return Err(SqlError::syntax(format!("option \"{option}\" not recognized"))),
+    }
+    Ok(())
 }
 
 pub(crate) async fn drop_database(
@@ -124,6 +167,9 @@ pub(crate) async fn drop_database(
     };
 
     ddl.roles().require_ownership(database.securable())?;
+    if database.is_template() {
+        return Err(SqlError::new(code::WRONG_OBJECT_TYPE, "cannot drop a template database"));
+    }
     if database.id == ddl.activity.database_id {
         return Err(SqlError::new(code::OBJECT_IN_USE, "cannot drop the currently open database"));
     }
@@ -146,7 +192,7 @@ pub(crate) async fn drop_database(
     ddl.delete_descriptor(database.id).await.and(done("DROP DATABASE"))
 }
 
-/// Waits until no reachable node has a session in the database. `force` terminates them.
+/// Waits until no reachable node has another session in the database. `force` terminates them.
 ///
 /// # Errors
 /// 55006 if sessions remain; 42501 for one that the user may not terminate.
@@ -155,7 +201,8 @@ async fn wait_until_unused(ddl: &mut Ddl<'_>, database: &DatabaseDescriptor, for
     let peers = &ddl.node.resources.peers;
     loop {
         let mut sessions = peers.sessions(&ddl.activity).await;
-        sessions.retain(|session| session.database_id == database.id);
+        sessions
+            .retain(|session| session.database_id == database.id && session.backend_pid != ddl.activity.backend_pid);
         if sessions.is_empty() {
             return Ok(());
         }
@@ -187,13 +234,10 @@ fn database_connection_limit(ddl: &Ddl<'_>, text: &str) -> Result<Option<u32>, S
 /// Refuses an option of CREATE DATABASE unless it has a value that holds for every database.
 fn check_database_option(option: &str, value: &str) -> Result<(), SqlError> {
     let taken: &[&str] = match option {
-        "template" => &["template0", "template1"],
         "encoding" => &["utf8", "utf-8", "unicode", "6"],
         "locale" | "lc_collate" | "lc_ctype" => &["c", "posix", "c.utf-8", "c.utf8"],
         "locale_provider" => &["libc"],
         "tablespace" => &["pg_default"],
-        "allow_connections" => &["true", "on"],
-        "is_template" => &["false", "off"],
         "strategy" => &["wal_log", "file_copy"],
         "icu_locale" | "collation_version" | "oid" => &[],
         _ => return Err(SqlError::syntax(format!("option \"{option}\" not recognized"))),

@@ -12,13 +12,12 @@ use sql_parser::{
 use sql_types::Datum;
 use sqlparser::ast;
 
+use crate::aggregate::create_aggregate;
 use crate::alter::alter_table;
 use crate::comment::comment;
 use crate::context::{CommandTag, Ddl, done};
 use crate::create::{create_table, create_table_as};
-use crate::database::{
-    create_database, drop_database, limit_database_connections, rename_database, set_database_owner,
-};
+use crate::database::{alter_database, create_database, drop_database, rename_database, set_database_owner};
 use crate::drop::drop_named;
 use crate::drop_index::drop_indexes;
 use crate::extension::{create_extension, drop_extensions, move_extension, update_extension};
@@ -26,6 +25,7 @@ use crate::grant::{alter_default_privileges, grant_privileges};
 use crate::host::Scope;
 use crate::index::{create_index, rename_index};
 use crate::migration::Overlay;
+use crate::operator::{alter_operator, create_operator};
 use crate::ownership::{drop_owned, reassign_owned};
 use crate::partition_parts::{self, attach_index};
 use crate::policy::put_policy;
@@ -169,7 +169,7 @@ async fn run_object_statement(ddl: &mut Ddl<'_>, about: &ObjectStatement) -> Res
         ObjectStatement::AlterRegions { name, change } => {
             Box::pin(alter_regions(ddl, name, change)).await.and(done("ALTER DATABASE"))
         }
-        ObjectStatement::LimitConnections { name, limit } => limit_database_connections(ddl, name, limit).await,
+        ObjectStatement::AlterDatabase { name, options } => alter_database(ddl, name, options).await,
         ObjectStatement::DropDatabase { name, if_exists, force } => {
             drop_database(ddl, &normalize(name), *if_exists, *force).await
         }
@@ -223,6 +223,13 @@ async fn run_access_statement(ddl: &mut Ddl<'_>, about: &AccessStatement) -> Res
 async fn run_routine_statement(ddl: &mut Ddl<'_>, about: &RoutineStatement) -> Result<CommandTag, SqlError> {
     match about {
         RoutineStatement::Create(new) => create_routine(ddl, new).await,
+        RoutineStatement::CreateAggregate { or_replace, name, parameters, attributes } => {
+            Box::pin(create_aggregate(ddl, name, parameters.as_deref(), attributes, *or_replace)).await
+        }
+        RoutineStatement::CreateOperator { name, attributes } => Box::pin(create_operator(ddl, name, attributes)).await,
+        RoutineStatement::AlterOperator { operator, attributes } => {
+            Box::pin(alter_operator(ddl, operator, attributes)).await
+        }
         RoutineStatement::Alter { routine, change } => alter_routine(ddl, routine, change).await,
         RoutineStatement::Drop { routines, if_exists, cascade } => {
             drop_routines(ddl, routines, *if_exists, *cascade).await

@@ -71,7 +71,8 @@ async fn granted_objects(ddl: &mut Ddl<'_>, class: ObjectClass, objects: &GrantO
                 (ObjectClass::Table, _) => catalog.table(*id).is_some(),
                 (ObjectClass::Sequence, _) => catalog.sequence(*id).is_some(),
                 (_, routine) => routine.is_some_and(|routine| {
-                    class == ObjectClass::Routine || routine.is_procedure == (class == ObjectClass::Procedure)
+                    routine.operator.is_none()
+                        && (class == ObjectClass::Routine || routine.is_procedure == (class == ObjectClass::Procedure))
                 }),
             };
             for schema in schemas {
@@ -213,7 +214,11 @@ pub(crate) async fn alter_default_privileges(
         ObjectClass::Schema | ObjectClass::Database => {
             return invalid("cannot use IN SCHEMA clause when using GRANT/REVOKE ON SCHEMAS");
         }
-        ObjectClass::Function | ObjectClass::Procedure | ObjectClass::Routine => ObjectKind::Routine,
+        ObjectClass::Function
+        | ObjectClass::Procedure
+        | ObjectClass::Routine
+        | ObjectClass::Aggregate
+        | ObjectClass::Operator => ObjectKind::Routine,
     };
     let [(None, privileges, _)] = wanted(named, kind)?[..] else {
         return invalid("default privileges cannot be set for columns");
@@ -340,7 +345,9 @@ pub(crate) fn apply_default_privileges(object: &mut Descriptor, Context { catalo
     else {
         return;
     };
-    if matches!(object, Descriptor::Schema(schema) if schema.database_id != database.id) {
+    if matches!(object, Descriptor::Schema(schema) if schema.database_id != database.id)
+        || matches!(object, Descriptor::Routine(routine) if routine.operator.is_some())
+    {
         return;
     }
     let said = |schema_id| {

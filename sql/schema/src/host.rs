@@ -3,13 +3,15 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use sql_catalog::{Catalog, Locker, RoutineDescriptor, Table, TableUse};
+use sql_catalog::{
+    Catalog, DatabaseDescriptor, Descriptor, IndexDescriptor, Locker, RoutineDescriptor, Table, TableUse,
+};
 use sql_context::{SessionBase, SessionView, User};
 use sql_error::SqlError;
 use sql_execute::Running;
 use sql_execute::routines::Routines;
 use sql_parser::Statement;
-use sql_types::{Datum, Type};
+use sql_types::{Datum, PgType, Type};
 use txn::Transaction;
 
 use crate::state::DdlState;
@@ -37,6 +39,18 @@ pub struct SubmittedJob {
     pub(crate) table_id: u32,
     /// The lock that the statement would have waited for without a job.
     pub(crate) lock_mode: sql_catalog::LockMode,
+}
+
+/// Maps the OIDs of a database's objects to those of their copies.
+pub trait IdTranslation: Send + Sync {
+    /// An object with its own OIDs and its references replaced.
+    fn copy_of(&self, object: Descriptor) -> Descriptor;
+
+    /// Replaces the `regclass` and similar values within a value.
+    fn translate_value(&self, value: &mut Datum, ty: PgType);
+
+    /// Whether the entries of an index depend on such values.
+    fn changes_entries(&self, catalog: &Catalog, table: &Table, index: &IndexDescriptor) -> bool;
 }
 
 /// Provides DDL with a transaction, settings and a way to run user code.
@@ -136,6 +150,14 @@ pub trait Host: Send + Sync {
         table: Arc<Table>,
         params: &'a Arc<[Datum]>,
     ) -> BoxFuture<'a, Result<u64, SqlError>>;
+
+    /// Allocates the OIDs for copying a database's objects into `new_database`.
+    fn translate_ids<'a>(
+        &'a self,
+        database: &'a DatabaseDescriptor,
+        objects: &'a [Descriptor],
+        new_database: u32,
+    ) -> BoxFuture<'a, Result<Box<dyn IdTranslation>, SqlError>>;
 
     /// Announces a temporary object. Fails in a security-restricted operation.
     fn use_temporary_schema(&mut self) -> Result<(), SqlError>;

@@ -11,7 +11,9 @@
 //!
 //! Knows nothing of connections, nor of how nodes agree on the catalog: see [`sql_catalog`].
 
+mod aggregate;
 mod alter;
+mod attributes;
 mod build;
 mod change;
 pub mod cluster;
@@ -39,6 +41,7 @@ mod lock_level;
 mod lock_table;
 mod migration;
 mod names;
+mod operator;
 mod ownership;
 mod partition;
 mod partition_bound;
@@ -69,6 +72,7 @@ mod state;
 mod statistics;
 mod storage_parameters;
 mod survival;
+mod template;
 mod temporary;
 mod temporary_store;
 mod trigger;
@@ -85,7 +89,7 @@ pub use context::{Ddl, Node};
 pub use create::name_to_create;
 pub use definitions::summarize;
 pub use dispatch::execute;
-pub use host::{Host, Scope, SubmittedJob, Work};
+pub use host::{Host, IdTranslation, Scope, SubmittedJob, Work};
 pub use job::{register_schema_changes, wait_for_jobs};
 pub use lock_table::lock_tables;
 pub use migration::start_migration;
@@ -98,6 +102,7 @@ pub use setting_value::{dotted_name, setting_text, setting_value};
 pub use split::split_at;
 pub use staging::{end_staging, may_stage, stage};
 pub use state::DdlState;
+pub use template::add_template1;
 pub use temporary::{act_on_commit, drop_temporary_schema, is_private_ddl, prepare_temporary_commit};
 pub use temporary_store::TemporaryStore;
 pub use zone::{configure_zone, show_zone, show_zones};

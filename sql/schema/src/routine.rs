@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use kv_types::version::Feature;
 use sql_bind::{Binder, Site, is_built_in, name_parts, normalize, routine_type};
 use sql_catalog::definition::StoredDefinition;
-use sql_catalog::pg_catalog::Context;
+use sql_catalog::pg_catalog::{Context, FunctionEntry, operators};
 use sql_catalog::{
     Acl, Descriptor, Language, Parameter, ParameterMode, PlannerHints, RoutineDescriptor, RoutineType,
     RoutineVolatility,
@@ -12,11 +13,12 @@ use sql_catalog::{
 use sql_context::names::unaliased_schema;
 use sql_context::settings::names_user;
 use sql_error::{SqlError, code};
+use sql_functions::Polymorphism;
 use sql_parser::{
     NewRoutine, ObjectClass, ParameterSyntax, RoutineChange, RoutineName, RoutineOption, Statement, parse_expression,
 };
 use sql_types::PgType;
-use sqlparser::ast::Ident;
+use sqlparser::ast::{Ident, ObjectName};
 
 use crate::context::{CommandTag, Ddl, done};
 use crate::definitions::{functions, resolve_expression};
@@ -31,22 +33,25 @@ use crate::temporary::place_object;
 /// As in PostgreSQL.
 const PARAMETERS_MAX: usize = 100;
 
-pub(crate) async fn create_routine(ddl: &mut Ddl<'_>, new: &NewRoutine) -> Result<CommandTag, SqlError> {
-    let (schema_id, name) = place_object(ddl, &new.name, false).await?;
-    let context = ddl.context();
-    let parameters = parameters_of(&context, &new.parameters)?;
-    let mut routine = RoutineDescriptor {
+const POLYMORPHIC_TYPES: Feature = Feature::catalog_v5("a polymorphic type other than anyelement and anyarray");
+
+/// A routine without parameters, result or body, in the schema that its name selects.
+pub(crate) async fn new_internal_routine(ddl: &mut Ddl<'_>, name: &ObjectName) -> Result<RoutineDescriptor, SqlError> {
+    let (schema_id, name) = place_object(ddl, name, false).await?;
+    Ok(RoutineDescriptor {
         id: 0,
         schema_id,
         name,
-        owner: context.session.user().id,
+        owner: ddl.view().user().id,
         acl: Acl::default(),
-        is_procedure: new.is_procedure,
-        language: language_of(&new.options)?,
-        result: result_of(&context, new, &parameters)?,
-        parameters,
-        returns_set: new.returns_set,
-        volatility: RoutineVolatility::Volatile,
+        is_procedure: false,
+        aggregate: None,
+        operator: None,
+        language: Language::Internal,
+        result: RoutineType::Plain(PgType::Void),
+        parameters: Vec::new(),
+        returns_set: false,
+        volatility: RoutineVolatility::Immutable,
         is_strict: false,
         is_security_definer: false,
         settings: Vec::new(),
@@ -55,28 +60,59 @@ pub(crate) async fn create_routine(ddl: &mut Ddl<'_>, new: &NewRoutine) -> Resul
         standard_body: None,
         named_types: Vec::new(),
         comment: None,
-    };
+    })
+}
 
-    apply_options(ddl, &mut routine, &new.options)?;
-    check_definition(&context, &routine)?;
-    crate::standard_body::resolve(ddl, &mut routine, &new.options)?;
-    for ty in routine.types() {
-        crate::user_type::require_usage(&context.catalog, &context.session, &ty.pg_type().into())?;
+pub(crate) fn unnamed_input(ty: PgType) -> Parameter {
+    Parameter { name: String::new(), mode: ParameterMode::In, ty: RoutineType::of(ty), default: None }
+}
+
+/// Checks a new routine, gives it an OID, and writes it.
+pub(crate) async fn store_routine(
+    ddl: &mut Ddl<'_>,
+    routine: &mut RoutineDescriptor,
+    or_replace: bool,
+) -> Result<(), SqlError> {
+    let context = ddl.context();
+    check_definition(&context, routine)?;
+    for ty in routine.types().map(RoutineType::pg_type) {
+        crate::user_type::require_usage(&context.catalog, &context.session, &ty.into())?;
+        if ty.is_polymorphic() && !matches!(ty, PgType::AnyElement | PgType::AnyArray) {
+            ddl.node.cluster.require(POLYMORPHIC_TYPES)?;
+        }
     }
 
-    match with_same_signature(&context, &routine) {
-        Some(old) if new.or_replace => {
+    match with_same_signature(&context, routine) {
+        Some(old) if or_replace => {
             ddl.roles().require_ownership(old.securable())?;
-            check_replacement(&context, old, &routine)?;
+            check_replacement(&context, old, routine)?;
             (routine.id, routine.owner, routine.acl, routine.comment) =
                 (old.id, old.owner, old.acl.clone(), old.comment.clone());
         }
         Some(old) => return Err(exists_already(old)),
         None => routine.id = ddl.node.manager.allocate_id().await?,
     }
+    ddl.put_descriptor(Descriptor::Routine(routine.clone())).await
+}
+
+pub(crate) async fn create_routine(ddl: &mut Ddl<'_>, new: &NewRoutine) -> Result<CommandTag, SqlError> {
+    let placed = new_internal_routine(ddl, &new.name).await?;
+    let context = ddl.context();
+    let parameters = parameters_of(&context, &new.parameters)?;
+    let mut routine = RoutineDescriptor {
+        is_procedure: new.is_procedure,
+        language: language_of(&new.options)?,
+        result: result_of(&context, new, &parameters)?,
+        parameters,
+        returns_set: new.returns_set,
+        volatility: RoutineVolatility::Volatile,
+        ..placed
+    };
+    apply_options(ddl, &mut routine, &new.options)?;
+    crate::standard_body::resolve(ddl, &mut routine, &new.options)?;
 
     // Written before the body is checked, because the body may be recursive.
-    ddl.put_descriptor(Descriptor::Routine(routine.clone())).await?;
+    store_routine(ddl, &mut routine, new.or_replace).await?;
     let tag = format!("CREATE {}", routine.kind().to_uppercase());
     if ddl.host.show_setting("check_function_bodies")? == "on" {
         ddl.host.enter(Scope::Settings { user: None, values: routine.settings.clone() })?;
@@ -87,7 +123,11 @@ pub(crate) async fn create_routine(ddl: &mut Ddl<'_>, new: &NewRoutine) -> Resul
     done(tag)
 }
 
-fn apply_options(ddl: &Ddl<'_>, routine: &mut RoutineDescriptor, options: &[RoutineOption]) -> Result<(), SqlError> {
+pub(crate) fn apply_options(
+    ddl: &Ddl<'_>,
+    routine: &mut RoutineDescriptor,
+    options: &[RoutineOption],
+) -> Result<(), SqlError> {
     let positive = |what: &str, text: &str| {
         let invalid = || SqlError::new(code::INVALID_PARAMETER_VALUE, format!("{what} must be positive"));
         text.parse().ok().filter(|number: &f32| *number > 0.0 && number.is_finite()).map(Some).ok_or_else(invalid)
@@ -136,24 +176,33 @@ fn apply_options(ddl: &Ddl<'_>, routine: &mut RoutineDescriptor, options: &[Rout
     }
 }
 
+/// The schemas in which a routine's name with this qualifier is looked up.
+pub(crate) fn routine_schemas(ddl: &mut Ddl<'_>, qualifier: Option<String>) -> Result<Vec<u32>, SqlError> {
+    let context = ddl.context();
+    let schemas = match qualifier {
+        Some(schema) if schema == "pg_catalog" => Vec::new(),
+        Some(schema) => vec![schema_named(ddl, unaliased_schema(&schema, &context.session.search_path))?.id],
+        None => context.function_schemas(),
+    };
+    schemas.iter().try_for_each(|id| context.catalog.require_schema_usage(&ddl.roles(), *id))?;
+    Ok(schemas)
+}
+
 /// The routine that a statement names.
 pub(crate) fn routine_named(ddl: &mut Ddl<'_>, named: &RoutineName) -> Result<Arc<RoutineDescriptor>, SqlError> {
     let (context, mut parts) = (ddl.context(), name_parts(&named.name)?);
     context.catalog.check_database_qualifier(context.session.database_id, &parts)?;
     let (full, name) = (parts.join("."), parts.pop().unwrap_or_default());
-    let schemas = match parts.pop() {
-        Some(schema) if schema == "pg_catalog" => Vec::new(),
-        Some(schema) => vec![schema_named(ddl, unaliased_schema(&schema, &context.session.search_path))?.id],
-        None => context.function_schemas(),
-    };
-
-    schemas.iter().try_for_each(|id| context.catalog.require_schema_usage(&ddl.roles(), *id))?;
+    let schemas = routine_schemas(ddl, parts.pop())?;
     let written = named.parameters.as_ref().map(|parameters| parameters_of(&context, parameters)).transpose()?;
     let types = |all: &[Parameter], with_outputs: bool| {
         Vec::from_iter(all.iter().filter(|one| with_outputs || one.mode.is_input()).map(|one| one.ty))
     };
 
-    let mut found = context.catalog.routines_named(&schemas, &name);
+    let mut found = match named.class {
+        ObjectClass::Operator => context.catalog.operators_named(&schemas, &name),
+        _ => context.catalog.routines_named(&schemas, &name),
+    };
     found.retain(|routine| {
         let fits = |written: &[Parameter], with_outputs| {
             types(written, with_outputs) == types(&routine.parameters, with_outputs)
@@ -161,18 +210,30 @@ pub(crate) fn routine_named(ddl: &mut Ddl<'_>, named: &RoutineName) -> Result<Ar
         written.as_ref().is_none_or(|written| fits(written, false) || (routine.is_procedure && fits(written, true)))
     });
 
-    let kind = if named.class == ObjectClass::Procedure { "procedure" } else { "function" };
+    let kind = match named.class {
+        ObjectClass::Procedure => "procedure",
+        ObjectClass::Aggregate => "aggregate",
+        ObjectClass::Operator => "operator",
+        _ => "function",
+    };
+    let inputs = Vec::from_iter(written.iter().flatten().map(|input| input.ty.pg_type()));
+    let names_built_in = is_built_in_routine(named.class, &name, &inputs);
     let listed = written.map(|written| {
         Vec::from_iter(types(&written, false).into_iter().map(|ty| context.routine_type_name(ty))).join(", ")
     });
 
     match (&found[..], listed) {
         ([only], _) if named.class == ObjectClass::Routine || only.kind() == kind => Ok(Arc::clone(only)),
+        ([only], _) if named.class == ObjectClass::Function && only.aggregate.is_some() => Ok(Arc::clone(only)),
+        ([only], _) if named.class == ObjectClass::Aggregate => Err(SqlError::new(
+            code::WRONG_OBJECT_TYPE,
+            format!("function {} is not an aggregate", context.routine_signature(only)),
+        )),
         ([only], _) => {
             Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("{} is not a {kind}", context.routine_signature(only))))
         }
-        ([], _) if is_built_in(&name) && (full == name || schemas.is_empty()) => {
-            Err(SqlError::unsupported(format!("changing or granting the built-in function {name}")))
+        ([], _) if names_built_in && (full == name || schemas.is_empty()) => {
+            Err(SqlError::unsupported(format!("changing or granting the built-in {kind} {name}")))
         }
         ([], Some(listed)) => {
             Err(SqlError::new(code::UNDEFINED_FUNCTION, format!("{kind} {full}({listed}) does not exist")))
@@ -181,6 +242,21 @@ pub(crate) fn routine_named(ddl: &mut Ddl<'_>, named: &RoutineName) -> Result<Ar
         _ => Err(SqlError::new(code::AMBIGUOUS_FUNCTION, format!("{kind} name \"{full}\" is not unique"))
             .hint(format!("Specify the argument list to select the {kind} unambiguously."))),
     }
+}
+
+fn is_built_in_routine(class: ObjectClass, name: &str, inputs: &[PgType]) -> bool {
+    match class {
+        ObjectClass::Aggregate => FunctionEntry::built_in(name).iter().any(|function| function.inputs == inputs),
+        ObjectClass::Operator => operators().iter().any(|operator| {
+            operator.symbol == name
+                && operator.sides.into_iter().filter(|side| *side != 0).eq(inputs.iter().map(|ty| ty.oid()))
+        }),
+        _ => is_built_in(name),
+    }
+}
+
+fn not_a_plain_function(aggregate: &RoutineDescriptor) -> SqlError {
+    SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{}\" is an aggregate function", aggregate.name))
 }
 
 /// A copy of the named routine. Requires ownership.
@@ -199,6 +275,7 @@ pub(crate) async fn alter_routine(
     let (tag, mut owner) = (format!("ALTER {:?}", named.class).to_uppercase(), routine.owner);
     let schema = context.catalog.schema_by_id(routine.schema_id).map(|schema| Ident::with_quote('"', &schema.name));
     let new_name = match change {
+        RoutineChange::Options(_) if routine.aggregate.is_some() => return Err(not_a_plain_function(&routine)),
         RoutineChange::Options(options) => apply_options(ddl, &mut routine, options).map(|()| None)?,
         RoutineChange::SetOwner(new) => {
             owner = new_owner(ddl, new, routine.schema_id)?;
@@ -237,6 +314,9 @@ pub(crate) async fn drop_routines(
             {
                 ddl.notice(format!("{}, skipping", error.message));
             }
+            Ok(routine) if routine.aggregate.is_some() && name.class == ObjectClass::Function => {
+                return Err(not_a_plain_function(&routine).hint("Use DROP AGGREGATE to drop aggregate functions."));
+            }
             found => ids.push(found.and_then(|routine| {
                 require_to_drop(ddl, routine.securable(), routine.schema_id).map(|()| routine.id)
             })?),
@@ -247,7 +327,7 @@ pub(crate) async fn drop_routines(
     drop_descriptors(ddl, &ids, cascade).await.and(done(format!("DROP {class:?}").to_uppercase()))
 }
 
-fn invalid(message: impl Into<String>) -> SqlError {
+pub(crate) fn invalid(message: impl Into<String>) -> SqlError {
     SqlError::new(code::INVALID_FUNCTION_DEFINITION, message)
 }
 
@@ -262,7 +342,7 @@ fn exists_already(routine: &RoutineDescriptor) -> SqlError {
 fn with_same_signature<'c>(context: &'c Context, routine: &RoutineDescriptor) -> Option<&'c Arc<RoutineDescriptor>> {
     context
         .catalog
-        .routines_named(&[routine.schema_id], &routine.name)
+        .overloads_of(&[routine.schema_id], routine)
         .into_iter()
         .find(|other| other.signature() == routine.signature())
 }
@@ -287,7 +367,7 @@ fn language_of(options: &[RoutineOption]) -> Result<Language, SqlError> {
     }
 }
 
-fn parameters_of(context: &Context, written: &[ParameterSyntax]) -> Result<Vec<Parameter>, SqlError> {
+pub(crate) fn parameters_of(context: &Context, written: &[ParameterSyntax]) -> Result<Vec<Parameter>, SqlError> {
     if written.len() > PARAMETERS_MAX {
         return Err(SqlError::new(
             code::TOO_MANY_ARGUMENTS,
@@ -357,7 +437,7 @@ fn check_definition(context: &Context, routine: &RoutineDescriptor) -> Result<()
             _ if needs_argument && earlier.iter().any(|other| other.mode == ParameterMode::Variadic) => {
                 "VARIADIC parameter must be the last input parameter"
             }
-            _ if mode == ParameterMode::Variadic && !ty.is_array() && ty != PgType::AnyArray => {
+            _ if mode == ParameterMode::Variadic && Polymorphism::variadic_element(ty).is_none() => {
                 "VARIADIC parameter must be an array"
             }
             _ if ty == PgType::Trigger || routine.is_trigger() => "trigger functions cannot have declared arguments",
@@ -370,9 +450,16 @@ fn check_definition(context: &Context, routine: &RoutineDescriptor) -> Result<()
         return Err(invalid(message));
     }
 
-    if routine.types().any(RoutineType::is_polymorphic) && !routine.inputs().any(|input| input.ty.is_polymorphic()) {
-        return Err(invalid("cannot determine result data type")
-            .detail("A polymorphic result requires at least one polymorphic input."));
+    let inputs = Vec::from_iter(routine.inputs().map(|input| input.ty.pg_type()));
+    for ty in routine.types().map(RoutineType::pg_type) {
+        if !Polymorphism::determines(&inputs, ty) {
+            return Err(
+                invalid("cannot determine result data type").detail(format!("No input determines the type {ty}."))
+            );
+        }
+        if (ty == PgType::AnyType && routine.language != Language::Internal) || (ty.has_no_values() && ty.is_array()) {
+            return Err(invalid(format!("a {} cannot use the type {ty}", routine.kind())));
+        }
     }
     if routine.is_trigger() && (routine.language == Language::Sql || routine.returns_set) {
         return Err(invalid("only a function in PL/pgSQL that returns no set can return type trigger"));
@@ -388,10 +475,11 @@ fn check_definition(context: &Context, routine: &RoutineDescriptor) -> Result<()
 
 /// CREATE OR REPLACE must keep existing calls valid.
 fn check_replacement(context: &Context, old: &RoutineDescriptor, new: &RoutineDescriptor) -> Result<(), SqlError> {
-    if old.is_procedure != new.is_procedure {
+    if old.kind() != new.kind() {
         return Err(SqlError::new(code::WRONG_OBJECT_TYPE, "cannot change routine kind").detail(format!(
-            "\"{}\" is a {}.",
+            "\"{}\" is a{} {}.",
             old.name,
+            if old.aggregate.is_some() { "n" } else { "" },
             old.kind()
         )));
     }

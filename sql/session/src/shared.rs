@@ -180,6 +180,9 @@ impl Shared {
         });
         let detached = Shared::detached_sessions(Arc::downgrade(&shared));
         shared.tasks.spawn("migrate definitions", sql_schema::start_migration(&shared.schema_node(), detached.clone()));
+        if let Some(task) = sql_schema::add_template1(&shared.schema_node()) {
+            shared.tasks.spawn("add template1", task);
+        }
         sql_restore::register(&shared.backups, detached.clone(), shared.sessions.clone());
         sql_schema::register_schema_changes(&shared.schema_node(), detached, shared.sessions.clone());
         sql_backup::register(&shared.backups);

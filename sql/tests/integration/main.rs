@@ -32,6 +32,7 @@ mod silent;
 mod statistics;
 #[path = "../support/mod.rs"]
 mod support;
+mod templates;
 mod two_nodes;
 mod user_types;
 mod vectorized;

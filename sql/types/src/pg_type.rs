@@ -186,6 +186,16 @@ pg_types! {
     Trigger, TriggerArray: "trigger", 2279, 0x7fff_ff03, 4, 'P';
     AnyElement, AnyElementArray: "anyelement", 2283, 0x7fff_ff04, 4, 'P';
     AnyArray, AnyArrayArray: "anyarray", 2277, 0x7fff_ff05, -1, 'P';
+    AnyType, AnyTypeArray: "any", 2276, 0x7fff_ff10, 4, 'P';
+    AnyNonArray, AnyNonArrayArray: "anynonarray", 2776, 0x7fff_ff11, 4, 'P';
+    AnyEnum, AnyEnumArray: "anyenum", 3500, 0x7fff_ff12, 4, 'P';
+    AnyRange, AnyRangeArray: "anyrange", 3831, 0x7fff_ff13, -1, 'P';
+    AnyMultirange, AnyMultirangeArray: "anymultirange", 4537, 0x7fff_ff14, -1, 'P';
+    CompatibleElement, CompatibleElementArray: "anycompatible", 5077, 0x7fff_ff15, 4, 'P';
+    CompatibleArray, CompatibleArrayArray: "anycompatiblearray", 5078, 0x7fff_ff16, -1, 'P';
+    CompatibleNonArray, CompatibleNonArrayArray: "anycompatiblenonarray", 5079, 0x7fff_ff17, 4, 'P';
+    CompatibleRange, CompatibleRangeArray: "anycompatiblerange", 5080, 0x7fff_ff18, -1, 'P';
+    CompatibleMultirange, CompatibleMultirangeArray: "anycompatiblemultirange", 4538, 0x7fff_ff19, -1, 'P';
 }
 
 impl PgType {
@@ -335,8 +345,18 @@ impl PgType {
 
     /// Whether only the declaration of a routine may name it: there are no values of it.
     pub const fn has_no_values(self) -> bool {
+        let scalar = if let Some(element) = self.element() { element } else { self };
+        scalar.is_polymorphic() || matches!(scalar, PgType::Trigger | PgType::AnyType)
+    }
+
+    /// Whether it stands for a type that the arguments of each call determine.
+    pub const fn is_polymorphic(self) -> bool {
         use PgType::*;
-        matches!(self, Trigger | AnyElement | AnyArray | TriggerArray | AnyElementArray | AnyArrayArray)
+        matches!(self, AnyElement | AnyArray | AnyNonArray | AnyEnum | AnyRange | AnyMultirange)
+            || matches!(
+                self,
+                CompatibleElement | CompatibleArray | CompatibleNonArray | CompatibleRange | CompatibleMultirange
+            )
     }
 
     /// The array types that PostgreSQL does not have, made by the table above for uniformity.

@@ -238,6 +238,7 @@ pub fn format_type(ty: PgType, typmod: i32) -> String {
         PgType::Bit => format!("bit{modifier}"),
         PgType::Varbit => format!("bit varying{modifier}"),
         PgType::QChar => "\"char\"".into(),
+        PgType::AnyType => "\"any\"".into(),
         PgType::Numeric => match precision_and_scale(typmod) {
             Some((precision, scale)) => format!("numeric({precision},{scale})"),
             None => "numeric".into(),

@@ -8,8 +8,9 @@ use sqlparser::ast;
 use super::call::{CallSyntax, types_of};
 use super::coerce::check_comparable;
 use super::order::sort_key;
+use super::user_aggregate::ChosenAggregate;
 use super::{Binder, Clause, Result, fail};
-use crate::tree::{AggregateCall, Expr};
+use crate::tree::{AggregateCall, Expr, FrameBound};
 
 /// GROUPING gives a bit for each argument, in an integer.
 const GROUPING_ARGS_MAX: usize = 31;
@@ -17,7 +18,7 @@ const GROUPING_ARGS_MAX: usize = 31;
 impl Binder<'_> {
     pub(super) fn aggregate_call(&mut self, syntax: &CallSyntax<'_>) -> Result<Expr> {
         let (call, direct) =
-            self.in_clause(Clause::Grouped("aggregate function calls"), |binder| binder.aggregate_parts(syntax))?;
+            self.in_clause(Clause::Grouped("aggregate function calls"), |binder| binder.aggregate_parts(syntax, None))?;
         let depth = self.owner(call.args.iter().chain(&call.filter))?;
         let (ty, is_volatile) =
             (call.function.result.clone(), call.args.iter().chain(&call.filter).any(Expr::is_volatile));
@@ -30,15 +31,31 @@ impl Binder<'_> {
         self.call(&syntax.name, direct.into_iter().chain([value]).collect())
     }
 
-    /// The call, and the arguments before WITHIN GROUP.
-    pub(super) fn aggregate_parts(&mut self, syntax: &CallSyntax<'_>) -> Result<(AggregateCall, Vec<Expr>)> {
-        let name = &syntax.name;
-        let (mut args, mut direct, mut order) = (self.arguments(name, syntax.args)?, Vec::new(), Vec::new());
+    /// The built-in aggregate of a call, and the arguments before WITHIN GROUP.
+    fn built_in_aggregate(&mut self, syntax: &CallSyntax<'_>) -> Result<(ChosenAggregate, Vec<Expr>)> {
+        let (mut args, mut direct) = (self.arguments(&syntax.name, syntax.args)?, Vec::new());
         if !syntax.within_group.is_empty() {
             direct = std::mem::replace(&mut args, self.bind_all(syntax.within_group.iter().map(|key| &key.expr))?);
-            order.push(sort_key(0, &syntax.within_group[0]));
         }
-        let function = AggregateFunction::resolve(name, &types_of(&args))?;
+        let function = AggregateFunction::resolve(&syntax.name, &types_of(&args))?;
+        let written = if syntax.order.is_empty() { Vec::new() } else { args.clone() };
+        Ok((ChosenAggregate { function, user: None, args, written }, direct))
+    }
+
+    /// The call, and the arguments before WITHIN GROUP. `frame_start` is that of a window function.
+    pub(super) fn aggregate_parts(
+        &mut self,
+        syntax: &CallSyntax<'_>,
+        frame_start: Option<FrameBound>,
+    ) -> Result<(AggregateCall, Vec<Expr>)> {
+        let name = &syntax.name;
+        let is_built_in = syntax.user_aggregates.is_empty() || !syntax.within_group.is_empty();
+        let (ChosenAggregate { function, user, args, written }, direct) = if is_built_in {
+            self.built_in_aggregate(syntax)?
+        } else {
+            (self.choose_aggregate(syntax, frame_start)?, Vec::new())
+        };
+        let mut order = Vec::from_iter(syntax.within_group.first().map(|key| sort_key(0, key)));
         let mistake = match (function.is_ordered_set(), syntax.within_group.is_empty()) {
             (true, true) => Some(format!("WITHIN GROUP is required for ordered-set aggregate {name}")),
             (false, false) => Some(format!("{name} is not an ordered-set aggregate, so it cannot have WITHIN GROUP")),
@@ -51,7 +68,6 @@ impl Binder<'_> {
             _ => None,
         };
         mistake.map_or(Ok(()), |message| fail(code::WRONG_OBJECT_TYPE, message))?;
-        let written = if syntax.order.is_empty() { Vec::new() } else { args.clone() };
         let mut args = self.coerce_all(args, &function.argument_types())?;
         for key in syntax.order {
             let expr = self.bind_resolved(&key.expr)?;
@@ -69,7 +85,7 @@ impl Binder<'_> {
             args.iter().try_for_each(|arg| check_comparable(&arg.ty, "equality"))?;
         }
         let filter = syntax.filter.map(|filter| self.condition(filter, "FILTER")).transpose()?;
-        Ok((AggregateCall { function, args, order, is_distinct: syntax.is_distinct, filter }, direct))
+        Ok((AggregateCall { function, user, args, order, is_distinct: syntax.is_distinct, filter }, direct))
     }
 
     /// `GROUPING(…)`.
@@ -83,7 +99,7 @@ impl Binder<'_> {
     }
 
     /// The depth of the query that aggregates over these.
-    fn owner<'e>(&self, args: impl Iterator<Item = &'e Expr>) -> Result<usize> {
+    pub(super) fn owner<'e>(&self, args: impl Iterator<Item = &'e Expr>) -> Result<usize> {
         let used: Vec<_> = args.flat_map(Expr::columns).collect();
         let depth = used.iter().map(|id| self.columns[*id].depth).max().unwrap_or(usize::MAX).min(self.depth());
         let scope = &self.scopes[depth];

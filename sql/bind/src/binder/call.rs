@@ -25,10 +25,19 @@ pub(super) struct CallSyntax<'s> {
     pub order: &'s [ast::OrderByExpr],
     pub within_group: &'s [ast::OrderByExpr],
     pub filter: Option<&'s Ast>,
+    /// The whole call.
+    pub source: Option<&'s ast::Function>,
+    /// The user-defined aggregates that the name may mean.
+    pub user_aggregates: Vec<Arc<sql_catalog::RoutineDescriptor>>,
 }
 
 /// The functions that the executor computes itself: name, arguments, result.
-const EFFECTS: [(&str, &[PgType], PgType, Effect); 23] = [
+const EFFECTS: [(&str, &[PgType], PgType, Effect); 28] = [
+    ("setseed", &[PgType::Float8], PgType::Void, Effect::SetSeed),
+    ("txid_current", &[], PgType::Int8, Effect::TransactionId),
+    ("txid_current_if_assigned", &[], PgType::Int8, Effect::TransactionIdIfAssigned),
+    ("pg_current_xact_id", &[], PgType::Xid8, Effect::TransactionId),
+    ("pg_current_xact_id_if_assigned", &[], PgType::Xid8, Effect::TransactionIdIfAssigned),
     ("pg_stat_reset", &[], PgType::Void, Effect::ResetCounters),
     ("pg_stat_reset_single_table_counters", &[PgType::Oid], PgType::Void, Effect::ResetCounters),
     ("pg_statement_statistics_reset", &[], PgType::Void, Effect::ResetStatements),
@@ -112,15 +121,24 @@ impl Binder<'_> {
                 }
             }
         }
+        call.source = Some(function);
+        call.user_aggregates = self.user_aggregates(&function.name, &call)?;
+
         let bound = match &function.over {
             Some(over) => self.window_call(&call, &function.name, over),
-            None if sql_functions::is_aggregate(&call.name) => self.aggregate_call(&call),
+            None if call.is_hypothetical() => self.hypothetical_call(&call),
+            None if call.is_aggregate() => self.aggregate_call(&call),
             None => call.check_plain().and_then(|()| self.named_call(&function.name, call.args)),
         };
         let bound = bound.map_err(|error| match (error.code, function.name.0[0].as_ident()) {
             (code::UNDEFINED_FUNCTION | code::GROUPING_ERROR, Some(first)) => self.placed(error, first.span.start),
             _ => error,
         })?;
+        self.place_set_function(bound)
+    }
+
+    /// Replaces a call that returns a set by the column of its values.
+    pub(super) fn place_set_function(&mut self, bound: Expr) -> Result<Expr> {
         if !bound.returns_set() {
             return Ok(bound);
         }
@@ -244,10 +262,10 @@ impl Binder<'_> {
                     && let Some((symbol, sides)) = operator_named(name, [left.ty.base, right.ty.base]) =>
             {
                 let mut args = self.coerce_all(args, &sides)?;
-                match Comparison::by_symbol(symbol) {
-                    Some(by) => self.compare_values(by, args.remove(0), args.remove(0)),
-                    None => self.operator(symbol, args.remove(0), args.remove(0)),
-                }
+                self.with_built_in_operators(|binder| match Comparison::by_symbol(symbol) {
+                    Some(by) => binder.compare_values(by, args.remove(0), args.remove(0)),
+                    None => binder.operator(symbol, args.remove(0), args.remove(0)),
+                })
             }
             _ => self.call(name, args),
         }
@@ -389,6 +407,14 @@ impl Binder<'_> {
 }
 
 impl CallSyntax<'_> {
+    pub fn is_aggregate(&self) -> bool {
+        !self.user_aggregates.is_empty() || sql_functions::is_aggregate(&self.name)
+    }
+
+    fn is_hypothetical(&self) -> bool {
+        !self.within_group.is_empty() && matches!(&*self.name, "rank" | "dense_rank" | "percent_rank" | "cume_dist")
+    }
+
     /// Refuses what only an aggregate may have.
     pub fn check_not_aggregate(&self) -> Result<()> {
         let clauses = [
@@ -405,7 +431,6 @@ impl CallSyntax<'_> {
 
     fn check_plain(&self) -> Result<()> {
         if super::window::by_name(&self.name).is_some() {
-            refuse_any(&[(!self.within_group.is_empty(), "a hypothetical-set aggregate")])?;
             return fail(code::WRONG_OBJECT_TYPE, format!("window function {} requires an OVER clause", self.name));
         }
         self.check_not_aggregate()
@@ -464,8 +489,9 @@ pub(super) fn positional(arg: &FunctionArg) -> Result<&Ast> {
 /// The operator that is also a function of this name, as `+` is `int4pl`, and the types that it takes such arguments as.
 fn operator_named(function: &str, given: [PgType; 2]) -> Option<(&'static str, [PgType; 2])> {
     pg_catalog::operators().iter().filter(|operator| operator.function == function).find_map(|operator| {
-        let [left, right] = [0, 1].map(|side| pg_catalog::taken_as(given[side], operator.sides[side]));
-        Some((operator.symbol, [left?, right?]))
+        let declared = [PgType::from_oid(operator.sides[0])?, PgType::from_oid(operator.sides[1])?];
+        let sides = [0, 1].map(|side| if declared[side].is_polymorphic() { given[side] } else { declared[side] });
+        sql_functions::Polymorphism::fits(&declared, &given).then_some((operator.symbol, sides))
     })
 }
 

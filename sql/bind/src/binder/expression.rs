@@ -70,19 +70,19 @@ impl Binder<'_> {
             Ast::IsDistinctFrom(left, right) => (self.is_distinct(left, right), false),
             Ast::IsNotDistinctFrom(left, right) => (self.is_distinct(left, right), true),
             Ast::Between { expr, negated, low, high } => (self.between(expr, low, high), *negated),
-            Ast::InList { expr, list, negated } => (self.in_list(expr, list), *negated),
+            Ast::InList { expr, list, negated } => (self.in_list(expr, list, *negated), *negated),
             Ast::InSubquery { expr, subquery, negated } => (self.quantified_rows(expr, "=", subquery, false), *negated),
             Ast::Exists { subquery, negated } => (self.subquery(SubqueryKind::Exists, subquery), *negated),
             Ast::AnyOp { left, compare_op, right, .. } => return self.quantified(left, compare_op, right, false),
             Ast::AllOp { left, compare_op, right } => return self.quantified(left, compare_op, right, true),
             Ast::Like { negated, any: false, expr, pattern, escape_char } => {
-                (self.pattern_match("~~", expr, pattern, escape_char.as_ref()), *negated)
+                return self.pattern_match(if *negated { "!~~" } else { "~~" }, expr, pattern, escape_char.as_ref());
             }
             Ast::ILike { negated, any: false, expr, pattern, escape_char } => {
-                (self.pattern_match("~~*", expr, pattern, escape_char.as_ref()), *negated)
+                return self.pattern_match(if *negated { "!~~*" } else { "~~*" }, expr, pattern, escape_char.as_ref());
             }
             Ast::SimilarTo { negated, expr, pattern, escape_char } => {
-                (self.pattern_match("~", expr, pattern, escape_char.as_ref()), *negated)
+                return self.pattern_match(if *negated { "!~" } else { "~" }, expr, pattern, escape_char.as_ref());
             }
             other => return self.special_call(other),
         };

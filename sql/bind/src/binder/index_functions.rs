@@ -49,6 +49,7 @@ impl Reachable {
         while let Some((id, path)) = pending.pop() {
             let Some(routine) = catalog.routine(id).filter(|_| visited.insert((id, path.clone()))) else { continue };
             reachable.functions.insert(id, routine.clone());
+            pending.extend(routine.support_routines().map(|id| (id, path.clone())));
 
             let database_id = catalog.schema_by_id(routine.schema_id).map_or(0, |schema| schema.database_id);
             let path = search_path(&routine.settings).unwrap_or(path);

@@ -103,7 +103,7 @@ impl Binder<'_> {
     }
 
     /// Keeps the arguments that a body does not use in a branch that is never taken, where GROUP BY may restrict them.
-    fn with_unused_arguments(&self, body: Expr, args: &[Expr]) -> Expr {
+    pub(super) fn with_unused_arguments(&self, body: Expr, args: &[Expr]) -> Expr {
         let may_be_grouped = |id: ColumnId| {
             let scope = self.scopes.get(self.columns[id].depth);
             scope.is_some_and(|scope| matches!(scope.clause, Clause::Output | Clause::Grouped(_) | Clause::Sets(_)))

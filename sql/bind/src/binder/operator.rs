@@ -1,14 +1,19 @@
 //! Operators. Comparison and arithmetic are operations of their own; every other operator is a function that is named by its symbol.
 
+use std::sync::Arc;
+
 use sql_catalog::PG_TRGM;
+use sql_catalog::RoutineDescriptor;
 use sql_error::{SqlError, code};
 use sql_functions::{no_function, not_unique};
 use sql_parser::BETWEEN_SYMMETRIC;
+use sql_parser::syntax::is_absent_operand;
 use sql_types::{BinaryOperator, Datum, PgType, Type, common_type, compare, result_type};
 use sqlparser::ast::{self, Expr as Ast};
 
 use super::expression::{row, unnested};
 use super::literal::signed_number;
+use super::user_operator::qualifier_of;
 use super::{Binder, Result, fail, refuse_any};
 use crate::tree::{Comparison, Expr, Op};
 
@@ -23,6 +28,9 @@ impl Binder<'_> {
             return number;
         }
         let value = self.bind(operand)?;
+        if let Some(operator) = self.user_operator(&[], &op.to_string(), &[&value.ty])? {
+            return self.written_operator(whole, operator, vec![value]);
+        }
         match (op, value.ty.base) {
             (Plus, ty) if ty.is_number() => Ok(value),
             (Plus, PgType::Unknown) => self.coerce(value, PgType::Float8),
@@ -46,6 +54,7 @@ impl Binder<'_> {
             {
                 return self.between_symmetric([left, one, other]);
             }
+            _ if is_absent_operand(left) => return self.prefix_operator(op, right),
             _ => {}
         }
         let (symbol, value) = (symbol_of(op), self.bind(left)?);
@@ -53,17 +62,34 @@ impl Binder<'_> {
             return self.compare_with_row_of(value, &symbol, query);
         }
         let other = self.bind(right)?;
-        match (op, Comparison::by_symbol(&symbol)) {
-            (ast::BinaryOperator::Overlaps, _) => self.overlaps(value, other),
+        let qualifier = qualifier_of(op);
+        if let Some(operator) = self.user_operator(&qualifier, &symbol, &[&value.ty, &other.ty])? {
+            return self.written_operator(op, operator, vec![value, other]);
+        }
+
+        let apply = |binder: &mut Self| match (op, Comparison::by_symbol(&symbol)) {
+            (ast::BinaryOperator::Overlaps, _) => binder.overlaps(value, other),
             // Whole rows compare as values do: NULL fields are equal.
-            (_, Some(by)) if !is_constructor(left) || !is_constructor(right) => self.compare_values(by, value, other),
-            _ => self.operator(&symbol, value, other),
+            (_, Some(by)) if !is_constructor(left) || !is_constructor(right) => binder.compare_values(by, value, other),
+            _ => binder.operator(&symbol, value, other),
+        };
+        if qualifier.is_empty() { apply(self) } else { self.with_built_in_operators(apply) }
+    }
+
+    fn prefix_operator(&mut self, op: &ast::BinaryOperator, operand: &Ast) -> Result<Expr> {
+        let value = self.bind(operand)?;
+        match self.user_operator(&qualifier_of(op), &symbol_of(op), &[&value.ty])? {
+            Some(operator) => self.written_operator(op, operator, vec![value]),
+            None => self.call(&symbol_of(op), vec![value]),
         }
     }
 
     /// Applies the operator of this symbol.
     pub fn operator(&mut self, symbol: &str, left: Expr, right: Expr) -> Result<Expr> {
         use BinaryOperator::{Add, Divide, Modulo, Multiply, Power, Subtract};
+        if let Some(operator) = self.user_operator(&[], symbol, &[&left.ty, &right.ty])? {
+            return self.implied_operator(operator, vec![left, right]);
+        }
         if let Some(by) = Comparison::by_symbol(symbol) {
             return self.compare(by, left, right);
         }
@@ -100,6 +126,7 @@ impl Binder<'_> {
 
     /// Both sides of a comparison, of types that compare, and whose keys are equal where the values are.
     pub(super) fn comparable(&mut self, symbol: &str, left: Expr, right: Expr) -> Result<[Expr; 2]> {
+        self.refuse_user_operator(&[], symbol, &[&left.ty, &right.ty])?;
         let [of_left, of_right] = comparison_types(symbol, &self.with_fields(&left.ty), &self.with_fields(&right.ty))?;
         let (left, right) = (self.coerce(left, of_left)?, self.coerce(right, of_right)?);
         if of_left == of_right && !matches!(symbol, "=" | "<>") {
@@ -109,6 +136,10 @@ impl Binder<'_> {
     }
 
     pub(super) fn compare_values(&mut self, by: Comparison, left: Expr, right: Expr) -> Result<Expr> {
+        if let Some(operator) = self.user_operator(&[], by.symbol(), &[&left.ty, &right.ty])? {
+            let test = self.implied_operator(operator, vec![left, right])?;
+            return self.assign_to(test, &PgType::Bool.into(), || "a comparison".to_owned());
+        }
         // Figures have no order: what they have of these symbols are operators like any other.
         if left.ty.base.is_geometric() || right.ty.base.is_geometric() {
             return self.call(by.symbol(), vec![left, right]);
@@ -176,8 +207,11 @@ impl Binder<'_> {
     }
 
     /// One look into an array where the list has a type and does not depend on the row; else a comparison with each entry.
-    pub(super) fn in_list(&mut self, value: &Ast, list: &[Ast]) -> Result<Expr> {
+    pub(super) fn in_list(&mut self, value: &Ast, list: &[Ast], is_negated: bool) -> Result<Expr> {
         let (value, list) = (self.bind(value)?, self.bind_all(list)?);
+        if self.has_user_equality(&value, &list)? {
+            return self.in_list_by_symbol(value, list, is_negated);
+        }
         if list.len() > 1
             && !list.iter().any(|entry| self.uses_own_columns(entry))
             && let Ok(ty) = common_type(std::iter::once(&value).chain(&list).map(|entry| entry.ty.base))
@@ -208,9 +242,15 @@ impl Binder<'_> {
     pub(super) fn quantified(&mut self, left: &Ast, op: &ast::BinaryOperator, right: &Ast, all: bool) -> Result<Expr> {
         let symbol = symbol_of(op);
         if let Ast::Subquery(query) = unnested(right) {
+            if let qualifier @ [_, ..] = &qualifier_of(op)[..] {
+                self.refuse_user_operator(qualifier, &symbol, &[&Type::from(PgType::Unknown); 2])?;
+            }
             return self.quantified_rows(left, &symbol, query, all);
         }
         let (mut value, mut array) = (self.bind(left)?, self.bind(right)?);
+        if let Some(operator) = self.user_operator(&qualifier_of(op), &symbol, &[&value.ty, &element_of(&array)?])? {
+            return self.quantified_by(operator, value, array, all);
+        }
         if symbol == if all { "<>" } else { "=" } {
             let found = self.in_array(value, array)?;
             return self.not_if(all, found);
@@ -226,6 +266,30 @@ impl Binder<'_> {
         self.not_if(all, Expr::test(Op::Any, vec![value, array, test]))
     }
 
+    /// ANY or ALL of an array, with a user-defined operator.
+    fn quantified_by(
+        &mut self,
+        operator: Arc<RoutineDescriptor>,
+        mut value: Expr,
+        mut array: Expr,
+        all: bool,
+    ) -> Result<Expr> {
+        let declared = |side: usize| Some(operator.parameters[side].ty.pg_type()).filter(|ty| !ty.is_polymorphic());
+        if array.ty.base == PgType::Unknown {
+            array = self.coerce(array, Type::from(declared(1).unwrap_or(value.ty.base.or_text())).array()?.base)?;
+        }
+        let element = element_of(&array)?;
+        if value.ty.base == PgType::Unknown {
+            value = self.coerce(value, declared(0).unwrap_or(element.base))?;
+        }
+
+        let test = self.implied_operator(operator, vec![operand(0, &value.ty), operand(1, &element)])?;
+        if test.ty.base != PgType::Bool {
+            return fail(code::WRONG_OBJECT_TYPE, "op ANY/ALL requires operator to yield boolean");
+        }
+        self.not_if(all, Expr::test(Op::Any, vec![value, array, self.not_if(all, test)?]))
+    }
+
     pub(super) fn quantified_test(&mut self, symbol: &str, left: Expr, right: Expr, all: bool) -> Result<Expr> {
         let test = self.operator(symbol, left, right)?;
         if test.ty.base != PgType::Bool {
@@ -234,7 +298,7 @@ impl Binder<'_> {
         self.not_if(all, test)
     }
 
-    /// LIKE (`~~`), ILIKE (`~~*`) and SIMILAR TO (`~`).
+    /// LIKE (`~~`), ILIKE (`~~*`) and SIMILAR TO (`~`), negated by a leading `!`.
     pub(super) fn pattern_match(
         &mut self,
         symbol: &str,
@@ -245,11 +309,11 @@ impl Binder<'_> {
         let (value, mut args) = (self.bind(value)?, vec![self.bind(pattern)?]);
         args.extend(escape.map(|escape| self.recorded_literal(escape)).transpose()?);
         let pattern = match (symbol, escape) {
-            ("~", _) => self.call("similar_to_escape", args)?,
+            ("~" | "!~", _) => self.call("similar_to_escape", args)?,
             (_, Some(_)) => self.call("like_escape", args)?,
             (_, None) => args.remove(0),
         };
-        self.call(symbol, vec![value, pattern])
+        self.operator(symbol, value, pattern)
     }
 
     fn overlaps(&mut self, left: Expr, right: Expr) -> Result<Expr> {

@@ -29,6 +29,8 @@ pub(super) struct Recording {
     pub values: Vec<Value>,
     pub tags: BySyntax<usize>,
     pub types: BySyntax<Type>,
+    /// The OIDs of user-defined aggregates and operators.
+    pub routines: BySyntax<u32>,
     /// The columns of each `*`.
     pub stars: BySyntax<Vec<Output>>,
     /// The result column that a key of ORDER BY, GROUP BY or DISTINCT ON names.
@@ -239,6 +241,13 @@ impl Binder<'_> {
     pub(super) fn record_callee(&self, id: u32) {
         if let Some(mut recording) = self.recorder() {
             recording.target = CallTarget::Object(id);
+        }
+    }
+
+    /// Records the user-defined aggregate or operator that a piece of syntax means.
+    pub(super) fn record_routine<S: 'static>(&self, syntax: &S, id: u32) {
+        if let Some(mut recording) = self.recorder() {
+            recording.routines.insert(syntax, id);
         }
     }
 

@@ -8,10 +8,11 @@
 use std::sync::Arc;
 
 use sql_catalog::definition::StoredDefinition;
+use sql_catalog::pg_catalog::FunctionEntry;
 use sql_catalog::{Extension, Parameter, ParameterMode, RoutineDescriptor, RoutineType};
 use sql_context::names::unaliased_schema;
 use sql_error::{SqlError, code};
-use sql_functions::{FunctionContext, choose_routine, no_function};
+use sql_functions::{FunctionContext, Polymorphism, choose_routine, no_function};
 use sql_types::{CastContext, Datum, Field, PgType, Type};
 use sqlparser::ast::{self, FunctionArg, FunctionArgExpr};
 
@@ -28,10 +29,10 @@ const SPREAD: &str = "";
 const OVERRIDABLE: [&str; 2] = ["gateway_region", "default_to_database_primary_region"];
 
 /// An argument, with its name if it has one.
-type Argument = (Option<String>, Expr);
+pub(super) type Argument = (Option<String>, Expr);
 
 /// A routine that takes the arguments of a call, and the place of the parameter that each is for.
-type Candidate = (Arc<RoutineDescriptor>, Vec<usize>);
+pub(super) type Candidate = (Arc<RoutineDescriptor>, Vec<usize>);
 
 /// CALL, bound.
 pub struct ProcedureCall {
@@ -54,7 +55,7 @@ impl Binder<'_> {
             self.in_clause(Clause::Plain("CALL arguments"), |binder| binder.named_arguments(&list.args))?,
         );
         let found = self.routines_of(&parts)?;
-        let Some(((routine, places), types)) = choose(&parts.join("."), found, &args, false, self.context)? else {
+        let Some((routine, places)) = choose(&parts.join("."), found, &args, false, self.context)? else {
             return Err(
                 no_function(&parts.join("."), &given(&args)).reworded(|text| text.replacen("function", "procedure", 1))
             );
@@ -72,7 +73,7 @@ impl Binder<'_> {
         };
         let targets: Vec<_> =
             (0..routine.parameters.len()).filter(|at| routine.parameters[*at].mode.is_output()).map(target).collect();
-        let call = self.routine_call((routine, places), args, &types)?;
+        let call = self.routine_call((routine, places), args)?;
         let (rel, value) = self.add_column(Rel::default(), call);
         let outputs = if targets.is_empty() { Vec::new() } else { fields_of(self, &value)? };
         Ok(ProcedureCall { query: Query { rel, outputs }, value, targets })
@@ -108,13 +109,13 @@ impl Binder<'_> {
             && matches!(choose(own, found.clone(), &args, false, self.context), Ok(Some(_)));
         let with_built_in = (is_built_in && !is_overridden) || extension.is_some();
         match (choose(own, found, &args, with_built_in, self.context)?, extension) {
-            (Some(((routine, _), _)), _) if routine.is_procedure => {
+            (Some((routine, _)), _) if routine.is_procedure => {
                 Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("{} is a procedure", written(&parts, &args)))
                     .hint("To call a procedure, use CALL."))
             }
-            (Some((candidate, types)), _) => {
+            (Some(candidate), _) => {
                 self.record_callee(candidate.0.id);
-                self.routine_call(candidate, args, &types).map(Some)
+                self.routine_call(candidate, args).map(Some)
             }
             (None, Some(_)) if !super::call::is_implemented(own) => {
                 Err(SqlError::unsupported(format!("the function {own}")))
@@ -141,12 +142,12 @@ impl Binder<'_> {
         let args = self.named_arguments(args)?;
         let chosen = choose(&routine.name, vec![routine.clone()], &args, false, self.context)?;
 
-        let (candidate, types) = chosen.ok_or_else(|| no_function(&routine.name, &given(&args)))?;
-        self.routine_call(candidate, args, &types)
+        let candidate = chosen.ok_or_else(|| no_function(&routine.name, &given(&args)))?;
+        self.routine_call(candidate, args)
     }
 
     /// The schemas in which a function of a possibly qualified name is looked for. The temporary one is only where it is named.
-    fn function_schemas(&self, parts: &[String]) -> Result<Vec<u32>> {
+    pub(super) fn function_schemas(&self, parts: &[String]) -> Result<Vec<u32>> {
         let FunctionContext { catalog, session } = self.context;
         if self.rights.checks_names {
             catalog.check_database_qualifier(session.database_id, parts)?;
@@ -167,7 +168,7 @@ impl Binder<'_> {
     }
 
     /// The routines of a name. In a legacy view, those that it does not depend on are passed over.
-    fn routines_of(&self, parts: &[String]) -> Result<Vec<Arc<RoutineDescriptor>>> {
+    pub(super) fn routines_of(&self, parts: &[String]) -> Result<Vec<Arc<RoutineDescriptor>>> {
         let (catalog, name) = (self.context.catalog, parts.last().map_or("", String::as_str));
         Ok(match self.legacy_routines() {
             Some(ids) => ids
@@ -180,7 +181,7 @@ impl Binder<'_> {
         })
     }
 
-    fn named_arguments(&mut self, args: &[FunctionArg]) -> Result<Vec<Argument>> {
+    pub(super) fn named_arguments(&mut self, args: &[FunctionArg]) -> Result<Vec<Argument>> {
         let mut bound: Vec<Argument> = Vec::with_capacity(args.len());
         for arg in args {
             bound.push(match arg {
@@ -197,24 +198,48 @@ impl Binder<'_> {
         Ok(bound)
     }
 
-    /// `chosen` are the types that the arguments are taken as.
-    fn routine_call(&mut self, (routine, places): Candidate, args: Vec<Argument>, chosen: &[PgType]) -> Result<Expr> {
-        if routine.is_trigger() {
-            return fail(code::FEATURE_NOT_SUPPORTED, "trigger functions can only be called as triggers");
+    /// Calls the built-in or user-defined function that defines an aggregate or an operator, with one value per input.
+    pub(super) fn support_call(&mut self, id: u32, values: Vec<Expr>) -> Result<Expr> {
+        if let Some(routine) = self.context.catalog.routine(id) {
+            let inputs = routine.parameters.iter().enumerate().filter(|(_, parameter)| parameter.mode.is_input());
+            let name = |input: &Parameter| (input.mode == ParameterMode::Variadic).then(|| SPREAD.to_owned());
+            let args = routine.inputs().map(name).zip(values).collect();
+            return self.routine_call((routine.clone(), inputs.map(|(place, _)| place).collect()), args);
         }
+
+        let function = self.function_entry(id)?;
+        let typed = |(value, ty): (Expr, &PgType)| if ty.has_no_values() { Ok(value) } else { self.coerce(value, *ty) };
+        let values = values.into_iter().zip(&function.inputs).map(typed).collect::<Result<_>>()?;
+        self.built_in_call(&function.name, values)
+    }
+
+    pub(super) fn function_entry(&self, id: u32) -> Result<FunctionEntry> {
+        FunctionEntry::by_oid(self.context.catalog, id)
+            .ok_or_else(|| SqlError::new(code::UNDEFINED_FUNCTION, format!("function with OID {id} does not exist")))
+    }
+
+    /// Whether a built-in function that `pg_proc` lists can be called.
+    pub fn can_call(function: &FunctionEntry) -> bool {
+        let mut operators = sql_catalog::pg_catalog::operators().iter();
+        super::call::is_implemented(&function.name)
+            || operators.any(|operator| operator.function == function.name && operator.sides[0] != 0)
+    }
+
+    /// The types of a call, and the value of each input.
+    pub(super) fn routine_inputs(
+        &mut self,
+        (routine, places): Candidate,
+        args: Vec<Argument>,
+    ) -> Result<(RoutineCall, Polymorphism, Vec<Expr>)> {
         let spreads = spreads(&args);
-        let polymorphic = places
-            .iter()
-            .zip(chosen)
-            .zip(&args)
-            .filter(|((place, _), _)| routine.parameters[**place].ty.is_polymorphic());
-        let mut known = polymorphic.clone().filter(|(_, (_, value))| value.ty.base != PgType::Unknown);
-        let element = known.next().map(|((place, ty), (_, value))| {
-            let parameter = &routine.parameters[*place];
-            let is_array = parameter.ty.pg_type() == PgType::AnyArray && !gathers(parameter, spreads);
-            Type { fields: value.ty.fields.clone(), ..ty.element().filter(|_| is_array).unwrap_or(*ty).into() }
-        });
-        let mut call = RoutineCall::new(self.context, routine, element)?;
+        let parameters = places.iter().map(|place| &routine.parameters[*place]);
+        let declared =
+            Vec::from_iter(parameters.map(|parameter| argument_type(parameter, parameter.ty.pg_type(), spreads)));
+        let types = Vec::from_iter(args.iter().map(|(_, value)| value.ty.clone()));
+        let polymorphism =
+            Polymorphism::infer(&declared, &types).ok_or_else(|| no_function(&routine.name, &given(&args)))?;
+
+        let mut call = RoutineCall::new(self.context, routine, Some(&polymorphism))?;
         for ty in &mut call.types {
             ty.collation = ty.clone().collated_like(args.iter().map(|(_, value)| &value.ty)).collation;
         }
@@ -229,6 +254,24 @@ impl Binder<'_> {
             }
         }
         self.routines.insert(call.routine.id);
+        Ok((call, polymorphism, values))
+    }
+
+    pub(super) fn routine_call(&mut self, candidate: Candidate, args: Vec<Argument>) -> Result<Expr> {
+        if candidate.0.is_trigger() {
+            return fail(code::FEATURE_NOT_SUPPORTED, "trigger functions can only be called as triggers");
+        }
+        if candidate.0.aggregate.is_some() {
+            return fail(
+                code::GROUPING_ERROR,
+                format!("aggregate functions are not allowed in {}", self.scope().clause.name()),
+            );
+        }
+        let (call, _, values) = self.routine_inputs(candidate, args)?;
+        if let Some(operator) = &call.routine.operator {
+            return self.support_call(operator.function, values);
+        }
+
         // In FROM, the call gives its column the name of its OUT parameter.
         let names_column = call.column_name().is_some() && self.scope().clause.name() == "FROM";
         if !names_column && let Some(body) = self.inlined(&call, &values) {
@@ -251,6 +294,7 @@ impl Binder<'_> {
         };
         match ty.fields.as_deref().filter(|_| matches!(parameter.ty, RoutineType::Row(_))) {
             Some(fields) => self.row_of_table(value, fields, ty),
+            None if ty.base == PgType::AnyType => self.resolve_unknown(value),
             None => self.cast(value, ty, CastContext::Explicit),
         }
     }
@@ -300,18 +344,18 @@ impl VariableName {
 }
 
 impl RoutineCall {
-    /// A call in which `anyelement` stands for this type.
+    /// A call with these bindings of the polymorphic types.
     ///
     /// # Errors
-    /// 42804 for a polymorphic routine without one.
-    pub fn new(context: FunctionContext<'_>, routine: Arc<RoutineDescriptor>, element: Option<Type>) -> Result<Self> {
-        let resolved = |ty: RoutineType| match (ty.pg_type(), &element) {
-            (PgType::AnyElement, Some(element)) => Ok(element.clone()),
-            (PgType::AnyArray, Some(element)) => element.array(),
-            _ if ty.is_polymorphic() => {
-                fail(code::DATATYPE_MISMATCH, "could not determine polymorphic type because input has type unknown")
-            }
-            _ => context.catalog.type_of(ty),
+    /// 42804 for a polymorphic routine without them.
+    pub fn new(
+        context: FunctionContext<'_>,
+        routine: Arc<RoutineDescriptor>,
+        polymorphism: Option<&Polymorphism>,
+    ) -> Result<Self> {
+        let resolved = |ty: RoutineType| match ty.is_polymorphic() {
+            true => polymorphism.unwrap_or(&Polymorphism::default()).resolve(ty.pg_type()),
+            false => context.catalog.type_of(ty),
         };
         let types = routine.parameters.iter().map(|parameter| resolved(parameter.ty)).collect::<Result<Vec<_>>>()?;
         let outputs = routine.parameters.iter().zip(&types).filter(|(parameter, _)| parameter.mode.is_output());
@@ -333,12 +377,17 @@ fn spreads(args: &[Argument]) -> bool {
     args.last().is_some_and(|(name, _)| name.as_deref() == Some(SPREAD))
 }
 
+/// The declared type of one argument for a parameter of type `ty`.
+fn argument_type(parameter: &Parameter, ty: PgType, spreads: bool) -> PgType {
+    Polymorphism::variadic_element(ty).filter(|_| gathers(parameter, spreads)).unwrap_or(ty)
+}
+
 /// Whether a parameter makes an array of its arguments.
 fn gathers(parameter: &Parameter, spreads: bool) -> bool {
     parameter.mode == ParameterMode::Variadic && !spreads
 }
 
-fn given(args: &[Argument]) -> Vec<PgType> {
+pub(super) fn given(args: &[Argument]) -> Vec<PgType> {
     args.iter().map(|(_, value)| value.ty.base).collect()
 }
 
@@ -346,14 +395,14 @@ fn written(parts: &[String], args: &[Argument]) -> String {
     format!("{}({})", parts.join("."), given(args).iter().map(PgType::to_string).collect::<Vec<_>>().join(", "))
 }
 
-/// The routine that fits these arguments best, and the types that it takes them as; none if that is a built-in one.
-fn choose(
+/// The routine that fits these arguments best; none if that is a built-in one.
+pub(super) fn choose(
     name: &str,
     routines: Vec<Arc<RoutineDescriptor>>,
     args: &[Argument],
     with_built_in: bool,
     context: FunctionContext<'_>,
-) -> Result<Option<(Candidate, Vec<PgType>)>> {
+) -> Result<Option<Candidate>> {
     let mut candidates: Vec<Candidate> =
         routines.into_iter().filter_map(|routine| places(&routine, args).map(|places| (routine, places))).collect();
     let taken = |parameter: &Parameter, given: PgType| {
@@ -362,13 +411,13 @@ fn choose(
             // Other rows may fit too: `row_of_table` checks their fields.
             return Ok(PgType::Record);
         }
-        Ok(if gathers(parameter, spreads(args)) { ty.element().unwrap_or(PgType::AnyElement) } else { ty })
+        Ok(argument_type(parameter, ty, spreads(args)))
     };
     let types = candidates.iter().map(|(routine, places)| {
         places.iter().zip(args).map(|(at, (_, value))| taken(&routine.parameters[*at], value.ty.base)).collect()
     });
     let chosen = choose_routine(name, &given(args), &types.collect::<Result<Vec<_>>>()?, with_built_in)?;
-    Ok(chosen.map(|(place, types)| (candidates.swap_remove(place), types)))
+    Ok(chosen.map(|place| candidates.swap_remove(place)))
 }
 
 /// The place of the parameter that each argument is for, if all are for one and no parameter is left without a value.

@@ -48,6 +48,8 @@ pub(super) struct Scope {
     pub set_functions: Vec<(ColumnId, Expr)>,
     pub named_windows: Vec<(String, (ast::WindowSpec, FrameExclusion))>,
     pub locks: Locks,
+    /// The column for `xmax`, once RETURNING has named it.
+    pub xmax: Option<ColumnId>,
 }
 
 /// Something in FROM.
@@ -192,7 +194,8 @@ impl Binder<'_> {
             [qualifier @ .., name] => self.qualified(qualifier, name),
             [] => return fail(code::SYNTAX_ERROR, "empty column reference"),
         };
-        let found = self.or_variable(&names, column).map_err(|error| self.placed(error, parts[0].span.start))?;
+        let found = self.or_variable(&names, column).or_else(|error| self.xmax_or(&names, error));
+        let found = found.map_err(|error| self.placed(error, parts[0].span.start))?;
         self.use_columns(&found).map(|()| found)
     }
 

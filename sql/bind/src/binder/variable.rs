@@ -123,6 +123,7 @@ impl<'a> Binder<'a> {
         output
             .expr
             .walk(&mut |part| is_simple &= matches!(part.op, Op::Routine(_)) || !part.op.traits().has(Traits::WAITS));
+        output.expr.walk(&mut |part| is_simple &= part.op != Op::Any || !part.args[2].traits.has(Traits::WAITS));
         Ok(is_simple.then_some((output.expr, columns)))
     }
 

@@ -141,13 +141,11 @@ impl Binder<'_> {
     fn window_function(&mut self, syntax: &CallSyntax<'_>, frame: Frame) -> Result<(WindowCall, Type)> {
         use WindowFunction::*;
         let name = &syntax.name;
-        if sql_functions::is_aggregate(name) {
-            let (call, _) = self.aggregate_parts(syntax)?;
+        if syntax.is_aggregate() {
+            let (call, _) = self.aggregate_parts(syntax, Some(frame.bounds[0].0))?;
             let ty = call.function.result.clone();
-            return Ok((
-                WindowCall { function: Aggregate(call.function), args: call.args, filter: call.filter, frame },
-                ty,
-            ));
+            let function = call.user.map_or(Aggregate(call.function), User);
+            return Ok((WindowCall { function, args: call.args, filter: call.filter, frame }, ty));
         }
         syntax.check_not_aggregate()?;
         let args = self.arguments(name, syntax.args)?;

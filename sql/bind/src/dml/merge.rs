@@ -11,7 +11,8 @@ use sqlparser::ast;
 use super::assignment::Assignments;
 use super::bound::{BoundAction, BoundChange, BoundNewRows, BoundQuery, BoundWrite, MergeAction};
 use super::insert::Input;
-use super::target::{Target, include_descendants, written_table};
+use super::rules::BoundRowCheck;
+use super::target::{Target, include_descendants, select_if, written_table};
 use crate::binder::{Binder, Clause, Written, normalize};
 use crate::tree::{ColumnId, Expr, JoinKind, Op};
 
@@ -22,9 +23,6 @@ pub(super) fn bind(write: &Write, merge: &Merge, binder: &mut Binder<'_>) -> Res
     let table = written.table().clone();
     let source = binder.source(&merge.source)?;
     refuse_same_name(&write.alias.as_ref().map_or_else(|| table.name.clone(), normalize), &merge.source)?;
-    if binder.is_subject_to_policies(&table)? {
-        return Err(SqlError::unsupported("MERGE into a table with row-level security"));
-    }
 
     // NOT MATCHED clauses cannot see the target, so they are bound before it enters the scope.
     let (matched, unmatched): (Vec<_>, Vec<_>) = merge.clauses.iter().partition(|clause| clause.is_matched);
@@ -40,18 +38,19 @@ pub(super) fn bind(write: &Write, merge: &Merge, binder: &mut Binder<'_>) -> Res
 
     let values = clauses.iter().flat_map(|clause| &clause.action).flat_map(|(_, values)| values);
     let exprs = clauses.iter().flat_map(|clause| &clause.conditions).chain(values).chain(&on);
-    target.require_reading(&exprs.flat_map(Expr::columns).collect())?;
+    let seen_by = select_if(target.require_reading(&exprs.flat_map(Expr::columns).collect())?);
     binder.roles().require_on_columns(
         &table,
         &[],
         Privileges::SELECT | Privileges::INSERT | Privileges::UPDATE | Privileges::DELETE,
     )?;
 
-    let joined = source.join(kind, target.rel, on);
+    let joined = source.join(kind, binder.behind_policies(target.rel, &table, &target.row.columns, seen_by)?, on);
     let (rel, chosen) = binder.add_column(joined, choice(&clauses, &key[0]));
 
     let (mut outputs, mut actions) = ([vec![chosen.clone()], key].concat(), Vec::new());
-    for (action, values) in clauses.into_iter().filter_map(|clause| clause.action) {
+    for (mut action, values) in clauses.into_iter().filter_map(|clause| clause.action) {
+        bind_policies(&mut action, &written, seen_by, binder)?;
         let (is_chosen, first) = (binder.operator("=", chosen.clone(), number(actions.len()))?, outputs.len());
         outputs.extend(values.into_iter().map(|value| {
             let (ty, null) = (value.ty.clone(), Expr::constant(Datum::Null, value.ty.clone()));
@@ -101,6 +100,30 @@ impl When {
         };
         Ok(When { is_matched: clause.is_matched, conditions, action })
     }
+}
+
+/// Unlike UPDATE and DELETE, MERGE fails on a visible row that the policies of its action exclude.
+fn bind_policies(
+    action: &mut MergeAction,
+    written: &Written,
+    seen_by: &[Command],
+    binder: &mut Binder<'_>,
+) -> Result<(), SqlError> {
+    let (rules, command) = match action {
+        MergeAction::Insert(new_rows) => return new_rows.rules.bind_row_checks(written, Command::Insert, &[], binder),
+        MergeAction::Change(BoundChange { rules, assignments: None }) => (rules, Command::Delete),
+        MergeAction::Change(BoundChange { rules, .. }) => {
+            rules.bind_row_checks(written, Command::Update, seen_by, binder)?;
+            (rules, Command::Update)
+        }
+    };
+
+    rules.old_row_policies =
+        BoundRowCheck::of_policies(written, None, &[command], binder)?.map(|check| BoundRowCheck {
+            refusal: check.refusal.reworded(|message| message.replacen("new row", "target row", 1)),
+            ..check
+        });
+    Ok(())
 }
 
 /// UPDATE OF goes by the columns that any clause of the statement sets.

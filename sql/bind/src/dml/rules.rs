@@ -34,6 +34,8 @@ pub struct BoundRules {
     pub shadow: Option<Box<BoundRules>>,
     /// Row-level security for new rows.
     pub policies: Option<BoundRowCheck>,
+    /// Row-level security for the existing rows that MERGE changes.
+    pub old_row_policies: Option<BoundRowCheck>,
     /// WITH CHECK OPTION of the views that the rows are written through.
     pub check_options: Vec<BoundRowCheck>,
     /// The positions of the statement's target columns.
@@ -75,6 +77,7 @@ impl BoundRules {
             triggers: None,
             shadow: Self::of_shadow(table, context)?,
             policies: None,
+            old_row_policies: None,
             check_options: Vec::new(),
             assigned: Vec::new(),
             region_inputs: None,
@@ -127,7 +130,12 @@ impl BoundRules {
         self.table.names_routines
             || self.hierarchy.as_ref().is_some_and(|hierarchy| hierarchy.tables().any(runs_between_rows))
             || self.triggers.as_ref().is_some_and(BoundTriggers::run_between_rows)
-            || self.policies.iter().chain(&self.check_options).any(|check| check.condition.has_side_effects())
+            || self
+                .policies
+                .iter()
+                .chain(&self.old_row_policies)
+                .chain(&self.check_options)
+                .any(|check| check.condition.has_side_effects())
     }
 
     /// Records that inserted rows get one of `values` for the column at `position`.

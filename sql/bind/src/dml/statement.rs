@@ -124,11 +124,21 @@ fn bind_write(write: &Write, binder: &mut Binder<'_>) -> Result<Box<BoundWrite>,
         return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
     }
 
-    let bound = match &write.command {
+    let mut bound = match &write.command {
         Command::Insert(insert) => insert::bind(write, insert, binder),
         Command::Update(set, rows) => change::bind(write, Some(set), rows, binder),
         Command::Delete(rows) => change::bind(write, None, rows, binder),
         Command::Merge(merge) => merge::bind(write, merge, binder),
-    };
-    bound.map(Box::new)
+    }?;
+
+    let has_xmax = matches!(write.command, Command::Insert(_)) && bound.table.kind().has_storage();
+    if let Some(values) = bound.returning.as_mut().map(|returning| &mut returning.values)
+        && let Some(xmax) = binder.take_xmax(&values.outputs, has_xmax)?
+    {
+        binder.roles().require(bound.table.securable(), sql_catalog::Privileges::SELECT)?;
+        values.inputs.iter_mut().filter(|id| **id == xmax.column).for_each(|id| *id = xmax.is_updated);
+        values.computed.push((xmax.column, xmax.value));
+        values.columns.clone_from(&binder.columns);
+    }
+    Ok(Box::new(bound))
 }

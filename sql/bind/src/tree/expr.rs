@@ -175,6 +175,12 @@ pub enum Effect {
     Notify,
     /// `pg_export_snapshot`.
     ExportSnapshot,
+    /// `pg_current_xact_id` and `txid_current`.
+    TransactionId,
+    /// The same, but NULL in a transaction that has neither written nor asked for its ID.
+    TransactionIdIfAssigned,
+    /// `setseed`.
+    SetSeed,
     /// `pg_reload_conf`.
     ReloadConfig,
     /// `pg_stat_statements_reset`.

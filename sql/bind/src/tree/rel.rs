@@ -192,6 +192,8 @@ pub struct Aggregate {
 pub struct AggregateCall {
     /// Which one.
     pub function: AggregateFunction,
+    /// How it is computed, if a user has defined it.
+    pub user: Option<Arc<super::UserAggregate>>,
     /// Its arguments, then what it is ordered by.
     pub args: Vec<Expr>,
     /// The keys name places in `args`.
@@ -264,6 +266,8 @@ pub enum WindowFunction {
     NthValue,
     /// An aggregate over the frame.
     Aggregate(AggregateFunction),
+    /// A user-defined aggregate over the frame.
+    User(Arc<super::UserAggregate>),
 }
 
 /// The rows of a partition that a window function sees.
@@ -392,7 +396,19 @@ impl Node {
         if let Node::Scan(scan) = self {
             scan.access.for_each_expr(&mut visit);
         }
+        self.user_aggregates().into_iter().flat_map(|aggregate| aggregate.exprs()).for_each(&mut visit);
         each_expr!(self, visit, iter);
+    }
+
+    /// The user-defined aggregates that it computes.
+    pub fn user_aggregates<'a>(&'a self) -> Vec<&'a super::UserAggregate> {
+        let of_window =
+            |call: &'a WindowCall| if let WindowFunction::User(user) = &call.function { Some(&**user) } else { None };
+        match self {
+            Node::Aggregate(aggregate) => aggregate.calls.iter().filter_map(|(_, call)| call.user.as_deref()).collect(),
+            Node::Window(window) => window.calls.iter().filter_map(|(_, call)| of_window(call)).collect(),
+            _ => Vec::new(),
+        }
     }
 
     /// The same before access paths are chosen.

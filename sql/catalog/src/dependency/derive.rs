@@ -232,7 +232,7 @@ impl Collector {
             RoutineType::Plain(ty) => ObjectAddress::of_type(ty),
             RoutineType::Row(table) => Some(ObjectAddress::new(table, Part::RowType)),
         });
-        self.add(Part::Whole, types, Normal);
+        self.add(Part::Whole, types.chain(routine.support_routines().filter_map(user_object)), Normal);
         routine.resolved_statements().iter().for_each(|statement| self.definition(Part::Whole, statement));
 
         for default in routine.parameters.iter().filter_map(|parameter| parameter.default.as_ref()) {

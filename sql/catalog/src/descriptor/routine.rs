@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use sql_types::PgType;
 
 use super::acl::Acl;
+use super::aggregate::{AggregateDefinition, OperatorDefinition};
 use crate::definition::StoredDefinition;
 
 /// A function or a procedure. The names in a quoted body are resolved when it runs.
@@ -27,6 +28,12 @@ pub struct RoutineDescriptor {
     /// It is run by CALL.
     #[serde(rename = "is_procedure")]
     pub is_procedure: bool,
+    /// Present if it is an aggregate.
+    #[serde(rename = "aggregate", default, skip_serializing_if = "Option::is_none")]
+    pub aggregate: Option<Box<AggregateDefinition>>,
+    /// Present if it is an operator. Its name is then its symbol, and its inputs are the operands.
+    #[serde(rename = "operator", default, skip_serializing_if = "Option::is_none")]
+    pub operator: Option<Box<OperatorDefinition>>,
     /// What its body is written in.
     #[serde(rename = "language")]
     pub language: Language,
@@ -90,6 +97,9 @@ pub enum Language {
     Sql,
     #[serde(rename = "plpgsql")]
     Plpgsql,
+    /// Of aggregates and operators, which have no body.
+    #[serde(rename = "internal")]
+    Internal,
 }
 
 /// What a routine promises.
@@ -172,6 +182,7 @@ impl Language {
     /// Its name, and its OID in `pg_language`.
     pub fn entry(self) -> (&'static str, u32) {
         match self {
+            Language::Internal => ("internal", 12),
             Language::Sql => ("sql", 14),
             Language::Plpgsql => ("plpgsql", 13_540),
         }
@@ -206,15 +217,17 @@ impl RoutineType {
 
     /// Whether it is only known for each call.
     pub fn is_polymorphic(self) -> bool {
-        matches!(self.pg_type(), PgType::AnyElement | PgType::AnyArray)
+        self.pg_type().is_polymorphic()
     }
 }
 
 impl RoutineDescriptor {
     /// Whether another version of this routine is certain to return the same results.
     pub fn computes_same_as(&self, other: &RoutineDescriptor) -> bool {
-        (self.language, &self.body, &self.parameters, self.is_strict, &self.settings)
-            == (other.language, &other.body, &other.parameters, other.is_strict, &other.settings)
+        self.aggregate == other.aggregate
+            && self.support_routines().eq(other.support_routines())
+            && (self.language, &self.body, &self.parameters, self.is_strict, &self.settings)
+                == (other.language, &other.body, &other.parameters, other.is_strict, &other.settings)
             && self.standard_body == other.standard_body
     }
 
@@ -233,9 +246,27 @@ impl RoutineDescriptor {
         self.inputs().map(|parameter| parameter.ty).collect()
     }
 
-    /// The types of all its parameters, and that of its result.
+    /// The types of all its parameters, of its result, and of an aggregate's states.
     pub fn types(&self) -> impl Iterator<Item = RoutineType> {
-        self.parameters.iter().map(|parameter| parameter.ty).chain([self.result])
+        let states =
+            self.aggregate.iter().flat_map(|aggregate| aggregate.modes()).map(|mode| RoutineType::of(mode.state));
+        self.parameters.iter().map(|parameter| parameter.ty).chain([self.result]).chain(states)
+    }
+
+    /// The OIDs of the routines that define an aggregate or an operator, including built-in ones.
+    pub fn support_routines(&self) -> impl Iterator<Item = u32> {
+        let of_aggregate = self.aggregate.iter().flat_map(|aggregate| aggregate.references());
+        of_aggregate.chain(self.operator.as_ref().map(|operator| operator.function))
+    }
+
+    /// The system table that lists it.
+    pub fn system_table(&self) -> &'static str {
+        if self.operator.is_some() { "pg_operator" } else { "pg_proc" }
+    }
+
+    /// The OIDs of an operator's operand types; 0 for the left one of a prefix operator.
+    pub fn operand_oids(&self) -> [u32; 2] {
+        [1, 0].map(|from_end| self.parameters.iter().nth_back(from_end).map_or(0, |operand| operand.ty.pg_type().oid()))
     }
 
     /// The OIDs of the types that users have made and that it cannot do without.
@@ -250,7 +281,12 @@ impl RoutineDescriptor {
 
     /// What it is, in the words of messages.
     pub fn kind(&self) -> &'static str {
-        if self.is_procedure { "procedure" } else { "function" }
+        match (&self.aggregate, &self.operator) {
+            (Some(_), _) => "aggregate",
+            (_, Some(_)) => "operator",
+            _ if self.is_procedure => "procedure",
+            _ => "function",
+        }
     }
 }
 

@@ -206,7 +206,9 @@ impl Context {
         let (name, types) = identifiers::signature(signature)?;
         let oid = |ty: &str| match ty.eq_ignore_ascii_case("none") {
             true => Some(0),
-            false => self.session.types.type_oid(ty).or_else(|| built_in_type_id(ty)),
+            false => {
+                self.session.types.type_oid(ty).or_else(|| built_in_type_id(ty)).or_else(|| self.user_type_oid(ty))
+            }
         };
         Some((name, types.into_iter().map(oid).collect::<Option<_>>()?))
     }
@@ -323,10 +325,14 @@ impl Names for Context {
     fn operator_oid(&self, signature: &str) -> Option<u32> {
         let (name, sides) = self.read_signature(signature)?;
         let symbol = name.strip_prefix("pg_catalog.").unwrap_or(name);
-        operators().iter().find(|operator| operator.symbol == symbol && sides == operator.sides).map(|found| found.id)
+        let built_in = operators().iter().find(|operator| operator.symbol == symbol && sides == operator.sides);
+        built_in.map(|found| found.id).or_else(|| self.user_operator_oid(name, &sides))
     }
 
     fn operator_signature(&self, oid: u32) -> Option<String> {
+        if let Some(operator) = self.catalog.routine(oid).filter(|routine| routine.operator.is_some()) {
+            return Some(self.routine_signature(operator));
+        }
         let Some(operator) = operators().iter().find(|operator| operator.id == oid) else {
             return self.member_signature(oid);
         };

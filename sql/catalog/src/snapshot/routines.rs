@@ -25,10 +25,31 @@ impl Catalog {
 
     /// The routines of a name in these schemas, in their order. One hides those in later schemas that take the same types.
     pub fn routines_named(&self, schemas: &[u32], name: &str) -> Vec<&Arc<RoutineDescriptor>> {
+        self.overloads(schemas, name, false)
+    }
+
+    /// Like [`Catalog::routines_named`], for the user-defined operators with a symbol.
+    pub fn operators_named(&self, schemas: &[u32], symbol: &str) -> Vec<&Arc<RoutineDescriptor>> {
+        self.overloads(schemas, symbol, true)
+    }
+
+    /// The routines in these schemas whose names compete with that of `routine`.
+    pub fn overloads_of(&self, schemas: &[u32], routine: &RoutineDescriptor) -> Vec<&Arc<RoutineDescriptor>> {
+        self.overloads(schemas, &routine.name, routine.operator.is_some())
+    }
+
+    /// Whether any database has a routine or an operator of this name. Quick.
+    pub fn has_routine_named(&self, name: &str) -> bool {
+        self.routine_names.contains_key(name)
+    }
+
+    fn overloads(&self, schemas: &[u32], name: &str, is_operator: bool) -> Vec<&Arc<RoutineDescriptor>> {
         let mut found: Vec<&Arc<RoutineDescriptor>> = Vec::new();
         for schema in schemas {
             let named = self.routine_names.get(name).into_iter().flatten().filter_map(|id| self.routine(*id));
-            for routine in named.filter(|routine| routine.schema_id == *schema) {
+            for routine in
+                named.filter(|routine| routine.schema_id == *schema && routine.operator.is_some() == is_operator)
+            {
                 if found.iter().all(|earlier| earlier.signature() != routine.signature()) {
                     found.push(routine);
                 }

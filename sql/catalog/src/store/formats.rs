@@ -18,6 +18,7 @@ fn catalog_keys() {
     golden.bytes("ID counter", keys::id_counter_key());
     golden.bytes("descriptor", keys::descriptor_key(ID));
     golden.bytes("lease", keys::lease_key(3));
+    golden.bytes("transaction numbers", keys::transaction_number_key());
     golden.bytes("sequence", keys::sequence_key(ID));
     golden.bytes("sequence offset", keys::sequence_offset_key(ID));
     golden.bytes("sequence setval", keys::sequence_set_key(ID));

@@ -57,6 +57,8 @@ fn database(golden: &mut Golden) -> DatabaseDescriptor {
         locale: sql_catalog::Locale::default(),
         regions: None,
         connection_limit: None,
+        template_flag: None,
+        refuses_connections: false,
         owner: 10,
         acl: acl(),
         zone: zone(),
@@ -69,6 +71,10 @@ fn database(golden: &mut Golden) -> DatabaseDescriptor {
     golden.json(
         "DatabaseDescriptor, with a connection limit",
         DatabaseDescriptor { connection_limit: Some(2), ..database.clone() },
+    );
+    golden.json(
+        "DatabaseDescriptor, a template",
+        DatabaseDescriptor { template_flag: Some(true), refuses_connections: true, ..database.clone() },
     );
 
     golden.json_variants(variants!(SurvivalGoal: Zone, Region));
@@ -175,7 +181,7 @@ fn role(golden: &mut Golden) -> RoleDescriptor {
 }
 
 fn routine(golden: &mut Golden) -> RoutineDescriptor {
-    golden.json_variants(variants!(Language: Sql, Plpgsql));
+    golden.json_variants(variants!(Language: Sql, Plpgsql, Internal));
     golden.json_variants(variants!(RoutineVolatility: Immutable, Stable, Volatile));
     golden.json_variants(variants!(ParameterMode: In, Out, InOut, Variadic, Table));
     golden.json_variants(variants!(RoutineType: Plain(PgType::Int4), Row(3)));
@@ -195,6 +201,8 @@ fn routine(golden: &mut Golden) -> RoutineDescriptor {
         owner: 10,
         acl: acl(),
         is_procedure: false,
+        aggregate: None,
+        operator: None,
         language: Language::Sql,
         parameters: vec![golden.json("Parameter", parameter)],
         result: RoutineType::Row(3),
@@ -216,5 +224,36 @@ fn routine(golden: &mut Golden) -> RoutineDescriptor {
     };
     let standard_body = Some(golden.json("StandardBody", body));
     golden.json("RoutineDescriptor, standard body", RoutineDescriptor { standard_body, ..routine.clone() });
+    aggregate_and_operator(golden, &routine);
     golden.json("RoutineDescriptor", routine)
+}
+
+fn aggregate_and_operator(golden: &mut Golden, routine: &RoutineDescriptor) {
+    let mode = sql_catalog::AggregateMode {
+        state: PgType::Int8,
+        initial: Some("0".into()),
+        transition: 5,
+        inverse: Some(6),
+        final_function: Some(7),
+        final_extra: true,
+        final_modify: 'r',
+        state_bytes: 16,
+    };
+    let plain = golden.json("AggregateMode", mode.clone());
+    let aggregate =
+        sql_catalog::AggregateDefinition { plain, moving: Some(mode), combine: Some(8), sort_operator: Some(9) };
+    let aggregate = Some(Box::new(golden.json("AggregateDefinition", aggregate)));
+    golden.json("RoutineDescriptor, an aggregate", RoutineDescriptor { aggregate, ..routine.clone() });
+
+    let operator = sql_catalog::OperatorDefinition {
+        function: 5,
+        commutator: Some("===".into()),
+        negator: Some("!==".into()),
+        restrict: Some(101),
+        join: Some(105),
+        hashes: true,
+        merges: false,
+    };
+    let operator = Some(Box::new(golden.json("OperatorDefinition", operator)));
+    golden.json("RoutineDescriptor, an operator", RoutineDescriptor { operator, ..routine.clone() });
 }

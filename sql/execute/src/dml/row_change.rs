@@ -141,6 +141,9 @@ impl RowChange {
         loop {
             self.prepare_reread(running, found.as_slice(), &mut prefetched).await?;
             let Some(Found { key, old, values }) = found.next() else { break };
+            if let Some(policies) = &self.rules.old_row_policies {
+                Box::pin(policies.verify(running, &old)).await?;
+            }
 
             let mut values = values.into_iter();
             let mut new = self.assignments.as_ref().map(|assignments| assignments.apply(old.clone(), &mut values));

@@ -39,6 +39,7 @@ pub struct Rules {
     /// The rules of the indexes and constraints that a job is adding or dropping.
     pub(super) shadow: Option<Box<Rules>>,
     policies: Option<RowCheck>,
+    pub(super) old_row_policies: Option<RowCheck>,
     /// Of the views that the rows are written through.
     check_options: Vec<RowCheck>,
     /// The positions of the columns that the statement names as targets.
@@ -86,6 +87,7 @@ impl Rules {
             triggers: bound.triggers.map(Triggers::new),
             shadow: bound.shadow.map(|shadow| Box::new(Rules::new(*shadow))),
             policies: bound.policies.map(RowCheck::new),
+            old_row_policies: bound.old_row_policies.map(RowCheck::new),
             check_options: bound.check_options.into_iter().map(RowCheck::new).collect(),
             assigned: bound.assigned,
             region_inputs: bound.region_inputs,

@@ -67,7 +67,8 @@ impl OnConflict {
         self.update.as_ref().map(|update| &update.change.rules)
     }
 
-    /// Inserts each row, or does what the clause says. Returns those that were written, as they were.
+    /// Inserts each row, or does what the clause says. Returns those that were written, each followed by whether it was
+    /// updated, for `xmax`.
     pub async fn upsert_all(
         &self,
         running: &Running,
@@ -100,7 +101,7 @@ impl OnConflict {
 
             pending.touch(&row_key(&self.table, &row)?)?;
             Writer::new(running, rules, pending).insert(std::slice::from_ref(&row)).await?;
-            return Ok(Some(row));
+            return Ok(Some(with_flag(row, false)));
         };
         let Some(Update { conditions, values, change, policies }) = &self.update else { return Ok(None) };
         refuse_second_change(&old_key, pending)?;
@@ -130,7 +131,7 @@ impl OnConflict {
                 .detail("The updated row would belong in a different partition."));
         }
         let Some(new) = applied.returned.pop() else { return Ok(None) };
-        pending.touch(&row_key(&self.table, &new)?).map(|_| Some(new))
+        pending.touch(&row_key(&self.table, &new)?).map(|_| Some(with_flag(new, true)))
     }
 
     /// Of the row that is there.
@@ -242,6 +243,11 @@ impl OnConflict {
         }
         Ok(None)
     }
+}
+
+fn with_flag(mut row: Row, is_updated: bool) -> Row {
+    row.push(Datum::Bool(is_updated));
+    row
 }
 
 fn selected<'r>(rows: &'r [Row], is_selected: &[bool]) -> Vec<&'r Row> {

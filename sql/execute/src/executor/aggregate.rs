@@ -2,7 +2,8 @@
 //!
 //! Groups live in a hash table. Arguments that cannot be accumulated at once are deferred to an external sort, and accumulated when
 //! their group is returned. This applies to calls with DISTINCT or ORDER BY and, once the table is too large for memory, to new
-//! groups and to calls whose state grows with each row.
+//! groups and to calls whose state grows with each row. User-defined aggregates are always deferred, after the other calls, so
+//! that only one of their states exists at a time.
 //!
 //! ```text
 //!   sort key                                                    value
@@ -22,6 +23,7 @@ use sql_types::{Datum, row_bytes};
 use super::buffer::{KeyMap, load, packed, put_key, put_sort_key, unpacked};
 use super::cursor::{Cursor, Opened, Operator};
 use super::sorter::{Entry, Sorted, Sorter};
+use super::user_aggregate::UserState;
 use super::{Execution, Result};
 
 const NOT_IN_TABLE: u32 = u32::MAX;
@@ -68,7 +70,14 @@ pub(super) async fn open<'p>(rel: &'p Rel, aggregate: &'p Aggregate, run: &mut E
         table.groups.sort_by_key(|group| group.set);
     }
     let mut deferred = table.deferred.finish()?;
-    Ok(Box::new(Groups { aggregate, groups: table.groups.into(), next_deferred: deferred.pop()?, deferred }))
+    let user_prefix = aggregate.calls.iter().any(|(_, call)| call.user.is_some()).then(Vec::new);
+    Ok(Box::new(Groups {
+        aggregate,
+        groups: table.groups.into(),
+        next_deferred: deferred.pop()?,
+        deferred,
+        user_prefix,
+    }))
 }
 
 fn sets_of(aggregate: &Aggregate) -> &[Vec<ColumnId>] {
@@ -78,6 +87,11 @@ fn sets_of(aggregate: &Aggregate) -> &[Vec<ColumnId>] {
 /// The start of a sort key.
 fn prefix(set: usize, position: u32) -> [u8; 8] {
     ((set as u64) << u32::BITS | u64::from(position)).to_be_bytes()
+}
+
+/// A call's part of a sort key.
+fn call_number(aggregate: &Aggregate, index: usize) -> usize {
+    if aggregate.calls[index].1.user.is_some() { aggregate.calls.len() + index } else { index }
 }
 
 /// Whether a call's state contains all its arguments.
@@ -154,7 +168,8 @@ impl<'p> GroupTable<'p> {
         run: &Execution<'p>,
     ) -> Result<()> {
         let call = &self.aggregate.calls[index].1;
-        let is_deferred = call.is_distinct || !call.order.is_empty() || (self.is_full && collects(call));
+        let is_deferred =
+            call.user.is_some() || call.is_distinct || !call.order.is_empty() || (self.is_full && collects(call));
         if !is_deferred && position != NOT_IN_TABLE {
             // Deferring cannot shrink the state of a single group. Other calls may keep one value, such as a maximum.
             if !self.aggregate.keys.is_empty() && collects(call) {
@@ -167,7 +182,7 @@ impl<'p> GroupTable<'p> {
         }
 
         self.begin_entry(set, position);
-        self.entry.extend((index as u32).to_be_bytes());
+        self.entry.extend((call_number(self.aggregate, index) as u32).to_be_bytes());
         put_sort_key(&mut self.entry, &call.order, args)?;
         if call.is_distinct {
             put_key(&mut self.entry, &*args)?;
@@ -212,6 +227,8 @@ struct Groups<'p> {
     groups: VecDeque<Group>,
     next_deferred: Option<Entry>,
     deferred: Sorted,
+    /// The start of the current group's sort keys, if there are user-defined aggregates.
+    user_prefix: Option<Vec<u8>>,
 }
 
 impl<'p> Groups<'p> {
@@ -236,8 +253,15 @@ impl<'p> Groups<'p> {
     }
 
     fn add_deferred(&mut self, prefix: &[u8], group: &mut Group, run: &mut Execution<'p>) -> Result<()> {
+        if let Some(kept) = &mut self.user_prefix {
+            prefix.clone_into(kept);
+        }
+
+        let calls = self.aggregate.calls.len();
+        let is_built_in =
+            |entry: &mut Entry| entry.key().strip_prefix(prefix).is_some_and(|rest| leading_number(rest) < Some(calls));
         let mut previous: Option<Entry> = None;
-        while let Some(entry) = self.next_deferred.take_if(|entry| entry.key().starts_with(prefix)) {
+        while let Some(entry) = self.next_deferred.take_if(is_built_in) {
             self.next_deferred = self.deferred.pop()?;
             run.spend(entry.value().len())?;
 
@@ -254,19 +278,10 @@ impl<'p> Groups<'p> {
         }
         Ok(())
     }
-}
 
-fn leading_number(bytes: &[u8]) -> Option<usize> {
-    bytes.first_chunk().map(|number| u32::from_be_bytes(*number) as usize)
-}
-
-impl<'p> Operator<'p> for Groups<'p> {
-    fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
-        Box::pin(async move { Ok(self.next_now(run)? == Some(true)) })
-    }
-
-    fn next_now(&mut self, run: &mut Execution<'p>) -> Result<Option<bool>> {
-        let Some(group) = self.next_group(run)? else { return Ok(Some(false)) };
+    /// Writes the next group's keys and built-in aggregates into their columns.
+    fn load_group(&mut self, run: &mut Execution<'p>) -> Result<bool> {
+        let Some(group) = self.next_group(run)? else { return Ok(false) };
         if let Some((which, _)) = &self.aggregate.sets {
             run.set_null(&self.aggregate.keys);
             run.row[*which] = Datum::Int4(group.set as i32);
@@ -275,6 +290,47 @@ impl<'p> Operator<'p> for Groups<'p> {
         for ((id, call), accumulator) in self.aggregate.calls.iter().zip(group.accumulators) {
             run.row[*id] = accumulator.finish(&call.function)?;
         }
-        Ok(Some(true))
+        Ok(true)
+    }
+
+    async fn compute_user_calls(&mut self, group: Vec<u8>, run: &mut Execution<'p>) -> Result<()> {
+        let aggregate = self.aggregate;
+        for (index, (id, call)) in aggregate.calls.iter().enumerate() {
+            let Some(user) = &call.user else { continue };
+            let prefix = [&group[..], &(call_number(aggregate, index) as u32).to_be_bytes()].concat();
+
+            let mut state = UserState::new(user, run).await?;
+            let mut previous: Option<Entry> = None;
+            while let Some(entry) = self.next_deferred.take_if(|entry| entry.key().starts_with(&prefix)) {
+                self.next_deferred = self.deferred.pop()?;
+                run.spend(entry.value().len())?;
+                if !call.is_distinct || previous.is_none_or(|previous| previous.key() != entry.key()) {
+                    state.add(unpacked(entry.value())?, run).await?;
+                }
+                previous = Some(entry);
+            }
+            run.row[*id] = state.result(run).await?;
+        }
+        Ok(())
+    }
+}
+
+fn leading_number(bytes: &[u8]) -> Option<usize> {
+    bytes.first_chunk().map(|number| u32::from_be_bytes(*number) as usize)
+}
+
+impl<'p> Operator<'p> for Groups<'p> {
+    fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            let has_group = self.load_group(run)?;
+            if has_group && let Some(group) = self.user_prefix.clone() {
+                Box::pin(self.compute_user_calls(group, run)).await?;
+            }
+            Ok(has_group)
+        })
+    }
+
+    fn next_now(&mut self, run: &mut Execution<'p>) -> Result<Option<bool>> {
+        if self.user_prefix.is_some() { Ok(None) } else { self.load_group(run).map(Some) }
     }
 }

@@ -110,7 +110,7 @@ impl<'p> Execution<'p> {
         Ok(values)
     }
 
-    async fn eval_with(&mut self, expr: &'p Expr, operands: &[Datum]) -> Result<Datum> {
+    pub(super) async fn eval_with(&mut self, expr: &'p Expr, operands: &[Datum]) -> Result<Datum> {
         match expr.traits.has(Traits::WAITS) {
             true if self.is_ready(expr, READY_LEVELS_MAX) => self.eval_ready(expr, &self.context(operands)),
             true => level_async(self.eval_waiting(expr, operands)).await,
@@ -155,6 +155,24 @@ impl<'p> Execution<'p> {
         }
     }
 
+    /// [`Expr::holds_for_any`] for a test that calls a routine.
+    pub(super) async fn any_waiting(
+        &mut self,
+        test: &'p Expr,
+        operands: &[Datum],
+        rows: &mut (dyn Iterator<Item = Result<Vec<Datum>>> + Send),
+    ) -> Result<Datum> {
+        let mut result = Datum::Bool(false);
+        for row in rows {
+            match self.eval_with(test, &[operands, &row?].concat()).await?.as_bool() {
+                Some(true) => return Ok(Datum::Bool(true)),
+                Some(false) => {}
+                None => result = Datum::Null,
+            }
+        }
+        Ok(result)
+    }
+
     fn eval_waiting<'a>(&'a mut self, expr: &'p Expr, operands: &'a [Datum]) -> BoxFuture<'a, Result<Datum>> {
         Box::pin(async move {
             let (mut at, mut met_null) = (0, false);
@@ -175,6 +193,18 @@ impl<'p> Execution<'p> {
                 Op::Effect(effect) if *effect != Effect::Notify && values.iter().any(Datum::is_null) => Ok(Datum::Null),
                 Op::Effect(column @ (Effect::SequenceValue | Effect::SequenceIsCalled)) => {
                     Box::pin(self.sequence_column(*column, &values[0])).await
+                }
+                Op::Effect(effect @ (Effect::TransactionId | Effect::TransactionIdIfAssigned)) => {
+                    Box::pin(crate::transaction_id::current(
+                        self.running,
+                        expr.ty.base,
+                        *effect != Effect::TransactionId,
+                    ))
+                    .await
+                }
+                Op::Any if expr.args[2].traits.has(Traits::WAITS) && !values[1].is_null() => {
+                    let mut rows = values.remove(1).into_elements().into_iter().map(|element| Ok(vec![element]));
+                    Box::pin(self.any_waiting(&expr.args[2], &values, &mut rows)).await
                 }
                 Op::Effect(effect) => {
                     Box::pin(effect_of(&self.running.with_current_settings(), *effect, &values)).await
@@ -222,6 +252,15 @@ fn request_reload(running: &crate::Running) -> Result<Datum> {
     }
     running.resources.reload_requests.notify_one();
     Ok(Datum::Bool(true))
+}
+
+fn set_seed(running: &crate::Running, seed: &Datum) -> Result<Datum> {
+    let Datum::Float8(seed @ -1.0..=1.0) = seed else {
+        let message = "setseed parameter is out of allowed range [-1,1]";
+        return Err(sql_error::SqlError::new(sql_error::code::INVALID_PARAMETER_VALUE, message));
+    };
+    running.view.activity.seeded_random.seed(*seed);
+    Ok(Datum::Text(String::new()))
 }
 
 async fn blockers_of(running: &crate::Running, backend_pid: u32) -> Datum {
@@ -274,6 +313,8 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
         Effect::CurrVal => sequences.current(running.sequence(number(0) as u32)?)?,
         Effect::LastVal => sequences.last(&running.catalog, &running.catalog.enabled_in(&running.view))?,
         Effect::SequenceValue | Effect::SequenceIsCalled => unreachable!("the execution reads a sequence's row"),
+        Effect::TransactionId | Effect::TransactionIdIfAssigned => unreachable!("the execution knows the result type"),
+        Effect::SetSeed => return set_seed(running, &args[0]),
         Effect::SequenceLastValue => {
             match Box::pin(sequences.node.state(&running.catalog, running.sequence(number(0) as u32)?)).await? {
                 state if !state.is_called => return Ok(Datum::Null),

@@ -38,7 +38,7 @@ impl<'p> Execution<'p> {
     /// The value of an expression that is a subquery, given those of its operands.
     pub(super) async fn subquery(
         &mut self,
-        expr: &Expr,
+        expr: &'p Expr,
         subquery: &'p Subquery,
         operands: Vec<Datum>,
     ) -> Result<Datum> {
@@ -61,6 +61,9 @@ impl<'p> Execution<'p> {
                 values.try_for_each(|array| all.accumulate(array?)).map(|()| all)
             }
             SubqueryKind::In => answer.contains(&operands),
+            SubqueryKind::Any if expr.args[operands.len()].traits.has(Traits::WAITS) => {
+                Box::pin(self.any_waiting(&expr.args[operands.len()], &operands, &mut rows.clone())).await
+            }
             SubqueryKind::Any => expr.holds_for_any(operands, rows, &self.context(&[])),
         }
     }

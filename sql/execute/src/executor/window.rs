@@ -62,6 +62,11 @@ impl<'p> Windows<'p> {
         self.evaluator.position().filter(|at| self.partition.is_none() || self.rows.len() - at > self.lookahead)
     }
 
+    fn load_ready_row(&self, run: &mut Execution<'p>) -> Result<bool> {
+        let Some(at) = self.ready() else { return Ok(false) };
+        self.rows.load(at, &self.input.rel.columns, &mut run.row).map(|()| true)
+    }
+
     /// Adds the input's current row to the partition, or ends the partition before it.
     async fn add_row(&mut self, run: &mut Execution<'p>) -> Result<()> {
         let ids = &self.input.rel.columns;
@@ -87,7 +92,7 @@ impl<'p> Operator<'p> for Windows<'p> {
                 // The input must find its columns as it left them.
                 self.rows.load(self.rows.len() - 1, &self.input.rel.columns, &mut run.row)?;
             }
-            while self.next_now(run)?.is_none() {
+            while !self.load_ready_row(run)? {
                 if self.partition.is_none() {
                     let Some(first) = self.ahead.take() else { return Ok(false) };
                     load(&first, &self.input.rel.columns, &mut run.row)?;
@@ -99,13 +104,17 @@ impl<'p> Operator<'p> for Windows<'p> {
                 }
                 self.add_row(run).await?;
             }
-            Ok(true)
+            if self.evaluator.has_user_calls() {
+                Box::pin(self.evaluator.evaluate_user_calls(run)).await?;
+            }
+            self.evaluator.evaluate_row(run).map(|()| true)
         })
     }
 
     fn next_now(&mut self, run: &mut Execution<'p>) -> Result<Option<bool>> {
-        let Some(at) = self.ready() else { return Ok(None) };
-        self.rows.load(at, &self.input.rel.columns, &mut run.row)?;
+        if self.evaluator.has_user_calls() || !self.load_ready_row(run)? {
+            return Ok(None);
+        }
         self.evaluator.evaluate_row(run).map(|()| Some(true))
     }
 }

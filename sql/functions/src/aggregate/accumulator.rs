@@ -55,6 +55,7 @@ impl Accumulator {
         self.count += 1;
         match (function.kind, &mut self.value) {
             (Kind::Count, _) => {}
+            (Kind::UserDefined, _) => return Err(SqlError::internal("a user-defined aggregate has no accumulator")),
             _ if function.sums_integers() => self.integers += i128::from(args[0].as_i64().unwrap_or(0)),
             (Kind::Spread | Kind::Regression, _) => self.statistics.get_or_insert_default().add(args, self.count)?,
             (Kind::JsonArray | Kind::JsonObject, _) if function.result.base == PgType::Jsonb => {

@@ -27,6 +27,9 @@ impl Grammar<'_, '_> {
             None if self.take("role") => CommentTarget::Role(self.unreserved_word()?),
             None if self.take("extension") => CommentTarget::Extension(self.name()?),
             None if let Some(class) = self.routine_class() => CommentTarget::Routine(self.routine_name(class)?),
+            None if matches!(self.peek(), "aggregate" | "operator") => {
+                CommentTarget::Routine(self.aggregate_or_operator_name()?)
+            }
             None if matches!(self.peek(), "trigger" | "policy") => {
                 let is_trigger = self.advance() == "trigger";
                 CommentTarget::Part(self.named_part(is_trigger)?)

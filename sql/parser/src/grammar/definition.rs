@@ -195,7 +195,7 @@ impl Grammar<'_, '_> {
             if self.region_clause(&mut regions)? {
                 continue;
             }
-            let option = if self.take("connection limit") { Ident::new("connection limit") } else { self.name()? };
+            let option = if self.take("connection limit") { Ident::new("connection_limit") } else { self.name()? };
             self.take("=");
             if !self.take("default") {
                 options.push((option, self.option_value()?));
@@ -204,19 +204,19 @@ impl Grammar<'_, '_> {
         Ok(StatementKind::Object(Box::new(ObjectStatement::CreateDatabase { if_not_exists, name, options, regions })))
     }
 
-    /// `DATABASE name [WITH] CONNECTION LIMIT [=] limit`.
-    pub(super) fn limit_connections(&mut self) -> Result<ObjectStatement> {
+    /// `DATABASE name [WITH] option [=] {value | DEFAULT} …`.
+    pub(super) fn alter_database_options(&mut self) -> Result<ObjectStatement> {
         self.advance();
         let name = self.name()?;
         self.take("with");
-        self.expect("connection")?;
-        self.expect("limit")?;
-        self.take("=");
-        let limit = if self.take("default") { "-1".to_owned() } else { self.signed_number()? };
-        if self.at_name() {
-            return Err(SqlError::unsupported("ALTER DATABASE with options other than CONNECTION LIMIT"));
+
+        let mut options = Vec::new();
+        while !self.at_end() {
+            let option = if self.take("connection limit") { "connection_limit".to_owned() } else { self.folded()? };
+            self.take("=");
+            options.push((option, (!self.take("default")).then(|| self.option_text()).transpose()?));
         }
-        Ok(ObjectStatement::LimitConnections { name, limit })
+        Ok(ObjectStatement::AlterDatabase { name, options })
     }
 
     /// `DATABASE [IF EXISTS] name [[WITH] (FORCE)]`.

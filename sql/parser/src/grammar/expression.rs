@@ -5,7 +5,7 @@
 //!
 //! Sources: PostgreSQL 15 manual, "Operator Precedence".
 
-use sql_error::{SqlError, code};
+use sql_error::SqlError;
 use sqlparser::ast::{BinaryOperator, CastKind, DataType, Expr, UnaryOperator, Value};
 
 use super::call::call_of;
@@ -108,10 +108,9 @@ impl Grammar<'_, '_> {
 
     /// An operand, with the operators before it.
     fn prefixed(&mut self, place: Place) -> Result<Expr> {
-        let first = self.parser.index();
-        let (symbol, precedence) = match self.next_precedence(Place::Restricted) {
-            Some(Precedence::Sum) => (self.advance().to_owned(), Precedence::Sign),
-            Some(Precedence::Other) => (self.operator_name()?.pop().unwrap_or_default(), Precedence::Other),
+        let (parts, precedence) = match self.next_precedence(Place::Restricted) {
+            Some(Precedence::Sum) => (vec![self.advance().to_owned()], Precedence::Sign),
+            Some(Precedence::Other) => (self.operator_name()?, Precedence::Other),
             _ if place != Place::Restricted && self.take("not") => {
                 let expr = Box::new(self.above(Precedence::Not, place)?);
                 return Ok(Expr::UnaryOp { op: UnaryOperator::Not, expr });
@@ -120,9 +119,9 @@ impl Grammar<'_, '_> {
         };
         let is_prefixed = is_operator(self.peek());
         let expr = Box::new(self.above(precedence, place)?);
-        let Some(op) = prefix_operator(&symbol) else {
-            let error = SqlError::new(code::UNDEFINED_FUNCTION, format!("operator does not exist: {symbol}"));
-            return Err(self.at_token(error, first));
+        let known = parts.last().filter(|_| parts.len() == 1 || parts[0] == "pg_catalog");
+        let Some(op) = known.and_then(|symbol| prefix_operator(symbol)) else {
+            return Ok(prefix_operation(parts, expr));
         };
         // A tree is printed without a space behind these operators: `- -1` would become a comment.
         Ok(Expr::UnaryOp { op, expr: if is_prefixed { Box::new(Expr::Nested(expr)) } else { expr } })
@@ -367,4 +366,18 @@ pub fn prefix_operator(symbol: &str) -> Option<UnaryOperator> {
         "||/" => UnaryOperator::PGCubeRoot,
         _ => return None,
     })
+}
+
+/// Applies a possibly qualified prefix operator that sqlparser has no node for: a binary one without a left operand.
+pub fn prefix_operation(name: Vec<String>, right: Box<Expr>) -> Expr {
+    Expr::BinaryOp {
+        left: Box::new(Expr::Identifier("".into())),
+        op: BinaryOperator::PGCustomBinaryOperator(name),
+        right,
+    }
+}
+
+/// Whether this is the left operand of a [`prefix_operation`]. The lexer accepts no empty identifier.
+pub fn is_absent_operand(left: &Expr) -> bool {
+    matches!(left, Expr::Identifier(name) if name.value.is_empty())
 }

@@ -56,11 +56,11 @@ impl Grammar<'_, '_> {
         })
     }
 
-    fn routine_parameter(&mut self) -> Result<ParameterSyntax> {
+    pub(super) fn routine_parameter(&mut self) -> Result<ParameterSyntax> {
         let mode = self.choose(MODES);
         let has_name = matches!(self.category(), Some(Category::Unreserved | Category::TypeOrFunctionName))
             && !self.at("double precision")
-            && !matches!(self.peek_nth(1), "," | ")" | "default" | "=" | "(" | "[" | "." | "%" | "array");
+            && !matches!(self.peek_nth(1), "," | ")" | "default" | "=" | "(" | "[" | "." | "%" | "array" | "order");
         let name = has_name.then(|| self.label()).transpose()?;
         let (mode, ty) = (mode.or_else(|| self.choose(MODES)).unwrap_or("in"), self.type_syntax()?);
         let default = (self.take("default") || self.take("=")).then(|| self.expression()).transpose()?;

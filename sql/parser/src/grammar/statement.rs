@@ -117,12 +117,14 @@ impl Grammar<'_, '_> {
             "view" if !is_unlogged => self.create_view(or_replace, is_temporary),
             "function" | "procedure" if !is_temporary && !is_unlogged => self.create_routine(or_replace).map(routine),
             "trigger" | "constraint" if !is_temporary && !is_unlogged => self.create_trigger(or_replace).map(routine),
+            "aggregate" if !is_temporary && !is_unlogged => self.create_aggregate(or_replace).map(routine),
             _ if or_replace => self.absent_object("CREATE "),
             "table" => self.create_table(is_temporary, is_unlogged),
             "sequence" => self.create_sequence(is_temporary),
             _ if is_temporary => self.absent_object("CREATE TEMPORARY "),
             _ if is_unlogged => self.absent_object("CREATE UNLOGGED "),
             "materialized" => self.create_materialized_view(),
+            "operator" => self.create_operator().map(routine),
             "index" | "unique" => self.create_index(),
             "schema" => self.create_schema(),
             "database" => self.create_database(),
@@ -151,10 +153,9 @@ impl Grammar<'_, '_> {
             "partition" | "range" => self.configure_zone(),
             "database" if self.peek_nth(2) == "configure" => self.configure_zone(),
             "database" if matches!(self.peek_nth(2), "set" | "reset") => self.configure_database().map(access),
-            "database" if self.peek_nth(2) == "connection" || self.peek_nth(3) == "connection" => {
-                self.limit_connections().map(object)
-            }
+            "database" if self.peek_nth(2) != "refresh" => self.alter_database_options().map(object),
             "role" | "user" | "group" if !self.at("user mapping") => self.alter_role().map(access),
+            "aggregate" | "operator" => self.alter_aggregate_or_operator().map(routine),
             "default" => self.default_privileges().map(access),
             "function" | "procedure" | "routine" => self.alter_routine().map(routine),
             "trigger" | "policy" => self.alter_part().map(object),
@@ -168,6 +169,7 @@ impl Grammar<'_, '_> {
         match self.dropped_kind() {
             Some(kind) => self.drop_objects(kind),
             None => match self.peek() {
+                "aggregate" | "operator" => self.drop_aggregates_or_operators().map(routine),
                 "database" => self.drop_database().map(object),
                 "type" | "domain" => self.drop_types(),
                 "role" | "user" | "group" | "owned" if !self.at("user mapping") => self.drop_roles().map(access),

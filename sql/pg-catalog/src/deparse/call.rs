@@ -31,6 +31,10 @@ pub(super) fn invocation(scope: Scope<'_>, node: &Node, call: &Call, args: &[Str
         return text;
     }
 
+    if let Some(text) = operator_notation(scope, node, call, args) {
+        return text;
+    }
+
     let name = function_name(scope, node, call);
     let argument = |(position, value): (usize, &String)| {
         let variadic = when(call.is_variadic && position + 1 == args.len(), "VARIADIC ");
@@ -89,7 +93,7 @@ fn function_name(scope: Scope<'_>, node: &Node, call: &Call) -> String {
         },
         Callee::Constructor(_) => context.type_name(node.ty.base, -1),
         Callee::Routine(id) => match context.catalog.routine(*id) {
-            Some(routine) if matches_built_in(scope, &routine.name, node) => {
+            Some(routine) if matches_built_in(scope, routine, node) => {
                 context.name_in_schema(routine.schema_id, &routine.name)
             }
             Some(routine) => context.routine_display_name(routine),
@@ -99,12 +103,28 @@ fn function_name(scope: Scope<'_>, node: &Node, call: &Call) -> String {
 }
 
 /// Whether a built-in function takes exactly these arguments, and so hides a user's function.
-fn matches_built_in(scope: Scope<'_>, name: &str, node: &Node) -> bool {
+fn matches_built_in(scope: Scope<'_>, routine: &sql_catalog::RoutineDescriptor, node: &Node) -> bool {
+    let name = &*routine.name;
     let given = Vec::from_iter(node.args.iter().map(|arg| scope.tree[*arg].ty.base));
-    sql_functions::is_aggregate(name)
+    sql_functions::AggregateFunction::resolve(name, &Vec::from_iter(given.iter().map(|ty| (*ty).into()))).is_ok()
+        || (sql_functions::is_aggregate(name) && routine.aggregate.is_none())
         || choose(name, &given).is_some_and(|overload| {
             given.iter().zip(overload.parameters()).all(|(ty, parameter)| parameter == Parameter::Exact(*ty))
         })
+}
+
+/// A user-defined operator. It keeps its parentheses in every style, because it is stored as a call.
+fn operator_notation(scope: Scope<'_>, node: &Node, call: &Call, args: &[String]) -> Option<String> {
+    let Callee::Routine(id) = call.callee else { return None };
+    let operator = scope.context.catalog.routine(id).filter(|routine| routine.operator.is_some())?;
+    let name = scope.context.routine_display_name(operator);
+
+    let operand = |(position, text): (usize, &String)| {
+        parenthesize(scope.is_pretty() && needs_parentheses(scope.tree, node, position), text.clone())
+    };
+    let mut words = Vec::from_iter(args.iter().enumerate().map(operand));
+    words.insert(args.len() - 1, if name == operator.name { name } else { format!("OPERATOR({name})") });
+    Some(format!("({})", words.join(" ")))
 }
 
 fn standard_notation(scope: Scope<'_>, node: &Node, call: &Call, args: &[String]) -> Option<String> {

@@ -116,7 +116,7 @@ impl Parameter {
             "anyrange" => Parameter::Range,
             "anymultirange" => Parameter::Multirange,
             "record" => Parameter::Row,
-            _ => Parameter::Exact(PgType::from_oid(oid)?),
+            _ => Parameter::Exact(PgType::from_oid(oid).filter(|ty| !ty.is_polymorphic())?),
         })
     }
 

@@ -11,7 +11,7 @@ use sql_types::{Datum, PgType};
 
 use super::locks::lock_type;
 use super::roles::acl;
-use super::{Rows, TRUE, char, oid, optional, text};
+use super::{Rows, char, oid, optional, text};
 
 /// PostgreSQL's number for UTF-8.
 pub(super) const UTF8: i32 = 6;
@@ -38,6 +38,7 @@ pub(super) fn pg_database(table: &SystemTable, context: &Context) -> Vec<Row> {
             "encoding",
             "datlocprovider",
             "datallowconn",
+            "datistemplate",
             "datconnlimit",
             "dattablespace",
             "datcollate",
@@ -52,7 +53,8 @@ pub(super) fn pg_database(table: &SystemTable, context: &Context) -> Vec<Row> {
             oid(database.owner),
             Datum::Int4(UTF8),
             char('c'),
-            TRUE,
+            Datum::Bool(!database.refuses_connections),
+            Datum::Bool(database.is_template()),
             Datum::Int4(database.connection_limit.map_or(-1, u32::cast_signed)),
             oid(DEFAULT_TABLESPACE),
             text(database.locale.collate.as_str()),

@@ -62,7 +62,7 @@ fn entry(catalog: &Catalog, object: ObjectAddress) -> Entry {
             ("pg_type", element.array().map_or(id, |array| array.oid()), 0)
         }
         (Part::Column(attribute), Some(ty)) => ("pg_class", ty.relation_id(), attribute),
-        (Part::Whole, _) if catalog.routine(id).is_some() => ("pg_proc", id, 0),
+        (Part::Whole, _) if let Some(routine) = catalog.routine(id) => (routine.system_table(), id, 0),
         (Part::Whole, _) if catalog.schema_by_id(id).is_some() => ("pg_namespace", id, 0),
         (Part::Whole, _) if catalog.table(id).is_some() || catalog.sequence(id).is_some() => ("pg_class", id, 0),
         (Part::Whole, _) => ("pg_extension", id, 0),

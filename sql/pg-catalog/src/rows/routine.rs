@@ -64,8 +64,10 @@ fn proc_row(context: &Context, routine: &RoutineDescriptor) -> [Datum; PROC_COLU
         oid(routine.language.entry().1),
         Datum::Float4(hints.cost.unwrap_or(100.0)),
         Datum::Float4(hints.rows.unwrap_or(if routine.returns_set { 1000.0 } else { 0.0 })),
-        oid(variadic.and_then(|parameter| parameter.ty.pg_type().element()).map_or(0, PgType::oid)),
-        char(if routine.is_procedure { 'p' } else { 'f' }),
+        oid(variadic
+            .and_then(|parameter| sql_functions::Polymorphism::variadic_element(parameter.ty.pg_type()))
+            .map_or(0, PgType::oid)),
+        text(&routine.kind()[..1]),
         Datum::Bool(routine.is_security_definer),
         Datum::Bool(hints.is_leakproof),
         Datum::Bool(routine.is_strict),

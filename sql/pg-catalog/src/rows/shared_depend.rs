@@ -26,7 +26,7 @@ pub(super) fn pg_shdepend(table: &SystemTable, context: &Context) -> Vec<Row> {
         .map(|one| (one.schema_id, "pg_class", one.id, one.securable()))
         .chain(catalog.sequences().map(|one| (one.schema_id, "pg_class", one.id, one.securable())))
         .chain(catalog.types().map(|one| (one.schema_id, "pg_type", one.id, one.securable())))
-        .chain(catalog.routines().map(|one| (one.schema_id, "pg_proc", one.id, one.securable())))
+        .chain(catalog.routines().map(|one| (one.schema_id, one.system_table(), one.id, one.securable())))
         .chain(catalog.extensions().map(|one| (one.schema_id, "pg_extension", one.id, one.securable())));
     for (schema_id, class, id, securable) in in_schemas {
         all.extend(roles_of((database(schema_id), class, id, 0), securable));

@@ -21,7 +21,7 @@ pub(super) fn lower_aggregate(context: &Context, id: ColumnId, call: &AggregateC
     let order = call.order.iter().map(|key| args[key.column].clone().sort(!key.descending, key.nulls_first)).collect();
     let filter = call.filter.as_ref().map(|filter| Box::new(context.lower_expr(filter, scope)));
 
-    let definition = (call.function.clone(), call.order.clone());
+    let definition = (call.function.clone(), call.user.clone(), call.order.clone());
     let udf = AggregateUdf::new(
         call.function.name.to_owned(),
         definition,
@@ -39,10 +39,13 @@ pub(super) fn lift_aggregate(context: &Context, expr: &LogicalExpr) -> Result<(C
         && let LogicalExpr::AggregateFunction(AggregateFunction { func, params }) = &*alias.expr
         && let Some(udf) = func.inner().downcast_ref::<AggregateUdf>()
     {
-        let (function, order) = udf.definition.clone();
+        let (function, user, order) = udf.definition.clone();
         let args = context.lift_exprs(&params.args)?;
         let filter = params.filter.as_ref().map(|filter| context.lift_expr(filter)).transpose()?;
-        return Ok((lift_column(expr)?, AggregateCall { function, args, order, is_distinct: params.distinct, filter }));
+        return Ok((
+            lift_column(expr)?,
+            AggregateCall { function, user, args, order, is_distinct: params.distinct, filter },
+        ));
     }
     internal_err!("expected an aggregate call, found {expr}")
 }
@@ -53,6 +56,7 @@ pub(super) fn lower_window(context: &Context, window: &Window, scope: &Scope<'_>
         let frame = lower_frame(&call.frame).filter(|_| call.filter.is_none())?;
         let name = match &call.function {
             WindowFunction::Aggregate(function) => function.name.to_owned(),
+            WindowFunction::User(user) => user.name.clone(),
             function => format!("{function:?}"),
         };
         let definition = (call.function.clone(), call.frame.clone());

@@ -35,7 +35,7 @@ pub(super) struct Function<T> {
 pub(super) type ScalarUdf = Function<Scalar>;
 
 /// The sort keys are positions among the arguments.
-pub(super) type AggregateUdf = Function<(AggregateFunction, Vec<SortKey>)>;
+pub(super) type AggregateUdf = Function<(AggregateFunction, Option<Arc<sql_bind::tree::UserAggregate>>, Vec<SortKey>)>;
 
 pub(super) type WindowUdf = Function<(WindowFunction, Frame)>;
 

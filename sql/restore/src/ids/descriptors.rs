@@ -8,6 +8,7 @@ use sql_catalog::{
     StatisticsDescriptor, TableDescriptor, TablePart, TriggerDescriptor, TypeDefinition, TypeDescriptor, Updatability,
     ViewDefinition,
 };
+use sql_catalog::{AggregateDefinition, AggregateMode, OperatorDefinition};
 
 use super::visit::{IdKind, Ids, VisitIds, Visitor, visit_fields};
 
@@ -15,7 +16,7 @@ visit_fields! {
     DatabaseDescriptor {
         ids: [id: Own, owner: Role],
         nested: [acl, regions, default_privileges],
-        plain: [name, zone, locale, connection_limit, settings, comment]
+        plain: [name, zone, locale, connection_limit, template_flag, refuses_connections, settings, comment]
     }
     DatabaseRegions { ids: [type_id: Reference], nested: [], plain: [names, primary, survival, placement] }
     SchemaDescriptor { ids: [id: Own, database_id: Reference, owner: Role], nested: [acl], plain: [name, comment] }
@@ -86,12 +87,19 @@ visit_fields! {
 
     RoutineDescriptor {
         ids: [id: Own, schema_id: Reference, owner: Role, named_types: Reference],
-        nested: [acl, parameters, result, standard_body],
+        nested: [acl, parameters, result, standard_body, aggregate, operator],
         plain: [name, is_procedure, language, returns_set, volatility, is_strict, is_security_definer, settings, hints,
             body, comment]
     }
     StandardBody { ids: [], nested: [statements], plain: [is_atomic, returns] }
     Parameter { ids: [], nested: [ty, default], plain: [name, mode] }
+    AggregateDefinition { ids: [combine: Reference, sort_operator: Reference], nested: [plain, moving], plain: [] }
+    AggregateMode {
+        ids: [transition: Reference, inverse: Reference, final_function: Reference],
+        nested: [state],
+        plain: [initial, final_extra, final_modify, state_bytes]
+    }
+    OperatorDefinition { ids: [function: Reference], nested: [], plain: [commutator, negator, restrict, join, hashes, merges] }
 
     RoleDescriptor {
         ids: [id: Own],

@@ -30,6 +30,12 @@ impl<T: VisitIds> VisitIds for Option<T> {
     }
 }
 
+impl<T: VisitIds> VisitIds for Box<T> {
+    fn visit_ids(&mut self, visit: &mut Visitor<'_>) {
+        T::visit_ids(self, visit);
+    }
+}
+
 impl<T: VisitIds> VisitIds for Vec<T> {
     fn visit_ids(&mut self, visit: &mut Visitor<'_>) {
         self.iter_mut().for_each(|item| item.visit_ids(visit));

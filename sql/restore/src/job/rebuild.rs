@@ -25,7 +25,7 @@ use crate::plan::RestoredTable;
 const PAGE_BYTES: u64 = 256 << 10;
 
 /// Whether an index's entries cannot be copied from the backup.
-pub(super) fn needs_rebuild(catalog: &Catalog, table: &Table, index: &IndexDescriptor) -> bool {
+pub(crate) fn needs_rebuild(catalog: &Catalog, table: &Table, index: &IndexDescriptor) -> bool {
     let uses_oid =
         |node: &Node| holds_object_ids(catalog, node.ty.base) || matches!(node.kind, NodeKind::SystemColumn(..));
     let has_oids = |column: &ColumnDescriptor| {

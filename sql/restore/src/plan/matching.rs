@@ -105,7 +105,7 @@ fn match_database(draft: &mut Draft<'_>, old_id: u32, new_id: u32) {
     // Signatures can be compared only once all types are matched.
     for (schema, old) in routines {
         let signature = Vec::from_iter(old.inputs().map(|input| ids.pg_type(input.ty.pg_type())));
-        let mut overloads = target.routines_named(&[schema], &old.name).into_iter();
+        let mut overloads = target.overloads_of(&[schema], &old).into_iter();
         let existing = overloads.find(|new| new.inputs().map(|input| input.ty.pg_type()).eq(signature.iter().copied()));
         ids.objects.extend(existing.map(|new| (old.id, new.id)));
     }
@@ -223,7 +223,7 @@ fn routine_difference(old: &RoutineDescriptor, new: &RoutineDescriptor, has_stor
             && (old.name.is_empty() || old.name == new.name)
             && (old.default.is_none() || new.default.is_some())
     });
-    let is_same_kind = old.is_procedure == new.is_procedure && old.returns_set == new.returns_set;
+    let is_same_kind = old.kind() == new.kind() && old.returns_set == new.returns_set;
     if !(accepts_same_calls && is_same_kind && old.types().eq(new.types())) {
         return Some("The parameters or the result types differ.".to_owned());
     }

@@ -114,10 +114,7 @@ fn check_free(catalog: &Catalog, object: &Descriptor) -> Result<(), SqlError> {
             (code::DUPLICATE_OBJECT, OTHER_DATABASE)
         }
         Descriptor::Routine(new)
-            if catalog
-                .routines_named(&[new.schema_id], &new.name)
-                .iter()
-                .any(|old| old.signature() == new.signature()) =>
+            if catalog.overloads_of(&[new.schema_id], new).iter().any(|old| old.signature() == new.signature()) =>
         {
             (code::DUPLICATE_FUNCTION, OTHER_DATABASE)
         }

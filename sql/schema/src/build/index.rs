@@ -156,7 +156,9 @@ impl TableBuilder<'_> {
             NodeKind::Call(call) => match &call.callee {
                 Callee::BuiltIn(name) | Callee::Extension(_, name) => Some(name),
                 Callee::Constructor(id) => Some(&self.context.catalog.type_by_id(*id)?.name),
-                Callee::Routine(id) => Some(&self.context.catalog.routine(*id)?.name),
+                Callee::Routine(id) => {
+                    Some(&self.context.catalog.routine(*id).filter(|routine| routine.operator.is_none())?.name)
+                }
             },
             _ => None,
         }

@@ -126,6 +126,7 @@ fn refuse_new_built_ins(descriptor: &Descriptor) -> Result<(), SqlError> {
         "pg_statement_statistics",
     ];
     let is_new = |name: &str| PREFIXES.iter().any(|prefix| name.starts_with(prefix));
+    refuse_new_calls(descriptor)?;
 
     for tree in descriptor.stored_definitions().into_iter().filter_map(StoredDefinition::resolved) {
         if let Some(name) = tree.built_in_calls().find(|name| is_new(name)) {
@@ -171,4 +172,20 @@ fn implied_objects(descriptor: &Descriptor) -> Vec<Reference> {
         _ => false,
     };
     trees.flat_map(|tree| tree.references()).filter(is_implied).collect()
+}
+
+/// Nodes of version 4 have neither transaction IDs, `setseed`, transition functions nor hypothetical-set aggregates.
+fn refuse_new_calls(descriptor: &Descriptor) -> Result<(), SqlError> {
+    let trees = descriptor.stored_definitions().into_iter().filter_map(StoredDefinition::resolved);
+    for node in trees.flat_map(|tree| &tree.nodes) {
+        if let NodeKind::Call(call) = &node.kind
+            && let Callee::BuiltIn(name) = &call.callee
+            && (["txid_", "pg_current_xact_id", "setseed"].iter().any(|prefix| name.starts_with(prefix))
+                || sql_functions::is_transition_function(name)
+                || !(call.within_group.is_empty() || sql_functions::is_aggregate(name)))
+        {
+            return Err(SqlError::unsupported(format!("{name}() in a stored definition")));
+        }
+    }
+    Ok(())
 }

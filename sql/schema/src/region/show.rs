@@ -47,7 +47,7 @@ pub fn region_report_columns(report: &RegionReport) -> Arc<[Column]> {
 /// 3D000 for an unknown database.
 pub async fn region_report(ddl: &mut Ddl<'_>, report: &RegionReport) -> Result<Vec<Row>, SqlError> {
     let catalog = ddl.catalog();
-    let mut databases = Vec::from_iter(catalog.databases());
+    let mut databases = Vec::from_iter(catalog.listed_databases());
     databases.sort_by(|one, other| one.name.cmp(&other.name));
     let cluster = cluster_regions(ddl);
 

@@ -34,6 +34,10 @@ impl Session {
         let missing =
             || SqlError::new(code::INVALID_CATALOG_NAME, format!("database \"{}\" does not exist", params.database));
         let database = catalog.database(&params.database).ok_or_else(missing)?;
+        if database.refuses_connections {
+            let message = format!("database \"{}\" is not currently accepting connections", database.name);
+            return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+        }
         if !catalog.enabled_roles(role.id, database.id).may(database.securable(), Privileges::CONNECT) {
             return Err(SqlError::denied(format!("permission denied for database \"{}\"", database.name))
                 .detail("User does not have CONNECT privilege."));

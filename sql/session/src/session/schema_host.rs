@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use sql_catalog::{Catalog, FrozenCatalog, Locker, RoutineDescriptor, Table, TableUse};
+use sql_catalog::{Catalog, DatabaseDescriptor, Descriptor, FrozenCatalog, Locker, RoutineDescriptor, Table, TableUse};
 use sql_context::{SessionBase, SessionView};
 use sql_error::{SqlError, code};
 use sql_execute::Running;
@@ -11,7 +11,7 @@ use sql_execute::dml::insert::InsertPlan;
 use sql_execute::dml::modification::Modification;
 use sql_execute::routines::Routines;
 use sql_parser::Statement;
-use sql_schema::{DdlState, Host, Scope, TemporaryStore, Work};
+use sql_schema::{DdlState, Host, IdTranslation, Scope, TemporaryStore, Work};
 use sql_types::{Datum, Type};
 use txn::Transaction;
 
@@ -208,6 +208,21 @@ impl Host for SchemaHost<'_> {
             let inserted = Box::pin(planned.with.modify(running, &insert));
             Ok(sql_routine::serve(self.session, routines, &tables, inserted).await?.rows)
         })
+    }
+
+    fn translate_ids<'a>(
+        &'a self,
+        database: &'a DatabaseDescriptor,
+        objects: &'a [Descriptor],
+        new_database: u32,
+    ) -> BoxFuture<'a, Result<Box<dyn IdTranslation>, SqlError>> {
+        Box::pin(sql_restore::translate_ids(
+            &self.session.shared.manager,
+            self.catalog(),
+            database,
+            objects,
+            new_database,
+        ))
     }
 
     fn use_temporary_schema(&mut self) -> Result<(), SqlError> {

@@ -24,12 +24,16 @@ impl<'a> Builder<'a> {
         };
 
         let name = function_name(&syntax.name)?;
-        if syntax.over.is_none() && !sql_functions::is_aggregate(&name) {
+        let user_aggregate = self.recording.routines.find(syntax).copied().map(Callee::Routine);
+        let is_aggregate =
+            user_aggregate.is_some() || sql_functions::is_aggregate(&name) || !syntax.within_group.is_empty();
+        if syntax.over.is_none() && !is_aggregate {
             return self.plain_call(&syntax.name, &list.args).map(|(call, _)| call);
         }
 
         let is_star = matches!(list.args[..], [FunctionArg::Unnamed(FunctionArgExpr::Wildcard)]);
-        let mut call = Call::new(Callee::BuiltIn(name), if is_star { CallSyntax::Star } else { CallSyntax::Plain });
+        let callee = user_aggregate.unwrap_or(Callee::BuiltIn(name));
+        let mut call = Call::new(callee, if is_star { CallSyntax::Star } else { CallSyntax::Plain });
         let args = if is_star { Vec::new() } else { self.arguments(&list.args, &mut call)? };
 
         call.is_distinct = list.duplicate_treatment == Some(ast::DuplicateTreatment::Distinct);

@@ -1,9 +1,10 @@
 //! Expressions.
 
 use sql_catalog::PG_TRGM;
-use sql_catalog::definition::{CallSyntax, ColumnRef, NodeId, NodeKind, SubqueryKind, Subscript, Test};
+use sql_catalog::definition::{Call, CallSyntax, Callee, ColumnRef, NodeId, NodeKind, SubqueryKind, Subscript, Test};
 use sql_error::stack::level;
 use sql_parser::BETWEEN_SYMMETRIC;
+use sql_parser::syntax::is_absent_operand;
 use sql_types::{PgType, Type};
 use sqlparser::ast::{self, AccessExpr, BinaryOperator, Expr as Ast};
 
@@ -91,6 +92,13 @@ impl<'a> Builder<'a> {
                 ));
             }
             Ast::UnaryOp { op: ast::UnaryOperator::Not, expr } => (NodeKind::Not, vec![self.operand(expr)?]),
+            Ast::UnaryOp { expr, .. } if let Some(&id) = self.recording.routines.find(syntax) => {
+                (user_operator(id), vec![self.operand(expr)?])
+            }
+            Ast::BinaryOp { left, op, right } if let Some(&id) = self.recording.routines.find(op) => (
+                user_operator(id),
+                self.operands([&**left, right].into_iter().filter(|side| !is_absent_operand(side)))?,
+            ),
             Ast::UnaryOp { op, expr } => (operator(op.to_string()), vec![self.operand(expr)?]),
             Ast::BinaryOp { left, op, right } => self.binary(left, op, right)?,
             Ast::Case { operand, conditions, else_result, .. } => {
@@ -129,7 +137,7 @@ impl<'a> Builder<'a> {
             }
             _ => {
                 let symbol = symbol_of(op);
-                let args = self.operands([left, right])?;
+                let args = self.operands([left, right].into_iter().filter(|side| !is_absent_operand(side)))?;
 
                 let is_trigram = sql_functions::is_trigram_operator(&symbol)
                     && args.iter().all(|arg| self.tree[*arg].ty.base.is_string());
@@ -338,6 +346,11 @@ impl<'a> Builder<'a> {
 
 fn operator(symbol: String) -> NodeKind {
     NodeKind::Operator { symbol, extension: None }
+}
+
+/// A user-defined operator is a routine, so it is stored as a call.
+fn user_operator(id: u32) -> NodeKind {
+    NodeKind::Call(Box::new(Call::new(Callee::Routine(id), CallSyntax::Plain)))
 }
 
 /// The type that a value was coerced to, if all its uses agree.

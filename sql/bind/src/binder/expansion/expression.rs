@@ -58,6 +58,7 @@ impl Expander<'_> {
             }
             NodeKind::Operator { symbol, .. } => match (args, syntax::prefix_operator(symbol)) {
                 ([only], Some(op)) => Ast::UnaryOp { op, expr: self.argument(*only) },
+                ([only], None) => syntax::prefix_operation(vec![symbol.clone()], self.argument(*only)),
                 _ => binary(self.argument(args[0]), custom(symbol), self.argument(args[1])),
             },
             NodeKind::And => self.connective(&BinaryOperator::And, args),

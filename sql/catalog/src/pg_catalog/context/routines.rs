@@ -6,12 +6,28 @@ use sql_types::Names;
 use sql_types::identifiers::{qualified_name, signature};
 
 use super::{Context, Relation, quote_identifier};
+use crate::pg_catalog::builtin::{Operator, operators};
 use crate::{ExtensionDescriptor, RoutineDescriptor, RoutineType};
 
 impl Context {
-    /// The routines of the session's database.
+    /// The routines of the session's database, except operators.
     pub fn routines(&self) -> impl Iterator<Item = &Arc<RoutineDescriptor>> {
-        self.catalog.routines().filter(|routine| self.is_own_schema(routine.schema_id))
+        self.catalog.routines().filter(|routine| routine.operator.is_none() && self.is_own_schema(routine.schema_id))
+    }
+
+    /// The user-defined operators of the session's database.
+    pub fn user_operators(&self) -> impl Iterator<Item = &Arc<RoutineDescriptor>> {
+        self.catalog.routines().filter(|routine| routine.operator.is_some() && self.is_own_schema(routine.schema_id))
+    }
+
+    /// The user-defined operator with a possibly qualified symbol and these operand types.
+    pub(in crate::pg_catalog) fn user_operator_oid(&self, name: &str, sides: &[u32]) -> Option<u32> {
+        let (schemas, symbol) = match name.rsplit_once('.') {
+            Some((schema, symbol)) => (vec![self.schema_id_of(qualified_name(schema).ok()?.last()?)?], symbol),
+            None => (self.function_schemas(), name),
+        };
+        let found = self.catalog.operators_named(&schemas, symbol);
+        found.into_iter().find(|operator| operator.operand_oids() == sides).map(|operator| operator.id)
     }
 
     /// The extensions of the session's database.
@@ -26,12 +42,24 @@ impl Context {
 
     /// Whether an unqualified name finds this routine.
     pub(in crate::pg_catalog) fn is_routine_visible(&self, routine: &RoutineDescriptor) -> bool {
-        self.catalog.routines_named(&self.function_schemas(), &routine.name).iter().any(|found| found.id == routine.id)
+        let hides = |built_in: &Operator| built_in.symbol == routine.name && built_in.sides == routine.operand_oids();
+        if routine.operator.is_some() && operators().iter().any(hides) {
+            return false;
+        }
+        self.catalog.overloads_of(&self.function_schemas(), routine).iter().any(|found| found.id == routine.id)
     }
 
     /// A routine's name, qualified unless the search path finds it.
     pub fn routine_display_name(&self, routine: &RoutineDescriptor) -> String {
         match self.is_routine_visible(routine) {
+            true if routine.operator.is_some() => routine.name.clone(),
+            false if routine.operator.is_some() => {
+                format!(
+                    "{}.{}",
+                    quote_identifier(self.schema_name_of(routine.schema_id).unwrap_or_default()),
+                    routine.name
+                )
+            }
             true => quote_identifier(&routine.name),
             false => self.name_in_schema(routine.schema_id, &routine.name),
         }
@@ -40,7 +68,8 @@ impl Context {
     /// A routine's name with the types of its inputs, as messages have it.
     pub fn routine_signature(&self, routine: &RoutineDescriptor) -> String {
         let types: Vec<String> = routine.inputs().map(|input| self.routine_type_name(input.ty)).collect();
-        format!("{}({})", self.routine_display_name(routine), types.join(","))
+        let absent = if routine.operator.is_some() && types.len() == 1 { "NONE," } else { "" };
+        format!("{}({absent}{})", self.routine_display_name(routine), types.join(","))
     }
 
     /// The name of the type of a parameter or a result.

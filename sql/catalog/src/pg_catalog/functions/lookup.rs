@@ -30,8 +30,10 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     strict("pg_statistics_obj_is_visible", PgType::Bool, (1, 1), |context, arguments| {
         oid_argument(arguments, 0).and_then(|id| context.is_statistics_visible(id)).map_or(Datum::Null, Datum::Bool)
     }),
-    // All of these stand in pg_catalog, which is always searched.
-    strict("pg_operator_is_visible", PgType::Bool, (1, 1), |_, arguments| {
+    strict("pg_operator_is_visible", PgType::Bool, (1, 1), |context, arguments| {
+        if let Some(operator) = oid_argument(arguments, 0).and_then(|id| context.catalog.routine(id)) {
+            return Datum::Bool(context.is_routine_visible(operator));
+        }
         let found = crate::pg_catalog::builtin::operators()
             .iter()
             .find(|operator| Some(operator.id) == oid_argument(arguments, 0));

@@ -37,6 +37,7 @@ impl Rules {
         let capturing = None;
         Rules {
             policies: self.policies.as_ref().map(|check| check.for_member(layout)),
+            old_row_policies: self.old_row_policies.as_ref().map(|check| check.for_member(layout)),
             check_options: self.check_options.iter().map(|check| check.for_member(layout)).collect(),
             named: Some(Box::new(NamedTable { layout: layout.clone(), assigned: self.assigned.clone(), capturing })),
             ..Rules::new(own)

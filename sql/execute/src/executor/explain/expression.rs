@@ -28,7 +28,10 @@ impl Printer<'_, '_> {
             Node::Aggregate(aggregate) => aggregate
                 .calls
                 .iter()
-                .map(|(id, call)| (*id, format!("{}({})", call.function.name, self.list(&call.args, ", "))))
+                .map(|(id, call)| {
+                    let name = call.user.as_ref().map_or(call.function.name, |user| &user.name);
+                    (*id, format!("{name}({})", self.list(&call.args, ", ")))
+                })
                 .collect(),
             _ => return,
         };

@@ -31,7 +31,10 @@ pub(in crate::executor) fn takes(rel: &Rel, plan: &QueryPlan) -> bool {
             Node::Window(window) => {
                 let input = &rel.inputs[0];
                 let is_drained = window.partition.is_empty() || matches!(input.node, Node::Sort(..) | Node::Window(_));
-                is_drained && !has(rel, Traits::VOLATILE) && level(|| is_columnar(input, plan))
+                is_drained
+                    && rel.node.user_aggregates().is_empty()
+                    && !has(rel, Traits::VOLATILE)
+                    && level(|| is_columnar(input, plan))
             }
             Node::SetOperation(set) => match set.kind {
                 SetKind::Union => {

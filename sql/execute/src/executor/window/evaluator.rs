@@ -6,13 +6,16 @@
 use std::cmp::Ordering;
 use std::ops::Range;
 
-use sql_bind::tree::{Columns, Expr, FrameBound, FrameUnits, SortKey, Window, WindowCall, WindowFunction};
+use sql_bind::tree::{
+    Columns, Expr, FrameBound, FrameUnits, SortKey, UserAggregate, Window, WindowCall, WindowFunction,
+};
 use sql_error::{SqlError, code};
 use sql_functions::{Accumulator, AggregateFunction};
 use sql_parser::FrameExclusion;
-use sql_types::{BinaryOperator, Datum, Interval, TimeZone, arithmetic_in_zone, compare};
+use sql_types::{BinaryOperator, Datum, Interval, Special, TimeZone, arithmetic_in_zone, compare};
 
 use crate::executor::buffer::{NumberList, RowBuffer};
+use crate::executor::user_aggregate::UserState;
 use crate::executor::{Execution, Result};
 
 /// Takes the rows of a partition, and gives the results for each in turn, once the rows that they depend on are added.
@@ -39,7 +42,7 @@ impl<'p> Evaluator<'p> {
                 }
             }
             let (args, accumulator, added, result) = Default::default();
-            calls.push(CallState { call, offsets, args, accumulator, added, result });
+            calls.push(CallState { call, offsets, args, accumulator, user_state: None, added, result });
         }
         Ok(Evaluator { window, range_key, partition: Partition::default(), calls, args: Vec::new() })
     }
@@ -62,7 +65,7 @@ impl<'p> Evaluator<'p> {
         (partition.rows, partition.at, partition.group, partition.peers) = Default::default();
         for state in &mut self.calls {
             state.args.clear();
-            (state.accumulator, state.added, state.result) = Default::default();
+            (state.accumulator, state.user_state, state.added, state.result) = Default::default();
         }
     }
 
@@ -92,17 +95,33 @@ impl<'p> Evaluator<'p> {
         Ok(())
     }
 
+    /// Whether [`Evaluator::evaluate_user_calls`] must precede each [`Evaluator::evaluate_row`].
+    pub fn has_user_calls(&self) -> bool {
+        self.calls.iter().any(|state| matches!(state.call.function, WindowFunction::User(_)))
+    }
+
+    /// Computes the user-defined aggregates for the next row.
+    pub async fn evaluate_user_calls(&mut self, run: &mut Execution<'p>) -> Result<()> {
+        self.partition.find_peers()?;
+        for state in &mut self.calls {
+            let call = state.call;
+            let WindowFunction::User(aggregate) = &call.function else { continue };
+            let frame = state.frame(&self.partition, &self.window.order, &run.running.view.types.timezone)?;
+
+            let first_new = state.shrink_to(&frame, run).await?;
+            let rows = self.partition.without(call.frame.exclusion, &(first_new..frame.end));
+            if state.user_state.is_none() || frame != state.added {
+                state.extend(aggregate, rows, run).await?;
+            }
+            state.added = frame;
+        }
+        Ok(())
+    }
+
     /// Writes the next row's results into their columns. REQUIRES: [`Evaluator::position`] is not `None`.
     pub fn evaluate_row(&mut self, run: &mut Execution<'p>) -> Result<()> {
         let partition = &mut self.partition;
-        if partition.at == partition.peers.end {
-            // Peers may have been added since the group was entered.
-            partition.peers.end = partition.group_start(partition.group + 1)?;
-        }
-        if partition.at == partition.peers.end {
-            partition.group += 1;
-            partition.peers = partition.at..partition.group_start(partition.group + 1)?;
-        }
+        partition.find_peers()?;
         for ((id, _), state) in self.window.calls.iter().zip(&mut self.calls) {
             run.row[*id] = state.value(partition, &self.window.order, run)?;
         }
@@ -115,6 +134,15 @@ fn has_inputs(call: &WindowCall) -> bool {
     !call.args.is_empty() || call.filter.is_some()
 }
 
+fn is_nan(value: &Datum) -> bool {
+    match value {
+        Datum::Float4(number) => number.is_nan(),
+        Datum::Float8(number) => number.is_nan(),
+        Datum::Numeric(sql_types::Numeric::NaN) => true,
+        _ => false,
+    }
+}
+
 fn checked_offset(offset: Datum) -> Result<Datum> {
     let zero = if matches!(offset, Datum::Interval(_)) { Datum::Interval(Interval::default()) } else { Datum::Int8(0) };
     match offset {
@@ -122,6 +150,7 @@ fn checked_offset(offset: Datum) -> Result<Datum> {
         _ if compare(&offset, &zero).is_lt() => {
             Err(SqlError::new(code::INVALID_FRAME_OFFSET, "frame offset must not be negative"))
         }
+        _ if is_nan(&offset) => Err(SqlError::new(code::INVALID_FRAME_OFFSET, "frame offset must not be NaN")),
         _ => Ok(offset),
     }
 }
@@ -144,6 +173,8 @@ struct CallState<'p> {
     /// For each row its arguments, then whether FILTER lets it in.
     args: RowBuffer,
     accumulator: Accumulator,
+    /// Replaces the accumulator for a user-defined aggregate.
+    user_state: Option<UserState<'p>>,
     /// The rows that the accumulator has.
     added: Range<usize>,
     /// The aggregate of those rows.
@@ -151,6 +182,18 @@ struct CallState<'p> {
 }
 
 impl Partition {
+    fn find_peers(&mut self) -> Result<()> {
+        if self.at == self.peers.end {
+            // Peers may have been added since the group was entered.
+            self.peers.end = self.group_start(self.group + 1)?;
+        }
+        if self.at == self.peers.end {
+            self.group += 1;
+            self.peers = self.at..self.group_start(self.group + 1)?;
+        }
+        Ok(())
+    }
+
     fn group_start(&self, group: usize) -> Result<usize> {
         if group < self.groups.len() { self.groups.get(group) } else { Ok(self.rows) }
     }
@@ -181,14 +224,7 @@ impl Partition {
         is_end: bool,
         zone: &TimeZone,
     ) -> Result<usize> {
-        let key = |group: usize| -> Result<Datum> {
-            Ok(match self.keys.get(group)?.remove(0) {
-                // It must not wrap around midnight.
-                Datum::Time(micros) => Datum::Interval(Interval::new(0, 0, micros)),
-                other => other,
-            })
-        };
-        let own = key(self.group)?;
+        let own = self.key(self.group)?;
         if own.is_null() {
             return Ok(self.group + usize::from(is_end));
         }
@@ -201,10 +237,33 @@ impl Partition {
             zone,
         )
         .ok();
+        // An infinite offset from the opposite infinity reaches every number, whichever end of the frame it bounds.
+        let edge = match edge {
+            Some(edge) if is_nan(&edge) && !is_nan(&own) && is_end != by.descending => Some(offset.clone()),
+            Some(edge) if is_nan(&edge) && !is_nan(&own) => {
+                Some(arithmetic_in_zone(BinaryOperator::Subtract, &Datum::Int4(0), offset, zone)?)
+            }
+            edge => edge,
+        };
+        self.search_groups(by, edge, is_back, is_end)
+    }
+
+    fn key(&self, group: usize) -> Result<Datum> {
+        Ok(match self.keys.get(group)?.remove(0) {
+            // It must not wrap around midnight.
+            Datum::Time(micros) => Datum::Interval(Interval::new(0, 0, micros)),
+            Datum::Special(ref special) if let Special::TimeTz(time) = &**special => {
+                Datum::Interval(Interval::new(0, 0, time.micros - i64::from(time.east_seconds) * 1_000_000))
+            }
+            other => other,
+        })
+    }
+
+    fn search_groups(&self, by: SortKey, edge: Option<Datum>, is_back: bool, is_end: bool) -> Result<usize> {
         let mut groups = 0..self.groups.len();
         while !groups.is_empty() {
             let middle = groups.start.midpoint(groups.end);
-            let order = match (key(middle)?, &edge) {
+            let order = match (self.key(middle)?, &edge) {
                 (Datum::Null, _) => {
                     if by.nulls_first {
                         Ordering::Less
@@ -234,19 +293,61 @@ impl Partition {
     }
 }
 
-impl CallState<'_> {
+impl<'p> CallState<'p> {
+    /// Removes the rows that have left the frame from a user-defined aggregate, or else discards its state. Returns the
+    /// first row that must be added.
+    async fn shrink_to(&mut self, frame: &Range<usize>, run: &mut Execution<'p>) -> Result<usize> {
+        let overlaps = self.added.contains(&frame.start) && frame.end >= self.added.end;
+        let is_reusable = overlaps && self.call.frame.exclusion == FrameExclusion::NoOthers;
+        let Some(mut state) = self.user_state.take().filter(|_| is_reusable) else { return Ok(frame.start) };
+
+        for row in self.added.start..frame.start {
+            let Some(args) = self.arguments(row)? else { continue };
+            if !state.remove(args, run).await? {
+                return Ok(frame.start);
+            }
+        }
+        self.user_state = Some(state);
+        Ok(self.added.end)
+    }
+
+    /// Adds rows to a user-defined aggregate, and computes its result.
+    async fn extend(
+        &mut self,
+        aggregate: &'p UserAggregate,
+        rows: impl Iterator<Item = usize>,
+        run: &mut Execution<'p>,
+    ) -> Result<()> {
+        let mut state = match self.user_state.take() {
+            Some(state) => state,
+            None => UserState::new(aggregate, run).await?,
+        };
+        for row in rows {
+            run.spend(0)?;
+            let Some(args) = self.arguments(row)? else { continue };
+            state.add(args, run).await?;
+        }
+
+        self.result = Some(state.result(run).await?);
+        self.user_state = Some(state);
+        Ok(())
+    }
+
+    fn frame(&self, partition: &Partition, order: &[SortKey], zone: &TimeZone) -> Result<Range<usize>> {
+        let start = self.edge(0, partition, order, zone)?;
+        Ok(start..self.edge(1, partition, order, zone)?.max(start))
+    }
+
     fn value(&mut self, partition: &Partition, order: &[SortKey], run: &mut Execution<'_>) -> Result<Datum> {
         let (at, group, rows) = (partition.at, partition.group, partition.rows);
         let zone = &run.running.view.types.timezone;
-        let frame = || -> Result<Range<usize>> {
-            let start = self.edge(0, partition, order, zone)?;
-            Ok(start..self.edge(1, partition, order, zone)?.max(start))
-        };
+        let frame = || self.frame(partition, order, zone);
         let framed = || frame().map(|frame| partition.without(self.call.frame.exclusion, &frame));
         let of_row = |row: Option<usize>| {
             row.map_or(Ok(Datum::Null), |row| self.args.get(row).map(|mut args| args.swap_remove(0)))
         };
         Ok(match &self.call.function {
+            WindowFunction::User(_) => self.result.clone().unwrap_or_default(),
             WindowFunction::RowNumber => Datum::Int8(at as i64 + 1),
             WindowFunction::Rank => Datum::Int8(partition.peers.start as i64 + 1),
             WindowFunction::DenseRank => Datum::Int8(group as i64 + 1),

@@ -66,7 +66,7 @@ pub(super) fn routines(table: &SystemTable, context: &Context) -> Vec<Row> {
             catalog(context),
             schema(context, routine.schema_id),
             text(&*routine.name),
-            text(routine.kind().to_uppercase()),
+            if routine.aggregate.is_some() { Datum::Null } else { text(routine.kind().to_uppercase()) },
             of_function(data_type(routine.result.pg_type())),
             in_catalog,
             in_schema,

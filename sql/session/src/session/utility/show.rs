@@ -176,8 +176,10 @@ impl Session {
         let owner = |id: u32| Datum::Text(catalog.role_name(id));
         Ok(match what {
             "databases" => {
-                let mut rows: Vec<Row> =
-                    catalog.databases().map(|database| vec![text(&database.name), owner(database.owner)]).collect();
+                let mut rows: Vec<Row> = catalog
+                    .listed_databases()
+                    .map(|database| vec![text(&database.name), owner(database.owner)])
+                    .collect();
                 rows.sort_by(|left, right| left[0].as_str().cmp(&right[0].as_str()));
                 rows
             }

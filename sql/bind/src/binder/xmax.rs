@@ -1,0 +1,74 @@
+//! The system column `xmax`. Rows do not store it, so only the INSERT that writes a row can report it.
+
+use sql_error::{SqlError, code};
+use sql_types::{Datum, PgType};
+
+use super::scope::Item;
+use super::{Binder, Clause, Result};
+use crate::tree::{ColumnId, Comparison, Effect, Expr, Op};
+
+/// How RETURNING computes `xmax`: 0 for an inserted row, and the transaction's ID for one that ON CONFLICT has updated.
+pub(crate) struct Xmax {
+    pub column: ColumnId,
+    /// The input that tells the two apart.
+    pub is_updated: ColumnId,
+    pub value: Expr,
+}
+
+impl Binder<'_> {
+    /// Resolves a name that has failed with `error`, if it means `xmax`.
+    pub(super) fn xmax_or(&mut self, names: &[String], error: SqlError) -> Result<Expr> {
+        let is_table = |item: &Item| {
+            names.iter().nth_back(1).is_none_or(|qualifier| item.name.as_ref() == Some(qualifier))
+                && item
+                    .relation
+                    .is_some_and(|id| self.context.catalog.table(id).is_none_or(|table| !table.is_plain_view()))
+        };
+        let is_xmax = error.code == code::UNDEFINED_COLUMN && names.last().is_some_and(|name| name == "xmax");
+        if !is_xmax || !self.scopes.iter().flat_map(|scope| &scope.items).any(is_table) {
+            return Err(error);
+        }
+        if self.scope().clause != Clause::Row("RETURNING") {
+            return Err(unavailable());
+        }
+
+        let column = self.scope().xmax.unwrap_or_else(|| self.new_column(PgType::Xid));
+        self.scope().xmax = Some(column);
+        Ok(self.column(column))
+    }
+
+    /// The computation of `xmax`, if the RETURNING list `outputs` uses it.
+    pub(crate) fn take_xmax(&mut self, outputs: &[Expr], is_available: bool) -> Result<Option<Xmax>> {
+        let Some(column) = self.scope().xmax.take() else { return Ok(None) };
+        if !is_available {
+            return Err(unavailable());
+        }
+
+        // Assigning a transaction ID costs a round trip, which a comparison with zero does not need.
+        let id = match outputs.iter().all(|output| only_compares_with_zero(output, column)) {
+            true => Expr::constant(Datum::Oid(u32::MAX), PgType::Xid),
+            false => Expr::new(Op::Effect(Effect::TransactionId), Vec::new(), PgType::Xid),
+        };
+        let is_updated = self.new_column(PgType::Bool);
+        let arms = vec![self.column(is_updated), id, Expr::constant(Datum::Oid(0), PgType::Xid)];
+        Ok(Some(Xmax { column, is_updated, value: Expr::new(Op::Case, arms, PgType::Xid) }))
+    }
+}
+
+fn only_compares_with_zero(output: &Expr, column: ColumnId) -> bool {
+    let mut other_uses = 0;
+    output.for_each_column(|id| other_uses += usize::from(id == column));
+    output.walk(&mut |part| {
+        other_uses -= usize::from(
+            matches!(part.op, Op::Compare(Comparison::Equal | Comparison::NotEqual))
+                && part.args.iter().any(|side| side.as_column() == Some(column))
+                && part.args.iter().any(|side| side.as_const().and_then(Datum::as_i64) == Some(0)),
+        );
+    });
+    other_uses == 0
+}
+
+fn unavailable() -> SqlError {
+    SqlError::unsupported("the system column xmax in this place")
+        .detail("It is available only in the RETURNING list of an INSERT into a table without partitions.")
+}

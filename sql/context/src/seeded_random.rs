@@ -1,0 +1,25 @@
+//! The sequence that `random()` follows after `setseed`. It is PostgreSQL 15's, so seeded test data is the same.
+
+use parking_lot::Mutex;
+use rand_xoshiro::Xoroshiro128StarStar;
+use rand_xoshiro::rand_core::{RngCore, SeedableRng};
+
+const FRACTION_BITS: u32 = 52;
+
+/// A session's generator. UUIDs and secrets never come from it.
+#[derive(Debug, Default)]
+pub struct SeededRandom(Mutex<Option<Xoroshiro128StarStar>>);
+
+impl SeededRandom {
+    /// Restarts the sequence from a seed in `[-1, 1]`.
+    pub fn seed(&self, seed: f64) {
+        let scaled = (((1_u64 << FRACTION_BITS) - 1) as f64 * seed) as i64;
+        *self.0.lock() = Some(Xoroshiro128StarStar::seed_from_u64(scaled.cast_unsigned()));
+    }
+
+    /// The next number in `[0, 1)`; `None` if the session has set no seed.
+    pub fn draw(&self) -> Option<f64> {
+        let bits = self.0.lock().as_mut()?.next_u64() >> (u64::BITS - FRACTION_BITS);
+        Some(bits as f64 / (1_u64 << FRACTION_BITS) as f64)
+    }
+}

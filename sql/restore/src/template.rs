@@ -1,0 +1,45 @@
+//! Lends the translation of OIDs to CREATE DATABASE … TEMPLATE.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use sql_catalog::{Catalog, CatalogManager, DatabaseDescriptor, Descriptor, IndexDescriptor, Table};
+use sql_error::SqlError;
+use sql_schema::IdTranslation;
+use sql_types::{Datum, PgType};
+
+use crate::ids::{IdMap, defined_ids};
+use crate::job::needs_rebuild;
+
+/// Allocates the OIDs for copying a database's objects into `new_database`. Roles keep theirs.
+pub async fn translate_ids(
+    manager: &CatalogManager,
+    catalog: Arc<Catalog>,
+    database: &DatabaseDescriptor,
+    objects: &[Descriptor],
+    new_database: u32,
+) -> Result<Box<dyn IdTranslation>, SqlError> {
+    let mut old = BTreeSet::from_iter(objects.iter().flat_map(defined_ids));
+    old.extend(defined_ids(&Descriptor::Database(database.clone())));
+    let unused = manager.allocate_ids(old.len() as u32 + 1).await?;
+
+    // New OIDs keep the order of the old ones, so those of a type stay consecutive.
+    let mut ids = IdMap { objects: old.into_iter().zip(unused + 1..).collect(), unused, ..IdMap::default() };
+    ids.objects.insert(database.id, new_database);
+    ids.roles.extend(catalog.roles().map(|role| (role.id, role.id)));
+    Ok(Box::new(ids))
+}
+
+impl IdTranslation for IdMap {
+    fn copy_of(&self, object: Descriptor) -> Descriptor {
+        self.descriptor(object)
+    }
+
+    fn translate_value(&self, value: &mut Datum, ty: PgType) {
+        self.translate(value, ty);
+    }
+
+    fn changes_entries(&self, catalog: &Catalog, table: &Table, index: &IndexDescriptor) -> bool {
+        needs_rebuild(catalog, table, index)
+    }
+}
