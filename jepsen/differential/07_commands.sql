@@ -17,7 +17,6 @@ CREATE TYPE comp AS (a int, b text);
 CREATE AGGREGATE agg (int) (sfunc = int4pl, stype = int);
 -- refused: users cannot define such objects
 CREATE CAST (text AS date) WITH INOUT;
--- refused: users cannot define such objects
 CREATE COLLATION coll FROM "C";
 CREATE MATERIALIZED VIEW mv AS SELECT 1 AS x;
 REFRESH MATERIALIZED VIEW mv;
@@ -27,7 +26,6 @@ CREATE PUBLICATION pub;
 CREATE STATISTICS st ON id, n FROM rt;
 -- refused: users cannot define such objects
 CREATE OPERATOR === (leftarg = int, rightarg = int, procedure = int4eq);
--- refused: users cannot define such objects
 CREATE TEXT SEARCH CONFIGURATION tsc (COPY = simple);
 -- refused: users cannot define such objects
 CREATE ACCESS METHOD am TYPE INDEX HANDLER bthandler;
@@ -137,8 +135,7 @@ SELECT n FROM rt WHERE (id, n) IN (SELECT 1, 2);
 SELECT (SELECT 1, 2);
 SELECT EXISTS (SELECT 1), NOT EXISTS (SELECT 1 WHERE false);
 SELECT n IS JSON FROM rt;
--- differs: the parser does not take a collation behind a cast
-SELECT n::text COLLATE "de_DE" FROM rt;
+SELECT n::text COLLATE "de-x-icu" FROM rt;
 -- refused: not written yet
 SELECT xmlelement(name a);
 SELECT 'a' IS NORMALIZED;

@@ -17,8 +17,10 @@ mod hierarchy;
 mod index;
 mod index_method;
 mod index_terms;
+mod key_collation;
 mod kind;
 mod locale;
+mod object;
 mod ownership;
 mod pending;
 mod region;
@@ -42,6 +44,9 @@ pub use index::{FIRST_INDEX_ID, IndexColumn, IndexDescriptor, PartitionDescripto
 pub use index_method::IndexMethod;
 pub use kind::RelationKind;
 pub use locale::Locale;
+pub use object::{
+    CollationDefinition, DictionaryDefinition, DictionaryTemplate, ObjectDefinition, SchemaObject, TokenMappings,
+};
 pub use pending::{PendingChange, Shadow, ShadowState};
 pub use region::{DatabaseRegions, Placement, REGION_COLUMN, REGION_TYPE, SurvivalGoal, TableLocality};
 pub use role::{
@@ -77,6 +82,9 @@ pub enum Descriptor {
     /// An enum, a composite type or a domain.
     #[serde(rename = "type")]
     Type(TypeDescriptor),
+    /// A collation, or a text search configuration or dictionary.
+    #[serde(rename = "object")]
+    Object(SchemaObject),
     /// A role.
     #[serde(rename = "role")]
     Role(RoleDescriptor),
@@ -330,6 +338,7 @@ impl Descriptor {
             Descriptor::Table(table) => table.id,
             Descriptor::Sequence(sequence) => sequence.id,
             Descriptor::Type(ty) => ty.id,
+            Descriptor::Object(object) => object.id,
             Descriptor::Role(role) => role.id,
             Descriptor::Routine(routine) => routine.id,
             Descriptor::Extension(extension) => extension.id,

@@ -8,8 +8,8 @@
 //! Either is read up to its first column whose key loses something, as that of `1.50` loses a zero.
 
 use sql_error::SqlError;
-use sql_storage::{KeyColumn, decode_key, key_keeps_value};
-use sql_types::Datum;
+use sql_storage::key_keeps_value;
+use sql_types::{Datum, PgType};
 
 use crate::{IndexColumn, IndexDescriptor, RowRegion, Table};
 
@@ -20,22 +20,22 @@ pub struct EntryColumns<'t> {
     region_position: Option<usize>,
     regions: &'t [RowRegion],
     /// Each with its position in the table.
-    in_key: Vec<(usize, KeyColumn)>,
-    in_value: Vec<(usize, KeyColumn)>,
+    in_key: Vec<(usize, PgType, IndexColumn)>,
+    in_value: Vec<(usize, PgType, IndexColumn)>,
 }
 
 impl<'t> EntryColumns<'t> {
     /// REQUIRES: a secondary index that is not inverted.
     pub fn of(table: &'t Table, index: &IndexDescriptor) -> Self {
         let region_position = table.region_position();
-        let exact = |&IndexColumn { column_id, descending, nulls_first }: &IndexColumn| {
-            let position = table.position_of_id(column_id)?;
+        let exact = |part: &IndexColumn| {
+            let position = table.position_of_id(part.column_id)?;
             let ty = table.columns[position].ty;
             // The row codec restores the padding of a character(n).
             let has_fixed_length = ty.is_blank_padded() && table.columns[position].typmod >= 0;
-            let is_region = Some(position) == region_position && !descending;
-            (key_keeps_value(ty) || has_fixed_length || is_region)
-                .then_some((position, KeyColumn { ty, descending, nulls_first }))
+            let is_region = Some(position) == region_position && !part.descending;
+            ((key_keeps_value(ty) || has_fixed_length || is_region) && !part.loses_strings(ty))
+                .then_some((position, ty, *part))
         };
         EntryColumns {
             prefix_len: table.keys(index).prefix().len(),
@@ -49,7 +49,7 @@ impl<'t> EntryColumns<'t> {
 
     /// Whether the table's column at this position is among them.
     pub fn has(&self, position: usize) -> bool {
-        self.in_key.iter().chain(&self.in_value).any(|(at, _)| *at == position)
+        self.in_key.iter().chain(&self.in_value).any(|(at, ..)| *at == position)
     }
 
     /// Puts them in their places in a row of the table.
@@ -62,10 +62,10 @@ impl<'t> EntryColumns<'t> {
             return Err(SqlError::new("XX001", "an index entry has no bucket"));
         }
         for (columns, mut rest) in [(&self.in_key, key), (&self.in_value, value)] {
-            for (position, column) in columns {
+            for (position, ty, part) in columns {
                 row[*position] = match Some(*position) == self.region_position {
                     true => self.take_region(&mut rest)?,
-                    false => decode_key(&mut rest, column)?,
+                    false => part.decode(&mut rest, *ty)?,
                 };
             }
         }

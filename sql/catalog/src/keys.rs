@@ -73,6 +73,8 @@ pub fn object_lock_key(id: u32) -> Bytes {
 #[derive(Clone, Copy, Debug)]
 #[repr(u8)]
 pub enum Namespace {
+    /// Collations and text search objects.
+    Object = b'c',
     Database = b'd',
     Extension = b'e',
     Routine = b'f',

@@ -96,6 +96,9 @@ pub use descriptor::{
     PUBLIC, PolicyDescriptor, Privileges, READ_ALL_STATS_OID, READ_SERVER_FILES_OID, RoleDescriptor, RowSecurity,
     SUPERUSER_OID, Securable, TriggerDescriptor, WRITE_SERVER_FILES_OID, grant, revoke,
 };
+pub use descriptor::{
+    CollationDefinition, DictionaryDefinition, DictionaryTemplate, ObjectDefinition, SchemaObject, TokenMappings,
+};
 pub use descriptor::{DatabaseRegions, Placement, REGION_COLUMN, REGION_TYPE, SurvivalGoal, TableLocality};
 pub use descriptor::{
     ExtensionDescriptor, Language, Parameter, ParameterMode, PlannerHints, RoutineDescriptor, RoutineType,

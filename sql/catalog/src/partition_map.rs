@@ -1,12 +1,13 @@
 //! Finds the partition that holds a key, and the partitions that may hold keys within given ranges.
 
+use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 use std::sync::Arc;
 
 use sql_error::SqlError;
-use sql_types::{Datum, compare};
+use sql_types::{Datum, KeyCollation, PgType, compare};
 
 use crate::hash::hash_partition_key;
 use crate::{Catalog, ColumnDescriptor, PartitionBound, PartitionStrategy, RangeDatum, Table};
@@ -16,6 +17,8 @@ use crate::{Catalog, ColumnDescriptor, PartitionBound, PartitionStrategy, RangeD
 pub struct PartitionMap {
     strategy: PartitionStrategy,
     columns: Vec<ColumnDescriptor>,
+    /// Bounds and ranges hold the sort keys of a column that has a collator.
+    collations: Vec<KeyCollation>,
     /// In the order of their bounds, with the default partition last.
     partitions: Vec<(Arc<Table>, Keys)>,
     /// All listed values in order, each with its partition.
@@ -55,7 +58,7 @@ struct Cut {
 pub fn compare_key_values(column: &ColumnDescriptor, left: &Datum, right: &Datum) -> Ordering {
     match (column.ty, left.as_str().zip(right.as_str())) {
         // A "char" is held as escaped text, but ordered by its byte.
-        (sql_types::PgType::QChar, Some((left, right))) => sql_types::char_byte(left).cmp(&sql_types::char_byte(right)),
+        (PgType::QChar, Some((left, right))) => sql_types::char_byte(left).cmp(&sql_types::char_byte(right)),
         _ => compare(left, right),
     }
 }
@@ -83,6 +86,7 @@ impl PartitionMap {
             strategy: key.strategy,
             columns: parent.partition_columns().cloned().collect(),
             partitions: Vec::new(),
+collations: key.collations.clone(),
             listed: Vec::new(),
             hashed: BTreeMap::new(),
         };
@@ -108,6 +112,9 @@ impl PartitionMap {
         &self.columns
     }
 
+/// The collation of a key column.
+pub fn collation(&self, column: usize) -> KeyCollation { self.collations.get(column).copied().unwrap_or_default() }
+
     /// The partitions in the order of their bounds.
     pub fn partitions(&self) -> impl Iterator<Item = &Arc<Table>> {
         self.partitions.iter().map(|(table, _)| table)
@@ -118,7 +125,12 @@ impl PartitionMap {
     /// # Errors
     /// 42883 if the key cannot be hashed.
     pub fn find(&self, key: &[Datum]) -> Result<Option<&Arc<Table>>, SqlError> {
-        Ok(self.index_of(key)?.map(|index| &self.partitions[index].0))
+let mut key = Cow::Borrowed(key);
+for (at, collation) in self.collations.iter().enumerate() {
+let sort_key = collation.key(&key[at])?.into_owned();
+key.to_mut()[at] = sort_key;
+}
+        Ok(self.index_of(&key)?.map(|index| &self.partitions[index].0))
     }
 
     /// Whether a partition may hold a key whose columns are in these ranges.
@@ -161,7 +173,12 @@ impl PartitionMap {
                 matches!(self.partitions.get(index), Some((_, Keys::Range(from, _))) if precedes(from)).then_some(index)
             }
             PartitionStrategy::Hash => {
-                let hash = hash_partition_key(key.iter().zip(self.columns.iter().map(|column| column.ty)))?;
+                let types = self.columns.iter().enumerate().map(|(at, column)| match self.collation(at).collator {
+Some(_) if column.ty.is_array() => PgType::ByteaArray,
+Some(_) => PgType::Bytea,
+None => column.ty,
+});
+let hash = hash_partition_key(key.iter().zip(types))?;
                 self.hashed.iter().find_map(|(modulus, partitions)| partitions.get(&(hash % modulus)).copied())
             }
         };
@@ -184,9 +201,10 @@ impl PartitionMap {
     }
 
     fn decode(&self, catalog: &Catalog, partition: &Table) -> Result<Keys, SqlError> {
+let key = |at: usize, value: &crate::definition::Constant| self.collation(at).key(&catalog.constant_value(value, self.columns[at].ty)?).map(Cow::into_owned);
         let cut = |bound: &[RangeDatum]| {
-            let values = bound.iter().zip(&self.columns).map_while(|(part, column)| match part {
-                RangeDatum::Value(value) => Some(catalog.constant_value(value, column.ty)),
+            let values = bound.iter().enumerate().map_while(|(at, part)| match part {
+                RangeDatum::Value(value) => Some(key(at, value)),
                 RangeDatum::MinValue | RangeDatum::MaxValue => None,
             });
             let is_after = bound.last() == Some(&RangeDatum::MaxValue);
@@ -196,7 +214,7 @@ impl PartitionMap {
         Ok(match partition.partition_bound.as_ref().ok_or_else(|| SqlError::internal("a partition has no bound"))? {
             PartitionBound::Default => Keys::Default,
             PartitionBound::List(listed) => {
-                let values = listed.iter().map(|value| catalog.constant_value(value, self.columns[0].ty));
+                let values = listed.iter().map(|value| key(0, value));
                 let mut values = values.collect::<Result<Vec<_>, _>>()?;
                 values.sort_by(|left, right| compare_key_values(&self.columns[0], left, right));
                 Keys::List(values)

@@ -5,7 +5,7 @@
 //! ```
 
 use sql_context::SessionBase;
-use sql_storage::{KeyColumn, decode_key};
+use sql_storage::KeyColumn;
 use sql_types::{Datum, PgType, TypeSettings, to_text};
 
 use super::{Catalog, EnabledRoles, IndexDescriptor, Table, keys};
@@ -209,7 +209,7 @@ fn key_columns(table: &Table, index: &IndexDescriptor, rest: &mut &[u8]) -> Vec<
         let ty = table.columns[position].ty;
         let column = KeyColumn { ty, descending: part.descending, nulls_first: part.nulls_first };
         let mut ahead = *rest;
-        match decode_key(&mut ahead, &column) {
+        match part.decode(&mut ahead, ty) {
             Ok(Datum::Bytea(key)) if ty != PgType::Bytea => {
                 values.push((column, table.user_types().value_by_key(ty, &key).unwrap_or(Datum::Bytea(key))));
             }

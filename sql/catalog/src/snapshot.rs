@@ -10,6 +10,7 @@ mod extensions;
 mod hierarchy;
 mod legacy;
 mod names;
+mod objects;
 mod partition_parts;
 mod regions;
 mod roles;
@@ -72,6 +73,8 @@ pub struct Catalog {
     /// Derived from `tables`, by type OID.
     row_types: OrdMap<u32, Arc<TypeDescriptor>>,
     user_types: Arc<UserTypes>,
+    /// Includes the dictionary of an `unaccent` extension, under the OID of the extension.
+    objects: OrdMap<u32, Arc<crate::SchemaObject>>,
     roles: OrdMap<u32, Arc<RoleDescriptor>>,
     routines: OrdMap<u32, Arc<RoutineDescriptor>>,
     /// The OIDs of `routines`, by name.
@@ -124,6 +127,7 @@ impl Catalog {
             .or_else(|| copy(&self.routines, id, Descriptor::Routine))
             .or_else(|| copy(&self.extensions, id, Descriptor::Extension))
             .or_else(|| copy(&self.schemas, id, Descriptor::Schema))
+            .or_else(|| copy(&self.objects, id, Descriptor::Object))
             .or_else(|| copy(&self.databases, id, Descriptor::Database))
             .or_else(|| copy(&self.roles, id, Descriptor::Role))
     }
@@ -149,6 +153,7 @@ impl Catalog {
             .chain(differing(&self.roles, &other.roles))
             .chain(differing(&self.databases, &other.databases))
             .chain(differing(&self.schemas, &other.schemas))
+            .chain(differing(&self.objects, &other.objects))
             .chain(differing(&self.sequences, &other.sequences))
             .chain(differing(&self.types, &other.types))
             .chain(differing(&self.routines, &other.routines))
@@ -332,12 +337,16 @@ impl Catalog {
                 self.sequence_owners.extend(sequence.owned_by.map(|(table, _)| (table, sequence.id)));
                 self.sequences.insert(sequence.id, Arc::new(sequence));
             }
+            Descriptor::Object(object) => {
+                self.objects.insert(object.id, Arc::new(object));
+            }
             Descriptor::Type(ty) => self.insert_type(ty),
             Descriptor::Role(role) => {
                 self.roles.insert(role.id, Arc::new(role));
             }
             Descriptor::Routine(routine) => self.insert_routine(routine),
             Descriptor::Extension(extension) => {
+                self.objects.extend(objects::of_extension(&extension).map(|object| (object.id, Arc::new(object))));
                 self.extensions.insert(extension.id, Arc::new(extension));
             }
             Descriptor::Table(table) => self.insert_table(Arc::new(Table::new(*table))),
@@ -396,6 +405,9 @@ impl Catalog {
         self.remove_routine(id);
         self.remove_type(id);
 
+        if let Some(object) = self.objects.remove(&id) {
+            self.contents.remove(&(object.schema_id, id));
+        }
         if let Some(schema) = self.schemas.remove(&id) {
             self.schema_names.remove(schema.database_id, &schema.name, id);
         }

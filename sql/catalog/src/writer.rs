@@ -360,8 +360,10 @@ impl CatalogWriter {
 
         // A node that does not find a new relation, type or schema looks for a newer catalog by itself.
         let is_awaited = update.objects.iter().any(|(id, new)| {
-            matches!(new, Some(Descriptor::Role(_) | Descriptor::Routine(_) | Descriptor::Extension(_)))
-                || newest.descriptor(*id).is_some()
+            matches!(
+                new,
+                Some(Descriptor::Role(_) | Descriptor::Routine(_) | Descriptor::Extension(_) | Descriptor::Object(_))
+            ) || newest.descriptor(*id).is_some()
         });
 
         let news = manager.commit_version(transaction, &newest, update).await?;

@@ -330,6 +330,7 @@ pub fn put_key(out: &mut Vec<u8>, datum: &Datum, ty: PgType, part: &IndexColumn)
         (Datum::Int2(_) | Datum::Int4(_) | Datum::Int8(_), PgType::Float4 | PgType::Float8) => {
             encode_key(out, &Datum::Float8(datum.as_i64().unwrap_or_default() as f64), &column);
         }
+        _ if part.collation.collator.is_some() => encode_key(out, &*part.collation.key(datum)?, &column),
         _ => encode_guarded(out, datum, &column)?,
     }
     Ok(())

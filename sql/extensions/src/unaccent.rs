@@ -15,9 +15,6 @@ use unicode_normalization::UnicodeNormalization;
 use crate::function::{function, text};
 use crate::{Extension, Function};
 
-/// The OID of the text search dictionary `unaccent`.
-pub const DICTIONARY_OID: u32 = 16_050;
-
 pub(crate) const EXTENSION: Extension = Extension {
     function_groups: &[FUNCTIONS],
     first_oid: 15_600,
@@ -26,12 +23,17 @@ pub(crate) const EXTENSION: Extension = Extension {
 
 const FUNCTIONS: &[Function] = &[
     function("unaccent", &[Text], Text, |_, a| Ok(Datum::Text(unaccent(text(&a[0]))))).stable(),
-    function("unaccent", &[Regdictionary, Text], Text, |_, a| match a[0] {
-        Datum::Oid(DICTIONARY_OID) => Ok(Datum::Text(unaccent(text(&a[1])))),
+    function("unaccent", &[Regdictionary, Text], Text, |call, a| match a[0] {
+        Datum::Oid(id) if is_own_dictionary(call.session, id) => Ok(Datum::Text(unaccent(text(&a[1])))),
         _ => Err(SqlError::unsupported("unaccent with another dictionary than \"unaccent\"")),
     })
     .stable(),
 ];
+
+fn is_own_dictionary(session: &sql_context::SessionView, id: u32) -> bool {
+    let name = session.types.names.as_ref().and_then(|names| names.text_search_name(id));
+    name.is_some_and(|name| name.rsplit('.').next() == Some("unaccent"))
+}
 
 /// The ranges in which a character is replaced by its [`base_form`].
 const DECOMPOSED: &[RangeInclusive<char>] = &[

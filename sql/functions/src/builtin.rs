@@ -21,6 +21,7 @@ pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
         system::register,
         crate::partition_tree::register,
         regions::register,
+        crate::sort_keys::register,
         system_columns::register,
         hashes::register,
         ranges::register,

@@ -1,4 +1,17 @@
-//! Character classification and case mapping, which depend on the collation.
+//! The parts of a collation that functions use: character classes, case mapping and order.
+
+use std::sync::Arc;
+
+use sql_types::Collator;
+
+/// The order of the strings within a value, or within each element of an array.
+#[derive(Clone, Debug, PartialEq)]
+pub enum StringOrder {
+    /// The value is a string.
+    Strings(Collator),
+    /// The value is a row. `None` for a field that needs no sort key.
+    Fields(Arc<[Option<StringOrder>]>),
+}
 
 /// The characters that count as letters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -8,6 +21,8 @@ pub enum Letters {
     Unicode,
     /// Only `A` to `Z` and `a` to `z`, as in the locale `C`.
     Ascii,
+    /// Those of Unicode. Whole strings change case by the rules of a language.
+    Icu(Collator),
 }
 
 impl Letters {
@@ -22,20 +37,59 @@ impl Letters {
 
     pub(crate) fn lower(self, c: char) -> char {
         match self {
-            Letters::Unicode => c.to_lowercase().next().unwrap_or(c),
+            Letters::Unicode | Letters::Icu(_) => c.to_lowercase().next().unwrap_or(c),
             Letters::Ascii => c.to_ascii_lowercase(),
         }
     }
 
     pub(crate) fn lowercase(self, text: &str) -> String {
-        if text.is_ascii() { text.to_ascii_lowercase() } else { text.chars().map(|c| self.lower(c)).collect() }
+        match self {
+            Letters::Icu(collator) => collator.lowercase(text),
+            _ if text.is_ascii() => text.to_ascii_lowercase(),
+            _ => text.chars().map(|c| self.lower(c)).collect(),
+        }
     }
 
     pub(crate) fn uppercase(self, text: &str) -> String {
-        if text.is_ascii() { text.to_ascii_uppercase() } else { text.chars().map(|c| self.upper(c)).collect() }
+        match self {
+            Letters::Icu(collator) => collator.uppercase(text),
+            _ if text.is_ascii() => text.to_ascii_uppercase(),
+            _ => text.chars().map(|c| self.upper(c)).collect(),
+        }
     }
 
-    pub(crate) fn is_alphanumeric(self, c: char) -> bool {
-        (self == Letters::Unicode || c.is_ascii()) && c.is_alphanumeric()
+    /// `initcap`.
+    pub(crate) fn capitalize(self, text: &str) -> String {
+        let mut out = String::with_capacity(text.len());
+        let mut rest = text;
+        while let Some(first) = rest.chars().next() {
+            let word;
+            (word, rest) = rest.split_at(self.word_length(rest).max(first.len_utf8()));
+            if let Letters::Icu(collator) = self {
+                out.push_str(&collator.titlecase(word));
+            } else {
+                out.push(self.upper(first));
+                out.extend(word.chars().skip(1).map(|c| self.lower(c)));
+            }
+        }
+        out
+    }
+
+    /// The bytes of the word that a text starts with. For ICU, words such as `o'clock` and `a_b` are not split.
+    fn word_length(self, text: &str) -> usize {
+        let joins = |at: usize, c: char| match c {
+            _ if at == 0 || !matches!(self, Letters::Icu(_)) => false,
+            '\'' | '’' | '.' => {
+                text[..at].ends_with(char::is_alphabetic) && text[at + c.len_utf8()..].starts_with(char::is_alphabetic)
+            }
+            _ => c == '_' || unicode_normalization::char::is_combining_mark(c),
+        };
+        text.char_indices()
+            .find(|(at, c)| !self.is_alphanumeric(*c) && !joins(*at, *c))
+            .map_or(text.len(), |(at, _)| at)
+    }
+
+    fn is_alphanumeric(self, c: char) -> bool {
+        (self != Letters::Ascii || c.is_ascii()) && c.is_alphanumeric()
     }
 }

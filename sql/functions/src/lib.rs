@@ -47,6 +47,7 @@ mod registry;
 mod resolve;
 mod series;
 mod snapshots;
+mod sort_keys;
 mod specials;
 mod strings;
 mod system;
@@ -59,16 +60,17 @@ mod uuids;
 
 pub use aggregate::{Accumulator, AggregateFunction, aggregate_names, is_aggregate};
 pub use builtin::signatures;
-pub use letters::Letters;
+pub use letters::{Letters, StringOrder};
 pub use like::like_prefix;
 pub use registry::{FunctionContext, Resolved, Rows};
 pub use resolve::{
     choose_routine, exists, is_absent, no_function, not_unique, range_constructor, resolve, resolve_variadic,
 };
 pub use sql_extensions::Volatility;
+pub use sort_keys::{COLLATED, SORT_KEY, UNCOLLATED, uncollated};
 pub use strings::BYTE_OF;
 pub use system_columns::{CTID_OF, SAMPLE_OF, XMIN_OF};
-pub use text_search::concatenated_tsvector;
+pub use text_search::{Configuration, concatenated_tsvector};
 pub use trigrams::{is_trigram_operator, similarity_threshold};
 pub use polymorphic::Polymorphism;
 pub use transitions::is_transition_function;

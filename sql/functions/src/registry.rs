@@ -9,7 +9,7 @@ use sql_error::{SqlError, checkpoint};
 use sql_extensions::{Extension, Function, Volatility};
 use sql_types::{Datum, Field, PgType, Type, TypeSettings};
 
-use super::letters::Letters;
+use super::letters::{Letters, StringOrder};
 
 /// What functions know of where they are called.
 #[derive(Clone, Copy)]
@@ -38,6 +38,8 @@ pub(super) struct Call<'a> {
     pub origin: Option<&'static Origin>,
     /// See [`Resolved::letters`].
     pub letters: Letters,
+    /// See [`Resolved::order`].
+    pub order: Option<&'a StringOrder>,
 }
 
 impl Call<'_> {
@@ -283,6 +285,8 @@ pub struct Resolved {
     pub result: Type,
     /// Follows from the collation of the arguments. The binder sets it if [`Resolved::uses_collation`].
     pub letters: Letters,
+    /// The order that a call of [`crate::SORT_KEY`] or [`crate::COLLATED`] encodes.
+    pub order: Option<StringOrder>,
 }
 
 impl Resolved {
@@ -357,7 +361,8 @@ impl Resolved {
         let (mut types, mut typmods) = (self.types[..last].to_vec(), self.typmods[..last].to_vec());
         types.resize(all.len(), self.types[last].element().unwrap_or(PgType::Text));
         typmods.resize(all.len(), self.typmods[last]);
-        Resolved { types, typmods, spreads: false, result: self.result.clone(), ..*self }.call(context, &all)
+        Resolved { types, typmods, spreads: false, result: self.result.clone(), order: None, ..*self }
+            .call(context, &all)
     }
 
     /// Calls a function that returns a set.
@@ -384,6 +389,7 @@ impl Resolved {
             result: self.result.base,
             origin: self.overload.origin.as_ref(),
             letters: self.letters,
+            order: self.order.as_ref(),
         };
         Ok((!self.is_strict() || !arguments.iter().any(Datum::is_null)).then_some(call))
     }
@@ -391,7 +397,10 @@ impl Resolved {
 
 impl PartialEq for Resolved {
     fn eq(&self, other: &Self) -> bool {
-        std::ptr::eq(self.overload, other.overload) && self.spreads == other.spreads && self.letters == other.letters
+        std::ptr::eq(self.overload, other.overload)
+            && self.spreads == other.spreads
+            && self.letters == other.letters
+            && self.order == other.order
     }
 }
 

@@ -64,7 +64,7 @@ pub fn resolve(name: &str, args: &[Type]) -> Result<Resolved, SqlError> {
         Ret::BoundOf(place) => types[place].subtype().unwrap_or(PgType::Text).into(),
         Ret::Columns(columns) => Type::record(fields_of(columns)),
     };
-    Ok(Resolved { name, overload, types, typmods, spreads: false, result, letters: Default::default() })
+    Ok(Resolved { name, overload, types, typmods, spreads: false, result, letters: Default::default(), order: None })
 }
 
 /// The same where the last argument stands behind VARIADIC.
@@ -239,5 +239,14 @@ pub fn range_constructor(ty: PgType, given: &[PgType], spreads: bool) -> Option<
 
     let fits = given.iter().zip(&types).all(|(from, to)| cast_context(*from, *to) == Some(CastContext::Implicit));
     let (name, typmods) = ("range_constructor", vec![-1; types.len()]);
-    fits.then(|| Resolved { name, overload, types, typmods, spreads, result: ty.into(), letters: Default::default() })
+    fits.then(|| Resolved {
+        name,
+        overload,
+        types,
+        typmods,
+        spreads,
+        result: ty.into(),
+        letters: Default::default(),
+        order: None,
+    })
 }

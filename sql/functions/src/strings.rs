@@ -74,15 +74,7 @@ fn measures(r: &mut Registry) {
 fn cases(r: &mut Registry) {
     r.strict("upper", &[Text], Text, |call, a| string(call.letters.uppercase(text(&a[0]))));
     r.strict("lower", &[Text], Text, |call, a| string(call.letters.lowercase(text(&a[0]))));
-    r.strict("initcap", &[Text], Text, |call, a| {
-        let mut within = false;
-        let mut out = String::new();
-        for c in text(&a[0]).chars() {
-            out.push(if within { call.letters.lower(c) } else { call.letters.upper(c) });
-            within = call.letters.is_alphanumeric(c);
-        }
-        string(out)
-    });
+    r.strict("initcap", &[Text], Text, |call, a| string(call.letters.capitalize(text(&a[0]))));
     r.strict("reverse", &[Text], Text, |_, a| string(text(&a[0]).chars().rev().collect::<String>()));
 }
 

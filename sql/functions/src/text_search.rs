@@ -9,17 +9,21 @@
 
 mod dictionary;
 mod documents;
+mod headline;
+mod inspection;
+mod languages;
 mod matching;
 mod parser;
 mod queries;
 mod rank;
+mod rewrite;
 mod vectors;
 
-pub use dictionary::concatenated_tsvector;
+pub use dictionary::{Configuration, concatenated_tsvector};
 
 use sql_error::SqlError;
 use sql_types::PgType::{self, Bool, Float4, Float4Array, Int4, Json, Jsonb, Regconfig, Text};
-use sql_types::tsquery::{Configuration, Node, Operator, Term, TsQuery};
+use sql_types::tsquery::{Node, Operator, Term, TsQuery};
 use sql_types::{Datum, Special, TsVector};
 
 use super::json_parts::json_text;
@@ -30,6 +34,9 @@ const QUERY: PgType = PgType::TsQuery;
 
 pub(super) fn register(r: &mut Registry) {
     vectors::register(r);
+    headline::register(r);
+    inspection::register(r);
+    rewrite::register(r);
     from_text(r);
     operators(r);
     let ranks: [(&str, Body); 2] = [
@@ -67,7 +74,7 @@ fn from_text(r: &mut Registry) {
         r.strict(name, &[Regconfig, from], to, body);
         r.strict(name, &[from], to, body).stable();
     }
-    r.strict("get_current_ts_config", &[], Regconfig, |call, _| Ok(Datum::Oid(of_session(call)? as u32))).stable();
+    r.strict("get_current_ts_config", &[], Regconfig, |call, _| Ok(Datum::Oid(of_session(call)?.id))).stable();
 }
 
 fn operators(r: &mut Registry) {
@@ -105,13 +112,13 @@ fn has_words_of(one: &TsQuery, other: &TsQuery) -> Datum {
     Datum::Bool(other.terms().all(|Term { word, .. }| words.contains(word)))
 }
 
-fn of_session(call: &Call<'_>) -> Result<Configuration, SqlError> {
-    Configuration::named(call.context.session.settings.show("default_text_search_config")?)
+fn of_session<'c>(call: &Call<'c>) -> Result<Configuration<'c>, SqlError> {
+    Configuration::named(call.context, call.context.session.settings.show("default_text_search_config")?)
 }
 
-fn configured<'a>(call: &Call<'_>, arguments: &'a [Datum]) -> Result<(Configuration, &'a str), SqlError> {
+fn configured<'a, 'c>(call: &Call<'c>, arguments: &'a [Datum]) -> Result<(Configuration<'c>, &'a str), SqlError> {
     match arguments {
-        [_, last] => Ok((Configuration::named(&call.text(arguments, 0))?, text(last))),
+        [Datum::Oid(id), last] => Ok((Configuration::of_oid(call.context.catalog, *id)?, text(last))),
         _ => Ok((of_session(call)?, text(&arguments[0]))),
     }
 }
@@ -129,7 +136,7 @@ fn json_to_vector(call: &Call<'_>, arguments: &[Datum], kinds: &str) -> Result<D
 fn to_query(
     call: &Call<'_>,
     arguments: &[Datum],
-    read: fn(Configuration, &str) -> Result<TsQuery, SqlError>,
+    read: fn(Configuration<'_>, &str) -> Result<TsQuery, SqlError>,
 ) -> Result<TsQuery, SqlError> {
     configured(call, arguments).and_then(|(configuration, search)| read(configuration, search))
 }

@@ -35,6 +35,7 @@ mod ranges;
 mod regions;
 mod routine;
 mod schedule;
+mod schema_objects;
 mod sequence;
 mod session;
 mod statement;

@@ -51,6 +51,7 @@ mod redact;
 mod region_statement;
 mod routine_statement;
 mod schedule_statement;
+mod schema_object_statement;
 mod session_statement;
 mod statement;
 mod table_statement;
@@ -85,6 +86,7 @@ pub use routine_statement::{
     SettingChange, TypeSyntax,
 };
 pub use schedule_statement::{CreateSchedule, ScheduleStatement};
+pub use schema_object_statement::{MappingChange, ObjectChange, ObjectOption, SchemaObjectStatement};
 pub use session_statement::{Execute, Explain, Explained, Set, TransactionMode};
 pub use statement::{
     ChannelStatement, Maintained, Partitioning, SessionsStatement, Statement, StatementKind, ZoneChange, ZoneTarget,

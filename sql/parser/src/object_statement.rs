@@ -1,10 +1,12 @@
 //! The statements that make or change an object of the catalog and that sqlparser has no fitting tree for.
 
+use sql_context::ObjectClass;
 use sqlparser::ast::{DataType, Expr, GeneratedAs, Ident, ObjectName, ObjectType, Owner, SequenceOptions};
 
 use crate::access_statement::AccessStatement;
 use crate::region_statement::{RegionChange, RegionClauses};
 use crate::routine_statement::{RoutineName, RoutineStatement};
+use crate::schema_object_statement::SchemaObjectStatement;
 
 /// One of them.
 #[derive(Clone, Debug)]
@@ -30,6 +32,10 @@ pub enum ObjectStatement {
     RenameIndex { if_exists: bool, name: ObjectName, new: Ident },
     /// `ALTER INDEX name ATTACH PARTITION partition`.
     AttachIndex { name: ObjectName, partition: ObjectName },
+    /// About collations and text search objects.
+    SchemaObject(ObjectClass, SchemaObjectStatement),
+    /// `ALTER DATABASE name REFRESH COLLATION VERSION`.
+    RefreshCollationVersion(Ident),
     /// About roles, privileges and policies.
     Access(AccessStatement),
     /// About routines, triggers and extensions.
@@ -78,6 +84,8 @@ pub enum CommentTarget {
     Constraint(Ident, ObjectName),
     /// A type, and whether it has to be a domain.
     Type(ObjectName, bool),
+    /// A collation or a text search object.
+    SchemaObject(ObjectClass, ObjectName),
     /// A schema.
     Schema(Ident),
     /// A database.

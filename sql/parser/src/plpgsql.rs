@@ -49,8 +49,14 @@ pub struct Block {
 #[derive(Debug)]
 #[allow(missing_docs, reason = "each variant shows the syntax that its fields stand for")]
 pub enum Declaration {
-    /// `[CONSTANT] type [NOT NULL] [:= default]`.
-    Variable { ty: TypeSyntax, is_constant: bool, is_not_null: bool, default: Option<Sql> },
+    /// `[CONSTANT] type [COLLATE name] [NOT NULL] [:= default]`.
+    Variable {
+        ty: TypeSyntax,
+        collation: Option<sqlparser::ast::ObjectName>,
+        is_constant: bool,
+        is_not_null: bool,
+        default: Option<Sql>,
+    },
     /// `ALIAS FOR name`.
     Alias(String),
     /// A bound cursor.

@@ -29,7 +29,6 @@ mod write;
 use sql_catalog::definition::{Body, Constant, NodeKind, Root, Tree};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{RoutineDescriptor, TableDescriptor};
-use sql_context::names::quote_identifier;
 use sql_types::PgType;
 
 pub(crate) use expression::sort_order;
@@ -73,7 +72,7 @@ pub(crate) fn index_key(context: &Context, tree: &Tree, table: &TableDescriptor,
 
     let mut collate = String::new();
     if let NodeKind::Collate(collation) = tree[root].kind {
-        collate = format!(" COLLATE {}", quote_identifier(collation.name()));
+        collate = context.collate_clause(collation);
         root = tree[root].args[0];
     }
 

@@ -16,6 +16,7 @@ mod index;
 mod information;
 mod jobs;
 mod locks;
+mod objects;
 mod operator_class;
 mod relation;
 mod roles;
@@ -76,7 +77,8 @@ pub fn rows(table: &SystemTable, context: &Context, selection: &Selection) -> Ve
         _ => Vec::new(),
     };
     let of_extensions = extension::maker(table).into_iter().flat_map(|make| make(table, context));
-    builtin::rows(table).iter().map(Cow::from).chain(of_extensions.chain(own).map(Cow::Owned)).collect()
+    let built_in = objects::built_in_rows(table).unwrap_or_else(|| builtin::rows(table));
+    built_in.iter().map(Cow::from).chain(of_extensions.chain(own).map(Cow::Owned)).collect()
 }
 
 /// The rows of a table that depends on neither the catalog, the session nor the cluster.
@@ -173,6 +175,7 @@ fn maker(table: &SystemTable) -> Option<Maker> {
         "pg_extension" => routine::pg_extension,
         "pg_available_extensions" => routine::pg_available_extensions,
         "pg_available_extension_versions" => routine::pg_available_extension_versions,
+        "pg_collation" | "pg_ts_config" | "pg_ts_config_map" | "pg_ts_dict" => objects::user_rows,
         "pg_settings" => pg_settings,
         "pg_prepared_statements" => cluster::pg_prepared_statements,
         "pg_cursors" => cluster::pg_cursors,

@@ -18,6 +18,7 @@ fn column(id: u32, name: &str, ty: PgType) -> ColumnDescriptor {
 
 fn index(id: u32, name: &str, columns: &[(u32, bool, bool)]) -> IndexDescriptor {
     let columns = columns.iter().map(|(column_id, descending, nulls_first)| IndexColumn {
+        collation: Default::default(),
         column_id: *column_id,
         descending: *descending,
         nulls_first: *nulls_first,

@@ -6,6 +6,7 @@
 mod definitions;
 mod descriptors;
 mod map;
+mod objects;
 mod visit;
 
 pub(crate) use map::{IdMap, holds_object_ids};

@@ -145,7 +145,7 @@ fn creation_order(object: &Descriptor) -> u8 {
         Descriptor::Role(_) => 0,
         Descriptor::Database(_) => 1,
         Descriptor::Schema(_) => 2,
-        Descriptor::Extension(_) | Descriptor::Type(_) | Descriptor::Routine(_) => 3,
+        Descriptor::Extension(_) | Descriptor::Object(_) | Descriptor::Type(_) | Descriptor::Routine(_) => 3,
         Descriptor::Table(_) => 4,
         Descriptor::Sequence(_) => 5,
     }

@@ -117,7 +117,14 @@ impl<'a> Evaluator<'a> {
 
         let (ty, typmod) = variable_type(&self.context, syntax)?;
         let ty = self.context.catalog.type_of(ty)?;
-        let ty = Type { typmod: if typmod < 0 { ty.typmod } else { typmod }, ..ty };
+        let mut ty = Type { typmod: if typmod < 0 { ty.typmod } else { typmod }, ..ty };
+        if let TypeSyntax::TypeOf(name) = syntax
+            && let [table @ .., column] = &sql_bind::name_parts(name)?[..]
+            && let Ok(table) = sql_bind::find_relation(&self.context.catalog, &self.context.session, table)
+        {
+            ty.collation = table.column(column).map_or(ty.collation, |column| column.collation);
+        }
+
         self.bindings.types.lock().insert(key, ty.clone());
         Ok(ty)
     }

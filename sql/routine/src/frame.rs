@@ -114,6 +114,11 @@ impl<'a> Frame<'a> {
         })
     }
 
+    /// The collation that one of the first `count` variables has, other than the default.
+    pub fn collation_of_first(&self, count: usize) -> Option<sql_types::Collation> {
+        self.slots.iter().take(count).map(|slot| slot.ty.collation).find(|collation| !collation.is_default())
+    }
+
     /// Adds a variable that has no name yet.
     pub fn add(&mut self, ty: Type, value: Datum) -> usize {
         let is_record = ty.base == PgType::Record && ty.fields.is_none();

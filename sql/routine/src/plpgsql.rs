@@ -279,8 +279,17 @@ impl<'a, H: Host> Interpreter<'a, H> {
         declaration: &'a Declaration,
     ) -> Result<(), SqlError> {
         let (ty, is_constant, is_not_null, default) = match declaration {
-            Declaration::Variable { ty, is_constant, is_not_null, default } => {
-                (self.declared_type(ty)?, *is_constant, *is_not_null, *default)
+            Declaration::Variable { ty, collation, is_constant, is_not_null, default } => {
+                let mut ty = self.declared_type(ty)?;
+                if let Some(name) = collation {
+                    let context = self.host.context();
+                    ty.collation = sql_bind::find_collation(&context.catalog, &context.session, name, ty.base)?;
+                } else if ty.base.is_collatable() {
+                    // The parameters follow FOUND, and have the collation of the call.
+                    let parameters = self.routine.map_or(0, |routine| routine.parameters.len());
+                    ty.collation = self.frame.collation_of_first(self.found + 1 + parameters).unwrap_or(ty.collation);
+                }
+                (ty, *is_constant, *is_not_null, *default)
             }
             Declaration::Cursor(cursor) => return self.declare_cursor(label, name, cursor),
             Declaration::Alias(other) => {

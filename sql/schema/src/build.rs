@@ -216,8 +216,9 @@ impl TableBuilder<'_> {
                 (place.identity, place.nullable) = (Some(identity_of(*generated_as)), false);
             }
             ColumnOption::Collation(collation) => {
+                let context = self.context.clone();
                 let column = self.column_mut(column)?;
-                column.collation = find_collation(collation, column.ty)?;
+                column.collation = find_collation(&context.catalog, &context.session, collation, column.ty)?;
             }
         }
         Ok(())

@@ -206,6 +206,11 @@ async fn runs_as_job(ddl: &mut Ddl<'_>, table_id: u32, online: Online) -> Result
         return Ok(false);
     }
 
+    // A job looks rows up by their keys.
+    if table.all_indexes().any(|index| index.has_outdated_keys()) {
+        return Ok(false);
+    }
+
     let possible = match ddl.host.may_run_jobs() {
         true => ddl.node.cluster.require(Feature::ONLINE_SCHEMA_CHANGES),
         false => Err(SqlError::new(code::ACTIVE_SQL_TRANSACTION, "CONCURRENTLY has no effect in a transaction block")),

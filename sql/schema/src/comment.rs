@@ -69,6 +69,11 @@ pub(crate) async fn comment(
             let (table, at) = statistics_to_change(ddl, name).await?;
             comment_on_part(ddl, table.id, comment, |_| Ok(TablePart::Statistics(table.statistics[at].id))).await?;
         }
+        CommentTarget::SchemaObject(class, name) => {
+            let mut object = crate::schema_object::object_to_change(ddl, *class, name).await?;
+            object.comment = comment;
+            ddl.put_descriptor(Descriptor::Object(object)).await?;
+        }
         CommentTarget::Schema(name) => {
             let schema = schema_to_change(ddl, name).await?;
             ddl.put_descriptor(Descriptor::Schema(SchemaDescriptor { comment, ..schema })).await?;

@@ -63,7 +63,7 @@ pub(crate) async fn create_database(
     let public = ddl.node.manager.allocate_id().await?;
     ddl.begin_ddl_of(CatalogPart::Database(id)).await?;
     let mut database =
-        DatabaseDescriptor { id, owner, locale: crate::collation::database_locale(options), ..configured };
+        DatabaseDescriptor { id, owner, locale: crate::collation::database_locale(&ddl.catalog(), options)?, ..configured };
     if let Some(template) = template {
         template.pass_on_locale(&mut database, options)?;
         if !template.is_pristine() {
@@ -235,11 +235,11 @@ fn database_connection_limit(ddl: &Ddl<'_>, text: &str) -> Result<Option<u32>, S
 fn check_database_option(option: &str, value: &str) -> Result<(), SqlError> {
     let taken: &[&str] = match option {
         "encoding" => &["utf8", "utf-8", "unicode", "6"],
-        "locale" | "lc_collate" | "lc_ctype" => &["c", "posix", "c.utf-8", "c.utf8"],
-        "locale_provider" => &["libc"],
+        "locale" | "lc_collate" | "lc_ctype" | "icu_locale" => return Ok(()),
+        "locale_provider" => &["libc", "icu"],
         "tablespace" => &["pg_default"],
         "strategy" => &["wal_log", "file_copy"],
-        "icu_locale" | "collation_version" | "oid" => &[],
+        "collation_version" | "oid" => &[],
         _ => return Err(SqlError::syntax(format!("option \"{option}\" not recognized"))),
     };
 

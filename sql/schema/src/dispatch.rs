@@ -82,7 +82,7 @@ async fn run_statement(
             }
             done("CREATE SCHEMA")
         }
-        StatementKind::Object(object) => Box::pin(run_object_statement(ddl, object)).await,
+        StatementKind::Object(object) => Box::pin(run_object_statement(ddl, statement, object)).await,
         StatementKind::Sql(ast::Statement::Truncate(tables)) => Box::pin(truncate(ddl, tables)).await,
         _ => Err(SqlError::unsupported(statement.verbs())),
     }?;
@@ -157,7 +157,11 @@ async fn run_table_statement(
 }
 
 /// Executes DDL on any other object.
-async fn run_object_statement(ddl: &mut Ddl<'_>, about: &ObjectStatement) -> Result<CommandTag, SqlError> {
+async fn run_object_statement(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    about: &ObjectStatement,
+) -> Result<CommandTag, SqlError> {
     match about {
         ObjectStatement::Comment { target, text } => comment(ddl, target, text.clone()).await,
         ObjectStatement::AlterSequence { if_exists, name, change } => {
@@ -184,6 +188,14 @@ async fn run_object_statement(ddl: &mut Ddl<'_>, about: &ObjectStatement) -> Res
         ObjectStatement::AttachIndex { name, partition } => Box::pin(attach_index(ddl, name, partition)).await,
         ObjectStatement::RenameIndex { if_exists, name, new } => {
             rename_index(ddl, name, *if_exists, normalize(new)).await
+        }
+        ObjectStatement::SchemaObject(class, about) => {
+            Box::pin(crate::schema_object::run(ddl, statement, *class, about)).await
+        }
+        ObjectStatement::RefreshCollationVersion(name) => {
+            crate::schema::database_to_change(ddl, name).await?;
+            crate::schema_object::report_outdated_indexes(ddl);
+            done("ALTER DATABASE")
         }
         ObjectStatement::Access(about) => Box::pin(run_access_statement(ddl, about)).await,
         ObjectStatement::Routine(about) => Box::pin(run_routine_statement(ddl, about)).await,

@@ -158,6 +158,10 @@ fn referenced_key<'t>(
 
 /// Whether these are an index's columns in any order, with or without its implicit region column.
 pub(crate) fn is_key_of(index: &IndexDescriptor, ids: &[u32]) -> bool {
+    // The index would find values that its column tells apart.
+    if index.columns.iter().any(|part| part.collation.declared.is_some() && part.collation.equality().is_some()) {
+        return false;
+    }
     [index.implicit_columns, 0].into_iter().any(|skipped| {
         let key = Vec::from_iter(index.column_ids().skip(skipped));
         key.len() == ids.len() && key.iter().all(|id| ids.contains(id)) && ids.iter().all(|id| key.contains(id))

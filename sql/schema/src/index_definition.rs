@@ -9,7 +9,6 @@ use sql_catalog::{Deferrability, Exclusion, IndexDescriptor, IndexMethod, Table}
 use sql_error::{SqlError, code};
 use sql_parser::ExclusionConstraint;
 use sql_parser::ddl::{CreateIndex, HashSharding, KeyConstraint};
-use sql_types::PgType;
 use sqlparser::ast::{self, Expr};
 
 use crate::storage_parameters::{Parameters, Target, validated};
@@ -42,6 +41,8 @@ pub(crate) struct IndexDefinition {
 /// A key column or expression.
 pub(crate) struct Element {
     pub expr: IndexExpression,
+    /// The declared collation of a key that is copied from another index.
+    pub collation: Option<sql_types::Collation>,
     pub descending: bool,
     pub nulls_first: bool,
     pub operator_class: Option<String>,
@@ -52,7 +53,7 @@ pub(crate) enum IndexExpression {
     /// A column name or an expression from the statement.
     Written(Box<Expr>),
     /// An expression of another index, and its type.
-    Copied(StoredDefinition, PgType),
+    Copied(StoredDefinition, sql_types::Type),
 }
 
 impl IndexDefinition {
@@ -125,7 +126,7 @@ impl IndexDefinition {
         let expr = |id: u32| -> Result<IndexExpression, SqlError> {
             let column = table.column_by_id(id).ok_or_else(|| SqlError::internal("an indexed column is missing"))?;
             Ok(match column.generated.as_ref().filter(|_| column.is_virtual()) {
-                Some(expression) => IndexExpression::Copied(expression.clone(), column.ty),
+                Some(expression) => IndexExpression::Copied(expression.clone(), column.full_type()),
                 None => IndexExpression::written(&Expr::Identifier(ast::Ident::with_quote('"', &column.name))),
             })
         };
@@ -133,6 +134,7 @@ impl IndexDefinition {
         let elements = index.declared_columns().iter().map(|part| {
             Ok(Element {
                 expr: expr(part.column_id)?,
+                collation: part.collation.declared,
                 descending: part.descending,
                 nulls_first: part.nulls_first,
                 operator_class: index.operator_class(part.column_id).map(str::to_owned),
@@ -256,6 +258,7 @@ fn elements(columns: &[ast::IndexColumn]) -> Vec<Element> {
         // NULLs are larger than everything else.
         Element {
             expr: IndexExpression::written(&column.expr),
+            collation: None,
             descending,
             nulls_first: column.options.nulls_first.unwrap_or(descending),
             operator_class,

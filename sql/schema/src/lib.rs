@@ -62,6 +62,7 @@ mod row_id;
 mod row_type;
 mod scan;
 mod schema;
+mod schema_object;
 mod schema_usage;
 mod sequence;
 mod setting_value;

@@ -1,5 +1,5 @@
 //! REINDEX. Each secondary index is filled again from the table's rows, in a new key span; the old span is cleared after
-//! the commit. A primary index holds the rows themselves, so there is nothing to rebuild it from.
+//! the commit. A primary index holds the rows themselves, so it is rebuilt only if its collation version is outdated.
 
 use sql_bind::{find_table, name_parts};
 use sql_catalog::{Catalog, RelationRef, pg_catalog};
@@ -27,7 +27,7 @@ pub(crate) async fn reindex(
         ObjectType::Index => {
             let (table_id, index_id) = ddl.find_to_change(|catalog, view| find_index(catalog, view, name)).await?;
             let change = Change::begin_as_owner(ddl, table_id, online).await?;
-            if change.source.primary.id == index_id {
+            if change.source.primary.id == index_id && !change.source.primary.has_outdated_keys() {
                 ddl.notice("REINDEX does nothing: the primary index is the table itself");
             }
             rebuild(ddl, statement, change, Some(&[index_id])).await?;
@@ -69,11 +69,17 @@ pub(crate) async fn rebuild(
     change: Change,
     only: Option<&[u32]>,
 ) -> Result<(), SqlError> {
+    if change.source.primary.has_outdated_keys() {
+        // Every index entry contains the primary key.
+        ddl.put_emptied(change.source.descriptor().clone()).await?;
+        return change.finish(ddl, statement, RowMapping::default()).await;
+    }
+
     let mut table = change.source.descriptor().clone();
     for index in &mut table.indexes {
         if !change.source.is_partitioned() && only.is_none_or(|ids| ids.contains(&index.id)) {
             ddl.mark_stale(table.id, index.index_id);
-            index.index_id = ddl.node.manager.allocate_id().await?;
+            index.move_to(ddl.node.manager.allocate_id().await?);
             ddl.begin_index(table.id, index).await?;
         }
     }
@@ -123,6 +129,8 @@ fn indexed_tables(ddl: &Ddl<'_>, kind: ObjectType, name: &str) -> Result<Vec<u32
         vec![schema.id]
     };
 
-    let tables = catalog.tables().filter(|table| schema_ids.contains(&table.schema_id) && !table.indexes.is_empty());
+    let tables = catalog.tables().filter(|table| {
+        schema_ids.contains(&table.schema_id) && (!table.indexes.is_empty() || table.primary.has_outdated_keys())
+    });
     Ok(tables.map(|table| table.id).collect())
 }

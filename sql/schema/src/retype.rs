@@ -11,7 +11,7 @@ use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use sql_parser::parse_expression;
 use sql_pg_catalog::Printer;
-use sql_types::{PgType, TypeSettings, to_text};
+use sql_types::{PgType, Type, TypeSettings, to_text};
 
 use crate::definitions::{draft, functions, uses_whole_row};
 use crate::dependents::describe;
@@ -87,7 +87,8 @@ pub(crate) fn resolve_again(
         let Some(expression) = column.generated.as_mut().filter(|stored| uses_any(stored, changed)) else { continue };
         let is_predicate = new.indexes.iter().any(|index| index.predicate == Some(column.id));
         let site = if is_predicate { Site::IndexPredicate(&table) } else { Site::IndexExpression(&table) };
-        column.ty = resolve(expression, site)?;
+        let ty = resolve(expression, site)?;
+        (column.ty, column.collation) = (ty.base, ty.collation);
     }
     Ok(())
 }
@@ -110,14 +111,14 @@ fn reparse(
     table: &TableDescriptor,
     site: Site<'_>,
     context: &Context,
-) -> Result<(StoredDefinition, PgType), SqlError> {
+) -> Result<(StoredDefinition, Type), SqlError> {
     let session = &*context.session.in_default_style();
     let mut binder = Binder::new(FunctionContext { session, ..functions(context) }, "", &[]);
 
     with_room(KEPT_LEVELS_MAX, || {
         let expr = parse_expression(&Printer(context).source(stored, Some(table)))?;
         let (definition, bound) = binder.resolve_expression(&expr, site)?;
-        Ok((definition.into(), bound.ty.base))
+        Ok((definition.into(), bound.ty))
     })
 }
 

@@ -19,7 +19,7 @@ pub(crate) fn set_row_id_key(table: &mut TableDescriptor, oid: u32) {
         id: oid,
         index_id: table.primary.index_id,
         name: generated_name(&table.name, "", ROW_ID),
-        columns: vec![IndexColumn { column_id, descending: false, nulls_first: false }],
+        columns: vec![IndexColumn::ascending(column_id)],
         unique: true,
         constraint: true,
         ..IndexDescriptor::default()

@@ -18,6 +18,7 @@ const DEFERRABLE_PRIMARY_KEYS: Feature = Feature::catalog_v5("a DEFERRABLE prima
 impl Ddl<'_> {
     /// Writes an object. A table's version rises.
     pub(crate) async fn put_descriptor(&mut self, mut descriptor: Descriptor) -> Result<(), SqlError> {
+        collation::check_storable(&descriptor, &*self.node.cluster)?;
         let warning = collation::remove_gated(&mut descriptor, &self.context().catalog, &*self.node.cluster);
         if let Some(warning) = warning {
             self.warning(warning);
@@ -125,7 +126,7 @@ impl Ddl<'_> {
     /// Gives every index of the table a new, empty key span.
     pub(crate) async fn give_new_places(&self, table: &mut TableDescriptor) -> Result<(), SqlError> {
         for index in std::iter::once(&mut table.primary).chain(&mut table.indexes) {
-            index.index_id = self.node.manager.allocate_id().await?;
+            index.move_to(self.node.manager.allocate_id().await?);
         }
         Ok(())
     }

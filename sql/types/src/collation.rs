@@ -1,11 +1,19 @@
-//! Collations. All of them sort by bytes. They differ in which characters are letters and have a case.
+//! Collations: the order and equality of strings.
+//!
+//! ```text
+//!   Collation ── the catalog ──▶ Collator ── key ──▶ bytes that compare as the strings should
+//!   (in a Type)                  (none for byte order)
+//! ```
+//!
+//! Values carry no collation, and [`crate::compare()`] orders strings by bytes. Code that needs another order compares sort
+//! keys instead: the binder adds them to expressions, and a [`crate::KeyCollation`] puts them into stored keys.
 
 use serde::{Deserialize, Serialize};
 
-/// A collation. In all but the default one, only ASCII characters are letters.
+/// Identifies a collation. The catalog has its name and its rules.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Collation {
-    /// Follows the database's `LC_CTYPE`.
+    /// Follows the database's locale.
     #[default]
     #[serde(rename = "default")]
     Default,
@@ -18,24 +26,19 @@ pub enum Collation {
     /// `ucs_basic`.
     #[serde(rename = "ucs_basic")]
     UcsBasic,
+    /// Any other, by OID.
+    #[serde(rename = "oid")]
+    Other(u32),
+    /// The result of combining different implicit collations. Such a value cannot be compared.
+    #[serde(rename = "indeterminate")]
+    Indeterminate,
 }
 
 impl Collation {
-    /// The collation with this name.
-    pub fn named(name: &str) -> Option<Collation> {
-        [Self::Default, Self::C, Self::Posix, Self::UcsBasic]
-            .into_iter()
-            .find(|known| known.name().eq_ignore_ascii_case(name))
-    }
-
-    /// Its name in `pg_collation`.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Default => "default",
-            Self::C => "C",
-            Self::Posix => "POSIX",
-            Self::UcsBasic => "ucs_basic",
-        }
+    /// The collation with this OID.
+    pub fn from_oid(oid: u32) -> Collation {
+        let standard = [Self::Default, Self::C, Self::Posix, Self::UcsBasic];
+        standard.into_iter().find(|known| known.oid() == oid).unwrap_or(Self::Other(oid))
     }
 
     /// Its OID in `pg_collation`.
@@ -45,6 +48,8 @@ impl Collation {
             Self::C => 950,
             Self::Posix => 951,
             Self::UcsBasic => 962,
+            Self::Other(oid) => oid,
+            Self::Indeterminate => 0,
         }
     }
 

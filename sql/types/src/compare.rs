@@ -1,7 +1,7 @@
 //! PostgreSQL's order of values.
 //!
-//! NULL sorts after everything (`NULLS LAST`, the default of ascending order); NaN above every number; strings by bytes (the
-//! collation is `C`); arrays element by element, the shorter first, then by their dimensions; ranges bound by bound, the empty one first.
+//! NULL sorts after everything (`NULLS LAST`, the default of ascending order); NaN above every number; strings by bytes (see
+//! [`crate::Collator`] for other orders); arrays element by element, the shorter first, then by their dimensions; ranges bound by bound, the empty one first.
 
 use std::cmp::Ordering;
 

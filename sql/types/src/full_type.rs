@@ -34,7 +34,7 @@ pub struct Type {
     pub hides_typmod: bool,
 }
 
-/// Ignores collations: they all sort alike, so `x COLLATE "C"` can use an index or a grouping key on `x`.
+/// Ignores collations: `x COLLATE "C"` has the same value as `x`. Operations that depend on one carry it themselves.
 impl PartialEq for Type {
     fn eq(&self, other: &Type) -> bool {
         (self.base, self.typmod, &self.fields, self.domain) == (other.base, other.typmod, &other.fields, other.domain)
@@ -99,16 +99,24 @@ impl Type {
     }
 
     /// This type as the result of an operation on `inputs`. An explicit collation overrides an implicit one, which
-    /// overrides the default.
+    /// overrides the default. Different implicit ones conflict. A collation that the type already has yields only to an
+    /// explicit one.
     #[must_use]
     pub fn collated_like<'a>(mut self, inputs: impl IntoIterator<Item = &'a Type>) -> Type {
         if !self.base.is_collatable() {
             return self;
         }
+
+        let is_derived = self.collation.is_default();
         for input in inputs {
-            if !self.has_explicit_collation && (input.has_explicit_collation || self.collation.is_default()) {
-                self.collation = input.effective_collation();
+            let collation = input.effective_collation();
+            if self.has_explicit_collation {
+                break;
+            } else if input.has_explicit_collation || self.collation.is_default() {
+                self.collation = collation;
                 self.has_explicit_collation = input.has_explicit_collation;
+            } else if is_derived && !collation.is_default() && collation != self.collation {
+                self.collation = Collation::Indeterminate;
             }
         }
         self

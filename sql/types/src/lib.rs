@@ -24,6 +24,7 @@ mod bytea;
 mod cast;
 mod coercion;
 mod collation;
+mod collator;
 mod compare;
 pub mod datetime;
 mod datum;
@@ -49,6 +50,7 @@ pub mod special;
 mod sql_name;
 mod style;
 mod text;
+pub mod text_search;
 mod time_zone;
 pub mod trigram;
 pub mod tsquery;
@@ -62,6 +64,7 @@ pub use binary::{decode, decode_binary, encode_binary};
 pub use cast::{cast, cast_context, common_type};
 pub use coercion::CastContext;
 pub use collation::Collation;
+pub use collator::{Collator, KeyCollation};
 pub use compare::{compare, compare_cuts, compare_sql};
 pub use datum::{
     ArrayValue, Cut, Datum, Dimension, EnumValue, Interval, RangeValue, RecordValue, Span, Special, TimeTz,

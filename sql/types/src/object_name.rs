@@ -37,6 +37,10 @@ impl TypeSettings {
                 Some(oid) => Ok(oid),
                 None => Err(missing(code::UNDEFINED_TABLE, "relation", &qualified_name(name)?.join("."))),
             },
+            PgType::Regconfig | PgType::Regdictionary => match names {
+                Some(names) => names.text_search_oid(&qualified_name(name)?, ty),
+                None => Err(missing(code::UNDEFINED_OBJECT, "text search object", name)),
+            },
             PgType::Regtype => self.type_oid(name).ok_or_else(|| missing(code::UNDEFINED_OBJECT, "type", name)),
             PgType::Regnamespace => {
                 let name = simple_name(name)?;

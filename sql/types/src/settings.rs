@@ -55,6 +55,13 @@ pub trait Names: Send + Sync {
     fn schema_oid(&self, name: &str) -> Option<u32>;
     /// The name of a schema.
     fn schema_name(&self, oid: u32) -> Option<String>;
+    /// The OID that a name stands for as a `regconfig` or a `regdictionary`.
+    ///
+    /// # Errors
+    /// 42704 if there is no such object.
+    fn text_search_oid(&self, parts: &[String], ty: crate::PgType) -> Result<u32, sql_error::SqlError>;
+    /// The name of a text search configuration or dictionary.
+    fn text_search_name(&self, oid: u32) -> Option<String>;
     /// The OID of a role by name.
     fn role_oid(&self, name: &str) -> Option<u32>;
     /// The name of a role.

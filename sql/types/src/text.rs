@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 use sql_error::{SqlError, checkpoint};
 
 use super::input::invalid_syntax;
-use super::tsquery::Configuration;
+use super::text_search::{configuration_name, configuration_oid};
 use super::{
     Datum, Network, Numeric, PgType, Special, TypeSettings, UserKind, bits, bytea, datetime, float, format_type,
     interval, json, padding,
@@ -236,7 +236,7 @@ fn parse_oid(text: &str, ty: PgType, settings: &TypeSettings) -> Result<u32, Sql
         return Ok(0);
     }
     match ty {
-        PgType::Regconfig => Configuration::named(trimmed).map(|found| found as u32),
+        PgType::Regconfig if let Some(oid) = configuration_oid(trimmed) => Ok(oid),
         _ => {
             checkpoint::work(CATALOG_LOOKUP_COST);
             settings.object_oid(text, ty)
@@ -253,7 +253,8 @@ fn format_oid(oid: u32, ty: PgType, settings: &TypeSettings) -> String {
         PgType::Regnamespace => names.and_then(|names| names.schema_name(oid)),
         PgType::Regrole => names.and_then(|names| names.role_name(oid)),
         PgType::Regproc => names.and_then(|names| names.function_name(oid)),
-        PgType::Regconfig => Configuration::of_oid(oid).map(|(_, name)| name.to_owned()),
+        PgType::Regconfig if let Some(name) = configuration_name(oid) => Some(name.to_owned()),
+        PgType::Regconfig | PgType::Regdictionary => names.and_then(|names| names.text_search_name(oid)),
         PgType::Regoperator => names.and_then(|names| names.operator_signature(oid)),
         PgType::Regprocedure => names.and_then(|names| names.signature(oid)),
         _ => None,

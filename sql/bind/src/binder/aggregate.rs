@@ -7,6 +7,7 @@ use sqlparser::ast;
 
 use super::call::{CallSyntax, types_of};
 use super::coerce::check_comparable;
+use super::collation::is_same_key;
 use super::order::sort_key;
 use super::user_aggregate::ChosenAggregate;
 use super::{Binder, Clause, Result, fail};
@@ -17,13 +18,16 @@ const GROUPING_ARGS_MAX: usize = 31;
 
 impl Binder<'_> {
     pub(super) fn aggregate_call(&mut self, syntax: &CallSyntax<'_>) -> Result<Expr> {
-        let (call, direct) =
+        let (mut call, direct) =
             self.in_clause(Clause::Grouped("aggregate function calls"), |binder| binder.aggregate_parts(syntax, None))?;
         let depth = self.owner(call.args.iter().chain(&call.filter))?;
         let (ty, is_volatile) =
             (call.function.result.clone(), call.args.iter().chain(&call.filter).any(Expr::is_volatile));
         let ty = ty.collated_like(call.args.iter().take(call.function.argument_types().len()).map(|arg| &arg.ty));
-        let value = self.intern(depth, |scope| &mut scope.aggregates, call, ty, is_volatile);
+        self.collate_aggregate(&mut call)?;
+        let computed = if call.function.result.base == PgType::Collated { PgType::Collated.into() } else { ty.clone() };
+        let value = self.intern(depth, |scope| &mut scope.aggregates, call, computed, is_volatile);
+        let value = self.uncollated(value, &ty)?;
         if syntax.within_group.is_empty() {
             return Ok(value);
         }
@@ -77,7 +81,8 @@ impl Binder<'_> {
                 let message = "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list";
                 return fail(code::INVALID_COLUMN_REFERENCE, message);
             }
-            let place = place.filter(|place| args[*place].ty.base != PgType::QChar);
+            let place =
+                place.filter(|place| args[*place].ty.base != PgType::QChar && is_same_key(&written[*place], &expr));
             order.push(sort_key(place.unwrap_or(args.len()), key));
             args.extend(place.is_none().then_some(self.sortable(expr)?));
         }

@@ -219,6 +219,9 @@ impl Binder<'_> {
     pub(super) fn built_in_call(&mut self, name: &str, mut args: Vec<Expr>) -> Result<Expr> {
         match (name, &args[..]) {
             ("nullif", [_, _]) => self.null_if(args.remove(0), args.remove(0)),
+            ("ts_stat", [_, ..]) => self.call_with_query(name, args, 0),
+            ("ts_rewrite", [_, _]) => self.call_with_query(name, args, 1),
+            ("pg_collation_for", [only]) => self.collation_for(only),
             ("pg_typeof", [only]) if only.ty.domain.is_some() => {
                 Ok(Expr::constant(Datum::Oid(only.ty.declared().oid()), PgType::Regtype))
             }
@@ -324,11 +327,10 @@ impl Binder<'_> {
             return Ok(call);
         }
         if function.uses_collation() {
-            function.letters = self.letters_for(&args);
+            function.letters = self.letters_for(&function, &args)?;
         }
-        let ty = function.result.clone();
         self.changes_settings |= function.volatility() == sql_functions::Volatility::Effects;
-        self.make(Op::Call(Arc::new(function)), args, ty)
+        self.collated_call(function, args)
     }
 
     pub(super) fn coerce_all(&mut self, args: Vec<Expr>, types: &[PgType]) -> Result<Vec<Expr>> {
@@ -439,7 +441,7 @@ impl CallSyntax<'_> {
 
 /// Whether a function of this name is there without an extension.
 pub fn is_built_in(name: &str) -> bool {
-    let is_special = matches!(name, "row" | "grouping" | "coalesce" | "nullif")
+    let is_special = matches!(name, "row" | "grouping" | "coalesce" | "nullif" | "pg_collation_for")
         || Advisory::named(name).is_some()
         || SizeFunction::named(name).is_some();
     let needs_extension = Extension::of_function(name).is_some() && !Extension::is_always_there(name);

@@ -200,7 +200,9 @@ impl Binder<'_> {
         let exprs = exprs.into_iter().map(|expr| self.coerce(expr, base)).collect::<Result<Vec<_>>>()?;
         let mut types = exprs.iter().filter(|expr| expr.as_const() != Some(&Datum::Null)).map(|expr| &expr.ty);
         let ty = types.next().filter(|first| types.all(|ty| ty == *first)).cloned();
-        let mut ty = ty.unwrap_or_else(|| base.into()).collated_like(exprs.iter().map(|expr| &expr.ty));
+        let ty =
+            Type { collation: Default::default(), has_explicit_collation: false, ..ty.unwrap_or_else(|| base.into()) };
+        let mut ty = ty.collated_like(exprs.iter().map(|expr| &expr.ty));
         ty.hides_typmod = ty.domain.is_none() && exprs.iter().any(|expr| expr.ty.visible_typmod() < ty.typmod);
         Ok((exprs, ty))
     }

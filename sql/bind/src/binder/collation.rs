@@ -1,26 +1,57 @@
-//! COLLATE clauses, and the order of strings.
+//! COLLATE clauses, and the functions that depend on a collation.
 //!
 //! A collation is part of an expression's type, and passes from arguments to results: see [`Type::collated_like`]. It takes
-//! effect when a call is bound, so plans do not depend on it.
+//! effect when an operation is bound, here or in `sort_keys`, so plans need not look at types for it.
 
+use sql_catalog::Catalog;
+use sql_catalog::definition::NodeKind;
+use sql_context::{ObjectClass, SessionView};
 use sql_error::{SqlError, code};
-use sql_functions::{BYTE_OF, Letters};
-use sql_types::{Collation, PgType, Type};
+use sql_functions::{Letters, Resolved};
+use sql_types::{Collation, Datum, PgType, Type};
 use sqlparser::ast::{self, ObjectName};
 
 use super::{Binder, Result, fail, name_parts};
 use crate::tree::Expr;
 
+pub(super) const COLLATION_MISMATCH: &str = "42P21";
+
 /// The collation that a COLLATE clause names for values of a type.
 ///
 /// # Errors
-/// 0A000 for an unsupported collation, 42804 for a type that has none.
-pub fn find_collation(name: &ObjectName, ty: PgType) -> Result<Collation> {
-    if !ty.or_text().is_collatable() {
-        return fail(code::DATATYPE_MISMATCH, format!("collations are not supported by type {ty}"));
+/// 42704 for an unknown collation, 42804 for a type that has none.
+pub fn find_collation(catalog: &Catalog, session: &SessionView, name: &ObjectName, ty: PgType) -> Result<Collation> {
+    let found = catalog.find_object(session, ObjectClass::Collation, &name_parts(name)?)?;
+    check_collatable(ty).map(|()| Collation::from_oid(found.id))
+}
+
+fn check_collatable(ty: PgType) -> Result<()> {
+    if ty.or_text().is_collatable() {
+        return Ok(());
     }
-    let found = name_parts(name)?.last().and_then(|name| Collation::named(name));
-    found.ok_or_else(|| SqlError::unsupported(format!("the collation {name}")))
+    fail(code::DATATYPE_MISMATCH, format!("collations are not supported by type {ty}"))
+}
+
+/// The collation of an operation on these arguments.
+pub(super) fn input_collation(args: &[Expr]) -> Collation {
+    Type::from(PgType::Text).collated_like(args.iter().map(|arg| &arg.ty)).collation
+}
+
+/// Whether two expressions have the same value and the same collation.
+pub(super) fn is_same_key(one: &Expr, other: &Expr) -> bool {
+    one == other && one.ty.effective_collation() == other.ty.effective_collation()
+}
+
+/// The error for an operation on strings whose collations conflict.
+pub(super) fn indeterminate(operation: &str) -> SqlError {
+    SqlError::new("42P22", format!("could not determine which collation to use for {operation}"))
+        .hint("Use the COLLATE clause to set the collation explicitly.")
+}
+
+/// The error for a sort or grouping key that combines such strings.
+pub(super) fn implicit_mismatch() -> SqlError {
+    SqlError::new(COLLATION_MISMATCH, "collation mismatch between implicit collations")
+        .hint("You can choose the collation by applying the COLLATE clause to one or both expressions.")
 }
 
 impl Binder<'_> {
@@ -28,10 +59,21 @@ impl Binder<'_> {
     pub(super) fn collate(&mut self, expr: &ast::Expr, name: &ObjectName) -> Result<Expr> {
         let mut value = self.bind(expr)?;
         if value.ty.base.or_text().is_collatable() || !(self.is_from_catalog() || self.is_in_routine()) {
-            value.ty.collation = find_collation(name, value.ty.base)?;
+            value.ty.collation = match self.pinned_node(name).map(|node| &node.kind) {
+                Some(NodeKind::Collate(collation)) => *collation,
+                _ => find_collation(self.context.catalog, self.context.session, name, value.ty.base)?,
+            };
             value.ty.has_explicit_collation = true;
         }
         Ok(value)
+    }
+
+    /// `COLLATION FOR (value)`.
+    pub(super) fn collation_for(&self, value: &Expr) -> Result<Expr> {
+        check_collatable(value.ty.base)?;
+        let is_known = value.ty.base != PgType::Unknown || value.ty.has_explicit_collation;
+        let name = self.context.to_owned().object_name(value.ty.effective_collation().oid()).filter(|_| is_known);
+        Ok(Expr::constant(name.map_or(Datum::Null, Datum::Text), PgType::Text))
     }
 
     /// Whether the text may have been stored by an earlier release, which checked less.
@@ -46,33 +88,33 @@ impl Binder<'_> {
 
     /// Rejects arguments with different COLLATE clauses.
     pub(super) fn check_collations(&self, args: &[Expr]) -> Result<()> {
-        let mut explicit = args.iter().filter(|arg| arg.ty.has_explicit_collation).map(|arg| arg.ty.collation.name());
-        if let Some(first) = explicit.next()
-            && let Some(other) = explicit.find(|other| *other != first)
-            && !(self.is_from_catalog() || self.is_in_routine())
-        {
-            return fail(
-                "42P21",
-                format!("collation mismatch between explicit collations \"{first}\" and \"{other}\""),
-            );
+        let mut explicit = args.iter().filter(|arg| arg.ty.has_explicit_collation).map(|arg| arg.ty.collation);
+        let Some(first) = explicit.next() else { return Ok(()) };
+        let Some(other) = explicit.find(|other| *other != first) else { return Ok(()) };
+
+        let is_standard = |collation| !matches!(collation, Collation::Other(_));
+        if is_standard(first) && is_standard(other) && (self.is_from_catalog() || self.is_in_routine()) {
+            return Ok(());
         }
-        Ok(())
+        let [first, other] =
+            [first, other].map(|one| self.context.catalog.object(one.oid()).map_or("", |one| &one.name));
+        fail(COLLATION_MISMATCH, format!("collation mismatch between explicit collations \"{first}\" and \"{other}\""))
     }
 
     /// The characters that a function of these arguments treats as letters.
-    pub(super) fn letters_for(&self, args: &[Expr]) -> Letters {
-        let collation = Type::from(PgType::Text).collated_like(args.iter().map(|arg| &arg.ty)).collation;
-        let database = self.context.catalog.database_by_id(self.context.session.database_id);
-        let is_ascii = !collation.is_default() || database.is_some_and(|database| database.locale.is_ascii());
-        if is_ascii && self.applies_collations { Letters::Ascii } else { Letters::Unicode }
-    }
-
-    /// The expression to order a value by. A `"char"` is held and indexed as escaped text, but ordered by its byte.
-    pub(super) fn sortable(&mut self, value: Expr) -> Result<Expr> {
-        if value.ty.base == PgType::QChar && self.applies_collations {
-            self.call(BYTE_OF, vec![value])
-        } else {
-            Ok(value)
+    pub(super) fn letters_for(&self, function: &Resolved, args: &[Expr]) -> Result<Letters> {
+        if !self.applies_collations {
+            return Ok(Letters::Unicode);
         }
+        let collation = input_collation(args);
+        if collation == Collation::Indeterminate {
+            return Err(indeterminate(&format!("{}() function", function.name)));
+        }
+
+        Ok(match self.context.catalog.locale_of(self.context.session.database_id, collation) {
+            Some(locale) if let Some(collator) = locale.case_rules()? => Letters::Icu(collator),
+            Some(locale) if locale.is_ascii() => Letters::Ascii,
+            _ => Letters::Unicode,
+        })
     }
 }

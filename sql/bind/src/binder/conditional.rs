@@ -14,6 +14,7 @@ use sql_types::{Datum, PgType};
 use sqlparser::ast::{self, Expr as Ast};
 
 use super::literal::null;
+use super::sort_keys::Compared;
 use super::{Binder, Result, fail};
 use crate::tree::{Comparison, Expr, Op};
 
@@ -102,12 +103,13 @@ impl Binder<'_> {
     }
 
     pub(super) fn null_if(&mut self, value: Expr, other: Expr) -> Result<Expr> {
-        let [value, other] = self.comparable("=", value, other)?;
+        let [value, other] = self.coerced_operands("=", value, other)?;
         // The result has the type that the operator takes, which drops the padding here.
         let is_text = [value.ty.base, other.ty.base] == [PgType::Bpchar, PgType::Text];
         let value = if is_text { self.coerce(value, other.ty.base)? } else { value };
         self.sharing(value, |binder, value| {
-            let is_equal = binder.test(Op::Compare(Comparison::Equal), vec![value.clone(), other])?;
+            let keys = binder.keyed_pair([value.clone(), other], Compared::Equality)?;
+            let is_equal = binder.test(Op::Compare(Comparison::Equal), keys.into())?;
             let nothing = Expr::constant(Datum::Null, value.ty.clone());
             binder.make(Op::Case, vec![is_equal, nothing, value.clone()], value.ty.clone())
         })

@@ -22,7 +22,10 @@ pub(super) type KnownConstraints = BTreeMap<PgType, Option<Arc<Constraints>>>;
 impl Binder<'_> {
     /// A value that was read as the base of a type, as a value of the type itself.
     pub fn constrained(&mut self, value: Expr, to: &Type) -> Result<Expr> {
-        let ty = Type { domain: to.domain, ..value.ty.clone() }.collated_like([to]);
+        let mut ty = Type { domain: to.domain, ..value.ty.clone() };
+        if !to.collation.is_default() && !ty.has_explicit_collation {
+            ty.collation = to.collation;
+        }
         match self.constraints_of(to.declared())? {
             Some(constraints) => Ok(Expr::new(Op::Constrain(constraints), vec![value], ty)),
             None if to.domain.is_some() => self.relabel(value, ty),

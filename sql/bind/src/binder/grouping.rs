@@ -10,6 +10,7 @@ use super::expression::unnested;
 use super::literal::integer;
 use super::order::{Computed, output_named};
 use super::scope::{Scope, visible};
+use super::sort_keys::Compared;
 use super::{Binder, Clause, Output, Result, fail, normalize};
 use crate::tree::{Aggregate, ColumnId, Comparison, Expr, Node, Op, Rel};
 
@@ -106,6 +107,8 @@ impl Binder<'_> {
         }
         check_comparable(&key.ty, "equality")?;
         if key.as_const().is_none() {
+            let key = self.collated(key, Compared::Equality)?;
+            let place = place.filter(|_| key.ty.base != PgType::Collated);
             return Ok(self.key_column(key, place, outputs, grouping));
         }
 
@@ -151,6 +154,10 @@ impl Binder<'_> {
             *expr = Expr::column(id, expr.ty.clone());
             return Ok(());
         }
+        if let Some(id) = grouping.keys.find_collated(expr) {
+            *expr = self.uncollated(self.column(id), &expr.ty)?;
+            return Ok(());
+        }
         let used = match &expr.op {
             Op::Column(id) => std::slice::from_ref(id),
             Op::Subquery(subquery) => &subquery.outer,
@@ -173,7 +180,11 @@ impl Binder<'_> {
         let found = items.iter().find_map(|item| {
             Some((item, item.columns.iter().chain(&item.hidden).find(|column| column.expr.as_column() == Some(id))?))
         });
-        let is_grouped = |key: &ColumnId| grouping.sets.iter().all(|set| set.contains(key));
+        let is_grouped = |key: &ColumnId| {
+            let column = self.column(*key);
+            let own = self.collated(column, Compared::Equality).ok().and_then(|own| grouping.keys.find(&own));
+            grouping.sets.iter().all(|set| set.contains(key) || own.is_some_and(|own| set.contains(&own)))
+        };
         let implicit = self.columns[id].origin.as_ref().map_or(0, |(table, _)| table.primary.implicit_columns);
         let name = match found {
             Some((item, _)) if item.key.len() > implicit && item.key[implicit..].iter().all(is_grouped) => {
@@ -202,7 +213,9 @@ impl Binder<'_> {
         let which = (sets.len() > 1).then(|| self.new_column(PgType::Int4));
         let mut masks = Vec::new();
         for (id, args) in std::mem::take(&mut self.scope().groupings) {
-            let Some(asked) = args.iter().map(|arg| keys.find(arg)).collect::<Option<Vec<_>>>() else {
+            let Some(asked) =
+                args.iter().map(|arg| keys.find(arg).or_else(|| keys.find_collated(arg))).collect::<Option<Vec<_>>>()
+            else {
                 let message = "arguments to GROUPING must be grouping expressions of the associated query level";
                 return fail(code::GROUPING_ERROR, message);
             };

@@ -14,6 +14,7 @@ use sqlparser::ast::{self, Expr as Ast};
 use super::expression::{row, unnested};
 use super::literal::signed_number;
 use super::user_operator::qualifier_of;
+use super::sort_keys::Compared;
 use super::{Binder, Result, fail, refuse_any};
 use crate::tree::{Comparison, Expr, Op};
 
@@ -125,14 +126,22 @@ impl Binder<'_> {
     }
 
     /// Both sides of a comparison, of types that compare, and whose keys are equal where the values are.
-    pub(super) fn comparable(&mut self, symbol: &str, left: Expr, right: Expr) -> Result<[Expr; 2]> {
+    pub fn comparable(&mut self, symbol: &str, left: Expr, right: Expr) -> Result<[Expr; 2]> {
+        let [left, right] = self.coerced_operands(symbol, left, right)?;
+        match symbol {
+            "=" | "<>" => self.keyed_pair([left, right], Compared::Equality),
+            _ if [left.ty.base, right.ty.base] == [PgType::QChar; 2] => {
+                Ok([self.sortable(left)?, self.sortable(right)?])
+            }
+            _ => self.keyed_pair([left, right], Compared::Order),
+        }
+    }
+
+    /// Both sides of a comparison, cast to the types that its operator takes.
+    pub(super) fn coerced_operands(&mut self, symbol: &str, left: Expr, right: Expr) -> Result<[Expr; 2]> {
         self.refuse_user_operator(&[], symbol, &[&left.ty, &right.ty])?;
         let [of_left, of_right] = comparison_types(symbol, &self.with_fields(&left.ty), &self.with_fields(&right.ty))?;
-        let (left, right) = (self.coerce(left, of_left)?, self.coerce(right, of_right)?);
-        if of_left == of_right && !matches!(symbol, "=" | "<>") {
-            return Ok([self.sortable(left)?, self.sortable(right)?]);
-        }
-        Ok([left, right])
+        Ok([self.coerce(left, of_left)?, self.coerce(right, of_right)?])
     }
 
     pub(super) fn compare_values(&mut self, by: Comparison, left: Expr, right: Expr) -> Result<Expr> {
@@ -230,8 +239,8 @@ impl Binder<'_> {
     pub(super) fn in_array(&mut self, value: Expr, array: Expr) -> Result<Expr> {
         let [of_value, element] =
             comparison_types("=", &self.with_fields(&value.ty), &self.with_fields(&element_of(&array)?))?;
-        let (value, mut array) =
-            (self.coerce(value, of_value)?, self.coerce(array, Type::from(element).array()?.base)?);
+        let both = [self.coerce(value, of_value)?, self.coerce(array, Type::from(element).array()?.base)?];
+        let [value, mut array] = self.keyed_pair(both, Compared::Equality)?;
         if let Op::Const(Datum::Array(array)) = &mut array.op {
             array.values.sort_by(compare);
         }
@@ -256,7 +265,9 @@ impl Binder<'_> {
             return self.not_if(all, found);
         }
         if array.ty.base == PgType::Unknown {
-            array = self.coerce(array, Type::from(value.ty.base.or_text()).array()?.base)?;
+            let is_search = symbol == "@@" && value.ty.base == PgType::TsVector;
+            let element = if is_search { PgType::TsQuery } else { value.ty.base.or_text() };
+            array = self.coerce(array, Type::from(element).array()?.base)?;
         }
         let element = element_of(&array)?;
         if value.ty.base == PgType::Unknown {

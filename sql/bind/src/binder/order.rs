@@ -1,14 +1,16 @@
 //! What comes last in a query: DISTINCT, ORDER BY, LIMIT. Outputs that none of these needs are computed for the rows that are left.
 
 use sql_error::{SqlError, code};
-use sql_types::{Datum, PgType};
+use sql_types::{Datum, PgType, Type};
 use sqlparser::ast::{self, Expr as Ast};
 
 use super::coerce::check_comparable;
+use super::collation::is_same_key;
 use super::expression::unnested;
 use super::literal::signed_number;
+use super::sort_keys::Compared;
 use super::{Binder, Clause, Output, Query, Result, fail, normalize};
-use crate::tree::{ColumnId, Expr, Node, Rel, SortKey};
+use crate::tree::{ColumnId, Expr, Node, Rel, SortKey, Traits};
 
 /// Expressions that an operator needs as columns, each once.
 #[derive(Default)]
@@ -28,6 +30,12 @@ pub(super) struct Ordering {
 impl Computed {
     pub fn find(&self, expr: &Expr) -> Option<ColumnId> {
         self.0.iter().find(|(id, known)| known == expr || expr.as_column() == Some(*id)).map(|(id, _)| *id)
+    }
+
+    /// The column that has a value together with its sort key.
+    pub fn find_collated(&self, expr: &Expr) -> Option<ColumnId> {
+        let wraps = |known: &Expr| known.ty.base == PgType::Collated && known.args.first() == Some(expr);
+        self.0.iter().find(|(_, known)| wraps(known)).map(|(id, _)| *id)
     }
 
     pub fn ids(&self) -> Vec<ColumnId> {
@@ -110,7 +118,7 @@ impl Binder<'_> {
         let mut bind = |expr: &Ast, clause: &str| {
             let place = output_named(expr, outputs, clause)?;
             let key = self.key_expr(expr, place, outputs)?;
-            places.push(place.or_else(|| outputs.iter().position(|output| output.expr == key)));
+            places.push(place.or_else(|| outputs.iter().position(|output| is_same_key(&output.expr, &key))));
             check_comparable(&key.ty, "ordering").map(|()| key)
         };
         let mut ordering =
@@ -126,6 +134,42 @@ impl Binder<'_> {
 
     /// The operators for DISTINCT, ORDER BY and the LIMIT of `around`, with those that `before_limit` adds.
     pub(super) fn finish(
+        &mut self,
+        mut query: Query,
+        mut ordering: Ordering,
+        before_limit: impl FnOnce(Rel) -> Rel,
+        around: Option<&ast::Query>,
+    ) -> Result<Query> {
+        let wrapped = self.collate_ordering(&mut ordering, &mut query.outputs)?;
+        let mut query = self.sort_and_limit(query, ordering, before_limit, around)?;
+        for (place, ty) in wrapped {
+            query.outputs[place].expr = self.uncollated(query.outputs[place].expr.clone(), &ty)?;
+        }
+        Ok(query)
+    }
+
+    /// Replaces the keys that need it by sort keys. An output that DISTINCT compares, or that must not be computed a second
+    /// time for its key, is paired with that key. Returns the positions and former types of those outputs.
+    fn collate_ordering(&self, ordering: &mut Ordering, outputs: &mut [Output]) -> Result<Vec<(usize, Type)>> {
+        let mut wrapped = Vec::new();
+        for (place, Output { expr, .. }) in outputs.iter_mut().enumerate() {
+            let is_shared = ordering.is_distinct || expr.traits != Traits::default();
+            let is_key = is_shared && ordering.exprs().any(|key| is_same_key(key, expr));
+            let compared = if is_key { Compared::Order } else { Compared::Equality };
+            if (is_key || ordering.is_distinct) && self.string_order(&expr.ty, compared)?.is_some() {
+                let paired = self.collated(expr.clone(), compared)?;
+                ordering.exprs().filter(|key| is_same_key(key, expr)).for_each(|key| *key = paired.clone());
+                wrapped.push((place, std::mem::replace(expr, paired).ty));
+            }
+        }
+
+        for key in ordering.exprs() {
+            *key = self.keyed(key.clone(), Compared::Order)?;
+        }
+        Ok(wrapped)
+    }
+
+    fn sort_and_limit(
         &mut self,
         Query { rel, mut outputs }: Query,
         ordering: Ordering,
@@ -173,8 +217,8 @@ impl Binder<'_> {
             rel = rel.distinct(all);
         }
         for key in &mut keys {
-            let value = self.sortable(self.column(key.column))?;
-            if value.as_column().is_none() {
+            if self.columns[key.column].ty.base == PgType::QChar {
+                let value = self.sortable(self.column(key.column))?;
                 key.column = self.new_column(value.ty.clone());
                 rel = rel.map(vec![(key.column, value)]);
             }
@@ -196,10 +240,7 @@ impl Binder<'_> {
     /// Computes a select list that has effects below OFFSET: as in PostgreSQL, they also happen for the skipped rows.
     fn compute_effects(&mut self, rel: Rel, outputs: &mut [Output]) -> Rel {
         let mut computed = Computed::default();
-        if outputs
-            .iter()
-            .any(|output| output.expr.is_volatile() && output.expr.traits.has(crate::tree::Traits::EFFECTS))
-        {
+        if outputs.iter().any(|output| output.expr.is_volatile() && output.expr.traits.has(Traits::EFFECTS)) {
             for output in outputs.iter_mut().filter(|output| !output.expr.is_leaf()) {
                 let id = self.compute_apart(&mut computed, output.expr.clone());
                 output.expr = self.column(id);

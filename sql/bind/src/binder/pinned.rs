@@ -60,7 +60,7 @@ impl Binder<'_> {
         Some((&self.pinned.as_ref()?.definition, pin_index(pin)?))
     }
 
-    fn pinned_node(&self, name: &ast::ObjectName) -> Option<&Node> {
+    pub(super) fn pinned_node(&self, name: &ast::ObjectName) -> Option<&Node> {
         let (tree, index) = self.pin(&name.0.first()?.as_ident()?.value)?;
         tree.nodes.get(index)
     }

@@ -6,11 +6,13 @@ use sql_catalog::definition::NodeKind;
 use sql_context::Column;
 use sql_error::stack::level;
 use sql_error::{SqlError, code};
-use sql_types::{Field, PgType, Type};
+use sql_types::{Collation, Field, PgType, Type};
 use sqlparser::ast::{self, SetExpr, SetOperator, SetQuantifier};
 
 use super::coerce::check_comparable;
+use super::collation::implicit_mismatch;
 use super::scope::Item;
+use super::sort_keys::{Compared, nondeterministic};
 use super::{Binder, Clause, Result, fail};
 use crate::tree::{ColumnId, Columns, Expr, Node, Op, Rel, SetKind, SetOperation};
 
@@ -224,15 +226,18 @@ impl Binder<'_> {
         if left.outputs.len() != right.outputs.len() {
             return fail(code::SYNTAX_ERROR, format!("each {name} query must have the same number of columns"));
         }
+        let mut outputs = Vec::new();
         for (one, other) in left.outputs.iter_mut().zip(&mut right.outputs) {
-            let (mut both, ty) = self.unify(vec![one.expr.clone(), other.expr.clone()], name)?;
+            let (mut both, mut ty) = self.unify(vec![one.expr.clone(), other.expr.clone()], name)?;
+            ty.has_explicit_collation = false;
+            let compares = !all || name != "UNION";
+            let held = if compares { self.compared_column(kind, &mut both, &ty)? } else { ty.clone() };
             (one.expr, other.expr) = (both.remove(0), both.remove(0));
-            if !all || name != "UNION" {
-                check_comparable(&ty, "equality")?;
-            }
-            columns.push(self.new_column(ty));
+
+            let id = self.new_column(held);
+            columns.push(id);
+            outputs.push(Output { name: one.name.clone(), expr: self.uncollated(self.column(id), &ty)? });
         }
-        let outputs = self.named_columns(left.names(), &columns);
         let (mut inputs, mut sources) = (Vec::new(), Vec::new());
         for side in sides {
             let (rel, ids) = self.materialize(side);
@@ -258,6 +263,27 @@ impl Binder<'_> {
         };
         let rel = Rel::new(Node::SetOperation(Box::new(set)), inputs);
         Ok(Query { rel: if kind == SetKind::Union && !all { rel.distinct(columns) } else { rel }, outputs })
+    }
+
+    /// Prepares the inputs of a column that a set operation compares. Returns their new type.
+    fn compared_column(&self, kind: SetKind, inputs: &mut [Expr], ty: &Type) -> Result<Type> {
+        check_comparable(ty, "equality")?;
+        self.check_collations(inputs)?;
+        if ty.collation == Collation::Indeterminate {
+            return Err(implicit_mismatch());
+        }
+        if self.string_order(ty, Compared::Equality)?.is_none() {
+            return Ok(ty.clone());
+        }
+        if matches!(kind, SetKind::Recursive(_)) {
+            return Err(nondeterministic("recursive UNION"));
+        }
+
+        for input in inputs {
+            (input.ty.collation, input.ty.fields) = (ty.collation, ty.fields.clone());
+            *input = self.collated(input.clone(), Compared::Equality)?;
+        }
+        Ok(PgType::Collated.into())
     }
 
     /// The rows of VALUES whose expressions have the types of their columns already.

@@ -120,16 +120,18 @@ impl Binder<'_> {
             let order: Vec<_> =
                 spec.order_by.iter().map(|by| Ok((key(&by.expr)?, sort_key(0, by)))).collect::<Result<_>>()?;
             let frame = binder.frame(spec.window_frame.as_ref(), exclusion, &order)?;
-            let (call, ty) = binder.window_function(syntax, frame)?;
+            let (mut call, ty) = binder.window_function(syntax, frame)?;
             let ty = ty.collated_like(call.args.iter().map(|arg| &arg.ty));
             let is_volatile = call.args.iter().any(Expr::is_volatile);
-            Ok(binder.intern(
-                binder.depth(),
-                |scope| &mut scope.windows,
-                BoundWindow { call, partition, order },
-                ty,
-                is_volatile,
-            ))
+            let mut computed = ty.clone();
+            if let WindowFunction::Aggregate(function) = &mut call.function
+                && binder.collate_extreme(function, &mut call.args)?
+            {
+                computed = function.result.clone();
+            }
+            let window = BoundWindow { call, partition, order };
+            let value = binder.intern(binder.depth(), |scope| &mut scope.windows, window, computed, is_volatile);
+            binder.uncollated(value, &ty)
         });
 
         if let Some(mut recording) = self.recorder() {

@@ -196,6 +196,15 @@ impl Binder<'_> {
                 let hint = "Cast the output of the non-recursive term to the correct type.";
                 return Err(SqlError::new(code::DATATYPE_MISMATCH, message).hint(hint));
             }
+            // Earlier releases let a term with the default collation recur over catalog names, which have "C".
+            let is_lenient =
+                first.collation.is_default() && !matches!(overall.collation, sql_types::Collation::Other(_));
+            if first.effective_collation() != overall.effective_collation() && !is_lenient {
+                let message =
+                    format!("recursive query \"{name}\" column {number} changes its collation in the recursive term");
+                let hint = "Use the COLLATE clause to set the collation of the non-recursive term.";
+                return Err(SqlError::new(super::collation::COLLATION_MISMATCH, message).hint(hint));
+            }
         }
         Ok(query)
     }

@@ -121,7 +121,15 @@ fn find_arbiters<'t>(
 
     let Node::Scan(scan) = &rel.node else { return Err(SqlError::internal("a table is not read by a scan")) };
     let fits = |index: &&IndexDescriptor| {
-        let is_among = |expr: &Expr| index.declared_columns().iter().any(|part| scan.is_column(part.column_id, expr));
+        let is_among = |expr: &Expr| {
+            // Earlier releases ignored the standard collations here.
+            let asks_collation =
+                expr.ty.has_explicit_collation && matches!(expr.ty.collation, sql_types::Collation::Other(_));
+            index.declared_columns().iter().any(|part| {
+                scan.is_column(part.column_id, expr)
+                    && (!asks_collation || table.key_collation(part) == Some(expr.ty.collation))
+            })
+        };
         index.unique
             && elements.iter().all(is_among)
             && index

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use sql_catalog::{RoutineDescriptor, RoutineVolatility};
 use sql_error::stack::level;
-use sql_functions::{Resolved, Volatility};
+use sql_functions::{Resolved, StringOrder, Volatility};
 use sql_types::{BinaryOperator, CastContext, Datum, PgType, Type};
 
 use super::{ColumnId, Columns, Constraints, Rel};
@@ -439,6 +439,13 @@ impl Expr {
     /// The column, if it is a reference to one.
     pub fn as_column(&self) -> Option<ColumnId> {
         if let Op::Column(id) = self.op { Some(id) } else { None }
+    }
+
+    /// The strings and their collator, if it computes a sort key.
+    pub fn as_sort_key(&self) -> Option<(&Expr, sql_types::Collator)> {
+        let Op::Call(function) = &self.op else { return None };
+        let Some(StringOrder::Strings(collator)) = function.order else { return None };
+        Some((self.args.first()?, collator))
     }
 
     /// Whether it is a constant, a column or a parameter: nothing is lost by computing it twice.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use sql_types::{PgType, Type};
+use sql_types::{Collation, PgType, Type};
 
 use super::constant::Constant;
 use super::field::{FieldOwner, FieldRef};
@@ -29,6 +29,8 @@ pub enum Reference {
     Type(u32),
     /// A composite type's OID and the ID of one of its attributes.
     Attribute(u32, u32),
+    /// The collation of a COLLATE clause, unless it is a standard one. It may be built in.
+    Collation(u32),
     /// An enum label.
     Label(u32),
     /// A user-defined function.
@@ -79,6 +81,7 @@ impl Tree {
     fn node_reference(&self, node: &Node) -> Option<Reference> {
         match &node.kind {
             NodeKind::Constant(_) | NodeKind::Cast | NodeKind::ImplicitCast => type_reference(&node.ty),
+            NodeKind::Collate(Collation::Other(id)) => Some(Reference::Collation(*id)),
             NodeKind::Column(column) => self.column_reference(*column),
             NodeKind::WholeRow(range) => match self[*range].kind {
                 RangeKind::Owner => Some(Reference::OwnRow),

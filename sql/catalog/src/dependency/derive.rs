@@ -23,6 +23,10 @@ impl Descriptor {
         let mut edges = Collector::new(self.id(), self.schema_id());
         match self {
             Descriptor::Table(table) => edges.table(table),
+            Descriptor::Object(object) => {
+                let dictionaries = object.mappings().into_iter().flatten().flat_map(|(_, ids)| ids);
+                edges.add(Part::Whole, dictionaries.filter_map(|id| user_object(*id)), Normal);
+            }
             Descriptor::Type(ty) => edges.user_type(ty),
             Descriptor::Routine(routine) => edges.routine(routine),
             Descriptor::Sequence(sequence) => {
@@ -154,6 +158,7 @@ impl Collector {
     }
 
     fn column(&mut self, column: &ColumnDescriptor) {
+        self.add(Part::Column(column.id), user_object(column.collation.oid()), Normal);
         self.add(Part::Column(column.id), ObjectAddress::of_type(column.full_type().declared()), Normal);
 
         for (expression, kind) in [(&column.default, Auto), (&column.generated, Internal)] {
@@ -166,6 +171,8 @@ impl Collector {
 
     fn index(&mut self, table: &TableDescriptor, index: &IndexDescriptor) {
         let part = Part::Index(index.id);
+        self.add(part, index.columns.iter().filter_map(|key| user_object(key.collation.declared?.oid())), Normal);
+
         let used =
             index.declared_column_ids().chain(index.included.iter().copied()).filter_map(|id| table.column_by_id(id));
         let (computed, plain): (Vec<_>, Vec<_>) = used.partition(|column| column.is_virtual());
@@ -194,6 +201,7 @@ impl Collector {
         self.add_own(Part::ArrayType, Part::Whole, Internal);
         for (id, attribute) in ty.numbered_attributes() {
             self.add(Part::Column(id), ObjectAddress::of_type(attribute.ty.declared()), Normal);
+            self.add(Part::Column(id), user_object(attribute.ty.collation.oid()), Normal);
         }
 
         match &ty.definition {
@@ -210,6 +218,7 @@ impl Collector {
 
         let Some(domain) = ty.domain() else { return };
         self.add(Part::Whole, ObjectAddress::of_type(domain.over.declared()), Normal);
+        self.add(Part::Whole, user_object(domain.over.collation.oid()), Normal);
 
         // PostgreSQL drops a domain, and so its columns, with a function or sequence that its default uses. Earlier
         // releases kept that data, so here only the default goes.
@@ -283,7 +292,7 @@ fn referenced_objects(owner: u32, definition: &StoredDefinition) -> Vec<ObjectAd
         Reference::PrimaryKey(table) => Some(ObjectAddress::primary_key(table)),
         Reference::Type(id) | Reference::Routine(id) | Reference::Extension(id) => Some(ObjectAddress::whole(id)),
         Reference::Object(PgType::Oid | PgType::Regrole, _) => None,
-        Reference::Object(_, oid) => user_object(oid),
+        Reference::Object(_, oid) | Reference::Collation(oid) => user_object(oid),
         Reference::OwnRow | Reference::WholeRow(_) | Reference::Label(_) => None,
     };
     let types = definition.resolved().into_iter().flat_map(|tree| tree.declared_types());

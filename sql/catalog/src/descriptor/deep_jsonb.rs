@@ -27,6 +27,9 @@ impl TableDescriptor {
 
     /// How many leading columns of an index can narrow a search.
     pub fn searchable_columns(&self, index: &IndexDescriptor) -> usize {
+        if index.has_outdated_keys() {
+            return index.implicit_columns;
+        }
         self.has_deep_jsonb(index).then(|| self.first_jsonb_column(index)).flatten().unwrap_or(index.columns.len())
     }
 }

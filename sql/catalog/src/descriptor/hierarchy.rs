@@ -4,6 +4,7 @@
 //! theirs by name: IDs and positions may differ.
 
 use serde::{Deserialize, Serialize};
+use sql_types::KeyCollation;
 
 use super::{ColumnDescriptor, TableDescriptor};
 use crate::definition::Constant;
@@ -17,6 +18,9 @@ pub struct PartitionKey {
     /// Column IDs. An expression, or a column with another collation, is a virtual column.
     #[serde(rename = "columns")]
     pub columns: Vec<u32>,
+    /// The order of each column's strings. Empty if all compare by bytes.
+    #[serde(rename = "collations", default, skip_serializing_if = "Vec::is_empty")]
+    pub collations: Vec<KeyCollation>,
 }
 
 /// How rows are assigned to partitions.
@@ -120,6 +124,11 @@ impl TableDescriptor {
     pub fn partition_columns(&self) -> impl Iterator<Item = &ColumnDescriptor> {
         self.partition_key.iter().flat_map(|key| &key.columns).filter_map(|id| self.column_by_id(*id))
     }
+
+/// The collation of the partition key's column at this position.
+pub fn partition_collation(&self, position: usize) -> KeyCollation {
+self.partition_key.as_ref().and_then(|key| key.collations.get(position)).copied().unwrap_or_default()
+}
 
     /// The IDs of the stored columns that its partition key uses, directly or in expressions.
     pub fn partition_inputs(&self) -> impl Iterator<Item = u32> {

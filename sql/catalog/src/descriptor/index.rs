@@ -2,6 +2,7 @@
 
 use kv_types::zone::ZoneOptions;
 use serde::{Deserialize, Serialize};
+use sql_types::KeyCollation;
 
 use super::constraint::{Deferrability, Exclusion};
 use super::index_method::IndexMethod;
@@ -114,6 +115,16 @@ pub struct IndexColumn {
     /// NULLs before all other values.
     #[serde(rename = "nulls_first")]
     pub nulls_first: bool,
+    /// The order of its strings.
+    #[serde(rename = "collation", default, skip_serializing_if = "KeyCollation::is_default")]
+    pub collation: KeyCollation,
+}
+
+impl IndexColumn {
+    /// Ascending, with NULLs last and strings in byte order.
+    pub fn ascending(column_id: u32) -> Self {
+        IndexColumn { column_id, descending: false, nulls_first: false, collation: KeyCollation::default() }
+    }
 }
 
 impl IndexDescriptor {

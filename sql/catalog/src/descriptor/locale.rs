@@ -1,8 +1,10 @@
-//! The locale of a database.
+//! The locale of a database or a collation.
 
 use serde::{Deserialize, Serialize};
+use sql_error::SqlError;
+use sql_types::Collator;
 
-/// The locale names that a database was created with. Text sorts by bytes in every supported locale.
+/// The locale names that it was created with. ICU's rules also stand in for those of the C library.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Locale {
     /// `LC_COLLATE`.
@@ -11,6 +13,9 @@ pub struct Locale {
     /// `LC_CTYPE`.
     #[serde(rename = "ctype")]
     pub ctype: String,
+    /// With the provider `icu`, the locale that overrides both.
+    #[serde(rename = "icu", default, skip_serializing_if = "Option::is_none")]
+    pub icu: Option<String>,
 }
 
 impl Default for Locale {
@@ -27,7 +32,7 @@ impl Locale {
             Some(name) => name,
             None => "C.UTF-8".to_owned(),
         });
-        Locale { collate, ctype }
+        Locale { collate, ctype, icu: None }
     }
 
     /// Whether both names are `C.UTF-8`.
@@ -37,6 +42,34 @@ impl Locale {
 
     /// Whether only ASCII characters are letters.
     pub fn is_ascii(&self) -> bool {
-        self.ctype == "C"
+        self.icu.is_none() && matches!(self.ctype.as_str(), "C" | "POSIX")
+    }
+
+    /// Whether a C library locale of this name sorts by bytes.
+    pub fn is_bytewise(name: &str) -> bool {
+        ["", "C", "POSIX", "C.UTF-8", "C.utf8"].iter().any(|known| known.eq_ignore_ascii_case(name))
+    }
+
+    /// The rules of its order; `None` for byte order.
+    ///
+    /// # Errors
+    /// As [`Collator::new`].
+    pub fn collator(&self, is_deterministic: bool) -> Result<Option<Collator>, SqlError> {
+        let name = self.icu.as_ref().or_else(|| Some(&self.collate).filter(|name| !Locale::is_bytewise(name)));
+        name.map(|name| Collator::new(name, is_deterministic)).transpose()
+    }
+
+    /// The rules of its case mapping, unless that is Unicode's simple one or ASCII's.
+    ///
+    /// # Errors
+    /// As [`Collator::new`].
+    pub fn case_rules(&self) -> Result<Option<Collator>, SqlError> {
+        let is_turkic = self.ctype.starts_with("tr_") || self.ctype.starts_with("az_");
+        self.icu.as_ref().or(is_turkic.then_some(&self.ctype)).map(|name| Collator::new(name, true)).transpose()
+    }
+
+    /// The version of its order, as the system tables show it; `None` for byte order.
+    pub fn version(&self) -> Option<String> {
+        (self.icu.is_some() || !Locale::is_bytewise(&self.collate)).then(|| Collator::VERSION.to_string())
     }
 }

@@ -48,6 +48,7 @@ impl Descriptor {
             Descriptor::Schema(schema) => schema.securable(),
             Descriptor::Table(table) => table.securable(),
             Descriptor::Sequence(sequence) => sequence.securable(),
+            Descriptor::Object(object) => object.securable(),
             Descriptor::Type(ty) => ty.securable(),
             Descriptor::Routine(routine) => routine.securable(),
             Descriptor::Extension(extension) => extension.securable(),
@@ -58,6 +59,7 @@ impl Descriptor {
     /// The schema that it is in, if it is in one.
     pub fn schema_id(&self) -> Option<u32> {
         match self {
+            Descriptor::Object(object) => Some(object.schema_id),
             Descriptor::Table(table) => Some(table.schema_id),
             Descriptor::Sequence(SequenceDescriptor { schema_id, .. })
             | Descriptor::Type(TypeDescriptor { schema_id, .. })
@@ -78,7 +80,7 @@ impl Descriptor {
             | Descriptor::Sequence(SequenceDescriptor { acl, .. })
             | Descriptor::Type(TypeDescriptor { acl, .. })
             | Descriptor::Routine(RoutineDescriptor { acl, .. }) => vec![acl],
-            Descriptor::Role(_) | Descriptor::Extension(_) => Vec::new(),
+            Descriptor::Role(_) | Descriptor::Extension(_) | Descriptor::Object(_) => Vec::new(),
         }
     }
 
@@ -106,6 +108,7 @@ impl Descriptor {
     /// Gives it to a role, with all that its former owner had on it and has granted.
     pub fn set_owner(&mut self, new: u32) {
         let owner = match self {
+            Descriptor::Object(object) => &mut object.owner,
             Descriptor::Table(table) => &mut table.owner,
             Descriptor::Database(DatabaseDescriptor { owner, .. })
             | Descriptor::Schema(SchemaDescriptor { owner, .. })

@@ -127,7 +127,7 @@ impl IndexDescriptor {
         self.columns.drain(..std::mem::take(&mut self.implicit_columns));
 
         let TableLocality::ByRow(column_id) = *locality else { return };
-        let region = IndexColumn { column_id, descending: false, nulls_first: false };
+        let region = IndexColumn::ascending(column_id);
         if self.columns.first() != Some(&region) || self.is_inverted() {
             self.columns.insert(0, region);
             self.implicit_columns = 1;

@@ -12,12 +12,11 @@ use sql_types::{Datum, TypeSettings, parse_text};
 
 use super::{SystemTable, layout};
 
-const FILES: [(&str, &str); 15] = [
+const FILES: [(&str, &str); 14] = [
     ("pg_aggregate", include_str!("builtin/pg_aggregate.tsv")),
     ("pg_am", include_str!("builtin/pg_am.tsv")),
     ("pg_amop", include_str!("builtin/pg_amop.tsv")),
     ("pg_cast", include_str!("builtin/pg_cast.tsv")),
-    ("pg_collation", include_str!("builtin/pg_collation.tsv")),
     ("pg_language", include_str!("builtin/pg_language.tsv")),
     ("pg_opclass", include_str!("builtin/pg_opclass.tsv")),
     ("pg_operator", include_str!("builtin/pg_operator.tsv")),
@@ -25,7 +24,7 @@ const FILES: [(&str, &str); 15] = [
     ("pg_proc", include_str!("builtin/pg_proc.tsv")),
     ("pg_range", include_str!("builtin/pg_range.tsv")),
     ("pg_tablespace", include_str!("builtin/pg_tablespace.tsv")),
-    ("pg_ts_config", include_str!("builtin/pg_ts_config.tsv")),
+    ("pg_ts_template", include_str!("builtin/pg_ts_template.tsv")),
     ("pg_ts_parser", include_str!("builtin/pg_ts_parser.tsv")),
     ("pg_type", include_str!("builtin/pg_type.tsv")),
 ];

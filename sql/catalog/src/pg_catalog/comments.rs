@@ -25,6 +25,7 @@ pub fn local(context: &Context) -> impl Iterator<Item = Comment<'_>> {
     let others = schemas.chain(sequences).chain(context.types().map(|ty| ("pg_type", ty.id, &ty.comment)));
     let routines = context.routines().chain(context.user_operators());
     let others = others.chain(routines.map(|routine| (routine.system_table(), routine.id, &routine.comment)));
+    let others = others.chain(context.objects().map(|one| (one.class().system_table(), one.id, &one.comment)));
     let others = others.chain(context.extensions().map(|extension| ("pg_extension", extension.id, &extension.comment)));
     let others = others.filter_map(|(class, id, text)| Some((class, id, 0, text.as_deref()?)));
     let others = others.chain([("pg_extension", PLPGSQL.1, 0, PLPGSQL.0.comment)]);

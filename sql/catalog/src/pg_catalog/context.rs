@@ -2,14 +2,15 @@
 
 mod extensions;
 mod operator_classes;
+mod objects;
 mod routines;
 mod statistics;
 mod user_types;
 
 use std::sync::Arc;
 
-use sql_context::SessionView;
 use sql_context::names::{is_temporary_schema, quote_identifier, unaliased_schema};
+use sql_context::{ObjectClass, SessionView};
 use sql_error::{SqlError, code};
 use sql_types::identifiers::{self, qualified_name};
 use sql_types::{Names, PgType};
@@ -281,6 +282,15 @@ impl Names for Context {
 
     fn schema_name(&self, oid: u32) -> Option<String> {
         self.schema_name_of(oid).map(quote_identifier)
+    }
+
+    fn text_search_oid(&self, parts: &[String], ty: PgType) -> Result<u32, SqlError> {
+        let class = if ty == PgType::Regconfig { ObjectClass::Configuration } else { ObjectClass::Dictionary };
+        self.catalog.find_object(&self.session, class, parts).map(|object| object.id)
+    }
+
+    fn text_search_name(&self, oid: u32) -> Option<String> {
+        self.object_name(oid)
     }
 
     fn role_oid(&self, name: &str) -> Option<u32> {

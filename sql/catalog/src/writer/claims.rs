@@ -213,6 +213,7 @@ fn names(catalog: &Catalog, id: u32) -> BTreeSet<Bytes> {
             return relations.chain(statistics).collect();
         }
         Descriptor::Sequence(sequence) => key(Namespace::Relation, schema, &sequence.name),
+        Descriptor::Object(object) => key(Namespace::Object, schema, &object.name),
         Descriptor::Type(ty) => key(Namespace::Relation, schema, &ty.name),
         Descriptor::Routine(routine) => {
             let types = Vec::from_iter(routine.signature().into_iter().map(|ty| ty.pg_type().oid().to_string()));

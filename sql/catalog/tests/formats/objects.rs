@@ -3,7 +3,7 @@
 use golden::{Golden, variants};
 use sql_catalog::definition::StoredDefinition;
 use sql_catalog::*;
-use sql_types::{Collation, Domain, Field, PgType, Type};
+use sql_types::{Collation, Collator, Domain, Field, KeyCollation, PgType, Type};
 
 use crate::{acl, acl_item, tables, zone};
 
@@ -21,6 +21,7 @@ fn descriptors() {
         Table(Box::new(tables::table(golden, user_type.clone()))),
         Sequence(sequence(golden)),
         Type(user_type),
+        Object(schema_object(golden)),
         Role(role(golden)),
         Routine(routine(golden)),
         Extension(golden.json("ExtensionDescriptor", extension)),
@@ -40,6 +41,29 @@ fn privileges() {
     for (privilege, _, name) in all.each() {
         golden.json(&format!("Privileges, {name}"), privilege);
     }
+}
+
+fn schema_object(golden: &mut Golden) -> SchemaObject {
+    let collator = golden.json("CollatorName", Collator::new("de@colStrength=secondary", false).unwrap());
+    let collation = golden.json("KeyCollation", KeyCollation::new(Some(Collation::Other(4)), Some(collator)));
+    golden.json("IndexColumn, with a collation", IndexColumn { collation, ..IndexColumn::ascending(3) });
+
+    let locale = golden.json("Locale, ICU", Locale { icu: Some("sv".into()), ..Locale::default() });
+    let collation = golden.json("CollationDefinition", CollationDefinition { locale, is_deterministic: false });
+    let options = vec![("language".into(), "french".into())];
+    let dictionary =
+        golden.json("DictionaryDefinition", DictionaryDefinition { template: DictionaryTemplate::Snowball, options });
+    let mappings = TokenMappings::from([(1, vec![5, 3765])]);
+    let definition = ObjectDefinition::Configuration(mappings.clone());
+    golden.json_variants(variants!(DictionaryTemplate: Simple, Snowball, Unaccent));
+    golden.json_variants(variants! { ObjectDefinition:
+        Collation(collation), Configuration(mappings), Dictionary(dictionary),
+    });
+
+    golden.json(
+        "SchemaObject",
+        SchemaObject { id: 1, schema_id: 2, name: "plain".into(), owner: 10, definition, comment: comment() },
+    )
 }
 
 fn comment() -> Option<String> {
@@ -116,7 +140,7 @@ fn user_type(golden: &mut Golden) -> TypeDescriptor {
     let domain = golden.json("Domain", Domain { oid: 3, base: PgType::Varchar });
     let ty = golden.json("Type", Type { domain: Some(domain), ..Type::new(PgType::Varchar, 44) });
     golden.json("Type, with a collation", Type { collation: Collation::C, ..PgType::Text.into() });
-    golden.json_variants(variants!(Collation: Default, C, Posix, UcsBasic));
+    golden.json_variants(variants!(Collation: Default, C, Posix, UcsBasic, Other(14_150), Indeterminate));
     let field = golden.json("Field", Field { name: "city".into(), ty: PgType::Text.into() });
     let label = golden.json("EnumLabel", EnumLabel { id: 4, label: "open".into(), key: vec![128], sort_order: None });
     golden.json("EnumLabel, numbered", EnumLabel { sort_order: Some(1.5), ..label.clone() });

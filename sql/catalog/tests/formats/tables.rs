@@ -88,7 +88,9 @@ fn hierarchy(golden: &mut Golden) {
     });
     golden.json("CheckDescriptor, inherited", CheckDescriptor { no_inherit: true, only_inherited: true, ..check() });
 
-    let key = golden.json("PartitionKey", PartitionKey { strategy: PartitionStrategy::List, columns: vec![1] });
+    let key = golden.json("PartitionKey", PartitionKey { strategy: PartitionStrategy::List, columns: vec![1], collations: Vec::new() });
+let collations = vec![sql_types::KeyCollation::new(None, sql_types::Collator::new("sv", true).ok())];
+golden.json("PartitionKey, with a collation", PartitionKey { collations, ..key.clone() });
     let table = TableDescriptor {
         parents: vec![2],
         partition_bound: Some(PartitionBound::Default),
@@ -154,7 +156,7 @@ fn index(golden: &mut Golden) -> IndexDescriptor {
         id: 1,
         index_id: 2,
         name: "item_idx".into(),
-        columns: vec![golden.json("IndexColumn", IndexColumn { column_id: 3, descending: true, nulls_first: false })],
+        columns: vec![golden.json("IndexColumn", IndexColumn { descending: true, ..IndexColumn::ascending(3) })],
         implicit_columns: 0,
         included: vec![4],
         method: IndexMethod::Gin,

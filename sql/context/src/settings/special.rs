@@ -1,7 +1,7 @@
 //! The settings that have rules of their own, beyond those of their types.
 
 use sql_error::{SqlError, code};
-use sql_types::tsquery::Configuration;
+use sql_types::text_search::{configuration_name, configuration_oid};
 use sql_types::{DateOrder, DateStyle, Encoding, IntervalStyle, TextStyle, TimeZone};
 
 use super::{Definition, Settings};
@@ -33,8 +33,11 @@ pub(super) fn apply(settings: &mut Settings, known: &Definition, mut value: Stri
             }
         }
         "default_text_search_config" => {
-            let found = Configuration::named(&value).ok().and_then(|found| Configuration::of_oid(found as u32));
-            value = format!("pg_catalog.{}", found.ok_or_else(|| known.invalid(&value))?.1);
+            // There is no catalog here, so the name of a user's configuration is resolved when it is used.
+            sql_types::identifiers::qualified_name(&value).map_err(|_| known.invalid(&value))?;
+            if let Some(name) = configuration_oid(&value).and_then(configuration_name) {
+                value = format!("pg_catalog.{name}");
+            }
         }
         "plpgsql.extra_errors" | "plpgsql.extra_warnings" if !is_list_of_checks(&value) => {
             return Err(known.invalid(&value));

@@ -4,8 +4,7 @@
 
 use sql_catalog::{BuiltInTrigger, Command, Table};
 use sql_error::{SqlError, code};
-use sql_functions::concatenated_tsvector;
-use sql_types::tsquery::Configuration;
+use sql_functions::{Configuration, FunctionContext, concatenated_tsvector};
 use sql_types::{Datum, PgType};
 
 use crate::codec::row_value;
@@ -16,6 +15,7 @@ const TRIGGER_PROTOCOL_VIOLATED: &str = "39P01";
 /// Runs a function before a row is inserted or updated. Returns whether the row is still to be written.
 pub(super) fn before_row(
     function: BuiltInTrigger,
+    context: FunctionContext<'_>,
     call: &TriggerCall,
     assigned: &[usize],
     old: Option<&[Datum]>,
@@ -32,7 +32,7 @@ pub(super) fn before_row(
             }
             Ok(row_value(&call.table, old) != row_value(&call.table, &new))
         }
-        _ => update_tsvector(function, call, assigned, new).map(|()| true),
+        _ => update_tsvector(function, context, call, assigned, new).map(|()| true),
     }
 }
 
@@ -44,6 +44,7 @@ pub(super) fn wrong_event(function: BuiltInTrigger) -> SqlError {
 
 fn update_tsvector(
     function: BuiltInTrigger,
+    context: FunctionContext<'_>,
     call: &TriggerCall,
     assigned: &[usize],
     row: &mut [Datum],
@@ -57,8 +58,10 @@ fn update_tsvector(
 
     let target = find_column(table, target, &[PgType::TsVector])?;
     let configuration = match function {
-        BuiltInTrigger::TsvectorUpdateColumn => configuration_in_column(table, configuration, row)?,
-        _ if configuration.contains('.') => Configuration::named(configuration)?,
+        BuiltInTrigger::TsvectorUpdateColumn => {
+            Configuration::of_oid(context.catalog, configuration_in_column(table, configuration, row)?)?
+        }
+        _ if configuration.contains('.') => Configuration::named(context, configuration)?,
         _ => {
             let message = format!("text search configuration name \"{configuration}\" must be schema-qualified");
             return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, message));
@@ -74,13 +77,12 @@ fn update_tsvector(
     Ok(())
 }
 
-fn configuration_in_column(table: &Table, name: &str, row: &[Datum]) -> Result<Configuration, SqlError> {
+fn configuration_in_column(table: &Table, name: &str, row: &[Datum]) -> Result<u32, SqlError> {
     let Datum::Oid(oid) = row[find_column(table, name, &[PgType::Regconfig])?] else {
         let message = format!("configuration column \"{name}\" must not be null");
         return Err(SqlError::new(code::NULL_VALUE_NOT_ALLOWED, message));
     };
-    let missing = || SqlError::new(code::UNDEFINED_OBJECT, format!("text search configuration {oid} does not exist"));
-    Configuration::of_oid(oid).map(|(configuration, _)| configuration).ok_or_else(missing)
+    Ok(oid)
 }
 
 /// The position of a column that must have one of these types.

@@ -20,7 +20,7 @@ use sql_context::Row;
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use sql_storage::{KeyColumn, encode_key};
-use sql_types::{Datum, PgType, compare};
+use sql_types::{Collator, Datum, PgType, compare};
 use txn::ReadKind;
 
 use self::conversion::Conversion;
@@ -46,6 +46,8 @@ pub struct ForeignKey<'c> {
     pub(super) positions: Vec<usize>,
     pub(super) referenced_positions: Vec<usize>,
     conversion: Conversion,
+    /// For each column, the referenced key's collator if that is nondeterministic. Empty if none is.
+    collators: Vec<Option<Collator>>,
     router: KeyRouter,
 }
 
@@ -65,6 +67,7 @@ impl<'c> ForeignKey<'c> {
             positions,
             referenced_positions,
             conversion,
+            collators: nondeterministic_collators(referenced, descriptor),
             router: KeyRouter::default(),
         })
     }
@@ -129,7 +132,7 @@ impl<'c> ForeignKey<'c> {
 
     /// The position of any of these keys that a row refers to.
     async fn any_referenced(&self, running: &Running, keys: &[&Row]) -> Result<Option<usize>, SqlError> {
-        let keys = by_key(keys.iter().map(|key| &key[..]), self.positions.len());
+        let keys = self.by_key(keys);
         self.referring_rows(running, &keys, |_, (at, _)| Ok(Some(at))).await
     }
 
@@ -155,7 +158,7 @@ impl<'c> ForeignKey<'c> {
         keys: &Keys<'k>,
         visit: &impl Fn(Bytes, (usize, &'k [Datum])) -> Result<Option<T>, SqlError>,
     ) -> Result<Option<T>, SqlError> {
-        let visit_row = |row_key, row: Row| match keys.get(&comparable(&self.referencing_values(running, &row)?)) {
+        let visit_row = |row_key, row: Row| match keys.get(&self.comparable(&self.referencing_values(running, &row)?)) {
             Some(key) => visit(row_key, *key),
             None => Ok(None),
         };
@@ -216,14 +219,13 @@ impl<'c> ForeignKey<'c> {
         keys: &[&Row],
         rows_max: usize,
     ) -> Result<Option<Arc<Referrers>>, SqlError> {
-        let width = self.positions.len();
-        let keys = by_key(keys.iter().map(|key| &key[..]), width);
+        let keys = self.by_key(keys);
         let referrers = Referrers::new(keys.keys().cloned().collect(), &running.memory)?;
 
         let rows = AtomicUsize::new(0);
         let overflow = self
             .referring_rows(running, &keys, |row, (_, key)| {
-                referrers.offer(&comparable(&key[..width]), &row)?;
+                referrers.offer(&self.comparable(key), &row)?;
                 Ok((rows.fetch_add(1, Ordering::Relaxed) >= rows_max).then_some(()))
             })
             .await?;
@@ -250,14 +252,11 @@ impl<'c> ForeignKey<'c> {
     fn best_index(&self) -> (&'c IndexDescriptor, Vec<usize>) {
         let skipped = usize::from(lacks_region(self.table, &self.descriptor.columns));
         let with_places = |index: &'c IndexDescriptor| {
-            let place = |id| {
-                self.descriptor
-                    .columns
-                    .iter()
-                    .position(|own| *own == id)
-                    .filter(|at| self.conversion.is_searchable(*at))
+            let place = |part: &sql_catalog::IndexColumn| {
+                let place = self.descriptor.columns.iter().position(|own| *own == part.column_id);
+                place.filter(|at| self.conversion.is_searchable(*at) && part.collation.equality() == self.collator(*at))
             };
-            (index, index.columns[skipped..].iter().map_while(|part| place(part.column_id)).collect::<Vec<_>>())
+            (index, index.columns[skipped..].iter().map_while(place).collect::<Vec<_>>())
         };
         let others = self
             .table
@@ -301,7 +300,7 @@ impl<'c> ForeignKey<'c> {
         let Some(key) = self.conversion.stored(KeySide::Referenced, key, &running.view.types) else {
             // No row can match. Nothing is stored in index 0, and different keys must stay different.
             let mut first = sql_catalog::index_span(self.referenced.id, 0).0.to_vec();
-            first.extend(comparable(key));
+            first.extend(self.comparable(key));
             return Ok(ParentKey { first: first.into(), others: Vec::new() });
         };
         let values =
@@ -336,6 +335,24 @@ impl<'c> ForeignKey<'c> {
         .detail(format!("{key} is still referenced from table \"{table}\"."))
     }
 
+    pub(super) fn by_key<'k>(&self, lists: &[&'k Row]) -> Keys<'k> {
+        lists.iter().copied().enumerate().map(|(at, values)| (self.comparable(values), (at, &values[..]))).collect()
+    }
+
+    /// Bytes that are equal for lists that begin with equal keys.
+    fn comparable(&self, values: &[Datum]) -> Vec<u8> {
+        let mut key = Vec::new();
+        for (at, value) in values.iter().enumerate().take(self.positions.len()) {
+            let sort_key = self.collator(at).map(|collator| collator.key(value));
+            encode_key(&mut key, sort_key.as_ref().unwrap_or(value), &KeyColumn::ascending(PgType::Unknown));
+        }
+        key
+    }
+
+    fn collator(&self, column: usize) -> Option<Collator> {
+        self.collators.get(column).copied().flatten()
+    }
+
     fn on_writing(&self) -> String {
         let (table, name) = (&self.table.name, &self.descriptor.name);
         format!("insert or update on table \"{table}\" violates foreign key constraint \"{name}\"")
@@ -350,20 +367,18 @@ impl<'c> ForeignKey<'c> {
 /// Lists of values that begin with keys, by those. Each comes with its original index.
 pub(super) type Keys<'k> = BTreeMap<Vec<u8>, (usize, &'k [Datum])>;
 
-pub(super) fn by_key<'k>(lists: impl Iterator<Item = &'k [Datum]>, width: usize) -> Keys<'k> {
-    lists.enumerate().map(|(at, values)| (comparable(&values[..width]), (at, values))).collect()
+fn nondeterministic_collators(referenced: &Table, key: &ForeignKeyDescriptor) -> Vec<Option<Collator>> {
+    let index = referenced.all_indexes().find(|index| index.id == key.referenced_index);
+    let collators = key
+        .referenced_columns
+        .iter()
+        .map(|id| index?.columns.iter().find(|part| part.column_id == *id)?.collation.equality());
+    if collators.clone().any(|collator| collator.is_some()) { collators.collect() } else { Vec::new() }
 }
 
 /// Whether a table is REGIONAL BY ROW, and its region is not among these columns.
 fn lacks_region(table: &Table, column_ids: &[u32]) -> bool {
     table.region_column().is_some_and(|region| !column_ids.contains(&region.id))
-}
-
-/// Bytes that are equal for equal values.
-fn comparable<'v>(values: impl IntoIterator<Item = &'v Datum>) -> Vec<u8> {
-    let mut key = Vec::new();
-    values.into_iter().for_each(|value| encode_key(&mut key, value, &KeyColumn::ascending(PgType::Unknown)));
-    key
 }
 
 /// Whether what is written to a table was checked elsewhere, so that it is neither checked nor acted on.
@@ -479,7 +494,7 @@ pub(super) fn offer_to_referrers(
         for referrers in running.deferred.referrers.of(key.id) {
             let key = ForeignKey::new(&running.catalog, table, key)?;
             for (_, row) in rows {
-                referrers.offer(&comparable(&key.referencing_values(running, row)?), &row_key(table, row)?)?;
+                referrers.offer(&key.comparable(&key.referencing_values(running, row)?), &row_key(table, row)?)?;
             }
         }
     }

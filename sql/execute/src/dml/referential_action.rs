@@ -17,7 +17,7 @@ use sql_error::SqlError;
 use sql_types::{Datum, PgType};
 
 use super::error_detail::redaction_for;
-use super::foreign_key::{ForeignKey, Keys, action_of, by_key};
+use super::foreign_key::{ForeignKey, Keys, action_of};
 use super::pending::{Pending, Removal};
 use super::row_change::{BATCH_ROWS, RowChange};
 use crate::Running;
@@ -38,7 +38,7 @@ pub(super) async fn act(
     let Some(descriptor) = table.foreign_keys.iter().find(|key| key.id == removal.constraint) else { return Ok(()) };
     let (foreign_key, width) = (ForeignKey::new(&running.catalog, table, descriptor)?, descriptor.columns.len());
     let action = action_of(descriptor, removal.is_update);
-    let sorted = by_key(keys.iter().map(|key| &key[..]), width);
+    let sorted = foreign_key.by_key(keys);
 
     // The action is a statement of its own, so even stable functions see the change that caused it.
     let _nested = running.routines.is_some().then(|| running.transaction.nest());

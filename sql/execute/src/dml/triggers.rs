@@ -109,7 +109,7 @@ impl Triggers {
         for trigger in self.of_kind(true, true) {
             let Some(call) = self.call(running, trigger, old, new.as_deref()).await? else { continue };
             if let Some((function, new)) = self.built_in(call.place).zip(new.as_deref_mut()) {
-                match built_in_trigger::before_row(function, &call, &self.assigned, old, new)? {
+                match built_in_trigger::before_row(function, running.functions(), &call, &self.assigned, old, new)? {
                     true => continue,
                     false => return Ok(false),
                 }

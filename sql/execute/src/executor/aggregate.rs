@@ -186,6 +186,9 @@ impl<'p> GroupTable<'p> {
         put_sort_key(&mut self.entry, &call.order, args)?;
         if call.is_distinct {
             put_key(&mut self.entry, &*args)?;
+            for arg in args.iter_mut() {
+                *arg = sql_functions::uncollated(std::mem::take(arg))?;
+            }
         }
         self.defer(args[..call.function.arity()].iter(), call.is_distinct, run)
     }

@@ -1,44 +1,122 @@
-//! From tokens to lexemes.
+//! From tokens to lexemes: a configuration passes each token through the dictionaries for its type.
 //!
-//! Source: Snowball's English stemmer and its stop words, as PostgreSQL's `english_stem` has them.
+//! Source: PostgreSQL 15 manual, 12.6.
 
-use std::collections::BTreeSet;
-use std::sync::LazyLock;
+use std::borrow::Cow;
 
-use rust_stemmers::{Algorithm, Stemmer};
-use sql_error::{SqlError, checkpoint};
+use sql_catalog::{Catalog, DictionaryDefinition, DictionaryTemplate, ObjectDefinition, TokenMappings};
+use sql_context::ObjectClass;
+use sql_error::{SqlError, checkpoint, code};
 use sql_types::TsVector;
-use sql_types::tsquery::Configuration;
+use sql_types::identifiers::qualified_name;
+use sql_types::text_search::{TokenType, configuration_oid};
 use sql_types::tsvector::{LEXEME_BYTES_MAX, POSITION_MAX, Position};
 
+use super::languages::{is_stop_word, stem};
 use super::parser::for_each_token;
 use crate::letters::Letters;
+use crate::registry::FunctionContext;
 
-const STOP_WORDS: &str = "a about above after again against all am an and any are as at be because been before being below between both \
-    but by can did do does doing don down during each few for from further had has have having he her here hers \
-    herself him himself his how i if in into is it its itself just me more most my myself no nor not now of off on \
-    once only or other our ours ourselves out over own s same she should so some such t than that the their theirs \
-    them themselves then there these they this those through to too under until up very was we were what when \
-    where which while who whom why will with you your yours yourself yourselves";
+/// A text search configuration, with the catalog that has its dictionaries.
+#[derive(Clone, Copy)]
+pub struct Configuration<'a> {
+    pub(super) id: u32,
+    catalog: &'a Catalog,
+    mappings: &'a TokenMappings,
+}
+
+/// A dictionary's answer for a token.
+pub(super) enum Lexized {
+    Unknown,
+    StopWord,
+    Lexeme(String),
+    /// The next dictionary gets this instead of the token.
+    Filtered(String),
+}
+
+impl<'a> Configuration<'a> {
+    /// The configuration with this OID.
+    ///
+    /// # Errors
+    /// 42704.
+    pub fn of_oid(catalog: &'a Catalog, id: u32) -> Result<Self, SqlError> {
+        let missing =
+            || SqlError::new(code::UNDEFINED_OBJECT, format!("text search configuration {id} does not exist"));
+        let mappings = catalog.object(id).and_then(|object| object.mappings()).ok_or_else(missing)?;
+        Ok(Configuration { id, catalog, mappings })
+    }
+
+    /// The configuration with this possibly qualified name.
+    ///
+    /// # Errors
+    /// As [`Catalog::find_object`].
+    pub fn named(FunctionContext { catalog, session }: FunctionContext<'a>, name: &str) -> Result<Self, SqlError> {
+        let id = match configuration_oid(name) {
+            Some(built_in) => built_in,
+            None => catalog.find_object(session, ObjectClass::Configuration, &qualified_name(name)?)?.id,
+        };
+        Self::of_oid(catalog, id)
+    }
+
+    pub(super) fn dictionaries(self, kind: TokenType) -> &'a [u32] {
+        self.mappings.get(&(kind as u8)).map_or(&[], Vec::as_slice)
+    }
+
+    /// `None` if no dictionary recognizes a token. Otherwise its lexeme, unless it is a stop word.
+    pub(super) fn lexize(self, kind: TokenType, token: &str) -> Option<Option<String>> {
+        let mut token = Cow::Borrowed(token);
+        for id in self.dictionaries(kind) {
+            match lexize(dictionary(self.catalog, *id).filter(|_| token.len() <= LEXEME_BYTES_MAX)?, &token) {
+                Lexized::Unknown => {}
+                Lexized::Filtered(replacement) => token = replacement.into(),
+                Lexized::StopWord => return Some(None),
+                Lexized::Lexeme(word) => return Some(Some(word)),
+            }
+        }
+        None
+    }
+}
+
+pub(super) fn dictionary(catalog: &Catalog, id: u32) -> Option<&DictionaryDefinition> {
+    if let ObjectDefinition::Dictionary(found) = &catalog.object(id)?.definition { Some(found) } else { None }
+}
+
+pub(super) fn lexize(dictionary: &DictionaryDefinition, token: &str) -> Lexized {
+    checkpoint::allocate(token.len());
+    if dictionary.template == DictionaryTemplate::Unaccent {
+        let plain = sql_extensions::unaccent::unaccent(token);
+        return if plain == token { Lexized::Unknown } else { Lexized::Filtered(plain) };
+    }
+
+    let word = Letters::Unicode.lowercase(token);
+    if word.is_empty() || dictionary.option("stopwords").is_some_and(|list| is_stop_word(list, &word)) {
+        return Lexized::StopWord;
+    }
+    match dictionary.option("language") {
+        Some(language) => Lexized::Lexeme(stem(language, word)),
+        None if dictionary.option("accept") == Some("false") => Lexized::Unknown,
+        None => Lexized::Lexeme(word),
+    }
+}
 
 /// The lexemes of a text, each with its place, counted on from `places`. A stop word takes a place too.
 pub(super) fn lexemes(
-    configuration: Configuration,
+    configuration: Configuration<'_>,
     text: &str,
     places: &mut u16,
 ) -> Result<Vec<(String, u16)>, SqlError> {
     let mut lexemes = Vec::new();
-    for_each_token(text, |token| {
-        if token.len() <= LEXEME_BYTES_MAX {
+    for_each_token(text, |kind, token| {
+        if let Some(lexeme) = configuration.lexize(kind, token) {
             *places = POSITION_MAX.min(*places + 1);
-            lexemes.extend(lexeme(configuration, token).map(|word| (word, *places)));
+            lexemes.extend(lexeme.map(|word| (word, *places)));
         }
     })?;
     Ok(lexemes)
 }
 
 /// The vector of texts, with a gap between them so that no phrase reaches from one into the next.
-pub(super) fn to_vector(configuration: Configuration, texts: Vec<&str>) -> Result<TsVector, SqlError> {
+pub(super) fn to_vector(configuration: Configuration<'_>, texts: Vec<&str>) -> Result<TsVector, SqlError> {
     let (mut all, mut places) = (Vec::new(), 0);
     for text in texts {
         let more = lexemes(configuration, text, &mut places)?;
@@ -52,7 +130,7 @@ pub(super) fn to_vector(configuration: Configuration, texts: Vec<&str>) -> Resul
 ///
 /// # Errors
 /// 54000 if the vector is too large.
-pub fn concatenated_tsvector(configuration: Configuration, texts: &[&str]) -> Result<TsVector, SqlError> {
+pub fn concatenated_tsvector(configuration: Configuration<'_>, texts: &[&str]) -> Result<TsVector, SqlError> {
     let (mut all, mut places) = (Vec::new(), 0);
     for text in texts {
         all.extend(lexemes(configuration, text, &mut places)?);
@@ -62,15 +140,4 @@ pub fn concatenated_tsvector(configuration: Configuration, texts: &[&str]) -> Re
 
 fn unweighted(lexemes: Vec<(String, u16)>) -> Result<TsVector, SqlError> {
     TsVector::normalized(lexemes.into_iter().map(|(word, place)| (word, vec![Position { place, weight: 0 }])))
-}
-
-fn lexeme(configuration: Configuration, token: &str) -> Option<String> {
-    checkpoint::allocate(token.len());
-    static STOPPED: LazyLock<BTreeSet<&str>> = LazyLock::new(|| STOP_WORDS.split(' ').collect());
-    let word = Letters::Unicode.lowercase(token);
-    let is_of_letters = word.chars().all(|c| c.is_ascii_alphabetic() || c == '-' || !c.is_ascii());
-    if configuration == Configuration::Simple || !is_of_letters {
-        return Some(word);
-    }
-    (!STOPPED.contains(&*word)).then(|| Stemmer::create(Algorithm::English).stem(&word).into_owned())
 }

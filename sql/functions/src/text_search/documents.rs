@@ -2,15 +2,17 @@
 
 use serde_json::Value;
 use sql_error::{SqlError, checkpoint, code};
-use sql_types::tsquery::Configuration;
 use sql_types::{TsVector, json};
 
-use super::dictionary;
+use super::dictionary::{self, Configuration};
 
 const KINDS: [&str; 5] = ["string", "numeric", "boolean", "key", "all"];
 
 /// The vector of the parts of a document that are of some [`KINDS`]: one, or an array of them, in JSON too.
-pub(super) fn to_vector((configuration, document): (Configuration, &str), kinds: &str) -> Result<TsVector, SqlError> {
+pub(super) fn to_vector(
+    (configuration, document): (Configuration<'_>, &str),
+    kinds: &str,
+) -> Result<TsVector, SqlError> {
     let kinds = match json::parse(kinds)? {
         Value::Array(kinds) => kinds.iter().map(kind).collect::<Result<_, _>>()?,
         only => vec![kind(&only)?],

@@ -1,31 +1,31 @@
 //! From what somebody searches for to a query of lexemes.
 
 use sql_error::SqlError;
-use sql_types::tsquery::{Configuration, Kind, Node, Operator, Term, TsQuery};
+use sql_types::tsquery::{Kind, Node, Operator, Term, TsQuery};
 
-use super::dictionary::lexemes;
+use super::dictionary::{Configuration, lexemes};
 
 /// What means nothing in a web search, as white space does.
 const BLANKS: &str = "!&|()<";
 
 /// `to_tsquery`: the text has the operators of a query.
-pub(super) fn of_operators(configuration: Configuration, text: &str) -> Result<TsQuery, SqlError> {
+pub(super) fn of_operators(configuration: Configuration<'_>, text: &str) -> Result<TsQuery, SqlError> {
     let Some(root) = text.parse::<TsQuery>()?.0 else { return Ok(TsQuery(None)) };
     normalized(configuration, &root).map(|(query, _)| query)
 }
 
 /// `plainto_tsquery`: all of its words.
-pub(super) fn of_plain(configuration: Configuration, text: &str) -> Result<TsQuery, SqlError> {
+pub(super) fn of_plain(configuration: Configuration<'_>, text: &str) -> Result<TsQuery, SqlError> {
     chain(configuration, text, &Term::default(), |_| Operator::And)
 }
 
 /// `phraseto_tsquery`: its words as they follow each other.
-pub(super) fn of_phrase(configuration: Configuration, text: &str) -> Result<TsQuery, SqlError> {
+pub(super) fn of_phrase(configuration: Configuration<'_>, text: &str) -> Result<TsQuery, SqlError> {
     chain(configuration, text, &Term::default(), Operator::Phrase)
 }
 
 /// `websearch_to_tsquery`: words and phrases in quotes, `-` before those that are not wanted, and `or`.
-pub(super) fn of_web_search(configuration: Configuration, mut rest: &str) -> Result<TsQuery, SqlError> {
+pub(super) fn of_web_search(configuration: Configuration<'_>, mut rest: &str) -> Result<TsQuery, SqlError> {
     let is_blank = |c: char| c.is_whitespace() || BLANKS.contains(c);
     let (mut any, mut all) = (TsQuery(None), TsQuery(None));
     while !rest.is_empty() {
@@ -55,7 +55,7 @@ fn behind_or(text: &str) -> Option<&str> {
 
 /// The lexemes of a text, each marked as `like` is, with an operator for each distance between two.
 fn chain(
-    configuration: Configuration,
+    configuration: Configuration<'_>,
     text: &str,
     like: &Term,
     operator: fn(u16) -> Operator,
@@ -70,7 +70,7 @@ fn chain(
 
 /// A query with lexemes for its words; and how many places the stop words took that have gone at its two ends, which a phrase around it
 /// has to make up for.
-fn normalized(configuration: Configuration, node: &Node) -> Result<(TsQuery, [i64; 2]), SqlError> {
+fn normalized(configuration: Configuration<'_>, node: &Node) -> Result<(TsQuery, [i64; 2]), SqlError> {
     let (mut operator, both) = match &node.kind {
         Kind::Term(term) => return Ok((chain(configuration, &term.word, term, Operator::Phrase)?, [0; 2])),
         Kind::Not(inner) => {

@@ -165,7 +165,11 @@ impl Grammar<'_, '_> {
             "overlay" => self.parenthesized(|grammar| grammar.overlay(name)),
             "substring" => self.parenthesized(|grammar| grammar.substring(name)),
             "trim" => self.parenthesized(Self::trim),
-            "collation" => Err(SqlError::unsupported("COLLATION FOR")),
+            "collation" => {
+                self.expect("for")?;
+                let name = Ident { value: "pg_collation_for".to_owned(), ..name };
+                Ok(call_of(name, vec![self.parenthesized(Self::expression)?]))
+            }
             other => Err(SqlError::unsupported(format!("the function {other}"))),
         }
     }

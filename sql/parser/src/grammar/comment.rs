@@ -19,6 +19,7 @@ impl Grammar<'_, '_> {
         let target = match relation {
             Some(kind) => CommentTarget::Relation(kind, self.qualified_name()?),
             None if self.take("column") => CommentTarget::Column(self.qualified_name()?),
+            None if let Some(class) = self.object_class() => CommentTarget::SchemaObject(class, self.qualified_name()?),
             None if self.take("schema") => CommentTarget::Schema(self.name()?),
             None if self.take("database") => CommentTarget::Database(self.name()?),
             None if self.take("type") => CommentTarget::Type(self.qualified_name()?, false),

@@ -125,7 +125,7 @@ impl<'g> Grammar<'g, '_> {
             return self.bound_cursor(body).map(Declaration::Cursor);
         }
         let (is_constant, ty) = (self.take("constant"), self.type_syntax()?);
-        self.refuse("collate", "COLLATE for a variable")?;
+        let collation = self.behind("collate", Self::qualified_name)?;
         let is_not_null = self.take("not null");
         let has_default = self.take(":=") || self.take("=") || self.take("default");
         let default = has_default.then(|| self.value(&[], body)).transpose()?;
@@ -135,7 +135,7 @@ impl<'g> Grammar<'g, '_> {
                 "a variable must have a default value, since it's declared NOT NULL",
             ));
         }
-        Ok(Declaration::Variable { ty, is_constant, is_not_null, default })
+        Ok(Declaration::Variable { ty, collation, is_constant, is_not_null, default })
     }
 
     fn variable_name(&mut self) -> Result<String> {

@@ -126,6 +126,7 @@ impl Grammar<'_, '_> {
             "materialized" => self.create_materialized_view(),
             "operator" => self.create_operator().map(routine),
             "index" | "unique" => self.create_index(),
+            _ if let Some(class) = self.object_class() => self.create_schema_object(class).map(object),
             "schema" => self.create_schema(),
             "database" => self.create_database(),
             "type" | "domain" => self.create_type(),
@@ -144,6 +145,8 @@ impl Grammar<'_, '_> {
             "view" | "materialized" => self.alter_view(),
             "index" => self.alter_index(),
             "type" | "domain" => self.alter_type(),
+            _ if let Some(class) = self.object_class() => self.alter_schema_object(class).map(object),
+            "database" if self.peek_nth(2) == "refresh" => self.refresh_collation_version().map(object),
             "sequence" => self.alter_sequence(),
             "extension" => self.alter_extension().map(routine),
             "schema" | "database" if matches!(self.peek_nth(2), "owner" | "rename") => {
@@ -170,6 +173,7 @@ impl Grammar<'_, '_> {
             Some(kind) => self.drop_objects(kind),
             None => match self.peek() {
                 "aggregate" | "operator" => self.drop_aggregates_or_operators().map(routine),
+                _ if let Some(class) = self.object_class() => self.drop_schema_objects(class).map(object),
                 "database" => self.drop_database().map(object),
                 "type" | "domain" => self.drop_types(),
                 "role" | "user" | "group" | "owned" if !self.at("user mapping") => self.drop_roles().map(access),

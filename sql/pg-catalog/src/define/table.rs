@@ -99,7 +99,7 @@ fn column_definition(context: &Context, table: &Table, column: &ColumnDescriptor
 
     let mut ty = context.type_declaration(column.full_type().declared(), column.typmod);
     if !column.collation.is_default() {
-        ty += &format!(" COLLATE {}", quote_identifier(column.collation.name()));
+        ty += &context.collate_clause(column.collation);
     }
     if column.hidden {
         ty += " NOT VISIBLE";

@@ -109,9 +109,7 @@ fn operation(scope: Scope<'_>, node: &Node) -> String {
         NodeKind::Parameter(input) => parameter(scope, *input),
         NodeKind::DomainValue => "VALUE".to_owned(),
         NodeKind::Cast | NodeKind::ImplicitCast => cast(scope, node),
-        NodeKind::Collate(collation) => {
-            scope.group(format!("{} COLLATE {}", operand(0), quote_identifier(collation.name())))
-        }
+        NodeKind::Collate(collation) => scope.group(operand(0) + &scope.context.collate_clause(*collation)),
         NodeKind::Operator { symbol, extension } => operator(scope, node, symbol, *extension),
         NodeKind::And => joined(" AND "),
         NodeKind::Or => joined(" OR "),

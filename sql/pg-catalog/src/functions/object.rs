@@ -33,7 +33,9 @@ pub(super) fn describe(context: &Context, arguments: &[Datum]) -> Result<Datum, 
         "pg_extension" => ("extension", name("extname")),
         "pg_language" => ("language", name("lanname")),
         "pg_am" => ("access method", name("amname")),
-        "pg_ts_config" => ("text search configuration", name("cfgname")),
+        _ if let Some(object) = context.catalog.object(id).filter(|one| one.class().system_table() == class) => {
+            (object.class().name(), context.object_name(id))
+        }
         "pg_opclass" => ("operator class", of_method("opcname", "opcmethod")),
         "pg_opfamily" => ("operator family", of_method("opfname", "opfmethod")),
         "pg_constraint" if let Some(description) = part() => return Ok(Datum::Text(description)),

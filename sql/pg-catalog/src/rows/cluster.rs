@@ -43,6 +43,8 @@ pub(super) fn pg_database(table: &SystemTable, context: &Context) -> Vec<Row> {
             "dattablespace",
             "datcollate",
             "datctype",
+            "daticulocale",
+            "datcollversion",
             "datacl",
         ],
     );
@@ -52,13 +54,15 @@ pub(super) fn pg_database(table: &SystemTable, context: &Context) -> Vec<Row> {
             text(database.name.as_str()),
             oid(database.owner),
             Datum::Int4(UTF8),
-            char('c'),
+            char(if database.locale.icu.is_some() { 'i' } else { 'c' }),
             Datum::Bool(!database.refuses_connections),
             Datum::Bool(database.is_template()),
             Datum::Int4(database.connection_limit.map_or(-1, u32::cast_signed)),
             oid(DEFAULT_TABLESPACE),
             text(database.locale.collate.as_str()),
             text(database.locale.ctype.as_str()),
+            super::optional(database.locale.icu.as_deref()),
+            super::optional(database.locale.version()),
             acl(context, &database.acl),
         ]);
     }

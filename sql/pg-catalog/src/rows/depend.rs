@@ -42,6 +42,9 @@ pub(super) fn pg_depend(table: &SystemTable, context: &Context) -> Vec<Row> {
         }
     }
 
+    for extension in context.extensions().filter(|extension| catalog.object(extension.id).is_some()) {
+        push(("pg_ts_dict", extension.id, 0), ("pg_extension", extension.id, 0), 'e');
+    }
     for ty in context.composites() {
         push(("pg_class", ty.relation_id(), 0), ("pg_type", ty.id, 0), 'i');
     }
@@ -65,6 +68,9 @@ fn entry(catalog: &Catalog, object: ObjectAddress) -> Entry {
         (Part::Whole, _) if let Some(routine) = catalog.routine(id) => (routine.system_table(), id, 0),
         (Part::Whole, _) if catalog.schema_by_id(id).is_some() => ("pg_namespace", id, 0),
         (Part::Whole, _) if catalog.table(id).is_some() || catalog.sequence(id).is_some() => ("pg_class", id, 0),
+        (Part::Whole, _) if let Some(sql_catalog::Descriptor::Object(object)) = catalog.descriptor(id) => {
+            (object.class().system_table(), id, 0)
+        }
         (Part::Whole, _) => ("pg_extension", id, 0),
         (Part::RowType, _) => ("pg_type", PgType::row_of(id).oid(), 0),
         (Part::Column(column), _) => ("pg_class", id, column),

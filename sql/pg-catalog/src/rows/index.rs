@@ -2,7 +2,7 @@
 
 use sql_catalog::ColumnDescriptor;
 use sql_catalog::pg_catalog::OperatorClass;
-use sql_catalog::pg_catalog::context::{attribute_number, collation_id, index_columns, shown_indexes};
+use sql_catalog::pg_catalog::context::{attribute_number, index_columns, shown_indexes};
 use sql_catalog::pg_catalog::{Context, SystemTable};
 use sql_context::Row;
 use sql_types::{Datum, PgType};
@@ -50,6 +50,7 @@ pub(super) fn pg_index(table: &SystemTable, context: &Context, selection: &Selec
         for index in shown_indexes(user) {
             let columns = index_columns(user, index);
             let keys = &columns[..index.declared_columns().len().min(columns.len())];
+            let collations = index.declared_columns().iter().map(|part| user.key_collation(part));
             let options = index.declared_columns().iter().map(|part| {
                 int2(if part.descending { DESCENDING } else { 0 } | if part.nulls_first { NULLS_FIRST } else { 0 })
             });
@@ -77,7 +78,10 @@ pub(super) fn pg_index(table: &SystemTable, context: &Context, selection: &Selec
                 TRUE,
                 TRUE,
                 Datum::vector(PgType::Int2, columns.iter().map(|column| int2(attribute_number(column))).collect()),
-                Datum::vector(PgType::Oid, keys.iter().map(|column| oid(collation_id(&column.full_type()))).collect()),
+                Datum::vector(
+                    PgType::Oid,
+                    collations.map(|collation| oid(collation.map_or(0, |own| own.oid()))).collect(),
+                ),
                 Datum::vector(PgType::Oid, keys.iter().map(|column| oid(class(column))).collect()),
                 Datum::vector(PgType::Int2, options.collect()),
                 Datum::Bool(index.nulls_not_distinct),

@@ -256,7 +256,8 @@ fn collation_rows(table: &SystemTable, context: &Context, column: &'static str, 
         .into_iter()
         .flat_map(|all| super::rows(all, context, &Selection::All))
     {
-        rows.push([catalog(context), text("pg_catalog"), collation[1].clone(), text(value)]);
+        let schema = collation[2].as_i64().and_then(|id| context.schema_name_of(id as u32));
+        rows.push([catalog(context), super::optional(schema), collation[1].clone(), text(value)]);
     }
     rows.finish()
 }

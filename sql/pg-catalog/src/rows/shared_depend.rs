@@ -25,6 +25,7 @@ pub(super) fn pg_shdepend(table: &SystemTable, context: &Context) -> Vec<Row> {
         .tables()
         .map(|one| (one.schema_id, "pg_class", one.id, one.securable()))
         .chain(catalog.sequences().map(|one| (one.schema_id, "pg_class", one.id, one.securable())))
+        .chain(catalog.user_objects().map(|one| (one.schema_id, one.class().system_table(), one.id, one.securable())))
         .chain(catalog.types().map(|one| (one.schema_id, "pg_type", one.id, one.securable())))
         .chain(catalog.routines().map(|one| (one.schema_id, one.system_table(), one.id, one.securable())))
         .chain(catalog.extensions().map(|one| (one.schema_id, "pg_extension", one.id, one.securable())));

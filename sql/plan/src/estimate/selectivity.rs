@@ -87,7 +87,7 @@ impl<'a> Analyzed<'a> {
             (Op::Cast(_), [inner]) if inner.ty.base.category() == expr.ty.base.category() => {
                 self.column_by_id(inner.as_column()?)
             }
-            _ => self.column_by_id(expr.as_column()?),
+            _ => self.column_by_id(expr.as_sort_key().map_or(expr, |(value, _)| value).as_column()?),
         }
     }
 
@@ -315,6 +315,10 @@ fn on_scale(value: &Datum) -> Option<f64> {
 }
 
 fn order(one: &Datum, other: &Datum) -> Option<Ordering> {
+    // The bound is a sort key. Statistics are in byte order, which approximates that of a collation.
+    if let (Datum::Text(one) | Datum::Padded(one), Datum::Bytea(key)) = (one, other) {
+        return Some(one.as_str().cmp(sql_types::Collator::string_of(key)?));
+    }
     // A `character(n)` column has padded values, and a constant may not.
     if let (Datum::Padded(one), Datum::Text(other)) | (Datum::Text(one), Datum::Padded(other)) = (one, other) {
         return Some(one.trim_end_matches(' ').cmp(other.trim_end_matches(' ')));

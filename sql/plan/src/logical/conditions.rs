@@ -43,6 +43,7 @@ pub(crate) fn is_leakproof(expr: &Expr, columns: &Columns) -> bool {
         | Op::IsNull
         | Op::Is(_)
         | Op::In { .. } => true,
+        Op::Call(_) => expr.as_sort_key().is_some(),
         Op::Cast(_) => {
             let (from, to) = (expr.args[0].ty.base, expr.ty.base);
             expr.ty.typmod < 0

@@ -211,6 +211,15 @@ fn extend_path(scan: &Scan, mut path: Path, conditions: &[&Expr]) -> (Path, Vec<
 /// Whether an expression is a column of an index: with the keys that it has (`true`), which integers of all widths share, or under a cast
 /// that only keeps their order.
 fn as_key(scan: &Scan, part: &IndexColumn, expr: &Expr) -> Option<bool> {
+    match expr.as_sort_key() {
+        Some((value, collator)) => as_value(scan, part, value).filter(|_| part.collation.collator == Some(collator)),
+        // Identical strings have equal keys under every collation.
+        None => as_value(scan, part, expr).map(|is_exact| is_exact && part.collation.equality().is_none()),
+    }
+}
+
+/// Like [`as_key`], without regard to collations.
+fn as_value(scan: &Scan, part: &IndexColumn, expr: &Expr) -> Option<bool> {
     use PgType::{Date, Float8, Int2, Int4, Int8, Numeric, Text, Timestamp, TimestampTz, Varchar};
     if scan.is_column(part.column_id, expr) {
         return Some(true);
@@ -269,6 +278,7 @@ fn bound(scan: &Scan, parts: &[IndexColumn], condition: &Expr) -> Option<Bound> 
                 let fits = |(pair, part): &(&[Expr], &IndexColumn)| {
                     part.descending == parts[0].descending
                         && as_key(scan, part, &pair[side]).is_some()
+                        && pair[side].as_sort_key().is_some() == part.collation.collator.is_some()
                         && is_value(scan, &pair[1 - side])
                 };
                 let values: Vec<Expr> =
@@ -285,7 +295,9 @@ fn bound(scan: &Scan, parts: &[IndexColumn], condition: &Expr) -> Option<Bound> 
             if function.name == "~~" && key.ty.base == PgType::Text && is_value(scan, pattern) =>
         {
             let is_open = matches!(pattern.as_const(), Some(Datum::Text(text)) if text.starts_with(['%', '_']));
-            as_key(scan, &parts[0], key).filter(|_| !is_open).map(|_| Bound::Like(pattern.clone()))
+            as_key(scan, &parts[0], key)
+                .filter(|_| !is_open && parts[0].collation.collator.is_none())
+                .map(|_| Bound::Like(pattern.clone()))
         }
         _ => None,
     }

@@ -1,9 +1,9 @@
 //! `use_index_order`: replaces a sort with the order of an index, and tells scans how many rows a LIMIT needs.
 
-use sql_bind::tree::{Bound, Equal, Expr, JoinKind, Node, Path, Rel, Scan, SetOperation, SortKey, Traits};
+use sql_bind::tree::{Bound, Equal, Expr, JoinKind, Node, Op, Path, Rel, Scan, SetOperation, SortKey, Traits};
 use sql_catalog::{IndexColumn, Table};
 use sql_error::stack::level;
-use sql_types::{Datum, PgType};
+use sql_types::{Collator, Datum, PgType};
 
 use super::Query;
 use super::indexes::scan_below;
@@ -18,6 +18,9 @@ pub(super) enum Need {
     /// Only the first one that is not NULL.
     Extreme,
 }
+
+/// A sort key, and the collator whose order its column is wanted in.
+type Key = (SortKey, Option<Collator>);
 
 pub(super) fn count(rows: i64) -> Expr {
     Expr::constant(Datum::Int8(rows), PgType::Int8)
@@ -127,8 +130,13 @@ fn streams(right: &Rel) -> bool {
 
 /// Makes the rows come in this order, if an index has them so.
 pub(super) fn provide(rel: &mut Rel, keys: &[SortKey], need: Need) -> bool {
-    let below = |input: &mut Rel, keys: &[SortKey]| level(|| provide(input, keys, need));
-    let may_merge = need != Need::All && is_hierarchy(rel);
+    provide_collated(rel, &Vec::from_iter(keys.iter().map(|key| (*key, None))), need)
+}
+
+fn provide_collated(rel: &mut Rel, keys: &[Key], need: Need) -> bool {
+    let below = |input: &mut Rel, keys: &[Key]| level(|| provide_collated(input, keys, need));
+// A merge compares the columns themselves, not their sort keys.
+let may_merge = need != Need::All && is_hierarchy(rel) && keys.iter().all(|(_, collator)| collator.is_none());
     match &mut rel.node {
         Node::Scan(scan) => provide_by_index(scan, keys, need),
         Node::SetOperation(set) if may_merge => provide_by_merge(set, &mut rel.inputs, keys, need),
@@ -139,12 +147,15 @@ pub(super) fn provide(rel: &mut Rel, keys: &[SortKey], need: Need) -> bool {
                 let (id, _) = scan.virtual_columns.iter().find(|(_, indexed)| indexed == expr)?;
                 Some(scan.first + scan.table.position_of_id(*id)?)
             };
-            let source = |key: &SortKey| {
+            let source = |(key, collator): &Key| {
                 let (_, expr) = list.iter().find(|(id, _)| *id == key.column)?;
-                expr.as_column().or_else(|| as_virtual(expr))
+                let (expr, collator) = match expr.as_sort_key() {
+                    Some((value, collator)) => (without_text_cast(value), Some(collator)),
+                    None => (expr, *collator),
+                };
+                Some((SortKey { column: expr.as_column().or_else(|| as_virtual(expr))?, ..*key }, collator))
             };
-            let keys: Vec<SortKey> =
-                keys.iter().map(|key| SortKey { column: source(key).unwrap_or(key.column), ..*key }).collect();
+            let keys = Vec::from_iter(keys.iter().map(|key| source(key).unwrap_or(*key)));
             below(&mut rel.inputs[0], &keys)
         }
         Node::Join(kind, _) if *kind != JoinKind::Full && need == Need::First && streams(&rel.inputs[1]) => {
@@ -165,9 +176,9 @@ pub(super) fn provide(rel: &mut Rel, keys: &[SortKey], need: Need) -> bool {
 
 /// Merges the tables of a hierarchy if their indexes have the order. An inheritance parent is often empty and has no
 /// index, so it may be sorted instead.
-fn provide_by_merge(set: &mut SetOperation, inputs: &mut Vec<Rel>, keys: &[SortKey], need: Need) -> bool {
+fn provide_by_merge(set: &mut SetOperation, inputs: &mut Vec<Rel>, keys: &[Key], need: Need) -> bool {
     let by_position =
-        |key: &SortKey| Some(SortKey { column: set.columns.iter().position(|id| *id == key.column)?, ..*key });
+        |(key, _): &Key| Some(SortKey { column: set.columns.iter().position(|id| *id == key.column)?, ..*key });
     let Some(order) = keys.iter().map(by_position).collect::<Option<Vec<_>>>() else { return false };
     let is_root =
         |scan: &Scan| scan.membership.as_ref().is_some_and(|member| member.hierarchy.root.id == scan.table.id);
@@ -185,15 +196,23 @@ fn provide_by_merge(set: &mut SetOperation, inputs: &mut Vec<Rel>, keys: &[SortK
     true
 }
 
+/// Skips a cast from `varchar` to `text`, which changes no value.
+pub(super) fn without_text_cast(value: &Expr) -> &Expr {
+    match (&value.op, &value.args[..]) {
+        (Op::Cast(_), [inner]) if (inner.ty.base, value.ty.base) == (PgType::Varchar, PgType::Text) => inner,
+        _ => value,
+    }
+}
+
 /// Reads the chosen index in one direction or the other; or another index that begins with the same fixed columns.
-fn provide_by_index(scan: &mut Scan, keys: &[SortKey], need: Need) -> bool {
+fn provide_by_index(scan: &mut Scan, keys: &[Key], need: Need) -> bool {
     let ([path], table) = (&scan.access.paths[..], &*scan.table) else { return false };
     if path.is_search() {
         return false;
     }
     if path.spans_regions(table) && path.is_unique(table) {
         // A merge would wait for all regions, even if the rows are at home.
-        return scan.access.is_point(table) && keys.iter().all(|key| scan.position(key.column).is_some());
+        return scan.access.is_point(table) && keys.iter().all(|(key, _)| scan.position(key.column).is_some());
     }
     let fixed = |path: &Path| {
         path.index_in(table).columns.iter().take(path.equal.len()).map(|part| part.column_id).collect::<Vec<_>>()
@@ -212,7 +231,7 @@ fn provide_by_index(scan: &mut Scan, keys: &[SortKey], need: Need) -> bool {
         return false;
     };
     let next = path.index_in(table).columns.get(path.equal.len()).and_then(|part| table.position_of_id(part.column_id));
-    if need == Need::Extreme && next == scan.position(keys[0].column) {
+    if need == Need::Extreme && next == scan.position(keys[0].0.column) {
         path.bounds.push(Bound::NotNull);
     }
     (scan.access.paths, scan.access.reverse) = (vec![path], reverse);
@@ -220,26 +239,28 @@ fn provide_by_index(scan: &mut Scan, keys: &[SortKey], need: Need) -> bool {
     true
 }
 
-fn gives(scan: &Scan, path: &Path, reverse: bool, keys: &[SortKey], need: Need) -> bool {
+fn gives(scan: &Scan, path: &Path, reverse: bool, keys: &[Key], need: Need) -> bool {
     let is_fixed = |(at, _): &(usize, &IndexColumn)| matches!(path.equal.get(*at), Some(Equal::Value(_) | Equal::Null));
     // Regions are merged by the rest of their keys. Those may tie if the index was declared with the region.
     let (index, is_merged) = (path.index_in(&scan.table), path.spans_regions(&scan.table));
-    if scan.table.has_deep_jsonb(index) || scan.table.has_deep_jsonb(&scan.table.primary) {
+    if [index, &scan.table.primary].into_iter().any(|one| scan.table.has_deep_jsonb(one) || one.has_outdated_keys()) {
         return false;
     }
     let has_ties = is_merged && index.implicit_columns == 0;
     let columns = key_columns(&scan.table, path).take(if has_ties { index.columns.len() } else { usize::MAX });
     let (fixed, sorted): (Vec<_>, Vec<_>) = columns.enumerate().skip(usize::from(is_merged)).partition(is_fixed);
     let mut sorted = sorted.into_iter();
-    keys.iter().all(|key| {
+    keys.iter().all(|(key, collator)| {
         let Some(column) = scan.position(key.column).map(|position| &scan.table.columns[position]) else {
             return false;
         };
         let has_nulls = column.nullable && need != Need::Extreme;
+        let is_constant = |part: &IndexColumn| part.collation.equality().is_none_or(|own| Some(own) == *collator);
         // Behind the last column of a key no two rows are alike.
-        fixed.iter().any(|(_, part)| part.column_id == column.id)
+        fixed.iter().any(|(_, part)| part.column_id == column.id && is_constant(part))
             || sorted.next().map_or(!has_ties, |(_, part)| {
                 part.column_id == column.id
+                    && part.collation.collator == *collator
                     && (part.descending != reverse) == key.descending
                     && (!has_nulls || (part.nulls_first != reverse) == key.nulls_first)
             })

@@ -8,10 +8,9 @@
 
 use sql_bind::tree::{Aggregate, AggregateCall, ColumnId, Expr, JoinKind, Node, Op, Rel, SortKey, Traits};
 use sql_error::stack::level;
-use sql_types::PgType;
 
 use super::Query;
-use super::index_order::{Need, count, expect_few, provide};
+use super::index_order::{Need, count, expect_few, provide, without_text_cast};
 use super::indexes::scan_below;
 use super::partitions::is_hierarchy;
 use crate::estimate::{estimate, is_one_row, rows_read};
@@ -63,10 +62,7 @@ fn is_worthwhile(input: &Rel, calls: usize) -> bool {
 }
 
 fn from_index((id, call): (ColumnId, AggregateCall), mut rows: Rel, context: &Context) -> Option<Rel> {
-    let mut value = call.args[0].clone();
-    if matches!(value.op, Op::Cast(_)) && (value.args[0].ty.base, value.ty.base) == (PgType::Varchar, PgType::Text) {
-        value = value.args.remove(0);
-    }
+    let value = without_text_cast(&call.args[0]).clone();
 
     // The projection only names the sort key, which may be an indexed expression.
     let column = context.new_column(value.ty.clone());

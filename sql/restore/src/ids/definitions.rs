@@ -11,7 +11,7 @@ use super::visit::{IdKind, Ids, VisitIds, Visitor, visit_fields};
 
 visit_fields! {
     // `fields` is never stored.
-    Type { ids: [], nested: [base, domain], plain: [typmod, fields, collation, has_explicit_collation, hides_typmod] }
+    Type { ids: [], nested: [base, domain, collation], plain: [typmod, fields, has_explicit_collation, hides_typmod] }
     Domain { ids: [oid: Reference], nested: [base], plain: [] }
     Field { ids: [], nested: [ty], plain: [name] }
 
@@ -56,6 +56,7 @@ impl VisitIds for NodeKind {
                 extension.iter_mut().for_each(|id| visit(IdKind::Reference, id))
             }
             NodeKind::Call(call) => call.visit_ids(visit),
+            NodeKind::Collate(collation) => collation.visit_ids(visit),
             NodeKind::Field(field) => field.visit_ids(visit),
             NodeKind::Column(_)
             | NodeKind::WholeRow(_)
@@ -65,7 +66,6 @@ impl VisitIds for NodeKind {
             | NodeKind::Parameter(_)
             | NodeKind::Cast
             | NodeKind::ImplicitCast
-            | NodeKind::Collate(_)
             | NodeKind::And
             | NodeKind::Or
             | NodeKind::Not

@@ -34,15 +34,15 @@ visit_fields! {
     // `missing` is a value, and is translated like those of rows.
     ColumnDescriptor {
         ids: [sequence_id: Reference],
-        nested: [ty, domain, default, generated, acl],
-        plain: [id, name, typmod, collation, applies_collations, function_settings, nullable, missing, identity, hidden,
+        nested: [ty, domain, collation, default, generated, acl],
+        plain: [id, name, typmod, applies_collations, function_settings, nullable, missing, identity, hidden,
             only_inherited, tuning]
     }
     IndexDescriptor {
         ids: [id: Own, index_id: Own, parent: Reference],
-        nested: [],
+        nested: [columns],
         plain: [is_deferrable_primary, is_clustered, is_replica_identity,
-            name, columns, implicit_columns, included, method, operator_classes, class_options, unique, nulls_not_distinct,
+            name, implicit_columns, included, method, operator_classes, class_options, unique, nulls_not_distinct,
             constraint, deferrability, exclusion, predicate, bucket_count, options, partitions, zone]
     }
     CheckDescriptor { ids: [id: Own], nested: [expression], plain: [name, not_valid, no_inherit, only_inherited] }
@@ -120,6 +120,7 @@ impl VisitIds for Descriptor {
             Descriptor::Table(table) => table.visit_ids(visit),
             Descriptor::Sequence(sequence) => sequence.visit_ids(visit),
             Descriptor::Type(ty) => ty.visit_ids(visit),
+            Descriptor::Object(object) => object.visit_ids(visit),
             Descriptor::Role(role) => role.visit_ids(visit),
             Descriptor::Routine(routine) => routine.visit_ids(visit),
             Descriptor::Extension(extension) => extension.visit_ids(visit),

@@ -91,7 +91,7 @@ pub(crate) fn holds_object_ids(catalog: &Catalog, ty: PgType) -> bool {
 }
 
 fn names_object(ty: PgType) -> bool {
-    ty.is_oid() && !matches!(ty, PgType::Oid | PgType::Xid | PgType::Regconfig)
+    ty.is_oid() && !matches!(ty, PgType::Oid | PgType::Xid)
 }
 
 /// Also finds a row type and its array type, whose OIDs are derived from their relation's.

@@ -87,6 +87,9 @@ fn match_database(draft: &mut Draft<'_>, old_id: u32, new_id: u32) {
             (_, Descriptor::Extension(old)) => {
                 ids.objects.extend(target.extension(new_id, &old.name).map(|new| (id, new.id)))
             }
+            (Some(schema), Descriptor::Object(old)) => {
+                ids.objects.extend(target.object_in(schema, old.class(), &old.name).map(|new| (id, new.id)))
+            }
             (Some(schema), Descriptor::Type(old)) => {
                 let existing = target.type_in(schema, &old.name).filter(|new| new.pg_type().relation().is_none());
                 ids.objects.extend(existing.into_iter().flat_map(|new| type_ids(&old, new)));
@@ -131,6 +134,9 @@ pub(super) fn check_compatible(draft: &Draft<'_>, reused: &BTreeSet<u32>) -> Res
     for &id in reused {
         let Some((old, existing)) = draft.source.descriptor(id).zip(draft.existing(id)) else { continue };
         let difference = match (&draft.ids.descriptor(old), &existing) {
+            (Descriptor::Object(old), Descriptor::Object(new)) => {
+                (old.definition != new.definition).then(|| "Its definition differs.".into())
+            }
             (Descriptor::Type(old), Descriptor::Type(new)) => type_difference(old, new),
             (Descriptor::Routine(old), Descriptor::Routine(new)) => routine_difference(old, new, stored.contains(&id)),
             _ => None,

@@ -107,6 +107,9 @@ fn check_free(catalog: &Catalog, object: &Descriptor) -> Result<(), SqlError> {
         Descriptor::Sequence(new) if catalog.relation(new.schema_id, &new.name).is_some() => {
             (code::DUPLICATE_TABLE, OTHER_NAME)
         }
+        Descriptor::Object(new) if catalog.object_in(new.schema_id, new.class(), &new.name).is_some() => {
+            (code::DUPLICATE_OBJECT, OTHER_DATABASE)
+        }
         Descriptor::Type(new)
             if catalog.type_in(new.schema_id, &new.name).is_some()
                 || (new.pg_type().is_row() && is_taken(catalog, new.schema_id, &new.name)) =>

@@ -46,7 +46,9 @@ pub(super) async fn alter_types(
             find_type(&context.catalog, &context.session, data_type)?;
         (column.ty, column.typmod, column.domain) = (base, typmod, domain);
         require_usage(&context.catalog, &context.session, &column.full_type())?;
-        column.collation = collation.as_ref().map_or(Ok(inherited), |name| find_collation(name, base))?;
+        column.collation = collation
+            .as_ref()
+            .map_or(Ok(inherited), |name| find_collation(&context.catalog, &context.session, name, base))?;
         column.tuning.storage = None;
         convert_default(table, column, &context);
 
@@ -60,11 +62,19 @@ pub(super) async fn alter_types(
         let keeps_bytes = is_plain_cast && is_widened(old, column);
         // A check may give another result under the new collation.
         let affects_checks = column.collation != old.collation && !table.checks.is_empty();
+        // Foreign keys must be validated again if other strings are equal now.
+        let equality = |column: &ColumnDescriptor| {
+            context
+                .catalog
+                .key_collation(context.session.database_id, &column.full_type(), None)
+                .map(|key| key.equality())
+        };
         column.missing.take_if(|_| !keeps_bytes);
         mapping.conversions.push(Conversion {
             column_id: old.id,
             using,
-            preserves_values: keeps_bytes || (is_plain_cast && old.ty.is_integer() && column.ty.is_integer()),
+            preserves_values: (keeps_bytes && equality(old)? == equality(column)?)
+                || (is_plain_cast && old.ty.is_integer() && column.ty.is_integer()),
             needs_rewrite: !keeps_bytes || is_indexed_by_expression || affects_checks,
         });
 
@@ -77,6 +87,9 @@ pub(super) async fn alter_types(
 
     let changed = Vec::from_iter(mapping.conversions.iter().map(|conversion| conversion.column_id));
     resolve_again(table, &mut builder.table, &changed, &context)?;
+    if crate::collation::follow_columns(&context, table, &mut builder.table)? {
+        mapping.conversions.iter_mut().for_each(|conversion| conversion.needs_rewrite = true);
+    }
     builder.verify()?;
 
     let table = ddl.put_table(builder.table).await?;

@@ -76,6 +76,11 @@ pub(super) async fn add_using_index(
     let is_plain = |part: &IndexColumn| {
         !part.descending
             && !part.nulls_first
+            && part.collation.declared.is_none_or(|_| {
+                table.column_by_id(part.column_id).is_some_and(|column| {
+                    part.collation.collator.is_none() && !matches!(column.collation, sql_types::Collation::Other(_))
+                })
+            })
             && table.column_by_id(part.column_id).is_some_and(|column| !column.is_virtual())
     };
     let found = match table.all_indexes().find(|own| is_named(&own.name, index)) {

@@ -7,6 +7,7 @@ use sql_error::{SqlError, code};
 use sqlparser::ast::Expr;
 
 use super::{TableBuilder, check_constraint_name, missing_column};
+use crate::collation;
 use crate::definitions::{calls_routine, draft, resolver};
 use crate::index_definition::{Element, IndexDefinition, IndexExpression};
 
@@ -98,7 +99,18 @@ impl TableBuilder<'_> {
         }
 
         index.operator_classes.extend(element.operator_class.clone().map(|name| (column_id, name)));
-        index.columns.push(IndexColumn { column_id, descending: element.descending, nulls_first: element.nulls_first });
+
+        let declared = match &element.expr {
+            IndexExpression::Written(key) => collation::declared_in_key(&self.context, key, column)?,
+            IndexExpression::Copied(..) => None,
+        };
+        let collation = collation::of_index_column(&self.context, index, column, declared.or(element.collation))?;
+        index.columns.push(IndexColumn {
+            column_id,
+            collation,
+            descending: element.descending,
+            nulls_first: element.nulls_first,
+        });
         Ok(())
     }
 
@@ -112,7 +124,7 @@ impl TableBuilder<'_> {
         let expr = match expression {
             IndexExpression::Written(expr) => expr,
             IndexExpression::Copied(stored, ty) => {
-                return Ok(self.table.add_virtual_column(stored.clone(), &(*ty).into()));
+                return Ok(self.table.add_virtual_column(stored.clone(), ty));
             }
         };
 
@@ -122,7 +134,10 @@ impl TableBuilder<'_> {
 
         Ok(match bound.as_column().filter(|_| !is_predicate && !calls_routine(&definition)) {
             Some(position) => table.columns[position].id,
-            None => self.table.add_virtual_column(definition.into(), &bound.ty.base.into()),
+            None => self.table.add_virtual_column(
+                definition.into(),
+                &sql_types::Type { collation: bound.ty.collation, ..bound.ty.base.into() },
+            ),
         })
     }
 

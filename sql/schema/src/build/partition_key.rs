@@ -7,7 +7,7 @@ use sql_catalog::pg_catalog::OperatorClass;
 use sql_catalog::{ColumnDescriptor, IndexMethod, PartitionKey, PartitionStrategy};
 use sql_error::{SqlError, code};
 use sql_parser::PartitionByClause;
-use sql_types::PgType;
+use sql_types::{KeyCollation, PgType};
 use sqlparser::ast::{Expr, ObjectName};
 
 use super::{TableBuilder, name_of_column};
@@ -37,13 +37,19 @@ impl TableBuilder<'_> {
         }
 
         let mut columns = Vec::new();
+let mut collations = Vec::new();
         for key in &clause.keys {
             let id = self.partition_column(&key.column.expr, columns.len() + 1)?;
             let column = self.table.column_by_id(id).expect("the column was just found or added");
             check_type(column, strategy, key.operator_class.as_ref())?;
             columns.push(id);
-        }
-        self.table.partition_key = Some(PartitionKey { strategy, columns });
+
+// Lists and hashes depend only on equality.
+let own = self.context.catalog.key_collation(self.context.session.database_id, &column.full_type(), None)?;
+collations.push(if strategy == PartitionStrategy::Range { own } else { KeyCollation::new(None, own.equality()) });
+}
+if collations.iter().all(KeyCollation::is_default) { collations.clear(); }
+        self.table.partition_key = Some(PartitionKey { strategy, columns, collations });
         Ok(())
     }
 

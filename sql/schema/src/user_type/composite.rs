@@ -142,7 +142,7 @@ fn attribute(definition: &ColumnDef, before: usize, context: &Context) -> Result
     }
     for option in &definition.options {
         if let ColumnOption::Collation(collation) = &option.option {
-            ty.collation = find_collation(collation, ty.base)?;
+            ty.collation = find_collation(&context.catalog, &context.session, collation, ty.base)?;
         }
     }
     Ok(Field { name, ty })

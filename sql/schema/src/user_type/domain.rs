@@ -42,7 +42,7 @@ pub(super) async fn new_domain(
     let mut domain = DomainDefinition { over, not_null: false, default, checks: Vec::new() };
     for option in options {
         if let ColumnOption::Collation(collation) = &option.option {
-            domain.over.collation = find_collation(collation, domain.over.base)?;
+            domain.over.collation = find_collation(&catalog, &view, collation, domain.over.base)?;
         }
     }
 

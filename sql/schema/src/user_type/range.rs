@@ -69,7 +69,7 @@ fn definition(context: &Context, ty: PgType, attributes: &[(String, ObjectName)]
                 let message = "range collation specified but subtype does not support collation";
                 return Err(SqlError::new(code::WRONG_OBJECT_TYPE, message));
             }
-            "collation" => range.collation = find_collation(value, ty)?,
+            "collation" => range.collation = find_collation(&context.catalog, &context.session, value, ty)?,
             "subtype_opclass" => {
                 range.operator_class =
                     OperatorClass::find(IndexMethod::Btree, ty, name_parts(value)?.pop().as_deref())?.id;
@@ -80,6 +80,11 @@ fn definition(context: &Context, ty: PgType, attributes: &[(String, ObjectName)]
             other => return Err(SqlError::syntax(format!("type attribute \"{other}\" not recognized"))),
         }
     }
+
+let key = context.catalog.key_collation(context.session.database_id, &ty.into(), Some(range.collation))?;
+if key.collator.is_some() || matches!(range.collation, Collation::Other(_)) {
+return Err(SqlError::unsupported("a range type with a linguistic or user-defined collation").hint("Specify COLLATION = \"C\"."));
+}
     Ok(range)
 }
 

@@ -47,7 +47,8 @@ impl<'a> Builder<'a> {
             let inner = level(|| self.build(expr, is_coerced))?;
             let ty = self.tree[inner].ty.clone();
             // The clause has no effect on a type without collations.
-            let Ok(collation) = find_collation(collation, ty.base) else { return Ok(inner) };
+            let sql_functions::FunctionContext { catalog, session } = self.context;
+            let Ok(collation) = find_collation(catalog, session, collation, ty.base) else { return Ok(inner) };
             return Ok(self.tree.add(NodeKind::Collate(collation), vec![inner], Type { collation, ..ty }));
         }
 

@@ -53,9 +53,7 @@ impl Expander<'_> {
             | NodeKind::DomainValue => Ast::value(ast::Value::Placeholder(pin(id.0).value)),
             NodeKind::Cast => self.cast(id),
             NodeKind::ImplicitCast => self.expression(args[0]),
-            NodeKind::Collate(collation) => {
-                Ast::Collate { expr: self.boxed(args[0]), collation: vec![quoted(collation.name())].into() }
-            }
+            NodeKind::Collate(_) => Ast::Collate { expr: self.boxed(args[0]), collation: vec![pin(id.0)].into() },
             NodeKind::Operator { symbol, .. } => match (args, syntax::prefix_operator(symbol)) {
                 ([only], Some(op)) => Ast::UnaryOp { op, expr: self.argument(*only) },
                 ([only], None) => syntax::prefix_operation(vec![symbol.clone()], self.argument(*only)),

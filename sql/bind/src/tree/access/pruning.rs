@@ -63,9 +63,13 @@ impl PartitionLevel {
         value_of: &dyn Fn(&Expr) -> Option<Datum>,
     ) -> bool {
         let columns = self.map.columns();
+let keyed = |key: usize, value: &Expr| match self.map.collation(key).collator {
+Some(collator) => value_of(value).map(|value| collator.key(&value)),
+None => value_of(value),
+};
         for test in tests {
             match test {
-                KeyTest::Compare(key, by, value) if let Some(value) = value_of(value) => {
+                KeyTest::Compare(key, by, value) if let Some(value) = keyed(*key, value) => {
                     ranges[*key].require(&columns[*key], &value, |order| by.holds(order));
                 }
                 KeyTest::IsNull(key, is_null) => ranges[*key].require_null(*is_null),
@@ -81,7 +85,7 @@ impl PartitionLevel {
         self.map.may_hold(self.partition, &ranges)
             && tests.iter().all(|test| match test {
                 KeyTest::In(key, array) => {
-                    value_of(array).is_none_or(|array| array.elements().iter().any(|value| may_equal(*key, value)))
+                    keyed(*key, array).is_none_or(|array| array.elements().iter().any(|value| may_equal(*key, value)))
                 }
                 KeyTest::Or(arms) => arms.iter().any(|arm| level(|| self.may_pass(arm, ranges.clone(), value_of))),
                 KeyTest::Compare(..) | KeyTest::IsNull(..) => true,

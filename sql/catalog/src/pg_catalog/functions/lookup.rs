@@ -114,6 +114,11 @@ pub(super) const FUNCTIONS: &[Definition] = &[
 
 /// True for a row of a system table; NULL for an unknown OID.
 fn visible(context: &Context, table: &str, arguments: &[Datum]) -> Datum {
+    let object = oid_argument(arguments, 0).and_then(|id| context.catalog.object(id));
+    if let Some(object) = object.filter(|object| object.class().system_table() == table) {
+        return Datum::Bool(context.is_object_visible(object));
+    }
+
     let is_from_extension = |id: u32| {
         matches!(table, "pg_opclass" | "pg_opfamily") && context.extension_classes().any(|(class, _)| class.id == id)
     };

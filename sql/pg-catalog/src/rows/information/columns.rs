@@ -161,9 +161,11 @@ pub(super) fn data_type(ty: PgType) -> Datum {
 
 /// The database, schema and name of a type's collation; NULL for the default one.
 pub(super) fn collation_identifier(context: &Context, ty: &Type) -> [Datum; 3] {
-    match ty.effective_collation() {
-        Collation::Default => Default::default(),
-        collation => [catalog(context), text("pg_catalog"), text(collation.name())],
+    match context.catalog.object(ty.effective_collation().oid()).filter(|one| one.id != Collation::Default.oid()) {
+        Some(one) => {
+            [catalog(context), text(context.schema_name_of(one.schema_id).unwrap_or_default()), text(&*one.name)]
+        }
+        None => Default::default(),
     }
 }
 

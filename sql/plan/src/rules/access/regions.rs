@@ -55,7 +55,7 @@ fn derive(scan: &Scan, conditions: &[&Expr]) -> Option<Expr> {
 /// The constant, parameter or outer column that a condition equates a column with, in the column's type.
 fn fixed_value(scan: &Scan, id: ColumnId, column: &Expr, condition: &Expr) -> Option<Expr> {
     let column_id = scan.table.columns[scan.position(id)?].id;
-    let part = IndexColumn { column_id, descending: false, nulls_first: false };
+    let part = IndexColumn::ascending(column_id);
     let (Equal::Value(value), _) = equal(scan, &part, condition)? else { return None };
 
     // The region is computed in the default text styles, so the value must not depend on the session's.

@@ -1,0 +1,207 @@
+//! Makes operations that compare strings follow a collation, by applying them to sort keys.
+//!
+//! ```text
+//!   a < b          sort_key(a) < sort_key(b)
+//!   ORDER BY a     ORDER BY sort_key(a)
+//!   max(a)         uncollated(max(collated(a)))
+//!   a = b          unchanged, unless the collation is nondeterministic; likewise IN, GROUP BY, DISTINCT and UNION
+//! ```
+//!
+//! Invariant: in a bound tree, a comparison of bare strings compares bytes. No operator of any execution mode needs to
+//! know about collations.
+
+use std::sync::Arc;
+
+use sql_error::stack::level;
+use sql_error::{SqlError, code};
+use sql_functions::{AggregateFunction, BYTE_OF, COLLATED, Resolved, SORT_KEY, StringOrder, UNCOLLATED, resolve};
+use sql_types::{Collation, PgType, Type};
+
+use super::collation::{implicit_mismatch, indeterminate, input_collation};
+use super::{Binder, Result};
+use crate::tree::{AggregateCall, Expr, Op};
+
+/// The part of a collation that an operation depends on.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Compared {
+    Equality,
+    Order,
+}
+
+impl Binder<'_> {
+    /// The expression to order a value by. A `"char"` is held and indexed as escaped text, but ordered by its byte.
+    pub(super) fn sortable(&mut self, value: Expr) -> Result<Expr> {
+        if value.ty.base == PgType::QChar && self.applies_collations {
+            self.call(BYTE_OF, vec![value])
+        } else {
+            self.keyed(value, Compared::Order)
+        }
+    }
+
+    /// A value's sort key, or the value if it needs none.
+    pub(super) fn keyed(&self, value: Expr, compared: Compared) -> Result<Expr> {
+        let order = self.order_of_key(&value, compared)?;
+        self.key_call(SORT_KEY, value, order)
+    }
+
+    /// The same for the operands of a comparison, under their common collation.
+    pub(super) fn keyed_pair(&self, both: [Expr; 2], compared: Compared) -> Result<[Expr; 2]> {
+        let order = self.common_order(&both, compared)?;
+        let [left, right] = both;
+        Ok([self.key_call(SORT_KEY, left, order.clone())?, self.key_call(SORT_KEY, right, order)?])
+    }
+
+    /// Like [`Binder::keyed`], but [`Binder::uncollated`] can recover the value.
+    pub(super) fn collated(&self, value: Expr, compared: Compared) -> Result<Expr> {
+        let order = self.order_of_key(&value, compared)?;
+        self.key_call(COLLATED, value, order)
+    }
+
+    /// Undoes [`Binder::collated`] for a value that had the type `ty`.
+    pub(super) fn uncollated(&self, value: Expr, ty: &Type) -> Result<Expr> {
+        if value.ty.base != PgType::Collated {
+            return Ok(value);
+        }
+        let mut function = resolve(UNCOLLATED, std::slice::from_ref(&value.ty))?;
+        function.result = ty.clone();
+        self.make(Op::Call(Arc::new(function)), vec![value], ty.clone())
+    }
+
+    /// A call of a built-in function, which may compare its arguments or parts of them.
+    pub(super) fn collated_call(&self, mut function: Resolved, mut args: Vec<Expr>) -> Result<Expr> {
+        let ty = function.result.clone();
+        match function.name {
+            "greatest" | "least" if let Some(order) = self.common_order(&args, Compared::Order)? => {
+                let ty = ty.collated_like(args.iter().map(|arg| &arg.ty));
+                let args = args.into_iter().map(|arg| self.key_call(COLLATED, arg, Some(order.clone())));
+                function.result = PgType::Collated.into();
+                let call = self.make(Op::Call(Arc::new(function)), args.collect::<Result<_>>()?, PgType::Collated)?;
+                return self.uncollated(call, &ty);
+            }
+            "@>" | "<@" | "&&" | "array_position" | "array_positions" if args[0].ty.base.is_array() => {
+                let keys = self.keyed_pair([args.remove(0), args.remove(0)], Compared::Equality)?;
+                args.splice(..0, keys);
+            }
+            _ if matches!(input_collation(&args), Collation::Other(_))
+                && let Some(operation) = bytewise_search(&function)
+                && self.common_order(&args, Compared::Equality)?.is_some() =>
+            {
+                return Err(nondeterministic(operation));
+            }
+            _ => {}
+        }
+        self.make(Op::Call(Arc::new(function)), args, ty)
+    }
+
+    /// Applies collations to an aggregate's ORDER BY and DISTINCT. The executor unwraps the arguments after those.
+    pub(super) fn collate_aggregate(&self, call: &mut AggregateCall) -> Result<()> {
+        let arity = call.function.arity();
+        self.check_collations(&call.args[..arity])?;
+
+        for key in &mut call.order {
+            if let order @ Some(_) = self.order_of_key(&call.args[key.column], Compared::Order)? {
+                call.args.push(self.key_call(SORT_KEY, call.args[key.column].clone(), order)?);
+                key.column = call.args.len() - 1;
+            }
+        }
+
+        if self.collate_extreme(&mut call.function, &mut call.args)? {
+            call.is_distinct = false;
+        }
+        for arg in call.args.iter_mut().take(if call.is_distinct { arity } else { 0 }) {
+            *arg = match call.function.name {
+                "count" => self.keyed(arg.clone(), Compared::Equality)?,
+                _ => self.collated(arg.clone(), Compared::Order)?,
+            };
+        }
+        Ok(())
+    }
+
+    /// Applies a collation to `min` or `max`. Returns whether the result now needs [`Binder::uncollated`].
+    pub(super) fn collate_extreme(&self, function: &mut AggregateFunction, args: &mut [Expr]) -> Result<bool> {
+        let ("min" | "max", [value, ..]) = (function.name, args) else { return Ok(false) };
+        let order @ Some(_) = self.string_order(&value.ty, Compared::Order)? else { return Ok(false) };
+
+        *value = self.key_call(COLLATED, value.clone(), order)?;
+        function.result = value.ty.clone();
+        Ok(true)
+    }
+
+    fn key_call(&self, name: &str, value: Expr, order: Option<StringOrder>) -> Result<Expr> {
+        if order.is_none() {
+            return Ok(value);
+        }
+        let ty = match name {
+            COLLATED => PgType::Collated,
+            _ if value.ty.base.is_array() => PgType::ByteaArray,
+            _ => PgType::Bytea,
+        };
+
+        let mut function = resolve(name, std::slice::from_ref(&value.ty))?;
+        (function.order, function.result) = (order, ty.into());
+        self.make(Op::Call(Arc::new(function)), vec![value], ty)
+    }
+
+    fn order_of_key(&self, key: &Expr, compared: Compared) -> Result<Option<StringOrder>> {
+        if key.ty.collation == Collation::Indeterminate && !key.is_leaf() {
+            return Err(implicit_mismatch());
+        }
+        self.string_order(&key.ty, compared)
+    }
+
+    fn common_order(&self, operands: &[Expr], compared: Compared) -> Result<Option<StringOrder>> {
+        if operands.iter().any(|operand| operand.ty.base.is_collatable()) {
+            self.check_collations(operands)?;
+            return self.order_under(input_collation(operands), compared);
+        }
+        operands.iter().find_map(|operand| self.string_order(&operand.ty, compared).transpose()).transpose()
+    }
+
+    /// `None` if comparing the bytes of such values gives the right result.
+    pub(super) fn string_order(&self, ty: &Type, compared: Compared) -> Result<Option<StringOrder>> {
+        if ty.base.is_collatable() {
+            return self.order_under(ty.effective_collation(), compared);
+        }
+        let scalar = ty.base.element().unwrap_or(ty.base);
+        if !scalar.is_row() {
+            return Ok(None);
+        }
+
+        let fields = ty.fields.as_ref().or_else(|| self.context.catalog.user_types().fields(scalar));
+        let fields = fields.into_iter().flat_map(|fields| fields.iter());
+        let orders =
+            fields.map(|field| level(|| self.string_order(&field.ty, compared))).collect::<Result<Vec<_>>>()?;
+        Ok(orders.iter().any(Option::is_some).then(|| StringOrder::Fields(orders.into())))
+    }
+
+    fn order_under(&self, collation: Collation, compared: Compared) -> Result<Option<StringOrder>> {
+        match (collation, compared) {
+            _ if !self.applies_collations => Ok(None),
+            (Collation::Indeterminate, _) => Err(indeterminate("string comparison")),
+            (Collation::Other(_), _) | (Collation::Default, Compared::Order) => {
+                let collator = self.context.catalog.collator(self.context.session.database_id, collation)?;
+                let needed = collator.filter(|collator| compared == Compared::Order || !collator.is_deterministic());
+                Ok(needed.map(StringOrder::Strings))
+            }
+            _ => Ok(None),
+        }
+    }
+}
+
+/// The error for an operation that can only compare bytes.
+pub(super) fn nondeterministic(operation: &str) -> SqlError {
+    SqlError::new(code::FEATURE_NOT_SUPPORTED, format!("nondeterministic collations are not supported for {operation}"))
+}
+
+/// What to call a function in that error, if it is such an operation.
+fn bytewise_search(function: &Resolved) -> Option<&'static str> {
+    match function.name {
+        "~~" | "like" => Some("LIKE"),
+        "~~*" => Some("ILIKE"),
+        "position" | "strpos" | "replace" | "split_part" | "string_to_array" | "string_to_table" | "starts_with"
+        | "^@" => Some("substring searches"),
+        name @ ("array_remove" | "array_replace") => Some(name),
+        "upper" | "lower" | "initcap" => None,
+        _ => function.uses_collation().then_some("regular expressions"),
+    }
+}
