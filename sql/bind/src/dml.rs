@@ -35,5 +35,5 @@ pub use partition_key::BoundPartitionKey;
 pub use row_exprs::RowExprs;
 pub use rules::{BoundRowCheck, BoundRules};
 pub use statement::{BoundBody, BoundStatement, BoundStep, resolve_statement};
-pub use target::{related_tables, written_table};
+pub use target::{related_tables, written};
 pub use triggers::BoundTriggers;

@@ -362,6 +362,10 @@ fn check_kind(table: &Table, kind: ObjectType, changes: &[TableChange]) -> Resul
     }
     let fits_views = |change: &TableChange| {
         use Operation::{OwnerTo, RenameColumn, RenameTable, SetOptionsParens};
+        if let TableChange::Sql(Operation::AlterColumn { op, .. }) = change {
+            return table.is_plain_view()
+                && matches!(op, AlterColumnOperation::SetDefault { .. } | AlterColumnOperation::DropDefault);
+        }
         matches!(
             change,
             TableChange::Sql(RenameTable { .. } | RenameColumn { .. } | OwnerTo { .. } | SetOptionsParens { .. })
@@ -372,9 +376,6 @@ fn check_kind(table: &Table, kind: ObjectType, changes: &[TableChange]) -> Resul
     };
     if !table.kind().has_query() || changes.iter().all(fits_views) {
         return Ok(());
-    }
-    if let [TableChange::Sql(Operation::AlterColumn { op: AlterColumnOperation::SetDefault { .. }, .. })] = changes {
-        return Err(SqlError::unsupported("a default for a column of a view"));
     }
     Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("this ALTER action cannot be performed on relation \"{name}\""))
         .detail(format!("This operation is not supported for {}s.", table.kind())))

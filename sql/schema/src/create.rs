@@ -229,7 +229,9 @@ pub(crate) fn add_columns_of_query<'c>(
         return Err(SqlError::syntax("too many column names were specified"));
     }
     for (place, (name, ty)) in columns.enumerate() {
-        let name = name_of_column(names.get(place).unwrap_or(&ast::Ident::with_quote('"', name)))?;
+        let name = names.get(place).cloned().unwrap_or_else(|| ast::Ident::with_quote('"', name));
+        // A view has no system columns, so their names are free.
+        let name = if builder.table.is_plain_view() { sql_bind::normalize(&name) } else { name_of_column(&name)? };
         builder.add_plain_column(&name, &Type { typmod: ty.visible_typmod(), ..ty.clone() })?;
     }
     Ok(())

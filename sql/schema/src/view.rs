@@ -57,12 +57,15 @@ pub(crate) async fn create_view(
         }
     };
 
-    let mut view = view_of(ddl, statement, &blank, new, query)?.table;
+    let mut view = view_of(ddl, statement, &blank, new, query, false)?.table;
     check_may_have_check_option(&view)?;
     match old {
         Some(old) => {
             check_replacement(ddl, &old, &view)?;
-            view.columns.iter_mut().zip(&old.columns).for_each(|(new, old)| new.acl = old.acl.clone());
+            for (new, old) in view.columns.iter_mut().zip(&old.columns) {
+                new.acl.clone_from(&old.acl);
+                new.default.clone_from(&old.default);
+            }
         }
         None => ddl.mark_created(view.id),
     }
@@ -80,9 +83,9 @@ pub(crate) async fn create_materialized_view(
 ) -> Result<CommandTag, SqlError> {
     let without_rows = || done("CREATE MATERIALIZED VIEW");
     let Some(blank) = begin_relation(ddl, new, false, false).await? else { return without_rows() };
-    let mut builder = view_of(ddl, statement, &blank, new, query)?;
+    let mut builder = view_of(ddl, statement, &blank, new, query, true)?;
     if let Some(view) = &mut builder.table.view {
-        (view.is_materialized, view.is_populated) = (true, with_data);
+        view.is_populated = with_data;
         if reads_temporary(ddl, view) {
             let message = "materialized views must not use temporary tables or views";
             return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
@@ -174,6 +177,7 @@ fn view_of<'a>(
     blank: &TableDescriptor,
     new: &NewRelation,
     query: &KeptQuery,
+    is_materialized: bool,
 ) -> Result<TableBuilder<'a>, SqlError> {
     let ((mut outputs, definition), mut builder) =
         (define_view(ddl, statement, blank.id, query)?, table_builder(ddl, blank, statement));
@@ -184,8 +188,8 @@ fn view_of<'a>(
             output.expr.ty.hides_typmod &= column.typmod < 0;
         }
     }
+    builder.table.view = Some(ViewDefinition { is_materialized, ..definition });
     add_columns_of_query(&mut builder, &new.columns, outputs.iter().map(|output| (&*output.name, &output.expr.ty)))?;
-    builder.table.view = Some(definition);
     Ok(builder)
 }
 

@@ -12,7 +12,10 @@
 use std::sync::Arc;
 
 use sql_catalog::definition::{Body, NodeKind, RangeKind, Root, Tree};
-use sql_catalog::{BaseRelation, Command, EnabledRoles, Hierarchy, Privileges, Table, Updatability, WritePath};
+use sql_catalog::{
+    BaseRelation, Catalog, ColumnDescriptor, Command, EnabledRoles, Hierarchy, Privileges, Table, Updatability,
+    WritePath,
+};
 use sql_error::{SqlError, code};
 use sqlparser::ast::{self, GroupByExpr, SetExpr, TableFactor};
 
@@ -115,6 +118,42 @@ impl Written {
             }
         }
         Ok(())
+    }
+
+    /// The view columns whose defaults an INSERT uses for the table's columns that `is_omitted` selects, each with its
+    /// position in the table. An outer view's default overrides an inner one's.
+    pub(crate) fn view_defaults(
+        &self,
+        catalog: &Catalog,
+        is_omitted: impl Fn(usize) -> bool,
+    ) -> Result<Vec<(usize, &ColumnDescriptor)>> {
+        let mut defaults = Vec::new();
+        for (level, (view, _)) in self.views().enumerate() {
+            for (own, column) in view.columns.iter().enumerate().filter(|(_, column)| column.default.is_some()) {
+                let path = WritePath::of(catalog, view, Command::Insert, true)?;
+                let positions = path.positions(own)?;
+                let target = positions[positions.len() - 1];
+                if !is_omitted(target) || defaults.iter().any(|(known, _)| *known == target) {
+                    continue;
+                }
+
+                // For the relations below the view, its default is a given value.
+                for ((relation, rights), position) in
+                    path.relations().iter().zip(&self.rights[level..]).zip(positions).skip(1)
+                {
+                    rights.counted().require_on_columns(relation, &[position], Privileges::INSERT)?;
+                }
+                defaults.push((target, column));
+            }
+        }
+        Ok(defaults)
+    }
+
+    /// The named relation's column that has a default and stands for this column of the table.
+    pub(crate) fn named_default(&self, position: usize) -> Option<&ColumnDescriptor> {
+        let leads_there = |own: usize| self.path.positions(own).is_ok_and(|all| all.last() == Some(&position));
+        let mut columns = self.named().columns.iter().enumerate();
+        columns.find(|(own, column)| column.default.is_some() && leads_there(*own)).map(|(_, column)| column)
     }
 
     /// Whether the table is named with ONLY, by the innermost view if there is one.

@@ -166,11 +166,15 @@ impl SetClause<'_> {
     }
 }
 
-/// DEFAULT refers to the named relation. A view has only the defaults of its columns' domains.
+/// DEFAULT refers to the named relation. A view does not fall back to the defaults of its table.
 fn new_value(value: &ast::Expr, written: &Written, position: usize, binder: &mut Binder<'_>) -> Result<Expr, SqlError> {
     let column = &written.table().columns[position];
     if is_default(value) && written.named().is_plain_view() {
-        return refuse_generated_update(column).and_then(|()| binder.default_of_type(column));
+        refuse_generated_update(column)?;
+        return match written.named_default(position) {
+            Some(own) => default_of(own, binder.context.catalog, binder.context.session),
+            None => binder.default_of_type(column),
+        };
     }
     if is_default(value) {
         return default_of(column, binder.context.catalog, binder.context.session);

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use sql_catalog::{Command, Privileges, Table};
+use sql_catalog::{ColumnDescriptor, Command, Privileges, Table};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use sql_parser::dml::{Insert, InsertColumns, TargetColumn, Write};
@@ -23,6 +23,16 @@ use crate::tree::{Expr, Node, Rel};
 impl BoundNewRows {
     /// For input rows with values for the columns at `given`.
     pub fn bind(table: &Arc<Table>, given: &[usize], context: FunctionContext<'_>) -> Result<Self, SqlError> {
+        Self::through_views(table, given, &[], context)
+    }
+
+    /// The same, where columns of views supply the defaults for some positions.
+    fn through_views(
+        table: &Arc<Table>,
+        given: &[usize],
+        view_defaults: &[(usize, &ColumnDescriptor)],
+        context: FunctionContext<'_>,
+    ) -> Result<Self, SqlError> {
         let mut rules = BoundRules::for_command(table, Command::Insert, given, context)?;
         if given.iter().copied().eq(0..table.columns.len()) {
             return Ok(BoundNewRows { defaults: None, rules });
@@ -33,6 +43,8 @@ impl BoundNewRows {
         let value = |(position, column)| {
             if given.contains(&position) {
                 Ok(binder.column(position))
+            } else if let Some((_, of_view)) = view_defaults.iter().find(|(target, _)| *target == position) {
+                refuse_generated(column, false).and_then(|()| default_of(of_view, context.catalog, context.session))
             } else {
                 default_of(column, context.catalog, context.session)
             }
@@ -81,7 +93,9 @@ pub(super) fn bind(write: &Write, insert: &Insert, binder: &mut Binder<'_>) -> R
         }
     }
 
-    let mut new_rows = Box::new(BoundNewRows::bind(&table, &input.positions, binder.context)?);
+    let view_defaults =
+        written.view_defaults(binder.context.catalog, |position| !input.positions.contains(&position))?;
+    let mut new_rows = Box::new(BoundNewRows::through_views(&table, &input.positions, &view_defaults, binder.context)?);
     new_rows.rules.bind_row_checks(&written, Command::Insert, select_if(reads_table), binder)?;
     new_rows.rules.assigned = input.targets();
     input.note_values(&mut new_rows.rules);
@@ -158,7 +172,12 @@ impl Input {
                         true if columns.overrides_user_value && table.columns[position].identity.is_some() => {
                             Expr::constant(Datum::Null, table.columns[position].full_type())
                         }
-                        true => default_of(&table.columns[position], binder.context.catalog, binder.context.session)?,
+                        true => {
+                            let of_view =
+                                written.view_defaults(binder.context.catalog, |target| target == position)?.pop();
+                            let column = of_view.map_or(&table.columns[position], |(_, column)| column);
+                            default_of(column, binder.context.catalog, binder.context.session)?
+                        }
                         false => part.bind(&row[index], binder)?,
                     };
                     input.push(target, value, table, binder)

@@ -84,7 +84,7 @@ impl Target {
 }
 
 /// Resolves a statement's target, and records the [related tables](related_tables) as used.
-pub(super) fn written(
+pub fn written(
     name: &ast::ObjectName,
     command: Command,
     removes_keys: bool,
@@ -114,7 +114,7 @@ pub(super) fn include_descendants(written: &mut Written, is_only: bool, removes_
 ///
 /// # Errors
 /// `refusal` of the name of a view; as [`crate::find_relation`]; 42809 for a materialized view.
-pub fn written_table(
+pub(super) fn written_table(
     name: &ast::ObjectName,
     removes_keys: bool,
     binder: &mut Binder<'_>,

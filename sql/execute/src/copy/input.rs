@@ -353,6 +353,8 @@ impl CopyIn {
             self.written += numbers.len() as u64;
             let mut writer = Writer::new(&self.running, &self.new_rows.rules, &mut self.unchecked);
             let (written, duplicate_at) = match (&self.new_rows.router, &mut self.load) {
+                // Its INSTEAD OF triggers have taken the rows.
+                _ if self.table.is_plain_view() => (Ok(()), None),
                 (Some(router), _) => Box::pin(router.insert(&self.running, &mut routed, &mut self.unchecked)).await,
                 (None, Some(load)) => (writer.load(load, &rows).await, None),
                 (None, None) => (writer.insert(&rows).await, writer.duplicate_at()),

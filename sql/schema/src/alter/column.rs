@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kv_types::version::Feature;
 use sql_bind::dml::{default_of, find_column};
 use sql_bind::normalize;
 use sql_bind::tree::{EvalContext, Traits};
@@ -20,6 +21,8 @@ use crate::foreign_key::put_foreign_key;
 use crate::plan::RowMapping;
 use crate::scan::has_rows;
 use crate::verify::null_error;
+
+const VIEW_DEFAULTS: Feature = Feature::catalog_v5("a default for a column of a view");
 
 /// Adds a column. If existing rows all get the same value, it is stored once, in the descriptor.
 pub(super) async fn add_column(
@@ -138,7 +141,12 @@ pub(super) async fn alter_column(
                 table.name
             )));
         }
-        AlterColumnOperation::SetDefault { value } => builder.set_default(name, value)?,
+        AlterColumnOperation::SetDefault { value } => {
+            if table.is_plain_view() {
+                ddl.node.cluster.require(VIEW_DEFAULTS)?;
+            }
+            builder.set_default(name, value)?;
+        }
         AlterColumnOperation::DropDefault => column.default = None,
         AlterColumnOperation::DropNotNull if table.region_position() == Some(position) => {
             let message = format!("column \"{name}\" is the region column of a REGIONAL BY ROW table");

@@ -4,9 +4,9 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use sql_bind::dml::{copy_condition, find_column, written_table};
+use sql_bind::dml::{copy_condition, find_column, written as written_relation};
 use sql_bind::{Binder, find_table, name_parts, normalize};
-use sql_catalog::{Privileges, RelationRef, Table};
+use sql_catalog::{Command, Privileges, RelationRef, Table};
 use sql_context::{CancelToken, Column, Deadline};
 use sql_error::stack::{KEPT_LEVELS_MAX, contained_async, with_room};
 use sql_error::{SqlError, code};
@@ -46,9 +46,10 @@ impl Session {
         let running = self.running(Arc::from([]));
         let (table, used) = {
             let mut binder = Binder::new(running.functions(), "", &[]);
-            let refusal =
-                |view: &str| SqlError::new(code::WRONG_OBJECT_TYPE, format!("cannot copy to view \"{view}\""));
-            (written_table(name, false, &mut binder, refusal)?.table().clone(), Vec::from_iter(binder.tables))
+            (
+                written_relation(name, Command::Insert, false, &mut binder)?.table().clone(),
+                Vec::from_iter(binder.tables),
+            )
         };
         self.use_tables(&used, &[]).await?;
         let targets = targets(&table, columns)?;
@@ -121,6 +122,14 @@ impl Session {
             (&running.catalog, &running.view, Vec::from_iter(parts.iter().map(String::as_str)));
         let kind = match catalog.resolve_for(view, &parts) {
             Ok(Some(RelationRef::Sequence(_))) => "sequence",
+            Ok(Some(RelationRef::Table(id)))
+                if !is_source
+                    && catalog
+                        .table(id)
+                        .is_some_and(|view| view.is_plain_view() && view.has_instead_of(Command::Insert)) =>
+            {
+                return Ok(());
+            }
             Ok(Some(RelationRef::Table(id)))
                 if is_source && catalog.table(id).is_some_and(|table| table.is_partitioned()) =>
             {

@@ -57,7 +57,7 @@ fn check_may_lock(options: CursorOptions) -> Result<(), SqlError> {
 
 /// The tables that a query locks, or the one that it reads row for row; and the columns of their keys.
 fn targets_of(mut rel: &Rel) -> (CursorTargets, Vec<ColumnId>) {
-    while let Node::Filter(_) | Node::Map(_) | Node::Sort(..) | Node::Limit(..) = rel.node {
+    while let Node::Filter(_) | Node::Barrier | Node::Map(_) | Node::Sort(..) | Node::Limit(..) = rel.node {
         rel = &rel.inputs[0];
     }
     match &rel.node {
