@@ -28,7 +28,7 @@ pub(super) enum Turn {
 }
 
 /// The triggers of a table that fire when a session's statement does one thing to it.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Triggers {
     table: Arc<Table>,
     event: Command,

@@ -156,7 +156,9 @@ impl Members {
         for (Replacement { old, new, .. }, values) in departed {
             let routed = self.router.admit(running, &named.rules, source.rules.to_named(new)).await?;
             let new = routed.as_ref().map(|routed| routed.to_root());
-            if let Some(triggers) = &named.rules.triggers {}
+            if let Some(triggers) = &named.rules.triggers {
+                triggers.capture(Some(&source.rules.to_named(old)), new.as_deref(), pending)?;
+            }
             returned.extend(new.map(|new| Row::from_iter(new.into_iter().chain(values))));
             arriving.extend(routed);
         }

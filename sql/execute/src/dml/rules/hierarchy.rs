@@ -34,7 +34,8 @@ impl Rules {
             triggers.firing.retain(|(index, _)| layout.table.triggers[*index].is_for_each_row);
         }
 
-        let capturing = None;
+        let capturing =
+            self.triggers.as_ref().filter(|triggers| captures && is_descendant && triggers.captures()).cloned();
         Rules {
             policies: self.policies.as_ref().map(|check| check.for_member(layout)),
             old_row_policies: self.old_row_policies.as_ref().map(|check| check.for_member(layout)),
@@ -63,7 +64,7 @@ impl Rules {
     ) -> Result<(), SqlError> {
         let Some(NamedTable { layout, capturing: Some(triggers), .. }) = self.named.as_deref() else { return Ok(()) };
         let [old, new] = [old, new].map(|row| row.map(|row| layout.to_root(row)));
-        Ok(())
+        triggers.capture(old.as_deref(), new.as_deref(), pending)
     }
 
     /// Whether the statement sets a column on which the row's partition depends.
