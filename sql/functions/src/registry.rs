@@ -252,7 +252,8 @@ const COSTLY_CALL_BYTES: usize = 4 << 10;
 #[inline]
 fn cost_of(argument: &Datum) -> usize {
     match argument {
-        Datum::Array(_) | Datum::Record(_) | Datum::Range(_) | Datum::TsVector(_) => COSTLY_CALL_BYTES,
+        Datum::Array(_) | Datum::Record(_) | Datum::Range(_) => COSTLY_CALL_BYTES,
+        Datum::Special(value) if value.ty() == PgType::TsVector => COSTLY_CALL_BYTES,
         other => other.heap_bytes(),
     }
 }

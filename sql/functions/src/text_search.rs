@@ -62,7 +62,7 @@ fn from_text(r: &mut Registry) {
         r.strict(name, &[from, Jsonb], VECTOR, of_parts).stable();
     }
     let all: [(&str, PgType, PgType, Body); 7] = [
-        ("to_tsvector", Text, VECTOR, |call, a| to_vector(call, a).map(Datum::TsVector)),
+        ("to_tsvector", Text, VECTOR, |call, a| to_vector(call, a).map(Datum::from)),
         ("to_tsvector", Json, VECTOR, of_json),
         ("to_tsvector", Jsonb, VECTOR, of_json),
         ("to_tsquery", Text, QUERY, |call, a| to_query(call, a, queries::of_operators).map(give)),
@@ -130,7 +130,7 @@ fn to_vector(call: &Call<'_>, arguments: &[Datum]) -> Result<TsVector, SqlError>
 
 fn json_to_vector(call: &Call<'_>, arguments: &[Datum], kinds: &str) -> Result<Datum, SqlError> {
     let document = arguments.last().and_then(json_text).unwrap_or_default();
-    documents::to_vector((configured(call, arguments)?.0, &document), kinds).map(Datum::TsVector)
+    documents::to_vector((configured(call, arguments)?.0, &document), kinds).map(Datum::from)
 }
 
 fn to_query(
@@ -142,7 +142,11 @@ fn to_query(
 }
 
 fn vector(datum: &Datum) -> Result<&TsVector, SqlError> {
-    if let Datum::TsVector(vector) = datum { Ok(vector) } else { Err(SqlError::internal("a tsvector is expected")) }
+    if let Some(Special::TsVector(vector)) = datum.as_special() {
+        Ok(vector)
+    } else {
+        Err(SqlError::internal("a tsvector is expected"))
+    }
 }
 
 fn query(datum: &Datum) -> Result<&TsQuery, SqlError> {

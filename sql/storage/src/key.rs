@@ -18,7 +18,7 @@
 use kv_types::encoding::{self, Decimal};
 use sql_error::{SqlError, checkpoint};
 use sql_types::numeric::BigInt;
-use sql_types::{Datum, Dimension, Interval, Network, Numeric, PgType, Special, TsVector, UserKind, bits};
+use sql_types::{Datum, Dimension, Interval, Network, Numeric, PgType, Special, UserKind, bits};
 
 mod inverted;
 mod jsonb;
@@ -66,7 +66,8 @@ pub fn is_key_type(ty: PgType) -> bool {
 pub fn key_keeps_value(ty: PgType) -> bool {
     match ty.element().or(ty.subtype()) {
         Some(element) => key_keeps_value(element),
-        None if ty.user_oid().is_some() || ty.is_special() || ty.is_blank_padded() => false,
+        None if ty.is_special() => ty.has_exact_key(),
+        None if ty.user_oid().is_some() || ty.is_blank_padded() => false,
         None => !matches!(ty, PgType::Numeric | PgType::Interval | PgType::Float4 | PgType::Float8) && is_key_type(ty),
     }
 }
@@ -116,7 +117,6 @@ fn put_value(out: &mut Vec<u8>, datum: &Datum) {
         Datum::Bytea(value) => encoding::put_bytes(out, value),
         Datum::Uuid(value) => encoding::put_bytes(out, value),
         Datum::Network(value) => encoding::put_bytes(out, &value.to_key()),
-        Datum::TsVector(value) => encoding::put_bytes(out, &value.to_key()),
         Datum::Special(value) => encoding::put_bytes(out, &value.to_key()),
         Datum::Bits(value) => {
             encoding::put_bytes(out, &bits::to_octets(value));
@@ -191,7 +191,6 @@ fn take_value(input: &mut &[u8], ty: PgType) -> Result<Datum, encoding::DecodeEr
         PgType::Inet | PgType::Cidr => {
             Datum::Network(Network::from_key(&encoding::take_bytes(input)?, ty).ok_or_else(wrong)?)
         }
-        PgType::TsVector => Datum::TsVector(TsVector::from_key(&encoding::take_bytes(input)?).ok_or_else(wrong)?),
         PgType::Bit | PgType::Varbit => {
             let (octets, length) = (encoding::take_bytes(input)?, encoding::take_i64(input)?);
             Datum::Bits(bits::from_octets(&octets, length).ok_or_else(wrong)?)

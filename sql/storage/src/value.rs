@@ -6,7 +6,7 @@
 //! | 1 | zigzag varint: integers, dates, times, OIDs |
 //! | 2 | 8 bytes, little-endian: float8 |
 //! | 3 | 4 bytes, little-endian: float4 |
-//! | 4 | varint length, bytes: text, bytea, numeric, interval, json, arrays, ranges, enums, composites; inet, cidr, bit strings, tsvector and the special types in their binary form |
+//! | 4 | varint length, bytes: text, bytea, numeric, interval, json, arrays, ranges, enums, composites; inet, cidr, bit strings and the special types in their binary form |
 //! | 5, 6 | none: false, true |
 //! | 7 | 16 bytes: uuid |
 //!
@@ -29,7 +29,7 @@ use sql_error::SqlError;
 use sql_types::numeric::BigInt;
 use sql_types::{
     ArrayValue, Cut, Datum, Dimension, Domain, EnumValue, Field, Interval, Jsonb, JsonbForm, Network, Numeric, PgType,
-    Span, Special, TsVector, Type, UserKind, UserTypes, bits,
+    Span, Special, Type, UserKind, UserTypes, bits,
 };
 
 use decimal::{SCALE_OFFSET, small_integer};
@@ -384,7 +384,6 @@ fn put_datum(out: &mut Vec<u8>, header: u64, datum: &Datum, form: JsonbForm) {
         }
         Datum::Network(value) => bytes(out, &value.to_bytes()),
         Datum::Bits(value) => bytes(out, &bits::to_bytes(value)),
-        Datum::TsVector(value) => bytes(out, &value.to_bytes()),
         Datum::Special(value) => bytes(out, &value.to_bytes()),
         Datum::Numeric(value) => bytes(out, &numeric_bytes(value)),
         Datum::Interval(value) => {
@@ -535,7 +534,6 @@ fn bytes_datum(bytes: &[u8], ty: PgType) -> Result<Datum, SqlError> {
         PgType::Bytea => Datum::Bytea(bytes.to_vec()),
         PgType::Inet | PgType::Cidr => Datum::Network(Network::from_bytes(bytes, ty).map_err(|_| corrupt())?),
         PgType::Bit | PgType::Varbit => Datum::Bits(bits::from_bytes(bytes).map_err(|_| corrupt())?),
-        PgType::TsVector => Datum::TsVector(TsVector::from_bytes(bytes).map_err(|_| corrupt())?),
         ty if ty.is_special() => Special::from_bytes(bytes, ty).map_err(|_| corrupt())?.into(),
         PgType::Json => Datum::Json(text()?),
         PgType::Jsonb => Datum::Jsonb(Jsonb::from_stored(bytes).ok_or_else(corrupt)?),

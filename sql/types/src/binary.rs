@@ -12,8 +12,8 @@ use super::input::{fixed, insufficient, invalid, take_word};
 use super::interval::{DAY, Qualifier};
 use super::text::{char_byte, char_text, fit_string};
 use super::{
-    ArrayValue, Datum, Dimension, Encoding, Interval, Network, Numeric, PgType, Special, TsVector, TypeSettings,
-    UserKind, bits, json, padding, parse_text,
+    ArrayValue, Datum, Dimension, Encoding, Interval, Network, Numeric, PgType, Special, TypeSettings, UserKind, bits,
+    json, padding, parse_text,
 };
 
 /// Reads a value in binary format, applying the modifier (-1 for none).
@@ -50,8 +50,6 @@ pub fn decode_binary(bytes: &[u8], ty: PgType, typmod: i32, settings: &TypeSetti
         PgType::Uuid => Datum::Uuid(fixed(bytes)?),
         PgType::Inet | PgType::Cidr => Datum::Network(Network::from_bytes(bytes, ty)?),
         PgType::Bit | PgType::Varbit => bits::fit(bits::from_bytes(bytes)?, ty, typmod, false)?,
-        PgType::TsVector | PgType::TsQuery if !encoding.is_verbatim() => return Err(only_verbatim(ty, encoding)),
-        PgType::TsVector => Datum::TsVector(TsVector::from_bytes(bytes)?),
         ty if ty.is_special() => Special::receive(bytes, ty, typmod, settings)?.into(),
         PgType::Json => {
             let text = &*encoding.decode(bytes)?;
@@ -90,10 +88,6 @@ fn decode_interval(bytes: [u8; 16]) -> Result<Interval, SqlError> {
         days: i32::from_be_bytes(fixed(&bytes[8..12])?),
         months: i32::from_be_bytes(fixed(&bytes[12..])?),
     })
-}
-
-fn only_verbatim(ty: PgType, encoding: Encoding) -> SqlError {
-    SqlError::unsupported(format!("a {ty} in binary format and the encoding {}", encoding.name()))
 }
 
 fn from_postgres_epoch(micros: i64, typmod: i32) -> Result<i64, SqlError> {
@@ -155,10 +149,6 @@ pub fn encode_binary(
         Datum::Uuid(bytes) => out.extend_from_slice(bytes),
         Datum::Network(value) => out.extend(value.to_bytes()),
         Datum::Bits(value) => out.extend(bits::to_bytes(value)),
-        _ if matches!(ty, PgType::TsVector | PgType::TsQuery) && !encoding.is_verbatim() => {
-            return Err(only_verbatim(ty, encoding));
-        }
-        Datum::TsVector(value) => out.extend(value.to_bytes()),
         Datum::Special(value) => out.extend(value.send(encoding)?),
         Datum::Jsonb(value) => {
             out.push(1);

@@ -42,7 +42,6 @@ pub fn compare(left: &Datum, right: &Datum) -> Ordering {
         }
         (Datum::Network(a), Datum::Network(b)) => a.compare(*b),
         (Datum::Bits(a), Datum::Bits(b)) => a.cmp(b),
-        (Datum::TsVector(a), Datum::TsVector(b)) => a.to_key().cmp(&b.to_key()),
         (Datum::Special(a), Datum::Special(b)) => a.to_key().cmp(&b.to_key()),
         (Datum::Enum(a), Datum::Enum(b)) => a.key.cmp(&b.key),
         (Datum::Record(a), Datum::Record(b)) => compare_lists(&a.values, &b.values),

@@ -15,7 +15,7 @@ pub use special::{Special, TimeTz};
 
 use sql_error::checkpoint;
 
-use super::{Field, Jsonb, Network, Numeric, PgType, TsVector, UserKind};
+use super::{Field, Jsonb, Network, Numeric, PgType, UserKind};
 
 /// One SQL value. Its meaning where variants are shared (text and varchar, oid and regclass) is its [`PgType`]'s.
 ///
@@ -76,8 +76,6 @@ pub enum Datum {
     Network(Network),
     /// bit, bit varying.
     Bits(Vec<bool>),
-    /// tsvector.
-    TsVector(TsVector),
     /// A value of a type that is defined by a [table of methods](crate::special).
     Special(Box<Special>),
 }
@@ -130,7 +128,6 @@ impl Datum {
             Datum::Bytea(bytes) => bytes.len(),
             Datum::Bits(bits) => bits.len(),
             Datum::Special(value) => value.bytes(),
-            Datum::TsVector(vector) => vector.size_bytes() + vector.words().len() * 2 * size_of::<String>(),
             Datum::Record(record) => {
                 row_bytes(&record.values) + record.hidden.as_ref().map_or(0, |hidden| row_bytes(&hidden.values))
             }
@@ -176,7 +173,6 @@ impl Datum {
             Datum::Record(_) => PgType::Record,
             Datum::Network(network) => network.ty(),
             Datum::Bits(_) => PgType::Varbit,
-            Datum::TsVector(_) => PgType::TsVector,
             Datum::Special(value) => value.ty(),
             Datum::Enum(value) => PgType::User(UserKind::Enum, value.type_oid),
         })

@@ -59,7 +59,8 @@ impl PgType {
             PgType::Refcursor => &refcursor::Methods,
             PgType::Tid => &tid::Methods,
             PgType::TimeTz => &time_tz::Methods,
-            PgType::TsQuery => &text_search::Methods,
+            PgType::TsQuery => &text_search::QueryMethods,
+            PgType::TsVector => &text_search::VectorMethods,
             PgType::Xid8 => &xid8::Methods,
             PgType::Xml => &xml::Methods,
             _ if self.is_geometric() => &figure::Methods,
@@ -71,6 +72,11 @@ impl PgType {
     /// Whether values are `Datum::Special`.
     pub const fn is_special(self) -> bool {
         self.methods().is_some()
+    }
+
+    /// Whether this is a special type whose values may be read from index keys.
+    pub fn has_exact_key(self) -> bool {
+        self.methods().is_some_and(|methods| methods.has_exact_key())
     }
 
     /// The typmod for the list in `name(…)` of an extension's type; `None` if the type takes no such list.

@@ -42,7 +42,6 @@ pub fn parse_text(text: &str, ty: PgType, typmod: i32, settings: &TypeSettings) 
         PgType::Uuid => parse_uuid(text).map(Datum::Uuid),
         PgType::Inet | PgType::Cidr => Network::parse(text, ty).map(Datum::Network),
         PgType::Bit | PgType::Varbit => bits::fit(bits::parse(text)?, ty, typmod, false),
-        PgType::TsVector => text.parse().map(Datum::TsVector),
         ty if ty.is_special() => Special::parse(text, ty, typmod, settings).map(Datum::from),
         PgType::Json => json::validate(text).map(|()| Datum::Json(text.to_owned())),
         PgType::Jsonb => text.parse().map(Datum::Jsonb),
@@ -102,7 +101,6 @@ pub fn format_text(datum: &Datum, ty: PgType, typmod: i32, settings: &TypeSettin
         Datum::Bits(bits) => {
             checkpoint::each(bits.iter()).try_for_each(|bit| out.write_char(if *bit { '1' } else { '0' }))
         }
-        Datum::TsVector(value) => write!(out, "{value}"),
         Datum::Special(value) => out.write_str(&value.to_text(style)),
         Datum::Json(value) => out.write_str(value),
         Datum::Jsonb(value) => {

@@ -13,8 +13,8 @@ use sqlparser::ast::{self, Expr as Ast};
 
 use super::expression::{row, unnested};
 use super::literal::signed_number;
-use super::user_operator::qualifier_of;
 use super::sort_keys::Compared;
+use super::user_operator::qualifier_of;
 use super::{Binder, Result, fail, refuse_any};
 use crate::tree::{Comparison, Expr, Op};
 
@@ -265,8 +265,11 @@ impl Binder<'_> {
             return self.not_if(all, found);
         }
         if array.ty.base == PgType::Unknown {
-            let is_search = symbol == "@@" && value.ty.base == PgType::TsVector;
-            let element = if is_search { PgType::TsQuery } else { value.ty.base.or_text() };
+            // The operator may take a query of another type, as `tsvector @@ tsquery` and `ltree ~ lquery` do.
+            let element = match sql_functions::resolve(&symbol, &[value.ty.clone(), array.ty.clone()]) {
+                Ok(operator) if value.ty.base.is_special() => operator.argument_types()[1],
+                _ => value.ty.base.or_text(),
+            };
             array = self.coerce(array, Type::from(element).array()?.base)?;
         }
         let element = element_of(&array)?;

@@ -72,7 +72,7 @@ fn update_tsvector(
 
     if call.event == Command::Insert || sources.iter().any(|source| assigned.contains(source)) {
         let texts = Vec::from_iter(sources.iter().filter_map(|source| row[*source].as_str()));
-        row[target] = Datum::TsVector(concatenated_tsvector(configuration, &texts)?);
+        row[target] = Datum::from(concatenated_tsvector(configuration, &texts)?);
     }
     Ok(())
 }

@@ -13,8 +13,8 @@ const UNNESTED: &[(&str, PgType)] = &[("lexeme", Text), ("positions", Int2Array)
 
 pub(super) fn register(r: &mut Registry) {
     r.strict("length", &[VECTOR], Int4, |_, a| Ok(Datum::Int4(vector(&a[0])?.words().len() as i32)));
-    r.strict("strip", &[VECTOR], VECTOR, |_, a| Ok(Datum::TsVector(vector(&a[0])?.stripped())));
-    r.strict("||", &[VECTOR; 2], VECTOR, |_, a| vector(&a[0])?.followed_by(vector(&a[1])?).map(Datum::TsVector));
+    r.strict("strip", &[VECTOR], VECTOR, |_, a| Ok(Datum::from(vector(&a[0])?.stripped())));
+    r.strict("||", &[VECTOR; 2], VECTOR, |_, a| vector(&a[0])?.followed_by(vector(&a[1])?).map(Datum::from));
     r.strict("tsvector_to_array", &[VECTOR], TextArray, |_, a| {
         Ok(Datum::array(Text, vector(&a[0])?.words().map(Datum::from).collect()))
     });
@@ -24,7 +24,7 @@ pub(super) fn register(r: &mut Registry) {
             Some("") => Err(SqlError::new("2200F", "lexeme array may not contain empty strings")),
             Some(word) => Ok((word.to_owned(), Vec::new())),
         };
-        TsVector::normalized(a[0].elements().iter().map(lexeme).collect::<Result<Vec<_>, _>>()?).map(Datum::TsVector)
+        TsVector::normalized(a[0].elements().iter().map(lexeme).collect::<Result<Vec<_>, _>>()?).map(Datum::from)
     });
     for args in [&[VECTOR, QChar][..], &[VECTOR, QChar, TextArray]] {
         r.strict("setweight", args, VECTOR, |_, a| {
@@ -75,5 +75,5 @@ fn weight(letter: &Datum) -> Result<u16, SqlError> {
 fn retained(of: &Datum, keep: impl FnMut(&mut Lexeme) -> bool) -> Result<Datum, SqlError> {
     let mut lexemes = vector(of)?.lexemes().to_vec();
     lexemes.retain_mut(keep);
-    TsVector::normalized(lexemes).map(Datum::TsVector)
+    TsVector::normalized(lexemes).map(Datum::from)
 }

@@ -102,7 +102,9 @@ pub fn terms_of(value: &Datum) -> BTreeSet<Term> {
         Datum::Jsonb(value) if jsonb::is_too_deep(value.root()) => return BTreeSet::new(),
         Datum::Jsonb(value) => value.root(),
         Datum::Text(text) | Datum::Padded(text) => return of_trigrams(&trigram::of_text(text)),
-        Datum::TsVector(vector) => return vector.words().map(|word| term(word.as_bytes())).collect(),
+        _ if let Some(Special::TsVector(vector)) = value.as_special() => {
+            return vector.words().map(|word| term(word.as_bytes())).collect();
+        }
         array => return array.elements().iter().filter_map(of_element).collect(),
     };
     let mut terms = document.members().map(|(key, _)| of_top_key(key)).collect();

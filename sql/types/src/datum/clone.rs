@@ -34,7 +34,6 @@ impl Clone for Datum {
             Datum::Record(value) => Datum::Record(counted(value, size_of_val(&value.values[..]))),
             Datum::Range(value) => Datum::Range(counted(value, size_of_val(&value.spans[..]))),
             Datum::Numeric(value) => Datum::Numeric(counted(value, self.heap_bytes())),
-            Datum::TsVector(value) => Datum::TsVector(counted(value, self.heap_bytes())),
             Datum::Special(value) => Datum::Special(counted(value, self.heap_bytes())),
         }
     }

@@ -4,6 +4,7 @@ use super::Datum;
 use crate::PgType;
 use crate::geometry::Figure;
 use crate::tsquery::{Node, TsQuery};
+use crate::tsvector::TsVector;
 
 /// A value of one of the types that few tables have. Its forms are in [`crate::special`].
 #[derive(Clone, Debug, PartialEq)]
@@ -20,6 +21,8 @@ pub enum Special {
     Lsn(u64),
     /// tid: see [`crate::special::tid`].
     Tid(Vec<u8>),
+    /// tsvector.
+    TsVector(TsVector),
     /// tsquery.
     TsQuery(TsQuery),
     /// xml: well-formed content, as it was given.
@@ -44,6 +47,12 @@ pub struct TimeTz {
 impl From<Special> for Datum {
     fn from(value: Special) -> Datum {
         Datum::Special(Box::new(value))
+    }
+}
+
+impl From<TsVector> for Datum {
+    fn from(vector: TsVector) -> Datum {
+        Special::TsVector(vector).into()
     }
 }
 
@@ -74,6 +83,7 @@ impl Special {
             Special::MacAddr8(_) => PgType::MacAddr8,
             Special::Lsn(_) => PgType::Lsn,
             Special::Tid(_) => PgType::Tid,
+            Special::TsVector(_) => PgType::TsVector,
             Special::TsQuery(_) => PgType::TsQuery,
             Special::Xml(_) => PgType::Xml,
             Special::JsonPath(_) => PgType::JsonPath,
@@ -97,6 +107,7 @@ impl Special {
                 Special::Xml(text) | Special::JsonPath(text) => text.len(),
                 Special::Figure(figure) => size_of_val(figure.points()),
                 Special::Tid(bytes) | Special::Encoded(_, bytes) => bytes.len(),
+                Special::TsVector(vector) => vector.size_bytes() + vector.words().len() * 2 * size_of::<String>(),
                 Special::TsQuery(query) => query.terms().map(|term| 2 * size_of::<Node>() + term.word.len()).sum(),
                 _ => 0,
             }

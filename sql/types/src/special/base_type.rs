@@ -50,6 +50,11 @@ pub(crate) trait BaseType {
         self.load(key, ty).ok()
     }
 
+    /// Whether [`BaseType::load_key`] returns the original value, so that an index-only scan may use it.
+    fn has_exact_key(&self) -> bool {
+        false
+    }
+
     /// The typmod for the list in `name(…)`; `None` if the type takes no such list.
     fn modifier(&self, _list: &[String]) -> Option<Result<i32>> {
         None

@@ -53,6 +53,10 @@ impl BaseType for Methods {
         value.encoded_text().split_terminator('.').flat_map(|label| label.bytes().chain([KEY_TERMINATOR])).collect()
     }
 
+    fn has_exact_key(&self) -> bool {
+        true
+    }
+
     fn load_key(&self, key: &[u8], ty: PgType) -> Option<Special> {
         let text =
             key[..key.len().saturating_sub(1)].iter().map(|&byte| if byte == KEY_TERMINATOR { b'.' } else { byte });

@@ -37,7 +37,8 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         let found = crate::pg_catalog::builtin::operators()
             .iter()
             .find(|operator| Some(operator.id) == oid_argument(arguments, 0));
-        found.map_or(Datum::Null, |_| Datum::Bool(true))
+        let of_extension = || context.is_member_visible(oid_argument(arguments, 0)?);
+        found.map(|_| true).or_else(of_extension).map_or(Datum::Null, Datum::Bool)
     }),
     strict("pg_opclass_is_visible", PgType::Bool, (1, 1), |context, oid| visible(context, "pg_opclass", oid)),
     strict("pg_opfamily_is_visible", PgType::Bool, (1, 1), |context, oid| visible(context, "pg_opfamily", oid)),
