@@ -62,13 +62,17 @@ pub(crate) async fn create_database(
     let id = ddl.node.manager.allocate_id().await?;
     let public = ddl.node.manager.allocate_id().await?;
     ddl.begin_ddl_of(CatalogPart::Database(id)).await?;
-    let mut database =
-        DatabaseDescriptor { id, owner, locale: crate::collation::database_locale(&ddl.catalog(), options)?, ..configured };
+    let mut database = DatabaseDescriptor {
+        id,
+        owner,
+        locale: crate::collation::database_locale(&ddl.catalog(), options)?,
+        ..configured
+    };
     if let Some(template) = template {
         template.pass_on_locale(&mut database, options)?;
         if !template.is_pristine() {
             wait_until_unused(ddl, &template.database, false).await?;
-            return Box::pin(template.copy(ddl, database, regions)).await.and(done("CREATE DATABASE"));
+            return futures::FutureExt::boxed(template.copy(ddl, database, regions)).await.and(done("CREATE DATABASE"));
         }
     }
 
