@@ -19,8 +19,8 @@ pub fn is_hashable(ty: PgType) -> bool {
         None => {
             ty.is_integer()
                 || ty.is_oid()
-                || ty.category() == 'D'
-                || matches!(ty, PgType::Text | PgType::Varchar | PgType::Bpchar | PgType::Name | PgType::Numeric)
+                || matches!(ty.category(), 'D' | 'S')
+                || ty == PgType::Numeric
                 || matches!(ty, PgType::MacAddr | PgType::MacAddr8 | PgType::Lsn | PgType::User(UserKind::Enum, _))
                 || matches!(ty, Bool | Bytea | Float4 | Float8 | Inet | Cidr | Interval | QChar | Uuid)
         }
@@ -63,6 +63,7 @@ pub fn hash_value(value: &Datum, ty: PgType, seed: u64) -> Result<u64, SqlError>
         Datum::Text(text) if ty == PgType::QChar => hash_integer(char_byte(text).cast_signed().into(), seed),
         Datum::Padded(text) => hash_bytes(text.trim_end_matches(' ').as_bytes(), seed),
         Datum::Text(text) => hash_bytes(text.as_bytes(), seed),
+        Datum::Special(text) if ty == PgType::Citext => hash_bytes(&text.to_key(), seed),
         Datum::Enum(value) => hash_bytes(&value.key, seed),
         Datum::Interval(span) => {
             let days = i64::from(span.months) * 30 + i64::from(span.days);

@@ -92,7 +92,8 @@ fn split_part(_: &Call<'_>, a: &[Datum]) -> Result {
 
     // Folding preserves the positions of characters, but not of bytes.
     let mut start = 0;
-    let parts = whole.split(&delimiter).filter(|part| !part.is_empty() || !delimiter.is_empty() || whole.is_empty());
+    let parts = whole.split(&delimiter).filter(|part| !part.is_empty() || !delimiter.is_empty());
+    let parts = parts.chain((whole.is_empty() && delimiter.is_empty()).then_some(""));
     for (number, part) in checkpoint::each((1..).zip(parts)) {
         let length = part.chars().count();
         if number == integer(&a[2]) {

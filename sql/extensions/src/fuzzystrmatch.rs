@@ -36,10 +36,8 @@ const FUNCTIONS: &[Function] = &[
         Ok(Datum::Int4((0..4_usize).filter(|at| one.get(*at) == other.get(*at)).count() as i32))
     }),
     function("metaphone", &[Text, Int4], Text, metaphone),
-    function("dmetaphone", &[Text], Text, |_, a| Ok(Datum::Text(DoubleMetaphone::default().encode(&ascii(&a[0]))))),
-    function("dmetaphone_alt", &[Text], Text, |_, a| {
-        Ok(Datum::Text(DoubleMetaphone::default().encode_alternate(&ascii(&a[0]))))
-    }),
+    function("dmetaphone", &[Text], Text, |_, a| double_metaphone(&a[0], DoubleMetaphone::encode)),
+    function("dmetaphone_alt", &[Text], Text, |_, a| double_metaphone(&a[0], DoubleMetaphone::encode_alternate)),
 ];
 
 /// Takes two strings, and optionally the costs of an insertion, a deletion and a substitution. A distance above `limit` is
@@ -87,6 +85,18 @@ fn soundex(word: &Datum) -> String {
     let is_other = |c: char| !c.is_ascii_alphabetic();
     Soundex::new(DEFAULT_US_ENGLISH_MAPPING_SOUNDEX, false)
         .encode(&ascii(word).trim_start_matches(is_other).replace(is_other, "A"))
+}
+
+/// Unlike PostgreSQL, the library trims its input, and encodes a final J as a space.
+fn double_metaphone(word: &Datum, encode: fn(&DoubleMetaphone, &str) -> String) -> Result {
+    let mut word = ascii(word);
+    if word.starts_with(char::is_whitespace) {
+        word.replace_range(..1, "?");
+    }
+    if word.ends_with(char::is_whitespace) {
+        word.push('?');
+    }
+    Ok(encode(&DoubleMetaphone::default(), &word).trim_end().into())
 }
 
 fn metaphone(_: &Call<'_>, a: &[Datum]) -> Result {

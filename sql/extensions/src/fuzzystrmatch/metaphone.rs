@@ -5,8 +5,7 @@ pub(super) fn encode(word: &str) -> String {
     let letters = word.as_bytes();
 
     let (start, mut at) = match letters {
-        [b'A', b'E', ..] | [b'G' | b'K' | b'P', b'N', ..] | [b'W', b'R', ..] => (&word[1..2], 2),
-        [b'W', b'H', ..] => ("W", 2),
+        [b'A', b'E', ..] | [b'G' | b'K' | b'P', b'N', ..] | [b'W', b'H' | b'R', ..] => (&word[1..2], 2),
         [b'X', ..] => ("S", 1),
         [first, ..] if is_vowel(*first) => (&word[..1], 1),
         _ => ("", 0),
@@ -25,10 +24,10 @@ pub(super) fn encode(word: &str) -> String {
 fn sound<'a>(before: &[u8], rest: &'a [u8]) -> (&'a [u8], usize) {
     let (code, length) = match (before, rest) {
         ([.., last], [next, ..]) if last == next && *next != b'C' => ("", 1),
-        ([.., b'M'], [b'B', ..]) | ([.., b'C'], [b'K', ..]) | (_, [b'T', b'C', b'H', ..]) => ("", 1),
+        ([.., b'M'], [b'B', ..]) | ([.., b'C'], [b'K', ..]) => ("", 1),
         (_, [b'C', b'I', b'A', ..] | [b'S' | b'T', b'I', b'O' | b'A', ..]) => ("X", 2),
-        ([.., b'S'], [b'C', b'E' | b'I' | b'Y', ..]) => ("", 2),
-        (_, [b'C', b'E' | b'I' | b'Y', ..]) => ("S", 2),
+        ([.., b'S'], [b'C', b'E' | b'I' | b'Y', ..]) => ("", 1),
+        (_, [b'C', b'E' | b'I' | b'Y', ..]) => ("S", 1),
         ([.., b'S'], [b'C', b'H', ..]) | (_, [b'C', b'H', b'R', ..]) => ("K", 2),
         (_, [b'C' | b'S', b'H', ..]) => ("X", 2),
         (_, [b'S', b'C', b'H', b'W', ..]) => ("X", 3),

@@ -167,6 +167,11 @@ impl<H: Host> Interpreter<'_, H> {
             return self.assign(&place, value);
         }
 
+        if let (PgType::Hstore, [key]) = (place.ty.base, subscripts) {
+            let key = self.value_as(*key, PgType::Text).await?;
+            return self.assign_key(&place, key, value);
+        }
+
         let mut indexes = Vec::with_capacity(subscripts.len());
         for subscript in subscripts {
             indexes.push(self.value_as(*subscript, PgType::Int4).await?);
@@ -189,6 +194,18 @@ impl<H: Host> Interpreter<'_, H> {
             Some(value) => self.assign_element(&place, &[next], (value, ty)).map(|()| true),
             None => Ok(false),
         }
+    }
+
+    /// `map[key] := value` for an hstore.
+    fn assign_key(&mut self, place: &Place, key: Datum, (value, ty): (Datum, Type)) -> Result<(), SqlError> {
+        let context = self.host.context();
+        let args = vec![
+            Expr::constant(self.frame.read(&context, place)?, PgType::Hstore),
+            Expr::constant(key, PgType::Text),
+            Expr::constant(convert(&context, value, &ty, &PgType::Text.into())?, PgType::Text),
+        ];
+        let map = evaluate(&context, |binder| binder.call("hstore_subscript_assign", args))?;
+        self.assign(place, (map, PgType::Hstore.into()))
     }
 
     fn assign_element(

@@ -195,6 +195,7 @@ fn holds_all(ty: PgType, old: i32, new: i32) -> bool {
         (PgType::Numeric, _, _) => false,
         // Their modifiers are not upper bounds.
         (PgType::Bit | PgType::Interval, ..) => new == old,
+        _ if ty.is_from_extension() => new == old,
         _ => new >= old,
     }
 }
