@@ -72,7 +72,7 @@ pub use standard_body::expand_body;
 pub use type_name::{find_stored_type, find_type, find_type_named};
 pub use variable::{HiddenFields, TransitionTable, VariableName, Variables};
 pub use volatility::depends_on_session;
-pub(crate) use with::binding_order;
+pub(crate) use with::{binding_order, mentions};
 pub use written::{Written, WrittenRow};
 
 use std::cell::RefCell;

@@ -97,3 +97,21 @@ fn select_into_locks_only_its_row() {
         assert_eq!(numbers(&mut b, "SELECT id FROM shop FOR UPDATE SKIP LOCKED").await, [2]);
     });
 }
+
+#[test]
+fn all_writes_of_a_statement_see_the_same_rows_of_a_locking_with_query() {
+    in_runtime(async {
+        let node = remote_node(3).await;
+        let (mut a, mut b) = (read_committed(&node).await, read_committed(&node).await);
+        run(&mut a, SCHEMA).await.expect("created");
+        run(&mut a, "BEGIN; SELECT FROM shop WHERE id = 1 FOR UPDATE").await.expect("locked");
+
+        // Row 1 is released between the UPDATE and the INSERT.
+        let claim = "WITH free AS (SELECT id FROM shop ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED),
+                noted AS (INSERT INTO invoice SELECT id FROM free)
+            UPDATE shop SET sales = 1 FROM free WHERE shop.id = free.id RETURNING pg_sleep(2)";
+        let (claimed, released) = tokio::join!(run(&mut b, claim), run(&mut a, "SELECT pg_sleep(1); ROLLBACK"));
+        claimed.and(released).expect("both end");
+        assert_eq!(numbers(&mut a, "SELECT sales FROM shop JOIN invoice ON number = id").await, [1]);
+    });
+}

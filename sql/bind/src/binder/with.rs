@@ -39,8 +39,13 @@ impl Binder<'_> {
     /// Binds something that may name the queries of a WITH.
     pub fn with<T>(&mut self, with: Option<&ast::With>, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         let Some(with) = with else { return bind(self) };
+        self.scoped_with(|binder| binder.name_queries(with).and_then(|()| bind(binder)))
+    }
+
+    /// Forgets the WITH items that `bind` names when it returns.
+    pub(crate) fn scoped_with<T>(&mut self, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         let before = self.named.len();
-        let bound = self.name_queries(with).and_then(|()| bind(self));
+        let bound = bind(self);
         self.named.truncate(before);
         bound
     }
@@ -219,7 +224,8 @@ fn renamed(mut columns: Vec<(String, Type)>, alias: &ast::TableAlias) -> Result<
     Ok(columns)
 }
 
-fn mentions(tree: &impl ast::Visit, name: &str) -> bool {
+/// Whether a syntax tree names this relation without a schema.
+pub(crate) fn mentions(tree: &impl ast::Visit, name: &str) -> bool {
     let is_it = |relation: &ast::ObjectName| name_parts(relation).is_ok_and(|parts| parts == [name]);
     ast::visit_relations(
         tree,

@@ -10,7 +10,7 @@ use sqlparser::ast;
 
 use super::bound::{BoundQuery, BoundWrite};
 use super::{change, insert, merge};
-use crate::binder::{Binder, Query, binding_order, name_parts, normalize};
+use crate::binder::{Binder, Query, binding_order, mentions, name_parts, normalize};
 use crate::tree::{RoutineCall, Traits};
 
 /// A bound statement whose body or WITH clause modifies rows.
@@ -25,7 +25,7 @@ pub struct BoundStatement {
 
 /// A WITH item that is executed once, separately from its readers.
 pub enum BoundStep {
-    /// A volatile query, whose rows must be the same for all parts of the statement.
+    /// A query whose rows must be the same for all parts of the statement.
     Query(Box<BoundQuery>),
     /// INSERT, UPDATE or DELETE.
     Write(Box<BoundWrite>),
@@ -41,12 +41,18 @@ pub enum BoundBody {
 
 impl BoundStatement {
     /// Binds a top-level statement.
-    pub fn bind(Dml { with, body }: &Dml, binder: &mut Binder<'_>) -> Result<Self, SqlError> {
+    pub fn bind(dml @ Dml { with, body }: &Dml, binder: &mut Binder<'_>) -> Result<Self, SqlError> {
         binder.has_steps = with.has_writes();
         let mut steps = Vec::new();
         for item in binding_order(&with.items, with.is_recursive, WithItem::alias)? {
-            let step = bind_item(item, with.is_recursive, steps.len(), binder)?;
-            steps.extend(step.map(|step| (normalize(&item.alias().name), step)));
+            match item {
+                WithItem::Write { alias, with, write } => {
+                    bind_write_item(alias, with.as_deref(), write, &mut steps, binder)?
+                }
+                WithItem::Query(cte) => {
+                    bind_query_item(cte, with.is_recursive, is_shared(item, dml), &mut steps, binder)?;
+                }
+            }
         }
 
         let body = match body {
@@ -76,44 +82,82 @@ pub fn resolve_statement(
     })
 }
 
-/// Binds a WITH item and makes its name visible. Returns it if it must be a step, which is to get this index.
-fn bind_item(
-    item: &WithItem,
-    is_recursive: bool,
-    index: usize,
+/// Whether several plans of the statement, or several executions of one, name this WITH query.
+fn is_shared(query: &WithItem, Dml { with, body }: &Dml) -> bool {
+    let name = normalize(&query.alias().name);
+    let readers = with.items.iter().filter(|item| !std::ptr::eq(*item, query) && mentions(*item, &name));
+    let body_reads_per_row =
+        |item: &WithItem| matches!(body, Body::Write(write) if reads_per_row(write, &normalize(&item.alias().name)));
+    let has_several_plans = with.has_writes() || with.items.iter().any(body_reads_per_row);
+
+    body_reads_per_row(query)
+        || readers.clone().any(|item| matches!(item, WithItem::Write { write, .. } if reads_per_row(write, &name)))
+        || (has_several_plans && readers.count() + usize::from(mentions(body, &name)) > 1)
+}
+
+/// Whether a clause that runs apart from the write's source query names this relation.
+fn reads_per_row(write: &Write, name: &str) -> bool {
+    mentions(&write.returning, name)
+        || matches!(&write.command, Command::Insert(insert) if mentions(&insert.on_conflict, name))
+}
+
+/// Binds a write in WITH as a step, and makes its name visible.
+fn bind_write_item(
+    alias: &ast::TableAlias,
+    with: Option<&ast::With>,
+    write: &Write,
+    steps: &mut Vec<(String, BoundStep)>,
     binder: &mut Binder<'_>,
-) -> Result<Option<BoundStep>, SqlError> {
-    match item {
-        WithItem::Write { alias, with, write } => {
-            if matches!(write.command, Command::Merge(_)) {
-                return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "MERGE not supported in WITH query"));
-            }
-            binder.refuse_traversal(alias)?;
-
-            let write = binder.with(with.as_deref(), |binder| binder.nested(|binder| bind_write(write, binder)))?;
-            binder.name_step(alias, index, write.returning.as_ref().map(|returning| returning.fields.clone()))?;
-            Ok(Some(BoundStep::Write(write)))
-        }
-        WithItem::Query(cte) => {
-            let query = binder.cte_query(cte, is_recursive)?;
-            let is_volatile =
-                query.rel.traits().has(Traits::VOLATILE) || query.outputs.iter().any(|out| out.expr.is_volatile());
-            if !binder.has_steps || !is_volatile {
-                // Inlined into a join, a query with a locking clause could run repeatedly and lock other rows each time.
-                binder.name_query(cte, query, binder.locks_rows.is_some())?;
-                return Ok(None);
-            }
-
-            let fields = query.outputs.iter().map(|out| Field { name: out.name.clone(), ty: out.expr.ty.clone() });
-            binder.name_step(&cte.alias, index, Some(fields.collect()))?;
-            let outputs = query.outputs.into_iter().map(|output| output.expr).collect();
-            Ok(Some(BoundStep::Query(Box::new(BoundQuery {
-                rel: query.rel,
-                outputs,
-                columns: binder.columns.clone(),
-            }))))
-        }
+) -> Result<(), SqlError> {
+    if matches!(write.command, Command::Merge(_)) {
+        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "MERGE not supported in WITH query"));
     }
+    binder.refuse_traversal(alias)?;
+
+    let write = binder.scoped_with(|binder| {
+        if let Some(with) = with {
+            let is_shared = with.cte_tables.iter().any(|cte| reads_per_row(write, &normalize(&cte.alias.name)));
+            for cte in binding_order(&with.cte_tables, with.recursive, |cte| &cte.alias)? {
+                bind_query_item(cte, with.recursive, is_shared, steps, binder)?;
+            }
+        }
+        binder.nested(|binder| bind_write(write, binder))
+    })?;
+    binder.name_step(alias, steps.len(), write.returning.as_ref().map(|returning| returning.fields.clone()))?;
+    steps.push((normalize(&alias.name), BoundStep::Write(write)));
+    Ok(())
+}
+
+/// Binds a WITH query and makes its name visible. It becomes a step if its readers could otherwise get different rows:
+/// from a volatile function, SKIP LOCKED or an unordered LIMIT.
+fn bind_query_item(
+    cte: &ast::Cte,
+    is_recursive: bool,
+    is_shared: bool,
+    steps: &mut Vec<(String, BoundStep)>,
+    binder: &mut Binder<'_>,
+) -> Result<(), SqlError> {
+    let name = normalize(&cte.alias.name);
+    let query = binder.cte_query(cte, is_recursive)?;
+    let is_volatile =
+        query.rel.traits().has(Traits::VOLATILE) || query.outputs.iter().any(|out| out.expr.is_volatile());
+    let locks = binder.locks_rows.is_some();
+    // A step may be read to its end, which a recursive query need not have.
+    let may_repeat = cte.materialized == Some(ast::CteAsMaterialized::NotMaterialized)
+        || (is_recursive && mentions(&cte.query, &name));
+    let is_step = if is_shared { is_volatile || locks || !may_repeat } else { is_volatile && binder.has_steps };
+    if !is_step {
+        // Inlined into a join, a query with a locking clause could run repeatedly and lock other rows each time.
+        return binder.name_query(cte, query, locks);
+    }
+
+    binder.has_steps = true;
+    let fields = query.outputs.iter().map(|out| Field { name: out.name.clone(), ty: out.expr.ty.clone() });
+    binder.name_step(&cte.alias, steps.len(), Some(fields.collect()))?;
+    let outputs = query.outputs.into_iter().map(|output| output.expr).collect();
+    let query = BoundQuery { rel: query.rel, outputs, columns: binder.columns.clone() };
+    steps.push((name, BoundStep::Query(Box::new(query))));
+    Ok(())
 }
 
 fn bind_write(write: &Write, binder: &mut Binder<'_>) -> Result<Box<BoundWrite>, SqlError> {
