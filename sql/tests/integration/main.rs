@@ -4,6 +4,7 @@
 mod batched_writes;
 mod beneath;
 mod catalog_caches;
+mod collations;
 mod column_cache;
 mod constraints;
 mod contention_queue;

@@ -185,8 +185,24 @@ pub async fn nodes_behind(
     settings: SqlSettings,
     tasks: Tasks,
     query_tasks: Tasks,
-    mut between: impl FnMut(u64, Arc<dyn Sender>) -> Arc<dyn Sender>,
+    between: impl FnMut(u64, Arc<dyn Sender>) -> Arc<dyn Sender>,
 ) -> Vec<SqlNode> {
+    let mut nodes = Vec::new();
+    for config in node_configs(count, seed, settings, tasks, query_tasks, between) {
+        nodes.push(SqlNode::start(config).await.expect("the node starts"));
+    }
+    nodes
+}
+
+/// The same nodes, not started yet.
+pub fn node_configs(
+    count: u64,
+    seed: u64,
+    settings: SqlSettings,
+    tasks: Tasks,
+    query_tasks: Tasks,
+    mut between: impl FnMut(u64, Arc<dyn Sender>) -> Arc<dyn Sender>,
+) -> Vec<SqlNodeConfig> {
     let time = SimulatedTime::starting_at(1_790_000_000_000_000_000, Duration::ZERO);
     let hlc = Arc::new(Hlc::new(Arc::new(time), Duration::ZERO, Arc::new(VolatileCeiling), clock::Timestamp::MIN));
     let random = Random::from_seed(seed);
@@ -208,7 +224,7 @@ pub async fn nodes_behind(
             random: random.fork("sql"),
             settings,
         };
-        nodes.push(SqlNode::start(config).await.expect("the node starts"));
+        nodes.push(config);
     }
     nodes
 }
