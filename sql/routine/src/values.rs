@@ -33,7 +33,12 @@ pub(crate) fn void() -> Datum {
 
 /// The fields of a row with these columns.
 pub(crate) fn fields_of(context: &Context, columns: &[Column]) -> Result<Arc<[Field]>, SqlError> {
-    let ty = |column: &Column| context.catalog.user_types().resolve(&Type::new(column.ty, column.typmod));
+    let ty = |column: &Column| {
+        context
+            .catalog
+            .user_types()
+            .resolve(&Type { collation: column.collation, ..Type::new(column.ty, column.typmod) })
+    };
     columns.iter().map(|column| Ok(Field { name: column.name.clone(), ty: ty(column)? })).collect()
 }
 

@@ -81,11 +81,6 @@ impl Binder<'_> {
         self.is_stored_text || self.text.is_empty() || self.is_within_view() || self.pinned.is_some()
     }
 
-    /// Whether the text is a routine's body. An earlier release may have stored it, but its names need privileges.
-    pub(super) fn is_in_routine(&self) -> bool {
-        !matches!(self.variables, super::variable::Known::None)
-    }
-
     /// Rejects arguments with different COLLATE clauses.
     pub(super) fn check_collations(&self, args: &[Expr]) -> Result<()> {
         let mut explicit = args.iter().filter(|arg| arg.ty.has_explicit_collation).map(|arg| arg.ty.collation);

@@ -53,7 +53,7 @@ impl Binder<'_> {
     pub fn domain_check(&mut self, check: &StoredDefinition, over: &Type) -> Result<Expr> {
         let session = &*self.context.session.in_default_style();
         let mut binder = Binder::new(FunctionContext { session, ..self.context }, "", &[]);
-        let id = binder.new_column(over.clone());
+        let id = binder.new_column(self.checked_type(over)?);
         let columns = vec![Output { name: "value".to_owned(), expr: binder.column(id) }];
         binder.add_item(Item { columns, ..Item::default() }, None)?;
         binder.constraints = std::mem::take(&mut self.constraints);
@@ -72,6 +72,12 @@ impl Binder<'_> {
             return Err(SqlError::unsupported("a parameter, a sequence or a sleep in a check constraint"));
         }
         Ok(condition)
+    }
+
+    /// The type of VALUE in a domain's check. As in PostgreSQL, it has the collation of the underlying type.
+    pub(super) fn checked_type(&self, over: &Type) -> Result<Type> {
+        let collation = self.context.catalog.user_types().resolve(&over.declared().into())?.collation;
+        Ok(Type { collation, ..over.clone() })
     }
 
     /// The value of a column that has no default of its own: that of its domain, or NULL.

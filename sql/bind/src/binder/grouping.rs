@@ -198,6 +198,9 @@ impl Binder<'_> {
             None if items.iter().any(|item| item.is_present == Some(id)) => None,
             None => Some("?column?".to_owned()),
         };
+        if name.is_some() && grouping.keys.find_collated(&self.column(id)).is_some() {
+            return Err(super::sort_keys::nondeterministic("a grouping column that a subquery uses"));
+        }
         if let Some(name) = name {
             let message =
                 format!("column \"{name}\" must appear in the GROUP BY clause or be used in an aggregate function");

@@ -99,6 +99,7 @@ impl Binder<'_> {
                 name: name.clone(),
                 ty: expr.ty.on_the_wire(),
                 typmod: expr.ty.visible_typmod(),
+                collation: expr.ty.collation,
                 table_oid,
                 column_number,
             }

@@ -122,7 +122,7 @@ impl Binder<'_> {
             let columns = self.row_of(table);
             self.add_own_rows(table, &[(&table.name, &columns)])?;
         } else if let Site::DomainCheck(ty) = site {
-            let id = self.new_column(ty.clone());
+            let id = self.new_column(self.checked_type(ty)?);
             let mut value = self.column(id);
             self.record_reference(&mut value, || Some(NodeKind::DomainValue));
             self.add_item(

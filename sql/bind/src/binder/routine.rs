@@ -240,7 +240,8 @@ impl Binder<'_> {
             Polymorphism::infer(&declared, &types).ok_or_else(|| no_function(&routine.name, &given(&args)))?;
 
         let mut call = RoutineCall::new(self.context, routine, Some(&polymorphism))?;
-        for ty in &mut call.types {
+        // The collations in a standard body were fixed when it was created.
+        for ty in call.types.iter_mut().filter(|_| call.routine.standard_body.is_none()) {
             ty.collation = ty.clone().collated_like(args.iter().map(|(_, value)| &value.ty)).collation;
         }
         let (mut args, mut values): (Vec<_>, _) = (places.into_iter().zip(args).collect(), Vec::new());
@@ -274,7 +275,9 @@ impl Binder<'_> {
 
         // In FROM, the call gives its column the name of its OUT parameter.
         let names_column = call.column_name().is_some() && self.scope().clause.name() == "FROM";
-        if !names_column && let Some(body) = self.inlined(&call, &values) {
+        if !names_column && let Some(mut body) = self.inlined(&call, &values) {
+            let result = call.result.clone().collated_like(values.iter().map(|value| &value.ty));
+            (body.ty.collation, body.ty.has_explicit_collation) = (result.collation, result.has_explicit_collation);
             return Ok(body);
         }
         self.calls_routines = true;

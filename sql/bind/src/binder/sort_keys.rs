@@ -97,6 +97,9 @@ impl Binder<'_> {
     pub(super) fn collate_aggregate(&self, call: &mut AggregateCall) -> Result<()> {
         let arity = call.function.arity();
         self.check_collations(&call.args[..arity])?;
+        if call.function.name == "mode" && self.common_order(&call.args, Compared::Equality)?.is_some() {
+            return Err(nondeterministic("mode"));
+        }
 
         for key in &mut call.order {
             if let order @ Some(_) = self.order_of_key(&call.args[key.column], Compared::Order)? {

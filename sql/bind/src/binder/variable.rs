@@ -99,6 +99,11 @@ impl VariableName {
 }
 
 impl<'a> Binder<'a> {
+    /// Whether the text is a routine's body. An earlier release may have stored it, but its names need privileges.
+    pub(super) fn is_in_routine(&self) -> bool {
+        !matches!(self.variables, Known::None)
+    }
+
     /// For a statement within a routine, if it is one.
     #[must_use]
     pub fn with_variables(self, variables: Option<&'a Variables>) -> Self {
