@@ -77,7 +77,10 @@ pub(crate) fn index_key(context: &Context, tree: &Tree, table: &TableDescriptor,
     }
 
     let key = print(context, tree, Some(table), style, |scope| {
-        let is_bare = matches!(scope.tree[root].kind, NodeKind::Call(_) | NodeKind::Column(_));
+        let is_bare = match &scope.tree[root].kind {
+            NodeKind::Call(function) => call::user_operator(context, function).is_none(),
+            kind => matches!(kind, NodeKind::Column(_)),
+        };
         layout::parenthesize(!is_bare, expression::uncast(scope, root))
     });
     (key, collate)

@@ -54,9 +54,14 @@ impl Binder<'_> {
     ) -> Result<(AggregateCall, Vec<Expr>)> {
         let name = &syntax.name;
         let is_built_in = syntax.user_aggregates.is_empty() || !syntax.within_group.is_empty();
+        let mut filter = None;
         let (ChosenAggregate { function, user, args, written }, direct) = if is_built_in {
             self.built_in_aggregate(syntax)?
         } else {
+            // As in PostgreSQL, a volatile filter rules out the moving mode.
+            filter = self.aggregate_filter(syntax)?;
+            let is_volatile = filter.as_ref().is_some_and(Expr::is_volatile);
+            let frame_start = frame_start.map(|start| if is_volatile { FrameBound::First } else { start });
             (self.choose_aggregate(syntax, frame_start)?, Vec::new())
         };
         let mut order = Vec::from_iter(syntax.within_group.first().map(|key| sort_key(0, key)));
@@ -89,8 +94,14 @@ impl Binder<'_> {
         if syntax.is_distinct {
             args.iter().try_for_each(|arg| check_comparable(&arg.ty, "equality"))?;
         }
-        let filter = syntax.filter.map(|filter| self.condition(filter, "FILTER")).transpose()?;
+        if is_built_in {
+            filter = self.aggregate_filter(syntax)?;
+        }
         Ok((AggregateCall { function, user, args, order, is_distinct: syntax.is_distinct, filter }, direct))
+    }
+
+    pub(super) fn aggregate_filter(&mut self, syntax: &CallSyntax<'_>) -> Result<Option<Expr>> {
+        syntax.filter.map(|filter| self.condition(filter, "FILTER")).transpose()
     }
 
     /// `GROUPING(…)`.

@@ -19,7 +19,7 @@ impl Binder<'_> {
         let (direct, keys, filter) = self.in_clause(Clause::Grouped("aggregate function calls"), |binder| {
             let direct = binder.arguments(&syntax.name, syntax.args)?;
             let keys = binder.bind_all(syntax.within_group.iter().map(|key| &key.expr))?;
-            Ok((direct, keys, syntax.filter.map(|filter| binder.condition(filter, "FILTER")).transpose()?))
+            Ok((direct, keys, binder.aggregate_filter(syntax)?))
         })?;
         if direct.len() != keys.len() {
             return Err(no_function(&syntax.name, &Vec::from_iter(direct.iter().chain(&keys).map(|arg| arg.ty.base))));

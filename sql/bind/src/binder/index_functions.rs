@@ -62,6 +62,7 @@ impl Reachable {
                 }
                 continue;
             }
+            pending.extend(operators_in(catalog, database_id, &routine.body).into_iter().map(|id| (id, path.clone())));
             for (qualifier, name) in sql_parser::called_names(&routine.body) {
                 let schemas = qualifier.map_or_else(|| path.clone(), |schema| vec![normalize(&schema)]);
                 let schemas = schemas.iter().filter(|name| !is_temporary_schema(name));
@@ -76,6 +77,23 @@ impl Reachable {
         }
         reachable
     }
+}
+
+/// The user-defined operators of a database whose symbols occur in a function's body.
+fn operators_in(catalog: &Catalog, database_id: u32, body: &str) -> Vec<u32> {
+    let runs = body.split(|c: char| !"+-*/<>=~!@#%^&|`?".contains(c)).filter(|run| !run.is_empty());
+    // A sign may follow an operator without a space.
+    let symbols = runs.flat_map(|run| [run, run.trim_end_matches(['+', '-']), &run[..1]]);
+    let mut symbols = BTreeSet::from_iter(symbols.map(|symbol| if symbol == "!=" { "<>" } else { symbol }));
+    symbols.retain(|symbol| catalog.has_routine_named(symbol));
+
+    let mut found = Vec::new();
+    for symbol in symbols {
+        for schema in catalog.schemas().filter(|schema| schema.database_id == database_id) {
+            found.extend(catalog.operators_named(&[schema.id], symbol).iter().map(|operator| operator.id));
+        }
+    }
+    found
 }
 
 /// The settings to store with a new index expression that calls user functions.

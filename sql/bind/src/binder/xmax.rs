@@ -70,5 +70,5 @@ fn only_compares_with_zero(output: &Expr, column: ColumnId) -> bool {
 
 fn unavailable() -> SqlError {
     SqlError::unsupported("the system column xmax in this place")
-        .detail("It is available only in the RETURNING list of an INSERT into a table without partitions.")
+        .detail("It is available only in the RETURNING list of an INSERT.")
 }

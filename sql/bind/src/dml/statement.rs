@@ -175,7 +175,7 @@ fn bind_write(write: &Write, binder: &mut Binder<'_>) -> Result<Box<BoundWrite>,
         Command::Merge(merge) => merge::bind(write, merge, binder),
     }?;
 
-    let has_xmax = matches!(write.command, Command::Insert(_)) && bound.table.kind().has_storage();
+    let has_xmax = matches!(write.command, Command::Insert(_)) && !bound.table.is_plain_view();
     if let Some(values) = bound.returning.as_mut().map(|returning| &mut returning.values)
         && let Some(xmax) = binder.take_xmax(&values.outputs, has_xmax)?
     {

@@ -119,7 +119,9 @@ impl Grammar<'_, '_> {
         };
         let is_prefixed = is_operator(self.peek());
         let expr = Box::new(self.above(precedence, place)?);
-        let known = parts.last().filter(|_| parts.len() == 1 || parts[0] == "pg_catalog");
+        let known = parts.last().filter(|_| {
+            parts.len() == 1 || parts[parts.len() - 2].trim_matches('"').eq_ignore_ascii_case("pg_catalog")
+        });
         let Some(op) = known.and_then(|symbol| prefix_operator(symbol)) else {
             return Ok(prefix_operation(parts, expr));
         };

@@ -1,6 +1,8 @@
 //! Prints a function's name and argument list, in the SQL standard's notation where it was written so.
 
+use sql_catalog::RoutineDescriptor;
 use sql_catalog::definition::{Call, CallSyntax, Callee, Constant, Node, NodeKind};
+use sql_catalog::pg_catalog::Context;
 use sql_context::names::quote_identifier;
 use sql_types::PgType;
 
@@ -103,7 +105,7 @@ fn function_name(scope: Scope<'_>, node: &Node, call: &Call) -> String {
 }
 
 /// Whether a built-in function takes exactly these arguments, and so hides a user's function.
-fn matches_built_in(scope: Scope<'_>, routine: &sql_catalog::RoutineDescriptor, node: &Node) -> bool {
+fn matches_built_in(scope: Scope<'_>, routine: &RoutineDescriptor, node: &Node) -> bool {
     let name = &*routine.name;
     let given = Vec::from_iter(node.args.iter().map(|arg| scope.tree[*arg].ty.base));
     sql_functions::AggregateFunction::resolve(name, &Vec::from_iter(given.iter().map(|ty| (*ty).into()))).is_ok()
@@ -113,10 +115,15 @@ fn matches_built_in(scope: Scope<'_>, routine: &sql_catalog::RoutineDescriptor, 
         })
 }
 
+/// The user-defined operator that a call stands for.
+pub(super) fn user_operator<'c>(context: &'c Context, call: &Call) -> Option<&'c RoutineDescriptor> {
+    let Callee::Routine(id) = call.callee else { return None };
+    context.catalog.routine(id).map(|routine| &**routine).filter(|routine| routine.operator.is_some())
+}
+
 /// A user-defined operator. It keeps its parentheses in every style, because it is stored as a call.
 fn operator_notation(scope: Scope<'_>, node: &Node, call: &Call, args: &[String]) -> Option<String> {
-    let Callee::Routine(id) = call.callee else { return None };
-    let operator = scope.context.catalog.routine(id).filter(|routine| routine.operator.is_some())?;
+    let operator = user_operator(scope.context, call)?;
     let name = scope.context.routine_display_name(operator);
 
     let operand = |(position, text): (usize, &String)| {
