@@ -93,6 +93,8 @@ fn constructors(r: &mut Registry) {
 }
 
 fn measures(r: &mut Registry) {
+    r.strict("box_center", &[Box], POINT, converted);
+    r.strict("circle_center", &[Circle], POINT, converted);
     for (name, types) in [("center", &[Box, Circle][..]), ("@@", &[Box, Circle, Lseg, Polygon])] {
         types.iter().for_each(|ty| _ = r.strict(name, &[*ty], POINT, converted));
     }
