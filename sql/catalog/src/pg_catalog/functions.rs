@@ -86,7 +86,7 @@ impl Definition {
             ("pg_encoding_to_char", 0) | ("format_type" | "pg_get_indexdef" | "pg_column_is_updatable", 1) => {
                 Some(PgType::Int4)
             }
-            ("brin_summarize_range", 1) => Some(PgType::Int8),
+            ("brin_summarize_range" | "brin_desummarize_range", 1) => Some(PgType::Int8),
             ("pg_size_pretty", 0) => Some(PgType::Numeric),
             _ => None,
         }

@@ -30,7 +30,7 @@ use super::parent_key::{ParentKey, are_there};
 use super::pending::{Pending, Reference, Removal};
 use super::search::{PrefixSearch, search_among, values_at};
 use crate::Running;
-use crate::codec::{decode_row, is_possible, key_prefix, row_key, row_key_of_entry};
+use crate::codec::{decode_row, entry_prefix, is_possible, key_prefix, row_key, row_key_of_entry};
 use crate::counting::count_read;
 use crate::deferred::{Check, EventOrder, Subject, restricted_deferral};
 use crate::referrers::Referrers;
@@ -178,11 +178,14 @@ impl<'c> ForeignKey<'c> {
             for key in keys.values() {
                 let Some(own) = self.conversion.searched(key.1, &running.view.types) else { continue };
                 let values = region.into_iter().chain(places.iter().map(|place| &own[*place]));
-                prefixes.insert(key_prefix(self.table, index, values)?, *key);
+                prefixes.insert(entry_prefix(self.table, index, values)?, *key);
             }
         }
         // Then an entry proves that its row refers to the key.
-        let is_exact = self.is_indexed() && self.has_equal_types() && prefixes.keys().all(|prefix| is_possible(prefix));
+        let is_exact = self.is_indexed()
+            && !index.is_inverted()
+            && self.has_equal_types()
+            && prefixes.keys().all(|prefix| is_possible(prefix));
         let is_primary = index.id == self.table.primary.id;
 
         let counted_index = (!places.is_empty()).then_some(index.id);
@@ -256,16 +259,19 @@ impl<'c> ForeignKey<'c> {
                 let place = self.descriptor.columns.iter().position(|own| *own == part.column_id);
                 place.filter(|at| self.conversion.is_searchable(*at) && part.collation.equality() == self.collator(*at))
             };
-            (index, index.columns[skipped..].iter().map_while(place).collect::<Vec<_>>())
+            let usable = if index.is_inverted() { index.implicit_columns + 1 } else { index.columns.len() };
+            (index, index.columns[skipped..usable].iter().map_while(place).collect::<Vec<_>>())
         };
         let others = self
             .table
             .indexes
             .iter()
-            .filter(|index| index.predicate.is_none() && !index.is_inverted())
+            .filter(|index| {
+                index.predicate.is_none() && (!index.is_inverted() || self.table.term_kind(index, 0).is_ordered())
+            })
             .map(with_places);
-        others
-            .fold(with_places(&self.table.primary), |best, next| if next.1.len() > best.1.len() { next } else { best })
+        let rank = |(index, places): &(&IndexDescriptor, Vec<usize>)| (places.len(), !index.is_inverted());
+        others.fold(with_places(&self.table.primary), |best, next| if rank(&next) > rank(&best) { next } else { best })
     }
 
     /// The key that a row refers to; none if it has NULLs.

@@ -12,6 +12,9 @@ use crate::pg_catalog::context::Relation;
 pub(super) const FUNCTIONS: &[Definition] = &[
     fallible("brin_summarize_new_values", PgType::Int4, (1, 1), summarize),
     fallible("brin_summarize_range", PgType::Int4, (2, 2), summarize),
+    fallible("brin_desummarize_range", PgType::Void, (2, 2), |context, arguments| {
+        summarize(context, arguments).map(|_| Datum::Text(String::new()))
+    }),
     fallible("gin_clean_pending_list", PgType::Int8, (1, 1), |context, arguments| {
         check_index(context, arguments, IndexMethod::Gin).map(|()| Datum::Int8(0))
     }),
