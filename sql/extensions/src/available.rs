@@ -17,7 +17,8 @@ pub const PG_TRGM: &str = "pg_trgm";
 pub const PG_STAT_STATEMENTS: &str = "pg_stat_statements";
 
 /// The extensions that CREATE EXTENSION accepts. Those without a module enable parts of the engine, such as operator classes.
-pub static EXTENSIONS: [Extension; 12] = [
+pub static EXTENSIONS: [Extension; 13] = [
+    Extension::new("bloom", "1.0", "bloom access method - signature file based index"),
     Extension::new("btree_gin", "1.3", "support for indexing common datatypes in GIN"),
     Extension {
         needs_version_5: false,
@@ -74,7 +75,7 @@ impl Extension {
 
     /// Whether roles other than superusers may create it.
     pub fn is_trusted(&self) -> bool {
-        self.name != PG_STAT_STATEMENTS
+        !matches!(self.name, PG_STAT_STATEMENTS | "bloom")
     }
 
     /// Whether a function name is also known without its extension.

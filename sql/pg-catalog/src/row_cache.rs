@@ -18,7 +18,8 @@ use crate::Selection;
 /// The tables whose rows depend on no setting and no privilege.
 const TABLES: [&str; 3] = ["pg_attribute", "pg_depend", "pg_inherits"];
 /// The tables that are cached for one combination of users and settings, since they may print names and constants.
-const SESSION_TABLES: [&str; 16] = [
+const SESSION_TABLES: [&str; 17] = [
+    "pg_am",
     "pg_attrdef",
     "pg_class",
     "pg_constraint",

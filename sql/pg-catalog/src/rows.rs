@@ -152,6 +152,7 @@ fn maker(table: &SystemTable) -> Option<Maker> {
         "pg_type" => user_types::pg_type,
         "pg_enum" => user_types::pg_enum,
         "pg_range" => user_types::pg_range,
+        "pg_am" => operator_class::pg_am,
         "pg_opclass" => operator_class::pg_opclass,
         "pg_opfamily" => operator_class::pg_opfamily,
         "pg_depend" => depend::pg_depend,

@@ -210,7 +210,9 @@ fn method(create: &CreateIndex) -> Result<IndexMethod, SqlError> {
     let lacking = match method {
         IndexMethod::Btree => return Ok(method),
         _ if create.unique => "unique indexes",
-        IndexMethod::Hash | IndexMethod::Gin | IndexMethod::Brin if !create.include.is_empty() => "included columns",
+        IndexMethod::Hash | IndexMethod::Gin | IndexMethod::Brin | IndexMethod::Bloom if !create.include.is_empty() => {
+            "included columns"
+        }
         _ if orders.any(|order| order.asc.is_some() || order.nulls_first.is_some()) => "ASC/DESC or NULLS options",
         IndexMethod::Hash | IndexMethod::Spgist if create.columns.len() > 1 => "multicolumn indexes",
         _ if method.is_inverted() && create.sharding.is_some() => "hash sharding",

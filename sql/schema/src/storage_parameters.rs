@@ -126,6 +126,8 @@ impl Target<'_> {
             (Index("gin"), "gin_pending_list_limit") => Integer(64, i32::MAX),
             (Index("gist"), "buffering") => Words(&["on", "off", "auto"]),
             (Index("brin"), "pages_per_range") => Integer(1, 131_072),
+            (Index("bloom"), "length") => Integer(1, 4096),
+            (Index("bloom"), _) if (1..=32).any(|column| name == format!("col{column}")) => Integer(1, 4095),
             (
                 Class("tsvector_ops" | "gist_trgm_ops" | "gist_hstore_ops" | "gist_ltree_ops" | "gist__ltree_ops"),
                 "siglen",

@@ -24,13 +24,16 @@ pub enum IndexMethod {
     /// Inverted.
     #[serde(rename = "brin")]
     Brin,
+    /// Inverted. The extension of the same name provides it.
+    #[serde(rename = "bloom")]
+    Bloom,
 }
 
 impl IndexMethod {
     /// The method of this name.
     pub fn named(name: &str) -> Option<IndexMethod> {
-        use IndexMethod::{Brin, Btree, Gin, Gist, Hash, Spgist};
-        [Btree, Hash, Gin, Gist, Spgist, Brin].into_iter().find(|method| method.name() == name)
+        use IndexMethod::{Bloom, Brin, Btree, Gin, Gist, Hash, Spgist};
+        [Btree, Hash, Gin, Gist, Spgist, Brin, Bloom].into_iter().find(|method| method.name() == name)
     }
 
     /// As it stands behind USING.
@@ -42,6 +45,7 @@ impl IndexMethod {
             IndexMethod::Gist => "gist",
             IndexMethod::Spgist => "spgist",
             IndexMethod::Brin => "brin",
+            IndexMethod::Bloom => "bloom",
         }
     }
 
@@ -59,6 +63,7 @@ impl IndexMethod {
             IndexMethod::Gist => 783,
             IndexMethod::Spgist => 4000,
             IndexMethod::Brin => 3580,
+            IndexMethod::Bloom => 9000,
         }
     }
 }

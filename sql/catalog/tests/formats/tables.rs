@@ -88,9 +88,12 @@ fn hierarchy(golden: &mut Golden) {
     });
     golden.json("CheckDescriptor, inherited", CheckDescriptor { no_inherit: true, only_inherited: true, ..check() });
 
-    let key = golden.json("PartitionKey", PartitionKey { strategy: PartitionStrategy::List, columns: vec![1], collations: Vec::new() });
-let collations = vec![sql_types::KeyCollation::new(None, sql_types::Collator::new("sv", true).ok())];
-golden.json("PartitionKey, with a collation", PartitionKey { collations, ..key.clone() });
+    let key = golden.json(
+        "PartitionKey",
+        PartitionKey { strategy: PartitionStrategy::List, columns: vec![1], collations: Vec::new() },
+    );
+    let collations = vec![sql_types::KeyCollation::new(None, sql_types::Collator::new("sv", true).ok())];
+    golden.json("PartitionKey, with a collation", PartitionKey { collations, ..key.clone() });
     let table = TableDescriptor {
         parents: vec![2],
         partition_bound: Some(PartitionBound::Default),
@@ -147,7 +150,7 @@ fn column(golden: &mut Golden) -> ColumnDescriptor {
 }
 
 fn index(golden: &mut Golden) -> IndexDescriptor {
-    golden.json_variants(variants!(IndexMethod: Btree, Hash, Gin, Gist, Spgist, Brin));
+    golden.json_variants(variants!(IndexMethod: Btree, Hash, Gin, Gist, Spgist, Brin, Bloom));
     golden.json_variants(variants!(Deferrability: NotDeferrable, InitiallyImmediate, InitiallyDeferred));
 
     let spans = vec![(vec![1], vec![2])];
