@@ -305,7 +305,11 @@ impl Binder<'_> {
     /// An argument for a parameter that is a row of a table: such a row, one that is written field by field, or NULL.
     fn row_of_table(&mut self, value: Expr, fields: &[Field], ty: &Type) -> Result<Expr> {
         let has_same_fields = self.with_fields(&value.ty).fields.as_deref() == Some(fields);
-        if has_same_fields || value.ty.base == PgType::Unknown || value.as_const() == Some(&Datum::Null) {
+        if has_same_fields
+            || self.as_ancestor_row(&value, ty.base).is_some()
+            || value.ty.base == PgType::Unknown
+            || value.as_const() == Some(&Datum::Null)
+        {
             return self.cast(value, ty, CastContext::Explicit);
         }
         let is_written =
