@@ -32,6 +32,12 @@ const FUNCTIONS: [(&str, &str, Arg); 21] = [
     ("pg_lsn_hash", "pg_lsn_hash_extended", Arg::Is(PgType::Lsn)),
 ];
 
+/// Whether this module defines a function.
+pub fn is_hash_function(name: &str) -> bool {
+    name == "satisfies_hash_partition"
+        || FUNCTIONS.iter().any(|(plain, extended, _)| name == *plain || name == *extended)
+}
+
 pub(super) fn register(r: &mut Registry) {
     for (name, extended, value) in FUNCTIONS {
         r.polymorphic(name, &[value], Ret::Is(PgType::Int4), |call, args| {

@@ -60,20 +60,21 @@ mod uuids;
 
 pub use aggregate::{Accumulator, AggregateFunction, aggregate_names, is_aggregate};
 pub use builtin::signatures;
+pub use hashes::is_hash_function;
 pub use letters::{Letters, StringOrder};
 pub use like::like_prefix;
+pub use polymorphic::Polymorphism;
 pub use registry::{FunctionContext, Resolved, Rows};
 pub use resolve::{
     choose_routine, exists, is_absent, no_function, not_unique, range_constructor, resolve, resolve_variadic,
 };
-pub use sql_extensions::Volatility;
 pub use sort_keys::{COLLATED, SORT_KEY, UNCOLLATED, uncollated};
+pub use sql_extensions::Volatility;
 pub use strings::BYTE_OF;
 pub use system_columns::{CTID_OF, SAMPLE_OF, XMIN_OF};
 pub use text_search::{Configuration, concatenated_tsvector};
-pub use trigrams::{is_trigram_operator, similarity_threshold};
-pub use polymorphic::Polymorphism;
 pub use transitions::is_transition_function;
+pub use trigrams::{is_trigram_operator, similarity_threshold};
 
 #[cfg(test)]
 mod tests;

@@ -11,7 +11,7 @@
 
 use std::sync::Arc;
 
-use sql_catalog::definition::{Body, NodeKind, RangeKind, Root, Tree};
+use sql_catalog::definition::{NodeKind, RangeKind, Tree};
 use sql_catalog::{
     BaseRelation, Catalog, ColumnDescriptor, Command, EnabledRoles, Hierarchy, Privileges, Table, Updatability,
     WritePath,
@@ -23,7 +23,7 @@ use super::expansion::pin_index;
 use super::rights::Rights;
 use super::scope::Item;
 use super::standard_body::TargetOrigin;
-use super::{fail, Binder, Clause, Output, Result, normalize};
+use super::{Binder, Clause, Output, Result, fail, normalize};
 use crate::tree::{ColumnId, Columns, Expr, Node, Op, Rel};
 
 /// What a statement names to write to, and where its rows go.
@@ -156,12 +156,6 @@ impl Written {
         columns.find(|(own, column)| column.default.is_some() && leads_there(*own)).map(|(_, column)| column)
     }
 
-    /// Whether the table is named with ONLY, by the innermost view if there is one.
-    pub(crate) fn is_only(&self, in_statement: bool) -> bool {
-        let Some((view, _)) = self.views().last() else { return in_statement };
-        view.view.as_ref().and_then(|view| view.query.resolved()).is_some_and(|tree| selects_from_only(tree))
-    }
-
     /// Those that the rows pass through, the outermost first.
     fn views(&self) -> impl Iterator<Item = (&Arc<Table>, &Rights)> {
         self.path.relations().iter().zip(&self.rights).take(self.rights.len() - 1)
@@ -234,6 +228,17 @@ impl Binder<'_> {
             }
         }
         Ok(written)
+    }
+
+    /// Whether a written table's descendants are excluded by ONLY. The innermost view decides that, if there is one.
+    pub(crate) fn writes_only(&mut self, written: &Written, in_statement: bool) -> Result<bool> {
+        match written.views().last().and_then(|(view, _)| Some((view.id, view.view.as_ref()?))) {
+            Some((id, definition)) => self.within_view(id, definition, |_, query| {
+                let (select, ..) = simple_select(query).map_err(|_| not_updatable())?;
+                Ok(sql_parser::syntax::is_only(&select.from[0].relation))
+            }),
+            None => Ok(in_statement),
+        }
     }
 
     /// Binds the policies of the table as whoever writes to it.
@@ -376,16 +381,6 @@ fn reads_all_columns(view: &Tree, relation: u32) -> bool {
         }
         _ => false,
     })
-}
-
-/// Whether an updatable view names its base relation with ONLY.
-fn selects_from_only(view: &Tree) -> bool {
-    let Root::Query(mut query) = view.root else { return false };
-    while let Body::Nested(inner) = view[query].body {
-        query = inner;
-    }
-    let Body::Select(select) = &view[query].body else { return false };
-    select.from.iter().any(|range| matches!(view[*range].kind, RangeKind::Relation { is_only: true, .. }))
 }
 
 fn not_updatable() -> SqlError {

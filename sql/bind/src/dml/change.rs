@@ -57,7 +57,7 @@ pub(super) fn bind(
 ) -> Result<BoundWrite, SqlError> {
     let command = if set.is_some() { Command::Update } else { Command::Delete };
     let mut named = written(&write.table, command, true, binder)?;
-    let is_only = named.is_only(write.is_only);
+    let is_only = binder.writes_only(&named, write.is_only)?;
     include_descendants(&mut named, is_only, true, binder);
     let target = Target::scan(&named, write.alias.as_ref(), binder)?;
     let key = target.identifying_columns();

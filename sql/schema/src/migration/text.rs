@@ -174,7 +174,7 @@ fn implied_objects(descriptor: &Descriptor) -> Vec<Reference> {
     trees.flat_map(|tree| tree.references()).filter(is_implied).collect()
 }
 
-/// Nodes of version 4 have neither transaction IDs, `setseed`, transition functions nor hypothetical-set aggregates.
+/// Nodes of version 4 have neither transaction IDs, `setseed`, hash or transition functions nor hypothetical-set aggregates.
 fn refuse_new_calls(descriptor: &Descriptor) -> Result<(), SqlError> {
     let trees = descriptor.stored_definitions().into_iter().filter_map(StoredDefinition::resolved);
     for node in trees.flat_map(|tree| &tree.nodes) {
@@ -182,6 +182,7 @@ fn refuse_new_calls(descriptor: &Descriptor) -> Result<(), SqlError> {
             && let Callee::BuiltIn(name) = &call.callee
             && (["txid_", "pg_current_xact_id", "setseed"].iter().any(|prefix| name.starts_with(prefix))
                 || sql_functions::is_transition_function(name)
+                || sql_functions::is_hash_function(name)
                 || !(call.within_group.is_empty() || sql_functions::is_aggregate(name)))
         {
             return Err(SqlError::unsupported(format!("{name}() in a stored definition")));
