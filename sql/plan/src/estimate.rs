@@ -4,7 +4,7 @@ mod selectivity;
 
 pub(crate) use selectivity::{Analyzed, OTHER, rows_of_path};
 
-use sql_bind::tree::{ColumnId, Expr, JoinKind, Node, Op, Path, Rel, Scan, Traits};
+use sql_bind::tree::{ColumnId, Expr, JoinKind, LockWait, Node, Op, Path, Rel, Scan, Traits};
 use sql_error::stack::level;
 
 use selectivity::EQUAL;
@@ -38,6 +38,7 @@ fn rows(rel: &Rel, analyzed: &Analyzed<'_>) -> f64 {
         Node::Values(_, rows) => rows.len() as f64,
         Node::Functions(..) | Node::Cte(..) if is_one_row_with_effects(rel) => 1.0,
         Node::Functions(calls, _) => calls.iter().map(|(_, call)| rows_of_call(call)).fold(0.0, f64::max),
+        Node::Cte(..) if let Some(count) = claimed_rows(rel) => rows_of_limit(count),
         Node::System(..) | Node::Cte(..) | Node::Step(..) => TABLE_ROWS * OTHER,
         Node::Filter(conditions) => match &rel.inputs[0].node {
             // Its paths say nothing that the conditions do not.
@@ -59,13 +60,26 @@ fn rows(rel: &Rel, analyzed: &Analyzed<'_>) -> f64 {
         Node::Aggregate(aggregate) if aggregate.keys.is_empty() => 1.0,
         Node::Aggregate(aggregate) => groups(&aggregate.keys),
         Node::Unique(keys) => groups(keys),
-        Node::Limit(counts, _) => {
-            input(0).min(counts[0].as_const().map_or(EQUAL_ROWS, |count| count.as_i64().unwrap_or(i64::MAX) as f64))
-        }
+        Node::Limit(counts, _) => input(0).min(rows_of_limit(&counts[0])),
         Node::SetOperation(_) => (0..rel.inputs.len()).map(input).sum(),
         Node::Barrier | Node::Map(_) | Node::Probe(_) | Node::Window(_) | Node::Sort(..) | Node::Lock(..) => input(0),
     };
     if analyzed.is_empty() { rows.clamp(1.0, TABLE_ROWS) } else { rows.clamp(0.0, ROWS_MAX) }
+}
+
+fn rows_of_limit(count: &Expr) -> f64 {
+    count.as_const().map_or(EQUAL_ROWS, |count| count.as_i64().unwrap_or(i64::MAX) as f64)
+}
+
+/// The LIMIT of a subquery or WITH query that takes rows from a queue with SKIP LOCKED.
+pub(crate) fn claimed_rows(rel: &Rel) -> Option<&Expr> {
+    let mut rel = if let Node::Cte(cte, _) = &rel.node { &cte.rel } else { rel };
+    while let Node::Map(_) = rel.node {
+        rel = &rel.inputs[0];
+    }
+    let Node::Limit(counts, _) = &rel.node else { return None };
+    let Node::Lock(tables, _) = &rel.inputs[0].node else { return None };
+    tables.iter().any(|table| table.wait == LockWait::SkipLocked).then(|| &counts[0])
 }
 
 /// How many rows a function in FROM returns.

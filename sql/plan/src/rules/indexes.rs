@@ -10,7 +10,7 @@ use sql_error::stack::level;
 use sql_types::{Datum, PgType};
 
 use super::{Query, access, partitions};
-use crate::estimate::{LOOKUP_COST, estimate, is_one_row_with_effects, rows_read};
+use crate::estimate::{LOOKUP_COST, claimed_rows, estimate, is_one_row_with_effects, rows_read};
 use crate::logical::conditions::{conjuncts, take};
 
 /// For up to this many rows, an index is likely to be faster than reading a table of unknown size.
@@ -85,6 +85,7 @@ fn choose_join(kind: JoinKind, left: Rel, right: Rel, on: Vec<Expr>) -> Rel {
 
     // A vectorized join reads its right side first.
     let is_vectorized = !is_one_row_with_effects(&left)
+        && claimed_rows(&left).is_none()
         && is_hashed(&left, &right).unwrap_or_else(|| estimate(&left) > LOOKUP_ROWS_MAX);
     Rel { is_vectorized, ..Rel::new(Node::Join(kind, Vec::new()), vec![left, right]) }
 }

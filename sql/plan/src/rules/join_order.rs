@@ -13,7 +13,7 @@ use sql_error::stack::level;
 use super::Query;
 use super::indexes::{filtered, take_passing};
 use super::partitions::is_hierarchy;
-use crate::estimate::{Analyzed, estimate, is_one_row_with_effects};
+use crate::estimate::{Analyzed, claimed_rows, estimate, is_one_row_with_effects};
 use crate::logical::conditions::{conjuncts, implied, is_leakproof, rename, take};
 use search::{CANDIDATES_MAX, Graph, Link};
 
@@ -26,6 +26,7 @@ struct Item {
     outer: Vec<ColumnId>,
     rows: f64,
     /// It is one row with side effects, such as a new setting or a lock. These precede the scans, as they usually do in PostgreSQL.
+    /// So do the rows taken from a queue: scanning the queue to join them would conflict with its other workers.
     goes_first: bool,
 }
 
@@ -111,7 +112,8 @@ fn order_group(rel: Rel, mut above: Vec<Expr>) -> Rel {
 fn gather(mut rel: Rel, items: &mut Vec<Item>, conditions: &mut Vec<Expr>) {
     let item = |rel: Rel, on: Option<Vec<Expr>>| {
         let outer = rel.outer();
-        let goes_first = on.is_none() && outer.is_empty() && is_one_row_with_effects(&rel);
+        let goes_first =
+            on.is_none() && outer.is_empty() && (is_one_row_with_effects(&rel) || claimed_rows(&rel).is_some());
         Item { on, defined: rel.defined(), outer, rows: estimate(&rel), goes_first, rel }
     };
     match &mut rel.node {
