@@ -22,6 +22,7 @@ use crate::Running;
 use crate::codec::{Entry, decode_row, index_entries, row_key, row_key_of_entry};
 use crate::dml::exclusion::ExclusionCheck;
 use crate::dml::foreign_key::ForeignKey;
+use crate::dml::partition_key::PartitionConstraint;
 use crate::dml::rules::Rules;
 use crate::regional::Duplicates;
 
@@ -38,7 +39,8 @@ const PROBLEMS_MAX: usize = 10_000;
 /// As any read.
 pub async fn check_table(running: &Running, table: &Arc<Table>) -> Result<Vec<Row>, SqlError> {
     let rules = &Rules::of_valid(table, running.functions())?;
-    let mut check = Check { running, table, rules, problems: Vec::new(), slice: TimeSlice::begin() };
+    let partition = PartitionConstraint::bind(table, running.functions())?;
+    let mut check = Check { running, table, rules, partition, problems: Vec::new(), slice: TimeSlice::begin() };
     for index in table.all_indexes() {
         let (start, end) = table.index_span(index);
         let mut request =
@@ -66,6 +68,7 @@ struct Check<'a> {
     running: &'a Running,
     table: &'a Table,
     rules: &'a Rules,
+    partition: PartitionConstraint,
     problems: Vec<Row>,
     slice: TimeSlice,
 }
@@ -76,6 +79,13 @@ impl Check<'_> {
         for found in page {
             self.slice.give_way().await;
             let Some(row) = self.row(found).await else { continue };
+            if !self.partition.holds(self.running, &row).await? {
+                self.report(
+                    "constraint_violation",
+                    &found.key,
+                    "its values are outside the bounds of its partition".to_owned(),
+                );
+            }
             for index in &table.indexes {
                 expected.extend(index_entries(table, index, &row)?.map(|entry| (&found.key, index, entry)));
             }

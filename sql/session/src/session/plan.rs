@@ -268,7 +268,11 @@ fn plan(
         StatementKind::CheckTable { table } => {
             let FunctionContext { catalog, session } = binder.context;
             let table = find_table(catalog, session, &name_parts(table)?)?;
-            binder.tables = related_tables(catalog, &table, false);
+            binder.tables = catalog
+                .with_partitions(table.id)
+                .into_iter()
+                .flat_map(|table| related_tables(catalog, table, false))
+                .collect();
             None
         }
         _ => None,

@@ -119,15 +119,7 @@ impl Session {
             }
             StatementKind::ShowDiagnostics => (self.shared.resources.peers.diagnostics().await, "SHOW"),
             StatementKind::ShowTimeZoneRules => (self.time_zone_rules().await, "SHOW"),
-            StatementKind::CheckTable { table } => {
-                let table = self.shown_table(table)?;
-                let mark = self.settings.enter_restricted(self.user_of(table.owner)?);
-                let running = sql_execute::Running { routines: Some(Arc::default()), ..self.running(params.clone()) };
-                let check = Box::pin(check_table(&running, &table));
-                let problems = sql_routine::serve(self, running.routines.clone(), &[table.id], check).await;
-                self.settings.leave_restricted(&mark, &mut self.parameter_changes);
-                (problems?, "CHECK TABLE")
-            }
+            StatementKind::CheckTable { table } => (Box::pin(self.check_with_partitions(table)).await?, "CHECK TABLE"),
             StatementKind::CheckReplicas { table } => (self.check_replicas(table.as_ref()).await?, "CHECK REPLICAS"),
             StatementKind::ExplainRange { range_id } => (self.explain_range(*range_id).await?, "SHOW"),
             StatementKind::ShowClusterSettings { name } => (self.cluster_settings(name.as_deref())?, "SHOW"),
@@ -143,6 +135,20 @@ impl Session {
         };
         let (columns, rows) = (columns(kind).unwrap_or_else(|| Arc::from([])), RowStream::few(rows));
         Ok(Outcome::Rows { columns, rows, tag: RowsTag::Fixed(tag) })
+    }
+
+    /// Checks a table and its partitions, each as its owner.
+    async fn check_with_partitions(&mut self, name: &ast::ObjectName) -> Result<Vec<Row>, SqlError> {
+        let (catalog, mut all) = (self.running(Arc::from([])).catalog, Vec::new());
+        for table in catalog.with_partitions(self.shown_table(name)?.id) {
+            let mark = self.settings.enter_restricted(self.user_of(table.owner)?);
+            let running = sql_execute::Running { routines: Some(Arc::default()), ..self.running(Arc::from([])) };
+            let check = Box::pin(check_table(&running, table));
+            let problems = sql_routine::serve(self, running.routines.clone(), &[table.id], check).await;
+            self.settings.leave_restricted(&mark, &mut self.parameter_changes);
+            all.extend(problems?);
+        }
+        Ok(all)
     }
 
     /// A node that does not answer has NULLs, and is named in a warning.
