@@ -110,7 +110,7 @@ pub(crate) async fn create_table_as(
     };
 
     let query = statement.inner(query.clone());
-    let columns = ddl.host.plan_source(&query, params.map_or(&[], |params| &params[..])).await?;
+    let columns = ddl.host.plan_source(&query).await?;
     let mut builder = table_builder(ddl, &blank, statement);
     add_columns_of_query(&mut builder, &new.columns, columns.iter().map(|(name, ty)| (name.as_str(), ty)))?;
     new.locality.iter().try_for_each(|clause| builder.set_locality(clause))?;

@@ -450,7 +450,7 @@ impl Session {
                 super::historical_source::run(self, statement, planned, params).await
             }
             Plan::Empty => Ok(Outcome::Empty),
-            Plan::Utility => Box::pin(self.run_utility(statement, params)).await,
+            Plan::Utility => Box::pin(self.run_utility(statement, &planned.params, params)).await,
             Plan::Cursor(cursor) => {
                 Box::pin(self.declare(
                     &cursor.name,

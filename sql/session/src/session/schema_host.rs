@@ -12,7 +12,7 @@ use sql_execute::dml::modification::Modification;
 use sql_execute::routines::Routines;
 use sql_parser::Statement;
 use sql_schema::{DdlState, Host, IdTranslation, Scope, TemporaryStore, Work};
-use sql_types::{Datum, Type};
+use sql_types::{Datum, PgType, Type};
 use txn::Transaction;
 
 use super::Session;
@@ -26,6 +26,8 @@ pub(super) struct SchemaHost<'a> {
     scopes: Vec<EnteredScope>,
     /// The query of CREATE TABLE AS.
     pub source: Option<Arc<Planned>>,
+    /// The types of that query's parameters.
+    pub param_types: &'a [PgType],
     _frozen: Option<FrozenCatalog>,
 }
 
@@ -38,7 +40,7 @@ enum EnteredScope {
 impl<'a> SchemaHost<'a> {
     pub fn new(session: &'a mut Session) -> Self {
         let frozen = session.open.handle.as_mut().map(|handle| handle.pin.freeze());
-        SchemaHost { session, scopes: Vec::new(), source: None, _frozen: frozen }
+        SchemaHost { session, scopes: Vec::new(), source: None, param_types: &[], _frozen: frozen }
     }
 }
 
@@ -165,13 +167,9 @@ impl Host for SchemaHost<'_> {
         Box::pin(async move { sql_routine::check_body(self.session, routine).await })
     }
 
-    fn plan_source<'a>(
-        &'a mut self,
-        query: &'a Statement,
-        params: &'a [Datum],
-    ) -> BoxFuture<'a, Result<Vec<(String, Type)>, SqlError>> {
+    fn plan_source<'a>(&'a mut self, query: &'a Statement) -> BoxFuture<'a, Result<Vec<(String, Type)>, SqlError>> {
         Box::pin(async move {
-            let given: Vec<_> = params.iter().map(Datum::natural_type).collect();
+            let given = Vec::from_iter(self.param_types.iter().copied().map(Some));
             let planned = match self.source.take_if(|planned| planned.source.is_some()) {
                 Some(planned) => planned,
                 None => self.session.plan(query, &given).await?,

@@ -22,11 +22,12 @@ use sql_error::{RetryScope, SqlError, code};
 use sql_execute::executor::Projection;
 use sql_parser::{Execute, Set, Statement, StatementKind};
 use sql_schema::{dotted_name, setting_text, setting_value};
-use sql_types::Datum;
+use sql_types::{Datum, PgType};
 use sqlparser::ast::{self, Expr};
 
 use super::constraints::of_whole_transaction;
 use super::plan::is_missing;
+use super::schema_host::SchemaHost;
 use super::{Outcome, Prepared, Session};
 
 /// What the rows of a utility statement consist of; `None` when it has none.
@@ -50,6 +51,7 @@ impl Session {
     pub(super) async fn run_utility(
         &mut self,
         statement: &Statement,
+        types: &[PgType],
         params: &Arc<[Datum]>,
     ) -> Result<Outcome, SqlError> {
         if crate::audit::is_audited(statement)
@@ -74,7 +76,7 @@ impl Session {
             StatementKind::Table(_)
             | StatementKind::Type(_)
             | StatementKind::CreateSchema { .. }
-            | StatementKind::Object(_) => self.run_ddl(statement, params).await,
+            | StatementKind::Object(_) => self.run_ddl(statement, types, params).await,
             StatementKind::Backup(about_backups) => Box::pin(backup::run(self, statement, about_backups, params)).await,
             StatementKind::Cursor(about_cursor) => self.use_cursor(about_cursor).await,
             StatementKind::Jobs(about_jobs) => Box::pin(jobs::run(self, statement, about_jobs, params)).await,
@@ -91,7 +93,15 @@ impl Session {
                 match into {
                     Some(into) => {
                         let creation = create_as::of_prepared(&prepared.statement, into)?;
-                        Box::pin(create_as::run(self, statement, &prepared.statement, creation, &params.into())).await
+                        Box::pin(create_as::run(
+                            self,
+                            statement,
+                            &prepared.statement,
+                            creation,
+                            &prepared.given,
+                            &params.into(),
+                        ))
+                        .await
                     }
                     None => Box::pin(self.run_nested(&prepared, params)).await,
                 }
@@ -155,13 +165,25 @@ impl Session {
                 self.require_block("LOCK TABLE")?;
                 done(Box::pin(sql_schema::lock_tables(&mut self.ddl(), lock)).await?)
             }
-            _ => self.run_ddl(statement, params).await,
+            _ => self.run_ddl(statement, &[], params).await,
         }
     }
 
-    async fn run_ddl(&mut self, statement: &Statement, params: &Arc<[Datum]>) -> Result<Outcome, SqlError> {
+    async fn run_ddl(
+        &mut self,
+        statement: &Statement,
+        types: &[PgType],
+        params: &Arc<[Datum]>,
+    ) -> Result<Outcome, SqlError> {
         let catalog = self.catalog();
-        let error = match Box::pin(sql_schema::execute(&mut self.ddl(), statement, &statement.kind, params)).await {
+        let result = {
+            let (node, activity) = (self.shared.schema_node(), self.activity.clone());
+            let mut host = SchemaHost::new(self);
+            host.param_types = types;
+            let mut ddl = sql_schema::Ddl::new(host, node, activity);
+            Box::pin(sql_schema::execute(&mut ddl, statement, &statement.kind, params)).await
+        };
+        let error = match result {
             Ok(tag) => return done(tag),
             Err(error) => error,
         };

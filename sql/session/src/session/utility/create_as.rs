@@ -6,7 +6,7 @@ use sql_error::stack::{Deep, contained_async, with_room};
 use sql_error::{SqlError, code};
 use sql_parser::dml::{Body, Preparable};
 use sql_parser::{Explain, Explained, NewRelation, Statement, StatementKind, TableStatement};
-use sql_types::Datum;
+use sql_types::{Datum, PgType};
 use sqlparser::ast;
 
 use crate::session::{Outcome, Session};
@@ -55,13 +55,14 @@ pub(super) async fn run(
     outer: &Statement,
     query: &Statement,
     creation: Deep<StatementKind>,
+    given: &[Option<PgType>],
     params: &Arc<[Datum]>,
 ) -> Result<Outcome, SqlError> {
     session.shared.manager.refresh().await?;
     session.adopt_catalog()?;
 
     let statement = Statement { kind: Arc::new(creation), sql: outer.sql.clone(), ..query.clone() };
-    let planned = session.plan(&statement, &Vec::from_iter(params.iter().map(Datum::natural_type))).await?;
+    let planned = session.plan(&statement, given).await?;
     session.use_planned(&planned).await?;
     contained_async(planned.levels, Box::pin(session.run(&planned, &statement, params))).await
 }

@@ -121,7 +121,7 @@ impl Session {
         report.nodes = match &planned.plan {
             Plan::Rows(plan) if let Some((kind, name)) = creation.take() => {
                 let source = guarded(|| Ok(executor::explain(plan, &running, Constants::Shown)))?;
-                let created = Box::pin(create_as::run(self, &statement, &statement, kind, &params)).await?;
+                let created = Box::pin(create_as::run(self, &statement, &statement, kind, &given, &params)).await?;
                 let rows =
                     if let Outcome::Command { tag } = created { StatementResult::from_tag(&tag).count } else { None };
                 modifying(source, "INSERT", &name, Some((self.since(begun), rows.unwrap_or(0))))
