@@ -134,6 +134,8 @@ pub struct Binder<'a> {
     applies_collations: bool,
     /// Whether calls of simple SQL functions are replaced by their bodies.
     inlines: bool,
+    /// The number of parameter defaults around the current expression.
+    default_depth: usize,
     /// Set while an operator is applied that is known to be a built-in one.
     hides_user_operators: bool,
     rights: rights::Rights,
@@ -181,6 +183,7 @@ impl<'a> Binder<'a> {
             is_stored_text: false,
             applies_collations: true,
             inlines: true,
+            default_depth: 0,
             hides_user_operators: false,
             has_complex_constants: false.into(),
             scopes: vec![Scope::default()],

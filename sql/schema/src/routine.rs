@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use kv_types::version::Feature;
 use sql_bind::{Binder, Site, is_built_in, name_parts, normalize, routine_type};
-use sql_catalog::definition::StoredDefinition;
+use sql_catalog::definition::{Reference, StoredDefinition};
 use sql_catalog::pg_catalog::{Context, FunctionEntry, operators};
 use sql_catalog::{
     Acl, Descriptor, Language, Parameter, ParameterMode, PlannerHints, RoutineDescriptor, RoutineType,
@@ -109,6 +109,7 @@ pub(crate) async fn create_routine(ddl: &mut Ddl<'_>, new: &NewRoutine) -> Resul
         ..placed
     };
     apply_options(ddl, &mut routine, &new.options)?;
+    gate_defaults(ddl, &routine)?;
     crate::standard_body::resolve(ddl, &mut routine, &new.options)?;
 
     // Written before the body is checked, because the body may be recursive.
@@ -207,7 +208,12 @@ pub(crate) fn routine_named(ddl: &mut Ddl<'_>, named: &RoutineName) -> Result<Ar
         let fits = |written: &[Parameter], with_outputs| {
             types(written, with_outputs) == types(&routine.parameters, with_outputs)
         };
-        written.as_ref().is_none_or(|written| fits(written, false) || (routine.is_procedure && fits(written, true)))
+        written.as_ref().is_none_or(|written| {
+            fits(written, false)
+                || (routine.is_procedure
+                    && written.iter().all(|one| one.mode == ParameterMode::In)
+                    && fits(written, true))
+        })
     });
 
     let kind = match named.class {
@@ -389,6 +395,15 @@ pub(crate) fn parameters_of(context: &Context, written: &[ParameterSyntax]) -> R
         Ok(Parameter { name, mode, ty, default })
     };
     written.iter().map(parameter).collect()
+}
+
+/// Nodes of version 4 cannot evaluate a default that calls a user's function.
+fn gate_defaults(ddl: &Ddl<'_>, routine: &RoutineDescriptor) -> Result<(), SqlError> {
+    let trees = routine.parameters.iter().filter_map(|parameter| parameter.default.as_ref()?.resolved());
+    if trees.flat_map(|tree| tree.references()).any(|reference| matches!(reference, Reference::Routine(_))) {
+        ddl.node.cluster.require(Feature::catalog_v5("a user-defined function in the default of a parameter"))?;
+    }
+    Ok(())
 }
 
 fn parameter_default(context: &Context, text: &str, ty: RoutineType) -> Result<StoredDefinition, SqlError> {

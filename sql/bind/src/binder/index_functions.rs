@@ -53,13 +53,14 @@ impl Reachable {
 
             let database_id = catalog.schema_by_id(routine.schema_id).map_or(0, |schema| schema.database_id);
             let path = search_path(&routine.settings).unwrap_or(path);
-            if let Some(body) = &routine.standard_body {
-                let trees = body.statements.iter().filter_map(|statement| statement.resolved());
-                for reference in trees.flat_map(|tree| tree.references()) {
-                    if let Reference::Routine(callee) = reference {
-                        pending.push((callee, path.clone()));
-                    }
+            let defaults = routine.parameters.iter().flat_map(|parameter| &parameter.default);
+            let trees = defaults.chain(routine.resolved_statements()).filter_map(|stored| stored.resolved());
+            for reference in trees.flat_map(|tree| tree.references()) {
+                if let Reference::Routine(callee) = reference {
+                    pending.push((callee, path.clone()));
                 }
+            }
+            if routine.standard_body.is_some() {
                 continue;
             }
             pending.extend(operators_in(catalog, database_id, &routine.body).into_iter().map(|id| (id, path.clone())));

@@ -27,6 +27,8 @@ const SPREAD: &str = "";
 
 /// Built-in functions that PostgreSQL and earlier releases lack. A user's function that takes the arguments is preferred.
 const OVERRIDABLE: [&str; 2] = ["gateway_region", "default_to_database_primary_region"];
+/// Limit on defaults that call functions with defaults. CREATE OR REPLACE can close a cycle of them.
+const DEFAULT_DEPTH_MAX: usize = 4;
 
 /// An argument, with its name if it has one.
 pub(super) type Argument = (Option<String>, Expr);
@@ -327,10 +329,17 @@ impl Binder<'_> {
     pub fn parameter_default(&mut self, default: &StoredDefinition, ty: &Type) -> Result<Expr> {
         let session = &*self.context.session.in_default_style();
         let mut binder = Binder::new(FunctionContext { session, ..self.context }, "", &[]);
-        let value = binder.in_clause(Clause::Plain("DEFAULT expressions"), |binder| binder.stored(default))?;
-        if !binder.routines.is_empty() || !binder.params.is_empty() {
-            return Err(SqlError::unsupported("a parameter or a routine in the default of a parameter"));
+        binder.inlines = false;
+        binder.default_depth = self.default_depth + 1;
+        if binder.default_depth > DEFAULT_DEPTH_MAX {
+            return Err(sql_error::stack::too_deep());
         }
+
+        let value = binder.in_clause(Clause::Plain("DEFAULT expressions"), |binder| binder.stored(default))?;
+        if !binder.params.is_empty() {
+            return Err(SqlError::unsupported("a parameter in the default of a parameter"));
+        }
+        self.calls_routines |= binder.calls_routines;
         if ty.base.has_no_values() {
             Ok(value)
         } else {
