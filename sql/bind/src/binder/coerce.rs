@@ -94,8 +94,13 @@ impl Binder<'_> {
     }
 
     /// As [`Binder::cast`], without regard to domains.
-    pub(super) fn convert(&mut self, expr: Expr, to: &Type, how: CastContext) -> Result<Expr> {
+    pub(super) fn convert(&mut self, mut expr: Expr, to: &Type, how: CastContext) -> Result<Expr> {
         let tag = expr.tag;
+        if self.context.catalog.is_derived_row_type(expr.ty.base, to.base) {
+            self.record_coercion(tag, &mut expr, to.base);
+            return self.base_row(expr, to.base);
+        }
+
         let mut expr = self.fit_row(expr, to, how)?;
         if expr.ty.base == PgType::Unknown {
             let written = expr.ty.clone();

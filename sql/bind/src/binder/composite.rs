@@ -6,7 +6,7 @@ use sql_error::{SqlError, code};
 use sql_types::{CastContext, Datum, Field, PgType, Type};
 
 use super::coerce::can_cast;
-use super::expression::row;
+use super::expression::{fields_of, row};
 use super::{Binder, Result, fail};
 use crate::tree::{Expr, Op};
 
@@ -53,6 +53,26 @@ impl Binder<'_> {
             Expr::new(Op::Row, to.fields.as_ref()?.iter().map(inherited).collect::<Option<_>>()?, to.clone());
         let arms = vec![Expr::test(Op::IsNull, vec![operand]), Expr::constant(Datum::Null, to.clone()), converted];
         Some(Expr::new(Op::Let, vec![value.clone(), Expr::new(Op::Case, arms, to.clone())], to))
+    }
+
+    /// Converts the row of a partition, a child or a typed table to a type that it derives from. Fields match by name.
+    pub(super) fn base_row(&mut self, value: Expr, to: PgType) -> Result<Expr> {
+        let ty = self.with_fields(&to.into());
+        self.sharing(value, |binder, value| {
+            let own = fields_of(binder, value)?;
+            let inherited = |field: &Field| Some(own.iter().find(|own| own.name == field.name)?.expr.clone());
+            let Some(args) = ty.fields.as_deref().unwrap_or_default().iter().map(inherited).collect::<Option<Vec<_>>>()
+            else {
+                return fail(code::CANNOT_COERCE, format!("cannot cast type {} to {to}", value.ty.base));
+            };
+
+            let converted = Expr::new(Op::Row, args, ty.clone());
+            if value.op == Op::Row {
+                return Ok(converted);
+            }
+            let is_null = Expr::test(Op::IsNull, vec![value.clone()]);
+            Ok(Expr::new(Op::Case, vec![is_null, Expr::constant(Datum::Null, ty.clone()), converted], ty.clone()))
+        })
     }
 
     /// A row that is written field by field, with each of them cast to the type that it has in a composite type. That gives

@@ -423,7 +423,8 @@ pub(super) fn choose(
         routines.into_iter().filter_map(|routine| places(&routine, args).map(|places| (routine, places))).collect();
     let taken = |parameter: &Parameter, given: PgType| {
         let ty = context.catalog.type_of(parameter.ty)?.base;
-        if ty.relation().is_some() && given.is_row() && given != ty {
+        if (ty.relation().is_some() && given.is_row() && given != ty) || context.catalog.is_derived_row_type(given, ty)
+        {
             // Other rows may fit too: `row_of_table` checks their fields.
             return Ok(PgType::Record);
         }

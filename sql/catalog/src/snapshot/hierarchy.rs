@@ -5,6 +5,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use sql_types::PgType;
+
 use super::{Catalog, paired_with};
 use crate::{PartitionBound, Table, TableDescriptor};
 
@@ -30,6 +32,13 @@ impl Catalog {
             next += 1;
         }
         tables
+    }
+
+    /// Whether `row` is the row type of a table that descends from the table of type `base`, or is a typed table of it.
+    pub fn is_derived_row_type(&self, row: PgType, base: PgType) -> bool {
+        let Some(table) = row.relation().and_then(|id| self.table(id)).filter(|_| row != base) else { return false };
+        table.of_type == Some(base.oid())
+            || base.relation().is_some_and(|id| self.table_tree(id).iter().any(|member| member.id == table.id))
     }
 
     /// The table that this one is a partition of.
