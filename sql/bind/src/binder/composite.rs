@@ -33,28 +33,6 @@ impl Binder<'_> {
         row
     }
 
-    /// A row of a partition or a child as a row of type `to`, if that is an ancestor's. Columns match by name.
-    pub(super) fn as_ancestor_row(&self, value: &Expr, to: PgType) -> Option<Expr> {
-        let (own, ancestor) = (value.ty.base.relation()?, to.relation()?);
-        if own == ancestor
-            || !value.ty.base.is_row()
-            || self.context.catalog.table_tree(ancestor).iter().all(|table| table.id != own)
-        {
-            return None;
-        }
-
-        let (from, to) = (self.with_fields(&value.ty), self.with_fields(&to.into()));
-        let operand = Expr::new(Op::Operand(0), Vec::new(), from.clone());
-        let inherited = |field: &Field| {
-            let position = from.fields.as_ref()?.iter().position(|own| own.name == field.name)?;
-            Some(Expr::new(Op::Field(position), vec![operand.clone()], field.ty.clone()))
-        };
-        let converted =
-            Expr::new(Op::Row, to.fields.as_ref()?.iter().map(inherited).collect::<Option<_>>()?, to.clone());
-        let arms = vec![Expr::test(Op::IsNull, vec![operand]), Expr::constant(Datum::Null, to.clone()), converted];
-        Some(Expr::new(Op::Let, vec![value.clone(), Expr::new(Op::Case, arms, to.clone())], to))
-    }
-
     /// Converts the row of a partition, a child or a typed table to a type that it derives from. Fields match by name.
     pub(super) fn base_row(&mut self, value: Expr, to: PgType) -> Result<Expr> {
         let ty = self.with_fields(&to.into());
@@ -78,10 +56,6 @@ impl Binder<'_> {
     /// A row that is written field by field, with each of them cast to the type that it has in a composite type. That gives
     /// literals and parameters among them their types.
     pub(super) fn fit_row(&mut self, value: Expr, to: &Type, how: CastContext) -> Result<Expr> {
-        if let Some(converted) = self.as_ancestor_row(&value, to.base) {
-            return Ok(converted);
-        }
-
         let Some(fields) = self
             .context
             .catalog

@@ -308,7 +308,7 @@ impl Binder<'_> {
     fn row_of_table(&mut self, value: Expr, fields: &[Field], ty: &Type) -> Result<Expr> {
         let has_same_fields = self.with_fields(&value.ty).fields.as_deref() == Some(fields);
         if has_same_fields
-            || self.as_ancestor_row(&value, ty.base).is_some()
+            || self.context.catalog.is_derived_row_type(value.ty.base, ty.base)
             || value.ty.base == PgType::Unknown
             || value.as_const() == Some(&Datum::Null)
         {
