@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use kv_types::keys::{MAX, MIN};
 use sql_catalog::KeyFormatter;
 use sql_context::{Column, Row};
 use sql_error::{SqlError, code};
@@ -171,8 +172,15 @@ impl Session {
     }
 
     async fn check_replicas(&mut self, table: Option<&ast::ObjectName>) -> Result<Vec<Row>, SqlError> {
-        let (start, end) = self.shown_span(table)?;
-        let checked = self.shared.cluster.check(start, end).await?;
+        let mut checked: Vec<sql_schema::cluster::CheckView> = Vec::new();
+        for (start, end) in self.shown_spans(table)? {
+            // Partitions may share a range.
+            let start = checked.last().map_or(&start, |last| std::cmp::max(&last.end, &start)).clone();
+            if start < end {
+                checked.extend(self.shared.cluster.check(start, end).await?);
+            }
+        }
+
         let catalog = self.running(Arc::from([])).catalog;
         let keys = KeyFormatter::new(&catalog, self.settings.base());
         let is_superuser = self.roles().is_superuser;
@@ -205,10 +213,10 @@ impl Session {
     }
 
     async fn zone_violations(&self) -> Result<Vec<Row>, SqlError> {
-        let ((start, end), catalog) = (self.shown_span(None)?, self.running(Arc::from([])).catalog);
+        let catalog = self.running(Arc::from([])).catalog;
         let keys = KeyFormatter::new(&catalog, self.settings.base());
         let mut rows = Vec::new();
-        for range in self.shared.cluster.conformance(start, end).await? {
+        for range in self.shared.cluster.conformance(MIN.into(), MAX.into()).await? {
             rows.extend(range.violations.into_iter().map(|violation| {
                 let (start, end) = (keys.key(&range.start), keys.end(&range.end));
                 vec![Datum::Int8(range.range_id as i64), Datum::Text(start), Datum::Text(end), Datum::Text(violation)]
@@ -219,9 +227,8 @@ impl Session {
 
     /// Each locality whose loss would leave ranges without a quorum, and how many.
     async fn critical_localities(&self) -> Result<Vec<Row>, SqlError> {
-        let (start, end) = self.shown_span(None)?;
         let mut at_risk: BTreeMap<String, i64> = BTreeMap::new();
-        for range in self.shared.cluster.conformance(start, end).await? {
+        for range in self.shared.cluster.conformance(MIN.into(), MAX.into()).await? {
             range.critical_localities.into_iter().for_each(|locality| *at_risk.entry(locality).or_default() += 1);
         }
         Ok(at_risk.into_iter().map(|(locality, ranges)| vec![Datum::Text(locality), Datum::Int8(ranges)]).collect())

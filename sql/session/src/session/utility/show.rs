@@ -122,8 +122,12 @@ impl Session {
         locality: Option<&str>,
         hot: bool,
     ) -> Result<Vec<Row>, SqlError> {
-        let (start, end) = self.shown_span(table)?;
-        let mut ranges = self.shared.cluster.ranges(start, end).await?;
+        let mut ranges = Vec::new();
+        for (start, end) in self.shown_spans(table)? {
+            ranges.extend(self.shared.cluster.ranges(start, end).await?);
+        }
+        ranges.dedup_by_key(|range| range.range_id);
+
         if let Some(locality) = locality {
             let mut nodes = self.shared.cluster.nodes();
             nodes.retain(|node| locality.split(',').all(|tier| node.locality.split(',').any(|own| own == tier.trim())));
@@ -156,12 +160,23 @@ impl Session {
             .collect())
     }
 
-    /// The span of a table or an index; without a name, the whole keyspace.
-    pub(super) fn shown_span(&self, name: Option<&ast::ObjectName>) -> Result<(Bytes, Bytes), SqlError> {
-        let Some(name) = name else { return Ok((kv_types::keys::MIN.into(), kv_types::keys::MAX.into())) };
+    /// The spans of a table or an index and of its partitions, in order; without a name, the whole keyspace.
+    pub(super) fn shown_spans(&self, name: Option<&ast::ObjectName>) -> Result<Vec<(Bytes, Bytes)>, SqlError> {
+        let Some(name) = name else { return Ok(vec![(kv_types::keys::MIN.into(), kv_types::keys::MAX.into())]) };
         let running = self.running(Arc::from([]));
         let (table, index) = sql_schema::table_or_index(&running.catalog, &running.view, name)?;
-        Ok(index.map_or_else(|| table.span(), |index| table.index_span(&index)))
+
+        let mut spans: Vec<_> = match index {
+            None => running.catalog.with_partitions(table.id).iter().map(|table| table.span()).collect(),
+            Some(index) => {
+                let copies = running.catalog.part_tree(table.id, index.id).into_iter();
+                copies
+                    .filter_map(|(table, id)| Some(table.index_span(table.all_indexes().find(|own| own.id == id)?)))
+                    .collect()
+            }
+        };
+        spans.sort();
+        Ok(spans)
     }
 
     pub(super) fn shown_table(&self, name: &ast::ObjectName) -> Result<Arc<Table>, SqlError> {
