@@ -37,18 +37,25 @@ impl TableBuilder<'_> {
         }
 
         let mut columns = Vec::new();
-let mut collations = Vec::new();
+        let mut collations = Vec::new();
         for key in &clause.keys {
             let id = self.partition_column(&key.column.expr, columns.len() + 1)?;
             let column = self.table.column_by_id(id).expect("the column was just found or added");
             check_type(column, strategy, key.operator_class.as_ref())?;
             columns.push(id);
 
-// Lists and hashes depend only on equality.
-let own = self.context.catalog.key_collation(self.context.session.database_id, &column.full_type(), None)?;
-collations.push(if strategy == PartitionStrategy::Range { own } else { KeyCollation::new(None, own.equality()) });
-}
-if collations.iter().all(KeyCollation::is_default) { collations.clear(); }
+            // Lists and hashes depend only on equality.
+            let own =
+                self.context.catalog.key_collation(self.context.session.database_id, &column.full_type(), None)?;
+            collations.push(if strategy == PartitionStrategy::Range {
+                own
+            } else {
+                KeyCollation::new(None, own.equality())
+            });
+        }
+        if collations.iter().all(KeyCollation::is_default) {
+            collations.clear();
+        }
         self.table.partition_key = Some(PartitionKey { strategy, columns, collations });
         Ok(())
     }
@@ -67,9 +74,6 @@ if collations.iter().all(KeyCollation::is_default) { collations.clear(); }
         let table = draft(&self.table);
         let (tree, bound) =
             resolver(&self.context, self.statement).resolve_expression(expr, Site::PartitionKey(&table))?;
-        if is_pseudo_type(bound.ty.base) || bound.ty.base == PgType::Unknown {
-            return Err(invalid_table(format!("partition key column {number} has pseudo-type {}", bound.ty.base)));
-        }
         if tree.nodes.iter().any(|node| matches!(node.kind, NodeKind::SystemColumn(..))) {
             return Err(invalid_object("partition key expressions cannot contain system column references"));
         }
@@ -85,6 +89,9 @@ if collations.iter().all(KeyCollation::is_default) { collations.clear(); }
 
         match inputs[..] {
             _ if is_whole_row => Err(SqlError::unsupported("a whole-row reference in a partition key")),
+            _ if is_pseudo_type(bound.ty.base) || bound.ty.base == PgType::Unknown => {
+                Err(invalid_table(format!("partition key column {number} has pseudo-type {}", bound.ty.base)))
+            }
             [] => Err(invalid_object("cannot use constant expression as partition key")),
             [column] if is_bare && column.collation == bound.ty.collation => Ok(column.id),
             _ => Ok(self.table.add_virtual_column(expression, &bound.ty)),
