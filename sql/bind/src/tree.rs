@@ -19,7 +19,6 @@ mod expr;
 mod implication;
 mod integers;
 mod rel;
-mod user_aggregate;
 
 pub use access::pruning::{KeyTest, Membership, PartitionLevel};
 pub use access::{Access, Bound, Equal, Path, SearchOperator};
@@ -30,9 +29,8 @@ pub use expr::{
 };
 pub use rel::{
     Aggregate, AggregateCall, Cte, Frame, FrameBound, FrameUnits, JoinKind, LockWait, LockedTable, Node, Probe, Rel,
-    RowLock, Scan, SetKind, SetOperation, SortKey, StepSource, Window, WindowCall, WindowFunction,
+    RowLock, Scan, SetKind, SetOperation, SortKey, StepSource, UserAggregate, Window, WindowCall, WindowFunction,
 };
-pub use user_aggregate::UserAggregate;
 
 /// A column of a statement: its place among all of them, and in the row that the statement is executed with.
 pub type ColumnId = usize;

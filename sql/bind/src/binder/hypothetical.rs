@@ -32,6 +32,7 @@ impl Binder<'_> {
 
         let precedes = self.sorts_before(syntax, &keys, &direct)?;
         let counted = Expr::connect(Op::And, filter.iter().cloned().chain([precedes]).collect());
+        let keys = keys.into_iter().map(|key| self.sortable(key)).collect::<Result<Vec<_>>>()?;
         let before = self.count_where(depth, (syntax.name == "dense_rank").then(|| row(keys)), Some(counted))?;
         let value = self.relative_rank(&syntax.name, before, depth, filter)?;
 

@@ -1,5 +1,9 @@
 //! Operators over rows.
 
+mod user_aggregate;
+
+pub use user_aggregate::UserAggregate;
+
 use std::sync::Arc;
 
 use sql_catalog::pg_catalog::SystemTable;
@@ -193,7 +197,7 @@ pub struct AggregateCall {
     /// Which one.
     pub function: AggregateFunction,
     /// How it is computed, if a user has defined it.
-    pub user: Option<Arc<super::UserAggregate>>,
+    pub user: Option<Arc<UserAggregate>>,
     /// Its arguments, then what it is ordered by.
     pub args: Vec<Expr>,
     /// The keys name places in `args`.
@@ -267,7 +271,7 @@ pub enum WindowFunction {
     /// An aggregate over the frame.
     Aggregate(AggregateFunction),
     /// A user-defined aggregate over the frame.
-    User(Arc<super::UserAggregate>),
+    User(Arc<UserAggregate>),
 }
 
 /// The rows of a partition that a window function sees.
@@ -401,7 +405,7 @@ impl Node {
     }
 
     /// The user-defined aggregates that it computes.
-    pub fn user_aggregates<'a>(&'a self) -> Vec<&'a super::UserAggregate> {
+    pub fn user_aggregates<'a>(&'a self) -> Vec<&'a UserAggregate> {
         let of_window =
             |call: &'a WindowCall| if let WindowFunction::User(user) = &call.function { Some(&**user) } else { None };
         match self {

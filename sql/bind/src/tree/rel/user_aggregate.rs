@@ -1,6 +1,6 @@
 //! The bound support functions of a user-defined aggregate.
 
-use super::Expr;
+use crate::tree::Expr;
 
 /// The expressions that compute one call. Operand 0 is the state, and the others are the arguments of a row.
 #[derive(Debug, PartialEq)]
