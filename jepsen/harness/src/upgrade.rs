@@ -28,7 +28,9 @@ const HOLD_TIME: Duration = Duration::from_secs(19);
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Statements that need the new cluster version.
-const GATED: [&str; 18] = [
+const GATED: [&str; 20] = [
+    "CREATE TABLE readings (day date); CREATE INDEX ON readings USING brin (day)",
+    "CREATE TYPE floatrange AS RANGE (subtype = float8)",
     "CREATE COLLATION swedish (provider = icu, locale = 'sv')",
     "CREATE TABLE towns (name text COLLATE \"sv-x-icu\" PRIMARY KEY)",
     "CREATE AGGREGATE product(int) (sfunc = int4mul, stype = int)",

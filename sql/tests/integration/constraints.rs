@@ -63,6 +63,28 @@ fn of_two_transactions_that_break_a_constraint_together_one_commits() {
 }
 
 #[test]
+fn racing_inserts_that_skip_conflicts_report_no_violation() {
+    in_runtime(async {
+        let nodes = two_nodes().await;
+        let mut judge = session(&nodes[0]).await;
+        run(&mut judge, "CREATE TABLE t (r int4range, EXCLUDE USING gist (r WITH &&))").await.expect("created");
+
+        let client = async |number: usize| {
+            let mut session = session(&nodes[number % 2]).await;
+            run(&mut session, "SET default_transaction_isolation = 'read committed'").await.expect("set");
+            for slot in 0..20 {
+                let insert = [format!("INSERT INTO t VALUES ('[{slot},{slot}]') ON CONFLICT DO NOTHING")];
+                while let Err(error) = transact(&mut session, &insert, Duration::from_millis(number as u64)).await {
+                    assert!(["40001", "40P01"].contains(&error.code), "{error}");
+                }
+            }
+        };
+        futures::future::join_all((0..3).map(client)).await;
+        assert_eq!(run(&mut judge, "SELECT r FROM t").await.expect("read").len(), 20);
+    });
+}
+
+#[test]
 fn no_child_is_left_without_its_parent() {
     for action in ["", "ON DELETE CASCADE ON UPDATE CASCADE", "ON DELETE SET NULL DEFERRABLE INITIALLY DEFERRED"] {
         in_runtime(async {

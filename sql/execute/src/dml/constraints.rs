@@ -171,8 +171,11 @@ async fn process_batch(running: &Running, mut batch: ConstraintBatch, pending: &
             Step::Act(removal) => Box::pin(act(running, removal, &keys_of(events), pending)).await?,
             Step::Check(subject) => {
                 let found = Box::pin(first_violation(running, subject, &keys_of(events))).await?;
+                let are_arbitrated = pending.take_arbitrated(subject.constraint) >= events.len();
                 let Some((at, error)) = found else { continue };
                 match subject.check {
+                    // The other row has been committed since ON CONFLICT looked. The next attempt will find it.
+                    Check::Exclusion if are_arbitrated => return Err(error.retrying(sql_error::RetryScope::Statement)),
                     Check::Reference | Check::Removal => pending.keep_failed(subject, &events[at..]),
                     Check::Restriction | Check::Exclusion => first = Some((events[at].0, error)),
                 }

@@ -42,6 +42,8 @@ struct Queue {
     references: Vec<(usize, Reference)>,
     /// Checked before the events.
     exclusions: Checks,
+    /// For each exclusion constraint, the number of rows that ON CONFLICT has inserted after finding no conflict.
+    arbitrated: BTreeMap<u32, usize>,
     /// The keys whose actions have not run yet.
     actions_left: usize,
     /// Checks that failed, but that one of those actions may still satisfy.
@@ -113,6 +115,7 @@ impl Pending {
             last_number: 0,
             references: Vec::new(),
             exclusions: Checks::new(),
+            arbitrated: BTreeMap::new(),
             actions_left: 0,
             failed: Checks::new(),
             begun: BTreeMap::new(),
@@ -124,6 +127,16 @@ impl Pending {
             held: memory.nothing(),
         };
         Pending { queue: Arc::new(Mutex::new(queue)), output: None }
+    }
+
+    /// Notes that ON CONFLICT has found no conflict on an exclusion constraint for a row that it inserts.
+    pub(super) fn note_arbitrated(&mut self, constraint: u32) {
+        *self.queue.lock().arbitrated.entry(constraint).or_default() += 1;
+    }
+
+    /// Takes the number of those rows.
+    pub(super) fn take_arbitrated(&mut self, constraint: u32) -> usize {
+        self.queue.lock().arbitrated.remove(&constraint).unwrap_or(0)
     }
 
     /// A handle for another part of the same statement.

@@ -92,13 +92,17 @@ impl OnConflict {
         pending: &mut Pending,
     ) -> Result<Option<Row>, SqlError> {
         let Some((old_key, old)) = self.find_conflict(running, rules, &row).await? else {
-            for index in self.table.indexes.iter().filter(|index| index.exclusion.is_some() && self.is_arbiter(index)) {
+            let exclusions = Vec::from_iter(
+                self.table.indexes.iter().filter(|index| index.exclusion.is_some() && self.is_arbiter(index)),
+            );
+            for index in &exclusions {
                 let check = ExclusionCheck::bind(rules, index, running.functions())?;
                 if Box::pin(check.first_violation(running, vec![(Bytes::new(), row.clone())])).await?.is_some() {
                     return Ok(None);
                 }
             }
 
+            exclusions.iter().for_each(|index| pending.note_arbitrated(index.id));
             pending.touch(&row_key(&self.table, &row)?)?;
             Writer::new(running, rules, pending).insert(std::slice::from_ref(&row)).await?;
             return Ok(Some(with_flag(row, false)));
