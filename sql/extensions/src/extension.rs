@@ -77,6 +77,11 @@ impl Extension {
         self.function_groups.iter().copied().flatten()
     }
 
+    /// Whether no user's function in its schema may have this signature. Earlier releases allowed that for their extensions.
+    pub fn reserves(&self, name: &str, args: &[PgType]) -> bool {
+        self.needs_version_5 && self.functions().any(|function| function.name == name && function.args == args)
+    }
+
     /// Its functions and operators.
     pub fn members(&self) -> Vec<Member> {
         let mut members = Vec::new();

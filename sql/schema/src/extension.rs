@@ -94,6 +94,13 @@ fn available(name: &str, version: Option<&str>) -> Result<&'static Extension, Sq
 }
 
 fn check_names_are_free(catalog: &Catalog, extension: &Extension, schema_id: u32) -> Result<(), SqlError> {
+    for routine in catalog.routines().filter(|routine| routine.schema_id == schema_id) {
+        if extension.reserves(&routine.name, &Vec::from_iter(routine.inputs().map(|input| input.ty.pg_type()))) {
+            let message = format!("function \"{}\" already exists with same argument types", routine.name);
+            return Err(SqlError::new(code::DUPLICATE_FUNCTION, message));
+        }
+    }
+
     match extension.pg_types().find_map(|ty| catalog.type_in(schema_id, ty.typname())) {
         Some(taken) => Err(SqlError::new(code::DUPLICATE_OBJECT, format!("type \"{}\" already exists", taken.name))),
         None => Ok(()),

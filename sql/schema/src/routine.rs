@@ -82,6 +82,7 @@ pub(crate) async fn store_routine(
         }
     }
 
+    check_not_reserved(&context, routine)?;
     match with_same_signature(&context, routine) {
         Some(old) if or_replace => {
             ddl.roles().require_ownership(old.securable())?;
@@ -241,6 +242,10 @@ pub(crate) fn routine_named(ddl: &mut Ddl<'_>, named: &RoutineName) -> Result<Ar
         ([], _) if names_built_in && (full == name || schemas.is_empty()) => {
             Err(SqlError::unsupported(format!("changing or granting the built-in {kind} {name}")))
         }
+        ([], _) if context.catalog.is_extension_function(&schemas, &name, &inputs) => {
+            Err(SqlError::unsupported(format!("changing or granting the extension's function {name}"))
+                .hint("Wrap it in a function of your own."))
+        }
         ([], Some(listed)) => {
             Err(SqlError::new(code::UNDEFINED_FUNCTION, format!("{kind} {full}({listed}) does not exist")))
         }
@@ -293,6 +298,7 @@ pub(crate) async fn alter_routine(
 
     if let Some(name) = new_name {
         (routine.schema_id, routine.name) = place(&context.catalog, &context.session, &name.into())?;
+        check_not_reserved(&context, &routine)?;
         with_same_signature(&context, &routine)
             .filter(|other| other.id != routine.id)
             .map_or(Ok(()), |other| Err(exists_already(other)))?;
@@ -335,6 +341,12 @@ pub(crate) async fn drop_routines(
 
 pub(crate) fn invalid(message: impl Into<String>) -> SqlError {
     SqlError::new(code::INVALID_FUNCTION_DEFINITION, message)
+}
+
+fn check_not_reserved(context: &Context, routine: &RoutineDescriptor) -> Result<(), SqlError> {
+    let inputs = Vec::from_iter(routine.inputs().map(|input| input.ty.pg_type()));
+    let is_reserved = context.catalog.is_extension_function(&[routine.schema_id], &routine.name, &inputs);
+    if is_reserved { Err(exists_already(routine)) } else { Ok(()) }
 }
 
 fn exists_already(routine: &RoutineDescriptor) -> SqlError {

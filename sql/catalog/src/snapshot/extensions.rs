@@ -29,6 +29,12 @@ impl Catalog {
         ty.is_from_extension().then(|| self.extension(database_id, Extension::of_type(ty)?.name))?
     }
 
+    /// Whether an extension in one of these schemas [reserves](Extension::reserves) a signature.
+    pub fn is_extension_function(&self, schemas: &[u32], name: &str, args: &[PgType]) -> bool {
+        self.extension_with(schemas, name).is_some()
+            && Extension::of_function(name).is_some_and(|extension| extension.reserves(name, args))
+    }
+
     /// The descriptor that `dependent` needs because it refers to an OID: the extension, if that is the OID of a member.
     pub fn provider(&self, dependent: u32, referenced: u32) -> u32 {
         let name = match PgType::from_oid(referenced).and_then(Extension::of_type) {
