@@ -9,6 +9,7 @@ use sql_error::{SqlError, code};
 use sqlparser::ast::{Lock, LockTableMode};
 
 use crate::context::{CommandTag, Ddl, done};
+use crate::inheritance::is_of_other_session;
 
 /// Executes LOCK TABLE.
 ///
@@ -21,8 +22,10 @@ pub async fn lock_tables(ddl: &mut Ddl<'_>, statement: &Lock) -> Result<CommandT
         let table = ddl.find_to_change(|catalog, view| find_relation(catalog, view, &parts)).await?;
         ddl.roles().require(table.securable(), needed_for(mode))?;
 
-        for table in with_bases(ddl, table, target.only, mode)? {
-            match lock(ddl, &table, mode, statement.nowait).await {
+        let only = target.only.then_some(table.id);
+        for table in with_bases(ddl, table, mode)? {
+            let ids = if only == Some(table.id) { vec![table.id] } else { with_descendants(ddl, &table) };
+            match lock(ddl, &ids, mode, statement.nowait).await {
                 Err(error) if statement.nowait && error.code == code::LOCK_NOT_AVAILABLE => {
                     return Err(not_available(&table));
                 }
@@ -33,29 +36,28 @@ pub async fn lock_tables(ddl: &mut Ddl<'_>, statement: &Lock) -> Result<CommandT
     done("LOCK TABLE")
 }
 
-/// Locks one table. As in PostgreSQL, a transaction that has read nothing yet takes its snapshot afterwards.
-pub(crate) async fn lock(ddl: &mut Ddl<'_>, table: &Table, mode: LockMode, nowait: bool) -> Result<(), SqlError> {
+/// Locks tables in one round. As in PostgreSQL, a transaction that has read nothing yet takes its snapshot afterwards.
+pub(crate) async fn lock(ddl: &mut Ddl<'_>, tables: &[u32], mode: LockMode, nowait: bool) -> Result<(), SqlError> {
     let (mut locker, _) = ddl.host.locker();
     if nowait {
         locker.lock_timeout = Some(Duration::ZERO);
     }
     if mode.is_weak() {
-        return locker.use_tables(&[table.id], &[(table.id, mode)]).await;
+        return locker.use_tables(tables, &Vec::from_iter(tables.iter().map(|id| (*id, mode)))).await;
     }
 
-    locker.lock_tables(&[table.id], mode).await?;
+    locker.lock_tables(tables, mode).await?;
     if locker.is_nested {
         // A routine reads at its caller's snapshot, which moves only if the caller's reads still hold.
         locker.transaction.refresh_to_now().await?;
     } else {
         locker.transaction.renew_unused_snapshot();
     }
-    locker.use_tables(&[table.id], &[]).await
+    locker.use_tables(tables, &[]).await
 }
 
 /// A table, or a view and all relations that it reads. The role that reads for a view must be allowed to lock them.
-/// Descendants are included, and need no privilege.
-fn with_bases(ddl: &Ddl<'_>, table: Arc<Table>, only: bool, mode: LockMode) -> Result<Vec<Arc<Table>>, SqlError> {
+fn with_bases(ddl: &Ddl<'_>, table: Arc<Table>, mode: LockMode) -> Result<Vec<Arc<Table>>, SqlError> {
     let catalog = ddl.catalog();
     let mut all = vec![table];
     let mut next = 0;
@@ -71,12 +73,14 @@ fn with_bases(ddl: &Ddl<'_>, table: Arc<Table>, only: bool, mode: LockMode) -> R
             }
         }
     }
-
-    let parents = all.iter().skip(usize::from(only));
-    let descendants =
-        Vec::from_iter(parents.flat_map(|table| catalog.table_tree(table.id).into_iter().skip(1)).cloned());
-    all.extend(descendants.into_iter().filter(|table| !crate::inheritance::is_of_other_session(ddl, table)));
     Ok(all)
+}
+
+/// The IDs of a table and its descendants, which need no privilege of their own.
+fn with_descendants(ddl: &Ddl<'_>, table: &Table) -> Vec<u32> {
+    let catalog = ddl.catalog();
+    let visible = catalog.table_tree(table.id).into_iter().filter(|member| !is_of_other_session(ddl, member));
+    visible.map(|member| member.id).collect()
 }
 
 /// Any one of these will do.

@@ -113,7 +113,7 @@ pub(crate) async fn refresh_concurrently(ddl: &mut Ddl<'_>, name: &ObjectName) -
     let parts = name_parts(name)?;
     let table = ddl.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await?;
     ddl.roles().require_ownership(table.securable())?;
-    crate::lock_table::lock(ddl, &table, LockMode::Exclusive, false).await?;
+    crate::lock_table::lock(ddl, &[table.id], LockMode::Exclusive, false).await?;
     // The view may have changed during the wait.
     let table = ddl.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await?;
 
