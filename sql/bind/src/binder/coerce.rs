@@ -15,7 +15,10 @@ use crate::tree::{EvalContext, Expr, Op, Traits};
 impl Binder<'_> {
     /// An operation, or its value where that follows from constants.
     pub(super) fn make(&self, op: Op, args: Vec<Expr>, ty: impl Into<Type>) -> Result<Expr> {
-        self.check_collations(&args)?;
+        // Each pair of fields in a row comparison has its own collation.
+        if !matches!(op, Op::CompareRows(_)) {
+            self.check_collations(&args)?;
+        }
         let expr = Expr::new(op, args, ty);
         let is_immutable = match &expr.op {
             // The literals of a view are read in the time zone of its maker, and computed with in that of its reader.

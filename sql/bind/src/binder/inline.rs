@@ -52,7 +52,12 @@ impl Binder<'_> {
             && self.views.definition.is_none_or(|view| view.query.resolved().is_some());
         let may_execute =
             || self.context.catalog.enabled_in(self.context.session).may(routine.securable(), Privileges::EXECUTE);
+        // The body must see its parameters' collations, which may not be those of the arguments.
+        let inputs = routine.parameters.iter().zip(&call.types).filter(|(parameter, _)| parameter.mode.is_input());
+        let keeps_collations =
+            inputs.zip(args).all(|((_, ty), arg)| ty.collation == arg.ty.collation && !arg.ty.has_explicit_collation);
         if !(is_plain
+            && keeps_collations
             && is_allowed_here
             && largest <= ARGUMENT_SIZE_MAX
             && args.iter().all(is_movable)
