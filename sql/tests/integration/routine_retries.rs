@@ -86,3 +86,16 @@ fn a_deferred_trigger_takes_effect_once() {
         assert_eq!(Box::pin(with_conflict(setup, in_trigger)).await, (None, 2, vec![2]));
     });
 }
+
+#[test]
+fn a_pipelined_procedure_commits_before_the_sync() {
+    in_runtime(async {
+        let node = remote_node(3).await;
+        let mut caller = session(&node).await;
+        run(&mut caller, SCHEMA).await.expect("created");
+
+        let pipeline = "INSERT INTO done VALUES (1); DO 'BEGIN COMMIT; END'; INSERT INTO done VALUES (2); SELECT 1 / 0";
+        assert_eq!(run(&mut caller, pipeline).await.expect_err("it fails").code, "22012");
+        assert_eq!(numbers(&mut caller, "TABLE done").await, [1]);
+    });
+}

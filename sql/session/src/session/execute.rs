@@ -355,7 +355,7 @@ impl Session {
         let (mark, requests) = (transaction.statement(), handle.outbox.count());
         let deferred = planned.may_change_settings().then(|| Box::new(self.deferred.mark()));
         let limit = RowLimit::of_portal(options, self.open.explicit);
-        let mut result = if is_alone && prepared.statement.runs_procedure() && self.open.as_of.is_none() {
+        let mut result = if procedure::may_commit(self, prepared, is_alone) {
             Box::pin(procedure::run(self, &planned, &prepared.statement, params, options, deadline)).await
         } else {
             let run = pin!(self.run_limited(&planned, &prepared.statement, params, limit));

@@ -49,6 +49,11 @@ impl Prepared {
         self.is_described.store(false, Ordering::Relaxed);
     }
 
+    /// Whether it was prepared on its own, rather than as part of a simple Query message.
+    pub(crate) fn is_extended(&self) -> bool {
+        self.is_described.load(Ordering::Relaxed)
+    }
+
     /// The parameters by the types as they are now, if any is of a type that a user has made. They were read before the statement
     /// took its catalog: a label may have been rolled back since, and a row that had it could never be read again.
     pub(crate) fn reread(

@@ -17,7 +17,7 @@ use sql_types::Datum;
 
 use super::constraints::of_whole_transaction;
 use super::plan::Planned;
-use super::{ExecuteOptions, Outcome, Session};
+use super::{ExecuteOptions, Outcome, Prepared, Session};
 
 /// The transactions that a session's procedures end.
 #[derive(Default)]
@@ -64,7 +64,16 @@ impl Drop for Raised {
     }
 }
 
-/// Runs a CALL or DO that is alone in its transaction, and so may end it.
+/// Whether a statement is a CALL or DO outside a transaction block. The statements of one Query message form a block,
+/// but those of a pipeline do not.
+pub(super) fn may_commit(session: &Session, prepared: &Prepared, is_alone: bool) -> bool {
+    prepared.statement.runs_procedure()
+        && !session.open.explicit
+        && session.open.as_of.is_none()
+        && (is_alone || prepared.is_extended())
+}
+
+/// Runs a statement that [may commit](may_commit).
 pub(super) async fn run(
     session: &mut Session,
     planned: &Planned,
