@@ -193,12 +193,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     pub(super) async fn execute_portal(&mut self, name: &str, max_rows: u32) -> Result<(), Failure> {
         // The portal is taken out while it runs: an error must not leave it half run.
         let mut portal = self.portals.remove(name);
-        if portal.is_none() && self.session.cursor_columns(name).is_none() {
+        let is_failed = self.session.transaction_status() == TransactionStatus::Failed;
+        if !is_failed && portal.is_none() && self.session.cursor_columns(name).is_none() {
             return Err(no_portal(name).into());
         }
 
         let cancel = self.begin_cancellable();
-        let is_failed = self.session.transaction_status() == TransactionStatus::Failed;
         let is_refused =
             is_failed && !portal.as_ref().is_some_and(|portal| portal.prepared.statement.ends_transaction());
         let result = match &mut portal {

@@ -9,7 +9,7 @@ use sql::types::Encoding;
 use sql::{Column, SqlError};
 
 /// The longest field of an error that is sent whole.
-const MAX_FIELD_BYTES: usize = 8 << 10;
+const MAX_FIELD_BYTES: usize = 128 << 10;
 
 /// Appends a message whose size is known to be within the protocol's bounds.
 pub fn append<M: Message>(out: &mut BytesMut, message: &M, encoding: Encoding) {

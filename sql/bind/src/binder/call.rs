@@ -207,7 +207,9 @@ impl Binder<'_> {
             }
             _ => {}
         }
-        let (spreads, args) = (args.last().and_then(spread_array).is_some(), self.arguments(name, args)?);
+        let (spreads, mut args) = (args.last().and_then(spread_array).is_some(), self.arguments(name, args)?);
+        // JDBC sends a parameter of type void in the place of each output.
+        args.retain(|value| !(matches!(value.op, Op::Param(_)) && value.ty.base == PgType::Void));
         if spreads { self.spread_call(name, args) } else { self.built_in_call(name, args) }
     }
 

@@ -58,6 +58,17 @@ fn a_portal_that_has_not_started_is_a_cursor_and_misses_later_writes() {
 }
 
 #[test]
+fn a_portal_of_a_failed_transaction_reports_that_failure() {
+    in_transaction(async |client| {
+        open(client, "p").await;
+        client.ask("SELECT 1 / 0").await;
+        for _ in 0..2 {
+            assert_eq!(run(client, "p", 1).await.until(b'Z').await, ["ERROR 25P02", "Z"]);
+        }
+    });
+}
+
+#[test]
 fn a_portal_lives_as_long_as_a_cursor() {
     in_transaction(async |client| {
         open(client, "outer").await;
