@@ -116,7 +116,7 @@ pub use lock_mode::{ExplicitLock, LockMode, TableUse};
 pub use private::PrivateObjects;
 pub use readable::{index_of_key, readable_end, readable_key};
 pub use snapshot::{Catalog, EnabledRoles, RelationRef};
-pub use sql_extensions::{EXTENSIONS, Extension, Member as ExtensionMember, PG_STAT_STATEMENTS, PG_TRGM, PLPGSQL};
+pub use sql_extensions::{Extension, Member as ExtensionMember};
 pub use statistics::{
     ColumnSet, ColumnStatistics, ExtendedStatistics, Sample, Statistics, TableStatistics, has_distribution,
 };

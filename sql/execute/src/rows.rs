@@ -144,6 +144,14 @@ impl Batch {
 }
 
 impl RowStream {
+    /// The rows as a step of another statement, which reads them once and in order.
+    pub fn into_step(self, memory: &sql_context::memory::ClientMemory) -> Arc<crate::StepRows> {
+        let batches = futures::stream::try_unfold(self, |mut rows| async move {
+            rows.next().await.map(|batch| batch.map(|batch| (batch, rows)))
+        });
+        crate::StepRows::streamed(Box::pin(futures::StreamExt::fuse(batches)), memory)
+    }
+
     /// No rows.
     pub fn empty() -> Self {
         Self::from(RowSource::Ready(Batch::default()))

@@ -9,13 +9,15 @@
 
 use std::sync::Arc;
 
+use futures::TryStreamExt;
+use futures::stream::BoxStream;
 use parking_lot::Mutex;
 use sql_context::Row;
 use sql_context::memory::ClientMemory;
 use sql_error::SqlError;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::{KeptRows, RowStream};
+use crate::KeptRows;
 
 /// The reply says whether a row was added.
 type Request = oneshot::Sender<bool>;
@@ -28,11 +30,19 @@ pub struct StepRows {
     stream: Option<tokio::sync::Mutex<Streamed>>,
 }
 
-#[derive(Debug)]
+/// It must be fused.
+type Batches = BoxStream<'static, Result<Vec<Row>, SqlError>>;
+
 struct Streamed {
     batch: std::vec::IntoIter<Row>,
-    rest: RowStream,
+    rest: Batches,
     next_index: usize,
+}
+
+impl std::fmt::Debug for Streamed {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Streamed").field("next_index", &self.next_index).finish_non_exhaustive()
+    }
 }
 
 impl Streamed {
@@ -41,10 +51,7 @@ impl Streamed {
             return Err(SqlError::internal("streamed rows were read twice"));
         }
         if self.batch.as_slice().is_empty() {
-            let Some(batch) = self.rest.next().await? else {
-                self.rest = RowStream::empty();
-                return Ok(None);
-            };
+            let Some(batch) = self.rest.try_next().await? else { return Ok(None) };
             self.batch = batch.into_iter();
         }
         self.next_index += 1;
@@ -81,7 +88,7 @@ pub(crate) struct StepProducer {
 
 impl StepRows {
     /// Rows that are read once, in order, and not kept.
-    pub fn streamed(rows: RowStream, memory: &ClientMemory) -> Arc<Self> {
+    pub(crate) fn streamed(rows: Batches, memory: &ClientMemory) -> Arc<Self> {
         let stream = Streamed { batch: Vec::new().into_iter(), rest: rows, next_index: 0 };
         Arc::new(StepRows { rows: Mutex::new(KeptRows::new(memory)), requests: None, stream: Some(stream.into()) })
     }

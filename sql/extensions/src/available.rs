@@ -7,17 +7,8 @@ use sql_types::PgType;
 
 use crate::{Extension, citext, fuzzystrmatch, hstore, ltree, pgcrypto, unaccent, uuid_ossp, vector};
 
-/// The extension that every database has, in `pg_catalog`, and its OID.
-pub const PLPGSQL: (Extension, u32) = (Extension::new("plpgsql", "1.0", "PL/pgSQL procedural language"), 13_536);
-
-/// The name of the extension that provides trigrams.
-pub const PG_TRGM: &str = "pg_trgm";
-
-/// The name of the extension that shows statement statistics.
-pub const PG_STAT_STATEMENTS: &str = "pg_stat_statements";
-
 /// The extensions that CREATE EXTENSION accepts. Those without a module enable parts of the engine, such as operator classes.
-pub static EXTENSIONS: [Extension; 13] = [
+static EXTENSIONS: [Extension; 13] = [
     Extension::new("bloom", "1.0", "bloom access method - signature file based index"),
     Extension::new("btree_gin", "1.3", "support for indexing common datatypes in GIN"),
     Extension {
@@ -31,7 +22,7 @@ pub static EXTENSIONS: [Extension; 13] = [
     Extension {
         other_functions: "pg_stat_statements pg_stat_statements_info pg_stat_statements_reset",
         ..Extension::new(
-            PG_STAT_STATEMENTS,
+            Extension::PG_STAT_STATEMENTS,
             "1.10",
             "track planning and execution statistics of all SQL statements executed",
         )
@@ -39,7 +30,7 @@ pub static EXTENSIONS: [Extension; 13] = [
     Extension {
         needs_version_5: false,
         other_functions: "similarity show_trgm show_limit set_limit word_similarity strict_word_similarity",
-        ..Extension::new(PG_TRGM, "1.6", "text similarity measurement and index searching based on trigrams")
+        ..Extension::new(Extension::PG_TRGM, "1.6", "text similarity measurement and index searching based on trigrams")
     },
     pgcrypto::EXTENSION,
     unaccent::EXTENSION,
@@ -58,6 +49,20 @@ static BY_FUNCTION: LazyLock<BTreeMap<&str, &Extension>> = LazyLock::new(|| {
 });
 
 impl Extension {
+    /// The extension that every database has, in `pg_catalog`, and its OID.
+    pub const PLPGSQL: (Extension, u32) = (Extension::new("plpgsql", "1.0", "PL/pgSQL procedural language"), 13_536);
+
+    /// The name of the extension that provides trigrams.
+    pub const PG_TRGM: &str = "pg_trgm";
+
+    /// The name of the extension that shows statement statistics.
+    pub const PG_STAT_STATEMENTS: &str = "pg_stat_statements";
+
+    /// The extensions that CREATE EXTENSION accepts.
+    pub fn all() -> &'static [Extension] {
+        &EXTENSIONS
+    }
+
     /// The extension with this name.
     pub fn named(name: &str) -> Option<&'static Extension> {
         EXTENSIONS.iter().find(|extension| extension.name == name)
@@ -75,7 +80,7 @@ impl Extension {
 
     /// Whether roles other than superusers may create it.
     pub fn is_trusted(&self) -> bool {
-        !matches!(self.name, PG_STAT_STATEMENTS | "bloom")
+        !matches!(self.name, Extension::PG_STAT_STATEMENTS | "bloom")
     }
 
     /// Whether a function name is also known without its extension.

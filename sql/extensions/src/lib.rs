@@ -25,6 +25,5 @@ pub mod unaccent;
 mod uuid_ossp;
 pub mod vector;
 
-pub use available::{EXTENSIONS, PG_STAT_STATEMENTS, PG_TRGM, PLPGSQL};
 pub use extension::{Extension, ExtensionType, Member};
 pub use function::{Body, Call, Function, Volatility};

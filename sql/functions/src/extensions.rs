@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use sql_error::SqlError;
-use sql_extensions::{Body, EXTENSIONS, Function};
+use sql_extensions::{Body, Extension, Function};
 use sql_types::{Datum, PgType};
 
 use super::registry::{Arg, Call, Implementation, Origin, Registry, Ret, Rows, elements};
@@ -19,7 +19,7 @@ static PATTERN_FUNCTIONS: LazyLock<Registry> = LazyLock::new(|| {
 
 /// REQUIRES: all built-in functions are registered.
 pub(super) fn register(r: &mut Registry) {
-    for extension in &EXTENSIONS {
+    for extension in Extension::all() {
         for function in extension.functions() {
             let args = Vec::from_iter(
                 function.args.iter().map(|&ty| if ty == PgType::AnyElement { Arg::Any } else { Arg::Is(ty) }),

@@ -3,7 +3,7 @@
 use sql_bind::dml::find_column;
 use sql_bind::{find_relation, name_parts, normalize};
 use sql_catalog::{
-    DatabaseDescriptor, Descriptor, ExtensionDescriptor, PLPGSQL, RelationRef, RoutineDescriptor, SchemaDescriptor,
+    DatabaseDescriptor, Descriptor, Extension, ExtensionDescriptor, RelationRef, RoutineDescriptor, SchemaDescriptor,
     SequenceDescriptor, Table, TablePart,
 };
 use sql_error::{SqlError, code};
@@ -56,7 +56,8 @@ pub(crate) async fn comment(
         }
         // Dumps repeat the built-in comment.
         CommentTarget::Extension(name)
-            if normalize(name) == PLPGSQL.0.name && comment.as_deref() == Some(PLPGSQL.0.comment) => {}
+            if normalize(name) == Extension::PLPGSQL.0.name
+                && comment.as_deref() == Some(Extension::PLPGSQL.0.comment) => {}
         CommentTarget::Extension(name) => {
             let extension = extension_to_change(ddl, name).await?;
             ddl.put_descriptor(Descriptor::Extension(ExtensionDescriptor { comment, ..extension })).await?;

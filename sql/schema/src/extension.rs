@@ -2,7 +2,7 @@
 
 use kv_types::version::Feature;
 use sql_bind::normalize;
-use sql_catalog::{Catalog, Descriptor, Extension, ExtensionDescriptor, PLPGSQL, Privileges};
+use sql_catalog::{Catalog, Descriptor, Extension, ExtensionDescriptor, Privileges};
 use sql_error::{SqlError, code};
 use sqlparser::ast::Ident;
 
@@ -25,7 +25,7 @@ pub(crate) async fn create_extension(
 ) -> Result<CommandTag, SqlError> {
     ddl.begin_ddl().await?;
     let (catalog, view) = (ddl.catalog(), ddl.view());
-    if name == PLPGSQL.0.name || catalog.extension(view.database_id, &name).is_some() {
+    if name == Extension::PLPGSQL.0.name || catalog.extension(view.database_id, &name).is_some() {
         let message = format!("extension \"{name}\" already exists");
         if !if_not_exists {
             return Err(SqlError::new(code::DUPLICATE_OBJECT, message));
@@ -38,7 +38,7 @@ pub(crate) async fn create_extension(
     if !extension.is_trusted() {
         ddl.roles().require_superuser(&format!("create extension \"{name}\""))?;
     }
-    if name == sql_catalog::PG_STAT_STATEMENTS {
+    if name == Extension::PG_STAT_STATEMENTS {
         ddl.node.cluster.require(Feature::STATEMENT_STATISTICS)?;
     } else if extension.needs_version_5 {
         ddl.node.cluster.require(NEW_EXTENSIONS)?;
@@ -116,7 +116,7 @@ pub(crate) async fn extension_to_change(ddl: &mut Ddl<'_>, name: &Ident) -> Resu
         Some(extension) => {
             ddl.roles().require_ownership(extension.securable()).map(|()| ExtensionDescriptor::clone(extension))
         }
-        None if name == PLPGSQL.0.name => Err(SqlError::unsupported("changing the extension plpgsql")),
+        None if name == Extension::PLPGSQL.0.name => Err(SqlError::unsupported("changing the extension plpgsql")),
         None => Err(SqlError::new(code::UNDEFINED_OBJECT, format!("extension \"{name}\" does not exist"))),
     }
 }

@@ -402,9 +402,15 @@ impl Session {
 
     /// The context for DDL in the session's transaction.
     fn ddl(&mut self) -> sql_schema::Ddl<'_> {
-        let node = self.shared.schema_node();
-        let activity = self.activity.clone();
-        sql_schema::Ddl::new(schema_host::SchemaHost::new(self), node, activity)
+        self.ddl_with_params(&[])
+    }
+
+    /// The same, for a CREATE TABLE AS whose query has parameters of these types.
+    fn ddl_with_params<'a>(&'a mut self, types: &'a [sql_types::PgType]) -> sql_schema::Ddl<'a> {
+        let (node, activity) = (self.shared.schema_node(), self.activity.clone());
+        let mut host = schema_host::SchemaHost::new(self);
+        host.param_types = types;
+        sql_schema::Ddl::new(host, node, activity)
     }
 
     /// Microseconds since the Unix epoch, while the clock answers.

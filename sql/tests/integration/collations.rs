@@ -9,15 +9,15 @@ use crate::support::{in_runtime, node_configs, run, session};
 
 /// Makes the descriptors say Swedish rules of another version, while the keys stay in German order.
 async fn change_rules(database: &txn::Database) {
-    let transaction = database.begin(TxnOptions::default()).unwrap();
+    let transaction = database.begin(TxnOptions::default()).expect("the catalog is rewritten");
     let (start, end) = sql_catalog::descriptor_span();
-    for row in transaction.scan(&ScanRequest::over(start, end)).await.unwrap().rows {
+    for row in transaction.scan(&ScanRequest::over(start, end)).await.expect("the catalog is rewritten").rows {
         let changed = String::from_utf8_lossy(&row.value)
             .replace(r#""de""#, r#""sv""#)
             .replace(r#""is_deterministic":true},"version":"#, r#""is_deterministic":true},"version":9"#);
-        transaction.put(row.key, changed.into_bytes().into()).await.unwrap();
+        transaction.put(row.key, changed.into_bytes().into()).await.expect("the catalog is rewritten");
     }
-    transaction.commit().await.unwrap();
+    transaction.commit().await.expect("the catalog is rewritten");
 }
 
 #[test]

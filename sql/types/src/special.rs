@@ -148,6 +148,6 @@ impl Special {
     }
 
     fn methods(&self) -> &'static dyn BaseType {
-        self.ty().methods().expect("datum_matches_type: a special value has a special type")
+        self.ty().methods().expect("a special value has a special type")
     }
 }

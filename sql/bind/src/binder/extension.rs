@@ -1,6 +1,6 @@
 //! The functions and operators of extensions.
 
-use sql_catalog::{EXTENSIONS, Extension};
+use sql_catalog::Extension;
 use sql_functions::{FunctionContext, Resolved, no_function};
 use sql_types::{PgType, cast_context};
 
@@ -30,7 +30,7 @@ impl Binder<'_> {
 
     /// The extension's type that `name(value)` casts to, as in `citext('a')`.
     pub(super) fn extension_cast(&self, name: &str, from: PgType) -> Option<PgType> {
-        let ty = EXTENSIONS.iter().flat_map(Extension::pg_types).find(|ty| ty.typname() == name)?;
+        let ty = Extension::all().iter().flat_map(Extension::pg_types).find(|ty| ty.typname() == name)?;
         cast_context(from, ty).filter(|_| !from.is_array())?;
         find_type_named(self.context.catalog, self.context.session, &[name.to_owned()])
             .ok()?

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sql_catalog::PG_TRGM;
+use sql_catalog::Extension;
 use sql_catalog::RoutineDescriptor;
 use sql_error::{SqlError, code};
 use sql_functions::{no_function, not_unique};
@@ -114,7 +114,8 @@ impl Binder<'_> {
     /// A similarity operator of strings, which needs `pg_trgm`.
     fn trigram_operator(&mut self, symbol: &str, left: Expr, right: Expr) -> Result<Expr> {
         let types = [left.ty.base, right.ty.base];
-        let Some(extension) = self.context.catalog.extension(self.context.session.database_id, PG_TRGM) else {
+        let Some(extension) = self.context.catalog.extension(self.context.session.database_id, Extension::PG_TRGM)
+        else {
             return Err(if types == [PgType::Unknown; 2] {
                 not_unique(symbol, &types)
             } else {

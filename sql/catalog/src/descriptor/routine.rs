@@ -299,7 +299,7 @@ pub struct ExtensionDescriptor {
     /// The schema that its functions are found in.
     #[serde(rename = "schema_id")]
     pub schema_id: u32,
-    /// That of one of the [`crate::EXTENSIONS`].
+    /// That of one of [`crate::Extension::all`].
     #[serde(rename = "name")]
     pub name: String,
     /// The role that owns it.

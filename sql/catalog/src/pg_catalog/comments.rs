@@ -1,7 +1,7 @@
 //! Looks up the comments set by COMMENT ON.
 
 use super::Context;
-use crate::{PLPGSQL, Table, TablePart};
+use crate::{Extension, Table, TablePart};
 
 /// The system table that has the object, its OID, the number of a column or 0, and the text.
 type Comment<'c> = (&'static str, u32, u32, &'c str);
@@ -28,7 +28,7 @@ pub fn local(context: &Context) -> impl Iterator<Item = Comment<'_>> {
     let others = others.chain(context.objects().map(|one| (one.class().system_table(), one.id, &one.comment)));
     let others = others.chain(context.extensions().map(|extension| ("pg_extension", extension.id, &extension.comment)));
     let others = others.filter_map(|(class, id, text)| Some((class, id, 0, text.as_deref()?)));
-    let others = others.chain([("pg_extension", PLPGSQL.1, 0, PLPGSQL.0.comment)]);
+    let others = others.chain([("pg_extension", Extension::PLPGSQL.1, 0, Extension::PLPGSQL.0.comment)]);
     others.chain(context.tables().flat_map(|table| of_table(table)))
 }
 

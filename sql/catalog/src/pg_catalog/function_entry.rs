@@ -4,7 +4,7 @@ use sql_context::Row;
 use sql_types::PgType;
 
 use super::{builtin, layout};
-use crate::{Catalog, EXTENSIONS, Extension, RoutineDescriptor};
+use crate::{Catalog, Extension, RoutineDescriptor};
 
 /// The positions of `prokind`, `proisstrict`, `proretset`, `prorettype` and `proargtypes`.
 const POSITIONS: [usize; 5] = [9, 12, 13, 18, 19];
@@ -35,7 +35,7 @@ impl FunctionEntry {
             .routine(id)
             .map(|routine| Self::of_routine(routine))
             .or_else(|| Self::of_row(builtin::row_of("pg_proc", id)?))
-.or_else(|| EXTENSIONS.iter().flat_map(Self::of_extension).find(|function| function.id == id))
+            .or_else(|| Extension::all().iter().flat_map(Self::of_extension).find(|function| function.id == id))
     }
 
     /// The built-in functions of a name.

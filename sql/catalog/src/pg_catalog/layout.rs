@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 
 use sql_types::PgType;
 
-use crate::PG_STAT_STATEMENTS;
+use crate::Extension;
 
 /// A column of a system table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,7 +54,7 @@ impl SystemTable {
 
     /// The extension that a database needs in order to have it.
     pub fn extension(&self) -> Option<&'static str> {
-        self.name.starts_with(PG_STAT_STATEMENTS).then_some(PG_STAT_STATEMENTS)
+        self.name.starts_with(Extension::PG_STAT_STATEMENTS).then_some(Extension::PG_STAT_STATEMENTS)
     }
 
     /// Whether all may read it, not only superusers.

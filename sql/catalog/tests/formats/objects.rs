@@ -44,7 +44,7 @@ fn privileges() {
 }
 
 fn schema_object(golden: &mut Golden) -> SchemaObject {
-    let collator = golden.json("CollatorName", Collator::new("de@colStrength=secondary", false).unwrap());
+    let collator = golden.json("CollatorName", Collator::new("de@colStrength=secondary", false).expect("a locale"));
     let collation = golden.json("KeyCollation", KeyCollation::new(Some(Collation::Other(4)), Some(collator)));
     golden.json("IndexColumn, with a collation", IndexColumn { collation, ..IndexColumn::ascending(3) });
 
@@ -151,7 +151,7 @@ fn user_type(golden: &mut Golden) -> TypeDescriptor {
         checks: vec![tables::check()],
     };
     let domain = golden.json("DomainDefinition", domain);
-    let subtype = sql_types::Subtype::of(PgType::Float8).unwrap();
+    let subtype = sql_types::Subtype::of(PgType::Float8).expect("a subtype");
     let range = sql_catalog::RangeDefinition {
         subtype,
         collation: Default::default(),

@@ -1,9 +1,9 @@
 //! Indexes.
 
-use sql_catalog::ColumnDescriptor;
 use sql_catalog::pg_catalog::OperatorClass;
 use sql_catalog::pg_catalog::context::{attribute_number, index_columns, shown_indexes};
 use sql_catalog::pg_catalog::{Context, SystemTable};
+use sql_catalog::{ColumnDescriptor, IndexDescriptor};
 use sql_context::Row;
 use sql_types::{Datum, PgType};
 
@@ -54,16 +54,6 @@ pub(super) fn pg_index(table: &SystemTable, context: &Context, selection: &Selec
             let options = index.declared_columns().iter().map(|part| {
                 int2(if part.descending { DESCENDING } else { 0 } | if part.nulls_first { NULLS_FIRST } else { 0 })
             });
-            let class = |column: &ColumnDescriptor| {
-                // An exclusion constraint may be without `btree_gist`.
-                let is_listed =
-                    |class: &&OperatorClass| class.extension.is_none() || context.extension_of_class(class).is_some();
-                OperatorClass::of_column(index, column)
-                    .ok()
-                    .filter(is_listed)
-                    .or_else(|| OperatorClass::find(sql_catalog::IndexMethod::Btree, column.ty, None).ok())
-                    .map_or(0, |class| class.id)
-            };
             rows.push([
                 oid(index.id),
                 oid(user.id),
@@ -82,7 +72,7 @@ pub(super) fn pg_index(table: &SystemTable, context: &Context, selection: &Selec
                     PgType::Oid,
                     collations.map(|collation| oid(collation.map_or(0, |own| own.oid()))).collect(),
                 ),
-                Datum::vector(PgType::Oid, keys.iter().map(|column| oid(class(column))).collect()),
+                Datum::vector(PgType::Oid, keys.iter().map(|column| oid(class_id(context, index, column))).collect()),
                 Datum::vector(PgType::Int2, options.collect()),
                 Datum::Bool(index.nulls_not_distinct),
                 Datum::Bool(index.exclusion.is_some()),
@@ -92,6 +82,16 @@ pub(super) fn pg_index(table: &SystemTable, context: &Context, selection: &Selec
         }
     }
     rows.finish()
+}
+
+fn class_id(context: &Context, index: &IndexDescriptor, column: &ColumnDescriptor) -> u32 {
+    // An exclusion constraint may be without `btree_gist`.
+    let is_listed = |class: &&OperatorClass| class.extension.is_none() || context.extension_of_class(class).is_some();
+    OperatorClass::of_column(index, column)
+        .ok()
+        .filter(is_listed)
+        .or_else(|| OperatorClass::find(sql_catalog::IndexMethod::Btree, column.ty, None).ok())
+        .map_or(0, |class| class.id)
 }
 
 pub(super) fn pg_indexes(table: &SystemTable, context: &Context, selection: &Selection) -> Vec<Row> {

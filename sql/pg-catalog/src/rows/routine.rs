@@ -1,8 +1,8 @@
 //! Routines, triggers and extensions.
 
+use sql_catalog::Deferrability;
 use sql_catalog::pg_catalog::{Context, SystemTable};
-use sql_catalog::{Deferrability, EXTENSIONS};
-use sql_catalog::{Extension, PG_CATALOG_OID, PLPGSQL, Parameter, ParameterMode, RoutineDescriptor, SUPERUSER_OID};
+use sql_catalog::{Extension, PG_CATALOG_OID, Parameter, ParameterMode, RoutineDescriptor, SUPERUSER_OID};
 use sql_context::Row;
 use sql_types::{Datum, PgType};
 
@@ -150,12 +150,12 @@ pub(super) fn pg_trigger(table: &SystemTable, context: &Context, selection: &Sel
 pub(super) fn pg_extension(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows = Rows::new(table, ["oid", "extname", "extowner", "extnamespace", "extrelocatable", "extversion"]);
     rows.push([
-        oid(PLPGSQL.1),
-        text(PLPGSQL.0.name),
+        oid(Extension::PLPGSQL.1),
+        text(Extension::PLPGSQL.0.name),
         oid(SUPERUSER_OID),
         oid(PG_CATALOG_OID),
         FALSE,
-        text(PLPGSQL.0.version),
+        text(Extension::PLPGSQL.0.version),
     ]);
     for own in context.extensions() {
         let version = optional(Extension::named(&own.name).map(|known| known.version));
@@ -167,7 +167,7 @@ pub(super) fn pg_extension(table: &SystemTable, context: &Context) -> Vec<Row> {
 /// Each extension, with whether the database has it.
 fn available(context: &Context) -> impl Iterator<Item = (&'static Extension, bool)> {
     let has = |name| context.catalog.extension(context.session.database_id, name).is_some();
-    EXTENSIONS.iter().map(move |known| (known, has(known.name))).chain([(&PLPGSQL.0, true)])
+    Extension::all().iter().map(move |known| (known, has(known.name))).chain([(&Extension::PLPGSQL.0, true)])
 }
 
 pub(super) fn pg_available_extensions(table: &SystemTable, context: &Context) -> Vec<Row> {
@@ -187,7 +187,7 @@ pub(super) fn pg_available_extension_versions(table: &SystemTable, context: &Con
     let mut rows =
         Rows::new(table, ["name", "version", "installed", "superuser", "trusted", "comment", "relocatable", "schema"]);
     for (known, is_there) in available(context) {
-        let schema = (known.name == PLPGSQL.0.name).then_some("pg_catalog");
+        let schema = (known.name == Extension::PLPGSQL.0.name).then_some("pg_catalog");
         rows.push([
             text(known.name),
             text(known.version),

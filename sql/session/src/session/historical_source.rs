@@ -15,7 +15,7 @@ use sql_bind::{Binder, Output};
 use sql_context::interrupt::guarded;
 use sql_error::SqlError;
 use sql_error::stack::{Deep, contained, contained_async};
-use sql_execute::{RowStream, StepRows};
+use sql_execute::RowStream;
 use sql_functions::FunctionContext;
 use sql_parser::dml::Preparable;
 use sql_parser::{Statement, StatementKind, TableStatement};
@@ -87,7 +87,7 @@ pub(super) fn run<'a>(
             let catalog = session.catalog();
             rows = found.map_rows(move |row| types::update_values(row, &catalog));
         }
-        write.source = Some(StepRows::streamed(rows, &session.memory));
+        write.source = Some(rows.into_step(&session.memory));
 
         if is_insert {
             session.use_planned(&write).await?;

@@ -27,7 +27,6 @@ use sqlparser::ast::{self, Expr};
 
 use super::constraints::of_whole_transaction;
 use super::plan::is_missing;
-use super::schema_host::SchemaHost;
 use super::{Outcome, Prepared, Session};
 
 /// What the rows of a utility statement consist of; `None` when it has none.
@@ -177,10 +176,7 @@ impl Session {
     ) -> Result<Outcome, SqlError> {
         let catalog = self.catalog();
         let result = {
-            let (node, activity) = (self.shared.schema_node(), self.activity.clone());
-            let mut host = SchemaHost::new(self);
-            host.param_types = types;
-            let mut ddl = sql_schema::Ddl::new(host, node, activity);
+            let mut ddl = self.ddl_with_params(types);
             Box::pin(sql_schema::execute(&mut ddl, statement, &statement.kind, params)).await
         };
         let error = match result {

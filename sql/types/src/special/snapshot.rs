@@ -25,11 +25,6 @@ impl Snapshot {
         Snapshot::decode(datum.encoded_bytes())
     }
 
-    /// A value of `ty`, which is one of the two types.
-    pub fn to_datum(&self, ty: PgType) -> Datum {
-        self.encode(ty).into()
-    }
-
     fn decode(bytes: &[u8]) -> Snapshot {
         let words = bytes.get(4..).unwrap_or_default().as_chunks::<8>().0;
         let mut ids = checkpoint::each(words.iter()).map(|word| u64::from_be_bytes(*word));

@@ -1,6 +1,6 @@
 //! Expressions.
 
-use sql_catalog::PG_TRGM;
+use sql_catalog::Extension;
 use sql_catalog::definition::{Call, CallSyntax, Callee, ColumnRef, NodeId, NodeKind, SubqueryKind, Subscript, Test};
 use sql_error::stack::level;
 use sql_parser::BETWEEN_SYMMETRIC;
@@ -142,7 +142,7 @@ impl<'a> Builder<'a> {
 
                 let is_trigram = sql_functions::is_trigram_operator(&symbol)
                     && args.iter().all(|arg| self.tree[*arg].ty.base.is_string());
-                let extension = self.context.catalog.extension(self.context.session.database_id, PG_TRGM);
+                let extension = self.context.catalog.extension(self.context.session.database_id, Extension::PG_TRGM);
                 (NodeKind::Operator { symbol, extension: extension.filter(|_| is_trigram).map(|found| found.id) }, args)
             }
         })
