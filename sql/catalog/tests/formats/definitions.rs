@@ -210,13 +210,13 @@ fn range(golden: &mut Golden) -> Range {
 
     let kinds = variants! { RangeKind:
         Owner,
-        Relation { id: 1, is_only: true, sample: Some(golden.json("Sample", sample)) },
+        Relation { id: 1, is_only: false, sample: Some(golden.json("Sample", sample)) },
         System { schema: "pg_catalog".into(), name: "pg_class".into() },
         Cte("walk".into()),
         Subquery { query: QUERY, is_lateral: true },
         Functions {
             calls: vec![NODE],
-            outputs: vec![golden.json("FunctionColumn", FunctionColumn { call: 0, field: Some(FIELD), is_defined: true })],
+            outputs: vec![golden.json("FunctionColumn", FunctionColumn { call: 0, field: Some(FIELD), is_defined: false })],
             column_types: vec![PgType::Text.into()],
             with_ordinality: true,
             is_lateral: true,
@@ -225,6 +225,8 @@ fn range(golden: &mut Golden) -> Range {
         AliasedJoin { join: RANGE, inputs: vec![COLUMN] },
     };
     golden.json_variants(kinds);
+    golden.json("RangeKind::Relation, only", RangeKind::Relation { id: 1, is_only: true, sample: None });
+    golden.json("FunctionColumn, defined", FunctionColumn { call: 0, field: None, is_defined: true });
 
     let range = Range {
         kind: RangeKind::Owner,
