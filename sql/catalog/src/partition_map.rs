@@ -86,7 +86,7 @@ impl PartitionMap {
             strategy: key.strategy,
             columns: parent.partition_columns().cloned().collect(),
             partitions: Vec::new(),
-collations: key.collations.clone(),
+            collations: key.collations.clone(),
             listed: Vec::new(),
             hashed: BTreeMap::new(),
         };
@@ -112,8 +112,10 @@ collations: key.collations.clone(),
         &self.columns
     }
 
-/// The collation of a key column.
-pub fn collation(&self, column: usize) -> KeyCollation { self.collations.get(column).copied().unwrap_or_default() }
+    /// The collation of a key column.
+    pub fn collation(&self, column: usize) -> KeyCollation {
+        self.collations.get(column).copied().unwrap_or_default()
+    }
 
     /// The partitions in the order of their bounds.
     pub fn partitions(&self) -> impl Iterator<Item = &Arc<Table>> {
@@ -125,11 +127,11 @@ pub fn collation(&self, column: usize) -> KeyCollation { self.collations.get(col
     /// # Errors
     /// 42883 if the key cannot be hashed.
     pub fn find(&self, key: &[Datum]) -> Result<Option<&Arc<Table>>, SqlError> {
-let mut key = Cow::Borrowed(key);
-for (at, collation) in self.collations.iter().enumerate() {
-let sort_key = collation.key(&key[at])?.into_owned();
-key.to_mut()[at] = sort_key;
-}
+        let mut key = Cow::Borrowed(key);
+        for (at, collation) in self.collations.iter().enumerate() {
+            let sort_key = collation.key(&key[at])?.into_owned();
+            key.to_mut()[at] = sort_key;
+        }
         Ok(self.index_of(&key)?.map(|index| &self.partitions[index].0))
     }
 
@@ -174,11 +176,11 @@ key.to_mut()[at] = sort_key;
             }
             PartitionStrategy::Hash => {
                 let types = self.columns.iter().enumerate().map(|(at, column)| match self.collation(at).collator {
-Some(_) if column.ty.is_array() => PgType::ByteaArray,
-Some(_) => PgType::Bytea,
-None => column.ty,
-});
-let hash = hash_partition_key(key.iter().zip(types))?;
+                    Some(_) if column.ty.is_array() => PgType::ByteaArray,
+                    Some(_) => PgType::Bytea,
+                    None => column.ty,
+                });
+                let hash = hash_partition_key(key.iter().zip(types))?;
                 self.hashed.iter().find_map(|(modulus, partitions)| partitions.get(&(hash % modulus)).copied())
             }
         };
@@ -201,7 +203,9 @@ let hash = hash_partition_key(key.iter().zip(types))?;
     }
 
     fn decode(&self, catalog: &Catalog, partition: &Table) -> Result<Keys, SqlError> {
-let key = |at: usize, value: &crate::definition::Constant| self.collation(at).key(&catalog.constant_value(value, self.columns[at].ty)?).map(Cow::into_owned);
+        let key = |at: usize, value: &crate::definition::Constant| {
+            self.collation(at).key(&catalog.constant_value(value, self.columns[at].ty)?).map(Cow::into_owned)
+        };
         let cut = |bound: &[RangeDatum]| {
             let values = bound.iter().enumerate().map_while(|(at, part)| match part {
                 RangeDatum::Value(value) => Some(key(at, value)),

@@ -90,7 +90,9 @@ pub(crate) fn functions_named(ddl: &mut Ddl<'_>, name: &ObjectName) -> Result<Ve
             found.push(function);
         }
     }
-    if let Some(extension) = catalog.extension_with(&schemas, &own).and_then(|installed| Extension::named(&installed.name)) {
+    if let Some(extension) =
+        catalog.extension_with(&schemas, &own).and_then(|installed| Extension::named(&installed.name))
+    {
         found.extend(FunctionEntry::of_extension(extension).into_iter().filter(|function| function.name == own));
         if found.is_empty() {
             return Err(unusable(&own));

@@ -125,10 +125,10 @@ impl TableDescriptor {
         self.partition_key.iter().flat_map(|key| &key.columns).filter_map(|id| self.column_by_id(*id))
     }
 
-/// The collation of the partition key's column at this position.
-pub fn partition_collation(&self, position: usize) -> KeyCollation {
-self.partition_key.as_ref().and_then(|key| key.collations.get(position)).copied().unwrap_or_default()
-}
+    /// The collation of the partition key's column at this position.
+    pub fn partition_collation(&self, position: usize) -> KeyCollation {
+        self.partition_key.as_ref().and_then(|key| key.collations.get(position)).copied().unwrap_or_default()
+    }
 
     /// The IDs of the stored columns that its partition key uses, directly or in expressions.
     pub fn partition_inputs(&self) -> impl Iterator<Item = u32> {

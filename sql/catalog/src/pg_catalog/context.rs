@@ -1,8 +1,8 @@
 //! Whose catalog it is, and who asks: the objects of one database, and which of them the search path shows.
 
 mod extensions;
-mod operator_classes;
 mod objects;
+mod operator_classes;
 mod routines;
 mod statistics;
 mod user_types;

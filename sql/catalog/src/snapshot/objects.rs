@@ -75,15 +75,16 @@ impl Catalog {
         })
     }
 
-/// Checks a new value of `default_text_search_config`.
-///
-/// # Errors
-/// 22023 if it names no configuration.
-pub fn check_text_search_setting(&self, session: &SessionBase, name: &str) -> Result<(), SqlError> {
-let found = qualified_name(name).and_then(|parts| self.find_object(session, ObjectClass::Configuration, &parts));
-let message = format!("invalid value for parameter \"default_text_search_config\": \"{name}\"");
-found.map(drop).map_err(|_| SqlError::new(code::INVALID_PARAMETER_VALUE, message))
-}
+    /// Checks a new value of `default_text_search_config`.
+    ///
+    /// # Errors
+    /// 22023 if it names no configuration.
+    pub fn check_text_search_setting(&self, session: &SessionBase, name: &str) -> Result<(), SqlError> {
+        let found =
+            qualified_name(name).and_then(|parts| self.find_object(session, ObjectClass::Configuration, &parts));
+        let message = format!("invalid value for parameter \"default_text_search_config\": \"{name}\"");
+        found.map(drop).map_err(|_| SqlError::new(code::INVALID_PARAMETER_VALUE, message))
+    }
 
     /// The locale that a collation has in a database.
     pub fn locale_of(&self, database_id: u32, collation: Collation) -> Option<&Locale> {

@@ -39,11 +39,14 @@ impl<'r> ExclusionCheck<'r> {
         let (positions, mut binder) = (rules.table.declared_positions(index), Binder::new(context, "", &[]));
         let operator = |place: usize| index.exclusion.as_ref().map_or("=", |exclusion| &exclusion.operators[place]);
         let test = |(place, position): (usize, &usize)| {
-let collation = rules.table.key_collation(&index.declared_columns()[place]).unwrap_or_default();
-let ty = sql_types::Type { collation, ..rules.table.columns[*position].ty.into() };
+            let collation = rules.table.key_collation(&index.declared_columns()[place]).unwrap_or_default();
+            let ty = sql_types::Type { collation, ..rules.table.columns[*position].ty.into() };
             let [one, other] = [place, positions.len() + place].map(|id| Expr::column(id, ty.clone()));
             if index.nulls_not_distinct {
-                return Ok(Expr::test(Op::Not, vec![Expr::test(Op::Distinct, binder.comparable("=", one, other)?.into())]));
+                return Ok(Expr::test(
+                    Op::Not,
+                    vec![Expr::test(Op::Distinct, binder.comparable("=", one, other)?.into())],
+                ));
             }
             let test = binder.operator(operator(place), one, other)?;
             let message = || format!("operator {} is not a comparison", operator(place));

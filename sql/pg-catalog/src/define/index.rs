@@ -62,7 +62,7 @@ pub(super) fn keys(context: &Context, table: &Table, index: &IndexDescriptor, st
     let key = |(place, part): (usize, &IndexColumn)| {
         let column = table.column_by_id(part.column_id)?;
         let (key, collate) = Printer(context).index_key(table, column, style);
-let collate = part.collation.declared.map_or(collate, |declared| context.collate_clause(declared));
+        let collate = part.collation.declared.map_or(collate, |declared| context.collate_clause(declared));
 
         let options = index.class_options.get(place).map(|options| option_list(options)).unwrap_or_default();
         let is_shown = index.operator_class(column.id).is_some() || !options.is_empty();

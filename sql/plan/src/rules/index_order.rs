@@ -135,8 +135,8 @@ pub(super) fn provide(rel: &mut Rel, keys: &[SortKey], need: Need) -> bool {
 
 fn provide_collated(rel: &mut Rel, keys: &[Key], need: Need) -> bool {
     let below = |input: &mut Rel, keys: &[Key]| level(|| provide_collated(input, keys, need));
-// A merge compares the columns themselves, not their sort keys.
-let may_merge = need != Need::All && is_hierarchy(rel) && keys.iter().all(|(_, collator)| collator.is_none());
+    // A merge compares the columns themselves, not their sort keys.
+    let may_merge = need != Need::All && is_hierarchy(rel) && keys.iter().all(|(_, collator)| collator.is_none());
     match &mut rel.node {
         Node::Scan(scan) => provide_by_index(scan, keys, need),
         Node::SetOperation(set) if may_merge => provide_by_merge(set, &mut rel.inputs, keys, need),

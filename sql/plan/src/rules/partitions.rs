@@ -137,8 +137,10 @@ impl Extractor<'_> {
             return None;
         }
         if let Some(key) = self.key(operand) {
-// Only equality of bytes says anything about the order of a collation.
-if by != Equal && self.level.map.collation(key).collator.is_some() && operand.as_sort_key().is_none() { return None; }
+            // Only equality of bytes says anything about the order of a collation.
+            if by != Equal && self.level.map.collation(key).collator.is_some() && operand.as_sort_key().is_none() {
+                return None;
+            }
             let test = |by| KeyTest::Compare(key, by, value.clone());
             return Some(if by == NotEqual {
                 KeyTest::Or(vec![vec![test(Less)], vec![test(Greater)]])
@@ -163,9 +165,9 @@ if by != Equal && self.level.map.collation(key).collator.is_some() && operand.as
 
     /// The key column that has the same value as an expression.
     fn key(&self, expr: &Expr) -> Option<usize> {
-if let Some((value, collator)) = expr.as_sort_key() {
-return self.key(value).filter(|key| self.level.map.collation(*key).collator == Some(collator));
-}
+        if let Some((value, collator)) = expr.as_sort_key() {
+            return self.key(value).filter(|key| self.level.map.collation(*key).collator == Some(collator));
+        }
         let is_same = |form: &Expr| form == expr || (form.as_column().is_some() && form.op == expr.op);
         let found = self.level.keys.iter().find(|(_, form)| is_same(form)).map(|(key, _)| *key);
         found.or_else(|| {

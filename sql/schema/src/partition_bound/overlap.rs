@@ -81,7 +81,12 @@ fn of_hash(
 
 fn compare(catalog: &Catalog, parent: &Table, left: &[RangeDatum], right: &[RangeDatum]) -> Result<Ordering, SqlError> {
     for (at, (column, pair)) in parent.partition_columns().zip(left.iter().zip(right)).enumerate() {
-        let value = |constant| parent.partition_collation(at).key(&catalog.constant_value(constant, column.ty)?).map(|key| key.into_owned());
+        let value = |constant| {
+            parent
+                .partition_collation(at)
+                .key(&catalog.constant_value(constant, column.ty)?)
+                .map(|key| key.into_owned())
+        };
         let order = match pair {
             (RangeDatum::Value(left), RangeDatum::Value(right)) => {
                 compare_key_values(column, &value(left)?, &value(right)?)

@@ -81,10 +81,11 @@ fn definition(context: &Context, ty: PgType, attributes: &[(String, ObjectName)]
         }
     }
 
-let key = context.catalog.key_collation(context.session.database_id, &ty.into(), Some(range.collation))?;
-if key.collator.is_some() || matches!(range.collation, Collation::Other(_)) {
-return Err(SqlError::unsupported("a range type with a linguistic or user-defined collation").hint("Specify COLLATION = \"C\"."));
-}
+    let key = context.catalog.key_collation(context.session.database_id, &ty.into(), Some(range.collation))?;
+    if key.collator.is_some() || matches!(range.collation, Collation::Other(_)) {
+        return Err(SqlError::unsupported("a range type with a linguistic or user-defined collation")
+            .hint("Specify COLLATION = \"C\"."));
+    }
     Ok(range)
 }
 

@@ -78,7 +78,7 @@ pub(crate) trait BaseType {
 
 /// Reports that the methods of one type received a value of another.
 pub(super) fn mismatch() -> ! {
-    unreachable!("datum_matches_type: methods are selected by the type of the value")
+    unreachable!("methods are selected by the type of the value")
 }
 
 /// Maps a signed integer to bytes with the same order.

@@ -63,10 +63,10 @@ impl PartitionLevel {
         value_of: &dyn Fn(&Expr) -> Option<Datum>,
     ) -> bool {
         let columns = self.map.columns();
-let keyed = |key: usize, value: &Expr| match self.map.collation(key).collator {
-Some(collator) => value_of(value).map(|value| collator.key(&value)),
-None => value_of(value),
-};
+        let keyed = |key: usize, value: &Expr| match self.map.collation(key).collator {
+            Some(collator) => value_of(value).map(|value| collator.key(&value)),
+            None => value_of(value),
+        };
         for test in tests {
             match test {
                 KeyTest::Compare(key, by, value) if let Some(value) = keyed(*key, value) => {

@@ -31,9 +31,9 @@ impl Session {
         let (catalog, settings, is_role) = (self.catalog(), &mut self.settings, name.eq_ignore_ascii_case("role"));
         if !names_user(name) {
             catalog.check_setting(&settings.base, name, "")?;
-if let Some(value) = value.filter(|_| name.eq_ignore_ascii_case("default_text_search_config")) {
-catalog.check_text_search_setting(&settings.base, value)?;
-}
+            if let Some(value) = value.filter(|_| name.eq_ignore_ascii_case("default_text_search_config")) {
+                catalog.check_text_search_setting(&settings.base, value)?;
+            }
             return settings.set(name, value, local, &mut self.parameter_changes);
         }
         let mut users = settings.base.users.clone();
