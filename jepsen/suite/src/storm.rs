@@ -88,10 +88,15 @@ async fn warm_up(cluster: &Cluster, random: &Random) -> Result<()> {
     let client = cluster.connect(0).await?;
     client.batch_execute("DROP TABLE IF EXISTS storm; CREATE TABLE storm (n int PRIMARY KEY, s text)").await?;
     client.batch_execute("INSERT INTO storm SELECT i, repeat('x', 100) FROM generate_series(1, 2000) AS g(i)").await?;
+
+    // One of the recursive queries never ends: it spills to disk instead of running out of memory.
+    client.batch_execute(&format!("SET statement_timeout = {}", LIMIT.as_millis())).await?;
     for kind in KINDS {
         let _ = client.simple_query(&kind(3, random)).await;
         let _ = client.simple_query("ROLLBACK; DEALLOCATE ALL").await;
     }
+    client.batch_execute("RESET statement_timeout").await?;
+
     for _ in 0..CACHES_FILLED {
         let _ = copy_in(&client, MOST).await;
     }
