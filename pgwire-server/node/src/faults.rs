@@ -25,7 +25,7 @@ mod tests;
 use std::sync::Arc;
 
 pub use clock::FaultyTime;
-pub use disk::FaultyDir;
+pub use disk::FaultyDisk;
 pub use engine::FaultyEngine;
 pub use links::{FaultyTransport, LinkFault};
 
@@ -39,7 +39,7 @@ pub struct Hooks {
     /// Its clock.
     pub clock: Arc<FaultyTime>,
     /// Its log's disk.
-    pub disk: Arc<FaultyDir>,
+    pub disk: FaultyDisk,
     /// Its storage engine.
     pub engine: Arc<FaultyEngine>,
 }

@@ -19,5 +19,6 @@ pub mod logging;
 pub mod metrics;
 pub mod mutants;
 pub mod node;
+mod sync_hook;
 pub mod version;
 pub mod wire;

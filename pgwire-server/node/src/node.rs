@@ -45,7 +45,7 @@ use tokio::sync::Notify;
 use crate::access::Access;
 use crate::admission::Admission;
 use crate::connection::{Shared, Shutdown};
-use crate::faults::{FaultyDir, FaultyEngine, FaultyTime, FaultyTransport, Hooks};
+use crate::faults::{FaultyDisk, FaultyEngine, FaultyTime, FaultyTransport, Hooks};
 use crate::http::{self, HttpState, NodeProbe};
 use crate::metrics::Metrics;
 pub use failure::Decommissioned;
@@ -207,8 +207,8 @@ impl StartingNode {
         let faulty = options.faulty || options.fault_hooks;
         let faults = faulty.then(|| FaultyTransport::new(Arc::new(transport.clone())));
         let hooks = clock.zip(faults.clone()).zip(throttle).map(|((clock, links), throttle)| {
-            let disk = FaultyDir::new(Arc::clone(&storage.log_dir));
-            storage.log_dir = Arc::clone(&disk) as Arc<dyn Dir>;
+            let disk = FaultyDisk::default();
+            storage.log_dir = disk.wrap(Arc::clone(&storage.log_dir));
             let engine = FaultyEngine::new(Arc::clone(&storage.engine));
             storage.engine = engine.clone();
             Hooks { links, throttle, clock, disk, engine }

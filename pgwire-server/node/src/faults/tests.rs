@@ -4,10 +4,10 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use clock::{Interval, TimeSource};
-use raft_groups::disk::{Dir, SimDir};
+use raft_groups::disk::SimDir;
 use raft_groups::{Class, Handler, NetworkError, NodeId, Transport};
 
-use super::{FaultyDir, FaultyTime, FaultyTransport, LinkFault};
+use super::{FaultyDisk, FaultyTime, FaultyTransport, LinkFault};
 
 struct Stopped;
 
@@ -29,9 +29,10 @@ fn a_clock_is_off_by_what_was_set_and_claims_the_same_error() {
 
 #[test]
 fn a_slow_disk_keeps_what_it_is_given() {
-    let dir = FaultyDir::new(Arc::new(SimDir::new(clock::Random::from_seed(1))));
+    let disk = FaultyDisk::default();
+    let dir = disk.wrap(Arc::new(SimDir::new(clock::Random::from_seed(1))));
     let file = dir.create("file").unwrap();
-    dir.set_sync_delay_us(10);
+    disk.set_sync_delay_us(10);
     file.write_at(0, b"kept").unwrap();
     file.sync_data().unwrap();
     let mut read = [0; 4];
