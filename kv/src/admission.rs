@@ -49,6 +49,7 @@ fn is_release(request: &Request) -> bool {
             | RequestKind::QueryTxn(_)
             | RequestKind::QueryIntent(_)
             | RequestKind::RecoverTxn(_)
+            | RequestKind::UpdatePrepared(_)
             | RequestKind::MarkCommitted(_)
             | RequestKind::ResolveIntents(_)
             | RequestKind::ReleaseLocks(_),

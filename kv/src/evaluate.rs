@@ -21,6 +21,7 @@ mod declare;
 mod end_txn;
 mod locks;
 mod prefetch;
+mod prepared;
 mod reads;
 mod records;
 mod spans;
@@ -333,6 +334,7 @@ impl<'a> Evaluation<'a> {
             RequestKind::QueryIntent(query) => self.query_intent(query),
             RequestKind::MarkCommitted(mark) => self.mark_committed(mark).map(|()| done()),
             RequestKind::RecoverTxn(recover) => self.recover_txn(recover),
+            RequestKind::UpdatePrepared(update) => self.update_prepared(update),
             RequestKind::SplitRange(_)
             | RequestKind::UnsplitRange(_)
             | RequestKind::DecideMerge(_)

@@ -148,4 +148,8 @@ clock::mutants! {
     ExportSkipsIntents = "export-skips-intents",
     /// An idle GLOBAL range stops closing timestamps, and hibernates.
     GlobalHibernates = "global-hibernates",
+    /// A prepared transaction is aborted like any other whose coordinator is silent.
+    PreparedNeedsHeartbeats = "prepared-needs-heartbeats",
+    /// A reader moves a prepared transaction without checking that its reads still hold.
+    PreparedMovedUnchecked = "prepared-moved-unchecked",
 }

@@ -258,7 +258,7 @@ async fn abort_record(gateway: &Gateway, left: &Leftovers) -> Result<(TxnStatus,
 }
 
 /// Tries again, with growing pauses, what failed for want of a quorum or an answer.
-async fn send_with_patience(
+pub(crate) async fn send_with_patience(
     gateway: &Gateway,
     txn: Option<&TxnMeta>,
     requests: &[Request],

@@ -28,6 +28,7 @@ mod heartbeat;
 mod local_tables;
 mod locks;
 pub mod mutation;
+mod prepared;
 mod read_cache;
 mod settings;
 mod spans;
@@ -44,10 +45,11 @@ pub use counts::{Counts, SharedCounts};
 pub use database::Database;
 pub use error::{Conflict, Error};
 pub use local_tables::LocalTables;
+pub use prepared::PreparedState;
 pub use settings::Settings;
 pub use transaction::{
     COMMIT_WINDOW, CommitOutcome, ConcurrentStatements, Expiration, GetOptions, HeldLocks, LeafInput, LeafOutput,
-    LeasedReads, NestedStatement, OwnWrites, Page, ReadKind, ReadOn, Revalidated, Savepoint, ScanRequest,
+    LeasedReads, NestedStatement, OwnWrites, Page, PreparedTxn, ReadKind, ReadOn, Revalidated, Savepoint, ScanRequest,
     StatementMark, StatementView, StillHeld, Transaction, TxnOptions, WaitPolicy,
 };
 

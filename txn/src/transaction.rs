@@ -60,7 +60,7 @@ use kv_types::api::{
 };
 use parking_lot::Mutex;
 
-pub use commit::CommitOutcome;
+pub use commit::{CommitOutcome, PreparedTxn};
 pub use concurrent::ConcurrentStatements;
 pub use leaf::{LeafInput, LeafOutput};
 pub use leased::{COMMIT_WINDOW, Expiration, LeasedReads};
@@ -211,7 +211,7 @@ enum Phase {
     Committing,
     Committed,
     RolledBack,
-    /// Nobody knows.
+    /// Only its record knows: the commit was ambiguous, or it is prepared.
     Unknown,
 }
 

@@ -51,6 +51,10 @@ enum Pushed {
     Cleared,
     /// Its record is STAGING: its client may have been told that it has committed.
     Committing,
+    /// It is prepared, and its reads keep it from moving above this one.
+    Immovable,
+    /// It is prepared, and may stay so indefinitely.
+    Prepared,
     /// It is alive, or cannot be reached.
     StillThere,
 }
@@ -77,7 +81,8 @@ impl LockWaiter<'_> {
     /// Returns once the request should try again.
     ///
     /// # Errors
-    /// `LockUnavailable` for a request that does not wait, or not for so long, `Deadlock` for a victim, `TxnAborted`, `LockLost`.
+    /// `LockUnavailable` for a request that does not wait, or not for so long, `Deadlock` for a victim, `TxnAborted`, `LockLost`,
+    /// `RefreshFailed`.
     pub async fn wait(&self, blocked: Blocked, batch: &BatchRequest) -> Result<(), KvError> {
         if expects_lock(batch, &blocked.key) && !is_leftover(&blocked, batch) {
             return Err(KvError::LockLost(blocked.conflict()));
@@ -122,8 +127,21 @@ impl LockWaiter<'_> {
                 pause = self.push_delay;
                 continue;
             }
-            if blocked.pushes && self.push_holder(&blocked, batch).await == Pushed::Cleared {
-                return Ok(());
+            if blocked.pushes {
+                match self.push_holder(&blocked, batch).await {
+                    Pushed::Cleared => return Ok(()),
+                    // It could only succeed after a ROLLBACK PREPARED.
+                    Pushed::Immovable if batch.only_refreshes() => {
+                        return Err(KvError::RefreshFailed(blocked.conflict()));
+                    }
+                    // A commit can be canceled only between requests. Otherwise its coordinator sends this one again.
+                    Pushed::Prepared
+                        if pause >= LONGEST_PAUSE && batch.header.lock_timeout_ms == 0 && batch.written_bytes() > 0 =>
+                    {
+                        return Err(KvError::LockUnavailable(blocked.conflict()));
+                    }
+                    _ => {}
+                }
             }
             let mut next = None;
             for waiter in self.queued.request.txn.iter().chain(batch.header.companion.as_deref()) {
@@ -179,7 +197,12 @@ impl LockWaiter<'_> {
         let ended = matches!(status, TxnStatus::Committed | TxnStatus::Aborted);
         let moved = status == TxnStatus::Pending && !push_to.is_min() && record.txn.write_timestamp > push_to;
         if !ended && !moved {
-            return if status == TxnStatus::Staging { Pushed::Committing } else { Pushed::StillThere };
+            return match status {
+                TxnStatus::Staging => Pushed::Committing,
+                _ if record.needs_recovery => Pushed::Immovable,
+                _ if record.prepared.is_some() => Pushed::Prepared,
+                _ => Pushed::StillThere,
+            };
         }
         let TxnMeta { epoch, write_timestamp: timestamp, ignored, .. } = record.txn;
         let epoch = if status == TxnStatus::Committed { epoch } else { holder.txn.epoch };

@@ -39,6 +39,7 @@ fn addressed(kind: &RequestKind) -> (&[u8], Option<&[u8]>) {
         RequestKind::QueryIntent(query) => (&query.key, None),
         RequestKind::MarkCommitted(mark) => (&mark.key, None),
         RequestKind::RecoverTxn(recover) => (&recover.txn.anchor, None),
+        RequestKind::UpdatePrepared(update) => (&update.txn.anchor, None),
         RequestKind::ReleaseLocks(release) => of(&release.span),
         RequestKind::ClearSpan(clear) => of(&clear.span),
         RequestKind::CollectGarbage(collect) => (&collect.key, None),
@@ -76,6 +77,9 @@ pub(crate) fn check_shape(batch: &BatchRequest) -> Result<(), KvError> {
             RequestKind::EndTxn(_) if at != last => return refuse("EndTxn is the last request of its batch"),
             RequestKind::EndTxn(end) if end.stage && (!end.commit || end.one_phase) => {
                 return refuse("only a commit in two phases is staged");
+            }
+            RequestKind::EndTxn(end) if end.prepare.is_some() && (!end.commit || end.one_phase || end.stage) => {
+                return refuse("only a plain two-phase commit can be prepared");
             }
             RequestKind::Scan(Scan { export: Some(_), reverse, .. })
                 if *reverse || last > 0 || !batch.header.historical || batch.header.max_bytes == 0 =>
@@ -158,13 +162,12 @@ pub(crate) fn declare(
             RequestKind::AcquireLock(lock) => out.write(&lock.key, Timestamp::MAX, lock.strength()),
             RequestKind::EndTxn(end) => {
                 out.record(batch.header.txn.as_ref(), LatchAccess::Write(Timestamp::MIN));
-                let resolved = end.intents.iter().chain(&end.locks).filter(|_| !end.stage);
+                let resolved = end.intents.iter().chain(&end.locks).filter(|_| !end.stage && end.prepare.is_none());
                 let points = resolved.filter(|span| span.end.is_empty() && is_span_within(span, range));
                 points.for_each(|point| out.latch(&point.start, None, LatchAccess::Write(Timestamp::MIN)));
             }
-            RequestKind::HeartbeatTxn(_) => {
-                out.record(batch.header.txn.as_ref(), LatchAccess::Write(Timestamp::MIN));
-            }
+            RequestKind::HeartbeatTxn(_) => out.record(batch.header.txn.as_ref(), LatchAccess::Write(Timestamp::MIN)),
+            RequestKind::UpdatePrepared(update) => out.record(Some(&update.txn), LatchAccess::Write(Timestamp::MIN)),
             RequestKind::PushTxn(push) => out.record(Some(&push.pushee), LatchAccess::Write(Timestamp::MIN)),
             RequestKind::RecoverTxn(recover) => out.record(Some(&recover.txn), LatchAccess::Write(Timestamp::MIN)),
             RequestKind::QueryTxn(query) => {

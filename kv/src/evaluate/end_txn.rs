@@ -107,9 +107,15 @@ impl Evaluation<'_> {
         if end.stage {
             return Ok(self.stage(txn, end, !is_unrefreshed && !is_late));
         }
+        if let Some(record) = self.record.as_ref().filter(|record| end.commit && record.is_prepared()) {
+            return Ok(super::prepared::acknowledge(record));
+        }
         if end.commit && (is_unrefreshed || is_late) {
             let conflict = error_detail::Conflict { key: txn.anchor.clone(), actual: commit_timestamp, other: None };
             return Err(Refusal::Error(KvError::CommitPushed(conflict)));
+        }
+        if end.prepare.is_some() {
+            return Ok(self.prepare_txn(txn, end));
         }
         let status = if end.commit { TxnStatus::Committed } else { TxnStatus::Aborted };
         let (timestamp, ignored) = (commit_timestamp, txn.ignored.clone());

@@ -7,7 +7,7 @@
 //!             └──push of a silent one───────────────▶ ABORTED
 //! ```
 //!
-//! For STAGING, see `staging`.
+//! For STAGING, see `staging`. For prepared transactions, see `prepared`.
 //!
 //! A record is created only by its coordinator, or as a tombstone by a pusher. A coordinator creates none once somebody may have
 //! ended its transaction, and that may have been forgotten since:
@@ -86,6 +86,9 @@ pub(crate) struct StoredRecord {
     /// Non-blocking reads wait for it.
     #[prost(bool, tag = "12")]
     pub committing: bool,
+    /// Present if it is or was prepared.
+    #[prost(message, optional, boxed, tag = "13")]
+    pub prepared: Option<Box<Prepared>>,
 }
 
 impl StoredRecord {
@@ -94,10 +97,18 @@ impl StoredRecord {
         matches!(self.status(), TxnStatus::Committed | TxnStatus::Aborted)
     }
 
+    /// Whether it is prepared, and has not ended.
+    pub(super) fn is_prepared(&self) -> bool {
+        self.prepared.is_some() && !self.is_final()
+    }
+
     /// Ends it, for somebody who is not its coordinator.
     pub(super) fn end(&mut self, status: TxnStatus, now: Timestamp) {
         (self.status, self.heartbeat, self.ended) = (status as i32, None, Some(now));
         self.intents.append(&mut self.locks);
+        if let Some(prepared) = &mut self.prepared {
+            prepared.reads.clear();
+        }
     }
 }
 
@@ -209,6 +220,11 @@ impl Evaluation<'_> {
         if let Some(record) = found.as_ref().filter(|record| record.status() == TxnStatus::Staging) {
             return Ok(ResponseKind::Record(TxnRecord { needs_recovery: silent, ..told(pushee, record, true) }));
         }
+        if let Some(record) = found.as_ref().filter(|record| record.is_prepared())
+            && !(silent && mutation::is(Mutant::PreparedNeedsHeartbeats))
+        {
+            return Ok(self.push_prepared(push, record));
+        }
         let outranked = push.pusher.as_ref().is_some_and(|pusher| pusher.priority > pushee.priority);
         // Below SERIALIZABLE it is moved at no cost, and its client is not prepared for it to be aborted.
         let (wants_end, is_serializable) = (push.push_to.is_min(), pushee.isolation() == Isolation::Serializable);
@@ -230,6 +246,7 @@ impl Evaluation<'_> {
         let retention = Duration::from_millis(self.input.settings.record_retention_ms);
         let presumed = found.is_none() && pushee.begin_timestamp.plus(retention) < self.input.now;
         let former = found.unwrap_or_else(|| self.record_to_be(pushee));
+        assert!(!former.is_prepared(), "prepared_is_durable: a push aborts {}", pushee.id);
         let mut record = StoredRecord { epoch: former.epoch.max(pushee.epoch), presumed, ..former };
         record.end(TxnStatus::Aborted, self.input.now);
         if !mutation::is(Mutant::AbortWithoutTombstone) {
@@ -273,7 +290,7 @@ pub(super) fn answer(txn: &TxnMeta, record: &StoredRecord, exists: bool) -> Resp
     ResponseKind::Record(told(txn, record, exists))
 }
 
-fn told(txn: &TxnMeta, record: &StoredRecord, exists: bool) -> TxnRecord {
+pub(super) fn told(txn: &TxnMeta, record: &StoredRecord, exists: bool) -> TxnRecord {
     let txn = TxnMeta {
         epoch: record.epoch.max(txn.epoch),
         write_timestamp: record.write_timestamp,
@@ -290,6 +307,7 @@ fn told(txn: &TxnMeta, record: &StoredRecord, exists: bool) -> TxnRecord {
         waits: Vec::new(),
         presumed_at: record.ended.filter(|_| record.presumed),
         needs_recovery: false,
+        prepared: record.prepared.clone(),
     }
 }
 
@@ -339,6 +357,9 @@ pub(crate) fn find_old_records(
             break;
         }
         let record = TxnRecordStore::decode(cursor.value_bytes())?;
+        if record.is_prepared() {
+            continue;
+        }
         let lived_until = record.ended.or(record.heartbeat).unwrap_or(Timestamp::MIN);
         if lived_until < before {
             let key = Bytes::copy_from_slice(cursor.key());

@@ -83,6 +83,7 @@ fn kind_words(kind: &RequestKind) -> String {
         RequestKind::EndTxn(end) => {
             let what = match (end.commit, end.stage) {
                 (true, true) => "stage",
+                (true, false) if end.prepare.is_some() => "prepare",
                 (true, false) => "commit",
                 (false, _) => "roll back",
             };
@@ -105,6 +106,9 @@ fn kind_words(kind: &RequestKind) -> String {
             format!("mark {} of {:08x} committed", mark.key.escape_ascii(), mark.txn.high >> 32)
         }
         RequestKind::RecoverTxn(recover) => format!("recover {:08x}", recover.txn.id.high >> 32),
+        RequestKind::UpdatePrepared(update) => {
+            format!("prepared {:08x}: {:?}", update.txn.id.high >> 32, update.status())
+        }
         RequestKind::ReleaseLocks(release) => span("release", &release.span),
         RequestKind::ClearSpan(clear) => span("clear", &clear.span),
         RequestKind::CollectGarbage(collect) => format!("collect garbage below {}", collect.threshold),

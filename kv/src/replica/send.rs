@@ -199,9 +199,11 @@ impl Replica {
             // No coordinator waits for it if it was pushed into the future.
             self.hlc.reach(response.write_timestamp).await.map_err(|error| self.ambiguous(&error.to_string()))?;
         }
-        for answer in &mut response.responses {
-            if let Some(ResponseKind::Record(record @ TxnRecord { needs_recovery: true, .. })) = &mut answer.kind {
-                *record = Box::pin(self.recover(record)).await?;
+        for (request, answer) in batch.requests.iter().zip(&mut response.responses) {
+            if let Some(ResponseKind::Record(record @ TxnRecord { needs_recovery: true, .. })) = &mut answer.kind
+                && let Some(RequestKind::PushTxn(push)) = &request.kind
+            {
+                *record = Box::pin(self.recover(push, record)).await?;
             }
         }
         Ok(response)

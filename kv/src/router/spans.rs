@@ -32,6 +32,7 @@ pub(crate) fn span_of(header: &BatchHeader, request: &Request) -> Result<Span, K
         Some(RequestKind::QueryIntent(query)) => point(&query.key),
         Some(RequestKind::MarkCommitted(mark)) => point(&mark.key),
         Some(RequestKind::RecoverTxn(recover)) => anchor(Some(&recover.txn)),
+        Some(RequestKind::UpdatePrepared(update)) => anchor(Some(&update.txn)),
         Some(RequestKind::ReleaseLocks(release)) => Ok(release.span.clone()),
         Some(RequestKind::ClearSpan(clear)) => Ok(clear.span.clone()),
         Some(RequestKind::CollectGarbage(collect)) => point(&collect.key),

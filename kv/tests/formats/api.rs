@@ -36,6 +36,7 @@ fn requests() {
         EndTxn {
             commit: true, intents: vec![Span::default()], can_forward_timestamp: true, one_phase: true,
             all_written: true, deadline: Some(TIMESTAMP), locks: vec![Span::default()], stage: true,
+            prepare: Some(Box::<Prepared>::default()),
         }
         Span { start: blob(), end: blob() }
         Refresh {
@@ -79,6 +80,16 @@ fn requests() {
 }
 
 #[test]
+fn prepared_transactions() {
+    let mut golden = golden::open!("prepared_transactions");
+
+    golden::fields! { golden:
+        Prepared { reads: vec![Refresh::default()], unreplicated_locks: vec![Span::default()] }
+        UpdatePrepared { txn: TxnMeta { anchor: blob(), ..Default::default() }, status: TxnStatus::Committed.into() }
+    }
+}
+
+#[test]
 fn request_kinds() {
     let mut golden = golden::open!("request_kinds");
 
@@ -91,7 +102,7 @@ fn request_kinds() {
         TransferLease(TransferLease::default()), Increment(Increment::default()), EnterRange(Box::default()),
         DecideMerge(Box::<DecideMerge>::default()), UnsplitRange(UnsplitRange::default()),
         AcquireLock(AcquireLock::default()), MarkCommitted(MarkCommitted::default()), Ingest(Ingest::default()),
-        PutRun(Box::<PutRun>::default()),
+        PutRun(Box::<PutRun>::default()), UpdatePrepared(Box::default()),
     };
     golden.oneof(|kind| Request { kind }, variants);
 
@@ -120,7 +131,7 @@ fn responses() {
         TxnRecord {
             txn: TxnMeta { anchor: blob(), ..Default::default() }, status: TxnStatus::Staging.into(),
             heartbeat: TIMESTAMP, intents: vec![Span::default()], exists: true, waits: vec![WaitEdge::default()],
-            presumed_at: Some(TIMESTAMP), needs_recovery: true,
+            presumed_at: Some(TIMESTAMP), needs_recovery: true, prepared: Some(Box::<Prepared>::default()),
         }
         IntentFound { found: true }
         Counter { value: I64 }

@@ -115,6 +115,9 @@ impl Feature {
     pub const TABLE_HIERARCHIES: Feature =
         Feature { name: "declarative partitioning or inheritance", since: ClusterVersion(5) };
 
+    /// Older nodes would commit a transaction instead of preparing it, and abort a prepared one for lack of heartbeats.
+    pub const PREPARED_TRANSACTIONS: Feature = Feature { name: "PREPARE TRANSACTION", since: ClusterVersion(5) };
+
     /// A kind of catalog object, or an option of one, that nodes before version 5 cannot read or would drop from its
     /// descriptor. `name` describes it in the error message.
     pub const fn catalog_v5(name: &'static str) -> Feature {

@@ -13,13 +13,14 @@
 
 mod ambiguous_commit;
 mod parallel_commit;
+mod prepare;
 
 use std::time::Duration;
 
 use clock::{HlcError, Timestamp};
 use kv_types::api::{
-    BatchHeader, BatchResponse, Cost, EndTxn, HeartbeatTxn, KvError, Request, RequestKind, ResponseKind, RetryReason,
-    TxnStatus,
+    BatchHeader, BatchResponse, Cost, EndTxn, HeartbeatTxn, KvError, Prepared, Request, RequestKind, ResponseKind,
+    RetryReason, TxnStatus,
 };
 
 use super::refresh::Attempts;
@@ -28,6 +29,7 @@ use crate::cleanup::{self, Ending};
 use crate::mutation::{self, Mutant};
 use crate::{Conflict, Error};
 use parallel_commit::Staged;
+pub use prepare::PreparedTxn;
 
 /// What a commit came to.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -126,36 +128,43 @@ impl Transaction {
                 self.audit_acknowledgement();
                 Ok(CommitOutcome { commit_wait, ..outcome })
             }
-            Err(error) => {
-                let error = match error {
-                    Error::StatementRetry(conflict) => Error::Retry(conflict),
-                    other => other,
-                };
-                let phase = if matches!(error, Error::Ambiguous(_)) { Phase::Unknown } else { Phase::RolledBack };
-                self.state.lock().failure = Some(error.clone());
-                self.end(phase, Ending::RollBack);
-                self.wait_for_release().await;
-                // What failed promises nothing that a wrong clock could break.
-                let _ = self.wait_for_effect().await;
-                Err(error)
-            }
+            Err(error) => Err(self.abandon_commit(error).await),
         }
     }
 
-    async fn try_commit(&self) -> Result<CommitOutcome, Error> {
+    /// Ends the transaction after a failed commit, and returns the error for its client.
+    async fn abandon_commit(&self, error: Error) -> Error {
+        let error = match error {
+            Error::StatementRetry(conflict) => Error::Retry(conflict),
+            other => other,
+        };
+        let phase = if matches!(error, Error::Ambiguous(_)) { Phase::Unknown } else { Phase::RolledBack };
+        self.state.lock().failure = Some(error.clone());
+        self.end(phase, Ending::RollBack);
+        self.wait_for_release().await;
+        // What failed promises nothing that a wrong clock could break.
+        let _ = self.wait_for_effect().await;
+        error
+    }
+
+    /// Completes postponed work. Returns whether there are writes, and whether some are intents already.
+    async fn begin_commit(&self) -> Result<(bool, bool), Error> {
         self.verify_assumptions().await?;
         self.finish_bulk().await?;
         self.seal_local().await?;
-        let (wrote, spilled) = {
-            let mut state = self.state.lock();
-            state.check_active()?;
-            state.phase = Phase::Committing;
-            if !state.is_serializable() {
-                state.forget_reads();
-            }
-            let spilled = !state.intents.is_empty();
-            (spilled || !state.buffer.is_empty(), spilled)
-        };
+
+        let mut state = self.state.lock();
+        state.check_active()?;
+        state.phase = Phase::Committing;
+        if !state.is_serializable() {
+            state.forget_reads();
+        }
+        let spilled = !state.intents.is_empty();
+        Ok((spilled || !state.buffer.is_empty(), spilled))
+    }
+
+    async fn try_commit(&self) -> Result<CommitOutcome, Error> {
+        let (wrote, spilled) = self.begin_commit().await?;
         if !wrote {
             self.deadline().await?;
             self.confirm_locks().await?;
@@ -302,11 +311,16 @@ impl Transaction {
             Staged::Written => {}
             Staged::Unwritten => self.write_intents(false).await?,
         }
+        self.write_record(None).await
+    }
+
+    /// Commits or prepares the record. REQUIRES: all writes are intents.
+    async fn write_record(&self, prepare: Option<Box<Prepared>>) -> Result<Committed, Error> {
         let mut attempts = Attempts::default();
         loop {
             // An intent may lie above the snapshot: what was read must hold there too.
             self.catch_up().await?;
-            let end = self.prepare_commit().await?;
+            let end = EndTxn { prepare: prepare.clone(), ..self.prepare_commit().await? };
             let (header, requests, moves) = {
                 let mut state = self.state.lock();
                 state.has_record = true;
@@ -341,7 +355,7 @@ impl Transaction {
         attempts: &mut Attempts,
     ) -> Result<Option<Committed>, Error> {
         let refused = match answer {
-            Ok(response) => return self.read_ending(&response).map(Some),
+            Ok(response) => return self.read_ending(&sent.requests, &response).map(Some),
             Err(KvError::AlreadyCommitted(detail)) => {
                 return Ok(Some(Committed::already(detail.actual, sent.one_phase)));
             }
@@ -360,7 +374,7 @@ impl Transaction {
         }
     }
 
-    fn read_ending(&self, response: &BatchResponse) -> Result<Committed, Error> {
+    fn read_ending(&self, requests: &[Request], response: &BatchResponse) -> Result<Committed, Error> {
         let locks_released = {
             let mut state = self.state.lock();
             state.absorb(response);
@@ -369,7 +383,9 @@ impl Transaction {
         let Some(ResponseKind::Ended(ended)) = response.responses.last().and_then(|answer| answer.kind.as_ref()) else {
             return Err(Error::Ambiguous("a commit was answered by something else".into()));
         };
+        let prepares = matches!(requests, [Request { kind: Some(RequestKind::EndTxn(end)) }] if end.prepare.is_some());
         match ended.status() {
+            TxnStatus::Pending if prepares => Ok(Committed::already(ended.commit_timestamp, false)),
             TxnStatus::Committed => {
                 let committed = Committed::already(ended.commit_timestamp, ended.one_phase);
                 Ok(Committed { locks_released, is_resolved: ended.is_resolved, is_answered: true, ..committed })

@@ -13,7 +13,7 @@ fn transaction_records() {
             status: TxnStatus::Staging.into(), epoch: U32, write_timestamp: TIMESTAMP, heartbeat: Some(TIMESTAMP),
             intents: vec![Span::default()], priority: U32, ended: Some(TIMESTAMP),
             ignored: vec![SequenceSpan::default()], presumed: true, locks: vec![Span::default()], withdrawn: true,
-            committing: true,
+            committing: true, prepared: Some(Box::<Prepared>::default()),
         }
     }
 }

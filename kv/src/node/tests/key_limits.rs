@@ -90,6 +90,7 @@ fn requests(random: &Random, key: &Bytes, txn: &TxnMeta, other: &TxnMeta) -> Vec
         false PushTxn(Box::new(PushTxn { pushee: other.clone(), force: true, ..Default::default() })),
         false QueryTxn(QueryTxn { id: other.id, anchor: key(), note: None }),
         false RecoverTxn(Box::new(RecoverTxn { txn: other.clone(), committed: false })),
+        false UpdatePrepared(Box::new(UpdatePrepared { txn: other.clone(), ..Default::default() })),
         false Delete(Delete { key: key(), ..Default::default() }),
         false Increment(Increment { key: key(), by: 1 }),
         false Ingest(run(b'b')),

@@ -156,6 +156,7 @@ impl Runner {
             can_forward_timestamp: args.take_key("forward").is_some(),
             one_phase: args.take_key("one_phase").is_some(),
             stage: args.take_key("stage").is_some(),
+            prepare: None,
             all_written: args.take_key("all_written").is_some(),
             // When the named transaction began.
             deadline: args.take_key("deadline").map(|txn| self.txns[txn].begin_timestamp),

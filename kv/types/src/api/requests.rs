@@ -4,8 +4,8 @@ use bytes::Bytes;
 use clock::Timestamp;
 
 use super::{
-    AcquireLock, BatchHeader, CarriedLocks, Export, Ingest, LockStrength, MvccStats, PutRun, SequenceSpan, TxnId,
-    TxnMeta, TxnStatus, Validator,
+    AcquireLock, BatchHeader, CarriedLocks, Export, Ingest, LockStrength, MvccStats, Prepared, PutRun, SequenceSpan,
+    TxnId, TxnMeta, TxnStatus, UpdatePrepared, Validator,
 };
 use crate::descriptor::RangeDescriptor;
 
@@ -26,7 +26,7 @@ pub struct Request {
     /// Which one. `None` comes only from a newer or broken peer, and is refused.
     #[prost(
         oneof = "RequestKind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26"
     )]
     pub kind: Option<RequestKind>,
 }
@@ -111,6 +111,9 @@ pub enum RequestKind {
     /// nothing yet. It is alone in its batch.
     #[prost(message, boxed, tag = "25")]
     PutRun(Box<PutRun>),
+    /// Commits, rolls back or moves a prepared transaction.
+    #[prost(message, boxed, tag = "26")]
+    UpdatePrepared(Box<UpdatePrepared>),
 }
 
 impl From<RequestKind> for Request {
@@ -306,6 +309,9 @@ pub struct EndTxn {
     /// becomes STAGING; or PENDING, for good, where the transaction cannot commit at the timestamp that it has come to.
     #[prost(bool, tag = "8")]
     pub stage: bool,
+    /// Prepare instead of committing. The record stays PENDING until [`UpdatePrepared`] ends it.
+    #[prost(message, optional, boxed, tag = "9")]
+    pub prepare: Option<Box<Prepared>>,
 }
 
 /// A key span `[start, end)`; an empty `end` means the one key `start`.

@@ -78,7 +78,7 @@ pub enum ResponseKind {
     /// To [`super::EndTxn`].
     #[prost(message, tag = "4")]
     Ended(Ended),
-    /// To [`super::PushTxn`], [`super::QueryTxn`], [`super::HeartbeatTxn`], [`super::RecoverTxn`].
+    /// To [`super::PushTxn`], [`super::QueryTxn`], [`super::HeartbeatTxn`], [`super::RecoverTxn`], [`super::UpdatePrepared`].
     #[prost(message, tag = "5")]
     Record(TxnRecord),
     /// To [`super::QueryIntent`].
@@ -192,9 +192,12 @@ pub struct TxnRecord {
     /// When it was presumed aborted, for want of a record; one of a commit, its intents resolved, might have been forgotten.
     #[prost(message, optional, tag = "7")]
     pub presumed_at: Option<Timestamp>,
-    /// It is STAGING, and its coordinator has been silent for too long.
+    /// It is STAGING, and its coordinator has been silent for too long; or it is prepared, and still blocks the pusher's read.
     #[prost(bool, tag = "8")]
     pub needs_recovery: bool,
+    /// Present if it is or was prepared.
+    #[prost(message, optional, boxed, tag = "9")]
+    pub prepared: Option<Box<super::Prepared>>,
 }
 
 impl TxnRecord {

@@ -49,7 +49,7 @@ impl Transaction {
             tokio::time::sleep(pause).await;
             pause = (pause * 2).min(LONGEST_PAUSE);
             match self.send(header.clone(), requests.clone()).await {
-                Ok(response) => return self.read_ending(&response),
+                Ok(response) => return self.read_ending(&requests, &response),
                 Err(KvError::AlreadyCommitted(detail)) => {
                     return Ok(Committed::already(detail.actual, one_phase));
                 }
