@@ -90,9 +90,7 @@ COMMENT ON COLUMN rt.n IS 'x';
 SET CONSTRAINTS ALL DEFERRED;
 SHOW TIME ZONE;
 DISCARD PLANS;
--- refused: transactions are prepared by nobody but the cluster itself
 PREPARE TRANSACTION 'x';
--- refused: transactions are prepared by nobody but the cluster itself
 COMMIT PREPARED 'x';
 BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY DEFERRABLE;
 COMMIT AND CHAIN;

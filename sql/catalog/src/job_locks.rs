@@ -77,7 +77,7 @@ impl JobLocks {
 
         let wanted = vec![(table, mode)];
         let request = SyncRequest { version: self.manager.version(), wanted, ..SyncRequest::default() };
-        self.manager.wait_for_nodes(request, None, lock_timeout).await
+        self.manager.wait_for_users(request, None, lock_timeout).await
     }
 
     /// Locks tables in a strong mode. Gives up, and returns `false`, once their users have blocked it for `patience`.

@@ -105,6 +105,16 @@ pub fn transaction_number_key() -> Bytes {
     key(b'i', &[])
 }
 
+/// The entry of a prepared transaction, in JSON.
+pub fn prepared_key(gid: &str) -> Bytes {
+    key(b'p', gid.as_bytes())
+}
+
+/// The span of all prepared transactions, `[start, end)`.
+pub fn prepared_span() -> (Bytes, Bytes) {
+    (key(b'p', &[]), key(b'q', &[]))
+}
+
 /// A descriptor.
 pub fn descriptor_key(id: u32) -> Bytes {
     key(b'd', &id.to_be_bytes())

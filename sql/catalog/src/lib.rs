@@ -6,6 +6,7 @@
 //!          i                   the counter of pg_current_xact_id()
 //!          n <scope> <name>    the lock on a name
 //!          o <id>              the lock on an object
+//!          p <name>            a prepared transaction
 //!          t                   the strong table locks
 //!          u <slot>            which objects one of the last versions has changed
 //!          v                   the catalog version: rises with every committed change
@@ -66,6 +67,7 @@ pub mod partition_map;
 pub mod peer_message;
 pub mod pg_catalog;
 mod pin;
+pub mod prepared;
 mod private;
 pub mod provisional_zones;
 mod readable;

@@ -5,6 +5,8 @@ clock::mutants! {
     AlterWaitsForNobody = "alter-waits-for-nobody",
     /// ALTER within a transaction reads the table as of its lock, without what those whom it waited for have committed since.
     AlterAtOldSnapshot = "alter-at-old-snapshot",
+    /// DDL does not wait for the table locks of prepared transactions.
+    PreparedLosesTables = "prepared-loses-tables",
     /// DDL does not check whether concurrent commits conflict with its changes.
     DdlIgnoresConflicts = "ddl-ignores-conflicts",
     /// A new index takes rows before its ranges are where its zone confines them.

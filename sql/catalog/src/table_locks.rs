@@ -160,7 +160,7 @@ impl TableLocks {
         news.wanted.extend(tables.iter().map(|table| (*table, mode)));
         tokio::select! {
             biased;
-            waited = manager.wait_for_nodes(news, pin, lock_timeout) => waited?,
+            waited = manager.wait_for_users(news, pin, lock_timeout) => waited?,
             () = must_yield(manager, requester.activity.backend_pid) => return Ok(false),
         }
 

@@ -229,6 +229,25 @@ impl AdvisoryLocks {
         }
     }
 
+    /// For PREPARE TRANSACTION: hands over the holder if it has transaction-level locks.
+    ///
+    /// # Errors
+    /// 0A000 if it also has session-level locks.
+    pub fn detach_from_session(&self) -> Result<Option<Arc<Transaction>>, SqlError> {
+        let mut state = self.0.lock();
+        if state.held.values().all(|held| held.for_transaction == 0) {
+            return Ok(None);
+        }
+        if state.held.values().any(|held| held.for_session > 0) {
+            let message = "cannot PREPARE while holding both session-level and transaction-level advisory locks";
+            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
+        }
+
+        state.held.clear();
+        state.taken.clear();
+        Ok(state.holder.take())
+    }
+
     /// The holder, if the session has any lock.
     fn current_holder(&self) -> Option<Arc<Transaction>> {
         let state = self.0.lock();

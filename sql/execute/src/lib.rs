@@ -52,3 +52,4 @@ pub use rows::{Batch, Cell, RowStream, Rows, SuspendedQuery};
 pub use running::{Resources, Running};
 pub use sequences::{CounterHandover, NodeSequences, SessionSequences};
 pub use step_rows::{StepRows, TransitionRows};
+pub use transaction_id::assign_transaction_id;

@@ -89,7 +89,8 @@ pub use schedule_statement::{CreateSchedule, ScheduleStatement};
 pub use schema_object_statement::{MappingChange, ObjectChange, ObjectOption, SchemaObjectStatement};
 pub use session_statement::{Execute, Explain, Explained, Set, TransactionMode};
 pub use statement::{
-    ChannelStatement, Maintained, Partitioning, SessionsStatement, Statement, StatementKind, ZoneChange, ZoneTarget,
+    ChannelStatement, Maintained, Partitioning, SessionsStatement, Statement, StatementKind, TwoPhaseAction,
+    ZoneChange, ZoneTarget,
 };
 pub use table_statement::{
     ExclusionConstraint, KeptQuery, NewRelation, TableChange, TableElement, TableStatement, TuningChange,

@@ -57,6 +57,8 @@ pub enum StatementKind {
     Execute(Execute),
     /// `DEALLOCATE name`; `None` for ALL.
     Deallocate { name: Option<Ident> },
+    /// `{PREPARE TRANSACTION | COMMIT PREPARED | ROLLBACK PREPARED} 'gid'`.
+    TwoPhase { action: TwoPhaseAction, gid: String },
     /// EXPLAIN.
     Explain(Explain),
     /// `CREATE SCHEMA [IF NOT EXISTS] [name] [AUTHORIZATION owner] elements`, with a name or an owner at least.
@@ -164,6 +166,17 @@ pub enum ChannelStatement {
     Unlisten(Option<Ident>),
     /// `NOTIFY channel [, 'payload']`.
     Notify(Ident, String),
+}
+
+/// A step of a two-phase commit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TwoPhaseAction {
+    /// `PREPARE TRANSACTION`.
+    Prepare,
+    /// `COMMIT PREPARED`.
+    Commit,
+    /// `ROLLBACK PREPARED`.
+    Rollback,
 }
 
 /// A statement about the sessions of all nodes.
@@ -308,7 +321,11 @@ impl Statement {
 
     /// Whether it may be executed in a failed transaction: COMMIT, ROLLBACK and their kin.
     pub fn ends_transaction(&self) -> bool {
-        matches!(&**self.kind, StatementKind::Sql(ast::Statement::Commit { .. } | ast::Statement::Rollback { .. }))
+        matches!(
+            &**self.kind,
+            StatementKind::Sql(ast::Statement::Commit { .. } | ast::Statement::Rollback { .. })
+                | StatementKind::TwoPhase { action: TwoPhaseAction::Prepare, .. }
+        )
     }
 
     /// Its first word, in capitals, for messages.

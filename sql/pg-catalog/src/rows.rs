@@ -30,7 +30,7 @@ mod user_types;
 
 pub(crate) use attribute::default_id;
 use attribute::has_default;
-pub use cluster::{pg_stat_activity, pg_stat_ssl};
+pub use cluster::{pg_prepared_xacts, pg_stat_activity, pg_stat_ssl};
 pub use jobs::{pg_jobs, pg_stat_progress_create_index};
 pub use locks::pg_locks;
 

@@ -120,6 +120,7 @@ fn check_nestable(statement: &Statement, is_transaction_unused: bool) -> Result<
     let feature = match &**statement.kind {
         StatementKind::Sql(ast::Statement::Savepoint { .. } | ast::Statement::ReleaseSavepoint { .. }) => "a savepoint",
         StatementKind::Copy(_) => "COPY",
+        StatementKind::TwoPhase { .. } => "two-phase commit",
         StatementKind::Sql(ast::Statement::Discard { .. }) => "DISCARD",
 
         _ if controls => "controlling the transaction",

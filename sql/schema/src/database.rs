@@ -199,7 +199,7 @@ pub(crate) async fn drop_database(
 /// Waits until no reachable node has another session in the database. `force` terminates them.
 ///
 /// # Errors
-/// 55006 if sessions remain; 42501 for one that the user may not terminate.
+/// 55006 if sessions or prepared transactions remain; 42501 for one that the user may not terminate.
 async fn wait_until_unused(ddl: &mut Ddl<'_>, database: &DatabaseDescriptor, force: bool) -> Result<(), SqlError> {
     let (context, begun) = (ddl.context(), tokio::time::Instant::now());
     let peers = &ddl.node.resources.peers;
@@ -207,6 +207,12 @@ async fn wait_until_unused(ddl: &mut Ddl<'_>, database: &DatabaseDescriptor, for
         let mut sessions = peers.sessions(&ddl.activity).await;
         sessions
             .retain(|session| session.database_id == database.id && session.backend_pid != ddl.activity.backend_pid);
+        // Read second, because a session may prepare a transaction and then leave.
+        let prepared = Box::pin(sql_catalog::prepared::list(&ddl.node.resources.database)).await?;
+        if prepared.iter().any(|entry| entry.database_id == database.id) {
+            let message = format!("database \"{}\" is being used by prepared transactions", database.name);
+            return Err(SqlError::new(code::OBJECT_IN_USE, message).hint("See pg_prepared_xacts."));
+        }
         if sessions.is_empty() {
             return Ok(());
         }

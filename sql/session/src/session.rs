@@ -30,11 +30,13 @@ mod schema_host;
 mod settings;
 mod signals;
 mod statement_log;
+mod stoppable;
 mod table_use;
 mod temporary;
 mod tracking;
 mod transaction;
 mod turns;
+mod two_phase;
 mod utility;
 mod weight;
 
@@ -326,7 +328,8 @@ impl Session {
     /// That is never BEGIN: if it were refused, statements that the client has sent ahead would run outside a block.
     pub fn starts_new_work(&self, statement: &Statement) -> bool {
         let holds_nothing = self.open.handle.is_none() && self.advisory_locks.is_empty();
-        let is_control = || statement.begins_transaction() || statement.ends_transaction();
+        let is_two_phase = matches!(&**statement.kind, sql_parser::StatementKind::TwoPhase { .. });
+        let is_control = || statement.begins_transaction() || statement.ends_transaction() || is_two_phase;
         let is_empty = matches!(&**statement.kind, sql_parser::StatementKind::Empty);
         holds_nothing && !(self.open.failed || is_empty || is_control() || statement.is_about_session())
     }

@@ -190,7 +190,22 @@ impl CatalogManager {
     ///
     /// `lock_timeout` starts when such a transaction is found. It does not limit the time to reach the nodes, because no
     /// value would suit both.
-    pub(crate) async fn wait_for_nodes(
+    pub(crate) async fn wait_for_users(
+        &self,
+        request: SyncRequest,
+        own_pin: Option<u64>,
+        lock_timeout: Option<Duration>,
+    ) -> Result<(), SqlError> {
+        let wanted = request.wanted.clone();
+        self.wait_for_nodes(request, own_pin, lock_timeout).await?;
+        if mutation::is(Mutant::PreparedLosesTables) {
+            return Ok(());
+        }
+        Box::pin(crate::prepared::wait_for_holders(&self.database, &wanted, lock_timeout)).await
+    }
+
+    /// [`CatalogManager::wait_for_users`] without the prepared transactions, which belong to no node.
+    async fn wait_for_nodes(
         &self,
         mut request: SyncRequest,
         own_pin: Option<u64>,

@@ -3,6 +3,7 @@
 use super::*;
 use crate::keys::Namespace;
 use crate::lease::{Lease, OlderPin};
+use crate::prepared::{Entry, RecordRef};
 use crate::{AdvisoryKey, CatalogPart, LockMode, NamedZone, TableLock};
 
 const ID: u32 = 0x0102_0304;
@@ -19,6 +20,7 @@ fn catalog_keys() {
     golden.bytes("descriptor", keys::descriptor_key(ID));
     golden.bytes("lease", keys::lease_key(3));
     golden.bytes("transaction numbers", keys::transaction_number_key());
+    golden.bytes("prepared transaction", keys::prepared_key("g"));
     golden.bytes("sequence", keys::sequence_key(ID));
     golden.bytes("sequence offset", keys::sequence_offset_key(ID));
     golden.bytes("sequence setval", keys::sequence_set_key(ID));
@@ -60,6 +62,10 @@ fn leases_and_locks() {
 
     let pin = golden.json("OlderPin", OlderPin(16_384, 4, LockMode::RowExclusive));
     golden.json("Lease", Lease { incarnation: 2, version: 5, expiration_ns: 6, pins: vec![pin] });
+
+    let record = golden.json("RecordRef", RecordRef { id: [7; 16], anchor: vec![4, 255], since_ns: 8 });
+    let (tables, advisory_record) = (vec![(16_384, LockMode::RowExclusive)], Some(record.clone()));
+    golden.json("Entry", Entry { gid: "g".into(), xid: 3, owner: 10, database_id: 5, tables, record, advisory_record });
 
     // Earlier releases wrote pins without a mode.
     assert_eq!(decode::<OlderPin>(b"[16384,4]").unwrap(), OlderPin(16_384, 4, LockMode::AccessShare));

@@ -75,6 +75,10 @@ async fn build(table: &SystemTable, selection: &Selection, run: &mut Execution<'
         _ if let Some((request, make)) = sql_pg_catalog::statistics_view(table, &context) => {
             make(table, &context, peers.statistics(request, &context.session.activity).await)
         }
+        "pg_prepared_xacts" => {
+            let prepared = Box::pin(sql_catalog::prepared::list(&run.running.resources.database)).await?;
+            sql_pg_catalog::pg_prepared_xacts(table, &context, &prepared)
+        }
         "pg_locks" => {
             let locks = peers.locks(Some(&context.session.activity), false).await;
             pg_locks(table, &context, &locks, (run.running.resources.database.now()?.wall_ns / 1_000) as i64)

@@ -10,7 +10,7 @@ use super::{Grammar, Result};
 use crate::dml::Preparable;
 use crate::lexer::STRING;
 use crate::session_statement::{Execute, Explain, Explained, Set, TransactionMode};
-use crate::statement::StatementKind;
+use crate::statement::{StatementKind, TwoPhaseAction};
 use crate::{CursorStatement, SettingChange, TableStatement};
 
 impl Grammar<'_, '_> {
@@ -121,6 +121,17 @@ impl Grammar<'_, '_> {
             "commit" | "end" => Statement::Commit { chain, end: verb == "end", modifier: None },
             _ => Statement::Rollback { chain, savepoint: None },
         })
+    }
+
+    /// `{PREPARE TRANSACTION | COMMIT PREPARED | ROLLBACK PREPARED} 'gid'`.
+    pub(super) fn two_phase(&mut self) -> Result<StatementKind> {
+        let action = match self.advance() {
+            "prepare" => TwoPhaseAction::Prepare,
+            "commit" => TwoPhaseAction::Commit,
+            _ => TwoPhaseAction::Rollback,
+        };
+        self.advance();
+        Ok(StatementKind::TwoPhase { action, gid: self.string()? })
     }
 
     /// `SAVEPOINT name`, or `RELEASE [SAVEPOINT] name`.

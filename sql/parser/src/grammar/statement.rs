@@ -10,14 +10,7 @@ use crate::statement::StatementKind;
 use crate::{AccessStatement, ObjectStatement, RoutineStatement, StatisticsStatement};
 
 /// PostgreSQL's commands that Meridian does not have.
-const ABSENT_COMMANDS: [&str; 6] = [
-    "commit prepared",
-    "import foreign schema",
-    "load",
-    "prepare transaction '",
-    "rollback prepared",
-    "security label",
-];
+const ABSENT_COMMANDS: [&str; 3] = ["import foreign schema", "load", "security label"];
 
 /// What PostgreSQL can create, alter or drop. Where Meridian has no rule for that, it is refused by name.
 const OBJECTS: [&str; 26] = [
@@ -57,7 +50,7 @@ impl Grammar<'_, '_> {
                 return self.preparable().map(select_into);
             }
             _ if let Some(command) = ABSENT_COMMANDS.iter().find(|command| self.at(command)) => {
-                Err(SqlError::unsupported(command.trim_end_matches(['\'', ' ']).to_uppercase()))
+                Err(SqlError::unsupported(command.to_uppercase()))
             }
             ("backup" | "restore", _) => return self.backup_statement().map(Box::new).map(StatementKind::Backup),
             ("show", "backup" | "backups") if self.peek_nth(2) != "." => {
@@ -80,6 +73,8 @@ impl Grammar<'_, '_> {
             ("truncate", _) => self.truncate(),
             ("copy", _) => return self.copy().map(StatementKind::Copy),
             ("begin" | "start", _) => return self.begin(),
+            ("commit" | "rollback", "prepared") => return self.two_phase(),
+            ("prepare", _) if self.at("prepare transaction '") => return self.two_phase(),
             ("commit" | "end" | "rollback" | "abort", _) => self.end_of_transaction(),
             ("savepoint" | "release", _) => self.savepoint(),
             ("declare" | "fetch" | "move" | "close", _) => return self.cursor_statement(),

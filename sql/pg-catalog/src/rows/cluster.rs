@@ -149,6 +149,25 @@ pub(super) fn pg_prepared_statements(table: &SystemTable, context: &Context) -> 
     rows.finish()
 }
 
+/// The rows of `pg_prepared_xacts`.
+pub fn pg_prepared_xacts(
+    table: &SystemTable,
+    context: &Context,
+    prepared: &[sql_catalog::prepared::Entry],
+) -> Vec<Row> {
+    let mut rows = Rows::new(table, ["transaction", "gid", "prepared", "owner", "database"]);
+    for entry in prepared {
+        rows.push([
+            oid(entry.xid),
+            text(entry.gid.as_str()),
+            Datum::TimestampTz((entry.record.since_ns / 1_000) as i64),
+            context.catalog.role(entry.owner).map_or(Datum::Null, |role| text(role.name.as_str())),
+            context.catalog.database_by_id(entry.database_id).map_or(Datum::Null, |found| text(found.name.as_str())),
+        ]);
+    }
+    rows.finish()
+}
+
 pub(super) fn pg_cursors(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows =
         Rows::new(table, ["name", "statement", "is_holdable", "is_binary", "is_scrollable", "creation_time"]);

@@ -87,7 +87,7 @@ impl Session {
         }
     }
 
-    fn no_transaction(&mut self) {
+    pub(super) fn no_transaction(&mut self) {
         self.warning(SqlError::new(code::NO_ACTIVE_SQL_TRANSACTION, "there is no transaction in progress"));
     }
 }

@@ -63,7 +63,7 @@ pub(super) struct CursorCounters {
 
 /// An open cursor.
 pub(crate) struct Cursor {
-    options: CursorOptions,
+    pub options: CursorOptions,
     /// Those that the client sees.
     columns: Arc<[Column]>,
     rows: CursorRows,

@@ -101,6 +101,9 @@ impl Session {
         match &**prepared.statement.kind {
             StatementKind::Empty => return Ok(Outcome::Empty),
             StatementKind::Begin { tag, modes } => return self.begin_block(tag, modes),
+            StatementKind::TwoPhase { action, gid } => {
+                return Box::pin(super::two_phase::run(self, *action, gid, options)).await;
+            }
             StatementKind::Sql(statement) => {
                 if let Some(done) = self.control(statement, options).await {
                     return done;

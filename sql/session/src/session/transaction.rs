@@ -12,7 +12,6 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::TryFutureExt;
 use sql_catalog::{Catalog, LockMode, Pin, TableLocks};
 use sql_context::SessionView;
 use sql_context::memory::Hold;
@@ -261,7 +260,7 @@ impl Session {
             self.has_committed_writes = true;
             return Ok(None);
         }
-        let result = contained_commit(pin!(handle.transaction.commit()).err_into()).await;
+        let result = contained_commit(pin!(super::stoppable::commit(self, &handle.transaction))).await;
         self.tracker.past_round_trips += u64::from(handle.transaction.rounds());
         drop(handle);
         self.clear(abandoned);

@@ -51,7 +51,8 @@ impl Shared {
             }
         }
         staged::drop_abandoned(&self.database).await?;
-        sql_catalog::provisional_zones::sweep(&self.database).await
+        sql_catalog::provisional_zones::sweep(&self.database).await?;
+        sql_catalog::prepared::sweep(&self.database).await
     }
 
     async fn clear_if_expired(&self, index: DroppedIndex) -> Result<(), SqlError> {

@@ -1,0 +1,166 @@
+//! PREPARE TRANSACTION, COMMIT PREPARED and ROLLBACK PREPARED. For what is stored, see [`sql_catalog::prepared`].
+
+use std::sync::Arc;
+
+use kv_types::version::Feature;
+use sql_catalog::prepared::{self, Entry, RecordRef};
+use sql_error::stack::contained_async;
+use sql_error::{SqlError, code};
+use sql_parser::TwoPhaseAction;
+use txn::Transaction;
+
+use super::{ExecuteOptions, Outcome, Session, done, tracking};
+
+/// PostgreSQL's limit for the name of a prepared transaction.
+const GID_BYTES_MAX: usize = 199;
+
+pub(super) async fn run(
+    session: &mut Session,
+    action: TwoPhaseAction,
+    gid: &str,
+    options: &ExecuteOptions,
+) -> Result<Outcome, SqlError> {
+    if action != TwoPhaseAction::Prepare {
+        return finish(session, gid, action == TwoPhaseAction::Commit, options).await;
+    }
+
+    if !session.open.explicit {
+        session.no_transaction();
+    }
+    if session.open.failed || !session.open.has_several_statements() {
+        Box::pin(session.roll_back()).await;
+        return done("ROLLBACK");
+    }
+
+    if let Err(error) = Box::pin(prepare(session, gid, options)).await {
+        Box::pin(session.roll_back()).await;
+        return Err(super::constraints::of_whole_transaction(error));
+    }
+    let abandoned = session.end_open().abandoned;
+    session.clear(abandoned);
+    session.settle_temporary(None);
+    session.release_advisory_locks().await;
+    session.audit.log_commit(None);
+    session.has_committed_writes = true;
+    done("PREPARE TRANSACTION")
+}
+
+async fn prepare(session: &mut Session, gid: &str, options: &ExecuteOptions) -> Result<(), SqlError> {
+    session.shared.cluster.require(Feature::PREPARED_TRANSACTIONS)?;
+    if gid.len() > GID_BYTES_MAX {
+        let message = format!("transaction identifier \"{gid}\" is too long");
+        return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, message));
+    }
+
+    let mut deadline = session.deadline(options);
+    let (entry, advisory_holder) =
+        deadline.hold(&options.cancel, contained_async(0, Box::pin(register(session, gid)))).await?;
+
+    let transaction = session.open_handle().transaction.clone();
+    session.advisory_locks.fence(&transaction);
+    for part in advisory_holder.iter().chain([&transaction]) {
+        if let Err(error) = part.prepare().await {
+            transaction.rollback().await;
+            // If this fails, the background sweep does it.
+            let _ = entry.remove_if_ended(&session.shared.database).await;
+            return Err(error.into());
+        }
+    }
+    Ok(())
+}
+
+/// The part of PREPARE TRANSACTION that can be canceled. Also returns the holder of the transaction's advisory locks.
+async fn register(session: &mut Session, gid: &str) -> Result<(Entry, Option<Arc<Transaction>>), SqlError> {
+    let transaction = session.handle().await?.transaction.clone();
+    check_preparable(session)?;
+    session.open.cursors.clear();
+    Box::pin(session.before_commit()).await?;
+    // Deferred triggers may have done anything.
+    check_preparable(session)?;
+
+    // Writing intents may have to wait for other transactions.
+    transaction.end_statements();
+    Box::pin(transaction.spill()).await?;
+
+    let xid = sql_execute::assign_transaction_id(&session.running(Arc::from([]))).await? as u32;
+    let advisory_holder = session.advisory_locks.detach_from_session()?;
+    let entry = Entry {
+        gid: gid.to_owned(),
+        xid,
+        owner: session.settings.base().user().id,
+        database_id: session.settings.base().database_id,
+        tables: session.open_handle().pin.noted().to_vec(),
+        record: RecordRef::of(&transaction, gid)?,
+        advisory_record: advisory_holder.as_deref().map(|holder| RecordRef::of(holder, gid)).transpose()?,
+    };
+
+    let registered_at = entry.register(&session.shared.database).await?;
+    if !session.open_handle().pin.covers(registered_at) {
+        let message = "restart transaction: its table locks may have been lost";
+        return Err(
+            SqlError::new(code::SERIALIZATION_FAILURE, message).detail("This node's catalog lease has expired.")
+        );
+    }
+    Ok((entry, advisory_holder))
+}
+
+/// Refuses a transaction with state that cannot outlive its session.
+fn check_preparable(session: &Session) -> Result<(), SqlError> {
+    let open = &session.open;
+    let Some(handle) = &open.handle else { return Ok(()) };
+    let catalog = handle.catalog();
+    let mut tables = handle.pin.noted().iter().filter_map(|(id, _)| catalog.table(*id));
+
+    let what = if tables.any(|table| catalog.is_temporary(table.schema_id)) {
+        "operated on temporary objects"
+    } else if handle.ddl.is_some() {
+        "executed DDL"
+    } else if !open.locked.is_empty() {
+        "locked a table in a mode stronger than ROW EXCLUSIVE"
+    } else if handle.outbox.count() > 0 {
+        "executed LISTEN, UNLISTEN, or NOTIFY"
+    } else if open.cursors.values().any(|cursor| cursor.options.is_holdable) {
+        "created a cursor WITH HOLD"
+    } else if handle.transaction.is_historical() {
+        "used a historical or imported snapshot"
+    } else if handle.transaction.may_have_written(&[kv_types::keys::SYSTEM], &[kv_types::keys::SYSTEM + 1]) {
+        "changed jobs, schedules or other system data"
+    } else {
+        return Ok(());
+    };
+    Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, format!("cannot PREPARE a transaction that has {what}")))
+}
+
+async fn finish(session: &mut Session, gid: &str, commit: bool, options: &ExecuteOptions) -> Result<Outcome, SqlError> {
+    let tag = if commit { "COMMIT PREPARED" } else { "ROLLBACK PREPARED" };
+    if session.open.has_several_statements() {
+        let message = format!("{tag} cannot run inside a transaction block");
+        return Err(SqlError::new(code::ACTIVE_SQL_TRANSACTION, message));
+    }
+
+    let shared = session.shared.clone();
+    let find = async {
+        // Privileges are checked by the node's catalog.
+        shared.manager.ensure_lease().await?;
+        prepared::find(&shared.database, gid).await
+    };
+    let entry = session.deadline(options).hold(&options.cancel, Box::pin(find)).await?;
+
+    let user = session.settings.base().user().id;
+    if entry.owner != user && !shared.manager.current().role(user).is_some_and(|role| role.is_superuser) {
+        return Err(SqlError::new(code::INSUFFICIENT_PRIVILEGE, "permission denied to finish prepared transaction")
+            .hint("Must be superuser or the user that prepared the transaction."));
+    }
+    if entry.database_id != session.settings.base().database_id {
+        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "prepared transaction belongs to another database")
+            .hint("Connect to the database where the transaction was prepared to finish it."));
+    }
+
+    Box::pin(entry.finish(&shared.database, commit)).await?;
+    session.has_committed_writes = commit;
+    tracking::transaction_ended(
+        session,
+        if commit { sql_stats::Counter::Commits } else { sql_stats::Counter::Rollbacks },
+    );
+    done(tag)
+}
