@@ -15,6 +15,7 @@
 //! | [`notify`] | send notifications and listen; only in simulation | all listeners hear them once, in commit order |
 //! | [`online_ddl`] | write rows beside online schema changes, which are paused and canceled | rows and schema match the acknowledged statements |
 //! | [`pipeline`] | send dependent statements in pipelines; only in simulation | the results of running them in order |
+//! | [`prepared`] | append to lists, and commit in two phases through any node | strict serializability |
 //! | [`regional`] | four of these workloads and one on uniqueness, over tables of all localities | the same, while rows move between regions |
 //! | [`register`] | read, write, compare-and-set single rows | linearizability of each row |
 //! | [`scan`] | insert rows and read all of them while ranges split | every row is in every scan, once and in order |
@@ -48,6 +49,7 @@ pub mod monotonic;
 pub mod notify;
 pub mod online_ddl;
 pub mod pipeline;
+pub mod prepared;
 pub mod regional;
 pub mod register;
 pub mod scan;
@@ -139,14 +141,15 @@ const REGISTRY: &[(&str, fn() -> Box<dyn Workload>)] = &[
 
 /// The names of all workloads, including those that need a cluster with regions, or a second cluster.
 pub fn names_with_regional() -> Vec<&'static str> {
-    [names(), regional::names(), vec![backup::NAME]].concat()
+    [names(), regional::names(), vec![backup::NAME, prepared::NAME]].concat()
 }
 
-/// The workloads that need the simulator's clients, or a second cluster.
+/// The workloads that need the simulator's clients, a second cluster, or prepared transactions.
 const SIMULATED: &[(&str, fn() -> Box<dyn Workload>)] = &[
     (notify::NAME, || Box::new(notify::Notify)),
     (pipeline::NAME, || Box::new(pipeline::Pipelines)),
     (backup::NAME, || Box::new(backup::Backups::default())),
+    (prepared::NAME, || Box::new(prepared::PreparedAppends)),
 ];
 
 /// [`names`], and the other workloads that the simulator runs in turn.

@@ -110,6 +110,7 @@ pub fn settings_of(options: &RunOptions) -> SimSettings {
     }
     match options.workload.as_str() {
         backup::NAME => allow_backups(&mut settings),
+        jepsen_workloads::workload::prepared::NAME => settings.upgrades = false,
         pipeline::NAME => share_write_buffers(options, &mut settings),
         // Several notifications should be pending at once.
         notify::NAME => settings.rate = settings.rate.map(|rate| 3 * rate),

@@ -46,6 +46,7 @@ fn set(settings: &mut SimSettings, name: &str, value: u64) -> Result<()> {
         "node_dead_after_ms" => settings.kv.node_dead_after_ms = value,
         "placement_interval_ms" => settings.kv.placement_interval_ms = value,
         "range_split_bytes" => settings.kv.range_split_bytes = value,
+        "record_retention_ms" => settings.kv.record_retention_ms = value,
         "catalog_lease_ms" => settings.sql.catalog_lease_ms = value,
         "dropped_poll_ms" => settings.sql.dropped_poll_ms = value,
         "bulk_batch_bytes" => settings.transactions.bulk_batch_bytes = value.try_into()?,
