@@ -13,7 +13,6 @@ CREATE TRIGGER tr BEFORE INSERT ON rt FOR EACH ROW EXECUTE FUNCTION suppress_red
 CREATE RULE ru AS ON INSERT TO rt DO NOTHING;
 CREATE DOMAIN dom AS int CHECK (VALUE > 0);
 CREATE TYPE comp AS (a int, b text);
--- refused: users cannot define such objects
 CREATE AGGREGATE agg (int) (sfunc = int4pl, stype = int);
 -- refused: users cannot define such objects
 CREATE CAST (text AS date) WITH INOUT;
@@ -24,7 +23,6 @@ CREATE POLICY pol ON rt USING (true);
 -- refused: users cannot define such objects
 CREATE PUBLICATION pub;
 CREATE STATISTICS st ON id, n FROM rt;
--- refused: users cannot define such objects
 CREATE OPERATOR === (leftarg = int, rightarg = int, procedure = int4eq);
 CREATE TEXT SEARCH CONFIGURATION tsc (COPY = simple);
 -- refused: users cannot define such objects
@@ -37,11 +35,8 @@ UNLISTEN *;
 MOVE c;
 FETCH c;
 CLOSE c;
--- refused: tables split by themselves
 CREATE TABLE part (x int) PARTITION BY RANGE (x);
--- refused: tables split by themselves
 CREATE TABLE part1 PARTITION OF part FOR VALUES FROM (1) TO (2);
--- refused: tables split by themselves
 CREATE TABLE child (y int) INHERITS (rt);
 CREATE TABLE ex (x int, EXCLUDE USING btree (x WITH =));
 CREATE TABLE like1 (LIKE rt);
@@ -72,12 +67,9 @@ ALTER TABLE rt RENAME CONSTRAINT c1 TO c2;
 ALTER TABLE rt ENABLE ROW LEVEL SECURITY;
 ALTER TABLE rt DISABLE TRIGGER ALL;
 ALTER TABLE rt OWNER TO postgres;
--- refused: rows are kept otherwise than PostgreSQL keeps them
 ALTER TABLE rt CLUSTER ON rt_pkey;
 ALTER TABLE rt SET (fillfactor = 70);
--- refused: tables split by themselves
 ALTER TABLE rt INHERIT child;
--- refused: there is no logical replication
 ALTER TABLE rt REPLICA IDENTITY FULL;
 ALTER TABLE rt SET LOGGED;
 ALTER INDEX rt_pkey RENAME TO rt_pk;
