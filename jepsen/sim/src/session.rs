@@ -259,7 +259,11 @@ async fn run_all(session: &mut Session, text: &str, copy_data: Bytes) -> Result<
     let last = statements.len().saturating_sub(1);
     let mut answer = Rows::new();
     for (index, statement) in statements.iter().enumerate() {
-        let options = ExecuteOptions { end_of_implicit: index == last, ..ExecuteOptions::default() };
+        let options = ExecuteOptions {
+            end_of_implicit: index == last,
+            is_in_implicit_block: last > 0,
+            ..ExecuteOptions::default()
+        };
         let prepared = session.prepare(statement, &[], &options).await?;
         prepared.allow_other_columns();
         let cancel = options.cancel.clone();

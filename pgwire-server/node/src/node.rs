@@ -112,7 +112,7 @@ pub struct NodeOptions {
 }
 
 impl NodeOptions {
-    fn sql_settings(&self, data: &dyn Dir) -> SqlSettings {
+    fn sql_settings(&self, data: &dyn Dir, sql_addr: SocketAddr) -> SqlSettings {
         let file = ColumnFileRoom {
             directory: self.data.clone(),
             capacity_bytes: self.memory.column_file_on(data.free_bytes().unwrap_or(0)),
@@ -123,6 +123,11 @@ impl NodeOptions {
             query_memory_bytes: self.memory.sql,
             column_cache: ColumnCacheSize { memory_bytes: self.memory.column_cache, file: Some(file) },
             connections: self.files.connections,
+            reported: vec![
+                ("listen_addresses", sql_addr.ip().to_string()),
+                ("port", sql_addr.port().to_string()),
+                ("shared_buffers", format!("{}MB", self.memory.block_cache >> 20)),
+            ],
             external_io: match &self.external_io_dir {
                 Some(path) if path.as_os_str() == "disabled" => Root::Disabled,
                 Some(path) => Root::Directory(path.clone()),
@@ -310,7 +315,7 @@ impl StartingNode {
         let (sql_listener, http_listener) = self.bind().await?;
         let (sql_addr, http_addr) = (sql_listener.address(), http_listener.address());
         let transport = self.seen_transport();
-        let settings = self.options.sql_settings(&*self.storage.dir);
+        let settings = self.options.sql_settings(&*self.storage.dir, sql_addr);
         // From here on those who watch the node hear what it waits for.
         let (metrics, waiting) = (self.start_metrics(), Waiting::default());
         let connections = self.clients.scope();

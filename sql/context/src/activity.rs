@@ -31,6 +31,7 @@ pub struct Sessions(Mutex<OpenSessions>);
 
 #[derive(Debug, Default)]
 struct OpenSessions {
+    node_started_micros: i64,
     last_id: u64,
     /// Each with its ID, by what is left of that in its process ID.
     by_number: BTreeMap<u64, (u64, Weak<Activity>)>,
@@ -79,7 +80,9 @@ pub struct State {
     pub statement_micros: Option<i64>,
     /// The beginning of its last statement.
     pub statement: Option<Arc<str>>,
-    /// That is not the only one of its transaction.
+    /// The whole text that the client sent, while it is executed.
+    pub query: Option<Arc<str>>,
+    /// Its last statement is not the only one of its transaction.
     pub is_among_others: bool,
     /// Its prepared statements that have names.
     pub prepared: BTreeMap<String, PreparedStatement>,
@@ -183,6 +186,11 @@ impl Phase {
 }
 
 impl Sessions {
+    /// No sessions yet, on a node that started at so many microseconds since the Unix epoch.
+    pub fn new(node_started_micros: i64) -> Sessions {
+        Sessions(Mutex::new(OpenSessions { node_started_micros, ..OpenSessions::default() }))
+    }
+
     /// Whether the session of this ID is still there.
     pub fn is_open(&self, id: u64) -> bool {
         self.0.lock().by_number.get(&(id % NUMBERS)).is_some_and(|(open, _)| *open == id)
@@ -246,6 +254,11 @@ impl Activity {
         state.statement_micros = micros.or(state.statement_micros);
     }
 
+    /// When its node started, in microseconds since the Unix epoch.
+    pub fn node_started_micros(&self) -> i64 {
+        self.sessions.0.lock().node_started_micros
+    }
+
     /// A transaction begins, at so many microseconds since the Unix epoch.
     pub fn begins(&self, transaction: TxnId, micros: i64) {
         let mut state = self.state.lock();
@@ -256,6 +269,7 @@ impl Activity {
     pub fn rests(&self, phase: Phase, application_name: &str) {
         let mut state = self.state.lock();
         state.phase = phase;
+        state.query = None;
         state.transaction_micros.take_if(|_| phase == Phase::Idle);
         application_name.clone_into(&mut state.application_name);
     }

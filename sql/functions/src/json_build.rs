@@ -21,6 +21,12 @@ pub(super) fn register(r: &mut Registry) {
         })
         .stable();
     }
+    r.strict("row_to_json", &[PgType::Record, PgType::Bool], Json, |call, a| {
+        let Datum::Record(row) = &a[0] else { return Ok(Datum::Null) };
+        let (mut out, separator) = (String::new(), if a[1] == Datum::Bool(true) { ",\n " } else { "," });
+        write_row(&mut out, &row.fields, &row.values, separator, call.settings()).map(|()| Datum::Json(out))
+    })
+    .stable();
     r.polymorphic("array_to_json", &[Arg::AnyArray, Arg::Is(PgType::Bool)], Ret::Is(Json), |call, a| {
         let Datum::Array(array) = &a[0] else { return Ok(Datum::Null) };
         written_array(array, if a[1] == Datum::Bool(true) { ",\n " } else { "," }, call.settings()).map(Datum::Json)
@@ -135,22 +141,32 @@ pub(super) fn write(out: &mut String, datum: &Datum, ty: PgType, settings: &Type
     match datum {
         Datum::Null | Datum::Bool(_) => out.push_str(&scalar_text(datum, ty, settings)),
         Datum::Array(array) => out.push_str(&written_array(array, ",", settings)?),
-        Datum::Record(record) => {
-            out.push('{');
-            for (index, (field, value)) in record.fields.iter().zip(&record.values).enumerate() {
-                out.extend((index > 0).then_some(','));
-                json::write_string(&field.name, out);
-                out.push(':');
-                write(out, value, field.ty.base, settings)?;
-            }
-            out.push('}');
-        }
+        Datum::Record(record) => write_row(out, &record.fields, &record.values, ",", settings)?,
         _ if let Some(json) = cast_to_json(datum, settings) => write(out, &json?, PgType::Json, settings)?,
         _ if is_number(datum) || matches!(datum, Datum::Json(_) | Datum::Jsonb(_)) => {
             format_text(datum, ty, -1, settings, out)
         }
         _ => json::write_string(&scalar_text(datum, ty, settings), out),
     }
+    Ok(())
+}
+
+/// Appends an object with this separator between its members.
+fn write_row(
+    out: &mut String,
+    fields: &[sql_types::Field],
+    values: &[Datum],
+    separator: &str,
+    settings: &TypeSettings,
+) -> Result<(), SqlError> {
+    out.push('{');
+    for (index, (field, value)) in fields.iter().zip(values).enumerate() {
+        out.extend((index > 0).then_some(separator));
+        json::write_string(&field.name, out);
+        out.push(':');
+        write(out, value, field.ty.base, settings)?;
+    }
+    out.push('}');
     Ok(())
 }
 

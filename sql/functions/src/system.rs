@@ -76,6 +76,8 @@ pub(super) fn register(r: &mut Registry) {
     settings(r);
     connection(r);
     monitoring(r);
+    server(r);
+    types(r);
     r.strict("unique_rowid", &[], PgType::Int8, |call, _| {
         Ok(Datum::Int8(call.context.session.row_ids.next(call.context.catalog.row_id_floor_ns)))
     })
@@ -128,6 +130,50 @@ fn monitoring(r: &mut Registry) {
     }
 }
 
+fn server(r: &mut Registry) {
+    r.strict("pg_postmaster_start_time", &[], PgType::TimestampTz, |call, _| {
+        Ok(Datum::TimestampTz(call.context.session.activity.node_started_micros()))
+    })
+    .stable();
+    r.strict("current_query", &[], Text, |call, _| {
+        let query = call.context.session.activity.state.lock().query.clone();
+        Ok(query.as_deref().map_or(Datum::Null, Datum::from))
+    })
+    .volatile();
+
+    // As in PostgreSQL without JIT compilation and without a logging collector.
+    r.strict("pg_jit_available", &[], Bool, |_, _| Ok(Datum::Bool(false))).volatile();
+    r.strict("pg_current_logfile", &[], Text, |_, _| Ok(Datum::Null)).volatile();
+}
+
+fn types(r: &mut Registry) {
+    r.strict("oidvectortypes", &[PgType::OidVector], Text, oid_vector_types).stable();
+    r.polymorphic("pg_column_size", &[Arg::Any], Ret::Is(Int4), |call, a| {
+        Ok(Datum::Int4(i32::try_from(column_size(&a[0], call.types[0])).unwrap_or(i32::MAX)))
+    })
+    .stable();
+    // Single values are never compressed.
+    r.polymorphic("pg_column_compression", &[Arg::Any], Ret::Is(Text), |_, _| Ok(Datum::Null)).stable();
+}
+
+/// The width of a fixed-width type; otherwise the bytes of the encoded value, including its length.
+fn column_size(value: &Datum, ty: PgType) -> usize {
+    checkpoint::step();
+    match (value, usize::try_from(ty.typlen())) {
+        (Datum::Null, _) => 0,
+        (Datum::Record(row), _) => {
+            row.fields.iter().zip(&row.values).map(|(field, value)| column_size(value, field.ty.base)).sum()
+        }
+        (_, Ok(width)) => width,
+        _ => {
+            let mut packed = Vec::new();
+            sql_storage::pack(&mut packed, value);
+            // The leading varint names the type, which rows do not store.
+            packed.len() - packed.iter().position(|byte| *byte < 0x80).map_or(0, |last| last + 1)
+        }
+    }
+}
+
 fn settings(r: &mut Registry) {
     r.set("pg_show_all_settings", &[], Ret::Columns(&SETTING), |call, _| {
         let (fields, rows) = (fields_of(&SETTING), pg_catalog::pg_settings(pg_settings(), &call.context.to_owned()));
@@ -173,6 +219,17 @@ fn settings(r: &mut Registry) {
             Datum::record(fields.clone(), values)
         })))
     });
+}
+
+fn oid_vector_types(call: &Call<'_>, arguments: &[Datum]) -> Result<Datum, SqlError> {
+    let context = call.context.to_owned();
+    let format_type = pg_catalog::functions().find(|function| function.name == "format_type").expect("it is built in");
+
+    let mut names = Vec::new();
+    for oid in checkpoint::each(arguments[0].elements().iter()) {
+        names.push(text(&format_type.call(&context, &[oid.clone(), Datum::Null])?).to_owned());
+    }
+    Ok(Datum::Text(names.join(", ")))
 }
 
 fn count_nulls(values: &[Datum], wanted: bool) -> Datum {

@@ -97,6 +97,8 @@ pub struct ExecuteOptions {
     /// Nothing follows in the implicit transaction: commit it with the statement, before its rows are handed out
     /// where they are all there.
     pub end_of_implicit: bool,
+    /// It is one of several statements in a simple query, which form an implicit transaction block.
+    pub is_in_implicit_block: bool,
     /// Stops the statement.
     pub cancel: CancelToken,
     /// When the client asked for it, from which its time counts; now if it is not given.
@@ -167,6 +169,8 @@ pub struct Session {
     report: Option<sql_execute::report::Report>,
     /// Whether the latest statement has committed changes, so that no later error may suggest a rollback.
     has_committed_writes: bool,
+    /// [`ExecuteOptions::is_in_implicit_block`] of the latest statement.
+    is_in_implicit_block: bool,
     /// The jobs that the running statement has created; `None` if it may not create any.
     schema_jobs: Option<Vec<sql_schema::SubmittedJob>>,
     /// The job of the current BACKUP or RESTORE.
@@ -211,6 +215,7 @@ impl Session {
             notices: Vec::new(),
             report: None,
             has_committed_writes: false,
+            is_in_implicit_block: false,
             schema_jobs: None,
             created_job: None,
             timed_statement: None,

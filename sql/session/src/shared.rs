@@ -69,6 +69,8 @@ pub struct SqlSettings {
     pub notification_retention_ms: u64,
     /// Where the node keeps the files of `nodelocal://` destinations.
     pub external_io: Root,
+    /// The values of read-only settings that describe the node, such as `port`.
+    pub reported: Vec<(&'static str, String)>,
 }
 
 impl Default for SqlSettings {
@@ -85,6 +87,7 @@ impl Default for SqlSettings {
             notification_poll_ms: 1_000,
             notification_retention_ms: 600_000,
             external_io: Root::Memory(MemoryStore::default()),
+            reported: Vec::new(),
         }
     }
 }
@@ -102,6 +105,8 @@ pub struct Shared {
     /// Those that are open.
     pub sessions: Arc<Sessions>,
     pub(crate) connection_slots: Arc<ConnectionSlots>,
+    /// See [`SqlSettings::reported`].
+    pub(crate) reported_settings: Vec<(&'static str, String)>,
     pub(crate) database: txn::Database,
     pub(crate) cluster: Arc<dyn ClusterView>,
     /// The `region` tier of the node's locality.
@@ -131,7 +136,7 @@ impl Shared {
         let timing = CatalogSettings { catalog_lease_ms, catalog_poll_ms, ddl_wait_ms };
         let manager = CatalogManager::start(database.clone(), node_id, &tasks, timing).await?;
         let row_ids = Arc::new(RowIds::new(node_id, database.now()?.wall_ns));
-        let sessions = Arc::<Sessions>::default();
+        let sessions = Arc::new(Sessions::new((database.now()?.wall_ns / 1_000) as i64));
         let peers = Peers::start(node_id, cluster.clone(), sessions.clone(), manager.clone(), tasks.clone());
         let destinations = destinations::start(node_id, settings.external_io, &peers, cluster.clone(), tasks.clone());
         let poll_interval = Duration::from_millis(settings.notification_poll_ms);
@@ -150,6 +155,7 @@ impl Shared {
         });
         let shared = Arc::new(Shared {
             plans: PlanCache::default(),
+            reported_settings: settings.reported,
             sequences: Arc::new(NodeSequences::new(
                 database.clone(),
                 manager.clone(),

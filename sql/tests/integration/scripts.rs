@@ -244,7 +244,11 @@ async fn simple_query(session: &mut Session, text: &str, copying: &mut Option<Co
         let statements = session.parse(text)?;
         let count = statements.len();
         for (at, statement) in statements.iter().enumerate() {
-            let options = ExecuteOptions { end_of_implicit: at + 1 == count, ..ExecuteOptions::default() };
+            let options = ExecuteOptions {
+                end_of_implicit: at + 1 == count,
+                is_in_implicit_block: count > 1,
+                ..ExecuteOptions::default()
+            };
             let prepared = session.prepare(statement, &[], &options).await?;
             match session.execute(&prepared, Vec::new(), options).await? {
                 Outcome::Empty => out.push_str("(empty)\n"),

@@ -253,8 +253,12 @@ pub async fn run_until(session: &mut Session, text: &str, cancel: &CancelToken) 
         let statements = session.parse_in_time(text.to_owned(), &parsing).await?;
         let last = statements.len() - 1;
         for (at, statement) in statements.iter().enumerate() {
-            let options =
-                ExecuteOptions { end_of_implicit: at == last, cancel: cancel.clone(), ..ExecuteOptions::default() };
+            let options = ExecuteOptions {
+                end_of_implicit: at == last,
+                is_in_implicit_block: last > 0,
+                cancel: cancel.clone(),
+                ..ExecuteOptions::default()
+            };
             let prepared = session.prepare(statement, &[], &options).await?;
             let tag = match session.execute(&prepared, Vec::new(), options).await? {
                 Outcome::Rows { rows: stream, tag, .. } => {

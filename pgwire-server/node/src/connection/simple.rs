@@ -24,15 +24,20 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let mut slice = TimeSlice::begin();
         for (index, statement) in statements.into_iter().enumerate() {
             slice.give_way().await;
-            self.simple_statement(statement, index == last).await?;
+            self.simple_statement(statement, index == last, last > 0).await?;
         }
         self.session.sync().await?;
         Ok(self.ready().await?)
     }
 
-    async fn simple_statement(&mut self, statement: Statement, is_last: bool) -> Result<(), Failure> {
+    async fn simple_statement(
+        &mut self,
+        statement: Statement,
+        is_last: bool,
+        is_in_implicit_block: bool,
+    ) -> Result<(), Failure> {
         let cancel = self.begin_cancellable();
-        let result = self.run_statement(statement, is_last, &cancel).await;
+        let result = self.run_statement(statement, is_last, is_in_implicit_block, &cancel).await;
         self.end_cancellable();
         self.drop_closed_portals();
         result
@@ -42,13 +47,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         &mut self,
         statement: Statement,
         is_last: bool,
+        is_in_implicit_block: bool,
         cancel: &sql::CancelToken,
     ) -> Result<(), Failure> {
         if self.needs_admission(&statement) {
             Box::pin(self.wait_for_admission(cancel)).await?;
         }
 
-        let options = self.options(is_last, cancel);
+        let options = ExecuteOptions { is_in_implicit_block, ..self.options(is_last, cancel) };
         let prepared = watched(&mut self.framed, cancel, pin!(self.session.prepare(&statement, &[], &options))).await?;
         prepared.allow_other_columns();
         if let Some(index) = prepared.params.len().checked_sub(1) {
@@ -73,7 +79,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
 
     /// How the statement at hand is executed.
     pub(super) fn options(&self, end_of_implicit: bool, cancel: &sql::CancelToken) -> ExecuteOptions {
-        ExecuteOptions { end_of_implicit, cancel: cancel.clone(), begun: Some(self.begun), row_limit: None }
+        ExecuteOptions {
+            end_of_implicit,
+            is_in_implicit_block: false,
+            cancel: cancel.clone(),
+            begun: Some(self.begun),
+            row_limit: None,
+        }
     }
 
     async fn send_outcome(

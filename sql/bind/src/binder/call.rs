@@ -223,6 +223,10 @@ impl Binder<'_> {
             ("nullif", [_, _]) => self.null_if(args.remove(0), args.remove(0)),
             ("ts_stat", [_, ..]) => self.call_with_query(name, args, 0),
             ("ts_rewrite", [_, _]) => self.call_with_query(name, args, 1),
+            ("timeofday", []) => {
+                let now = self.effect("clock_timestamp", args)?;
+                self.call("to_char", vec![now, string("Dy Mon DD HH24:MI:SS.US YYYY TZ")])
+            }
             ("pg_collation_for", [only]) => self.collation_for(only),
             ("pg_typeof", [only]) if only.ty.domain.is_some() => {
                 Ok(Expr::constant(Datum::Oid(only.ty.declared().oid()), PgType::Regtype))
@@ -443,7 +447,7 @@ impl CallSyntax<'_> {
 
 /// Whether a function of this name is there without an extension.
 pub fn is_built_in(name: &str) -> bool {
-    let is_special = matches!(name, "row" | "grouping" | "coalesce" | "nullif" | "pg_collation_for")
+    let is_special = matches!(name, "row" | "grouping" | "coalesce" | "nullif" | "pg_collation_for" | "timeofday")
         || Advisory::named(name).is_some()
         || SizeFunction::named(name).is_some();
     let needs_extension = Extension::of_function(name).is_some() && !Extension::is_always_there(name);

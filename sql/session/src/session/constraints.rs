@@ -21,7 +21,7 @@ impl Session {
         names: &[ObjectName],
         are_deferred: bool,
     ) -> Result<Outcome, SqlError> {
-        if !self.is_in_block() {
+        if !self.is_in_block() && !self.is_in_implicit_block {
             let message = "SET CONSTRAINTS can only be used in transaction blocks";
             self.warning(SqlError::new(code::NO_ACTIVE_SQL_TRANSACTION, message));
         }

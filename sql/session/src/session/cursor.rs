@@ -140,7 +140,11 @@ impl Session {
 
     /// Refuses a cursor that would be gone before anybody could fetch from it.
     pub(super) fn check_cursor_lasts(&self, cursor: CursorOptions, options: &ExecuteOptions) -> Result<(), SqlError> {
-        if cursor.is_holdable || !options.end_of_implicit { Ok(()) } else { self.require_block("DECLARE CURSOR") }
+        if cursor.is_holdable || !options.end_of_implicit || options.is_in_implicit_block {
+            Ok(())
+        } else {
+            self.require_block("DECLARE CURSOR")
+        }
     }
 
     /// DECLARE or OPEN. With `may_suspend`, a query that calls volatile routines computes only the fetched rows.

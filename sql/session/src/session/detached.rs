@@ -47,7 +47,12 @@ impl Detached {
         for (name, value) in &settings {
             session.settings.set(name, Some(value), false, &mut Vec::new())?;
         }
-        session.settings.begin(&database.locale, false, session.shared.connection_slots.limits);
+        session.settings.begin(
+            &database.locale,
+            false,
+            session.shared.connection_slots.limits,
+            &session.shared.reported_settings,
+        );
         session.settings.enter_restricted(user);
 
         // The session's own transaction is unused, so the job's can replace it.

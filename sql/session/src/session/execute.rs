@@ -46,6 +46,8 @@ impl Session {
             ));
         }
         self.has_committed_writes = false;
+        self.is_in_implicit_block = options.is_in_implicit_block;
+        self.activity.state.lock().query = Some(prepared.statement.text.clone());
         let is_alone = options.end_of_implicit && !self.open.has_several_statements();
         let (now_micros, audit_mark) = (self.now_micros(), self.audit.mark());
         self.activity.runs(&prepared.statement.sql, now_micros, !is_alone);

@@ -92,7 +92,12 @@ impl Session {
             self.set_setting("application_name", Some(&params.application_name), false)?;
         }
         params.settings.iter().try_for_each(|(name, value)| self.set_setting(name, Some(value), false))?;
-        self.settings.begin(&database.locale, params.has_tls, self.shared.connection_slots.limits);
+        self.settings.begin(
+            &database.locale,
+            params.has_tls,
+            self.shared.connection_slots.limits,
+            &self.shared.reported_settings,
+        );
         self.parameter_changes.clear();
         Ok(())
     }

@@ -113,7 +113,13 @@ impl Settings {
     }
 
     /// The session begins: what is set so far is what RESET goes back to.
-    pub fn begin(&mut self, locale: &sql_catalog::Locale, has_tls: bool, connections: ConnectionLimits) {
+    pub fn begin(
+        &mut self,
+        locale: &sql_catalog::Locale,
+        has_tls: bool,
+        connections: ConnectionLimits,
+        reported: &[(&'static str, String)],
+    ) {
         self.before = None;
         let base = Arc::make_mut(&mut self.base);
         base.settings.tell("ssl", if has_tls { "on" } else { "off" });
@@ -121,6 +127,7 @@ impl Settings {
         base.settings.tell("superuser_reserved_connections", &connections.reserved.to_string());
         base.settings.tell("lc_collate", &locale.collate);
         base.settings.tell("lc_ctype", &locale.ctype);
+        reported.iter().for_each(|(name, value)| base.settings.tell(name, value));
         base.settings.begin();
         self.first_role = base.users.role.clone();
     }

@@ -161,7 +161,9 @@ impl Session {
             }
             ast::Statement::Discard { object_type } => self.run_discard(object_type).await,
             ast::Statement::Lock(lock) => {
-                self.require_block("LOCK TABLE")?;
+                if !self.is_in_implicit_block {
+                    self.require_block("LOCK TABLE")?;
+                }
                 done(Box::pin(sql_schema::lock_tables(&mut self.ddl(), lock)).await?)
             }
             _ => self.run_ddl(statement, &[], params).await,
