@@ -7,6 +7,7 @@
 //! - `answers`: that release's output for each `<part>-read.sql` after a restart, formatted as by `psql -qAt`.
 
 mod backups;
+mod taken_names;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -161,7 +162,8 @@ async fn migrate(client: &Client) -> Result<()> {
     client.batch_execute("set cluster setting version = '5'").await?;
 
     let migrated = async {
-        while rows(client, "select status from pg_jobs where job_type = 'MIGRATION'").await? != ["succeeded"] {
+        while rows(client, "select status from pg_catalog.pg_jobs where job_type = 'MIGRATION'").await? != ["succeeded"]
+        {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         Ok(())

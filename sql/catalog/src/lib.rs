@@ -71,6 +71,7 @@ pub mod prepared;
 mod private;
 pub mod provisional_zones;
 mod readable;
+pub mod released_names;
 pub mod sequence_cache;
 pub mod sequence_counter;
 mod snapshot;

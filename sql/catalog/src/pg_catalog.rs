@@ -17,7 +17,7 @@ mod settings;
 pub use crate::operator_class::{OperatorClass, input_type};
 pub use acl_item::{acl_item_in, acl_text};
 pub use builtin::{Operator, operators};
-pub use context::Context;
+pub use context::{Context, Precedence};
 pub use extent::{Counted, Extent, SizeFunction};
 pub use function_entry::FunctionEntry;
 pub use functions::{Definition, PrintFunction, existing_relation, functions, oid_argument};

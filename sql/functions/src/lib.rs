@@ -73,7 +73,6 @@ pub use sql_extensions::Volatility;
 pub use strings::BYTE_OF;
 pub use system_columns::{CTID_OF, SAMPLE_OF, XMIN_OF};
 pub use text_search::{Configuration, concatenated_tsvector};
-pub use transitions::is_transition_function;
 pub use trigrams::{is_trigram_operator, similarity_threshold};
 
 #[cfg(test)]

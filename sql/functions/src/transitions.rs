@@ -32,13 +32,6 @@ const EXTREMES: [(&str, &str, Arg); 19] = [
 
 const ONE: Datum = Datum::Int8(1);
 
-/// Whether this is one of these functions, which nodes of cluster version 4 lack.
-pub fn is_transition_function(name: &str) -> bool {
-    let mut registry = Registry::default();
-    register(&mut registry);
-    registry.0.contains_key(name)
-}
-
 pub(super) fn register(r: &mut Registry) {
     for (smaller, larger, arg) in EXTREMES {
         r.polymorphic(smaller, &[arg; 2], Ret::Same(0), |_, a| {

@@ -71,6 +71,11 @@ impl<'a> Ddl<'a> {
         self.host.view()
     }
 
+    /// The `named_at_version` of an object that is created or renamed now.
+    pub(crate) fn naming_version(&self) -> Option<u32> {
+        self.node.cluster.require(kv_types::version::Feature::RESOLVED_DEFINITIONS).is_ok().then_some(5)
+    }
+
     /// The catalog and settings that names are resolved in.
     pub(crate) fn context(&self) -> Context {
         Context { catalog: self.catalog(), session: self.view() }

@@ -54,7 +54,8 @@ pub(crate) async fn create_extension(
     check_names_are_free(&catalog, extension, schema_id)?;
 
     let (id, comment) = (ddl.node.manager.allocate_id().await?, Some(extension.comment.to_owned()));
-    let extension = ExtensionDescriptor { id, schema_id, name, owner: view.user().id, comment };
+    let extension =
+        ExtensionDescriptor { id, schema_id, name, owner: view.user().id, immutable_functions: Vec::new(), comment };
     ddl.put_descriptor(Descriptor::Extension(extension)).await.and(done("CREATE EXTENSION"))
 }
 

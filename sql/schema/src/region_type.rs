@@ -45,6 +45,7 @@ pub(crate) async fn ensure(ddl: &mut Ddl<'_>, database_id: u32, regions: &mut Da
         definition: TypeDefinition::Enum(labels.collect()),
         dropped_attributes: Vec::new(),
         named_types: Vec::new(),
+        named_at_version: ddl.naming_version(),
         comment: None,
     };
     ddl.put_descriptor(Descriptor::Type(ty)).await

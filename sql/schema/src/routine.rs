@@ -1,11 +1,14 @@
 //! CREATE, ALTER and DROP of functions and procedures.
 
+mod extension_function;
+
 use std::sync::Arc;
 
 use kv_types::version::Feature;
 use sql_bind::{Binder, Site, is_built_in, name_parts, normalize, routine_type};
 use sql_catalog::definition::{Reference, StoredDefinition};
-use sql_catalog::pg_catalog::{Context, FunctionEntry, operators};
+use sql_catalog::pg_catalog::{Context, FunctionEntry, Precedence, operators};
+use sql_catalog::released_names::VERSION_4;
 use sql_catalog::{
     Acl, Descriptor, Language, Parameter, ParameterMode, PlannerHints, RoutineDescriptor, RoutineType,
     RoutineVolatility,
@@ -59,6 +62,7 @@ pub(crate) async fn new_internal_routine(ddl: &mut Ddl<'_>, name: &ObjectName) -
         body: String::new(),
         standard_body: None,
         named_types: Vec::new(),
+        named_at_version: ddl.naming_version(),
         comment: None,
     })
 }
@@ -89,6 +93,7 @@ pub(crate) async fn store_routine(
             check_replacement(&context, old, routine)?;
             (routine.id, routine.owner, routine.acl, routine.comment) =
                 (old.id, old.owner, old.acl.clone(), old.comment.clone());
+            routine.named_at_version = old.named_at_version;
         }
         Some(old) => return Err(exists_already(old)),
         None => routine.id = ddl.node.manager.allocate_id().await?,
@@ -115,6 +120,7 @@ pub(crate) async fn create_routine(ddl: &mut Ddl<'_>, new: &NewRoutine) -> Resul
 
     // Written before the body is checked, because the body may be recursive.
     store_routine(ddl, &mut routine, new.or_replace).await?;
+    warn_if_hidden(ddl, &routine);
     let tag = format!("CREATE {}", routine.kind().to_uppercase());
     if ddl.host.show_setting("check_function_bodies")? == "on" {
         ddl.host.enter(Scope::Settings { user: None, values: routine.settings.clone() })?;
@@ -123,6 +129,23 @@ pub(crate) async fn create_routine(ddl: &mut Ddl<'_>, new: &NewRoutine) -> Resul
         checked?;
     }
     done(tag)
+}
+
+/// A script written for version 4 may create a function that has since been built in.
+fn warn_if_hidden(ddl: &mut Ddl<'_>, routine: &RoutineDescriptor) {
+    let (name, inputs) = (&routine.name, FunctionEntry::of_routine(routine).inputs);
+    if is_new_built_in(name, inputs.len())
+        && ddl.context().precedence(routine, inputs.len()) == Precedence::Later
+        && FunctionEntry::built_in(name).iter().any(|built_in| built_in.inputs == inputs)
+    {
+        let message = format!("function \"{name}\" is hidden by a built-in function with the same argument types");
+        let hint = "Call it with its schema, or list that schema before pg_catalog in search_path.";
+        ddl.warning(SqlError::new("01000", message).hint(hint));
+    }
+}
+
+fn is_new_built_in(name: &str, arguments: usize) -> bool {
+    is_built_in(name) && !VERSION_4.has_function(name, arguments)
 }
 
 pub(crate) fn apply_options(
@@ -282,6 +305,12 @@ pub(crate) async fn alter_routine(
     named: &RoutineName,
     change: &RoutineChange,
 ) -> Result<CommandTag, SqlError> {
+    ddl.begin_ddl().await?;
+    if let Some(extension) = extension_function::altered_extension(ddl, named, change)? {
+        let tag = format!("ALTER {:?}", named.class).to_uppercase();
+        return ddl.put_descriptor(Descriptor::Extension(extension)).await.and(done(tag));
+    }
+
     let (mut routine, context) = (routine_to_change(ddl, named).await?, ddl.context());
     let (tag, mut owner) = (format!("ALTER {:?}", named.class).to_uppercase(), routine.owner);
     let schema = context.catalog.schema_by_id(routine.schema_id).map(|schema| Ident::with_quote('"', &schema.name));
@@ -292,7 +321,10 @@ pub(crate) async fn alter_routine(
             owner = new_owner(ddl, new, routine.schema_id)?;
             None
         }
-        RoutineChange::Rename(name) => schema.map(|schema| vec![schema, name.clone()]),
+        RoutineChange::Rename(name) => {
+            routine.named_at_version = ddl.naming_version();
+            schema.map(|schema| vec![schema, name.clone()])
+        }
         RoutineChange::SetSchema(schema) => Some(vec![schema.clone(), Ident::with_quote('"', &routine.name)]),
     };
 
@@ -325,6 +357,15 @@ pub(crate) async fn drop_routines(
                     ) =>
             {
                 ddl.notice(format!("{}, skipping", error.message));
+            }
+            // Version 4 skipped this name, because it was not built in.
+            Err(error)
+                if if_exists
+                    && error.code == code::FEATURE_NOT_SUPPORTED
+                    && let [own] = &name_parts(&name.name)?[..]
+                    && is_new_built_in(own, name.parameters.as_ref().map_or(0, Vec::len)) =>
+            {
+                ddl.notice(format!("function {own} is built in, skipping"));
             }
             Ok(routine) if routine.aggregate.is_some() && name.class == ObjectClass::Function => {
                 return Err(not_a_plain_function(&routine).hint("Use DROP AGGREGATE to drop aggregate functions."));

@@ -65,7 +65,7 @@ async fn create_type(ddl: &mut Ddl<'_>, name: &ObjectName, definition: TypeDefin
     let (catalog, view) = (ddl.catalog(), ddl.view());
     let (schema_id, name) = place(&catalog, &view, name)?;
     let id = ddl.node.manager.allocate_ids(TypeDescriptor::OIDS).await?;
-    let ty = new_type(&view, id, (schema_id, name), definition);
+    let ty = new_type(ddl, id, (schema_id, name), definition);
 
     // A dump of a multi-region database contains its region enum.
     if let Some(regions) = catalog.type_in(schema_id, &ty.name).filter(|old| catalog.is_region_type(old.id))
@@ -80,21 +80,17 @@ async fn create_type(ddl: &mut Ddl<'_>, name: &ObjectName, definition: TypeDefin
     put_type(ddl, ty).await
 }
 
-fn new_type(
-    view: &SessionView,
-    id: u32,
-    (schema_id, name): (u32, String),
-    definition: TypeDefinition,
-) -> TypeDescriptor {
+fn new_type(ddl: &Ddl<'_>, id: u32, (schema_id, name): (u32, String), definition: TypeDefinition) -> TypeDescriptor {
     TypeDescriptor {
         id,
         schema_id,
         name,
-        owner: view.user().id,
+        owner: ddl.view().user().id,
         acl: Acl::default(),
         definition,
         dropped_attributes: Vec::new(),
         named_types: Vec::new(),
+        named_at_version: ddl.naming_version(),
         comment: None,
     }
 }

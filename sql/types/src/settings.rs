@@ -47,6 +47,10 @@ pub trait Names: Send + Sync {
     /// # Errors
     /// 42601 for too many parts, 0A000 for another database, 3F000 for an unknown schema, 42501 without USAGE on it.
     fn check_qualifier(&self, parts: &[String]) -> Result<(), sql_error::SqlError>;
+    /// Whether the unqualified name of a built-in type means a user's type.
+    fn hides_type(&self, _built_in: crate::PgType) -> bool {
+        false
+    }
     /// The OID of a relation by its possibly qualified, possibly quoted name.
     fn relation_oid(&self, name: &str) -> Option<u32>;
     /// The name of a relation, qualified and quoted as the search path requires.

@@ -310,9 +310,12 @@ impl TypeSettings {
             let is_base_type = |oid: &u32| PgType::from_oid(*oid).is_some();
             names.user_type_oid(name).or_else(|| names.user_type_oid(&without_modifiers(name)).filter(is_base_type))
         };
+        let built_in = from_sql_name(&without_modifiers(name));
+        let is_hidden = self.names.as_ref().zip(built_in).is_some_and(|(names, ty)| names.hides_type(ty));
+
         // In quotes, a name such as "Date" is not the built-in one.
-        let quoted = if name.contains('"') { of_user() } else { None };
-        quoted.or_else(|| from_sql_name(&without_modifiers(name)).map(PgType::oid)).or_else(of_user)
+        let preferred = if is_hidden || name.contains('"') { of_user() } else { None };
+        preferred.or(built_in.map(PgType::oid)).or_else(of_user)
     }
 }
 

@@ -5,7 +5,7 @@ use sql_functions::{FunctionContext, Resolved, no_function};
 use sql_types::{PgType, cast_context};
 
 use super::{Binder, Result, find_type_named};
-use crate::tree::Expr;
+use crate::tree::{Expr, Op};
 
 impl Binder<'_> {
     /// A call of an overload that this extension provides.
@@ -26,6 +26,14 @@ impl Binder<'_> {
             Some(ty) => self.constrained(call, &ty),
             None => Ok(call),
         }
+    }
+
+    /// Whether it calls an extension's function that ALTER FUNCTION has declared immutable.
+    pub(super) fn is_declared_immutable(&self, expr: &Expr) -> bool {
+        let Op::Call(function) = &expr.op else { return false };
+        let context = self.context.to_owned();
+        let found = context.extension_function(function.name, function.argument_types());
+        found.is_some_and(|(extension, member)| extension.immutable_functions.contains(&member.oid))
     }
 
     /// The extension's type that `name(value)` casts to, as in `citext('a')`.

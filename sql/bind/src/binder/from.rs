@@ -342,7 +342,9 @@ impl Binder<'_> {
         let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
         let path = &self.path_for(parts[0]);
         let system = match parts[..] {
-            [only] if !path.iter().any(|schema| schema == "pg_catalog") => pg_catalog::table("pg_catalog", only),
+            [only] if !path.iter().any(|schema| schema == "pg_catalog") => {
+                pg_catalog::table("pg_catalog", only).filter(|table| !table.is_searched_last())
+            }
             [schema, last] => pg_catalog::table(schema, last),
             [database, schema, last] if self.is_current_database(database) => pg_catalog::table(schema, last),
             [.., schema, last] if self.is_stored_text => pg_catalog::table(schema, last),
@@ -375,7 +377,12 @@ impl Binder<'_> {
                 Err(SqlError::unsupported("a view of a sequence"))
             }
             Some(RelationRef::Sequence(id)) => Ok(self.sequence_row(id, name)),
-            None => match path.iter().find_map(|schema| pg_catalog::table(schema, parts[0])) {
+            None => match path
+                .iter()
+                .map(String::as_str)
+                .chain(["pg_catalog"])
+                .find_map(|schema| pg_catalog::table(schema, parts[0]))
+            {
                 Some(table) if parts.len() == 1 && table.extension().is_none() => self.system_scan(table),
                 _ if let Some(view) = self.extension_view(&parts) => self.system_scan(view),
                 _ => Err(undefined_table(&parts.join("."))),

@@ -140,7 +140,7 @@ impl Binder<'_> {
 
         // As in PostgreSQL, the assignment cast of a generated column is not checked.
         let mut is_mutable = false;
-        bound.walk(&mut |part| is_mutable |= depends_on_session(part));
+        bound.walk(&mut |part| is_mutable |= depends_on_session(part) && !self.is_declared_immutable(part));
         if is_mutable && site.must_be_immutable() && !self.is_stored_text {
             return fail(
                 code::INVALID_OBJECT_DEFINITION,

@@ -8,7 +8,7 @@
 use std::sync::Arc;
 
 use sql_catalog::definition::StoredDefinition;
-use sql_catalog::pg_catalog::FunctionEntry;
+use sql_catalog::pg_catalog::{FunctionEntry, Precedence, SizeFunction};
 use sql_catalog::{Extension, Parameter, ParameterMode, RoutineDescriptor, RoutineType};
 use sql_context::names::unaliased_schema;
 use sql_error::{SqlError, code};
@@ -25,8 +25,6 @@ use crate::tree::{Expr, Op, Rel, RoutineCall};
 /// Stands for the name of the argument behind VARIADIC. No parameter is called so.
 const SPREAD: &str = "";
 
-/// Built-in functions that PostgreSQL and earlier releases lack. A user's function that takes the arguments is preferred.
-const OVERRIDABLE: [&str; 2] = ["gateway_region", "default_to_database_primary_region"];
 /// Limit on defaults that call functions with defaults. CREATE OR REPLACE can close a cycle of them.
 const DEFAULT_DEPTH_MAX: usize = 4;
 
@@ -95,22 +93,22 @@ impl Binder<'_> {
         let extension =
             self.context.catalog.extension_with(&self.function_schemas(&parts)?, own).map(|extension| extension.id);
         let is_built_in = is_built_in(own) && parts[..parts.len() - 1].iter().all(|schema| schema == "pg_catalog");
-        // What a table keeps means the same under every search path: there, a routine's name has its schema.
-        let is_passed = is_built_in
-            && !OVERRIDABLE.contains(&own.as_str())
-            && !(sql_functions::exists(own)
-                && (self.rights.checks_names || self.is_defining_view() || self.is_within_view()));
-        let found = if is_passed { Vec::new() } else { self.routines_of(&parts)? };
+        let mut found = self.routines_of(&parts)?;
+        if is_built_in && !found.is_empty() && !self.has_user_overloads(own) {
+            let context = self.context.to_owned();
+            found.retain(|routine| context.precedence(routine, args.len()) == Precedence::Overrides);
+        }
         if found.is_empty() && (is_built_in || Extension::of_function(own).is_none()) {
             return Ok(None);
         }
         let mut args = self.named_arguments(args)?;
         // JDBC sends a parameter of type void in the place of each output, and PostgreSQL passes over those.
         args.retain(|(_, value)| !(matches!(value.op, Op::Param(_)) && value.ty.base == PgType::Void));
-        let is_overridden = OVERRIDABLE.contains(&own.as_str())
-            && matches!(choose(own, found.clone(), &args, false, self.context), Ok(Some(_)));
-        let with_built_in = (is_built_in && !is_overridden) || extension.is_some();
-        match (choose(own, found, &args, with_built_in, self.context)?, extension) {
+        let chosen = match is_built_in || extension.is_some() {
+            true => self.choose_beside_built_in(own, found, &args)?,
+            false => choose(own, found, &args, false, self.context)?,
+        };
+        match (chosen, extension) {
             (Some((routine, _)), _) if routine.is_procedure => {
                 Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("{} is a procedure", written(&parts, &args)))
                     .hint("To call a procedure, use CALL."))
@@ -137,6 +135,51 @@ impl Binder<'_> {
             }
             (None, _) => Err(no_function(&parts.join("."), &given(&args))),
         }
+    }
+
+    /// Whether users' functions compete with the built-in ones of this name.
+    fn has_user_overloads(&self, name: &str) -> bool {
+        // A table's stored text means the same under every search path: there, a routine's name has its schema.
+        let follows_path = self.rights.checks_names || self.is_defining_view() || self.is_within_view();
+        follows_path && (sql_functions::exists(name) || !FunctionEntry::built_in(name).is_empty())
+    }
+
+    /// Like [`choose`], where built-in functions or those of an extension have the same name.
+    fn choose_beside_built_in(
+        &self,
+        name: &str,
+        routines: Vec<Arc<RoutineDescriptor>>,
+        args: &[Argument],
+    ) -> Result<Option<Candidate>> {
+        let best = choose(name, routines.clone(), args, false, self.context).ok().flatten();
+        let Some((routine, _)) = best.as_ref() else { return choose(name, routines, args, true, self.context) };
+        let inputs = FunctionEntry::of_routine(routine).inputs;
+
+        let precedence = self.context.to_owned().precedence(routine, args.len());
+        if precedence == Precedence::Overrides {
+            return Ok(best);
+        }
+        if sql_functions::exists(name) {
+            let types = Vec::from_iter(args.iter().map(|(_, value)| value.ty.clone()));
+            let hides = precedence == Precedence::Earlier
+                && sql_functions::resolve(name, &types).is_ok_and(|built_in| built_in.argument_types() == inputs);
+            return if hides { Ok(best) } else { choose(name, routines, args, true, self.context) };
+        }
+
+        // The executor computes this function, so only `pg_proc` has its signatures.
+        let given = given(args);
+        let mut rivals = FunctionEntry::built_in(name);
+        rivals.retain(|rival| Polymorphism::fits(&rival.inputs, &given));
+        let wins = match rivals.iter().any(|rival| rival.inputs == inputs) {
+            true => precedence == Precedence::Earlier,
+            // Version 4 had the size functions in the registry, and never called a user's overload of the others.
+            false if routine.named_at_version.is_none() && SizeFunction::named(name).is_none() => rivals.is_empty(),
+            false => {
+                let all = Vec::from_iter([inputs].into_iter().chain(rivals.into_iter().map(|rival| rival.inputs)));
+                all.len() == 1 || choose_routine(name, &given, &all, false)? == Some(0)
+            }
+        };
+        Ok(best.filter(|_| wins))
     }
 
     /// A call whose routine is known already.

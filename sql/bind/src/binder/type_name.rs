@@ -99,7 +99,8 @@ pub(super) fn resolve_type(
         (other, Err(error)) if error.code == code::UNDEFINED_OBJECT => (vec![other.to_string().to_lowercase()], false),
         _ => return built_in,
     };
-    if matches!(&parts[..], [only] if PgType::from_typname(only).is_some()) {
+    if matches!(&parts[..], [only] if PgType::from_typname(only).is_some() && !catalog.hides_built_in_type(view, only))
+    {
         return built_in;
     }
     let Some(found) = user_type(catalog, view, &parts, origin)? else {

@@ -70,6 +70,9 @@ pub struct RoutineDescriptor {
     /// The OIDs of the types that users have made and that its defaults name.
     #[serde(rename = "named_types")]
     pub named_types: Vec<u32>,
+    /// The cluster version at which it got its name; `None` up to version 4. See [`crate::released_names`].
+    #[serde(rename = "named_at_version", default, skip_serializing_if = "Option::is_none")]
+    pub named_at_version: Option<u32>,
     /// What COMMENT ON has said of it.
     #[serde(rename = "comment")]
     pub comment: Option<String>,
@@ -305,6 +308,9 @@ pub struct ExtensionDescriptor {
     /// The role that owns it.
     #[serde(rename = "owner")]
     pub owner: u32,
+    /// The OIDs of its stable functions that ALTER FUNCTION has declared immutable. They are the same in every cluster.
+    #[serde(rename = "immutable_functions", default, skip_serializing_if = "Vec::is_empty")]
+    pub immutable_functions: Vec<u32>,
     /// What COMMENT ON has said of it.
     #[serde(rename = "comment")]
     pub comment: Option<String>,

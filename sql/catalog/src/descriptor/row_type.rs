@@ -28,6 +28,7 @@ impl TableDescriptor {
             definition: TypeDefinition::Composite(attributes),
             dropped_attributes,
             named_types: Vec::new(),
+            named_at_version: Some(kv_types::version::ClusterVersion::NEWEST.0),
             comment: None,
         }
     }

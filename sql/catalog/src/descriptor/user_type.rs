@@ -36,6 +36,9 @@ pub struct TypeDescriptor {
     /// The OIDs of the types that its expressions name.
     #[serde(rename = "named_types", default)]
     pub named_types: Vec<u32>,
+    /// The cluster version at which it got its name; `None` up to version 4. See [`crate::released_names`].
+    #[serde(rename = "named_at_version", default, skip_serializing_if = "Option::is_none")]
+    pub named_at_version: Option<u32>,
     /// What COMMENT ON has said of it.
     #[serde(rename = "comment", default, skip_serializing_if = "Option::is_none")]
     pub comment: Option<String>,

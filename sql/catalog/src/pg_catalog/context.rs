@@ -3,6 +3,7 @@
 mod extensions;
 mod objects;
 mod operator_classes;
+mod precedence;
 mod routines;
 mod statistics;
 mod user_types;
@@ -15,6 +16,7 @@ use sql_error::{SqlError, code};
 use sql_types::identifiers::{self, qualified_name};
 use sql_types::{Names, PgType};
 
+pub use self::precedence::Precedence;
 use super::builtin::{
     built_in_type_id, built_in_type_name, function_id, function_inputs, function_name, function_taking, operators,
 };
@@ -167,7 +169,7 @@ impl Context {
     /// The OID of the relation that a possibly qualified name, its parts unquoted, stands for.
     pub(super) fn find_relation(&self, parts: &[String]) -> Option<u32> {
         match parts {
-            [name] => self.searched_schemas().into_iter().find_map(|schema| self.relation_id(schema, name)),
+            [name] => self.relation_schemas(name).into_iter().find_map(|schema| self.relation_id(schema, name)),
             [schema, name] => self.relation_id(self.schema_id_of(schema)?, name),
             [database, schema, name] if *database == self.session.database => {
                 self.relation_id(self.schema_id_of(schema)?, name)
@@ -185,7 +187,10 @@ impl Context {
 
     /// Whether an unqualified name finds this relation.
     pub(super) fn is_visible(&self, relation: &Relation) -> bool {
-        let found = self.searched_schemas().into_iter().find_map(|schema| self.relation_id(schema, relation.name()));
+        let found = self
+            .relation_schemas(relation.name())
+            .into_iter()
+            .find_map(|schema| self.relation_id(schema, relation.name()));
         found == Some(relation.oid())
     }
 
@@ -303,6 +308,10 @@ impl Names for Context {
 
     fn user_type_oid(&self, name: &str) -> Option<u32> {
         self.find_type(name).map(PgType::oid)
+    }
+
+    fn hides_type(&self, built_in: PgType) -> bool {
+        self.is_built_in_type_hidden(built_in)
     }
 
     fn user_type_name(&self, oid: u32) -> Option<String> {

@@ -36,6 +36,12 @@ pub struct SystemTable {
 }
 
 impl SystemTable {
+    /// Whether a user's relation of the same name hides it. That holds for those that PostgreSQL's `pg_catalog` lacks.
+    pub fn is_searched_last(&self) -> bool {
+        const FIRST_OWN_OID: u32 = 14_000;
+        self.oid >= FIRST_OWN_OID
+    }
+
     /// Whether rows can be looked up by the column at this position, which then holds a relation's OID or name.
     pub fn is_lookup_column(&self, position: usize) -> bool {
         matches!(

@@ -12,7 +12,18 @@ fn descriptors() {
     let golden = &mut golden::open!("descriptors");
     let schema =
         SchemaDescriptor { id: 1, database_id: 2, name: "shop".into(), owner: 10, acl: acl(), comment: comment() };
-    let extension = ExtensionDescriptor { id: 1, schema_id: 2, name: "pg_trgm".into(), owner: 10, comment: comment() };
+    let extension = ExtensionDescriptor {
+        id: 1,
+        schema_id: 2,
+        name: "pg_trgm".into(),
+        owner: 10,
+        immutable_functions: Vec::new(),
+        comment: comment(),
+    };
+    golden.json(
+        "ExtensionDescriptor, altered",
+        ExtensionDescriptor { immutable_functions: vec![3], ..extension.clone() },
+    );
     let user_type = user_type(golden);
 
     let descriptors = variants! { Descriptor:
@@ -171,6 +182,7 @@ fn user_type(golden: &mut Golden) -> TypeDescriptor {
         definition: TypeDefinition::Enum(vec![label]),
         dropped_attributes: Vec::new(),
         named_types: vec![5],
+        named_at_version: None,
         comment: comment(),
     };
     let dropped = golden.json("DroppedAttribute", sql_catalog::DroppedAttribute { id: 1, has_slot: true });
@@ -179,6 +191,7 @@ fn user_type(golden: &mut Golden) -> TypeDescriptor {
         dropped_attributes: vec![dropped],
         ..descriptor.clone()
     };
+    golden.json("TypeDescriptor, with a version", TypeDescriptor { named_at_version: Some(5), ..descriptor.clone() });
     golden.json("TypeDescriptor, with a dropped attribute", composite);
     golden.json("TypeDescriptor", descriptor)
 }
@@ -239,6 +252,7 @@ fn routine(golden: &mut Golden) -> RoutineDescriptor {
         body: "table item".into(),
         standard_body: None,
         named_types: vec![4],
+        named_at_version: None,
         comment: comment(),
     };
     let body = StandardBody {
@@ -247,6 +261,8 @@ fn routine(golden: &mut Golden) -> RoutineDescriptor {
         returns: vec![0],
     };
     let standard_body = Some(golden.json("StandardBody", body));
+    golden
+        .json("RoutineDescriptor, with a version", RoutineDescriptor { named_at_version: Some(5), ..routine.clone() });
     golden.json("RoutineDescriptor, standard body", RoutineDescriptor { standard_body, ..routine.clone() });
     aggregate_and_operator(golden, &routine);
     golden.json("RoutineDescriptor", routine)

@@ -1,8 +1,8 @@
 //! Prints a function's name and argument list, in the SQL standard's notation where it was written so.
 
-use sql_catalog::RoutineDescriptor;
 use sql_catalog::definition::{Call, CallSyntax, Callee, Constant, Node, NodeKind};
 use sql_catalog::pg_catalog::Context;
+use sql_catalog::{PG_CATALOG_OID, RoutineDescriptor};
 use sql_context::names::quote_identifier;
 use sql_types::PgType;
 
@@ -85,9 +85,17 @@ pub(super) fn overload_qualifier(scope: Scope<'_>, name: &str, node: &Node) -> O
 
 fn function_name(scope: Scope<'_>, node: &Node, call: &Call) -> String {
     let context = scope.context;
+    let is_hidden = |name: &str| !sql_functions::is_aggregate(name) && context.may_hide_built_in(name, node.args.len());
     match &call.callee {
         Callee::BuiltIn(name) if is_keyword(call) => name.to_uppercase(),
         Callee::BuiltIn(name) if let Some(schema) = overload_qualifier(scope, name, node) => format!("{schema}.{name}"),
+        Callee::BuiltIn(name) if is_hidden(name) => context.name_in_schema(PG_CATALOG_OID, name),
+        Callee::Extension(id, name)
+            if is_hidden(name)
+                && let Some(extension) = context.extensions().find(|extension| extension.id == *id) =>
+        {
+            context.name_in_schema(extension.schema_id, name)
+        }
         Callee::BuiltIn(name) => Vec::from_iter(name.split('.').map(quote_identifier)).join("."),
         Callee::Extension(id, name) => match extension_qualifier(scope, *id) {
             Some(schema) => format!("{schema}.{}", quote_identifier(name)),

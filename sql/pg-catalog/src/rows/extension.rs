@@ -107,7 +107,12 @@ fn pg_proc(table: &SystemTable, context: &Context) -> Vec<Row> {
             oid(extension.owner),
             Datum::Bool(member.function.is_none_or(|function| function.is_strict)),
             Datum::Bool(member.function.is_some_and(|function| function.returns_set)),
-            char(member.function.map_or('i', |function| ['i', 's', 'v', 'v'][function.volatility as usize])),
+            char(
+                member
+                    .function
+                    .filter(|_| !extension.immutable_functions.contains(&member.oid))
+                    .map_or('i', |function| ['i', 's', 'v', 'v'][function.volatility as usize]),
+            ),
             int2(member.args.len()),
             oid(member.result),
             Datum::vector(PgType::Oid, member.args.into_iter().map(oid).collect()),

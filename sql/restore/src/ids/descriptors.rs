@@ -20,7 +20,11 @@ visit_fields! {
     }
     DatabaseRegions { ids: [type_id: Reference], nested: [], plain: [names, primary, survival, placement] }
     SchemaDescriptor { ids: [id: Own, database_id: Reference, owner: Role], nested: [acl], plain: [name, comment] }
-    ExtensionDescriptor { ids: [id: Own, schema_id: Reference, owner: Role], nested: [], plain: [name, comment] }
+    ExtensionDescriptor {
+        ids: [id: Own, schema_id: Reference, owner: Role],
+        nested: [],
+        plain: [name, immutable_functions, comment]
+    }
 
     // `pending` and `lock` are not restored.
     TableDescriptor {
@@ -80,7 +84,7 @@ visit_fields! {
     TypeDescriptor {
         ids: [id: Own, schema_id: Reference, owner: Role, named_types: Reference],
         nested: [acl, definition],
-        plain: [name, dropped_attributes, comment]
+        plain: [name, dropped_attributes, named_at_version, comment]
     }
     EnumLabel { ids: [id: Own], nested: [], plain: [label, key, sort_order] }
     DomainDefinition { ids: [], nested: [over, default, checks], plain: [not_null] }
@@ -89,7 +93,7 @@ visit_fields! {
         ids: [id: Own, schema_id: Reference, owner: Role, named_types: Reference],
         nested: [acl, parameters, result, standard_body, aggregate, operator],
         plain: [name, is_procedure, language, returns_set, volatility, is_strict, is_security_definer, settings, hints,
-            body, comment]
+            body, named_at_version, comment]
     }
     StandardBody { ids: [], nested: [statements], plain: [is_atomic, returns] }
     Parameter { ids: [], nested: [ty, default], plain: [name, mode] }

@@ -1,7 +1,8 @@
 //! Stores definitions as the SQL text that cluster version 4 reads.
 
-use sql_catalog::definition::{Callee, NodeKind, RangeKind, Reference, StoredDefinition};
-use sql_catalog::pg_catalog::Context;
+use sql_catalog::definition::{Callee, Node, NodeKind, RangeKind, Reference, StoredDefinition};
+use sql_catalog::pg_catalog::{self, Context, SystemTable};
+use sql_catalog::released_names::VERSION_4;
 use sql_catalog::{Descriptor, TableDescriptor, ViewDefinition};
 use sql_error::SqlError;
 use sql_pg_catalog::{Printer, legacy};
@@ -114,22 +115,8 @@ fn refuse_stored_calls(table: &TableDescriptor) -> Result<(), SqlError> {
 
 /// Nodes of version 4 do not have these functions and views.
 fn refuse_new_built_ins(descriptor: &Descriptor) -> Result<(), SqlError> {
-    const PREFIXES: [&str; 9] = [
-        "gateway_region",
-        "default_to_database_primary_region",
-        "pg_current_wal_",
-        "pg_last_wal_",
-        "pg_last_xact_",
-        "pg_stat_clear_snapshot",
-        "pg_stat_force_next_flush",
-        "pg_stat_reset",
-        "pg_statement_statistics",
-    ];
-    let is_new = |name: &str| PREFIXES.iter().any(|prefix| name.starts_with(prefix));
-    refuse_new_calls(descriptor)?;
-
     for tree in descriptor.stored_definitions().into_iter().filter_map(StoredDefinition::resolved) {
-        if let Some(name) = tree.built_in_calls().find(|name| is_new(name)) {
+        if let Some(name) = tree.nodes.iter().find_map(new_function) {
             return Err(SqlError::unsupported(format!("{name}() in a stored definition")));
         }
         if let Some(name) = tree.nodes.iter().find_map(|node| new_text_operation(&node.kind)) {
@@ -141,8 +128,8 @@ fn refuse_new_built_ins(descriptor: &Descriptor) -> Result<(), SqlError> {
             {
                 return Err(SqlError::unsupported("a column definition list in a stored definition"));
             }
-            if let RangeKind::System { name, .. } = &range.kind
-                && is_new(name)
+            if let RangeKind::System { schema, name, .. } = &range.kind
+                && pg_catalog::table(schema, name).is_some_and(SystemTable::is_searched_last)
             {
                 return Err(SqlError::unsupported(format!("{name} in a stored definition")));
             }
@@ -174,19 +161,12 @@ fn implied_objects(descriptor: &Descriptor) -> Vec<Reference> {
     trees.flat_map(|tree| tree.references()).filter(is_implied).collect()
 }
 
-/// Nodes of version 4 have neither transaction IDs, `setseed`, hash or transition functions nor hypothetical-set aggregates.
-fn refuse_new_calls(descriptor: &Descriptor) -> Result<(), SqlError> {
-    let trees = descriptor.stored_definitions().into_iter().filter_map(StoredDefinition::resolved);
-    for node in trees.flat_map(|tree| &tree.nodes) {
-        if let NodeKind::Call(call) = &node.kind
-            && let Callee::BuiltIn(name) = &call.callee
-            && (["txid_", "pg_current_xact_id", "setseed"].iter().any(|prefix| name.starts_with(prefix))
-                || sql_functions::is_transition_function(name)
-                || sql_functions::is_hash_function(name)
-                || !(call.within_group.is_empty() || sql_functions::is_aggregate(name)))
-        {
-            return Err(SqlError::unsupported(format!("{name}() in a stored definition")));
-        }
-    }
-    Ok(())
+/// The built-in function or hypothetical-set aggregate that a node calls, if version 4 lacks it.
+fn new_function(node: &Node) -> Option<&str> {
+    let NodeKind::Call(call) = &node.kind else { return None };
+    let Callee::BuiltIn(name) = &call.callee else { return None };
+
+    let is_hypothetical = !call.within_group.is_empty() && !sql_functions::is_aggregate(name);
+    let is_new = sql_bind::is_built_in(name) && !VERSION_4.has_function(name, node.args.len());
+    (is_new || is_hypothetical).then_some(name.as_str())
 }

@@ -40,6 +40,7 @@ pub(super) async fn alter_type(
     match change {
         TypeChange::Rename(name) => {
             ty.name = normalize(name);
+            ty.named_at_version = ddl.naming_version();
             check_name_is_free(&ddl.catalog(), &ty)?;
         }
         TypeChange::SetSchema(schema) => {

@@ -39,8 +39,8 @@ pub(super) async fn create_range(
 
     let id = ddl.node.manager.allocate_ids(PgType::MULTIRANGE_OFFSET + TypeDescriptor::OIDS).await?;
     let multirange =
-        new_type(&view, id + PgType::MULTIRANGE_OFFSET, multirange, TypeDefinition::Multirange(range.subtype));
-    for ty in [new_type(&view, id, own, TypeDefinition::Range(range)), multirange] {
+        new_type(ddl, id + PgType::MULTIRANGE_OFFSET, multirange, TypeDefinition::Multirange(range.subtype));
+    for ty in [new_type(ddl, id, own, TypeDefinition::Range(range)), multirange] {
         check_name_is_free(&ddl.catalog(), &ty)?;
         put_type(ddl, ty).await?;
     }

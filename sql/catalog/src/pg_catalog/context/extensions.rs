@@ -15,6 +15,12 @@ impl Context {
         })
     }
 
+    /// The function of an installed extension that has this signature.
+    pub fn extension_function(&self, name: &str, args: &[PgType]) -> Option<(&ExtensionDescriptor, ExtensionMember)> {
+        self.extension_members()
+            .find(|(_, member)| member.name == name && member.function.is_some_and(|function| function.args == args))
+    }
+
     /// The argument types of an extension's function or operator, with this separator.
     pub fn member_arguments(&self, oid: u32, separator: &str) -> Option<String> {
         Some(Vec::from_iter(self.member(oid)?.1.args.iter().map(|ty| self.name_of_type_oid(*ty))).join(separator))

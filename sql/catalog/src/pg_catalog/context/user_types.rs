@@ -38,7 +38,7 @@ impl Context {
     /// Whether an unqualified name finds this type.
     pub(in crate::pg_catalog) fn is_type_visible(&self, ty: &TypeDescriptor) -> bool {
         let has_one = |schema: &u32| match *schema {
-            PG_CATALOG_OID => PgType::from_typname(&ty.name).is_some(),
+            PG_CATALOG_OID => PgType::from_typname(&ty.name).is_some_and(|own| !self.is_built_in_type_hidden(own)),
             schema => {
                 self.catalog.type_in(schema, &ty.name).is_some()
                     || self.catalog.extension_type_in(schema, &ty.name).is_some()
@@ -54,6 +54,7 @@ impl Context {
             None if let Some(schema) = self.extension_type_qualifier(ty) => {
                 format!("{}.{}", quote_identifier(schema), sql_types::format_type(ty, typmod))
             }
+            None if self.is_built_in_type_hidden(ty) => format!("pg_catalog.{}", sql_types::format_type(ty, typmod)),
             None => sql_types::format_type(ty, typmod),
         }
     }

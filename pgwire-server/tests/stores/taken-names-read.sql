@@ -1,0 +1,16 @@
+select hashtext('abcd'), hashint8(1::int8), txid_current(), setseed(0.5), setseed(seed => 0.5);
+select * from ts_stat('words');
+select row_to_json(e, true), row_to_json(e) from events e;
+select pg_table_size('a', 'b'), word_similarity('a', 'b'), lower('A');
+select bucket('abc'), looped('abc'), declared();
+select 'x3'::xid8, '{x4}'::xid8[], enum_range(null::refcursor);
+select '3'::xid8;
+select 'xid8'::regtype = 'public.xid8'::regtype, 'xid8'::regtype, 'pg_jobs'::regclass = 'public.pg_jobs'::regclass;
+select 'hashtext(text)'::regprocedure = 'public.hashtext(text)'::regprocedure;
+insert into events (name) values ('de') returning *;
+insert into events (name) values ('too long');
+delete from events where name = 'de' and state = 'open' returning name;
+select * from hashed;
+select * from pg_jobs, titles;
+select datistemplate from pg_database where datname = 'template1';
+drop function if exists hashint4(int);

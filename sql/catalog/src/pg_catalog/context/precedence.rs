@@ -1,0 +1,66 @@
+//! The cases in which an unqualified name means a user's object although a built-in one has that name.
+
+use sql_types::PgType;
+
+use super::Context;
+use crate::pg_catalog::layout;
+use crate::{Extension, PG_CATALOG_OID, RoutineDescriptor};
+
+/// Built-in functions that PostgreSQL lacks, so its applications may use their names.
+const OVERRIDABLE: [&str; 3] =
+    ["gateway_region", "default_to_database_primary_region", "pg_statement_statistics_reset"];
+
+/// How a user's function ranks against the built-in functions of its name, or those of an extension.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Precedence {
+    /// It takes every call that it fits.
+    Overrides,
+    /// It hides the one with the same argument types, because it comes earlier on the search path.
+    Earlier,
+    /// It is hidden by the one with the same argument types.
+    Later,
+}
+
+impl Context {
+    /// The rank of a function in a call with this many arguments.
+    pub fn precedence(&self, routine: &RoutineDescriptor, arguments: usize) -> Precedence {
+        let extension = Extension::of_function(&routine.name).filter(|_| !Extension::is_always_there(&routine.name));
+        // An upgrade does not install such an extension, so it cannot change the meaning of a name.
+        let is_optional = extension.is_some_and(|extension| extension.needs_version_5);
+        if OVERRIDABLE.contains(&routine.name.as_str()) || (!is_optional && routine.predates_built_in(arguments)) {
+            return Precedence::Overrides;
+        }
+        // Version 4 ignored the order of the path, so a wrapper from then may call the built-in one by its own name.
+        if routine.named_at_version.is_none() && !is_optional {
+            return Precedence::Later;
+        }
+
+        let installed =
+            extension.and_then(|extension| self.catalog.extension(self.session.database_id, extension.name));
+        let home = installed.map_or(PG_CATALOG_OID, |extension| extension.schema_id);
+        let mut earlier = self.function_schemas().into_iter().take_while(|schema| *schema != home);
+        if earlier.any(|schema| schema == routine.schema_id) { Precedence::Earlier } else { Precedence::Later }
+    }
+
+    /// Whether a call of a built-in or extension's function needs its schema, because a user's function may take it.
+    pub fn may_hide_built_in(&self, name: &str, arguments: usize) -> bool {
+        self.catalog.has_routine_named(name)
+            && self
+                .routines()
+                .any(|routine| routine.name == name && self.precedence(routine, arguments) != Precedence::Later)
+    }
+
+    /// The schemas to search for a relation of this name.
+    pub(super) fn relation_schemas(&self, name: &str) -> Vec<u32> {
+        let mut schemas = self.searched_schemas();
+        if layout::table("pg_catalog", name).is_some_and(layout::SystemTable::is_searched_last) {
+            schemas.sort_by_key(|schema| *schema == PG_CATALOG_OID);
+        }
+        schemas
+    }
+
+    /// Whether the name of a built-in type means a user's type.
+    pub(super) fn is_built_in_type_hidden(&self, ty: PgType) -> bool {
+        !ty.is_from_extension() && self.catalog.hides_built_in_type(&self.session, ty.element().unwrap_or(ty).typname())
+    }
+}

@@ -1,0 +1,67 @@
+//! The built-in functions and types of each released cluster version.
+//!
+//! A built-in name normally hides a user's object. An upgrade must not change what a name means, so routines and types
+//! record the cluster version at which they were named, and keep precedence over the built-ins that it lacked.
+//!
+//! The lists never change. A new built-in name needs no entry, because it is new by being absent.
+
+use kv_types::version::ClusterVersion;
+use sql_context::SessionBase;
+
+use crate::{Catalog, RoutineDescriptor};
+
+/// The built-in names of one release, one per line.
+pub struct ReleasedNames {
+    version: ClusterVersion,
+    /// Includes the implemented functions of extensions, but neither aggregates nor window functions.
+    functions: &'static str,
+    /// Overloads that later releases added to those functions, by their number of arguments.
+    later_overloads: &'static [(&'static str, usize)],
+    types: &'static str,
+}
+
+/// Release `c0ba208c`.
+pub const VERSION_4: ReleasedNames = ReleasedNames {
+    version: ClusterVersion(4),
+    functions: include_str!("released_names/version_4_functions.txt"),
+    later_overloads: &[("row_to_json", 2)],
+    types: include_str!("released_names/version_4_types.txt"),
+};
+
+const RELEASES: &[ReleasedNames] = &[VERSION_4];
+
+impl ReleasedNames {
+    /// Whether the release resolved a call with this many arguments among its built-in functions.
+    pub fn has_function(&self, name: &str, arguments: usize) -> bool {
+        self.functions.lines().any(|known| known == name) && !self.later_overloads.contains(&(name, arguments))
+    }
+
+    /// The release of a descriptor's `named_at_version`; `None` for the current one.
+    fn at(version: Option<u32>) -> Option<&'static ReleasedNames> {
+        let version = version.map_or(ClusterVersion::UNSTATED, ClusterVersion);
+        RELEASES.iter().find(|release| release.version == version)
+    }
+}
+
+impl RoutineDescriptor {
+    /// Whether it was named under a release that had no built-in function for a call with this many arguments.
+    pub(crate) fn predates_built_in(&self, arguments: usize) -> bool {
+        ReleasedNames::at(self.named_at_version).is_some_and(|release| !release.has_function(&self.name, arguments))
+    }
+}
+
+impl Catalog {
+    /// Whether the search path finds a user's type that is older than the built-in type of this name.
+    pub fn hides_built_in_type(&self, session: &SessionBase, name: &str) -> bool {
+        let named = |schema: &String| self.type_in(self.schema(session.database_id, schema)?.id, name);
+        // This is the usual case, and needs no privileges.
+        if session.search_path.iter().find_map(named).is_none() {
+            return false;
+        }
+
+        let element = name.strip_prefix('_').unwrap_or(name);
+        let release =
+            self.usable_path(session).iter().find_map(named).and_then(|ty| ReleasedNames::at(ty.named_at_version));
+        release.is_some_and(|release| release.types.lines().all(|known| known != element))
+    }
+}
