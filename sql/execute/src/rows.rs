@@ -146,10 +146,15 @@ impl Batch {
 impl RowStream {
     /// The rows as a step of another statement, which reads them once and in order.
     pub fn into_step(self, memory: &sql_context::memory::ClientMemory) -> Arc<crate::StepRows> {
+        crate::StepRows::streamed(self.into_row_batches(), memory)
+    }
+
+    /// The rows as a fused stream.
+    pub(crate) fn into_row_batches(self) -> futures::stream::BoxStream<'static, Result<Vec<Row>, SqlError>> {
         let batches = futures::stream::try_unfold(self, |mut rows| async move {
             rows.next().await.map(|batch| batch.map(|batch| (batch, rows)))
         });
-        crate::StepRows::streamed(Box::pin(futures::StreamExt::fuse(batches)), memory)
+        Box::pin(futures::StreamExt::fuse(batches))
     }
 
     /// No rows.

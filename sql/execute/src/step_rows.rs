@@ -22,12 +22,44 @@ use crate::KeptRows;
 /// The reply says whether a row was added.
 type Request = oneshot::Sender<bool>;
 
-/// Rows that are complete, produced on demand, or streamed to a single reader.
+/// Rows that are complete, produced on demand, spooled from a query, or streamed to a single reader.
 #[derive(Debug)]
 pub struct StepRows {
     rows: Mutex<KeptRows>,
     requests: Option<mpsc::UnboundedSender<Request>>,
     stream: Option<tokio::sync::Mutex<Streamed>>,
+    spool: Option<tokio::sync::Mutex<Spool>>,
+}
+
+/// The part of a query's result that no reader has reached.
+struct Spool {
+    /// `None` at the end. An error stays, because a reader that was reading ahead may not report it.
+    rest: Result<Option<Batches>, SqlError>,
+}
+
+impl std::fmt::Debug for Spool {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Spool").finish_non_exhaustive()
+    }
+}
+
+impl Spool {
+    /// Adds batches to `kept` until it has the row at `index`, or the query ends.
+    async fn fill(&mut self, kept: &Mutex<KeptRows>, index: usize) -> Result<(), SqlError> {
+        let lacks_row = || kept.lock().rows().len() <= index;
+        while lacks_row() {
+            let Some(rest) = self.rest.as_mut().map_err(|error| error.clone())? else { break };
+            match rest.try_next().await {
+                Ok(Some(batch)) => {
+                    if let Err(error) = batch.into_iter().try_for_each(|row| kept.lock().push(row)) {
+                        self.rest = Err(error);
+                    }
+                }
+                ended => self.rest = ended.map(|_| None),
+            }
+        }
+        Ok(())
+    }
 }
 
 /// It must be fused.
@@ -90,7 +122,23 @@ impl StepRows {
     /// Rows that are read once, in order, and not kept.
     pub(crate) fn streamed(rows: Batches, memory: &ClientMemory) -> Arc<Self> {
         let stream = Streamed { batch: Vec::new().into_iter(), rest: rows, next_index: 0 };
-        Arc::new(StepRows { rows: Mutex::new(KeptRows::new(memory)), requests: None, stream: Some(stream.into()) })
+        Arc::new(StepRows {
+            rows: Mutex::new(KeptRows::new(memory)),
+            requests: None,
+            stream: Some(stream.into()),
+            spool: None,
+        })
+    }
+
+    /// Rows that are computed when a reader first reaches them, and kept for the other readers.
+    pub(crate) fn spooled(rows: Batches, memory: &ClientMemory) -> Arc<Self> {
+        let spool = Some(Spool { rest: Ok(Some(rows)) }.into());
+        Arc::new(StepRows { rows: Mutex::new(KeptRows::new(memory)), requests: None, stream: None, spool })
+    }
+
+    /// Computes all rows. After an error, readers still get the rows before it.
+    pub(crate) async fn read_ahead(&self) -> Result<(), SqlError> {
+        self.get(usize::MAX).await.map(drop)
     }
 
     pub(crate) fn is_streamed(&self) -> bool {
@@ -98,12 +146,17 @@ impl StepRows {
     }
 
     pub(crate) fn complete(rows: KeptRows) -> Arc<Self> {
-        Arc::new(StepRows { rows: Mutex::new(rows), requests: None, stream: None })
+        Arc::new(StepRows { rows: Mutex::new(rows), requests: None, stream: None, spool: None })
     }
 
     pub(crate) fn on_demand(memory: &ClientMemory) -> (Arc<Self>, StepProducer) {
         let (sender, requests) = mpsc::unbounded_channel();
-        let step = Arc::new(StepRows { rows: Mutex::new(KeptRows::new(memory)), requests: Some(sender), stream: None });
+        let step = Arc::new(StepRows {
+            rows: Mutex::new(KeptRows::new(memory)),
+            requests: Some(sender),
+            stream: None,
+            spool: None,
+        });
         (step.clone(), StepProducer { step, requests, current: None })
     }
 
@@ -115,6 +168,9 @@ impl StepRows {
     pub(crate) async fn get(&self, index: usize) -> Result<Option<Row>, SqlError> {
         if let Some(stream) = &self.stream {
             return stream.lock().await.take(index).await;
+        }
+        if let Some(spool) = self.spool.as_ref().filter(|_| self.rows.lock().rows().len() <= index) {
+            spool.lock().await.fill(&self.rows, index).await?;
         }
         loop {
             let row = self.rows.lock().rows().get(index).cloned();

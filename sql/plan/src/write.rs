@@ -56,8 +56,10 @@ impl WritePlan {
 
 /// A planned [`BoundStep`].
 pub enum StepPlan {
-    /// A volatile query.
+    /// A volatile or shared query.
     Query(Arc<QueryPlan>),
+    /// Such a query that need not end.
+    Recursive(Arc<QueryPlan>),
     /// INSERT, UPDATE or DELETE.
     Write(Box<WritePlan>),
 }
@@ -67,6 +69,7 @@ impl StepPlan {
     pub fn new(step: BoundStep) -> Self {
         match step {
             BoundStep::Query(query) => StepPlan::Query(QueryPlan::new(query.rel, query.outputs, query.columns)),
+            BoundStep::Recursive(query) => StepPlan::Recursive(QueryPlan::new(query.rel, query.outputs, query.columns)),
             BoundStep::Write(write) => StepPlan::Write(Box::new(WritePlan::new(*write))),
         }
     }

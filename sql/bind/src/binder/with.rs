@@ -99,6 +99,11 @@ impl Binder<'_> {
         self.named.drain(..).filter_map(unread).collect()
     }
 
+    /// Whether a query uses the name of a visible WITH item.
+    pub(crate) fn mentions_with_item(&self, query: &ast::Query) -> bool {
+        self.named.iter().any(|named| mentions(query, &named.name))
+    }
+
     /// Reads the WITH query or the transition table of this name, if there is one.
     pub(super) fn read_named(&mut self, name: &str) -> Result<Option<(Rel, Vec<Output>)>> {
         let Some(place) = self.named.iter().rposition(|named| named.name == name) else {

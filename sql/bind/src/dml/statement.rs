@@ -27,6 +27,8 @@ pub struct BoundStatement {
 pub enum BoundStep {
     /// A query whose rows must be the same for all parts of the statement.
     Query(Box<BoundQuery>),
+    /// Such a query that is recursive or may read a recursive one, and so need not end.
+    Recursive(Box<BoundQuery>),
     /// INSERT, UPDATE or DELETE.
     Write(Box<BoundWrite>),
 }
@@ -142,9 +144,9 @@ fn bind_query_item(
     let is_volatile =
         query.rel.traits().has(Traits::VOLATILE) || query.outputs.iter().any(|out| out.expr.is_volatile());
     let locks = binder.locks_rows.is_some();
-    // A step may be read to its end, which a recursive query need not have.
-    let may_repeat = cte.materialized == Some(ast::CteAsMaterialized::NotMaterialized)
-        || (is_recursive && mentions(&cte.query, &name));
+    // Repeating a query would also repeat the WITH queries that it reads.
+    let reads_with = binder.mentions_with_item(&cte.query) || (is_recursive && mentions(&cte.query, &name));
+    let may_repeat = cte.materialized == Some(ast::CteAsMaterialized::NotMaterialized) && !reads_with;
     let is_step = if is_shared { is_volatile || locks || !may_repeat } else { is_volatile && binder.has_steps };
     if !is_step {
         // Inlined into a join, a query with a locking clause could run repeatedly and lock other rows each time.
@@ -156,7 +158,8 @@ fn bind_query_item(
     binder.name_step(&cte.alias, steps.len(), Some(fields.collect()))?;
     let outputs = query.outputs.into_iter().map(|output| output.expr).collect();
     let query = BoundQuery { rel: query.rel, outputs, columns: binder.columns.clone() };
-    steps.push((name, BoundStep::Query(Box::new(query))));
+    let step = if is_recursive && reads_with && !locks { BoundStep::Recursive } else { BoundStep::Query };
+    steps.push((name, step(Box::new(query))));
     Ok(())
 }
 

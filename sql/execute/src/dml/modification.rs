@@ -24,7 +24,7 @@ use super::pending::Pending;
 use super::returning::Changed;
 use super::row_change::RowChange;
 use super::upsert::OnConflict;
-use crate::executor::{Demand, Projection, execute, execute_for, explain, explain_rows, has_effects};
+use crate::executor::{Demand, Projection, execute, execute_for, explain, explain_rows, has_effects, is_row_error};
 use crate::report::{Constants, PlanNode, modifying};
 use crate::step_rows::{StepProducer, StepRows};
 use crate::{KeptRows, RowStream, Running};
@@ -135,13 +135,15 @@ pub struct WithSteps {
 
 enum Step {
     Query(Arc<QueryPlan>),
+    /// It need not end, so only its readers advance it.
+    Recursive(Arc<QueryPlan>),
     Change(Box<Modification>),
 }
 
 impl Step {
     fn is_order_sensitive(&self) -> bool {
         match self {
-            Step::Query(plan) => has_effects(plan),
+            Step::Query(plan) | Step::Recursive(plan) => has_effects(plan),
             Step::Change(change) => change.is_order_sensitive(),
         }
     }
@@ -150,7 +152,7 @@ impl Step {
     async fn produce(&self, running: &Running, mut output: StepProducer, mut pending: Pending) -> Result<(), SqlError> {
         output.wait_for_request().await;
         match self {
-            Step::Query(plan) => {
+            Step::Query(plan) | Step::Recursive(plan) => {
                 let mut stream = execute(plan, running).await?;
                 while let Some(rows) = stream.next().await? {
                     for row in rows {
@@ -174,6 +176,7 @@ impl WithSteps {
     pub fn new(steps: impl Iterator<Item = (String, StepPlan)>, unread: Vec<usize>) -> Self {
         let steps = steps.map(|(name, step)| match step {
             StepPlan::Query(plan) => (name, Step::Query(plan)),
+            StepPlan::Recursive(plan) => (name, Step::Recursive(plan)),
             StepPlan::Write(plan) => (name, Step::Change(Box::new(Modification::new(*plan)))),
         });
         WithSteps { steps: steps.collect(), unread }
@@ -279,10 +282,23 @@ impl WithSteps {
         running.steps = self.steps.iter().map(|_| StepRows::complete(KeptRows::new(&running.memory))).collect();
         for (place, (_, step)) in self.steps.iter().enumerate().filter(|(place, _)| !self.unread.contains(place)) {
             let rows = match step {
-                Step::Query(plan) => execute(plan, running).await?.keep(&running.memory).await?,
-                Step::Change(change) => change.execute(running, pending).await?.returned,
+                Step::Query(plan) if has_effects(plan) => {
+                    StepRows::complete(execute(plan, running).await?.keep(&running.memory).await?)
+                }
+                Step::Query(plan) | Step::Recursive(plan) => {
+                    let stream = execute_for(plan, running, Demand::Incremental).await?;
+                    let rows = StepRows::spooled(stream.into_row_batches(), &running.memory);
+                    if matches!(step, Step::Query(_)) {
+                        // An error in a row counts only if a reader reaches that row.
+                        rows.read_ahead()
+                            .await
+                            .or_else(|error| if is_row_error(&error) { Ok(()) } else { Err(error) })?;
+                    }
+                    rows
+                }
+                Step::Change(change) => StepRows::complete(change.execute(running, pending).await?.returned),
             };
-            running.steps[place] = StepRows::complete(rows);
+            running.steps[place] = rows;
         }
         Ok(())
     }
@@ -300,7 +316,7 @@ impl WithSteps {
     pub fn explain(&self, running: &Running, constants: Constants) -> Vec<PlanNode> {
         let nodes = |(name, step): &(String, Step)| {
             let mut nodes = match step {
-                Step::Query(plan) => explain(plan, running, constants),
+                Step::Query(plan) | Step::Recursive(plan) => explain(plan, running, constants),
                 Step::Change(change) => {
                     modifying(change.explain_source(running, constants), change.verb(), &change.parts().0.name, None)
                 }

@@ -58,8 +58,10 @@ async fn start(plan: &Arc<QueryPlan>, running: &Running, demand: Demand, is_writ
             if starts_here && let Some(result) = link.handoff.poll_here(&mut producer).await {
                 return result;
             }
+            // A WITH query must not go on reading while its statement writes or ends.
+            let is_step = demand == Demand::Incremental && !running.steps.is_empty();
             let is_on_demand =
-                is_paced(plan, demand) || running.routines.is_some() || plan.traits.has(Traits::SEES_WRITES);
+                is_step || is_paced(plan, demand) || running.routines.is_some() || plan.traits.has(Traits::SEES_WRITES);
             Ok(continue_apart(producer, link, is_on_demand, running))
         }
     }
