@@ -1,12 +1,12 @@
 //! Routines in LANGUAGE SQL.
 
-use sql_bind::tree::RoutineCall;
+use sql_bind::tree::{Expr, RoutineCall};
 use sql_catalog::RoutineVolatility;
 use sql_catalog::pg_catalog::Context;
 use sql_error::{SqlError, code};
 use sql_execute::KeptRows;
 use sql_parser::plpgsql::NameConflict;
-use sql_types::{Datum, PgType};
+use sql_types::{Datum, Field, PgType};
 
 use crate::body::Body;
 use crate::frame::Frame;
@@ -63,8 +63,15 @@ pub(crate) async fn run<H: Host>(
 
         let context = host.context();
         let fields = result.fields.take().ok_or_else(|| return_type_mismatch(&context, call, NO_ROWS))?;
-        for row in result.rows {
-            returned.push(vec![values::row_to_value(&context, row, &fields, &call.result).map_err(locate)?])?;
+        let is_by_name = converts_by_name(&context, call, &fields);
+        for mut row in result.rows {
+            let value = if is_by_name {
+                let row = Expr::constant(row.swap_remove(0), fields[0].ty.clone());
+                values::evaluate(&context, |binder| binder.assign_to(row, &call.result, String::new))
+            } else {
+                values::row_to_value(&context, row, &fields, &call.result)
+            };
+            returned.push(vec![value.map_err(locate)?])?;
         }
     }
 
@@ -72,6 +79,18 @@ pub(crate) async fn run<H: Host>(
         returned.push(vec![values::void()])?;
     }
     Ok(returned)
+}
+
+/// Whether the result is the whole row of a child of the declared type, or in a standard body that of any relation.
+/// Earlier releases converted the rows of unrelated tables by position, but had no standard bodies.
+fn converts_by_name(context: &Context, call: &RoutineCall, fields: &[Field]) -> bool {
+    let [only] = fields else { return false };
+    let is_other_relation =
+        only.ty.base.relation().zip(call.result.base.relation()).is_some_and(|(from, to)| from != to);
+    context.catalog.is_derived_row_type(only.ty.base, call.result.base)
+        || (is_other_relation
+            && call.routine.standard_body.is_some()
+            && values::is_one_value(context, fields, &call.result))
 }
 
 /// A frame with one variable per input parameter. Missing arguments are NULL.

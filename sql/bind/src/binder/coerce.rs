@@ -99,7 +99,10 @@ impl Binder<'_> {
     /// As [`Binder::cast`], without regard to domains.
     pub(super) fn convert(&mut self, mut expr: Expr, to: &Type, how: CastContext) -> Result<Expr> {
         let tag = expr.tag;
-        if self.context.catalog.is_derived_row_type(expr.ty.base, to.base) {
+        // A stored conversion must keep its meaning after DETACH PARTITION or NO INHERIT.
+        if are_different_relations(expr.ty.base, to.base)
+            || self.context.catalog.is_derived_row_type(expr.ty.base, to.base)
+        {
             self.record_coercion(tag, &mut expr, to.base);
             return self.base_row(expr, to.base);
         }
@@ -205,6 +208,7 @@ impl Binder<'_> {
             }
             fail(code::DATATYPE_MISMATCH, format!("{construct} types {one} and {other} cannot be matched"))
         })?;
+        let base = if base == PgType::Record { self.common_ancestor(&exprs, construct)?.unwrap_or(base) } else { base };
         let exprs = exprs.into_iter().map(|expr| self.coerce(expr, base)).collect::<Result<Vec<_>>>()?;
         let mut types = exprs.iter().filter(|expr| expr.as_const() != Some(&Datum::Null)).map(|expr| &expr.ty);
         let ty = types.next().filter(|first| types.all(|ty| ty == *first)).cloned();
@@ -217,7 +221,15 @@ impl Binder<'_> {
 }
 
 pub(super) fn can_cast(expr: &Expr, to: PgType, how: CastContext) -> bool {
-    cast_context(expr.ty.base, to).is_some_and(|least| least <= how)
+    // An array's rows would be converted by position.
+    let mixes_rows =
+        expr.ty.base.element().zip(to.element()).is_some_and(|(from, to)| are_different_relations(from, to));
+    !mixes_rows && cast_context(expr.ty.base, to).is_some_and(|least| least <= how)
+}
+
+/// Whether these are the row types of two relations, whose fields match by name.
+pub(super) fn are_different_relations(from: PgType, to: PgType) -> bool {
+    from != to && from.relation().is_some() && to.relation().is_some()
 }
 
 /// Refuses to sort (`ordering`) or group (`equality`) values that do not compare.

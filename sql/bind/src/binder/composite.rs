@@ -33,16 +33,37 @@ impl Binder<'_> {
         row
     }
 
-    /// Converts the row of a partition, a child or a typed table to a type that it derives from. Fields match by name.
+    /// The row type among those of `values` that all the others derive from.
+    pub(super) fn common_ancestor(&self, values: &[Expr], construct: &str) -> Result<Option<PgType>> {
+        let mut types = Vec::from_iter(values.iter().map(|value| value.ty.base).filter(|ty| *ty != PgType::Unknown));
+        types.dedup();
+        let derives = |ty: PgType, base: PgType| ty == base || self.context.catalog.is_derived_row_type(ty, base);
+        let mut relations = types.iter().copied().filter(|base| base.relation().is_some());
+        let Some(base) = relations.find(|base| types.iter().all(|ty| derives(*ty, *base))) else { return Ok(None) };
+
+        // A definition does not store the conversions of these, so they would end with the inheritance.
+        if matches!(construct, "UNION" | "INTERSECT" | "EXCEPT" | "JOIN/USING") && self.recorder().is_some() {
+            let feature = format!("{construct} of a parent's and a child's whole rows in a stored definition");
+            return Err(SqlError::unsupported(feature).hint("Cast the child's row to its parent's type."));
+        }
+        Ok(Some(base))
+    }
+
+    /// Converts a relation's row to another row type, such as its parent's. Fields match by name.
     pub(super) fn base_row(&mut self, value: Expr, to: PgType) -> Result<Expr> {
         let ty = self.with_fields(&to.into());
         self.sharing(value, |binder, value| {
             let own = fields_of(binder, value)?;
-            let inherited = |field: &Field| Some(own.iter().find(|own| own.name == field.name)?.expr.clone());
-            let Some(args) = ty.fields.as_deref().unwrap_or_default().iter().map(inherited).collect::<Option<Vec<_>>>()
-            else {
-                return fail(code::CANNOT_COERCE, format!("cannot cast type {} to {to}", value.ty.base));
-            };
+            let mut args = Vec::new();
+            for field in ty.fields.as_deref().unwrap_or_default() {
+                let Some(arg) = own.iter().find(|own| own.name == field.name).map(|own| own.expr.clone()) else {
+                    let message = format!("cannot cast type {} to {to}", value.ty.base);
+                    let detail = format!("Input has no column \"{}\".", field.name);
+                    return Err(SqlError::new(code::CANNOT_COERCE, message).detail(detail));
+                };
+                let fits = arg.ty.declared() == field.ty.declared() && arg.ty.typmod == field.ty.typmod;
+                args.push(if fits { arg } else { binder.cast(arg, &field.ty, CastContext::Assignment)? });
+            }
 
             let converted = Expr::new(Op::Row, args, ty.clone());
             if value.op == Op::Row {

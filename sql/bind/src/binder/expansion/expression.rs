@@ -10,6 +10,7 @@ use sqlparser::ast::helpers::attached_token::AttachedToken;
 use sqlparser::ast::{self, AccessExpr, BinaryOperator, Expr as Ast, FunctionArg, FunctionArguments, UnaryOperator};
 
 use super::{Expander, pin, pinned_type, quoted};
+use crate::binder::coerce::are_different_relations;
 
 impl Expander<'_> {
     /// An expression without its implicit cast, which the binder derives again from the types.
@@ -52,6 +53,8 @@ impl Expander<'_> {
             | NodeKind::Parameter(_)
             | NodeKind::DomainValue => Ast::value(ast::Value::Placeholder(pin(id.0).value)),
             NodeKind::Cast => self.cast(id),
+            // The tables may no longer be parent and child.
+            NodeKind::ImplicitCast if are_different_relations(tree[args[0]].ty.base, tree[id].ty.base) => self.cast(id),
             NodeKind::ImplicitCast => self.expression(args[0]),
             NodeKind::Collate(_) => Ast::Collate { expr: self.boxed(args[0]), collation: vec![pin(id.0)].into() },
             NodeKind::Operator { symbol, .. } => match (args, syntax::prefix_operator(symbol)) {
