@@ -28,7 +28,7 @@ const HOLD_TIME: Duration = Duration::from_secs(19);
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Statements that need the new cluster version.
-const GATED: [&str; 20] = [
+const GATED: [&str; 23] = [
     "CREATE TABLE readings (day date); CREATE INDEX ON readings USING brin (day)",
     "CREATE TYPE floatrange AS RANGE (subtype = float8)",
     "CREATE COLLATION swedish (provider = icu, locale = 'sv')",
@@ -37,6 +37,9 @@ const GATED: [&str; 20] = [
     "CREATE OPERATOR ### (function = int4mul, leftarg = int, rightarg = int)",
     "CREATE VIEW own_transaction AS SELECT txid_current()",
     "CREATE TABLE by_key (k int) PARTITION BY LIST (k)",
+    "CREATE TABLE deferred_key (k int PRIMARY KEY DEFERRABLE)",
+    "CREATE TABLE converted_key (k numeric PRIMARY KEY, parent int REFERENCES converted_key)",
+    "CREATE TABLE replicated (k int); ALTER TABLE replicated REPLICA IDENTITY FULL",
     "GRANT pg_read_server_files TO root",
     "BACKUP INTO 'nodelocal://1/upgrade'",
     "CREATE EXTENSION pg_stat_statements",
