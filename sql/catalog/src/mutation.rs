@@ -19,6 +19,10 @@ clock::mutants! {
     RegionDroppedUnchecked = "region-dropped-unchecked",
     /// A transaction reads a table without a dropped region, at a snapshot at which the region had rows.
     SnapshotOutlivesRegion = "snapshot-outlives-region",
+    /// ATTACH PARTITION scans the default partition without locking it.
+    DefaultPartitionUnlocked = "default-partition-unlocked",
+    /// A transaction prunes partitions by bounds that are newer than its snapshot.
+    SnapshotOutlivesBounds = "snapshot-outlives-bounds",
     /// A statement that has waited for a schema change runs by its old plan.
     WaiterKeepsPlan = "waiter-keeps-plan",
     /// A node reserves sequence values only once it has run out of them.

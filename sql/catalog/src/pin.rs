@@ -208,6 +208,7 @@ impl Pin {
     fn keeps_partitions(&self, table: &Table) -> bool {
         let (old, new) = (&self.at_snapshot, &self.committed);
         !table.is_partitioned()
+            || mutation::is(Mutant::SnapshotOutlivesBounds)
             || (old.children_are_in(new, table.id)
                 && (old.default_partition(table.id).is_none() || new.children_are_in(old, table.id)))
     }

@@ -98,6 +98,13 @@ impl Ddl<'_> {
         self.begin_ddl().await
     }
 
+    /// Whether no other transaction can use a table: it is locked, temporary, or not committed yet.
+    pub(crate) fn has_exclusive_use(&mut self, table: &Table) -> bool {
+        self.locked.get(&table.id) == Some(&LockMode::AccessExclusive)
+            || self.catalog().is_temporary(table.schema_id)
+            || self.host.locker().0.pin.committed().table(table.id).is_none()
+    }
+
     /// Locks a table and its partitions at all levels.
     pub(crate) async fn lock_with_partitions(&mut self, id: u32, mode: LockMode) -> Result<(), SqlError> {
         let ids = self.catalog().ids_with_partitions(id);

@@ -1,6 +1,7 @@
 //! The bound of a new partition: evaluates it, and validates the rows that it affects.
 //!
-//! Invariant: the bounds of a table's partitions are disjoint, and every row is within the bounds of all tables above it.
+//! Invariant (`rows_within_bounds`): the bounds of a table's partitions are disjoint, and every row is within the bounds of
+//! all tables above it.
 
 mod overlap;
 
@@ -145,6 +146,8 @@ fn bind(
 pub(crate) async fn verify_rows(ddl: &mut Ddl<'_>, attached: &[u32], narrowed: &[u32]) -> Result<(), SqlError> {
     for id in [attached, narrowed].concat() {
         let Some(table) = ddl.table_by_id(id).filter(|table| !table.is_partitioned()) else { continue };
+        assert!(ddl.has_exclusive_use(&table), "rows_within_bounds: table {id} is validated without its lock");
+
         let name = &table.name;
         let message = match attached.contains(&id) {
             true => format!("partition constraint of relation \"{name}\" is violated by some row"),

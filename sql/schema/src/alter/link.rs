@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use sql_bind::{find_relation, name_parts};
+use sql_catalog::mutation::{self, Mutant};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{CheckDescriptor, LockMode, Table};
 use sql_error::{SqlError, code};
@@ -66,7 +67,8 @@ async fn attach(
     check_persistence(&catalog, parent, &table, "attach")?;
 
     let narrowed = default_tree(&catalog, parent.id);
-    ddl.lock_tables(&[&attached[..], &narrowed].concat(), LockMode::AccessExclusive).await?;
+    let locked = if mutation::is(Mutant::DefaultPartitionUnlocked) { &[] } else { &narrowed[..] };
+    ddl.lock_tables(&[&attached[..], locked].concat(), LockMode::AccessExclusive).await?;
 
     if let Some(extra) =
         table.columns.iter().find(|own| !own.hidden && parent.matching_column(&table, own.id).is_none())

@@ -21,6 +21,7 @@ use super::row_limit::RowLimit;
 use super::transaction::{Handle, Open};
 use super::utility::explain;
 use super::{ExecuteOptions, Outcome, Prepared, RowsTag, Session, procedure, tracking};
+use crate::mutation::{self, Mutant};
 
 /// How often a statement, or an implicit transaction, is tried before its client hears of a conflict.
 const ATTEMPTS: u32 = 64;
@@ -239,6 +240,7 @@ impl Session {
         let transactions_ended = self.procedure.ended;
         self.wait_for_turn(prepared, &options.cancel, &mut deadline).await?;
         loop {
+            assert!(self.procedure.ended == transactions_ended, "procedure_commits_once: retried after a commit");
             attempt += 1;
             if options.cancel.is_cancelled() {
                 return Err(SqlError::cancelled());
@@ -276,7 +278,7 @@ impl Session {
                 Err(error) if let Some(as_of) = &mut self.open.as_of => as_of.retry_further_back(error),
                 Err(error) => error,
             };
-            if self.procedure.ended != transactions_ended {
+            if self.procedure.ended != transactions_ended && !mutation::is(Mutant::ProcedureRetried) {
                 return Err(procedure::without_retry(error));
             }
             let again = match error.retry {

@@ -1,7 +1,9 @@
 //! COMMIT and ROLLBACK within CALL and DO.
 //!
-//! A statement that has ended a transaction is never retried, because that would repeat committed work. As for a
-//! client's COMMIT, neither a cancellation nor a timeout interrupts the commit itself.
+//! Invariant (`procedure_commits_once`): a statement that has ended a transaction is never retried, because that would
+//! repeat committed work.
+//!
+//! As for a client's COMMIT, neither a cancellation nor a timeout interrupts the commit itself.
 
 use std::pin::Pin;
 use std::sync::Arc;
