@@ -227,17 +227,29 @@ impl LockWaiter<'_> {
             self.queued.locks.update(&blocked.key, holder.txn.id, ended, timestamp);
             return Pushed::Cleared;
         }
+        self.resolve_met(blocked, batch, &resolution, ended || record.prepared.is_some(), reads_on).await
+    }
+
+    /// Resolves or moves the intent in the way, and the holder's others too if it `is_complete` and writes no more.
+    async fn resolve_met(
+        &self,
+        blocked: &Blocked,
+        batch: &BatchRequest,
+        resolution: &Resolution,
+        is_complete: bool,
+        reads_on: bool,
+    ) -> Pushed {
         let mut met = vec![blocked.key.clone()];
-        if ended {
-            let others = self.queued.locks.replicated_keys_of(holder.txn.id).into_iter();
+        if is_complete {
+            let others = self.queued.locks.replicated_keys_of(resolution.txn).into_iter();
             met.extend(others.filter(|key| *key != blocked.key).take(RESOLVED_KEYS_MAX));
         }
-        let is_met_again = ended && !self.queued.resolved.lock().insert(holder.txn.id);
+        let is_met_again = is_complete && !self.queued.resolved.lock().insert(resolution.txn);
         let expects_more = !reads_on && (is_met_again || met.len() >= MANY_INTENTS);
         let met = met.into_iter().map(|start| Span { start, end: Bytes::new() }).collect();
-        let pushed = self.resolve(met, &resolution).await;
+        let pushed = self.resolve(met, resolution).await;
         if pushed == Pushed::Cleared && expects_more {
-            self.resolve(leftovers::spans_ahead(batch, &blocked.key), &resolution).await;
+            self.resolve(leftovers::spans_ahead(batch, &blocked.key), resolution).await;
         }
         pushed
     }

@@ -200,11 +200,14 @@ impl Replica {
             self.hlc.reach(response.write_timestamp).await.map_err(|error| self.ambiguous(&error.to_string()))?;
         }
         for (request, answer) in batch.requests.iter().zip(&mut response.responses) {
-            if let Some(ResponseKind::Record(record @ TxnRecord { needs_recovery: true, .. })) = &mut answer.kind
+            let Some(ResponseKind::Record(record)) = &mut answer.kind else { continue };
+            if record.needs_recovery
                 && let Some(RequestKind::PushTxn(push)) = &request.kind
             {
                 *record = Box::pin(self.recover(push, record)).await?;
             }
+            // They may be large, and only this range needs them.
+            record.prepared.iter_mut().for_each(|prepared| prepared.reads.clear());
         }
         Ok(response)
     }
