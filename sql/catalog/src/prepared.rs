@@ -19,13 +19,13 @@ use txn::{Database, LockStrength, PreparedState, PreparedTxn, Timestamp, Transac
 
 use crate::{TableUse, keys, store};
 
-/// How often DDL checks whether a prepared transaction has ended.
+/// The pause between queries of a record whose state is awaited.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How far [`sweep`] lets a prepared transaction's timestamp fall behind.
 const LAG_MAX: Duration = Duration::from_secs(30);
 
-/// The number of records that [`list`] queries at once.
+/// The number of records that are queried at once.
 const CONCURRENT_QUERIES: usize = 32;
 
 /// Attempts to change an entry while others conflict with it.
@@ -84,6 +84,16 @@ impl RecordRef {
     async fn state(&self, database: &Database) -> Result<PreparedState, SqlError> {
         Ok(database.prepared_state(&self.txn()).await?)
     }
+
+    /// Whether it is prepared rather than ended. Waits for the outcome of a PREPARE that is in progress.
+    async fn is_prepared(&self, database: &Database) -> Result<bool, SqlError> {
+        loop {
+            match self.state(database).await? {
+                PreparedState::Preparing => sleep(POLL_INTERVAL).await,
+                state => return Ok(state == PreparedState::Prepared),
+            }
+        }
+    }
 }
 
 impl Entry {
@@ -95,11 +105,12 @@ impl Entry {
         loop {
             match exchange(database, &self.gid, None, Some(self)).await? {
                 Exchange::Done(timestamp) => return Ok(timestamp),
-                Exchange::Found(Some(other)) if !other.remove_if_ended(database).await? => {
+                Exchange::Found(Some(other)) if other.record.is_prepared(database).await? => {
                     let message = format!("transaction identifier \"{}\" is already in use", self.gid);
                     return Err(SqlError::new(code::DUPLICATE_OBJECT, message));
                 }
-                Exchange::Found(_) => {}
+                Exchange::Found(Some(ended)) => ended.remove(database).await?,
+                Exchange::Found(None) => {}
             }
         }
     }
@@ -118,22 +129,26 @@ impl Entry {
         Ok(())
     }
 
-    /// Removes the entry if its transaction has ended. Returns whether the entry is gone.
-    pub async fn remove_if_ended(&self, database: &Database) -> Result<bool, SqlError> {
-        Ok(self.record.state(database).await? == PreparedState::Ended && self.remove(database).await?)
+    /// Removes the entry if its transaction has ended, and advances that if it is old.
+    pub async fn maintain(&self, database: &Database) -> Result<(), SqlError> {
+        let cutoff = database.now()?.minus(LAG_MAX);
+        match self.record.state(database).await? {
+            PreparedState::Ended => self.remove(database).await,
+            PreparedState::Prepared if self.record.since_ns < cutoff.wall_ns => {
+                Ok(database.advance_prepared(&self.record.txn(), cutoff).await?)
+            }
+            _ => Ok(()),
+        }
     }
 
-    /// REQUIRES: the transaction has ended.
-    async fn remove(&self, database: &Database) -> Result<bool, SqlError> {
-        if let Some(holder) = &self.advisory_record {
-            match holder.state(database).await? {
-                // Without the entry, nobody could release its locks once it is prepared.
-                PreparedState::Preparing => return Ok(false),
-                PreparedState::Prepared => _ = database.finish_prepared(&holder.txn(), false).await?,
-                PreparedState::Ended => {}
-            }
+    /// Releases the advisory locks, and removes the entry. REQUIRES: the transaction has ended.
+    async fn remove(&self, database: &Database) -> Result<(), SqlError> {
+        if let Some(holder) = &self.advisory_record
+            && holder.is_prepared(database).await?
+        {
+            database.finish_prepared(&holder.txn(), false).await?;
         }
-        exchange(database, &self.gid, Some(self), None).await.map(|_| true)
+        exchange(database, &self.gid, Some(self), None).await.map(drop)
     }
 
     fn blocks(&self, wanted: &[TableUse]) -> bool {
@@ -150,7 +165,7 @@ impl Entry {
 pub async fn find(database: &Database, gid: &str) -> Result<Entry, SqlError> {
     let reader = database.begin(TxnOptions::default())?;
     match get(&reader, gid, LockStrength::None).await? {
-        Some(entry) if entry.record.state(database).await? == PreparedState::Prepared => Ok(entry),
+        Some(entry) if entry.record.is_prepared(database).await? => Ok(entry),
         _ => Err(does_not_exist(gid)),
     }
 }
@@ -171,13 +186,11 @@ pub async fn list(database: &Database) -> Result<Vec<Entry>, SqlError> {
 
 /// Removes leftover entries, and keeps the timestamps of old transactions above the garbage collection threshold.
 pub async fn sweep(database: &Database) -> Result<(), SqlError> {
-    let cutoff = database.now()?.minus(LAG_MAX);
-    for entry in all_entries(database).await? {
-        if !entry.remove_if_ended(database).await? && entry.record.since_ns < cutoff.wall_ns {
-            database.advance_prepared(&entry.record.txn(), cutoff).await?;
-        }
-    }
-    Ok(())
+    let entries = all_entries(database).await?;
+    let steps = Vec::from_iter(entries.iter().map(|entry| entry.maintain(database)));
+    // An unavailable record must not stop the others.
+    let results: Vec<_> = stream::iter(steps).buffer_unordered(CONCURRENT_QUERIES).collect().await;
+    results.into_iter().collect()
 }
 
 /// Waits for the prepared transactions that hold conflicting table locks now.

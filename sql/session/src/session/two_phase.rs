@@ -61,8 +61,10 @@ async fn prepare(session: &mut Session, gid: &str, options: &ExecuteOptions) -> 
     for part in advisory_holder.iter().chain([&transaction]) {
         if let Err(error) = part.prepare().await {
             transaction.rollback().await;
-            // If this fails, the background sweep does it.
-            let _ = entry.remove_if_ended(&session.shared.database).await;
+            if advisory_holder.is_some() {
+                // Releases its locks sooner than the background sweep would.
+                let _ = entry.maintain(&session.shared.database).await;
+            }
             return Err(error.into());
         }
     }

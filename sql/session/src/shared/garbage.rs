@@ -45,14 +45,16 @@ impl Shared {
         if self.cluster.nodes().iter().any(|node| node.live && node.node_id < self.database.gateway()) {
             return Ok(());
         }
+        if let Err(error) = sql_catalog::prepared::sweep(&self.database).await {
+            tracing::debug!(%error, "failed to sweep the prepared transactions; will retry");
+        }
         for index in dropped::list(&self.database).await? {
             if let Err(error) = self.clear_if_expired(index).await {
                 tracing::info!(%error, ?index, "failed to clear a dropped index; will retry");
             }
         }
         staged::drop_abandoned(&self.database).await?;
-        sql_catalog::provisional_zones::sweep(&self.database).await?;
-        sql_catalog::prepared::sweep(&self.database).await
+        sql_catalog::provisional_zones::sweep(&self.database).await
     }
 
     async fn clear_if_expired(&self, index: DroppedIndex) -> Result<(), SqlError> {
