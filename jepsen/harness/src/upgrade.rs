@@ -28,7 +28,8 @@ const HOLD_TIME: Duration = Duration::from_secs(19);
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Statements that need the new cluster version.
-const GATED: [&str; 23] = [
+const GATED: [&str; 24] = [
+    "BEGIN; PREPARE TRANSACTION 'gated'",
     "CREATE TABLE readings (day date); CREATE INDEX ON readings USING brin (day)",
     "CREATE TYPE floatrange AS RANGE (subtype = float8)",
     "CREATE COLLATION swedish (provider = icu, locale = 'sv')",

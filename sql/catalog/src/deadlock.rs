@@ -30,7 +30,9 @@ pub async fn describe_transaction(manager: &CatalogManager, session: &SessionBas
         Some(peers) => peers.session_of(transaction).await,
         None => None,
     };
-    let Some(other) = other else { return "a transaction that has ended or whose node does not answer".to_owned() };
+    let Some(other) = other else {
+        return "a transaction that is prepared, has ended, or whose node does not answer".to_owned();
+    };
 
     let mut words = format!("process {}", other.backend_pid);
     if manager.current().enabled_in(session).sees_sessions_of(other.user_id) {

@@ -135,7 +135,7 @@ fn check_preparable(session: &Session) -> Result<(), SqlError> {
 
 async fn finish(session: &mut Session, gid: &str, commit: bool, options: &ExecuteOptions) -> Result<Outcome, SqlError> {
     let tag = if commit { "COMMIT PREPARED" } else { "ROLLBACK PREPARED" };
-    if session.open.has_several_statements() {
+    if session.open.has_several_statements() || options.is_in_implicit_block {
         let message = format!("{tag} cannot run inside a transaction block");
         return Err(SqlError::new(code::ACTIVE_SQL_TRANSACTION, message));
     }
