@@ -514,9 +514,9 @@ impl TableDescriptor {
         std::iter::once(&mut self.primary).chain(&mut self.indexes)
     }
 
-    /// The index of its PRIMARY KEY constraint, deferrable or not.
+    /// The index of its PRIMARY KEY constraint, which may be a secondary index.
     pub fn primary_constraint(&self) -> Option<&IndexDescriptor> {
-        self.primary_key().or_else(|| self.indexes.iter().find(|index| index.is_deferrable_primary))
+        self.primary_key().or_else(|| self.indexes.iter().find(|index| index.is_secondary_primary))
     }
 
     /// Whether an index is that one.

@@ -13,7 +13,8 @@ use crate::{collation, definitions, grant, ownership, row_type};
 const NEW_BASE_TYPES: Feature = Feature::catalog_v5("a stored object that uses this data type");
 
 /// Older nodes would turn it into a UNIQUE constraint.
-const DEFERRABLE_PRIMARY_KEYS: Feature = Feature::catalog_v5("a DEFERRABLE primary key");
+const SECONDARY_PRIMARY_KEYS: Feature =
+    Feature::catalog_v5("a primary key with DEFERRABLE or default_row_order = row_id");
 
 impl Ddl<'_> {
     /// Writes an object. A table's version rises.
@@ -81,9 +82,10 @@ impl Ddl<'_> {
             self.activity.warn(gated.detail("The tuning hint was not stored."));
         }
 
-        let defers = |table: &TableDescriptor| table.indexes.iter().any(|index| index.is_deferrable_primary);
-        if defers(&descriptor) && self.table_by_id(descriptor.id).is_none_or(|old| !defers(&old)) {
-            self.node.cluster.require(DEFERRABLE_PRIMARY_KEYS)?;
+        let has_secondary_key = |table: &TableDescriptor| table.indexes.iter().any(|index| index.is_secondary_primary);
+        if has_secondary_key(&descriptor) && self.table_by_id(descriptor.id).is_none_or(|old| !has_secondary_key(&old))
+        {
+            self.node.cluster.require(SECONDARY_PRIMARY_KEYS)?;
         }
 
         let id = descriptor.id;

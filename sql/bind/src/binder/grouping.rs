@@ -9,6 +9,7 @@ use super::coerce::check_comparable;
 use super::expression::unnested;
 use super::literal::integer;
 use super::order::{Computed, output_named};
+use super::scope::Item;
 use super::scope::{Scope, visible};
 use super::sort_keys::Compared;
 use super::{Binder, Clause, Output, Result, fail, normalize};
@@ -185,9 +186,8 @@ impl Binder<'_> {
             let own = self.collated(column, Compared::Equality).ok().and_then(|own| grouping.keys.find(&own));
             grouping.sets.iter().all(|set| set.contains(key) || own.is_some_and(|own| set.contains(&own)))
         };
-        let implicit = self.columns[id].origin.as_ref().map_or(0, |(table, _)| table.primary.implicit_columns);
         let name = match found {
-            Some((item, _)) if item.key.len() > implicit && item.key[implicit..].iter().all(is_grouped) => {
+            Some((item, _)) if self.declared_key(item, id).is_some_and(|key| key.iter().all(is_grouped)) => {
                 if let Some(mut recording) = self.recorder() {
                     recording.grouped_tables.extend(item.relation.filter(|id| *id >= sql_catalog::FIRST_USER_ID));
                 }
@@ -209,6 +209,26 @@ impl Binder<'_> {
         self.compute(&mut grouping.keys, self.column(id));
         grouping.sets.iter_mut().for_each(|set| set.push(id));
         Ok(())
+    }
+
+    /// The columns of an item's immediate primary key, without an implicit region. `id` is any column of the item.
+    fn declared_key(&self, item: &Item, id: ColumnId) -> Option<Vec<ColumnId>> {
+        let table = self.columns[id].origin.as_ref().map(|(table, _)| table);
+        let implicit = table.map_or(0, |table| table.primary.implicit_columns);
+        let stored_key = item.key.get(implicit..).filter(|key| !key.is_empty())?;
+
+        let secondary = table.and_then(|table| {
+            table.primary_constraint().filter(|index| {
+                index.is_secondary_primary
+                    && index.has_unique_keys()
+                    && self.context.catalog.is_index_valid(table, index)
+            })
+        });
+        let Some(index) = secondary else { return Some(stored_key.to_vec()) };
+
+        let stored_id = |id: &ColumnId| self.columns[*id].origin.as_ref().map(|(table, at)| table.columns[*at].id);
+        let columns = item.columns.iter().chain(&item.hidden).filter_map(|column| column.expr.as_column());
+        index.declared_column_ids().map(|wanted| columns.clone().find(|id| stored_id(id) == Some(wanted))).collect()
     }
 
     /// The operators that make the groups.

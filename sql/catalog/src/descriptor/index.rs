@@ -53,10 +53,10 @@ pub struct IndexDescriptor {
     /// When that constraint is checked.
     #[serde(rename = "deferrability", default, skip_serializing_if = "Deferrability::is_immediate")]
     pub deferrability: Deferrability,
-    /// It is a DEFERRABLE primary key. That may hold duplicates for a while, so it is a secondary index, and the rows are
-    /// stored by a row ID.
-    #[serde(rename = "is_deferrable_primary", default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_deferrable_primary: bool,
+    /// It is the primary key of a table that is stored by row ID: because of `default_row_order`, or because the key is
+    /// DEFERRABLE and may hold duplicates for a while.
+    #[serde(rename = "is_secondary_primary", default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_secondary_primary: bool,
     /// On a partition: the OID of the parent table's index that it is attached to.
     #[serde(rename = "parent", default, skip_serializing_if = "Option::is_none")]
     pub parent: Option<u32>,

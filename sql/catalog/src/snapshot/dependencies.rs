@@ -68,7 +68,7 @@ impl Catalog {
         let Some(table) = self.table(edge.referenced.descriptor) else { return edge };
 
         if edge.referenced == ObjectAddress::primary_key(table.id) {
-            edge.referenced.part = Part::Constraint(table.primary.id);
+            edge.referenced.part = Part::Constraint(table.primary_constraint().unwrap_or(&table.primary).id);
         }
         if let Part::Column(id) = edge.referenced.part
             && let Some(column) = table.column_by_id(id)

@@ -168,7 +168,7 @@ fn index(golden: &mut Golden) -> IndexDescriptor {
         unique: true,
         nulls_not_distinct: true,
         constraint: false,
-        is_deferrable_primary: false,
+        is_secondary_primary: false,
         parent: None,
         is_clustered: false,
         is_replica_identity: false,
@@ -185,7 +185,7 @@ fn index(golden: &mut Golden) -> IndexDescriptor {
     golden.json("IndexDescriptor, class options", IndexDescriptor { class_options, ..index.clone() });
     golden.json("IndexDescriptor, tuned", IndexDescriptor { options, ..index.clone() });
     let marked = IndexDescriptor {
-        is_deferrable_primary: true,
+        is_secondary_primary: true,
         is_clustered: true,
         is_replica_identity: true,
         ..Default::default()

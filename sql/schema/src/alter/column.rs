@@ -108,7 +108,7 @@ pub(super) async fn drop_expression(
 /// Describes the key that keeps a column NOT NULL, if there is one.
 fn identifying_key(table: &Table, column: u32) -> Option<&'static str> {
     table.all_indexes().filter(|index| index.column_ids().any(|id| id == column)).find_map(|index| {
-        if index.id == table.primary.id || index.is_deferrable_primary {
+        if index.id == table.primary.id || index.is_secondary_primary {
             return Some("a primary key");
         }
         index.is_replica_identity.then_some("index used as replica identity")

@@ -51,8 +51,8 @@ pub(super) async fn add_constraint(
         TableConstraint::Unique(unique) => add_index(ddl, statement, table, IndexDefinition::of_unique(unique)?).await,
         _ => {
             builder.add_constraint(constraint).await?;
-            if let Some(deferrable) = builder.table.indexes.get(table.indexes.len()) {
-                ddl.begin_index(table.id, deferrable).await?;
+            if let Some(secondary) = builder.table.indexes.get(table.indexes.len()) {
+                ddl.begin_index(table.id, secondary).await?;
             }
             ddl.put_table(builder.table).await
         }
@@ -120,7 +120,13 @@ pub(super) async fn add_using_index(
     let table = ddl.put_table(descriptor).await?;
     let mut builder = table_builder(ddl, &table, statement);
     builder.set_primary(definition).await?;
-    builder.table.primary.parent = found.parent;
+    match builder.table.indexes.get_mut(table.indexes.len()) {
+        Some(secondary) => {
+            secondary.parent = found.parent;
+            ddl.begin_index(table.id, secondary).await?;
+        }
+        None => builder.table.primary.parent = found.parent,
+    }
     ddl.put_table(builder.table).await
 }
 

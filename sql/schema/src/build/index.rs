@@ -12,8 +12,18 @@ use crate::definitions::{calls_routine, draft, resolver};
 use crate::index_definition::{Element, IndexDefinition, IndexExpression};
 
 impl TableBuilder<'_> {
-    /// Adds a primary key. Unless it is deferrable, it replaces the hidden row ID.
+    /// Adds a primary key, with the session's `default_row_order`.
     pub async fn set_primary(&mut self, definition: IndexDefinition) -> Result<(), SqlError> {
+        let is_secondary = self.context.session.settings.show("default_row_order")? == "row_id";
+        self.add_primary(definition, is_secondary).await
+    }
+
+    /// Adds a primary key. Unless it is secondary or deferrable, it replaces the hidden row ID.
+    pub(super) async fn add_primary(
+        &mut self,
+        definition: IndexDefinition,
+        is_secondary: bool,
+    ) -> Result<(), SqlError> {
         if self.table.primary_constraint().is_some() {
             let message = format!("multiple primary keys for table \"{}\" are not allowed", self.table.name);
             return Err(SqlError::new(code::INVALID_TABLE_DEFINITION, message));
@@ -24,8 +34,8 @@ impl TableBuilder<'_> {
             column.nullable = false;
         }
 
-        if !index.deferrability.is_immediate() {
-            self.table.indexes.push(IndexDescriptor { is_deferrable_primary: true, ..index });
+        if is_secondary || !index.deferrability.is_immediate() {
+            self.table.indexes.push(IndexDescriptor { is_secondary_primary: true, ..index });
             return Ok(());
         }
 

@@ -101,7 +101,7 @@ impl TableBuilder<'_> {
         }
 
         if model.is_primary_constraint(index) {
-            self.set_primary(definition).await?;
+            self.add_primary(definition, index.is_secondary_primary).await?;
             return Ok(self.table.primary_constraint().expect("it was just added").id);
         }
         Ok(self.add_index(definition).await?.id)
