@@ -6,6 +6,7 @@
 //! Sources: PostgreSQL 15 manual, appendix A (error codes) and "Error and Notice Message Fields".
 
 use std::fmt;
+use std::panic::Location;
 
 /// The SQLSTATE codes this crate answers with, named as in PostgreSQL's appendix A.
 pub mod code {
@@ -154,6 +155,8 @@ pub struct ErrorFields {
     pub constraint: Option<String>,
     /// The function of PostgreSQL's that raises it, where drivers go by that.
     pub routine: Option<&'static str>,
+    /// The place in our source that corresponds to `routine`.
+    pub location: Option<&'static Location<'static>>,
     /// Executing the statement again may help, nothing of it having reached the client. Never leaves the session.
     pub retry: RetryScope,
     /// What stood in the way, as the layer below knows it: put in words by the session, and gone then.
@@ -215,9 +218,8 @@ impl SqlError {
 
     /// A prepared statement would now give other columns. Drivers know it by its routine, and prepare the statement again.
     pub fn changed_result() -> Self {
-        let mut error = SqlError::new(code::FEATURE_NOT_SUPPORTED, "cached plan must not change result type");
-        error.0.routine = Some("RevalidateCachedQuery");
-        error
+        SqlError::new(code::FEATURE_NOT_SUPPORTED, "cached plan must not change result type")
+            .routine("RevalidateCachedQuery")
     }
 
     /// Something would write in a transaction that only reads.
@@ -267,6 +269,15 @@ impl SqlError {
     #[must_use]
     pub fn detail(mut self, detail: impl Into<String>) -> Self {
         self.0.detail = Some(detail.into());
+        self
+    }
+
+    /// Adds the source fields: PostgreSQL's name for the reporting function, and the caller's file and line.
+    #[must_use]
+    #[track_caller]
+    pub fn routine(mut self, name: &'static str) -> Self {
+        self.0.routine = Some(name);
+        self.0.location = Some(Location::caller());
         self
     }
 

@@ -88,6 +88,9 @@ fn fields(severity: &str, error: &SqlError) -> Vec<(u8, String)> {
     if let Some(position) = error.position {
         fields.push((b'P', position.to_string()));
     }
+    if let Some(location) = error.location {
+        fields.extend([(b'F', location.file().to_owned()), (b'L', location.line().to_string())]);
+    }
     fields
 }
 

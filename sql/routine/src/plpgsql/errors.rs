@@ -85,10 +85,12 @@ impl<'a, H: Host> Interpreter<'a, H> {
 
         let error =
             SqlError::raised(sqlstate, message.or_else(|| condition.clone()).unwrap_or_else(|| sqlstate.to_owned()));
-        let error = parts.into_iter().try_fold(error, with_part)?;
+        // Clients tell their own messages from the server's by this name.
+        let error = parts.into_iter().try_fold(error, with_part)?.routine("exec_stmt_raise");
         let Some(severity) = raise.level else { return Err(error) };
         self.host.postponed_checks().verify().await?;
-        self.host.send_notice(severity, error)
+        let notice = error.context(self.error_context());
+        self.host.send_notice(severity, notice)
     }
 
     /// Substitutes the arguments of RAISE into its format string.

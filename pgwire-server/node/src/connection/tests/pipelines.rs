@@ -151,3 +151,17 @@ fn read_committed_sees_the_commit_of_a_previous_lock_holder() {
         assert_eq!(far.values().await, ["1", "1", "9", "0"]);
     });
 }
+
+#[test]
+fn a_raised_notice_has_its_context_and_source() {
+    in_runtime(async {
+        let [mut client, _] = clients().await;
+        client.query("INSERT INTO stamped VALUES (101)").await;
+
+        let (_, notice) = answers(&mut client).await.into_iter().find(|(kind, _)| *kind == b'N').unwrap();
+        let notice = String::from_utf8_lossy(&notice);
+        for field in ["\0WPL/pgSQL function stamp() line 2 at RAISE\0", "\0Rexec_stmt_raise\0", "\0F", "\0L"] {
+            assert!(notice.contains(field), "{notice:?}");
+        }
+    });
+}
