@@ -1,7 +1,8 @@
 //! Expressions of every kind: where each is bound, and casts and rows.
 
-use sql_error::code;
 use sql_error::stack::level;
+use sql_error::{SqlError, code};
+use sql_functions::Polymorphism;
 use sql_types::{CastContext, Datum, PgType, Type};
 use sqlparser::ast::{self, AccessExpr, Expr as Ast};
 
@@ -144,6 +145,22 @@ impl Binder<'_> {
     }
 
     fn cast_explicitly(&mut self, value: Expr, to: Type) -> Result<Expr> {
+        // A polymorphic type only checks the value's kind. Those that need an array, an enum or a range drop its domain.
+        if to.base.is_polymorphic()
+            && value.ty.base != PgType::Unknown
+            && Polymorphism::fits(&[to.base], &[value.ty.base])
+        {
+            if self.recorder().is_some() {
+                return Err(SqlError::unsupported(format!("a cast to {} in a stored definition", to.base)));
+            }
+            let base = Type { domain: None, ..value.ty.clone() };
+            let keeps_domain = matches!(
+                to.base,
+                PgType::AnyElement | PgType::AnyNonArray | PgType::CompatibleElement | PgType::CompatibleNonArray
+            );
+            return if keeps_domain || value.ty.domain.is_none() { Ok(value) } else { self.relabel(value, base) };
+        }
+
         let mut value = self.cast(value, &to, CastContext::Explicit)?;
         value.ty.hides_typmod = to.typmod < 0 && to.domain.is_none() && value.ty.typmod >= 0;
         if value.ty.domain == to.domain { Ok(value) } else { self.relabel(value, to) }

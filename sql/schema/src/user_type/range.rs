@@ -96,10 +96,8 @@ fn checked_subtype(ty: PgType) -> Result<Subtype, SqlError> {
     }
 
     let scalar = ty.element().unwrap_or(ty);
-    let is_supported = !scalar.is_from_extension()
-        && scalar != PgType::Jsonb
-        && scalar.range().is_none()
-        && (scalar == PgType::Oid || !scalar.is_oid());
+    let is_supported =
+        scalar != PgType::Jsonb && scalar.range().is_none() && (scalar == PgType::Oid || !scalar.is_oid());
     let subtype = Subtype::of(ty)
         .filter(|_| is_supported)
         .ok_or_else(|| SqlError::unsupported(format!("a range over type {ty}")))?;
