@@ -71,9 +71,18 @@ impl Server {
         let cluster = Cluster::found(config).await?;
         let client = cluster.connect(0).await?;
         client.batch_execute("CREATE USER app; GRANT ALL ON SCHEMA public TO app").await?;
-        for extension in
-            ["pgcrypto", "pg_trgm", "uuid-ossp", "citext", "fuzzystrmatch", "hstore", "ltree", "unaccent", "vector"]
-        {
+        for extension in [
+            "pgcrypto",
+            "pg_trgm",
+            "uuid-ossp",
+            "citext",
+            "fuzzystrmatch",
+            "hstore",
+            "isn",
+            "ltree",
+            "unaccent",
+            "vector",
+        ] {
             client.batch_execute(&format!("CREATE EXTENSION \"{extension}\"")).await?;
         }
         client.batch_execute("SET ROLE app").await?;

@@ -5,10 +5,10 @@ use std::sync::LazyLock;
 
 use sql_types::PgType;
 
-use crate::{Extension, citext, fuzzystrmatch, hstore, ltree, pgcrypto, unaccent, uuid_ossp, vector};
+use crate::{Extension, citext, fuzzystrmatch, hstore, isn, ltree, pgcrypto, unaccent, uuid_ossp, vector};
 
 /// The extensions that CREATE EXTENSION accepts. Those without a module enable parts of the engine, such as operator classes.
-static EXTENSIONS: [Extension; 13] = [
+static EXTENSIONS: [Extension; 14] = [
     Extension::new("bloom", "1.0", "bloom access method - signature file based index"),
     Extension::new("btree_gin", "1.3", "support for indexing common datatypes in GIN"),
     Extension {
@@ -18,6 +18,7 @@ static EXTENSIONS: [Extension; 13] = [
     citext::EXTENSION,
     fuzzystrmatch::EXTENSION,
     hstore::EXTENSION,
+    isn::EXTENSION,
     ltree::EXTENSION,
     Extension {
         other_functions: "pg_stat_statements pg_stat_statements_info pg_stat_statements_reset",

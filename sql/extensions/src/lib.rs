@@ -19,6 +19,7 @@ mod extension;
 mod function;
 mod fuzzystrmatch;
 mod hstore;
+mod isn;
 mod ltree;
 mod pgcrypto;
 pub mod unaccent;

@@ -179,6 +179,14 @@ pg_types! {
     Lquery, LqueryArray: "lquery", 16_006, 16_007, -1, 'U';
     Ltxtquery, LtxtqueryArray: "ltxtquery", 16_008, 16_009, -1, 'U';
     PgVector, PgVectorArray: "vector", 16_010, 16_011, -1, 'U';
+    Ean13, Ean13Array: "ean13", 16_040, 16_041, -1, 'U';
+    Isbn, IsbnArray: "isbn", 16_042, 16_043, -1, 'U';
+    Isbn13, Isbn13Array: "isbn13", 16_044, 16_045, -1, 'U';
+    Ismn, IsmnArray: "ismn", 16_046, 16_047, -1, 'U';
+    Ismn13, Ismn13Array: "ismn13", 16_048, 16_049, -1, 'U';
+    Issn, IssnArray: "issn", 16_050, 16_051, -1, 'U';
+    Issn13, Issn13Array: "issn13", 16_052, 16_053, -1, 'U';
+    Upc, UpcArray: "upc", 16_054, 16_055, -1, 'U';
     Collated, CollatedArray: "collated", 0x7fff_fe00, 0x7fff_fe01, -1, 'U';
     Record, RecordArray: "record", 2249, 2287, -1, 'P';
     Void, VoidArray: "void", 2278, 0x7fff_ff01, 4, 'P';

@@ -19,6 +19,7 @@ pub mod citext;
 mod collated;
 mod figure;
 pub mod hstore;
+pub mod isn;
 mod json_path;
 pub mod lquery;
 mod lsn;
@@ -63,6 +64,7 @@ impl PgType {
             PgType::TsVector => &text_search::VectorMethods,
             PgType::Xid8 => &xid8::Methods,
             PgType::Xml => &xml::Methods,
+            _ if self.is_product_number() => &isn::Methods,
             _ if self.is_geometric() => &figure::Methods,
             _ => return None,
         };

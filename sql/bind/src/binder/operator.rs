@@ -392,6 +392,7 @@ fn comparison_types(symbol: &str, left: &Type, right: &Type) -> Result<[PgType; 
             both
         }
         both @ [one, other] if one.is_row() && other.is_row() => both,
+        [one, other] if one.is_product_number() && other.is_product_number() => [PgType::Ean13; 2],
         [Float4, other] if other.is_number() => [Float4, Float8],
         [other, Float4] if other.is_number() => [Float8, Float4],
         both => [common_type(both.into_iter()).map_err(|_| missing())?; 2],
