@@ -8,7 +8,7 @@ use sql_types::PgType;
 use crate::{Extension, citext, fuzzystrmatch, hstore, isn, ltree, pgcrypto, unaccent, uuid_ossp, vector};
 
 /// The extensions that CREATE EXTENSION accepts. Those without a module enable parts of the engine, such as operator classes.
-static EXTENSIONS: [Extension; 14] = [
+static EXTENSIONS: [Extension; 15] = [
     Extension::new("bloom", "1.0", "bloom access method - signature file based index"),
     Extension::new("btree_gin", "1.3", "support for indexing common datatypes in GIN"),
     Extension {
@@ -34,6 +34,10 @@ static EXTENSIONS: [Extension; 14] = [
         ..Extension::new(Extension::PG_TRGM, "1.6", "text similarity measurement and index searching based on trigrams")
     },
     pgcrypto::EXTENSION,
+    Extension {
+        other_functions: "crosstab crosstab2 crosstab3 crosstab4 connectby normal_rand",
+        ..Extension::new("tablefunc", "1.0", "functions that manipulate whole tables, including crosstab")
+    },
     unaccent::EXTENSION,
     uuid_ossp::EXTENSION,
     vector::EXTENSION,

@@ -52,6 +52,7 @@ pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
         series::register,
         arrays::register,
         ordered_set::register,
+        super::crosstab::register,
         super::snapshots::register,
         super::transitions::register,
         enums::register,

@@ -17,6 +17,7 @@ mod arrays;
 mod bits;
 mod builtin;
 mod conversions;
+mod crosstab;
 mod degrees;
 mod digest;
 mod enums;

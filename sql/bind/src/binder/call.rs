@@ -227,6 +227,8 @@ impl Binder<'_> {
                 let now = self.effect("clock_timestamp", args)?;
                 self.call("to_char", vec![now, string("Dy Mon DD HH24:MI:SS.US YYYY TZ")])
             }
+            ("crosstab", [_, obsolete]) if obsolete.ty.base.is_integer() => self.crosstab(&args[..1]),
+            ("crosstab", _) => self.crosstab(&args),
             ("pg_collation_for", [only]) => self.collation_for(only),
             ("pg_typeof", [only]) if only.ty.domain.is_some() => {
                 Ok(Expr::constant(Datum::Oid(only.ty.declared().oid()), PgType::Regtype))

@@ -464,7 +464,7 @@ impl Binder<'_> {
             calls.into_iter().map(|(name, call)| (name, (self.new_column(call.ty.clone()), call))).unzip();
         let (mut columns, mut fields) = (Vec::new(), Vec::new());
         for (name, (id, call)) in names.iter().zip(&calls) {
-            if matches!(call.op, Op::Routine(_)) && call.ty == PgType::Record.into() {
+            if matches!(call.op, Op::Routine(_) | Op::Call(_)) && call.ty == PgType::Record.into() {
                 return Err(missing_definitions());
             }
             if call.ty.base.is_row() {

@@ -53,7 +53,7 @@ impl Binder<'_> {
     }
 
     /// Gives the only one of these calls, to a user's function that returns `record`, the type of a definition list.
-    pub(super) fn define_result(&self, calls: &mut [(String, Expr)], fields: Arc<[Field]>) -> Result<()> {
+    pub(super) fn define_result(&mut self, calls: &mut [(String, Expr)], fields: Arc<[Field]>) -> Result<()> {
         let [(_, call)] = calls else {
             return fail(code::SYNTAX_ERROR, "several functions cannot share a column definition list");
         };
@@ -61,6 +61,10 @@ impl Binder<'_> {
             let message =
                 "a column definition list is only allowed for functions returning \"record\" without OUT parameters";
             return fail(code::SYNTAX_ERROR, message);
+        }
+        if matches!(&call.op, Op::Call(function) if function.name == "crosstab") {
+            *call = self.define_crosstab(call.args.to_vec(), &fields)?;
+            return Ok(());
         }
         let Op::Routine(callee) = &mut call.op else {
             return Err(SqlError::unsupported("a column definition list for this built-in function"));

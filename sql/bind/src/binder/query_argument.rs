@@ -1,9 +1,10 @@
-//! `ts_stat` and `ts_rewrite`, which take the text of a query. It is bound as a subquery of the calling statement.
+//! Functions that take the text of a query. It is bound as a subquery of the calling statement.
+
+use std::sync::Arc;
 
 use sql_error::SqlError;
-use sql_error::stack::{KEPT_LEVELS_MAX, with_room};
-use sql_parser::parse_expression;
-use sql_types::Datum;
+use sql_parser::parse_view;
+use sql_types::{Datum, Field, PgType, Type};
 
 use super::{Binder, Result};
 use crate::tree::Expr;
@@ -11,7 +12,39 @@ use crate::tree::Expr;
 impl Binder<'_> {
     /// A call whose argument at `position` is replaced by an array of the query's rows.
     pub(super) fn call_with_query(&mut self, name: &str, mut args: Vec<Expr>, position: usize) -> Result<Expr> {
-        let Some(text) = args[position].as_const().and_then(Datum::as_str) else {
+        args[position] = self.query_rows(name, &args[position])?;
+        self.call(name, args)
+    }
+
+    /// A call of `crosstab`, which has no result type until [`Binder::define_crosstab`].
+    pub(super) fn crosstab(&mut self, queries: &[Expr]) -> Result<Expr> {
+        let mut args = vec![Expr::constant(Datum::Null, PgType::Record)];
+        for query in queries {
+            args.push(self.query_rows("crosstab", query)?);
+        }
+        self.call("crosstab", args)
+    }
+
+    /// The same call with a column definition list.
+    pub(super) fn define_crosstab(&mut self, mut args: Vec<Expr>, fields: &Arc<[Field]>) -> Result<Expr> {
+        // Reading a value from text checks no domain constraints.
+        if let Some(field) = fields.iter().find(|field| {
+            field.ty.domain.is_some() || (field.ty.base.user_oid().is_some() && field.ty.base.category() != 'E')
+        }) {
+            return Err(SqlError::unsupported(format!("a crosstab column of type {}", field.ty.declared())));
+        }
+
+        let row = Datum::record(fields.clone(), vec![Datum::Null; fields.len()])?;
+        args[0] = Expr::constant(row, Type::record(fields.clone()));
+
+        // Resolution keeps the fields of a result only if all its arguments have them.
+        let mut function = sql_functions::resolve("crosstab", &Vec::from_iter(args.iter().map(|arg| arg.ty.clone())))?;
+        function.result = args[0].ty.clone();
+        self.call_of(function, args)
+    }
+
+    fn query_rows(&mut self, name: &str, query: &Expr) -> Result<Expr> {
+        let Some(text) = query.as_const().and_then(Datum::as_str) else {
             return Err(SqlError::unsupported(format!("{name} of a query that is not a constant")));
         };
         if self.recorder().is_some() {
@@ -19,15 +52,21 @@ impl Binder<'_> {
         }
 
         // The text must be complete by itself.
-        sql_parser::parse(text)?;
+        if sql_parser::parse(text)
+            .map_err(SqlError::without_position)?
+            .iter()
+            .any(|statement| statement.as_of.is_some())
+        {
+            return Err(SqlError::unsupported(format!("AS OF SYSTEM TIME in the query of {name}")));
+        }
         let text = text.trim_end().trim_end_matches(';');
         let rows = match name {
             "ts_rewrite" => {
                 format!("ARRAY(SELECT ARRAY[target, substitute] FROM ({text}\n) AS rules (target, substitute))")
             }
+            "crosstab" => format!("ARRAY(SELECT ROW(source.*) FROM ({text}\n) AS source)"),
             _ => format!("ARRAY({text}\n)"),
         };
-        args[position] = with_room(KEPT_LEVELS_MAX, || self.bind(&parse_expression(&rows)?))?;
-        self.call(name, args)
+        self.separate_expression(&parse_view(&format!("SELECT {rows}")).map_err(SqlError::without_position)?)
     }
 }

@@ -193,6 +193,44 @@ impl Binder<'_> {
             None => bind(&mut inner),
         });
 
+        self.absorb(inner);
+
+        // A position in the definition is meaningless in the statement's text.
+        bound.map_err(SqlError::without_position)
+    }
+
+    /// Binds `SELECT expression` as part of the current statement, whose names and parameters it does not see.
+    pub(super) fn separate_expression(&mut self, statement: &Statement) -> Result<Expr> {
+        let levels = check_levels(self.views.levels + statement.levels())?;
+        let expression = condition_of(statement)?;
+
+        let mut inner = Binder {
+            columns: std::mem::take(&mut self.columns),
+            scopes: self.scopes.iter().map(|_| Scope::default()).collect(),
+            subplans: self.subplans,
+            unreached: self.unreached,
+            view_levels: levels,
+            views: Views { levels, ..Views::default() },
+            inlines: false,
+            ..Binder::of_statement(self.context, statement, &[])
+        };
+        inner.rights.is_checked = self.rights.is_checked;
+        let bound =
+            with_room(statement.levels(), || inner.in_clause(super::Clause::Output, |inner| inner.bind(expression)));
+
+        let has_parameters = !inner.params.is_empty();
+        self.routines.append(&mut inner.routines);
+        *self.has_complex_constants.get_mut() |= inner.may_have_read_clock();
+        self.absorb(inner);
+
+        if has_parameters {
+            return fail(code::UNDEFINED_PARAMETER, "a query that is passed as text cannot have parameters");
+        }
+        bound.map_err(SqlError::without_position)
+    }
+
+    /// Takes over the columns and the findings of a binder for a part of this statement.
+    fn absorb(&mut self, mut inner: Binder<'_>) {
         (self.columns, self.subplans) = (inner.columns, inner.subplans);
         self.tables.append(&mut inner.tables);
         self.scanned.append(&mut inner.scanned);
@@ -201,9 +239,6 @@ impl Binder<'_> {
         self.calls_routines |= inner.calls_routines;
         self.changes_settings |= inner.changes_settings;
         self.view_levels = self.view_levels.max(inner.view_levels);
-
-        // A position in the definition is meaningless in the statement's text.
-        bound.map_err(SqlError::without_position)
     }
 
     /// Within how many definitions of the relation of this OID this stands.
