@@ -82,6 +82,7 @@ impl PartitionMap {
         partitions: impl IntoIterator<Item = &'a Arc<Table>>,
     ) -> Result<Self, SqlError> {
         let key = parent.partition_key.as_ref().ok_or_else(|| SqlError::internal("the table is not partitioned"))?;
+        key.collations.iter().try_for_each(KeyCollation::check_version)?;
         let mut map = PartitionMap {
             strategy: key.strategy,
             columns: parent.partition_columns().cloned().collect(),

@@ -272,6 +272,7 @@ fn whole_term(table: &Table, index: &IndexDescriptor, column: usize, row: &[Datu
 }
 
 fn inverted_entries(table: &Table, index: &IndexDescriptor, row: &[Datum]) -> Result<Vec<Entry>, SqlError> {
+    check_versions(index)?;
     if !is_indexed(table, index, row) {
         return Ok(Vec::new());
     }
@@ -300,7 +301,8 @@ fn inverted_entries(table: &Table, index: &IndexDescriptor, row: &[Datum]) -> Re
 /// A row's entry in a secondary index that is not inverted, if it has one. Requires and fails as [`index_entries`].
 pub(crate) fn index_entry(table: &Table, index: &IndexDescriptor, row: &[Datum]) -> Result<Option<Entry>, SqlError> {
     if !is_indexed(table, index, row) {
-        return Ok(None);
+        // Under other rules, the row may have satisfied the predicate.
+        return check_versions(index).map(|()| None);
     }
     let mut key = table.keys(index).prefix();
     put_key_columns(&mut key, table, index, row)?;
@@ -321,6 +323,10 @@ pub(crate) fn index_entry(table: &Table, index: &IndexDescriptor, row: &[Datum])
     Ok(Some(Entry { key: key.into(), value: value.into(), is_exclusive }))
 }
 
+fn check_versions(index: &IndexDescriptor) -> Result<(), SqlError> {
+    index.columns.iter().try_for_each(|part| part.collation.check_version())
+}
+
 fn put_key_columns(key: &mut Vec<u8>, table: &Table, index: &IndexDescriptor, row: &[Datum]) -> Result<(), SqlError> {
     for part in &index.columns {
         let position = table
@@ -333,6 +339,7 @@ fn put_key_columns(key: &mut Vec<u8>, table: &Table, index: &IndexDescriptor, ro
 
 /// Appends a datum to a key, as an index column of that type sorts it. An integer is brought to the column's type of number.
 pub fn put_key(out: &mut Vec<u8>, datum: &Datum, ty: PgType, part: &IndexColumn) -> Result<(), SqlError> {
+    part.collation.check_version()?;
     let column = KeyColumn { ty, descending: part.descending, nulls_first: part.nulls_first };
     match (datum, ty) {
         (Datum::Json(_), _) => {

@@ -18,30 +18,30 @@ use sql_error::{SqlError, code};
 use sql_types::{Datum, JsonKind, JsonbBuilder, PgType, Special, json_path};
 
 use super::jsonb::document;
-use super::registry::{Arg, Registry, Ret, elements};
+use super::registry::{Arg, Call, Registry, Ret, elements};
 use evaluate::{Evaluator, is_suppressible};
 
 pub(super) fn register(r: &mut Registry) {
-    r.strict("@?", &[Jsonb, JsonPath], Bool, |_, a| exists(&Query::run(a, true)?));
-    r.strict("@@", &[Jsonb, JsonPath], Bool, |_, a| matches(&Query::run(a, true)?));
+    r.strict("@?", &[Jsonb, JsonPath], Bool, |call, a| exists(&Query::run(call, a, true)?));
+    r.strict("@@", &[Jsonb, JsonPath], Bool, |call, a| matches(&Query::run(call, a, true)?));
     // The document, the path, the variables, and whether to be silent about errors.
     for count in 2..=4 {
         let args = &[Jsonb, JsonPath, Jsonb, Bool][..count];
-        r.strict("jsonb_path_exists", args, Bool, |_, a| exists(&Query::run(a, false)?));
-        r.strict("jsonb_path_match", args, Bool, |_, a| matches(&Query::run(a, false)?));
-        r.strict("jsonb_path_query_first", args, Jsonb, |_, a| {
-            Ok(Query::run(a, false)?.items()?.first().cloned().map_or(Datum::Null, Datum::Jsonb))
+        r.strict("jsonb_path_exists", args, Bool, |call, a| exists(&Query::run(call, a, false)?));
+        r.strict("jsonb_path_match", args, Bool, |call, a| matches(&Query::run(call, a, false)?));
+        r.strict("jsonb_path_query_first", args, Jsonb, |call, a| {
+            Ok(Query::run(call, a, false)?.items()?.first().cloned().map_or(Datum::Null, Datum::Jsonb))
         });
-        r.strict("jsonb_path_query_array", args, Jsonb, |_, a| {
+        r.strict("jsonb_path_query_array", args, Jsonb, |call, a| {
             let mut out = JsonbBuilder::default();
             out.begin_array();
-            Query::run(a, false)?.items()?.iter().for_each(|item| out.value(item.root()));
+            Query::run(call, a, false)?.items()?.iter().for_each(|item| out.value(item.root()));
             out.finish().map(Datum::Jsonb)
         });
-        r.set("jsonb_path_query", &args.iter().copied().map(Arg::Is).collect::<Vec<_>>(), Ret::Is(Jsonb), |_, a| {
+        r.set("jsonb_path_query", &args.iter().copied().map(Arg::Is).collect::<Vec<_>>(), Ret::Is(Jsonb), |call, a| {
             Ok(elements(Datum::array(
                 Jsonb,
-                Query::run(a, false)?.items()?.iter().cloned().map(Datum::Jsonb).collect(),
+                Query::run(call, a, false)?.items()?.iter().cloned().map(Datum::Jsonb).collect(),
             )))
         });
     }
@@ -56,7 +56,7 @@ struct Query {
 }
 
 impl Query {
-    fn run(a: &[Datum], is_operator: bool) -> Result<Query, SqlError> {
+    fn run(call: &Call<'_>, a: &[Datum], is_operator: bool) -> Result<Query, SqlError> {
         let Some(Special::JsonPath(path)) = a[1].as_special() else {
             return Err(SqlError::internal("a path is expected"));
         };
@@ -65,7 +65,12 @@ impl Query {
             return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, "\"vars\" argument is not an object"));
         }
         let variables = (!is_operator).then(|| document(a.get(2).unwrap_or(&Datum::Null)));
-        let evaluator = Evaluator { root: document(&a[0]), variables, is_lax: path.is_lax };
+        let evaluator = Evaluator {
+            root: document(&a[0]),
+            variables,
+            is_lax: path.is_lax,
+            letters: call.context.database_letters(),
+        };
         let (items, error) = evaluator.run(&path.expression);
         let found = items.iter().map(|item| item.value().into()).collect();
         let is_silent = is_operator || a.get(3) == Some(&Datum::Bool(true));

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use sql_catalog::Catalog;
 use sql_types::Collator;
 
 /// The order of the strings within a value, or within each element of an array.
@@ -9,6 +10,10 @@ use sql_types::Collator;
 pub enum StringOrder {
     /// The value is a string.
     Strings(Collator),
+    /// The value is jsonb.
+    Json(Collator),
+    /// The value is a `"char"`, which is held and indexed as escaped text, but ordered by its byte.
+    Byte,
     /// The value is a row. `None` for a field that needs no sort key.
     Fields(Arc<[Option<StringOrder>]>),
 }
@@ -26,6 +31,17 @@ pub enum Letters {
 }
 
 impl Letters {
+    /// Those of a database's locale, for the functions that take no collation from their arguments.
+    pub(crate) fn of_database(catalog: &Catalog, database_id: u32) -> Letters {
+        let is_ascii = catalog.database_by_id(database_id).is_some_and(|database| database.locale.is_ascii());
+        if is_ascii { Letters::Ascii } else { Letters::Unicode }
+    }
+
+    /// Whether a language has its own lower case for some letters, as Turkish and Lithuanian do.
+    pub fn has_tailored_case(self) -> bool {
+        matches!(self, Letters::Icu(collator) if collator.lowercase("IÌ") != "iì")
+    }
+
     /// Maps one character to one, as PostgreSQL does: `ß` stays unchanged.
     pub(crate) fn upper(self, c: char) -> char {
         if self == Letters::Ascii {

@@ -71,7 +71,6 @@ pub use resolve::{
 };
 pub use sort_keys::{COLLATED, SORT_KEY, UNCOLLATED, uncollated};
 pub use sql_extensions::Volatility;
-pub use strings::BYTE_OF;
 pub use system_columns::{CTID_OF, SAMPLE_OF, XMIN_OF};
 pub use text_search::{Configuration, concatenated_tsvector};
 pub use trigrams::{is_trigram_operator, similarity_threshold};

@@ -329,21 +329,13 @@ fn fits(value: i128, ty: PgType) -> Result<Datum, SqlError> {
 }
 
 fn extremes(r: &mut Registry) {
-    r.polymorphic("greatest", &[Arg::Any, Arg::Any], Ret::Same(0), |call, a| {
-        Ok(a.iter()
-            .filter(|value| !value.is_null())
-            .min_by(|x, y| compare_as(call.result, y, x))
-            .cloned()
-            .unwrap_or_default())
+    r.polymorphic("greatest", &[Arg::Any, Arg::Any], Ret::Same(0), |_, a| {
+        Ok(a.iter().filter(|value| !value.is_null()).min_by(|x, y| compare(y, x)).cloned().unwrap_or_default())
     })
     .variadic()
     .called_on_null();
-    r.polymorphic("least", &[Arg::Any, Arg::Any], Ret::Same(0), |call, a| {
-        Ok(a.iter()
-            .filter(|value| !value.is_null())
-            .min_by(|x, y| compare_as(call.result, x, y))
-            .cloned()
-            .unwrap_or_default())
+    r.polymorphic("least", &[Arg::Any, Arg::Any], Ret::Same(0), |_, a| {
+        Ok(a.iter().filter(|value| !value.is_null()).min_by(|x, y| compare(x, y)).cloned().unwrap_or_default())
     })
     .variadic()
     .called_on_null();
@@ -355,10 +347,4 @@ fn partial(value: &Datum, function: fn(f64) -> f64) -> Result<Datum, SqlError> {
         Datum::Float8(value) if value.is_nan() || !function(*value).is_nan() => double(function(*value)),
         _ => Err(SqlError::new("22003", "input is out of range")),
     }
-}
-
-/// Compares two values of a type. A `"char"` is held as escaped text, but ordered by its byte.
-fn compare_as(ty: PgType, left: &Datum, right: &Datum) -> std::cmp::Ordering {
-    let byte = |value: &Datum| value.as_str().map(sql_types::char_byte);
-    if ty == PgType::QChar { byte(left).cmp(&byte(right)) } else { compare(left, right) }
 }

@@ -69,8 +69,8 @@ fn compiled(letters: Letters, pattern: &str, flags: &str) -> Result<Rc<Regex>, S
 }
 
 /// Whether a pattern with these flags matches anywhere in a text.
-pub(super) fn is_match(text: &str, pattern: &str, flags: &str) -> Result<bool, SqlError> {
-    compiled(Letters::Unicode, pattern, flags)?.is_match(text)
+pub(super) fn is_match(letters: Letters, text: &str, pattern: &str, flags: &str) -> Result<bool, SqlError> {
+    compiled(letters, pattern, flags)?.is_match(text)
 }
 
 fn global_is_refused(function: &str, flags: &str) -> Result<(), SqlError> {

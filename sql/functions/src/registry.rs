@@ -21,6 +21,10 @@ pub struct FunctionContext<'a> {
 }
 
 impl FunctionContext<'_> {
+    pub(crate) fn database_letters(self) -> Letters {
+        Letters::of_database(self.catalog, self.session.database_id)
+    }
+
     /// The same for system tables and their functions, which keep it.
     pub fn to_owned(self) -> pg_catalog::Context {
         pg_catalog::Context { catalog: self.catalog.clone(), session: self.session.clone() }

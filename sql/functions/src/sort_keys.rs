@@ -7,7 +7,7 @@
 //! | [`UNCOLLATED`] | That value again | The results of those |
 
 use sql_error::{SqlError, code};
-use sql_storage::{KeyColumn, encode_key, pack, unpack};
+use sql_storage::{KeyColumn, collated_jsonb_key, encode_key, pack, unpack};
 use sql_types::{Datum, PgType};
 
 use super::letters::StringOrder;
@@ -52,7 +52,11 @@ fn order_of<'a>(call: &Call<'a>) -> Result<&'a StringOrder, SqlError> {
 fn key(order: &StringOrder, value: &Datum) -> Result<Datum, SqlError> {
     match (order, value) {
         (StringOrder::Strings(collator), _) => Ok(collator.key(value)),
-        (StringOrder::Fields(_), Datum::Array(array)) => array.map(PgType::Bytea, |row| key(order, row)),
+        (_, Datum::Array(array)) => array.map(PgType::Bytea, |element| key(order, element)),
+        (StringOrder::Json(collator), Datum::Jsonb(json)) => {
+            collated_jsonb_key(json.root(), *collator).map(Datum::Bytea)
+        }
+        (StringOrder::Byte, _) if let Some(text) = value.as_str() => Ok(Datum::Bytea(vec![sql_types::char_byte(text)])),
         (StringOrder::Fields(orders), Datum::Record(row)) => {
             let keys = row.values.iter().enumerate().map(|(at, field)| match orders.get(at) {
                 Some(Some(order)) => key(order, field),
@@ -60,7 +64,7 @@ fn key(order: &StringOrder, value: &Datum) -> Result<Datum, SqlError> {
             });
             Ok(Datum::Bytea(encoded(&keys.collect::<Result<Vec<_>, _>>()?)))
         }
-        (StringOrder::Fields(_), other) => Ok(other.clone()),
+        (_, other) => Ok(other.clone()),
     }
 }
 

@@ -336,11 +336,7 @@ pub(super) fn quote_literal(value: &str) -> String {
     }
 }
 
-/// The function that gives the byte of a `"char"`, from 0 to 255, by which such values are ordered.
-pub const BYTE_OF: &str = "meridian.byte";
-
 fn codes(r: &mut Registry) {
-    r.strict(BYTE_OF, &[PgType::QChar], Int4, |_, a| Ok(Datum::Int4(sql_types::char_byte(text(&a[0])).into())));
     r.strict("ascii", &[Text], Int4, |_, a| count(text(&a[0]).chars().next().map_or(0, |c| c as usize)));
     r.strict("chr", &[Int4], Text, |_, a| match u32::try_from(int(&a[0])).ok().and_then(char::from_u32) {
         Some('\0') => Err(SqlError::new("54000", "null character not permitted")),

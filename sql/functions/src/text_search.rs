@@ -118,7 +118,7 @@ fn of_session<'c>(call: &Call<'c>) -> Result<Configuration<'c>, SqlError> {
 
 fn configured<'a, 'c>(call: &Call<'c>, arguments: &'a [Datum]) -> Result<(Configuration<'c>, &'a str), SqlError> {
     match arguments {
-        [Datum::Oid(id), last] => Ok((Configuration::of_oid(call.context.catalog, *id)?, text(last))),
+        [Datum::Oid(id), last] => Ok((Configuration::of_oid(call.context, *id)?, text(last))),
         _ => Ok((of_session(call)?, text(&arguments[0]))),
     }
 }

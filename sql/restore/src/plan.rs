@@ -45,6 +45,12 @@ pub(crate) struct Plan {
 pub(crate) struct RestoredTable {
     pub old: Table,
     pub new: Arc<Table>,
+    /// Whether their databases have different locales.
+    pub changes_locale: bool,
+}
+
+fn locale_of(catalog: &Catalog, schema_id: u32) -> Option<&sql_catalog::Locale> {
+    Some(&catalog.database_by_id(catalog.schema_by_id(schema_id)?.database_id)?.locale)
 }
 
 impl Plan {
@@ -95,7 +101,8 @@ impl Plan {
         for (old, new) in objects.into_iter().zip(&descriptors).filter(|_| !request.has(SCHEMA_ONLY)) {
             match (old, catalog.table(new.id())) {
                 (Descriptor::Table(old), Some(new)) if new.kind().has_storage() => {
-                    tables.push(RestoredTable { old: Table::new(*old), new: new.clone() });
+                    let changes_locale = locale_of(source, old.schema_id) != locale_of(&catalog, new.schema_id);
+                    tables.push(RestoredTable { old: Table::new(*old), new: new.clone(), changes_locale });
                 }
                 (Descriptor::Sequence(old), _) => sequences.push((old.id, new.id())),
                 _ => {}

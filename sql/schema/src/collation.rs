@@ -105,7 +105,9 @@ pub(crate) fn follow_columns(
             if let Some(column) = column.filter(|column| old.column_by_id(column.id) != Some(*column)) {
                 let key = of_index_column(context, index, column, part.collation.declared)?;
                 changes_keys |= key.collator != part.collation.collator || part.collation.is_outdated();
-                index.columns[at].collation = key;
+                // The versions change only when the keys are written again.
+                let kept = if key.collator == part.collation.collator { part.collation } else { key };
+                index.columns[at].collation = KeyCollation { declared: key.declared, ..kept };
             }
         }
     }
@@ -184,8 +186,8 @@ fn remove_collations(descriptor: &mut Descriptor) -> bool {
                 remove(&mut column.collation);
                 column.applies_collations = false;
             }
-            for part in table.indexes.iter_mut().flat_map(|index| &mut index.columns) {
-                part.collation.declared = None;
+            for part in table.indexes.iter_mut().chain([&mut table.primary]).flat_map(|index| &mut index.columns) {
+                part.collation = KeyCollation::new(None, part.collation.collator);
             }
         }
         Descriptor::Type(ty) => match &mut ty.definition {

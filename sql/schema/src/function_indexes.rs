@@ -1,5 +1,7 @@
 //! Rebuilds an index in the transaction that changes one of its user functions. See [`sql_bind::index_functions`].
 
+mod text_search;
+
 use std::collections::BTreeSet;
 
 use sql_bind::index_functions::{Reachable, rename_stored_schema};
@@ -7,19 +9,22 @@ use sql_catalog::{Catalog, ColumnDescriptor, LockMode, RoutineVolatility};
 use sql_error::{RetryScope, SqlError, code};
 use sql_parser::Statement;
 
+use self::text_search::TextSearchChange;
 use crate::change::{Change, Online};
 use crate::context::Ddl;
 use crate::reindex::rebuild;
 
-/// Applies the statement's changes of functions and schemas to indexes. `before` is the catalog at its start.
+/// Applies the statement's changes of functions, schemas and text search objects to indexes.
+/// `before` is the catalog at its start.
 pub(crate) async fn follow_changes(ddl: &mut Ddl<'_>, statement: &Statement, before: &Catalog) -> Result<(), SqlError> {
     let after = ddl.catalog();
     let mut changed = before.changed_objects(&after);
+    let text_search = Vec::from_iter(changed.iter().filter_map(|id| TextSearchChange::of(before, &after, *id)));
     changed.retain(|id| before.routine(*id).or(after.routine(*id)).is_some() || before.schema_by_id(*id).is_some());
-    if changed.is_empty() {
+    if changed.is_empty() && text_search.is_empty() {
         return Ok(());
     }
-    retry_if_indexed_meanwhile(ddl, &changed)?;
+    retry_if_indexed_meanwhile(ddl, &changed, &text_search)?;
 
     for id in changed {
         check_still_immutable(&after, id)?;
@@ -32,6 +37,7 @@ pub(crate) async fn follow_changes(ddl: &mut Ddl<'_>, statement: &Statement, bef
         let is_stale = |new: &&ColumnDescriptor| {
             let old = old_table.function_index_columns().find(|old| old.id == new.id);
             old.is_some_and(|old| needs_rebuild(&Reachable::of(before, old), &Reachable::of(&after, new)))
+                || text_search.iter().any(|change| change.affects(&after, new))
         };
         let stale: Vec<u32> = table.function_index_columns().filter(is_stale).map(|column| column.id).collect();
         if stale.is_empty() {
@@ -64,13 +70,21 @@ pub(crate) async fn follow_changes(ddl: &mut Ddl<'_>, statement: &Statement, bef
 }
 
 /// The statement may have waited for the lock on a function while another transaction built an index that reaches it.
-fn retry_if_indexed_meanwhile(ddl: &mut Ddl<'_>, changed: &BTreeSet<u32>) -> Result<(), SqlError> {
+fn retry_if_indexed_meanwhile(
+    ddl: &mut Ddl<'_>,
+    changed: &BTreeSet<u32>,
+    text_search: &[TextSearchChange],
+) -> Result<(), SqlError> {
     let newest = ddl.node.manager.current();
     let known = ddl.host.locker().0.pin.committed().clone();
 
     let tables = newest.tables_with_function_indexes().filter(|table| known.table(table.id) != Some(*table));
     let mut columns = tables.flat_map(|table| table.function_index_columns());
-    if columns.any(|column| Reachable::of(&newest, column).functions.keys().any(|id| changed.contains(id))) {
+    let is_affected = |column| {
+        Reachable::of(&newest, column).functions.keys().any(|id| changed.contains(id))
+            || text_search.iter().any(|change| change.affects(&newest, column))
+    };
+    if columns.any(is_affected) {
         let message = "could not serialize access due to a concurrent change of an index that calls the function";
         return Err(SqlError::new(code::SERIALIZATION_FAILURE, message).retrying(RetryScope::Statement));
     }

@@ -79,7 +79,7 @@ pub(crate) async fn rebuild(
     for index in &mut table.indexes {
         if !change.source.is_partitioned() && only.is_none_or(|ids| ids.contains(&index.id)) {
             ddl.mark_stale(table.id, index.index_id);
-            index.move_to(ddl.node.manager.allocate_id().await?);
+            index.move_to(ddl.node.manager.allocate_id().await?, &table.columns);
             ddl.begin_index(table.id, index).await?;
         }
     }

@@ -225,6 +225,11 @@ fn check_replacement(ddl: &Ddl<'_>, old: &Table, new: &TableDescriptor) -> Resul
             let [from, to] = [old, new].map(|of| ddl.view().types.type_name(of.full_type().declared(), of.typmod));
             return refuse(format!("cannot change data type of view column \"{}\" from {from} to {to}", old.name));
         }
+        // Earlier releases allowed changes among the standard collations.
+        let is_new = |collation| matches!(collation, sql_types::Collation::Other(_));
+        if old.collation != new.collation && (is_new(old.collation) || is_new(new.collation)) {
+            return refuse(format!("cannot change collation of view column \"{}\"", old.name));
+        }
     }
     Ok(())
 }

@@ -128,7 +128,7 @@ impl Ddl<'_> {
     /// Gives every index of the table a new, empty key span.
     pub(crate) async fn give_new_places(&self, table: &mut TableDescriptor) -> Result<(), SqlError> {
         for index in std::iter::once(&mut table.primary).chain(&mut table.indexes) {
-            index.move_to(self.node.manager.allocate_id().await?);
+            index.move_to(self.node.manager.allocate_id().await?, &table.columns);
         }
         Ok(())
     }
@@ -205,6 +205,14 @@ async fn prepare_function_indexes(ddl: &mut Ddl<'_>, table: &mut TableDescriptor
             column.function_settings = settings_to_store(definitions::functions(&context), column);
             reached.extend(Reachable::of(&context.catalog, column).functions.into_keys());
         }
+    }
+
+    // A body may use any text search object of the database.
+    if !reached.is_empty() {
+        let database_of = |schema_id| context.catalog.schema_by_id(schema_id).map(|schema| schema.database_id);
+        let objects =
+            context.catalog.user_objects().filter(|one| database_of(one.schema_id) == database_of(table.schema_id));
+        reached.extend(objects.map(|object| object.id));
     }
 
     let transaction = ddl.host.transaction();

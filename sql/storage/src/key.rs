@@ -25,6 +25,7 @@ mod jsonb;
 mod range;
 
 pub use inverted::{Term, TermKind, TermRange, ordered_term, terms_of};
+pub use jsonb::collated_jsonb_key;
 
 const ARRAY_SHAPE: u8 = 0;
 const ARRAY_END: u8 = 1;
@@ -113,7 +114,7 @@ fn put_value(out: &mut Vec<u8>, datum: &Datum) {
         Datum::Numeric(value) => encoding::put_decimal(out, &to_decimal(value)),
         Datum::Text(value) | Datum::Json(value) => encoding::put_str(out, value),
         Datum::Padded(value) => encoding::put_str(out, value.trim_end_matches(' ')),
-        Datum::Jsonb(value) => jsonb::put(out, value.root()),
+        Datum::Jsonb(value) => jsonb::put(out, value.root(), None),
         Datum::Bytea(value) => encoding::put_bytes(out, value),
         Datum::Uuid(value) => encoding::put_bytes(out, value),
         Datum::Network(value) => encoding::put_bytes(out, &value.to_key()),

@@ -18,7 +18,8 @@ mod key;
 mod value;
 
 pub use key::{
-    KeyColumn, Term, TermKind, TermRange, decode_key, encode_key, is_key_type, key_keeps_value, ordered_term, terms_of,
+    KeyColumn, Term, TermKind, TermRange, collated_jsonb_key, decode_key, encode_key, is_key_type, key_keeps_value,
+    ordered_term, terms_of,
 };
 pub use value::{Decimal, Encoded, RawValue, RowCodec, StoredColumn, StoredValue};
 pub use value::{integer_datum, pack, pack_portable, unpack, unpack_into};

@@ -7,12 +7,13 @@ use txn::{ScanRequest, TxnOptions};
 
 use crate::support::{in_runtime, node_configs, run, session};
 
-/// Makes the descriptors say Swedish rules of another version, while the keys stay in German order.
+/// Makes the descriptors say Swedish rules and other versions, while the keys stay in German order.
 async fn change_rules(database: &txn::Database) {
     let transaction = database.begin(TxnOptions::default()).expect("the catalog is rewritten");
     let (start, end) = sql_catalog::descriptor_span();
     for row in transaction.scan(&ScanRequest::over(start, end)).await.expect("the catalog is rewritten").rows {
         let changed = String::from_utf8_lossy(&row.value)
+            .replace(r#""unicode_version":"#, r#""unicode_version":1"#)
             .replace(r#""de""#, r#""sv""#)
             .replace(r#""is_deterministic":true},"version":"#, r#""is_deterministic":true},"version":9"#);
         transaction.put(row.key, changed.into_bytes().into()).await.expect("the catalog is rewritten");
@@ -22,14 +23,21 @@ async fn change_rules(database: &txn::Database) {
 
 #[test]
 fn outdated_keys_are_not_used_until_reindex() {
-    for key in ["PRIMARY KEY", "UNIQUE"] {
+    for definition in [
+        "(w text COLLATE rules PRIMARY KEY)",
+        "(w text COLLATE rules UNIQUE)",
+        "(w citext PRIMARY KEY)",
+        "(w citext UNIQUE)",
+        "(w text); CREATE UNIQUE INDEX ON t (lower(w))",
+        "(w text COLLATE rules, n serial); CREATE UNIQUE INDEX ON t ((n * 0)) WHERE w > 'z'",
+    ] {
         in_runtime(async {
             let tasks = Tasks::deterministic(tokio::runtime::Handle::current());
             let mut configs = node_configs(2, 1, SqlSettings::default(), tasks.clone(), tasks, |_, sender| sender);
             let earlier = SqlNode::start(configs.remove(0)).await.unwrap();
             let setup = format!(
-                "CREATE COLLATION rules (provider = icu, locale = 'de'); CREATE TABLE t (w text COLLATE rules {key});
-                 INSERT INTO t VALUES ('ö'), ('z')"
+                "CREATE COLLATION rules (provider = icu, locale = 'de'); CREATE EXTENSION citext;
+                 CREATE TABLE t {definition}; INSERT INTO t VALUES ('ö'), ('z')"
             );
             run(&mut session(&earlier).await, &setup).await.unwrap();
             change_rules(&configs[0].database).await;

@@ -2,6 +2,7 @@
 //!
 //! Each block's statements are raw lines (`> SELECT 1`); `b:> SELECT 1` speaks in another session. COPY data follows its statement
 //! as `copy <text>` lines, where `\t` and `\n` stand for themselves, ended by `copy` alone. How long things took is left out.
+//! The session `in_shop` connects to the database `shop`.
 #![allow(clippy::disallowed_methods, reason = "a test reads its own scripts")]
 
 use std::collections::BTreeMap;
@@ -181,8 +182,8 @@ impl goldenscript::Runner for Runner {
         let (runtime, sessions, copying) = (&self.runtime, &mut self.sessions, &mut self.copying);
         runtime.block_on(async {
             if !sessions.contains_key(&name) {
-                let params =
-                    SessionParams { user: "postgres".into(), database: "postgres".into(), ..SessionParams::default() };
+                let database = name.strip_prefix("in_").unwrap_or("postgres").into();
+                let params = SessionParams { user: "postgres".into(), database, ..SessionParams::default() };
                 sessions.insert(name.clone(), node.open_session(params).await?);
             }
             let session = sessions.get_mut(&name).expect("it was opened above");

@@ -16,6 +16,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use sql_error::{SqlError, checkpoint};
 
 use self::locale::Tailoring;
+use crate::special::citext::fold;
 use crate::{Datum, PgType};
 
 /// Separates ICU's key, which has no zero bytes, from the string that breaks ties.
@@ -78,6 +79,9 @@ impl Collator {
         match value {
             Datum::Text(text) => Datum::Bytea(self.key_bytes(text)),
             Datum::Padded(text) => Datum::Bytea(self.key_bytes(text.trim_end_matches(' '))),
+            Datum::Special(text) if value.natural_type() == Some(PgType::Citext) => {
+                Datum::Bytea(self.key_bytes(&fold(text.encoded_text())))
+            }
             Datum::Array(array) => array.map(PgType::Bytea, |element| Ok(self.key(element))).unwrap_or_default(),
             other => other.clone(),
         }
@@ -105,7 +109,8 @@ impl Collator {
         CaseMapper::new().titlecase_segment_with_only_case_data_to_string(word, &self.0.language, options).into_owned()
     }
 
-    fn key_bytes(self, text: &str) -> Vec<u8> {
+    /// The sort key of a string.
+    pub fn key_bytes(self, text: &str) -> Vec<u8> {
         checkpoint::allocate(3 * text.len());
         let mut key = Vec::with_capacity(2 * text.len() + 8);
         let Ok(()) = self.0.icu.write_sort_key_to(text, &mut key);

@@ -23,11 +23,13 @@ pub fn of_text(text: &str) -> Trigrams {
 pub fn of_pattern(pattern: &str) -> Trigrams {
     let mut characters = pattern.chars();
     of_characters(std::iter::from_fn(|| {
-        Some(match characters.next()? {
+        let literal = match characters.next()? {
             '%' | '_' => None,
             '\\' => characters.next(),
             plain => Some(plain),
-        })
+        };
+        // Under an ICU collation, ILIKE matches these to characters that trigrams fold differently.
+        Some(literal.filter(|literal| !"Σσςİ\u{307}".contains(*literal)))
     }))
 }
 

@@ -86,8 +86,7 @@ impl Binder<'_> {
                 let message = "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list";
                 return fail(code::INVALID_COLUMN_REFERENCE, message);
             }
-            let place =
-                place.filter(|place| args[*place].ty.base != PgType::QChar && is_same_key(&written[*place], &expr));
+            let place = place.filter(|place| is_same_key(&written[*place], &expr));
             order.push(sort_key(place.unwrap_or(args.len()), key));
             args.extend(place.is_none().then_some(self.sortable(expr)?));
         }

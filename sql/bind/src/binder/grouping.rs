@@ -233,6 +233,16 @@ impl Binder<'_> {
 
     /// The operators that make the groups.
     pub(super) fn aggregate(&mut self, rel: Rel, Grouping { keys, sets, .. }: Grouping) -> Result<Rel> {
+        // Those aggregates read their direct arguments from the input rows, where no key is replaced by NULL.
+        let direct = std::mem::take(&mut self.scope().hypothetical_columns);
+        for (id, key) in keys.ids().iter().zip(keys.exprs()) {
+            if key.uses(|used| direct.contains(&used)) && !sets.iter().all(|set| set.contains(id)) {
+                return Err(SqlError::unsupported(
+                    "a hypothetical-set aggregate of a column that a grouping set omits",
+                ));
+            }
+        }
+
         let which = (sets.len() > 1).then(|| self.new_column(PgType::Int4));
         let mut masks = Vec::new();
         for (id, args) in std::mem::take(&mut self.scope().groupings) {

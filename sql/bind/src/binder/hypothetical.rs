@@ -30,6 +30,7 @@ impl Binder<'_> {
         let is_unrepeatable = inputs().any(|input| input.traits.has(Traits::VOLATILE));
         refuse_any(&[(is_unrepeatable, "a volatile argument of a hypothetical-set aggregate")])?;
 
+        self.scopes[depth].hypothetical_columns.extend(direct.iter().flat_map(Expr::columns));
         let precedes = self.sorts_before(syntax, &keys, &direct)?;
         let counted = Expr::connect(Op::And, filter.iter().cloned().chain([precedes]).collect());
         let keys = keys.into_iter().map(|key| self.sortable(key)).collect::<Result<Vec<_>>>()?;

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | The search path, time zone or text styles | The index stores them, and all writers use the stored values. |
 //! | The bodies of the functions that it reaches | DDL that changes one rebuilds the index. |
+//! | Operators, text search configurations and dictionaries | Likewise. |
 //! | Tables | The function fails if it uses one. |
 //! | Anything else, such as the time | UPDATE and DELETE fail if the old entries are not found. |
 
@@ -27,6 +28,16 @@ use crate::tree::{Expr, Op, RoutineCall};
 /// The settings besides `search_path` that the results of built-in functions depend on.
 const STORED_SETTINGS: [&str; 6] =
     ["TimeZone", "DateStyle", "IntervalStyle", "extra_float_digits", "bytea_output", "default_text_search_config"];
+
+/// The keywords of constructs that apply operators without naming them.
+const IMPLIED_OPERATORS: [(&[&str], &[&str]); 6] = [
+    (&["case", "distinct", "natural", "nullif", "using"], &["="]),
+    (&["in"], &["=", "<>"]),
+    (&["between"], &["<", "<=", ">", ">="]),
+    (&["like"], &["~~", "!~~"]),
+    (&["ilike"], &["~~*", "!~~*"]),
+    (&["similar"], &["~", "!~"]),
+];
 
 /// The user functions that an index expression may execute. Calls in dynamic SQL are not found.
 pub struct Reachable {
@@ -80,12 +91,17 @@ impl Reachable {
     }
 }
 
-/// The user-defined operators of a database whose symbols occur in a function's body.
+/// The user-defined operators of a database whose symbols occur in a function's body, or are implied there.
 fn operators_in(catalog: &Catalog, database_id: u32, body: &str) -> Vec<u32> {
     let runs = body.split(|c: char| !"+-*/<>=~!@#%^&|`?".contains(c)).filter(|run| !run.is_empty());
     // A sign may follow an operator without a space.
     let symbols = runs.flat_map(|run| [run, run.trim_end_matches(['+', '-']), &run[..1]]);
     let mut symbols = BTreeSet::from_iter(symbols.map(|symbol| if symbol == "!=" { "<>" } else { symbol }));
+    for word in body.split(|c: char| !c.is_alphabetic() && c != '_') {
+        let implied =
+            IMPLIED_OPERATORS.iter().find(|(words, _)| words.iter().any(|own| own.eq_ignore_ascii_case(word)));
+        symbols.extend(implied.into_iter().flat_map(|(_, symbols)| symbols.iter().copied()));
+    }
     symbols.retain(|symbol| catalog.has_routine_named(symbol));
 
     let mut found = Vec::new();

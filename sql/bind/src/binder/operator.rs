@@ -131,9 +131,6 @@ impl Binder<'_> {
         let [left, right] = self.coerced_operands(symbol, left, right)?;
         match symbol {
             "=" | "<>" => self.keyed_pair([left, right], Compared::Equality),
-            _ if [left.ty.base, right.ty.base] == [PgType::QChar; 2] => {
-                Ok([self.sortable(left)?, self.sortable(right)?])
-            }
             _ => self.keyed_pair([left, right], Compared::Order),
         }
     }

@@ -56,7 +56,10 @@ impl Computed {
 impl Ordering {
     /// Whether one of these calls has to be made first.
     pub fn depends_on(&mut self, calls: &[(ColumnId, Expr)]) -> bool {
-        self.is_distinct || self.exprs().any(|key| key.uses(|id| calls.iter().any(|(own, _)| *own == id)))
+        // As in PostgreSQL, only ORDER BY postpones the calls until after DISTINCT ON.
+        self.is_distinct
+            || (self.keys.is_empty() && !self.distinct_on.is_empty())
+            || self.exprs().any(|key| key.uses(|id| calls.iter().any(|(own, _)| *own == id)))
     }
 
     /// Has the keys that are outputs be what those are now: GROUP BY may give one a column of its own.
@@ -215,13 +218,6 @@ impl Binder<'_> {
         let (all, mut rel) = (computed.ids(), computed.over(rel));
         if ordering.is_distinct {
             rel = rel.distinct(all);
-        }
-        for key in &mut keys {
-            if self.columns[key.column].ty.base == PgType::QChar {
-                let value = self.sortable(self.column(key.column))?;
-                key.column = self.new_column(value.ty.clone());
-                rel = rel.map(vec![(key.column, value)]);
-            }
         }
         rel = rel.sort(keys);
         if !unique.is_empty() {

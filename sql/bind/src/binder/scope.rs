@@ -46,6 +46,8 @@ pub(super) struct Scope {
     pub groupings: Vec<(ColumnId, Vec<Expr>)>,
     pub windows: Vec<(ColumnId, BoundWindow)>,
     pub set_functions: Vec<(ColumnId, Expr)>,
+    /// The columns in the direct arguments of hypothetical-set aggregates.
+    pub hypothetical_columns: Vec<ColumnId>,
     pub named_windows: Vec<(String, (ast::WindowSpec, FrameExclusion))>,
     pub locks: Locks,
     /// The column for `xmax`, once RETURNING has named it.

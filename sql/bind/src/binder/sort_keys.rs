@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use sql_error::stack::level;
 use sql_error::{SqlError, code};
-use sql_functions::{AggregateFunction, BYTE_OF, COLLATED, Resolved, SORT_KEY, StringOrder, UNCOLLATED, resolve};
+use sql_functions::{AggregateFunction, COLLATED, Resolved, SORT_KEY, StringOrder, UNCOLLATED, resolve};
 use sql_types::{Collation, PgType, Type};
 
 use super::collation::{implicit_mismatch, indeterminate, input_collation};
@@ -29,13 +29,9 @@ pub(super) enum Compared {
 }
 
 impl Binder<'_> {
-    /// The expression to order a value by. A `"char"` is held and indexed as escaped text, but ordered by its byte.
-    pub(super) fn sortable(&mut self, value: Expr) -> Result<Expr> {
-        if value.ty.base == PgType::QChar && self.applies_collations {
-            self.call(BYTE_OF, vec![value])
-        } else {
-            self.keyed(value, Compared::Order)
-        }
+    /// The expression to order a value by.
+    pub(super) fn sortable(&self, value: Expr) -> Result<Expr> {
+        self.keyed(value, Compared::Order)
     }
 
     /// A value's sort key, or the value if it needs none.
@@ -82,6 +78,9 @@ impl Binder<'_> {
                 let keys = self.keyed_pair([args.remove(0), args.remove(0)], Compared::Equality)?;
                 args.splice(..0, keys);
             }
+            "citext_lt" | "citext_le" | "citext_gt" | "citext_ge" | "citext_cmp" => {
+                args = self.keyed_pair([args.remove(0), args.remove(0)], Compared::Order)?.into();
+            }
             _ if matches!(input_collation(&args), Collation::Other(_))
                 && let Some(operation) = bytewise_search(&function)
                 && self.common_order(&args, Compared::Equality)?.is_some() =>
@@ -123,6 +122,10 @@ impl Binder<'_> {
     /// Applies a collation to `min` or `max`. Returns whether the result now needs [`Binder::uncollated`].
     pub(super) fn collate_extreme(&self, function: &mut AggregateFunction, args: &mut [Expr]) -> Result<bool> {
         let ("min" | "max", [value, ..]) = (function.name, args) else { return Ok(false) };
+        // PostgreSQL has no such aggregates for "char", and compares it as text.
+        if value.ty.base == PgType::QChar {
+            return Ok(false);
+        }
         let order @ Some(_) = self.string_order(&value.ty, Compared::Order)? else { return Ok(false) };
 
         *value = self.key_call(COLLATED, value.clone(), order)?;
@@ -166,8 +169,16 @@ impl Binder<'_> {
             return self.order_under(ty.effective_collation(), compared);
         }
         let scalar = ty.base.element().unwrap_or(ty.base);
-        if !scalar.is_row() {
-            return Ok(None);
+        let needs_order = compared == Compared::Order && self.applies_collations;
+        match scalar {
+            PgType::Citext => return self.order_under(Collation::Default, compared),
+            PgType::QChar if needs_order => return Ok(Some(StringOrder::Byte)),
+            PgType::Jsonb if needs_order => {
+                let collator = self.context.catalog.collator(self.context.session.database_id, Collation::Default)?;
+                return Ok(collator.map(StringOrder::Json));
+            }
+            _ if !scalar.is_row() => return Ok(None),
+            _ => {}
         }
 
         let fields = ty.fields.as_ref().or_else(|| self.context.catalog.user_types().fields(scalar));
@@ -204,6 +215,7 @@ fn bytewise_search(function: &Resolved) -> Option<&'static str> {
         "position" | "strpos" | "replace" | "split_part" | "string_to_array" | "string_to_table" | "starts_with"
         | "^@" => Some("substring searches"),
         name @ ("array_remove" | "array_replace") => Some(name),
+        name if sql_functions::is_hash_function(name) && name.starts_with("hash") => Some(name),
         "upper" | "lower" | "initcap" => None,
         _ => function.uses_collation().then_some("regular expressions"),
     }

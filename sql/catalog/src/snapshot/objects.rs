@@ -5,7 +5,7 @@ mod built_in;
 use sql_context::{ObjectClass, SessionBase};
 use sql_error::{SqlError, code};
 use sql_types::identifiers::qualified_name;
-use sql_types::{Collation, Collator, KeyCollation, Type};
+use sql_types::{Collation, Collator, KeyCollation, PgType, Type};
 
 use super::Catalog;
 use crate::descriptor::{
@@ -115,7 +115,7 @@ impl Catalog {
         ty: &Type,
         declared: Option<Collation>,
     ) -> Result<KeyCollation, SqlError> {
-        if !ty.base.is_collatable() {
+        if !ty.base.is_collatable() && !matches!(ty.base, PgType::Citext | PgType::CitextArray) {
             return Ok(KeyCollation::default());
         }
         let own = ty.effective_collation();

@@ -57,6 +57,10 @@ fn privileges() {
 fn schema_object(golden: &mut Golden) -> SchemaObject {
     let collator = golden.json("CollatorName", Collator::new("de@colStrength=secondary", false).expect("a locale"));
     let collation = golden.json("KeyCollation", KeyCollation::new(Some(Collation::Other(4)), Some(collator)));
+    golden.json(
+        "KeyCollation, with a Unicode version",
+        KeyCollation { unicode_version: Some(1700), ..KeyCollation::default() },
+    );
     golden.json("IndexColumn, with a collation", IndexColumn { collation, ..IndexColumn::ascending(3) });
 
     let locale = golden.json("Locale, ICU", Locale { icu: Some("sv".into()), ..Locale::default() });

@@ -59,7 +59,7 @@ fn update_tsvector(
     let target = find_column(table, target, &[PgType::TsVector])?;
     let configuration = match function {
         BuiltInTrigger::TsvectorUpdateColumn => {
-            Configuration::of_oid(context.catalog, configuration_in_column(table, configuration, row)?)?
+            Configuration::of_oid(context, configuration_in_column(table, configuration, row)?)?
         }
         _ if configuration.contains('.') => Configuration::named(context, configuration)?,
         _ => {

@@ -10,6 +10,8 @@ use sql_error::{SqlError, checkpoint, code};
 use sql_types::json_path::{Expression, Predicate, Step, regexp_flags};
 use sql_types::{Datum, JsonKind, Jsonb, JsonbRef, Numeric, PgType, TypeSettings, arithmetic, parse_text};
 
+use crate::letters::Letters;
+
 /// A part of the document, or a scalar that was computed.
 #[derive(Clone)]
 pub enum Item<'a> {
@@ -51,6 +53,7 @@ pub struct Evaluator<'a> {
     /// None where there is no way to give any, and each is null.
     pub variables: Option<JsonbRef<'a>>,
     pub is_lax: bool,
+    pub letters: Letters,
 }
 
 /// Where in a path an expression stands.
@@ -295,11 +298,9 @@ impl<'a> Evaluator<'a> {
             }
             Predicate::Like(text, pattern, flags) => {
                 let (texts, flags) = (self.operands(text, place)?, &regexp_flags(flags)?);
-                self.any(
-                    texts.iter().map(|text| {
-                        text.as_str().map(|text| crate::regexp::is_match(text, pattern, flags)).transpose()
-                    }),
-                )
+                self.any(texts.iter().map(|text| {
+                    text.as_str().map(|text| crate::regexp::is_match(self.letters, text, pattern, flags)).transpose()
+                }))
             }
         }
     }

@@ -21,6 +21,7 @@ use crate::registry::FunctionContext;
 #[derive(Clone, Copy)]
 pub struct Configuration<'a> {
     pub(super) id: u32,
+    pub(super) letters: Letters,
     catalog: &'a Catalog,
     mappings: &'a TokenMappings,
 }
@@ -39,23 +40,26 @@ impl<'a> Configuration<'a> {
     ///
     /// # Errors
     /// 42704.
-    pub fn of_oid(catalog: &'a Catalog, id: u32) -> Result<Self, SqlError> {
+    pub fn of_oid(context: FunctionContext<'a>, id: u32) -> Result<Self, SqlError> {
+        let catalog = context.catalog;
         let missing =
             || SqlError::new(code::UNDEFINED_OBJECT, format!("text search configuration {id} does not exist"));
         let mappings = catalog.object(id).and_then(|object| object.mappings()).ok_or_else(missing)?;
-        Ok(Configuration { id, catalog, mappings })
+        Ok(Configuration { id, letters: context.database_letters(), catalog, mappings })
     }
 
     /// The configuration with this possibly qualified name.
     ///
     /// # Errors
     /// As [`Catalog::find_object`].
-    pub fn named(FunctionContext { catalog, session }: FunctionContext<'a>, name: &str) -> Result<Self, SqlError> {
+    pub fn named(context: FunctionContext<'a>, name: &str) -> Result<Self, SqlError> {
         let id = match configuration_oid(name) {
             Some(built_in) => built_in,
-            None => catalog.find_object(session, ObjectClass::Configuration, &qualified_name(name)?)?.id,
+            None => {
+                context.catalog.find_object(context.session, ObjectClass::Configuration, &qualified_name(name)?)?.id
+            }
         };
-        Self::of_oid(catalog, id)
+        Self::of_oid(context, id)
     }
 
     pub(super) fn dictionaries(self, kind: TokenType) -> &'a [u32] {
@@ -66,7 +70,11 @@ impl<'a> Configuration<'a> {
     pub(super) fn lexize(self, kind: TokenType, token: &str) -> Option<Option<String>> {
         let mut token = Cow::Borrowed(token);
         for id in self.dictionaries(kind) {
-            match lexize(dictionary(self.catalog, *id).filter(|_| token.len() <= LEXEME_BYTES_MAX)?, &token) {
+            match lexize(
+                dictionary(self.catalog, *id).filter(|_| token.len() <= LEXEME_BYTES_MAX)?,
+                &token,
+                self.letters,
+            ) {
                 Lexized::Unknown => {}
                 Lexized::Filtered(replacement) => token = replacement.into(),
                 Lexized::StopWord => return Some(None),
@@ -81,14 +89,14 @@ pub(super) fn dictionary(catalog: &Catalog, id: u32) -> Option<&DictionaryDefini
     if let ObjectDefinition::Dictionary(found) = &catalog.object(id)?.definition { Some(found) } else { None }
 }
 
-pub(super) fn lexize(dictionary: &DictionaryDefinition, token: &str) -> Lexized {
+pub(super) fn lexize(dictionary: &DictionaryDefinition, token: &str, letters: Letters) -> Lexized {
     checkpoint::allocate(token.len());
     if dictionary.template == DictionaryTemplate::Unaccent {
         let plain = sql_extensions::unaccent::unaccent(token);
         return if plain == token { Lexized::Unknown } else { Lexized::Filtered(plain) };
     }
 
-    let word = Letters::Unicode.lowercase(token);
+    let word = letters.lowercase(token);
     if word.is_empty() || dictionary.option("stopwords").is_some_and(|list| is_stop_word(list, &word)) {
         return Lexized::StopWord;
     }
@@ -106,7 +114,7 @@ pub(super) fn lexemes(
     places: &mut u16,
 ) -> Result<Vec<(String, u16)>, SqlError> {
     let mut lexemes = Vec::new();
-    for_each_token(text, |kind, token| {
+    for_each_token(text, configuration.letters, |kind, token| {
         if let Some(lexeme) = configuration.lexize(kind, token) {
             *places = POSITION_MAX.min(*places + 1);
             lexemes.extend(lexeme.map(|word| (word, *places)));

@@ -35,9 +35,9 @@ pub(super) fn register(r: &mut Registry) {
                 TokenType::ALL.map(|(kind, name, about)| vec![number(kind), name.into(), about.into()]).into(),
             )
         });
-        r.set("ts_parse", &[Arg::Is(parser), Arg::Is(Text)], Ret::Columns(TOKENS), |_, a| {
+        r.set("ts_parse", &[Arg::Is(parser), Arg::Is(Text)], Ret::Columns(TOKENS), |call, a| {
             check_parser(&a[0])?;
-            token_rows(TOKENS, text(&a[1]), |kind, token| vec![number(kind), token.into()])
+            token_rows(call, TOKENS, text(&a[1]), |kind, token| vec![number(kind), token.into()])
         });
     }
     r.set("ts_debug", &[Arg::Is(Regconfig), Arg::Is(Text)], Ret::Columns(STEPS), debug).stable();
@@ -45,7 +45,8 @@ pub(super) fn register(r: &mut Registry) {
     r.strict("ts_lexize", &[Regdictionary, Text], TextArray, |call, a| {
         let id = a[0].as_i64().unwrap_or(0) as u32;
         let missing = || SqlError::new(code::UNDEFINED_OBJECT, format!("text search dictionary {id} does not exist"));
-        Ok(lexemes(lexize(dictionary(call.context.catalog, id).ok_or_else(missing)?, text(&a[1]))))
+        let dictionary = dictionary(call.context.catalog, id).ok_or_else(missing)?;
+        Ok(lexemes(lexize(dictionary, text(&a[1]), call.context.database_letters())))
     });
 
     // The binder replaces the text of the query by an array of its rows.
@@ -57,10 +58,15 @@ pub(super) fn register(r: &mut Registry) {
 /// As in PostgreSQL, a row shows the first dictionary that answers, even one that only filters.
 fn debug(call: &Call<'_>, arguments: &[Datum]) -> Result<Rows, SqlError> {
     let (configuration, document) = configured(call, arguments)?;
-    token_rows(STEPS, document, |kind, token| {
+    token_rows(call, STEPS, document, |kind, token| {
         let (_, name, about) = TokenType::ALL[kind as usize - 1];
         let ids = configuration.dictionaries(kind);
-        let answer = |id: &u32| Some((Datum::Oid(*id), lexemes(lexize(dictionary(call.context.catalog, *id)?, token))));
+        let answer = |id: &u32| {
+            Some((
+                Datum::Oid(*id),
+                lexemes(lexize(dictionary(call.context.catalog, *id)?, token, configuration.letters)),
+            ))
+        };
         let (used, found) = ids.iter().filter_map(answer).find(|(_, found)| !found.is_null()).unwrap_or_default();
 
         let all = Datum::array(Regdictionary, ids.iter().copied().map(Datum::Oid).collect());
@@ -109,9 +115,14 @@ fn check_parser(parser: &Datum) -> Result<(), SqlError> {
     Err(SqlError::new(code::UNDEFINED_OBJECT, format!("text search parser \"{name}\" does not exist")))
 }
 
-fn token_rows(columns: Columns, text: &str, row: impl Fn(TokenType, &str) -> Vec<Datum>) -> Result<Rows, SqlError> {
+fn token_rows(
+    call: &Call<'_>,
+    columns: Columns,
+    text: &str,
+    row: impl Fn(TokenType, &str) -> Vec<Datum>,
+) -> Result<Rows, SqlError> {
     let mut all = Vec::new();
-    for_each_token(text, |kind, token| {
+    for_each_token(text, call.context.database_letters(), |kind, token| {
         let row = row(kind, token);
         checkpoint::allocate(row_bytes(&row));
         all.push(row);

@@ -19,6 +19,8 @@ use sql_context::interrupt;
 use sql_error::SqlError;
 use sql_types::text_search::TokenType as Kind;
 
+use crate::letters::Letters;
+
 /// The first that fits counts. Its first group is the token; what follows that is only looked at.
 static RULES: LazyLock<(Vec<Kind>, Regex)> = LazyLock::new(|| {
     let (ascii, name) = ("[A-Za-z0-9]", "[A-Za-z0-9_][A-Za-z0-9_-]*");
@@ -54,13 +56,23 @@ static RULES: LazyLock<(Vec<Kind>, Regex)> = LazyLock::new(|| {
 const TOKEN_STARTS: &str = "<-+&/";
 
 /// Gives each token of a text, in order, and the blanks between them.
-pub(super) fn for_each_token<'t>(text: &'t str, mut give: impl FnMut(Kind, &'t str)) -> Result<(), SqlError> {
+pub(super) fn for_each_token<'t>(
+    text: &'t str,
+    letters: Letters,
+    mut give: impl FnMut(Kind, &'t str),
+) -> Result<(), SqlError> {
+    // In the C locale, every character outside ASCII is a letter. The rules see a letter of the same length instead.
+    let as_letter = |c: char| [c, 'é', '一', '𐀀'][c.len_utf8() - 1];
+    let replaced =
+        (letters == Letters::Ascii && !text.is_ascii()).then(|| String::from_iter(text.chars().map(as_letter)));
+    let scanned = replaced.as_deref().unwrap_or(text);
+
     let (kinds, rules) = &*RULES;
     let mut groups = rules.create_captures();
     let (mut at, mut blank_start) = (0, 0);
     while at < text.len() {
         interrupt::check()?;
-        let rest = &text[at..];
+        let rest = &scanned[at..];
         // Most tokens are letters with a blank behind them.
         let letters = rest.bytes().take_while(u8::is_ascii_alphabetic).count();
         let found = if rest[letters..].starts_with([' ', ',', '\n']) {
@@ -81,7 +93,7 @@ pub(super) fn for_each_token<'t>(text: &'t str, mut give: impl FnMut(Kind, &'t s
         }
         at += length;
         if kind != Kind::Blank {
-            give_with_parts(kind, &rest[..length], &mut give);
+            give_with_parts(kind, &text[at - length..at], &mut give);
             blank_start = at;
             // That is no sign of a number.
             at += usize::from(kind == Kind::Compound && text[at..].starts_with('-'));

@@ -8,7 +8,7 @@ use super::visit::{IdKind, Ids, VisitIds, Visitor, visit_fields};
 visit_fields! {
     SchemaObject { ids: [id: Own, schema_id: Reference, owner: Role], nested: [definition], plain: [name, comment] }
     IndexColumn { ids: [], nested: [collation], plain: [column_id, descending, nulls_first] }
-    KeyCollation { ids: [], nested: [declared], plain: [collator, version] }
+    KeyCollation { ids: [], nested: [declared], plain: [collator, version, unicode_version] }
 }
 
 impl VisitIds for Collation {

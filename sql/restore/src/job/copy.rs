@@ -16,7 +16,7 @@ use txn::Timestamp;
 
 use super::attempt::Attempt;
 use super::loader::Loader;
-use super::rebuild::needs_rebuild;
+use super::rebuild::is_rebuilt;
 use super::state::RestoreState;
 
 const CHECKPOINT_INTERVAL: Duration = Duration::from_millis(250);
@@ -116,7 +116,7 @@ fn tasks(attempt: &Attempt<'_>) -> Result<Vec<CopyTask>, SqlError> {
     let mut tasks = Vec::new();
     for table in &attempt.plan.tables {
         let indexes = table.old.all_indexes().zip(table.new.all_indexes());
-        for (old, new) in indexes.filter(|(_, new)| !needs_rebuild(&attempt.plan.catalog, &table.new, new)) {
+        for (old, new) in indexes.filter(|(_, new)| !is_rebuilt(&attempt.plan.catalog, table, new)) {
             tasks.extend(attempt.snapshot.pieces(table.old.id, old.index_id)?.into_iter().map(|piece| CopyTask {
                 job: attempt.job.id().0,
                 access: attempt.payload.access.clone(),

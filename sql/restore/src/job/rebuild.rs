@@ -1,4 +1,5 @@
-//! Builds the indexes whose entries depend on OIDs, as those of a `regclass` column do, from translated rows.
+//! Builds the indexes whose entries depend on OIDs, as those of a `regclass` column do, from translated rows. Likewise
+//! those whose expressions depend on the database's locale, if that changes.
 //!
 //! Such tables are rare, so the job's own node builds them, and checkpoints after each table.
 
@@ -25,6 +26,13 @@ use crate::plan::RestoredTable;
 const PAGE_BYTES: u64 = 256 << 10;
 
 /// Whether an index's entries cannot be copied from the backup.
+pub(super) fn is_rebuilt(catalog: &Catalog, table: &RestoredTable, index: &IndexDescriptor) -> bool {
+    let mut columns = index.column_ids().filter_map(|id| table.new.column_by_id(id));
+    needs_rebuild(catalog, &table.new, index)
+        || (table.changes_locale && columns.any(ColumnDescriptor::depends_on_locale))
+}
+
+/// Whether an index's entries depend on OIDs.
 pub(crate) fn needs_rebuild(catalog: &Catalog, table: &Table, index: &IndexDescriptor) -> bool {
     let uses_oid =
         |node: &Node| holds_object_ids(catalog, node.ty.base) || matches!(node.kind, NodeKind::SystemColumn(..));
@@ -72,7 +80,7 @@ struct Rebuild<'a> {
 
 impl<'a> Rebuild<'a> {
     fn new(attempt: &'a Attempt<'a>, table: &'a RestoredTable) -> Result<Self, SqlError> {
-        let indexes = table.new.all_indexes().filter(|index| needs_rebuild(&attempt.plan.catalog, &table.new, index));
+        let indexes = table.new.all_indexes().filter(|index| is_rebuilt(&attempt.plan.catalog, table, index));
         let loader = Loader::new(attempt.node, attempt.job.id(), attempt.write_timestamp)?;
         Ok(Rebuild { attempt, table, indexes: indexes.map(|index| (index.clone(), 0)).collect(), loader })
     }

@@ -74,6 +74,7 @@ impl TableBuilder<'_> {
         }
         index.predicate = definition.predicate.map(|predicate| self.expression_column(&predicate, true)).transpose()?;
         self.resolve_method(&mut index)?;
+        index.record_versions(&self.table.columns);
 
         let (columns, suffix) = match &index.exclusion {
             _ if is_primary => (String::new(), "pkey"),

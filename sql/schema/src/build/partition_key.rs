@@ -47,11 +47,8 @@ impl TableBuilder<'_> {
             // Lists and hashes depend only on equality.
             let own =
                 self.context.catalog.key_collation(self.context.session.database_id, &column.full_type(), None)?;
-            collations.push(if strategy == PartitionStrategy::Range {
-                own
-            } else {
-                KeyCollation::new(None, own.equality())
-            });
+            let key = if strategy == PartitionStrategy::Range { own } else { KeyCollation::new(None, own.equality()) };
+            collations.push(column.with_key_versions(key));
         }
         if collations.iter().all(KeyCollation::is_default) {
             collations.clear();

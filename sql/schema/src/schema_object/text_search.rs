@@ -82,6 +82,11 @@ pub(super) async fn rebuild_indexes(ddl: &mut Ddl<'_>, statement: &Statement, id
                 .and_then(|column| column.generated.as_ref()?.resolved())
                 .is_some_and(|tree| tree.nodes.iter().any(is_affected))
         };
+        if context.catalog.has_children(table.id) && table.partition_columns().any(|column| uses_it(column.id)) {
+            let change = format!("changing text search rules that the partition key of \"{}\" uses", table.name);
+            return Err(SqlError::unsupported(change).hint("Detach the partitions first."));
+        }
+
         let mut stale = Vec::new();
         for index in table.indexes.iter().filter(|index| index.column_ids().any(uses_it)) {
             ddl.notice(format!("rebuilding index \"{}\", because its text search rules have changed", index.name));

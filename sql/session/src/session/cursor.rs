@@ -49,6 +49,9 @@ const CURSOR_BYTES: usize = 1 << 10;
 /// So many cursors of a session may stream. Each has one of the node's threads for queries; further ones keep their rows instead.
 const STREAMING_MAX: usize = 16;
 
+/// The limit for cursors with side effects. They have a thread too, but must not compute their rows ahead.
+const SUSPENDED_MAX: usize = 128;
+
 /// Cursors by name.
 pub(super) type Cursors = BTreeMap<String, Cursor>;
 
@@ -165,8 +168,12 @@ impl Session {
         // A query must not read on while its routine executes other statements.
         let streams = may_wait && !planned.is_eager && !self.calls.is_within();
         let limit = RowLimit::Resumable(0);
-        let stream = if may_wait && planned.suspends_after(limit, query).is_some() {
-            Ok(self.start_suspended(query, running, &planned.tables, 0).await?)
+        let stream = if may_suspend && planned.suspends_after(limit, query, streams).is_some() {
+            if self.open.cursors.values().filter(|cursor| cursor.rows.is_suspended()).count() >= SUSPENDED_MAX {
+                let message = format!("cannot have more than {SUSPENDED_MAX} unfinished cursors with side effects");
+                return Err(SqlError::new(code::PROGRAM_LIMIT_EXCEEDED, message).hint("Close some cursors first."));
+            }
+            Ok(self.start_suspended(query, running, &planned.tables, planned.query_writes.is_some(), 0).await?)
         } else {
             // From before its first read: the query goes on by itself, and cannot be retried after a conflict.
             let read_on = streams.then(|| running.transaction.read_on());

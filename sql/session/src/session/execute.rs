@@ -469,9 +469,16 @@ impl Session {
                 ))
                 .await
             }
-            Plan::Rows(query) if let Some(count) = planned.suspends_after(limit, query) => {
+            Plan::Rows(query) if let Some(count) = planned.suspends_after(limit, query, !self.calls.is_within()) => {
                 let running = self.running_plan(planned, params);
-                let rows = Box::pin(self.start_suspended(query, running, &planned.tables, count)).await?;
+                let rows = Box::pin(self.start_suspended(
+                    query,
+                    running,
+                    &planned.tables,
+                    planned.query_writes.is_some(),
+                    count,
+                ))
+                .await?;
                 Ok(Outcome::Rows {
                     columns: planned.columns.clone().unwrap_or_default(),
                     rows,

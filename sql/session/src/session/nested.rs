@@ -408,9 +408,10 @@ impl NestedStatement<'_> {
             return Ok(StatementResult::default());
         }
 
+        let has_effects = matches!(&self.planned.plan, Plan::Rows(query) if sql_execute::executor::has_effects(query));
         let limit = match self.fetch {
             Fetch::First(rows) => RowLimit::Final(rows),
-            Fetch::Batch(rows) if self.planned.is_eager => RowLimit::Resumable(rows),
+            Fetch::Batch(rows) if self.planned.is_eager || has_effects => RowLimit::Resumable(rows),
             _ => RowLimit::None,
         };
 

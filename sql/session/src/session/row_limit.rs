@@ -3,8 +3,11 @@
 //! A query that calls volatile routines cannot stream by itself, because its session executes them. It computes the requested rows and
 //! is then suspended. When resumed, it still sees the data as of its start, while its routines see the current data.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use sql_bind::tree::{Expr, Node, Rel};
+use sql_context::memory::Hold;
 use sql_error::SqlError;
 use sql_error::stack::contained_async;
 use sql_execute::executor::{Demand, execute_for};
@@ -54,10 +57,17 @@ impl Session {
         query: &Arc<QueryPlan>,
         mut running: Running,
         tables: &[u32],
+        locks_rows: bool,
         count: usize,
     ) -> Result<RowStream, SqlError> {
         let routines = running.routines.get_or_insert_default().clone();
-        let rows = execute_for(query, &running, Demand::Incremental).await?;
+        let rows = if locks_rows {
+            let locking = Box::pin(lock_all_rows(query, &running));
+            let (rest, hold) = sql_routine::serve(self, Some(routines.clone()), tables, locking).await?;
+            execute_for(&rest, &running, Demand::Incremental).await?.holding(hold)
+        } else {
+            execute_for(query, &running, Demand::Incremental).await?
+        };
         self.compute_and_suspend(rows, routines, tables.to_vec(), count).await
     }
 
@@ -98,4 +108,28 @@ impl Session {
         }
         Ok(computed)
     }
+}
+
+/// Runs a locking query without its select list. Returns a query that computes the select list from the locked rows, and
+/// the memory of those.
+async fn lock_all_rows(query: &QueryPlan, running: &Running) -> Result<(Arc<QueryPlan>, Hold), SqlError> {
+    let plan =
+        |rel, outputs| Arc::new(QueryPlan { rel, outputs, columns: query.columns.clone(), traits: query.traits });
+    let used = Vec::from_iter(BTreeSet::from_iter(query.outputs.iter().flat_map(Expr::columns)));
+    let inputs = Vec::from_iter(used.iter().map(|id| Expr::column(*id, query.columns[*id].ty.clone())));
+
+    let mut locked = execute_for(&plan(query.rel.clone(), inputs.clone()), running, Demand::All).await?;
+    let mut hold = running.memory.nothing();
+    let mut rows = Vec::new();
+    while let Some(batch) = locked.next().await? {
+        for row in batch {
+            hold.grow(sql_types::row_bytes(&row) + size_of_val(&inputs[..]))?;
+            rows.push(
+                row.into_iter().zip(&inputs).map(|(value, input)| Expr::constant(value, input.ty.clone())).collect(),
+            );
+        }
+    }
+
+    let rel = Rel { columns: used.clone(), ..Rel::leaf(Node::Values(used, rows)) };
+    Ok((plan(rel, query.outputs.clone()), hold))
 }

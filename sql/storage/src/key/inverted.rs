@@ -198,7 +198,7 @@ fn add_scalars(path: &mut Vec<u8>, value: JsonbRef<'_>, terms: &mut BTreeSet<Ter
 }
 
 fn of_scalar(path: &mut Vec<u8>, scalar: JsonbRef<'_>) -> Term {
-    jsonb::put_part(path, scalar);
+    jsonb::put_part(path, scalar, None);
     term(path)
 }
 

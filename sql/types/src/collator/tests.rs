@@ -6,7 +6,12 @@ use crate::Datum;
 #[test]
 fn the_key_version_follows_the_library() {
     let lock = include_str!("../../../../Cargo.lock");
-    let pinned = [("icu_collator", "2.4.1"), ("icu_collator_data", "2.4.0"), ("icu_normalizer_data", "2.4.0")];
+    let pinned = [
+        ("icu_collator", "2.4.1"),
+        ("icu_collator_data", "2.4.0"),
+        ("icu_normalizer_data", "2.4.0"),
+        ("icu_casemap_data", "2.4.0"),
+    ];
     for (name, version) in pinned {
         assert!(lock.contains(&format!("name = \"{name}\"\nversion = \"{version}\"")), "{name} has changed");
     }

@@ -55,7 +55,7 @@ impl<'t> Document<'t> {
         let query = TsQuery(query.0.as_ref().map(|root| numbered(root, &mut terms)).transpose()?);
 
         let (mut tokens, mut place) = (Vec::new(), 0);
-        for_each_token(text, |kind, text| {
+        for_each_token(text, configuration.letters, |kind, text| {
             let recognized = configuration.lexize(kind, text);
             place = POSITION_MAX.min(place + u16::from(recognized.is_some()));
             let lexeme = recognized.flatten();

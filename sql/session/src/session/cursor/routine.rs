@@ -1,4 +1,4 @@
-//! The cursors that routines open. They compute their rows at once, unless their queries call volatile routines.
+//! The cursors that routines open. They compute their rows at once, unless their queries have side effects.
 
 use std::sync::Arc;
 

@@ -1,5 +1,6 @@
 //! How much of a planned query runs for a caller that takes only some rows.
 
+use sql_bind::tree::Traits;
 use sql_execute::executor::{Demand, has_effects, has_effects_after_first_row};
 use sql_plan::QueryPlan;
 
@@ -7,13 +8,22 @@ use super::Planned;
 use crate::session::row_limit::RowLimit;
 
 impl Planned {
-    /// The number of rows after which its query is suspended, if it has to be.
-    pub(in crate::session) fn suspends_after(&self, limit: RowLimit, query: &QueryPlan) -> Option<usize> {
+    /// The number of rows after which its query is suspended, if it has to be. A stream needs no suspension.
+    pub(in crate::session) fn suspends_after(
+        &self,
+        limit: RowLimit,
+        query: &QueryPlan,
+        may_stream: bool,
+    ) -> Option<usize> {
         let RowLimit::Resumable(rows) = limit else { return None };
         let has_later_effects = if rows == 0 { has_effects(query) } else { has_effects_after_first_row(query) };
-        // A query that locks rows runs to its end, while a conflict can still retry it.
-        (self.is_eager && self.query_writes.is_none() && self.call_targets.is_none() && has_later_effects)
-            .then_some(rows)
+        // A query locks all its rows at once, while a conflict can still retry it. Only its select list can wait.
+        let can_wait = self.query_writes.is_none()
+            || (self.with.is_empty()
+                && !query.rel.traits().has_side_effects()
+                && !query.outputs.iter().any(|output| output.traits.has(Traits::SUBQUERY)));
+        let streams = may_stream && !self.is_eager;
+        (!streams && can_wait && self.call_targets.is_none() && has_later_effects).then_some(rows)
     }
 
     /// The demand on a query that is not suspended.
