@@ -84,6 +84,8 @@ impl Search<'_> {
 
         self.causes.insert(object, cause);
         steps.push(Step::Leave(object));
+        let members = self.catalog.script_members(object.descriptor).iter();
+        steps.extend(members.map(|id| Step::Enter(ObjectAddress::whole(*id), None)));
 
         let edges = self.edges.entry(object.descriptor).or_insert_with(|| {
             let mut edges = self.catalog.edges_to(object.descriptor);

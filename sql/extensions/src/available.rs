@@ -5,10 +5,12 @@ use std::sync::LazyLock;
 
 use sql_types::PgType;
 
-use crate::{Extension, citext, fuzzystrmatch, hstore, isn, ltree, pgcrypto, unaccent, uuid_ossp, vector};
+use crate::{
+    Extension, citext, cube, earthdistance, fuzzystrmatch, hstore, isn, ltree, pgcrypto, unaccent, uuid_ossp, vector,
+};
 
 /// The extensions that CREATE EXTENSION accepts. Those without a module enable parts of the engine, such as operator classes.
-static EXTENSIONS: [Extension; 15] = [
+static EXTENSIONS: [Extension; 17] = [
     Extension::new("bloom", "1.0", "bloom access method - signature file based index"),
     Extension::new("btree_gin", "1.3", "support for indexing common datatypes in GIN"),
     Extension {
@@ -16,6 +18,8 @@ static EXTENSIONS: [Extension; 15] = [
         ..Extension::new("btree_gist", "1.7", "support for indexing common datatypes in GiST")
     },
     citext::EXTENSION,
+    cube::EXTENSION,
+    earthdistance::EXTENSION,
     fuzzystrmatch::EXTENSION,
     hstore::EXTENSION,
     isn::EXTENSION,
@@ -85,7 +89,7 @@ impl Extension {
 
     /// Whether roles other than superusers may create it.
     pub fn is_trusted(&self) -> bool {
-        !matches!(self.name, Extension::PG_STAT_STATEMENTS | "bloom")
+        !matches!(self.name, Extension::PG_STAT_STATEMENTS | "bloom" | "earthdistance")
     }
 
     /// Whether a function name is also known without its extension.

@@ -18,6 +18,10 @@ pub struct Extension {
     pub comment: &'static str,
     /// Nodes of cluster version 4 do not have it.
     pub needs_version_5: bool,
+    /// The extensions that must be installed first.
+    pub requires: &'static [&'static str],
+    /// DDL that creates ordinary objects, which become its members.
+    pub script: Option<&'static str>,
     /// Its base types.
     pub types: &'static [ExtensionType],
     /// Its functions, in groups. Add new ones at the end, because their OIDs follow from their positions.
@@ -60,6 +64,8 @@ impl Extension {
             version,
             comment,
             needs_version_5: true,
+            requires: &[],
+            script: None,
             types: &[],
             function_groups: &[],
             other_functions: "",

@@ -144,3 +144,7 @@ pub(crate) fn text(argument: &Datum) -> &str {
 pub(crate) fn integer(argument: &Datum) -> i64 {
     argument.as_i64().unwrap_or(0)
 }
+
+pub(crate) fn double(value: &Datum) -> f64 {
+    if let Datum::Float8(value) = value { *value } else { 0.0 }
+}

@@ -7,7 +7,8 @@
 //! ```
 //!
 //! No code is loaded. A database stores only that it has an extension, and in which schema; everything else is derived
-//! from these tables. The formats of the types are in [`sql_types::special`].
+//! from these tables, except the ordinary objects that an extension's script creates.
+//! The formats of the types are in [`sql_types::special`].
 //!
 //! Knows nothing of catalogs, plans and indexes.
 //!
@@ -15,6 +16,8 @@
 
 mod available;
 mod citext;
+mod cube;
+mod earthdistance;
 mod extension;
 mod function;
 mod fuzzystrmatch;

@@ -7,7 +7,7 @@ use sql_types::Datum;
 use sql_types::PgType::{Bit, Float8, Int4, PgVector};
 use sql_types::special::vector::{components, of_components};
 
-use crate::function::{ORDERING, Result, comparisons, function, integer};
+use crate::function::{ORDERING, Result, comparisons, double, function, integer};
 use crate::{Call, Extension, ExtensionType, Function};
 
 pub(crate) const EXTENSION: Extension = Extension {
@@ -87,10 +87,6 @@ pub fn accumulate(sums: &mut Datum, vector: &Datum) -> Result<()> {
 /// 22000 if there were none.
 pub fn average(sums: &Datum, count: i64) -> Result {
     of_components(sums.elements().iter().map(|sum| (double(sum) / count as f64) as f32))
-}
-
-fn double(value: &Datum) -> f64 {
-    if let Datum::Float8(value) = value { *value } else { 0.0 }
 }
 
 fn check_dimensions(left: usize, right: usize) -> Result<()> {

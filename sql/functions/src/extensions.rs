@@ -31,7 +31,9 @@ pub(super) fn register(r: &mut Registry) {
             };
 
             for &name in function.operators.iter().chain([&function.name]) {
-                let shares_name = r.0.get(name).is_some_and(|overloads| overloads[0].origin.is_none());
+                // cube has the same distance operators as vector, to which untyped operands belong.
+                let shares_name = r.0.get(name).is_some_and(|overloads| overloads[0].origin.is_none())
+                    || (name != function.name && function.args.contains(&PgType::Cube));
                 let overload = if function.returns_set {
                     r.set(name, &args, result, rows)
                 } else {

@@ -125,7 +125,7 @@ pub(super) struct Overload {
 pub(super) struct Origin {
     pub extension: &'static Extension,
     pub function: &'static Function,
-    /// There are built-in overloads of the same name.
+    /// Other overloads of the same name take precedence, such as built-in ones.
     pub shares_name: bool,
 }
 

@@ -25,8 +25,8 @@ pub enum RoutineStatement {
     Drop { routines: Vec<RoutineName>, if_exists: bool, cascade: bool },
     /// CREATE TRIGGER.
     CreateTrigger(NewTrigger),
-    /// `CREATE EXTENSION [IF NOT EXISTS] name [SCHEMA schema] [VERSION version]`.
-    CreateExtension { name: Ident, if_not_exists: bool, schema: Option<Ident>, version: Option<String> },
+    /// `CREATE EXTENSION [IF NOT EXISTS] name [SCHEMA schema] [VERSION version] [CASCADE]`.
+    CreateExtension { name: Ident, if_not_exists: bool, schema: Option<Ident>, version: Option<String>, cascade: bool },
     /// `ALTER EXTENSION name SET SCHEMA schema`.
     MoveExtension { name: Ident, schema: Ident },
     /// `ALTER EXTENSION name UPDATE [TO version]`.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use sql_bind::normalize;
-use sql_catalog::SchemaDescriptor;
+use sql_catalog::{Descriptor, Extension, ExtensionDescriptor, SchemaDescriptor};
 use sql_context::names::quote_identifier;
 use sql_error::SqlError;
 use sql_parser::{
@@ -20,7 +20,9 @@ use crate::create::{create_table, create_table_as};
 use crate::database::{alter_database, create_database, drop_database, rename_database, set_database_owner};
 use crate::drop::drop_named;
 use crate::drop_index::drop_indexes;
-use crate::extension::{create_extension, drop_extensions, move_extension, update_extension};
+use crate::extension::{
+    create_extension, drop_extensions, move_extension, script_search_path, uncommitted_objects, update_extension,
+};
 use crate::grant::{alter_default_privileges, grant_privileges};
 use crate::host::Scope;
 use crate::index::{create_index, rename_index};
@@ -117,6 +119,22 @@ async fn fill_schema(
     }
     ddl.host.leave();
     Ok(())
+}
+
+/// Executes the script of a new extension, if it has one, and records the created objects as its members.
+async fn run_extension_script(ddl: &mut Ddl<'_>, mut extension: ExtensionDescriptor) -> Result<(), SqlError> {
+    let Some(script) = Extension::named(&extension.name).and_then(|known| known.script) else { return Ok(()) };
+    let values = vec![("search_path".to_owned(), script_search_path(&ddl.catalog(), &extension))];
+
+    ddl.host.enter(Scope::Settings { user: None, values })?;
+    let before = uncommitted_objects(ddl, extension.schema_id);
+    for statement in sql_parser::parse(script)? {
+        Box::pin(execute(ddl, &statement, &statement.kind, &Arc::from([]))).await?;
+    }
+    ddl.host.leave();
+
+    extension.members = uncommitted_objects(ddl, extension.schema_id).difference(&before).copied().collect();
+    ddl.put_descriptor(Descriptor::Extension(extension)).await
 }
 
 /// Executes DDL on a table or a view.
@@ -247,8 +265,13 @@ async fn run_routine_statement(ddl: &mut Ddl<'_>, about: &RoutineStatement) -> R
             drop_routines(ddl, routines, *if_exists, *cascade).await
         }
         RoutineStatement::CreateTrigger(new) => create_trigger(ddl, new).await,
-        RoutineStatement::CreateExtension { name, if_not_exists, schema, version } => {
-            create_extension(ddl, normalize(name), *if_not_exists, schema.as_ref(), version.as_deref()).await
+        RoutineStatement::CreateExtension { name, if_not_exists, schema, version, cascade } => {
+            let created =
+                create_extension(ddl, normalize(name), *if_not_exists, schema.as_ref(), version.as_deref(), *cascade);
+            if let Some(extension) = created.await? {
+                Box::pin(run_extension_script(ddl, extension)).await?;
+            }
+            done("CREATE EXTENSION")
         }
         RoutineStatement::MoveExtension { name, schema } => move_extension(ddl, name, schema).await,
         RoutineStatement::UpdateExtension { name, version } => update_extension(ddl, name, version.as_deref()).await,

@@ -1,8 +1,11 @@
 //! CREATE, ALTER and DROP EXTENSION. An extension loads no code: it makes built-in types and functions visible in a schema.
 
+use std::collections::BTreeSet;
+
 use kv_types::version::Feature;
 use sql_bind::normalize;
 use sql_catalog::{Catalog, Descriptor, Extension, ExtensionDescriptor, Privileges};
+use sql_context::names::quote_identifier;
 use sql_error::{SqlError, code};
 use sqlparser::ast::Ident;
 
@@ -16,13 +19,15 @@ const NEW_EXTENSIONS: Feature = Feature::catalog_v5("this extension");
 /// Stored text names an extension's functions by their schema.
 const MOVED_EXTENSIONS: Feature = Feature::catalog_v5("ALTER EXTENSION SET SCHEMA");
 
+/// Returns the extension unless it existed. The caller runs its script.
 pub(crate) async fn create_extension(
     ddl: &mut Ddl<'_>,
     name: String,
     if_not_exists: bool,
     schema: Option<&Ident>,
     version: Option<&str>,
-) -> Result<CommandTag, SqlError> {
+    cascade: bool,
+) -> Result<Option<ExtensionDescriptor>, SqlError> {
     ddl.begin_ddl().await?;
     let (catalog, view) = (ddl.catalog(), ddl.view());
     if name == Extension::PLPGSQL.0.name || catalog.extension(view.database_id, &name).is_some() {
@@ -31,7 +36,7 @@ pub(crate) async fn create_extension(
             return Err(SqlError::new(code::DUPLICATE_OBJECT, message));
         }
         ddl.notice(format!("{message}, skipping"));
-        return done("CREATE EXTENSION");
+        return Ok(None);
     }
     let extension = available(&name, version)?;
     require_on_database(ddl, Privileges::CREATE)?;
@@ -53,10 +58,40 @@ pub(crate) async fn create_extension(
     )?;
     check_names_are_free(&catalog, extension, schema_id)?;
 
+    let mut required = Vec::new();
+    for &name in extension.requires {
+        if let Some(installed) = catalog.extension(view.database_id, name) {
+            required.push(installed.id);
+        } else if cascade {
+            ddl.notice(format!("installing required extension \"{name}\""));
+            let installed = Box::pin(create_extension(ddl, name.to_owned(), false, schema, None, true)).await?;
+            required.extend(installed.map(|installed| installed.id));
+        } else {
+            return Err(SqlError::new(
+                code::UNDEFINED_OBJECT,
+                format!("required extension \"{name}\" is not installed"),
+            )
+            .hint("Add CASCADE to install it too."));
+        }
+    }
+
     let (id, comment) = (ddl.node.manager.allocate_id().await?, Some(extension.comment.to_owned()));
     let extension =
-        ExtensionDescriptor { id, schema_id, name, owner: view.user().id, immutable_functions: Vec::new(), comment };
-    ddl.put_descriptor(Descriptor::Extension(extension)).await.and(done("CREATE EXTENSION"))
+        ExtensionDescriptor { id, schema_id, required, members: Vec::new(), name, owner: view.user().id, immutable_functions: Vec::new(), comment };
+    ddl.put_descriptor(Descriptor::Extension(extension.clone())).await.and(Ok(Some(extension)))
+}
+
+/// The schemas of an extension and of those that it requires.
+pub(crate) fn script_search_path(catalog: &Catalog, extension: &ExtensionDescriptor) -> String {
+    let required = catalog.extensions().filter(|other| extension.required.contains(&other.id));
+    let schemas = [extension.schema_id].into_iter().chain(required.map(|other| other.schema_id));
+    Vec::from_iter(schemas.filter_map(|id| Some(quote_identifier(&catalog.schema_by_id(id)?.name)))).join(", ")
+}
+
+/// The objects that the transaction has created in a schema.
+pub(crate) fn uncommitted_objects(ddl: &mut Ddl<'_>, schema_id: u32) -> BTreeSet<u32> {
+    let committed = BTreeSet::from_iter(ddl.host.locker().0.pin.committed().contents_of(schema_id));
+    ddl.catalog().contents_of(schema_id).filter(|id| !committed.contains(id)).collect()
 }
 
 pub(crate) async fn move_extension(ddl: &mut Ddl<'_>, name: &Ident, schema: &Ident) -> Result<CommandTag, SqlError> {
@@ -65,6 +100,9 @@ pub(crate) async fn move_extension(ddl: &mut Ddl<'_>, name: &Ident, schema: &Ide
 
     let schema_id = new_schema(ddl, schema, extension.schema_id)?;
     if schema_id != extension.schema_id {
+        if !extension.members.is_empty() {
+            return Err(SqlError::unsupported(format!("moving the extension \"{}\"", extension.name)));
+        }
         check_names_are_free(&ddl.catalog(), available(&extension.name, None)?, schema_id)?;
         ddl.put_descriptor(Descriptor::Extension(ExtensionDescriptor { schema_id, ..extension })).await?;
     }

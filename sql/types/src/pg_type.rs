@@ -173,6 +173,8 @@ pg_types! {
     Xid8, Xid8Array: "xid8", 5069, 271, 8, 'U';
     PgSnapshot, PgSnapshotArray: "pg_snapshot", 5038, 5039, -1, 'U';
     TxidSnapshot, TxidSnapshotArray: "txid_snapshot", 2970, 2949, -1, 'U';
+    Cid, CidArray: "cid", 29, 1012, 4, 'U';
+    Cube, CubeArray: "cube", 16_012, 16_013, -1, 'U';
     Citext, CitextArray: "citext", 16_000, 16_001, -1, 'S';
     Hstore, HstoreArray: "hstore", 16_002, 16_003, -1, 'U';
     Ltree, LtreeArray: "ltree", 16_004, 16_005, -1, 'U';
@@ -254,9 +256,12 @@ impl PgType {
 
     /// Whether this is a base type, or an array of one, that nodes of cluster version 4 cannot decode.
     pub fn needs_version_5(self) -> bool {
-        use PgType::{PgSnapshot, Refcursor, Regdictionary, TxidSnapshot, Xid8};
+        use PgType::{Cid, PgSnapshot, Refcursor, Regdictionary, TxidSnapshot, Xid8};
         self.is_from_extension()
-            || matches!(self.element().unwrap_or(self), Refcursor | Regdictionary | Xid8 | PgSnapshot | TxidSnapshot)
+            || matches!(
+                self.element().unwrap_or(self),
+                Cid | Refcursor | Regdictionary | Xid8 | PgSnapshot | TxidSnapshot
+            )
     }
 
     /// Whether values are figures in the plane.

@@ -15,8 +15,10 @@
 //! Source: PostgreSQL 15 manual, chapter 8 and appendix F.
 
 mod base_type;
+mod cid;
 pub mod citext;
 mod collated;
+pub mod cube;
 mod figure;
 pub mod hstore;
 pub mod isn;
@@ -45,6 +47,8 @@ impl PgType {
     /// The methods of a type whose values are `Datum::Special`.
     pub(crate) const fn methods(self) -> Option<&'static dyn BaseType> {
         let methods: &'static dyn BaseType = match self {
+            PgType::Cid => &cid::Methods,
+            PgType::Cube => &cube::Methods,
             PgType::Citext => &citext::Methods,
             PgType::Collated => &collated::Methods,
             PgType::Hstore => &hstore::Methods,

@@ -107,7 +107,7 @@ pub fn from_sqlparser(data_type: &DataType) -> Result<(PgType, i32), SqlError> {
 }
 
 /// PostgreSQL's types that are not here.
-const ABSENT: [&str; 5] = ["aclitem", "cid", "cstring", "regcollation", "regoper"];
+const ABSENT: [&str; 4] = ["aclitem", "cstring", "regcollation", "regoper"];
 
 fn unknown_type(name: &str) -> SqlError {
     let lower = name.to_lowercase();

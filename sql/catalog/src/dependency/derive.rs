@@ -33,7 +33,11 @@ impl Descriptor {
                 let owner = sequence.owned_by.map(|(table, column)| ObjectAddress::new(table, Part::Column(column)));
                 edges.add(Part::Whole, owner, Auto);
             }
-            Descriptor::Database(_) | Descriptor::Schema(_) | Descriptor::Role(_) | Descriptor::Extension(_) => {}
+            Descriptor::Extension(extension) => {
+                let needed = extension.required.iter().chain(&extension.members);
+                edges.add(Part::Whole, needed.copied().map(ObjectAddress::whole), Normal);
+            }
+            Descriptor::Database(_) | Descriptor::Schema(_) | Descriptor::Role(_) => {}
         }
         edges.finish()
     }

@@ -302,6 +302,12 @@ pub struct ExtensionDescriptor {
     /// The schema that its functions are found in.
     #[serde(rename = "schema_id")]
     pub schema_id: u32,
+    /// The OIDs of the extensions that it requires.
+    #[serde(rename = "required", default, skip_serializing_if = "Vec::is_empty")]
+    pub required: Vec<u32>,
+    /// The OIDs of the objects that its script created. It depends on them, and they are dropped with it.
+    #[serde(rename = "members", default, skip_serializing_if = "Vec::is_empty")]
+    pub members: Vec<u32>,
     /// That of one of [`crate::Extension::all`].
     #[serde(rename = "name")]
     pub name: String,

@@ -18,6 +18,11 @@ impl Catalog {
             .flat_map(Extension::pg_types)
     }
 
+    /// The objects that the script of the extension with this OID created.
+    pub fn script_members(&self, id: u32) -> &[u32] {
+        self.extensions.get(&id).map_or(&[], |extension| &extension.members)
+    }
+
     /// The type of this name that an extension has put into a schema.
     pub fn extension_type_in(&self, schema_id: u32, name: &str) -> Option<PgType> {
         let installed = self.extensions().filter(|extension| extension.schema_id == schema_id);

@@ -15,6 +15,8 @@ fn descriptors() {
     let extension = ExtensionDescriptor {
         id: 1,
         schema_id: 2,
+        required: Vec::new(),
+        members: Vec::new(),
         name: "pg_trgm".into(),
         owner: 10,
         immutable_functions: Vec::new(),
@@ -23,6 +25,10 @@ fn descriptors() {
     golden.json(
         "ExtensionDescriptor, altered",
         ExtensionDescriptor { immutable_functions: vec![3], ..extension.clone() },
+    );
+    golden.json(
+        "ExtensionDescriptor, with members",
+        ExtensionDescriptor { required: vec![3], members: vec![4], ..extension.clone() },
     );
     let user_type = user_type(golden);
 

@@ -190,20 +190,21 @@ impl Grammar<'_, '_> {
         Ok(RoutineStatement::Drop { routines, if_exists, cascade: self.cascades() })
     }
 
-    /// `EXTENSION [IF NOT EXISTS] name [WITH] [SCHEMA schema] [VERSION version] [CASCADE]`. None here requires another.
+    /// `EXTENSION [IF NOT EXISTS] name [WITH] [SCHEMA schema] [VERSION version] [CASCADE]`.
     pub(super) fn create_extension(&mut self) -> Result<RoutineStatement> {
         self.advance();
         let (if_not_exists, name, mut schema, mut version) = (self.if_not_exists()?, self.name()?, None, None);
+        let mut cascade = false;
         self.take("with");
         while !self.at_end() {
             match self.one_of(["schema", "version", "cascade"].map(|word| (word, word)))? {
                 "schema" if schema.is_none() => schema = Some(self.name()?),
                 "version" if version.is_none() => version = Some(self.option_text()?),
-                "cascade" => {}
+                "cascade" => cascade = true,
                 _ => return Err(SqlError::syntax("conflicting or redundant options")),
             }
         }
-        Ok(RoutineStatement::CreateExtension { name, if_not_exists, schema, version })
+        Ok(RoutineStatement::CreateExtension { name, if_not_exists, schema, version, cascade })
     }
 
     /// `EXTENSION name {SET SCHEMA schema | UPDATE [TO version]}`.

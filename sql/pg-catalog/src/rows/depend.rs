@@ -37,7 +37,9 @@ pub(super) fn pg_depend(table: &SystemTable, context: &Context) -> Vec<Row> {
 
         // A domain and its default share an entry.
         let [from, to] = [edge.dependent, edge.referenced].map(|object| entry(catalog, object));
-        if from != to {
+        if catalog.script_members(edge.dependent.descriptor).contains(&edge.referenced.descriptor) {
+            push(to, from, 'e');
+        } else if from != to {
             push(from, to, kind);
         }
     }

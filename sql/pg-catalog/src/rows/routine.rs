@@ -159,7 +159,14 @@ pub(super) fn pg_extension(table: &SystemTable, context: &Context) -> Vec<Row> {
     ]);
     for own in context.extensions() {
         let version = optional(Extension::named(&own.name).map(|known| known.version));
-        rows.push([oid(own.id), text(&*own.name), oid(own.owner), oid(own.schema_id), TRUE, version]);
+        rows.push([
+            oid(own.id),
+            text(&*own.name),
+            oid(own.owner),
+            oid(own.schema_id),
+            Datum::Bool(own.members.is_empty()),
+            version,
+        ]);
     }
     rows.finish()
 }
@@ -195,7 +202,7 @@ pub(super) fn pg_available_extension_versions(table: &SystemTable, context: &Con
             TRUE,
             Datum::Bool(known.is_trusted()),
             text(known.comment),
-            Datum::Bool(schema.is_none()),
+            Datum::Bool(schema.is_none() && known.script.is_none()),
             optional(schema),
         ]);
     }

@@ -21,7 +21,7 @@ visit_fields! {
     DatabaseRegions { ids: [type_id: Reference], nested: [], plain: [names, primary, survival, placement] }
     SchemaDescriptor { ids: [id: Own, database_id: Reference, owner: Role], nested: [acl], plain: [name, comment] }
     ExtensionDescriptor {
-        ids: [id: Own, schema_id: Reference, owner: Role],
+        ids: [id: Own, schema_id: Reference, required: Reference, members: Reference, owner: Role],
         nested: [],
         plain: [name, immutable_functions, comment]
     }

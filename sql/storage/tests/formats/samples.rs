@@ -88,6 +88,8 @@ fn literals(ty: PgType) -> &'static [&'static str] {
         Tid => &["(1,2)"],
         Collated => &[],
         Regdictionary => &["3765"],
+        Cid => &["258"],
+        Cube => &["(1.5,0)", "(3,0,-1),(-2,0,0)"],
         Xid8 => &["4328719365"],
         PgSnapshot | TxidSnapshot => &["10:20:12,15"],
         Citext | Refcursor => &["GrÖße", ""],

@@ -19,6 +19,7 @@ use std::ops::RangeInclusive;
 
 use kv_types::encoding::Decimal;
 use sql_types::geometry::{Figure, Point};
+use sql_types::special::cube;
 use sql_types::{Cut, Datum, PgType, Span, Special};
 
 use super::{Term, TermRange, term};
@@ -34,6 +35,7 @@ const EMPTY: u8 = 19;
 /// Ranges lie on the first axis.
 const X: u8 = 1;
 const Y: u8 = 2;
+const Z: u8 = 3;
 
 /// A multirange with more intervals is searched for by its hull.
 const SEARCHED_INTERVALS_MAX: usize = 8;
@@ -128,6 +130,22 @@ pub(super) fn figure_search(operator: &str, value: &Datum) -> Vec<Vec<TermRange>
         _ => Vec::new(),
     };
     reached.into_iter().map(|(axis, side)| Window::overlapping(side).ranges(axis, LENGTH_GROUPS)).collect()
+}
+
+/// A missing side covers its whole axis, because containment ignores the dimensions that the inner cube lacks.
+pub(super) fn cube_terms(value: &Datum) -> BTreeSet<Term> {
+    let sides = cube_sides(value).chain(std::iter::repeat(ANYWHERE.into_inner()));
+    (X..=Z).zip(sides).map(|(axis, side)| interval_term(axis, side)).collect()
+}
+
+pub(super) fn cube_search(value: &Datum) -> Vec<Vec<TermRange>> {
+    (X..=Z).zip(cube_sides(value)).map(|(axis, side)| Window::overlapping(side).ranges(axis, LENGTH_GROUPS)).collect()
+}
+
+fn cube_sides(value: &Datum) -> impl Iterator<Item = Interval> {
+    cube::bounds(value).into_iter().map(|[lower, upper]| {
+        if upper.is_nan() { ANYWHERE.into_inner() } else { (float_position(lower), float_position(upper)) }
+    })
 }
 
 /// `None` unless the value is a finite point, box, polygon or circle.

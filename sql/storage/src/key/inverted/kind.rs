@@ -37,6 +37,8 @@ pub enum TermKind {
     Multirange,
     /// The two sides of a figure's bounding box.
     Figure,
+    /// The first three sides of a cube.
+    Cube,
 }
 
 impl TermKind {
@@ -47,6 +49,7 @@ impl TermKind {
             PgType::TsVector => TermKind::Lexemes,
             PgType::Hstore => TermKind::Pairs,
             PgType::Inet | PgType::Cidr => TermKind::Network,
+            PgType::Cube => TermKind::Cube,
             PgType::Ltree => TermKind::Path,
             _ if ty.is_array() => TermKind::Elements,
             _ if ty.is_multirange() => TermKind::Multirange,
@@ -68,7 +71,7 @@ impl TermKind {
 
     /// Whether values cover a region, which `&&` tests for overlap.
     pub fn has_extent(self) -> bool {
-        matches!(self, TermKind::Network | TermKind::Range | TermKind::Multirange | TermKind::Figure)
+        matches!(self, TermKind::Network | TermKind::Range | TermKind::Multirange | TermKind::Figure | TermKind::Cube)
     }
 
     /// The operators that it serves with the column on the left, apart from the comparisons of an ordered kind.
@@ -79,6 +82,7 @@ impl TermKind {
             TermKind::Lexemes => &["@@"],
             TermKind::Trigrams => &["~~", "~~*", "~", "~*", "%", "%>", "%>>"],
             TermKind::Scalar => &[],
+            TermKind::Cube => &["=", "&&", "@>", "<@"],
             TermKind::Network => &["&&", "<<", "<<=", ">>", ">>="],
             TermKind::Path | TermKind::Paths => &["@>", "<@", "~"],
             TermKind::Range | TermKind::Multirange => &["=", "&&", "@>", "<@", "-|-", "<<", ">>", "&<", "&>"],
@@ -92,6 +96,7 @@ impl TermKind {
             _ if value.is_null() => BTreeSet::new(),
             TermKind::Range | TermKind::Multirange => interval::range_terms(value),
             TermKind::Figure => interval::figure_terms(value),
+            TermKind::Cube => interval::cube_terms(value),
             TermKind::Pairs => hstore::pairs(value).flat_map(|pair| [key_term(pair.0), pair_term(pair)]).collect(),
             TermKind::Paths => value.elements().iter().filter_map(of_element).collect(),
             TermKind::Trigrams => of_trigrams(&trigram::of_text(text_of(value))),
@@ -120,6 +125,7 @@ impl TermKind {
             (TermKind::Path | TermKind::Paths, _) => Vec::from_iter(hierarchy::path_search(operator, value)),
             (TermKind::Range | TermKind::Multirange, _) => Vec::from_iter(interval::range_search(operator, value)),
             (TermKind::Figure, _) => interval::figure_search(operator, value),
+            (TermKind::Cube, "=" | "&&" | "@>" | "<@") => interval::cube_search(value),
             _ => Vec::new(),
         }
     }
