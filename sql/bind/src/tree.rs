@@ -22,7 +22,7 @@ mod rel;
 
 pub use access::pruning::{KeyTest, Membership, PartitionLevel};
 pub use access::{Access, Bound, Equal, Path, SearchOperator};
-pub use constraints::Constraints;
+pub use constraints::{Constraints, DomainCheck};
 pub use eval::{EvalContext, Step};
 pub use expr::{
     Advisory, AdvisoryScope, Comparison, Effect, Expr, Op, RoutineCall, Subquery, SubqueryKind, Tag, Traits,

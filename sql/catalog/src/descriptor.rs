@@ -464,6 +464,14 @@ impl TableDescriptor {
             || !self.triggers.is_empty()
             || self.shadow().is_some_and(|shadow| shadow.table.calls_routines())
             || self.computes_with_functions()
+            || self.has_domain_functions()
+    }
+
+    /// Whether a constraint of one of its domains calls a user's function.
+    fn has_domain_functions(&self) -> bool {
+        let checks = self.types.iter().filter_map(|ty| ty.domain()).flat_map(|domain| &domain.checks);
+        let mut references = checks.filter_map(|check| check.expression.resolved()).flat_map(|tree| tree.references());
+        references.any(|reference| matches!(reference, crate::definition::Reference::Routine(_)))
     }
 
     /// Whether this option of a view is on.

@@ -219,7 +219,7 @@ fn convert_any(context: &Context, value: Datum, from: &Type, to: &Type) -> Resul
     };
 
     let is_same = from.base == to.base && (to.typmod < 0 || to.typmod == from.typmod);
-    if to.domain.is_none() && (is_same || value.is_null()) {
+    if (to.domain.is_none() && (is_same || value.is_null())) || (is_same && from.domain == to.domain) {
         return Ok(value);
     }
 

@@ -27,7 +27,10 @@ impl Binder<'_> {
             ty.collation = to.collation;
         }
         match self.constraints_of(to.declared())? {
-            Some(constraints) => Ok(Expr::new(Op::Constrain(constraints), vec![value], ty)),
+            Some(constraints) => {
+                self.calls_routines |= constraints.calls_routines();
+                Ok(Expr::new(Op::Constrain(constraints), vec![value], ty))
+            }
             None if to.domain.is_some() => self.relabel(value, ty),
             None => Ok(value),
         }
@@ -61,17 +64,19 @@ impl Binder<'_> {
             binder.in_clause(Clause::Plain("check constraint"), |binder| binder.stored_condition(check, "CHECK"));
         self.constraints = binder.constraints;
         let condition = condition?;
-        if binder.calls_routines {
-            return Err(SqlError::unsupported(
-                "a function that is more than an expression in SQL, in a constraint of a domain,",
-            ));
-        }
+        self.calls_routines |= binder.calls_routines;
         let mut waits = false;
         condition.walk(&mut |part| waits |= matches!(part.op, Op::Effect(_) | Op::Subquery(_)));
         if waits || !binder.params.is_empty() {
             return Err(SqlError::unsupported("a parameter, a sequence or a sleep in a check constraint"));
         }
         Ok(condition)
+    }
+
+    /// Adds a column without a name, for a value that is yet to be checked against the domains of its type.
+    pub fn unchecked_input(&mut self, ty: &Type) -> Expr {
+        let id = self.new_column(Type { domain: None, ..ty.clone() });
+        self.column(id)
     }
 
     /// The type of VALUE in a domain's check. As in PostgreSQL, it has the collation of the underlying type.

@@ -23,35 +23,78 @@ pub struct Constraints {
 }
 
 impl Constraints {
+    /// Whether a condition calls a routine, so that only the executor can evaluate it.
+    pub fn calls_routines(&self) -> bool {
+        self.traits.has(Traits::EFFECTS)
+    }
+
     /// Verifies a value.
     ///
     /// # Errors
-    /// 23502, 23514; what a condition meets.
+    /// 23502, 23514; the errors of a condition; 0A000 if one calls a routine.
     pub fn verify(&self, value: &Datum, context: &EvalContext<'_>) -> Result<(), SqlError> {
+        self.for_each_check(value, context, &mut |check, value| {
+            if check.condition.traits.has(Traits::COSTLY) {
+                sql_context::interrupt::check()?;
+            }
+            let context = EvalContext { row: std::slice::from_ref(value), ..EvalContext::new(context.functions) };
+            let result = check.condition.eval_ref(&context).map_err(|error| {
+                if self.calls_routines() && error.code == code::FEATURE_NOT_SUPPORTED {
+                    return error.hint("A domain's constraint calls it. Cast the value to the domain explicitly.");
+                }
+                error
+            })?;
+            check.accept(&result, &context)
+        })
+    }
+
+    /// Enforces NOT NULL, and visits each check with the part of the value that it applies to.
+    ///
+    /// # Errors
+    /// 23502, and the errors of `visit`.
+    pub fn for_each_check<'c, 'v>(
+        &'c self,
+        value: &'v Datum,
+        context: &EvalContext<'_>,
+        visit: &mut impl FnMut(DomainCheck<'c>, &'v Datum) -> Result<(), SqlError>,
+    ) -> Result<(), SqlError> {
         if let Some(elements) = &self.elements {
-            value.elements().iter().try_for_each(|element| elements.verify(element, context))?;
+            value.elements().iter().try_for_each(|element| elements.for_each_check(element, context, visit))?;
         }
         if let Datum::Record(record) = value {
             for (place, field) in &self.fields {
-                field.verify(record.values.get(*place).unwrap_or(&Datum::Null), context)?;
+                field.for_each_check(record.values.get(*place).unwrap_or(&Datum::Null), context, visit)?;
             }
         }
-        let domain = || context.functions.session.types.type_name(self.ty, -1);
         if self.not_null && value.is_null() {
-            let message = format!("domain {} does not allow null values", domain());
-            return Err(SqlError::new(code::NOT_NULL_VIOLATION, message));
+            let domain = context.functions.session.types.type_name(self.ty, -1);
+            return Err(SqlError::new(code::NOT_NULL_VIOLATION, format!("domain {domain} does not allow null values")));
         }
-        let context = EvalContext { row: std::slice::from_ref(value), ..EvalContext::new(context.functions) };
-        for (name, condition) in &self.checks {
-            if condition.traits.has(Traits::COSTLY) {
-                sql_context::interrupt::check()?;
-            }
-            // A check that is NULL holds.
-            if *condition.eval_ref(&context)? == Datum::Bool(false) {
-                let message = format!("value for domain {} violates check constraint \"{name}\"", domain());
-                return Err(SqlError::new(code::CHECK_VIOLATION, message).constraint(name));
-            }
+        self.checks
+            .iter()
+            .try_for_each(|(name, condition)| visit(DomainCheck { domain: self.ty, name, condition }, value))
+    }
+}
+
+/// A CHECK constraint of a domain.
+pub struct DomainCheck<'a> {
+    domain: PgType,
+    name: &'a str,
+    /// The value is its only column.
+    pub condition: &'a Expr,
+}
+
+impl DomainCheck<'_> {
+    /// Judges the result of the condition.
+    ///
+    /// # Errors
+    /// 23514 if it is false. NULL passes.
+    pub fn accept(&self, result: &Datum, context: &EvalContext<'_>) -> Result<(), SqlError> {
+        if *result != Datum::Bool(false) {
+            return Ok(());
         }
-        Ok(())
+        let domain = context.functions.session.types.type_name(self.domain, -1);
+        let message = format!("value for domain {domain} violates check constraint \"{}\"", self.name);
+        Err(SqlError::new(code::CHECK_VIOLATION, message).constraint(self.name))
     }
 }

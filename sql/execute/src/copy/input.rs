@@ -50,6 +50,8 @@ pub struct CopyIn {
     targets: Vec<usize>,
     /// What the domains of each target demand.
     constraints: Vec<Option<Arc<Constraints>>>,
+    /// Replaces `constraints` if any calls a routine, which cannot run during parsing.
+    routine_checks: Option<Projection>,
     new_rows: NewRows,
     /// WHERE, over a whole row.
     condition: Option<Projection>,
@@ -165,6 +167,7 @@ impl CopyIn {
 
         Ok(CopyIn {
             constraints: constraints.collect::<Result<_, _>>()?,
+            routine_checks: binder.calls_routines.then(|| domain_checks(binder, &table, &targets)).transpose()?,
             columns: targets.len(),
             format: options.format,
             header: options.header,
@@ -394,6 +397,10 @@ impl CopyIn {
     /// The rows of the lines just parsed that are to be written.
     async fn admit(&mut self, lines: &[Fields], given: Vec<Row>) -> Result<Admitted, SqlError> {
         let mut slice = TimeSlice::begin();
+        let given = match &self.routine_checks {
+            Some(checks) => Box::pin(checks.apply(&self.running, given)).await?,
+            None => given,
+        };
         let completed = self.new_rows.complete(&self.running, given).await?;
         let (mut admitted, rules) = (Admitted::default(), &self.new_rows.rules);
         self.lines -= lines.len() as u64;
@@ -497,13 +504,23 @@ impl CopyIn {
                 Fields::Binary(values) => values[at].as_ref().map(|bytes| decode_binary(bytes, ty, typmod, settings)),
             };
             let value = value.transpose().map_err(in_column)?.unwrap_or_default();
-            if let Some(constraints) = constraints {
+            if let Some(constraints) = constraints.as_ref().filter(|_| self.routine_checks.is_none()) {
                 constraints.verify(&value, &self.running.eval_context()).map_err(in_column)?;
             }
             row.push(value);
         }
         Ok(row)
     }
+}
+
+/// Passes the values of the target columns through the constraints of their domains.
+fn domain_checks(mut binder: Binder<'_>, table: &Table, targets: &[usize]) -> Result<Projection, SqlError> {
+    let mut outputs = Vec::new();
+    for ty in targets.iter().map(|at| table.columns[*at].full_type()) {
+        let input = binder.unchecked_input(&ty);
+        outputs.push(binder.constrained(input, &ty)?);
+    }
+    Ok(Projection::new((0..targets.len()).collect(), outputs, &binder.columns))
 }
 
 impl std::fmt::Debug for CopyIn {

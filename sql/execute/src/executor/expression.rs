@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use sql_bind::tree::{Effect, EvalContext, Expr, Op, RoutineCall, Step, Traits};
+use sql_bind::tree::{Constraints, Effect, EvalContext, Expr, Op, RoutineCall, Step, Traits};
 use sql_catalog::Privileges;
 use sql_catalog::locks::blocking_pids;
 use sql_catalog::peer_message::Signal;
@@ -173,6 +173,23 @@ impl<'p> Execution<'p> {
         Ok(result)
     }
 
+    /// Verifies a value against domain constraints that call routines.
+    async fn constrain(&mut self, constraints: &'p Constraints, value: Datum) -> Result<Datum> {
+        let mut checks = Vec::new();
+        constraints.for_each_check(&value, &self.context(&[]), &mut |check, part| {
+            checks.push((check, part));
+            Ok(())
+        })?;
+
+        for (check, part) in checks {
+            let row = std::mem::replace(&mut self.row, vec![part.clone()]);
+            let result = self.eval_with(check.condition, &[]).await;
+            self.row = row;
+            check.accept(&result?, &self.context(&[]))?;
+        }
+        Ok(value)
+    }
+
     fn eval_waiting<'a>(&'a mut self, expr: &'p Expr, operands: &'a [Datum]) -> BoxFuture<'a, Result<Datum>> {
         Box::pin(async move {
             let (mut at, mut met_null) = (0, false);
@@ -188,6 +205,9 @@ impl<'p> Execution<'p> {
             }
             match &expr.op {
                 Op::Let => self.eval_with(&expr.args[values.len()], &values).await,
+                Op::Constrain(constraints) if constraints.calls_routines() => {
+                    Box::pin(self.constrain(constraints, values.remove(0))).await
+                }
                 Op::Subquery(subquery) => self.subquery(expr, subquery, values).await,
                 Op::Routine(call) => Ok(self.call_routine(call, &values).await?.pop().unwrap_or_default()),
                 Op::Effect(effect) if *effect != Effect::Notify && values.iter().any(Datum::is_null) => Ok(Datum::Null),

@@ -1,10 +1,15 @@
 //! The constraints and defaults of domains.
 
-use sql_bind::tree::{EvalContext, Expr};
+use std::sync::Arc;
+
+use kv_types::version::Feature;
+use sql_bind::tree::Traits;
 use sql_bind::{Binder, Site, find_collation, find_type, name_parts, normalize};
 use sql_catalog::definition::StoredDefinition;
 use sql_catalog::{CheckDescriptor, ColumnDescriptor, DomainDefinition, Table, TypeDefinition};
 use sql_error::{SqlError, code};
+use sql_execute::Running;
+use sql_execute::executor::Projection;
 use sql_functions::FunctionContext;
 use sql_parser::ddl::{ColumnOption, ColumnOptionDef};
 use sql_parser::{Statement, TypeChange};
@@ -18,6 +23,8 @@ use crate::definitions::{functions, resolve_expression};
 use crate::index_definition::refuse_unenforced;
 use crate::names::free_name;
 use crate::type_change::Alteration;
+
+const ROUTINES_IN_CHECKS: Feature = Feature::catalog_v5("a procedural function in a domain constraint");
 
 /// Bytes of rows that are verified at a time.
 const CHUNK_BYTES: u64 = 1 << 20;
@@ -118,7 +125,12 @@ pub(super) async fn alter_domain(
 
     let context = FunctionContext { catalog: &alteration.context.catalog, session: &alteration.context.session };
     if let Some(place) = to_validate {
-        let condition = Binder::new(context, "", &[]).domain_check(&domain.checks[place].expression, &domain.over)?;
+        let condition = {
+            let mut binder = Binder::new(context, "", &[]);
+            binder.unchecked_input(&domain.over);
+            let check = binder.domain_check(&domain.checks[place].expression, &domain.over)?;
+            Projection::new(vec![0], vec![check], &binder.columns)
+        };
         verify_stored(ddl, alteration, Some(&condition)).await?;
         domain.checks[place].not_valid = false;
     }
@@ -128,8 +140,12 @@ pub(super) async fn alter_domain(
 }
 
 /// Verifies all stored values of a domain against a condition; without one, that none is NULL.
-async fn verify_stored(ddl: &mut Ddl<'_>, alteration: &Alteration, condition: Option<&Expr>) -> Result<(), SqlError> {
-    let (catalog, session) = (&alteration.context.catalog, &alteration.context.session);
+async fn verify_stored(
+    ddl: &mut Ddl<'_>,
+    alteration: &Alteration,
+    condition: Option<&Projection>,
+) -> Result<(), SqlError> {
+    let catalog = &alteration.context.catalog;
     let is_of_domain = |column: &ColumnDescriptor| {
         catalog.domains_of(column.full_type().declared()).any(|(id, _)| id == alteration.ty.id)
     };
@@ -145,7 +161,7 @@ async fn verify_stored(ddl: &mut Ddl<'_>, alteration: &Alteration, condition: Op
         }
     }
 
-    let (transaction, context) = (ddl.host.transaction(), EvalContext::new(FunctionContext { catalog, session }));
+    let transaction = ddl.host.transaction();
     for table in &alteration.tables {
         let places: Vec<usize> = (0..table.columns.len()).filter(|at| is_of_domain(&table.columns[*at])).collect();
         let (codec, (start, end)) = (table.codec.only(|at| places.contains(&at)), table.index_span(&table.primary));
@@ -153,18 +169,20 @@ async fn verify_stored(ddl: &mut Ddl<'_>, alteration: &Alteration, condition: Op
         let mut next = (!places.is_empty()).then_some(first);
         while let Some(request) = next {
             let page = transaction.scan(&request).await?;
-            for found in &page.rows {
-                let row = codec.decode(&found.value)?;
-                for at in places.iter().copied() {
-                    let is_refused = match condition {
-                        Some(condition) => {
-                            condition.eval(&EvalContext { row: &row[at..=at], ..context })? == Datum::Bool(false)
-                        }
-                        None => row[at].is_null(),
-                    };
-                    if is_refused {
-                        return Err(violation(table, &table.columns[at].name, condition.is_some()));
+            let mut rows = page.rows.iter().map(|found| codec.decode(&found.value)).collect::<Result<Vec<_>, _>>()?;
+            for &at in &places {
+                let is_refused = match condition {
+                    Some(condition) => {
+                        let values = Vec::from_iter(rows.iter_mut().map(|row| vec![std::mem::take(&mut row[at])]));
+                        let running = Running { routines: Some(Arc::default()), ..ddl.running(Arc::from([])) };
+                        let work = Box::pin(condition.apply(&running, values));
+                        let results = ddl.serve(running.routines.clone(), &[table.id], work).await?;
+                        results.contains(&vec![Datum::Bool(false)])
                     }
+                    None => rows.iter().any(|row| row[at].is_null()),
+                };
+                if is_refused {
+                    return Err(violation(table, &table.columns[at].name, condition.is_some()));
                 }
             }
             next = page.resume.map(|rest| request.resumed(rest));
@@ -201,7 +219,10 @@ async fn new_check(
     let expression: StoredDefinition =
         resolve_expression(&context, statement, condition, Site::DomainCheck(&domain.over))?.into();
     // Binding the stored form refuses the calls that a domain constraint cannot make.
-    Binder::new(functions(&context), "", &[]).domain_check(&expression, &domain.over)?;
+    let condition = Binder::new(functions(&context), "", &[]).domain_check(&expression, &domain.over)?;
+    if condition.traits.has(Traits::EFFECTS) {
+        ddl.node.cluster.require(ROUTINES_IN_CHECKS)?;
+    }
 
     Ok(CheckDescriptor::new(ddl.node.manager.allocate_id().await?, name, expression))
 }
