@@ -177,6 +177,8 @@ pub enum TableChange {
 pub enum TuningChange {
     /// `SET STATISTICS target`.
     Statistics(i32),
+    /// The same for the column of an index that has this number, from 1.
+    IndexStatistics(usize, i32),
     /// `SET STORAGE mode`.
     Storage(Ident),
     /// `SET (option = value, …)`.

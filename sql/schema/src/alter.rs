@@ -84,7 +84,7 @@ pub(crate) async fn alter_table(
         let index = found.ok_or_else(|| {
             SqlError::new(code::UNDEFINED_TABLE, format!("relation \"{}\" does not exist", parts.join(".")))
         })?;
-        changes.iter().try_for_each(|change| tuning::tune_index(index, change))?;
+        changes.iter().try_for_each(|change| tuning::tune_index(index, &mut table.columns, change, &ddl.activity))?;
         return ddl.put_table(table).await.and(done(tag));
     }
 

@@ -27,7 +27,7 @@ pub(crate) async fn follow_changes(ddl: &mut Ddl<'_>, statement: &Statement, bef
     retry_if_indexed_meanwhile(ddl, &changed, &text_search)?;
 
     for id in changed {
-        check_still_immutable(&after, id)?;
+        check_still_immutable(before, &after, id)?;
         follow_schema_rename(ddl, before, id).await?;
     }
 
@@ -91,10 +91,19 @@ fn retry_if_indexed_meanwhile(
     Ok(())
 }
 
-fn check_still_immutable(catalog: &Catalog, id: u32) -> Result<(), SqlError> {
+fn check_still_immutable(before: &Catalog, catalog: &Catalog, id: u32) -> Result<(), SqlError> {
     let Some(routine) = catalog.routine(id).filter(|routine| routine.volatility != RoutineVolatility::Immutable) else {
         return Ok(());
     };
+
+    // An index accepted it because of its body, which has not changed.
+    if before.routine(id).is_some_and(|old| {
+        old.volatility == routine.volatility
+            && old.is_security_definer == routine.is_security_definer
+            && old.computes_same_as(routine)
+    }) {
+        return Ok(());
+    }
 
     let calls_it = |column: &ColumnDescriptor| column.called_functions().any(|called| called == id);
     for table in catalog.referrers(id).into_iter().filter_map(|referrer| catalog.table(referrer)) {

@@ -415,7 +415,12 @@ fn language_of(options: &[RoutineOption]) -> Result<Language, SqlError> {
     let language = match &*name.ok_or_else(|| invalid("no language specified"))? {
         "sql" => Language::Sql,
         "plpgsql" => Language::Plpgsql,
-        name @ ("c" | "internal") => return Err(SqlError::unsupported(format!("a routine in the language {name}"))),
+        // Schemas written for hosted PostgreSQL catch this error, and fall back to SQL.
+        "c" => {
+            return Err(SqlError::new(code::INSUFFICIENT_PRIVILEGE, "permission denied for language c")
+                .detail("No role can load native code."));
+        }
+        "internal" => return Err(SqlError::unsupported("a routine in the language internal")),
         name => return Err(SqlError::new(code::UNDEFINED_OBJECT, format!("language \"{name}\" does not exist"))),
     };
 

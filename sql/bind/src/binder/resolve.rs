@@ -18,7 +18,7 @@ use super::builder::Builder;
 use super::recording::Recording;
 use super::scope::Item;
 use super::view::{SELECT, check_levels, condition_of};
-use super::volatility::depends_on_session;
+use super::volatility::{any_part, depends_on_session, is_mutable_routine};
 use super::{Binder, Clause, Output, Query, Result, fail};
 use crate::tree::{ColumnId, Expr};
 
@@ -77,6 +77,15 @@ impl<'a> Site<'a> {
         }
     }
 
+    /// An index may call a function that is not marked IMMUTABLE if its inlined body is, as in PostgreSQL.
+    fn is_in_index(self) -> bool {
+        matches!(self, Site::IndexExpression(_) | Site::IndexPredicate(_))
+    }
+
+    fn not_immutable<T>(self) -> Result<T> {
+        fail(code::INVALID_OBJECT_DEFINITION, format!("functions in {} must be marked IMMUTABLE", self.name()))
+    }
+
     fn must_be_immutable(self) -> bool {
         matches!(
             self,
@@ -112,7 +121,14 @@ impl Binder<'_> {
 
             // Only functions that cannot be inlined count.
             self.calls_routines = false;
-            self.stored(&definition.clone().into())?;
+            let inlined = self.stored(&definition.clone().into())?;
+            if site.is_in_index()
+                && !self.is_stored_text
+                && any_part(&bound, is_mutable_routine)
+                && any_part(&inlined, depends_on_session)
+            {
+                return site.not_immutable();
+            }
             Ok((definition, bound))
         })
     }
@@ -139,13 +155,10 @@ impl Binder<'_> {
         };
 
         // As in PostgreSQL, the assignment cast of a generated column is not checked.
-        let mut is_mutable = false;
-        bound.walk(&mut |part| is_mutable |= depends_on_session(part) && !self.is_declared_immutable(part));
+        let is_mutable =
+            any_part(&bound, |part| depends_on_session(part) && !self.is_declared_immutable(part) && !(site.is_in_index() && is_mutable_routine(part)));
         if is_mutable && site.must_be_immutable() && !self.is_stored_text {
-            return fail(
-                code::INVALID_OBJECT_DEFINITION,
-                format!("functions in {} must be marked IMMUTABLE", site.name()),
-            );
+            return site.not_immutable();
         }
 
         match site {

@@ -14,7 +14,7 @@ use sqlparser::ast;
 use super::expansion::Expander;
 use super::index_functions::{attach_settings, resolves_alike, stored_view};
 use super::scope::Item;
-use super::volatility::{depends_on_session, depends_on_time_zone};
+use super::volatility::{any_part, depends_on_session, depends_on_time_zone};
 use super::{Binder, Result};
 use crate::tree::{ColumnId, Expr, Traits};
 
@@ -138,10 +138,4 @@ impl Binder<'_> {
 fn has_one_form(ty: PgType) -> bool {
     use PgType::{Bool, Bytea, Date, Text, Timestamp, TimestampTz, Uuid, Varchar};
     ty.is_integer() || matches!(ty, Bool | Bytea | Date | Text | Timestamp | TimestampTz | Uuid | Varchar)
-}
-
-fn any_part(expr: &Expr, test: fn(&Expr) -> bool) -> bool {
-    let mut found = false;
-    expr.walk(&mut |part| found |= test(part));
-    found
 }

@@ -54,9 +54,20 @@ pub fn depends_on_session(expr: &Expr) -> bool {
         || match &expr.op {
             Op::Call(function) if function.name == "||" => false,
             Op::Call(function) => function.volatility() != Volatility::Immutable || PRINTING.contains(&function.name),
-            Op::Routine(call) => call.routine.volatility != RoutineVolatility::Immutable,
+            Op::Routine(_) => is_mutable_routine(expr),
             op => matches!(op, Op::Effect(_) | Op::Subquery(_) | Op::Param(_)),
         }
+}
+
+/// Whether it calls a user's function that is not marked IMMUTABLE.
+pub(super) fn is_mutable_routine(expr: &Expr) -> bool {
+    matches!(&expr.op, Op::Routine(call) if call.routine.volatility != RoutineVolatility::Immutable)
+}
+
+pub(super) fn any_part(expr: &Expr, test: impl Fn(&Expr) -> bool) -> bool {
+    let mut found = false;
+    expr.walk(&mut |part| found |= test(part));
+    found
 }
 
 /// Whether it prints or parses names that DDL can change, such as enum labels.

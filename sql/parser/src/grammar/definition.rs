@@ -145,13 +145,13 @@ impl Grammar<'_, '_> {
         if !if_exists && self.at_change_of_ranges() {
             return self.change_of_ranges(name);
         }
-        if self.at("set (") || self.at("reset") {
+        if self.at("set (") || self.at("reset") || self.at("alter") {
             return self.changes(ObjectType::Index, if_exists, name);
         }
         if !if_exists && let Some(partition) = self.behind("attach partition", Self::qualified_name)? {
             return Ok(StatementKind::Object(Box::new(ObjectStatement::AttachIndex { name, partition })));
         }
-        self.refuse_any("ALTER INDEX … ", &["alter", "depends on", "no depends on", "set"])?;
+        self.refuse_any("ALTER INDEX … ", &["depends on", "no depends on", "set"])?;
         self.expect("rename to")?;
         Ok(StatementKind::Object(Box::new(ObjectStatement::RenameIndex { if_exists, name, new: self.name()? })))
     }

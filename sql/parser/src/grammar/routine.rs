@@ -124,8 +124,9 @@ impl Grammar<'_, '_> {
             options.push(match plain {
                 Some(option) => option,
                 None if is_new && self.take("as") => {
-                    let body = self.string()?;
-                    self.refuse(",", "a routine in a library").map(|()| RoutineOption::Body(body))?
+                    // Only a function in C has two strings, and it is refused when the statement runs.
+                    options.extend(self.list(Self::string)?.into_iter().map(RoutineOption::Body));
+                    continue;
                 }
                 None if is_new && self.take("language") => RoutineOption::Language(self.option_text()?.to_lowercase()),
                 None if self.take("parallel") => RoutineOption::Parallel(self.folded()?),
@@ -205,6 +206,22 @@ impl Grammar<'_, '_> {
             }
         }
         Ok(RoutineStatement::CreateExtension { name, if_not_exists, schema, version, cascade })
+    }
+
+    /// `[TRUSTED] [PROCEDURAL] LANGUAGE name`, which old dumps contain. It means CREATE EXTENSION.
+    pub(super) fn create_language(&mut self, or_replace: bool) -> Result<RoutineStatement> {
+        self.take("trusted");
+        self.take("procedural");
+        self.expect("language")?;
+        let name = self.name()?;
+        self.refuse("handler", "CREATE LANGUAGE")?;
+        Ok(RoutineStatement::CreateExtension {
+            name,
+            if_not_exists: or_replace,
+            schema: None,
+            version: None,
+            cascade: false,
+        })
     }
 
     /// `EXTENSION name {SET SCHEMA schema | UPDATE [TO version]}`.

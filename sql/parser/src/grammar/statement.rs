@@ -113,6 +113,9 @@ impl Grammar<'_, '_> {
             "function" | "procedure" if !is_temporary && !is_unlogged => self.create_routine(or_replace).map(routine),
             "trigger" | "constraint" if !is_temporary && !is_unlogged => self.create_trigger(or_replace).map(routine),
             "aggregate" if !is_temporary && !is_unlogged => self.create_aggregate(or_replace).map(routine),
+            "trusted" | "procedural" | "language" if !is_temporary && !is_unlogged => {
+                self.create_language(or_replace).map(routine)
+            }
             _ if or_replace => self.absent_object("CREATE "),
             "table" => self.create_table(is_temporary, is_unlogged),
             "sequence" => self.create_sequence(is_temporary),

@@ -342,6 +342,15 @@ impl Grammar<'_, '_> {
     /// `[COLUMN] name change`, behind ALTER.
     fn change_of_column(&mut self) -> Result<TableChange> {
         self.take("column");
+        if self.peek() == crate::lexer::NUMBER && self.peek_nth(2) == "statistics" {
+            let number = usize::try_from(self.integer()?).unwrap_or(usize::MAX);
+            let Some(TuningChange::Statistics(target)) = self.tuning_change()? else { return self.unexpected() };
+            return Ok(TableChange::Tune(
+                Ident::new(number.to_string()),
+                TuningChange::IndexStatistics(number, target),
+            ));
+        }
+
         let column_name = self.name()?;
         if let Some(change) = self.tuning_change()? {
             return Ok(TableChange::Tune(column_name, change));

@@ -169,7 +169,8 @@ fn attributes<'c>(context: &'c Context, selection: &Selection) -> Vec<Attribute<
             let columns = index_columns(table, index).into_iter().enumerate();
             all.extend(columns.map(|(at, column)| {
                 let name = if column.is_virtual() { "expr" } else { &column.name };
-                Attribute::plain(index.id, at + 1, name, column.full_type())
+                let tuning = column.is_virtual().then_some(&column.tuning);
+                Attribute { tuning, ..Attribute::plain(index.id, at + 1, name, column.full_type()) }
             }));
         }
     }

@@ -24,6 +24,7 @@ pub(super) fn with_tuned_column(
 
     match change {
         TuningChange::Statistics(target) => column.tuning.statistics_target = statistics_target(*target, session)?,
+        TuningChange::IndexStatistics(..) => return Err(SqlError::unsupported("a column number outside an index")),
         TuningChange::Storage(mode) => column.tuning.storage = Some(storage_letter(column, &mode.value)?),
         TuningChange::SetOptions(options) => {
             storage_parameters::set(&mut column.tuning.options, options, Target::Column)?
@@ -46,14 +47,30 @@ pub(super) fn with_persistence(
     Ok(TableDescriptor { is_unlogged, ..table.descriptor().clone() })
 }
 
-/// Applies `SET (…)` or `RESET (…)` to an index.
-pub(super) fn tune_index(index: &mut IndexDescriptor, change: &TableChange) -> Result<(), SqlError> {
+/// Applies `SET (…)`, `RESET (…)` or `SET STATISTICS` to an index.
+pub(super) fn tune_index(
+    index: &mut IndexDescriptor,
+    columns: &mut [ColumnDescriptor],
+    change: &TableChange,
+    session: &Activity,
+) -> Result<(), SqlError> {
     let method = index.declared_method().name();
     match change {
         TableChange::Sql(AlterTableOperation::SetOptionsParens { options }) => {
             storage_parameters::set(&mut index.options, options, Target::Index(method))?
         }
         TableChange::ResetOptions(names) => storage_parameters::reset(&mut index.options, names),
+        TableChange::Tune(_, TuningChange::IndexStatistics(number, target)) => {
+            let id = number.checked_sub(1).and_then(|at| index.declared_column_ids().nth(at)).ok_or_else(|| {
+                let message = format!("column number {number} of relation \"{}\" does not exist", index.name);
+                SqlError::new(code::UNDEFINED_COLUMN, message)
+            })?;
+            let expression = columns
+                .iter_mut()
+                .find(|column| column.id == id && column.is_virtual())
+                .ok_or_else(|| SqlError::unsupported("SET STATISTICS on an index column that is not an expression"))?;
+            expression.tuning.statistics_target = statistics_target(*target, session)?;
+        }
         _ => {
             let message = format!("this ALTER action cannot be performed on relation \"{}\"", index.name);
             return Err(
