@@ -49,6 +49,7 @@ mod subquery;
 mod traversal;
 mod type_name;
 mod user_aggregate;
+mod user_cast;
 mod user_operator;
 mod variable;
 mod view;

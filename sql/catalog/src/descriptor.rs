@@ -55,7 +55,7 @@ pub use role::{
 };
 pub use routine::{
     ExtensionDescriptor, Language, Parameter, ParameterMode, PlannerHints, RoutineDescriptor, RoutineType,
-    RoutineVolatility, StandardBody,
+    RoutineVolatility, StandardBody, UserCast,
 };
 pub use sequence::{Counter, SequenceDescriptor};
 pub use statistics::{StatisticsDescriptor, StatisticsKind};

@@ -105,7 +105,7 @@ pub use descriptor::{
 pub use descriptor::{DatabaseRegions, Placement, REGION_COLUMN, REGION_TYPE, SurvivalGoal, TableLocality};
 pub use descriptor::{
     ExtensionDescriptor, Language, Parameter, ParameterMode, PlannerHints, RoutineDescriptor, RoutineType,
-    RoutineVolatility, StandardBody,
+    RoutineVolatility, StandardBody, UserCast,
 };
 pub use descriptor::{PartitionBound, PartitionKey, PartitionStrategy, RangeDatum};
 pub use descriptor::{PendingChange, Shadow, ShadowState};

@@ -12,6 +12,7 @@ mod access;
 mod aggregate;
 mod backup;
 mod call;
+mod cast;
 mod cluster;
 mod comment;
 mod constraint;

@@ -94,6 +94,8 @@ pub enum CommentTarget {
     Role(Ident),
     /// A function or a procedure.
     Routine(RoutineName),
+    /// The cast from one type to another.
+    Cast([crate::TypeSyntax; 2]),
     /// An extension.
     Extension(Ident),
     /// A trigger or a policy.

@@ -17,6 +17,10 @@ pub enum RoutineStatement {
     },
     /// `CREATE OPERATOR name (attributes)`.
     CreateOperator { name: ObjectName, attributes: Vec<Attribute> },
+    /// `CREATE CAST (source AS target) WITH {FUNCTION function | INOUT} [AS {ASSIGNMENT | IMPLICIT}]`.
+    CreateCast { types: [TypeSyntax; 2], function: Option<RoutineName>, context: Option<&'static str> },
+    /// `DROP CAST [IF EXISTS] (source AS target)`.
+    DropCast { types: [TypeSyntax; 2], if_exists: bool },
     /// `ALTER OPERATOR operator SET (attributes)`.
     AlterOperator { operator: RoutineName, attributes: Vec<Attribute> },
     /// `ALTER FUNCTION routine change`.

@@ -16,6 +16,8 @@ pub fn describe_object(context: &Context, object: ObjectAddress) -> Option<Strin
         table_part(context, table, object.part)
     } else if let Some(ty) = catalog.type_by_id(id) {
         type_part(context, ty, object.part)
+    } else if let Some(cast) = catalog.routine(id).and_then(|routine| routine.as_cast()) {
+        Some(format!("cast from {} to {}", context.type_name(cast.source, -1), context.type_name(cast.target, -1)))
     } else if let Some(routine) = catalog.routine(id) {
         let kind = if routine.operator.is_some() { "operator" } else { "function" };
         Some(format!("{kind} {}", context.routine_signature(routine)))

@@ -143,6 +143,7 @@ fn maker(table: &SystemTable) -> Option<Maker> {
     }
     Some(match table.name {
         "pg_aggregate" => aggregate::pg_aggregate,
+        "pg_cast" => aggregate::pg_cast,
         "pg_operator" => aggregate::pg_operator,
         "pg_tables" => relation::pg_tables,
         "pg_inherits" => hierarchy::pg_inherits,

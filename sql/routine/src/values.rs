@@ -188,6 +188,9 @@ pub(crate) fn convert(context: &Context, value: Datum, from: &Type, to: &Type) -
     match cast_context(from.base, to.base) {
         _ if to.domain.is_some() || to.base.is_row() => convert_any(context, value, from, to),
         _ if from.base == to.base && (to.typmod < 0 || to.typmod == from.typmod) => Ok(value),
+        _ if to.base.is_string() && user_cast_context(context, from, to).is_some() => {
+            convert_any(context, value, from, to)
+        }
         Some(least) if least <= CastContext::Assignment && is_plain(from.base) && is_plain(to.base) => {
             guarded(|| cast(value, from.base, to.base, to.typmod, CastContext::Assignment, &context.session.types))
         }
@@ -223,12 +226,16 @@ fn convert_any(context: &Context, value: Datum, from: &Type, to: &Type) -> Resul
         return Ok(value);
     }
 
-    let value = match cast_context(from.base, to.base) {
+    let value = match user_cast_context(context, from, to).or_else(|| cast_context(from.base, to.base)) {
         _ if value.is_null() => Expr::constant(value, PgType::Unknown),
         Some(least) if least <= CastContext::Assignment => Expr::constant(value, from.clone()),
         _ => Expr::constant(Datum::Text(text_of(context, &value, from)?), PgType::Unknown),
     };
     evaluate(context, |binder| binder.assign_to(value, to, String::new))
+}
+
+fn user_cast_context(context: &Context, from: &Type, to: &Type) -> Option<CastContext> {
+    context.catalog.user_cast(context.session.database_id, from.base, to.base).map(|cast| cast.context)
 }
 
 /// Binds and evaluates an expression without column references.

@@ -119,6 +119,6 @@ pub(crate) fn missing_function(ddl: &Ddl<'_>, name: &ObjectName, inputs: &[PgTyp
 }
 
 fn unusable(function: &str) -> SqlError {
-    SqlError::unsupported(format!("the function {function} in an aggregate or an operator"))
+    SqlError::unsupported(format!("the function {function} in an aggregate, an operator or a cast"))
         .hint("Use a function written in SQL.")
 }

@@ -54,6 +54,10 @@ pub(crate) async fn comment(
             let routine = routine_to_change(ddl, name).await?;
             ddl.put_descriptor(Descriptor::Routine(RoutineDescriptor { comment, ..routine })).await?;
         }
+        CommentTarget::Cast(types) => {
+            let cast = crate::cast::cast_to_change(ddl, types).await?;
+            ddl.put_descriptor(Descriptor::Routine(RoutineDescriptor { comment, ..cast })).await?;
+        }
         // Dumps repeat the built-in comment.
         CommentTarget::Extension(name)
             if normalize(name) == Extension::PLPGSQL.0.name

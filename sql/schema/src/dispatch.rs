@@ -14,6 +14,7 @@ use sqlparser::ast;
 
 use crate::aggregate::create_aggregate;
 use crate::alter::alter_table;
+use crate::cast::{create_cast, drop_cast};
 use crate::comment::comment;
 use crate::context::{CommandTag, Ddl, done};
 use crate::create::{create_table, create_table_as};
@@ -257,6 +258,10 @@ async fn run_routine_statement(ddl: &mut Ddl<'_>, about: &RoutineStatement) -> R
             Box::pin(create_aggregate(ddl, name, parameters.as_deref(), attributes, *or_replace)).await
         }
         RoutineStatement::CreateOperator { name, attributes } => Box::pin(create_operator(ddl, name, attributes)).await,
+        RoutineStatement::CreateCast { types, function, context } => {
+            Box::pin(create_cast(ddl, types, function.as_ref(), *context)).await
+        }
+        RoutineStatement::DropCast { types, if_exists } => Box::pin(drop_cast(ddl, types, *if_exists)).await,
         RoutineStatement::AlterOperator { operator, attributes } => {
             Box::pin(alter_operator(ddl, operator, attributes)).await
         }

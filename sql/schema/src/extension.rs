@@ -76,8 +76,16 @@ pub(crate) async fn create_extension(
     }
 
     let (id, comment) = (ddl.node.manager.allocate_id().await?, Some(extension.comment.to_owned()));
-    let extension =
-        ExtensionDescriptor { id, schema_id, required, members: Vec::new(), name, owner: view.user().id, immutable_functions: Vec::new(), comment };
+    let extension = ExtensionDescriptor {
+        id,
+        schema_id,
+        required,
+        members: Vec::new(),
+        name,
+        owner: view.user().id,
+        immutable_functions: Vec::new(),
+        comment,
+    };
     ddl.put_descriptor(Descriptor::Extension(extension.clone())).await.and(Ok(Some(extension)))
 }
 

@@ -15,6 +15,7 @@ mod aggregate;
 mod alter;
 mod attributes;
 mod build;
+mod cast;
 mod change;
 pub mod cluster;
 mod collation;

@@ -321,7 +321,8 @@ impl Binder<'_> {
     }
 
     /// A function or an operator of the registry.
-    pub fn call(&mut self, name: &str, args: Vec<Expr>) -> Result<Expr> {
+    pub fn call(&mut self, name: &str, mut args: Vec<Expr>) -> Result<Expr> {
+        self.apply_implicit_casts(&mut args, |types| sql_functions::resolve(name, types).is_ok())?;
         let function = sql_functions::resolve(name, &types_of(&args))?;
         match function.extension() {
             Some(extension) => self.extension_call(extension, function, args),

@@ -98,6 +98,10 @@ impl Binder<'_> {
 
     /// As [`Binder::cast`], without regard to domains.
     pub(super) fn convert(&mut self, mut expr: Expr, to: &Type, how: CastContext) -> Result<Expr> {
+        if let Some(cast) = self.user_cast(expr.ty.base, to.base).filter(|cast| cast.context <= how) {
+            expr = self.apply_user_cast(cast, expr, to.base)?;
+        }
+
         let tag = expr.tag;
         // A stored conversion must keep its meaning after DETACH PARTITION or NO INHERIT.
         if are_different_relations(expr.ty.base, to.base)
@@ -134,7 +138,7 @@ impl Binder<'_> {
         if expr.ty.base == to.base && (to.typmod < 0 || to.typmod == expr.ty.typmod) {
             return Ok(expr);
         }
-        if !can_cast(&expr, to.base, how) {
+        if !self.can_cast(&expr, to.base, how) {
             return fail(code::CANNOT_COERCE, format!("cannot cast type {} to {}", expr.ty.base, to.base));
         }
         if !self.applies_collations && (expr.ty.base, to.base) == (PgType::Bpchar, PgType::QChar) {
@@ -147,6 +151,14 @@ impl Binder<'_> {
         }
         // Only a modifier makes the context matter, and GROUP BY must know a cast however it came about.
         self.make(Op::Cast(if to.typmod < 0 { CastContext::Explicit } else { how }), vec![expr], to.clone())
+    }
+
+    pub(super) fn can_cast(&self, expr: &Expr, to: PgType, how: CastContext) -> bool {
+        let defined = self.user_cast(expr.ty.base, to).map(|cast| cast.context);
+        // An array's rows would be converted by position.
+        let mixes_rows =
+            expr.ty.base.element().zip(to.element()).is_some_and(|(from, to)| are_different_relations(from, to));
+        defined.or_else(|| cast_context(expr.ty.base, to).filter(|_| !mixes_rows)).is_some_and(|least| least <= how)
     }
 
     /// The cast that resolution has chosen.
@@ -176,7 +188,7 @@ impl Binder<'_> {
 
     /// Casts a value to be given to something of that type.
     pub fn assign_to(&mut self, expr: Expr, to: &Type, what: impl FnOnce() -> String) -> Result<Expr> {
-        if !can_cast(&expr, to.base, CastContext::Assignment) {
+        if !self.can_cast(&expr, to.base, CastContext::Assignment) {
             let message =
                 format!("{} is of type {} but expression is of type {}", what(), to.declared(), expr.ty.declared());
             let hint = "You will need to rewrite or cast the expression.";
@@ -188,7 +200,7 @@ impl Binder<'_> {
     /// Binds the argument of a construct that wants one type.
     pub(super) fn bind_as(&mut self, expr: &ast::Expr, ty: PgType, construct: &str) -> Result<Expr> {
         let expr = self.bind(expr)?;
-        if !can_cast(&expr, ty, CastContext::Assignment) {
+        if !self.can_cast(&expr, ty, CastContext::Assignment) {
             let message = format!("argument of {construct} must be type {ty}, not type {}", expr.ty.base);
             return fail(code::DATATYPE_MISMATCH, message);
         }
@@ -218,13 +230,6 @@ impl Binder<'_> {
         ty.hides_typmod = ty.domain.is_none() && exprs.iter().any(|expr| expr.ty.visible_typmod() < ty.typmod);
         Ok((exprs, ty))
     }
-}
-
-pub(super) fn can_cast(expr: &Expr, to: PgType, how: CastContext) -> bool {
-    // An array's rows would be converted by position.
-    let mixes_rows =
-        expr.ty.base.element().zip(to.element()).is_some_and(|(from, to)| are_different_relations(from, to));
-    !mixes_rows && cast_context(expr.ty.base, to).is_some_and(|least| least <= how)
 }
 
 /// Whether these are the row types of two relations, whose fields match by name.

@@ -5,7 +5,6 @@ use sql_error::stack::{KEPT_LEVELS_MAX, too_deep};
 use sql_error::{SqlError, code};
 use sql_types::{CastContext, Datum, Field, PgType, Type};
 
-use super::coerce::can_cast;
 use super::expression::{fields_of, row};
 use super::{Binder, Result, fail};
 use crate::tree::{Expr, Op};
@@ -95,7 +94,7 @@ impl Binder<'_> {
         }
         let mut args = Vec::with_capacity(fields.len());
         for (arg, Field { ty, .. }) in value.args.into_iter().zip(fields.iter()) {
-            if !can_cast(&arg, ty.base, how) {
+            if !self.can_cast(&arg, ty.base, how) {
                 return Err(refused(format!(
                     "Cannot cast type {} to {} in column {}.",
                     arg.ty.base,

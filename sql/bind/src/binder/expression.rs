@@ -141,6 +141,7 @@ impl Binder<'_> {
             }
             _ => self.bind(expr)?,
         };
+        let value = self.record_user_cast(name, value, to.base)?;
         self.cast_explicitly(value, to)
     }
 

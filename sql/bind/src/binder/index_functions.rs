@@ -75,6 +75,9 @@ impl Reachable {
                 continue;
             }
             pending.extend(operators_in(catalog, database_id, &routine.body).into_iter().map(|id| (id, path.clone())));
+            // The text does not show which casts it applies.
+            let casts = catalog.user_casts(database_id).filter_map(|cast| cast.function.and(Some(cast.id)));
+            pending.extend(casts.map(|id| (id, path.clone())));
             for (qualifier, name) in sql_parser::called_names(&routine.body) {
                 let schemas = qualifier.map_or_else(|| path.clone(), |schema| vec![normalize(&schema)]);
                 let schemas = schemas.iter().filter(|name| !is_temporary_schema(name));

@@ -11,7 +11,6 @@ use sql_types::{CastContext, Datum, Field, PgType, Type};
 use sqlparser::ast;
 
 use super::call::function_name;
-use super::coerce::can_cast;
 use super::scope::Item;
 use super::{Binder, Result, fail, normalize};
 use crate::tree::{Expr, Op, Rel, RoutineCall};
@@ -40,7 +39,7 @@ impl Binder<'_> {
         let mut args = self.arguments(name, written)?;
         let base = (name.contains("_populate_") && !args.is_empty()).then(|| args.remove(0));
         let document = if name.starts_with("jsonb") { PgType::Jsonb } else { PgType::Json };
-        if !matches!(&args[..], [only] if can_cast(only, document, CastContext::Implicit)) {
+        if !matches!(&args[..], [only] if self.can_cast(only, document, CastContext::Implicit)) {
             let types: Vec<String> = args.iter().map(|arg| arg.ty.base.to_string()).collect();
             return fail(code::UNDEFINED_FUNCTION, format!("function {name}({}) does not exist", types.join(", ")));
         }

@@ -136,7 +136,10 @@ impl Binder<'_> {
     }
 
     /// Both sides of a comparison, cast to the types that its operator takes.
-    pub(super) fn coerced_operands(&mut self, symbol: &str, left: Expr, right: Expr) -> Result<[Expr; 2]> {
+    pub(super) fn coerced_operands(&mut self, symbol: &str, mut left: Expr, mut right: Expr) -> Result<[Expr; 2]> {
+        self.apply_implicit_casts([&mut left, &mut right], |types| {
+            comparison_types(symbol, &types[0], &types[1]).is_ok()
+        })?;
         self.refuse_user_operator(&[], symbol, &[&left.ty, &right.ty])?;
         let [of_left, of_right] = comparison_types(symbol, &self.with_fields(&left.ty), &self.with_fields(&right.ty))?;
         Ok([self.coerce(left, of_left)?, self.coerce(right, of_right)?])

@@ -155,8 +155,11 @@ impl Binder<'_> {
         };
 
         // As in PostgreSQL, the assignment cast of a generated column is not checked.
-        let is_mutable =
-            any_part(&bound, |part| depends_on_session(part) && !self.is_declared_immutable(part) && !(site.is_in_index() && is_mutable_routine(part)));
+        let is_mutable = any_part(&bound, |part| {
+            depends_on_session(part)
+                && !self.is_declared_immutable(part)
+                && !(site.is_in_index() && is_mutable_routine(part))
+        });
         if is_mutable && site.must_be_immutable() && !self.is_stored_text {
             return site.not_immutable();
         }

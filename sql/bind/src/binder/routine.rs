@@ -106,7 +106,10 @@ impl Binder<'_> {
         args.retain(|(_, value)| !(matches!(value.op, Op::Param(_)) && value.ty.base == PgType::Void));
         let chosen = match is_built_in || extension.is_some() {
             true => self.choose_beside_built_in(own, found, &args)?,
-            false => choose(own, found, &args, false, self.context)?,
+            false => {
+                self.cast_arguments_for(own, &found, &mut args)?;
+                choose(own, found, &args, false, self.context)?
+            }
         };
         match (chosen, extension) {
             (Some((routine, _)), _) if routine.is_procedure => {
@@ -180,6 +183,22 @@ impl Binder<'_> {
             }
         };
         Ok(best.filter(|_| wins))
+    }
+
+    /// Applies the user-defined implicit casts that a call of one of these routines needs.
+    fn cast_arguments_for(
+        &mut self,
+        name: &str,
+        routines: &[Arc<RoutineDescriptor>],
+        args: &mut [Argument],
+    ) -> Result<()> {
+        let context = self.context;
+        let (names, values): (Vec<_>, Vec<_>) = args.iter_mut().map(|(name, value)| (name.clone(), value)).unzip();
+        self.apply_implicit_casts(values, |types| {
+            let values = types.iter().map(|ty| Expr::constant(sql_types::Datum::Null, ty.clone()));
+            let args = Vec::from_iter(names.iter().cloned().zip(values));
+            matches!(choose(name, routines.to_vec(), &args, false, context), Ok(Some(_)))
+        })
     }
 
     /// A call whose routine is known already.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use sql_types::{PgType, Type};
 
 use super::Catalog;
-use crate::{Extension, ExtensionDescriptor, RoutineDescriptor, RoutineType};
+use crate::{Extension, ExtensionDescriptor, OperatorDefinition, RoutineDescriptor, RoutineType, UserCast};
 
 impl Catalog {
     /// The routines of all databases, by OID.
@@ -31,6 +31,20 @@ impl Catalog {
     /// Like [`Catalog::routines_named`], for the user-defined operators with a symbol.
     pub fn operators_named(&self, schemas: &[u32], symbol: &str) -> Vec<&Arc<RoutineDescriptor>> {
         self.overloads(schemas, symbol, true)
+    }
+
+    /// The user-defined casts of a database.
+    pub fn user_casts(&self, database_id: u32) -> impl Iterator<Item = UserCast> {
+        let ids = self.routine_names.get(OperatorDefinition::CAST_SYMBOL).into_iter().flatten();
+        ids.filter_map(move |id| {
+            let routine = self.routine(*id)?;
+            (self.schema_by_id(routine.schema_id)?.database_id == database_id).then(|| routine.as_cast())?
+        })
+    }
+
+    /// The user-defined cast between two declared types.
+    pub fn user_cast(&self, database_id: u32, source: PgType, target: PgType) -> Option<UserCast> {
+        self.user_casts(database_id).find(|cast| cast.source == source && cast.target == target)
     }
 
     /// The routines in these schemas whose names compete with that of `routine`.

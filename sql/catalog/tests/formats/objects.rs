@@ -303,7 +303,10 @@ fn aggregate_and_operator(golden: &mut Golden, routine: &RoutineDescriptor) {
         join: Some(105),
         hashes: true,
         merges: false,
+        cast: None,
     };
+    let cast = Some(sql_types::CastContext::Implicit);
+    golden.json("OperatorDefinition, cast", sql_catalog::OperatorDefinition { cast, ..Default::default() });
     let operator = Some(Box::new(golden.json("OperatorDefinition", operator)));
     golden.json("RoutineDescriptor, an operator", RoutineDescriptor { operator, ..routine.clone() });
 }

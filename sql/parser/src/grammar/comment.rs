@@ -25,6 +25,7 @@ impl Grammar<'_, '_> {
             None if self.take("type") => CommentTarget::Type(self.qualified_name()?, false),
             None if self.take("domain") => CommentTarget::Type(self.qualified_name()?, true),
             None if self.take("statistics") => CommentTarget::Statistics(self.qualified_name()?),
+            None if self.take("cast") => CommentTarget::Cast(self.cast_types()?),
             None if self.take("role") => CommentTarget::Role(self.unreserved_word()?),
             None if self.take("extension") => CommentTarget::Extension(self.name()?),
             None if let Some(class) = self.routine_class() => CommentTarget::Routine(self.routine_name(class)?),

@@ -122,6 +122,7 @@ impl Grammar<'_, '_> {
             _ if is_temporary => self.absent_object("CREATE TEMPORARY "),
             _ if is_unlogged => self.absent_object("CREATE UNLOGGED "),
             "materialized" => self.create_materialized_view(),
+            "cast" => self.create_cast().map(routine),
             "operator" => self.create_operator().map(routine),
             "index" | "unique" => self.create_index(),
             _ if let Some(class) = self.object_class() => self.create_schema_object(class).map(object),
@@ -172,6 +173,7 @@ impl Grammar<'_, '_> {
             None => match self.peek() {
                 "aggregate" | "operator" => self.drop_aggregates_or_operators().map(routine),
                 _ if let Some(class) = self.object_class() => self.drop_schema_objects(class).map(object),
+                "cast" => self.drop_cast().map(routine),
                 "database" => self.drop_database().map(object),
                 "type" | "domain" => self.drop_types(),
                 "role" | "user" | "group" | "owned" if !self.at("user mapping") => self.drop_roles().map(access),

@@ -1,11 +1,32 @@
-//! User-defined aggregates and operators.
+//! User-defined aggregates, operators and casts.
 
 use sql_catalog::pg_catalog::{Context, SystemTable, operators};
 use sql_catalog::{AggregateMode, OperatorDefinition, RoutineDescriptor};
 use sql_context::Row;
-use sql_types::Datum;
+use sql_types::{CastContext, Datum};
 
 use super::{Rows, char, oid, optional, text};
+
+pub(super) fn pg_cast(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows = Rows::new(table, ["oid", "castsource", "casttarget", "castfunc", "castcontext", "castmethod"]);
+    for cast in context.catalog.user_casts(context.session.database_id) {
+        let letter = match cast.context {
+            CastContext::Implicit => 'i',
+            CastContext::Assignment => 'a',
+            CastContext::Explicit => 'e',
+        };
+        let (function, method) = cast.function.map_or((0, 'i'), |id| (id, 'f'));
+        rows.push([
+            oid(cast.id),
+            oid(cast.source.oid()),
+            oid(cast.target.oid()),
+            oid(function),
+            char(letter),
+            char(method),
+        ]);
+    }
+    rows.finish()
+}
 
 pub(super) fn pg_aggregate(table: &SystemTable, context: &Context) -> Vec<Row> {
     let names = [
@@ -75,7 +96,7 @@ pub(super) fn pg_operator(table: &SystemTable, context: &Context) -> Vec<Row> {
     ];
     let mut rows = Rows::new(table, names);
     for routine in context.user_operators() {
-        let Some(operator) = &routine.operator else { continue };
+        let Some(operator) = routine.operator.as_ref().filter(|operator| operator.cast.is_none()) else { continue };
         let [left, right] = routine.operand_oids();
         rows.push([
             oid(routine.id),

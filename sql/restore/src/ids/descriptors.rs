@@ -103,7 +103,7 @@ visit_fields! {
         nested: [state],
         plain: [initial, final_extra, final_modify, state_bytes]
     }
-    OperatorDefinition { ids: [function: Reference], nested: [], plain: [commutator, negator, restrict, join, hashes, merges] }
+    OperatorDefinition { ids: [function: Reference], nested: [], plain: [commutator, negator, restrict, join, hashes, merges, cast] }
 
     RoleDescriptor {
         ids: [id: Own],

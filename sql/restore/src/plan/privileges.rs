@@ -169,6 +169,7 @@ fn superuser_feature(object: &Descriptor) -> Option<String> {
         Descriptor::Extension(extension) if !Extension::named(&extension.name).is_some_and(Extension::is_trusted) => {
             Some("is not trusted".to_owned())
         }
+        Descriptor::Routine(routine) if routine.as_cast().is_some() => Some("applies to all roles".to_owned()),
         Descriptor::Routine(routine) if routine.hints.is_leakproof => Some("is LEAKPROOF".to_owned()),
         Descriptor::Routine(routine) => restricted(&routine.settings),
         Descriptor::Table(table) if table.skips_foreign_keys => Some("has its foreign keys disabled".to_owned()),

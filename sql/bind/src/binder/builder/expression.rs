@@ -84,6 +84,10 @@ impl<'a> Builder<'a> {
                 let operand = self.literal(literal)?;
                 return Ok(self.cast(operand, literal, self.recording.types.get(&typed.data_type)?));
             }
+            Ast::Cast { expr, data_type, .. } if let Some(&id) = self.recording.routines.find(data_type) => {
+                let args = vec![self.operand(expr)?];
+                (NodeKind::Cast, vec![self.tree.add(user_operator(id), args, ty.base)])
+            }
             Ast::Cast { expr, data_type, .. } => {
                 let operand = self.expression(expr)?;
                 return Ok(self.cast(
