@@ -77,3 +77,4 @@ pub use trigrams::{is_trigram_operator, similarity_threshold};
 
 #[cfg(test)]
 mod tests;
+mod xpath;

@@ -20,6 +20,7 @@ pub(super) fn register(r: &mut Registry) {
     sums_of_money(r);
     mac_addresses(r);
     log_positions(r);
+    crate::xpath::register(r);
     r.strict("xml_is_well_formed", &[Text], Bool, |call, a| is_well_formed(a, call.settings().style.xml_is_document))
         .stable();
     r.strict("xml_is_well_formed_document", &[Text], Bool, |_, a| is_well_formed(a, true));

@@ -3,6 +3,8 @@
 //!
 //! Source: XML 1.0, section 2.1 and the well-formedness constraints; PostgreSQL 15 manual, 8.13.
 
+mod document;
+
 use std::collections::BTreeSet;
 
 use sql_error::{SqlError, checkpoint};
@@ -11,6 +13,16 @@ use xmlparser::{ElementEnd, Token, Tokenizer};
 use super::base_type::{BaseType, Result, mismatch};
 use crate::input::utf8;
 use crate::{Encoding, PgType, Special, TextStyle, TypeSettings};
+
+pub use document::{Document, Node, NodeKind};
+
+/// Parses a document into a tree.
+///
+/// # Errors
+/// 2200M if it is malformed, 0A000 if it has an inline DTD.
+pub fn parse_document(text: &str) -> Result<Document<'_>> {
+    check(text, true).and_then(|()| Document::parse(text))
+}
 
 const ENTITIES: [&str; 5] = ["amp", "lt", "gt", "apos", "quot"];
 
