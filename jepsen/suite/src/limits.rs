@@ -78,7 +78,10 @@ async fn refusal(client: &Client, sql: &str) -> Result<Duration> {
             let error = error.as_db_error().context("the connection broke instead of an answer")?.clone();
             ensure!(begun.elapsed() <= REFUSAL_MAX, "`{sql}` was refused after {:?}: {error}", begun.elapsed());
             let words = format!("{} {}", error.message(), error.detail().unwrap_or_default());
-            let names_nodes = words.contains("did not answer") || words.contains("not heard from");
+            // Each node is a region of its own, and is named as such once its loss is noticed.
+            let names_nodes = ["did not answer", "not heard from", "unreachable regions \"", "cut off from regions \""]
+                .iter()
+                .any(|phrase| words.contains(*phrase));
             ensure!(names_nodes, "`{sql}` was refused without a word on which nodes are missing: {words}");
             Ok(begun.elapsed())
         }
