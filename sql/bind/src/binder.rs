@@ -9,6 +9,7 @@ mod coerce;
 mod collation;
 mod column_name;
 mod composite;
+mod computed_field;
 mod conditional;
 mod domain;
 mod expansion;

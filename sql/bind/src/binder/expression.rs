@@ -16,7 +16,9 @@ impl Binder<'_> {
         let mut bound = level(|| match expr {
             Ast::Nested(inner) => self.bind(inner),
             Ast::Identifier(ident) => self.word(ident),
-            Ast::CompoundIdentifier(parts) => self.identifier(parts),
+            Ast::CompoundIdentifier(parts) => {
+                self.identifier(parts).or_else(|error| self.computed_column(parts, error))
+            }
             Ast::CompoundFieldAccess { root, access_chain } => self.indirection(root, access_chain),
             Ast::QualifiedWildcard(name, _) => self.row_named(name),
             Ast::Value(value) => self.recorded_literal(value),
@@ -187,6 +189,10 @@ impl Binder<'_> {
         let is_subscript = |access: &AccessExpr| matches!(access, AccessExpr::Subscript(_));
         for accesses in chain.chunk_by(|one, next| is_subscript(one) && is_subscript(next)) {
             let part = match &accesses[0] {
+                AccessExpr::Dot(Ast::Identifier(name)) if self.may_be_computed(name) => {
+                    field_named(self.with_fields(&value.ty), value.clone(), &normalize(name))
+                        .or_else(|missing| self.computed_field(value, name, missing))?
+                }
                 AccessExpr::Dot(Ast::Identifier(name)) => {
                     field_named(self.with_fields(&value.ty), value, &normalize(name))?
                 }

@@ -29,7 +29,7 @@ pub(super) struct Recording {
     pub values: Vec<Value>,
     pub tags: BySyntax<usize>,
     pub types: BySyntax<Type>,
-    /// The OIDs of user-defined aggregates and operators.
+    /// The OIDs of user-defined aggregates, operators and computed fields.
     pub routines: BySyntax<u32>,
     /// The columns of each `*`.
     pub stars: BySyntax<Vec<Output>>,

@@ -22,8 +22,8 @@ use super::variable::VariableName;
 use super::{Binder, Clause, Query, Result, fail, name_parts, normalize};
 use crate::tree::{Expr, Op, Rel, RoutineCall};
 
-/// Stands for the name of the argument behind VARIADIC. No parameter is called so.
-const SPREAD: &str = "";
+/// Marks the argument after VARIADIC, as a prefix of its possibly empty name. No identifier contains it.
+const SPREAD: &str = "\0";
 
 /// Limit on defaults that call functions with defaults. CREATE OR REPLACE can close a cycle of them.
 const DEFAULT_DEPTH_MAX: usize = 4;
@@ -127,7 +127,7 @@ impl Binder<'_> {
                 extension.filter(|_| !is_built_in).into_iter().for_each(|id| self.record_callee(id));
                 self.built_in_call(own, args.into_iter().map(|(_, value)| value).collect()).map(Some)
             }
-            (None, _) if is_built_in && spreads(&args) && args.iter().rev().skip(1).all(|(name, _)| name.is_none()) => {
+            (None, _) if is_built_in && args.iter().filter_map(|(name, _)| name.as_deref()).eq([SPREAD]) => {
                 self.spread_call(own, args.into_iter().map(|(_, value)| value).collect()).map(Some)
             }
             (None, _)
@@ -249,6 +249,9 @@ impl Binder<'_> {
         let mut bound: Vec<Argument> = Vec::with_capacity(args.len());
         for arg in args {
             bound.push(match arg {
+                FunctionArg::Named { name, arg: FunctionArgExpr::Expr(ast::Expr::Prefixed { value, .. }), .. } => {
+                    (Some(format!("{SPREAD}{}", normalize(name))), self.bind(value)?)
+                }
                 FunctionArg::Named { name, arg: FunctionArgExpr::Expr(value), .. } => {
                     (Some(normalize(name)), self.bind(value)?)
                 }
@@ -452,7 +455,7 @@ impl RoutineCall {
 
 /// Whether the last argument stands behind VARIADIC.
 fn spreads(args: &[Argument]) -> bool {
-    args.last().is_some_and(|(name, _)| name.as_deref() == Some(SPREAD))
+    args.last().is_some_and(|(name, _)| name.as_ref().is_some_and(|name| name.starts_with(SPREAD)))
 }
 
 /// The declared type of one argument for a parameter of type `ty`.
@@ -495,8 +498,40 @@ pub(super) fn choose(
     let types = candidates.iter().map(|(routine, places)| {
         places.iter().zip(args).map(|(at, (_, value))| taken(&routine.parameters[*at], value.ty.base)).collect()
     });
-    let chosen = choose_routine(name, &given(args), &types.collect::<Result<Vec<_>>>()?, with_built_in)?;
-    Ok(chosen.map(|place| candidates.swap_remove(place)))
+    let types: Vec<Vec<PgType>> = types.collect::<Result<_>>()?;
+
+    let is_hidden = |own: usize| {
+        let mut rivals = (0..types.len()).filter(|rival| *rival != own && types[*rival] == types[own]);
+        rivals.any(|rival| hides(&candidates[rival], &candidates[own], rival < own, args))
+    };
+    let (indexes, types): (Vec<_>, Vec<_>) =
+        types.iter().cloned().enumerate().filter(|(own, _)| !is_hidden(*own)).unzip();
+    let chosen = choose_routine(name, &given(args), &types, with_built_in)?;
+    Ok(chosen.map(|place| candidates.swap_remove(indexes[place])))
+}
+
+/// Breaks a tie between two routines that take the same base types: by their domains, then by the search path, and then
+/// against the variadic one.
+fn hides(one: &Candidate, other: &Candidate, is_earlier: bool, args: &[Argument]) -> bool {
+    let spreads = spreads(args);
+    let [own_types, other_types] = [one, other].map(|(routine, places)| {
+        let parameters = places.iter().map(|place| &routine.parameters[*place]);
+        Vec::from_iter(parameters.map(|parameter| argument_type(parameter, parameter.ty.pg_type(), spreads)))
+    });
+    let score = |types: &[PgType]| {
+        let is_exact = types.iter().zip(args).all(|(ty, (_, value))| *ty == value.ty.declared());
+        let matches = types.iter().zip(args).filter(|(ty, (_, value))| **ty == value.ty.base).count();
+        (is_exact, matches, types.iter().filter(|ty| ty.is_preferred()).count())
+    };
+    let is_variadic = |(routine, _): &Candidate| routine.parameters.iter().any(|parameter| gathers(parameter, spreads));
+
+    if own_types != other_types {
+        score(&own_types) > score(&other_types)
+    } else if one.0.schema_id != other.0.schema_id {
+        is_earlier
+    } else {
+        !is_variadic(one) && is_variadic(other)
+    }
 }
 
 /// The place of the parameter that each argument is for, if all are for one and no parameter is left without a value.
@@ -507,6 +542,9 @@ fn places(routine: &RoutineDescriptor, args: &[Argument]) -> Option<Vec<usize>> 
     for (name, _) in args {
         places.push(*match name {
             Some(name) if name == SPREAD => taking.get(places.len())?,
+            Some(name) if let Some(name) = name.strip_prefix(SPREAD) => {
+                taking.get(places.len()).filter(|at| all[**at].name == name && !places.contains(*at))?
+            }
             Some(name) => {
                 taking.iter().find(|at| all[**at].name == *name && !places.contains(*at) && Some(*at) != variadic)?
             }

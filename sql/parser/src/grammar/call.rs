@@ -53,19 +53,27 @@ impl Grammar<'_, '_> {
         Ok(list)
     }
 
-    /// `[name {=> | :=}] expression`, or `VARIADIC array` as the last one.
+    /// `[VARIADIC] [name {=> | :=}] expression`. Only the last argument can have VARIADIC.
     pub(super) fn argument(&mut self) -> Result<FunctionArg> {
-        if self.take("variadic") {
+        let is_variadic = self.take("variadic");
+        let mut name = None;
+        if self.category().is_some() && matches!(self.peek_nth(1), "=>" | ":=") {
+            name = Some(self.unreserved_word()?);
+            self.advance();
+        }
+
+        let value = if is_variadic {
             self.deepen(1)?;
-            let spread = Expr::Prefixed { prefix: Ident::new("VARIADIC"), value: self.boxed()? };
-            return if self.at(",") { self.unexpected() } else { Ok(positional(spread)) };
+            Expr::Prefixed { prefix: Ident::new("VARIADIC"), value: self.boxed()? }
+        } else {
+            self.expression()?
+        };
+        if is_variadic && self.at(",") {
+            return self.unexpected();
         }
-        if self.category().is_none() || !matches!(self.peek_nth(1), "=>" | ":=") {
-            return self.expression().map(positional);
-        }
-        let name = self.unreserved_word()?;
-        self.advance();
-        let arg = FunctionArgExpr::Expr(self.expression()?);
+
+        let Some(name) = name else { return Ok(positional(value)) };
+        let arg = FunctionArgExpr::Expr(value);
         Ok(FunctionArg::Named { name, arg, operator: FunctionArgOperator::RightArrow })
     }
 

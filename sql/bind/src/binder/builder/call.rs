@@ -138,7 +138,8 @@ impl<'a> Builder<'a> {
                 FunctionArg::Named { name, arg: FunctionArgExpr::Expr(value), .. } => {
                     call.argument_names.resize(syntax.len(), None);
                     call.argument_names[index] = Some(normalize(name));
-                    self.operand(value)?
+                    call.is_variadic = matches!(value, Ast::Prefixed { .. });
+                    self.operand(if let Ast::Prefixed { value, .. } = value { value } else { value })?
                 }
                 FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(name)) => {
                     let row = self.recording.value(name)?;

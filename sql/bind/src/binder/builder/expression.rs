@@ -72,6 +72,13 @@ impl<'a> Builder<'a> {
             Ast::Identifier(word) if value.reference.is_none() => {
                 return Ok(self.built_in(&normalize(word), CallSyntax::Keyword, Vec::new(), ty));
             }
+            Ast::CompoundIdentifier(parts)
+                if let Some(name) = parts.last()
+                    && let Some(call) = self.computed_field(name) =>
+            {
+                let row = self.recording.value(name)?;
+                (call, vec![self.reference(row.reference.as_ref(), &row.ty)?])
+            }
             Ast::CompoundIdentifier(parts) if matches!(value.reference, Some(NodeKind::Parameter(_))) => {
                 return self.parameter(&Vec::from_iter(parts.iter().map(normalize)));
             }
@@ -305,7 +312,7 @@ impl<'a> Builder<'a> {
                 Some(NodeKind::WholeRow(range)),
                 Ast::Identifier(_) | Ast::QualifiedWildcard(..),
                 [first @ AccessExpr::Dot(Ast::Identifier(name)), rest @ ..],
-            ) => {
+            ) if self.computed_field(name).is_none() => {
                 let index = self.fields(&value.ty).iter().position(|(_, field)| field.name == normalize(name));
                 let column = index.and_then(|index| self.recording.items[range.0].column_ids.get(index));
                 let column = column.map(|&column| NodeKind::Column(ColumnRef { range: *range, column }));
@@ -321,7 +328,10 @@ impl<'a> Builder<'a> {
             let mut args = vec![node];
             let kind = if let AccessExpr::Dot(Ast::Identifier(name)) = &accesses[0] {
                 let field = self.fields(&value.ty).into_iter().find(|(_, field)| field.name == normalize(name));
-                NodeKind::Field(field.ok_or_else(unrecorded)?.0)
+                field
+                    .map(|(field, _)| NodeKind::Field(field))
+                    .or_else(|| self.computed_field(name))
+                    .ok_or_else(unrecorded)?
             } else {
                 NodeKind::Subscripts(
                     accesses.iter().map(|access| self.subscript(access, &mut args)).collect::<Result<_>>()?,
@@ -332,6 +342,12 @@ impl<'a> Builder<'a> {
             node = self.tree.add(kind, args, value.ty.clone());
         }
         Ok(node)
+    }
+
+    /// The call that a field name stands for, if any.
+    fn computed_field(&self, name: &ast::Ident) -> Option<NodeKind> {
+        let id = *self.recording.routines.find(name)?;
+        Some(NodeKind::Call(Box::new(Call::new(Callee::Routine(id), CallSyntax::Plain))))
     }
 
     fn subscript(&mut self, access: &'a AccessExpr, args: &mut Vec<NodeId>) -> Result<Subscript> {

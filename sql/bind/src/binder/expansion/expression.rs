@@ -191,16 +191,16 @@ impl Expander<'_> {
 
         let argument = |(index, arg): (usize, &NodeId)| {
             // An aggregate's sort keys are matched with its arguments as written.
-            let value = if call.order_by.is_empty() { self.argument(*arg) } else { self.boxed(*arg) };
+            let mut value = if call.order_by.is_empty() { self.argument(*arg) } else { self.boxed(*arg) };
+            if call.is_variadic && index + 1 == args.len() {
+                value = Box::new(Ast::Prefixed { prefix: "VARIADIC".into(), value });
+            }
             match call.argument_names.get(index) {
                 Some(Some(name)) => FunctionArg::Named {
                     name: quoted(name),
                     arg: ast::FunctionArgExpr::Expr(*value),
                     operator: ast::FunctionArgOperator::RightArrow,
                 },
-                _ if call.is_variadic && index + 1 == args.len() => {
-                    syntax::positional(Ast::Prefixed { prefix: "VARIADIC".into(), value })
-                }
                 _ => syntax::positional(*value),
             }
         };
