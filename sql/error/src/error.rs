@@ -151,6 +151,8 @@ pub struct ErrorFields {
     pub table: Option<String>,
     /// The column it is about.
     pub column: Option<String>,
+    /// The data type it is about.
+    pub data_type: Option<String>,
     /// The constraint it is about.
     pub constraint: Option<String>,
     /// The function of PostgreSQL's that raises it, where drivers go by that.
@@ -341,6 +343,13 @@ impl SqlError {
     #[must_use]
     pub fn column(mut self, column: impl Into<String>) -> Self {
         self.0.column = Some(column.into());
+        self
+    }
+
+    /// Names the data type.
+    #[must_use]
+    pub fn data_type(mut self, name: impl Into<String>) -> Self {
+        self.0.data_type = Some(name.into());
         self
     }
 

@@ -27,6 +27,7 @@ pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
         ranges::register,
         networks::register,
         uuids::register,
+        crate::type_modifiers::register,
     ];
     cheap.iter().for_each(|register| register(&mut registry));
     registry.mark_all_cheap();

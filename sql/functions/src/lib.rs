@@ -57,6 +57,7 @@ mod template;
 mod text_search;
 mod transitions;
 mod trigrams;
+mod type_modifiers;
 mod uuids;
 
 pub use aggregate::{Accumulator, AggregateFunction, aggregate_names, is_aggregate};

@@ -192,7 +192,7 @@ fn types_are_those_there_are() {
     for row in &rows {
         let fields: Vec<&str> = row.split('|').collect();
         let Some(ty) = PgType::from_oid(fields[0].parse().expect("an OID")) else {
-            assert!(fields[4] == "P" || fields[1] == "_cstring", "only pseudo-types have no values: {row}");
+            assert_eq!(fields[4], "P", "only pseudo-types have no values: {row}");
             continue;
         };
         assert_eq!(fields[1], ty.typname());

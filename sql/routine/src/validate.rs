@@ -40,6 +40,8 @@ pub async fn check_body<H: Host>(host: &mut H, routine: Arc<RoutineDescriptor>) 
         columns = match statements::plan_static(host, &body, index, &frame).await {
             // The callers may have privileges that the creator lacks.
             Err(error) if error.code == code::INSUFFICIENT_PRIVILEGE => return Ok(()),
+            // Planning has folded a division by zero, which should fail only in a call.
+            Err(error) if error.code == "22012" => return Ok(()),
             plan => plan?.columns.clone(),
         };
     }

@@ -79,7 +79,7 @@ pub use network::Network;
 pub use numeric::Numeric;
 pub use pg_type::{PgType, Subtype, UserKind};
 pub use settings::{Names, TypeSettings};
-pub use sql_name::{format_type, from_sql_name, from_sqlparser, interval_modifier, unbounded_type_name};
+pub use sql_name::{custom_type, format_type, from_sql_name, from_sqlparser, interval_modifier, unbounded_type_name};
 pub use style::{DateOrder, DateStyle, IntervalStyle, TextStyle};
 pub use text::{char_byte, char_text, format_text, parse_text, to_text};
 pub use time_zone::{TimeZone, TimeZoneRules, parse_offset};

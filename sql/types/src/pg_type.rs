@@ -191,6 +191,7 @@ pg_types! {
     Upc, UpcArray: "upc", 16_054, 16_055, -1, 'U';
     Collated, CollatedArray: "collated", 0x7fff_fe00, 0x7fff_fe01, -1, 'U';
     Record, RecordArray: "record", 2249, 2287, -1, 'P';
+    Cstring, CstringArray: "cstring", 2275, 1263, -2, 'P';
     Void, VoidArray: "void", 2278, 0x7fff_ff01, 4, 'P';
     Unknown, UnknownArray: "unknown", 705, 0x7fff_ff02, -2, 'X';
     Trigger, TriggerArray: "trigger", 2279, 0x7fff_ff03, 4, 'P';
@@ -258,6 +259,7 @@ impl PgType {
     pub fn needs_version_5(self) -> bool {
         use PgType::{Cid, PgSnapshot, Refcursor, Regdictionary, TxidSnapshot, Xid8};
         self.is_from_extension()
+            || matches!(self, PgType::Cstring | PgType::CstringArray)
             || matches!(
                 self.element().unwrap_or(self),
                 Cid | Refcursor | Regdictionary | Xid8 | PgSnapshot | TxidSnapshot

@@ -61,7 +61,7 @@ impl PgType {
             PgType::Money => &money::Methods,
             PgType::PgSnapshot | PgType::TxidSnapshot => &snapshot::Methods,
             PgType::PgVector => &vector::Methods,
-            PgType::Refcursor => &refcursor::Methods,
+            PgType::Cstring | PgType::Refcursor => &refcursor::Methods,
             PgType::Tid => &tid::Methods,
             PgType::TimeTz => &time_tz::Methods,
             PgType::TsQuery => &text_search::QueryMethods,

@@ -107,7 +107,7 @@ pub fn from_sqlparser(data_type: &DataType) -> Result<(PgType, i32), SqlError> {
 }
 
 /// PostgreSQL's types that are not here.
-const ABSENT: [&str; 4] = ["aclitem", "cstring", "regcollation", "regoper"];
+const ABSENT: [&str; 3] = ["aclitem", "regcollation", "regoper"];
 
 fn unknown_type(name: &str) -> SqlError {
     let lower = name.to_lowercase();
@@ -138,7 +138,11 @@ fn array_type(element: &ArrayElemTypeDef, whole: &DataType) -> Result<(PgType, i
     }
 }
 
-fn custom_type(name: &str, modifiers: &[String]) -> Result<(PgType, i32), SqlError> {
+/// A built-in type by name, and the typmod for its list of modifiers: -1 if it takes no such list.
+///
+/// # Errors
+/// 42704 or 0A000 for an unknown name; 22023 for a modifier that is out of range.
+pub fn custom_type(name: &str, modifiers: &[String]) -> Result<(PgType, i32), SqlError> {
     let ty = from_sql_name(name).ok_or_else(|| unknown_type(name))?;
     let numbers: Vec<i64> = modifiers.iter().filter_map(|modifier| modifier.parse().ok()).collect();
     let typmod = match (ty.element().unwrap_or(ty), numbers.as_slice()) {

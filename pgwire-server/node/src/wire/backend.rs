@@ -81,6 +81,7 @@ fn fields(severity: &str, error: &SqlError) -> Vec<(u8, String)> {
         (b's', error.schema.as_deref()),
         (b't', error.table.as_deref()),
         (b'c', error.column.as_deref()),
+        (b'd', error.data_type.as_deref()),
         (b'n', error.constraint.as_deref()),
         (b'R', error.routine),
     ];

@@ -68,7 +68,8 @@ impl Constraints {
         }
         if self.not_null && value.is_null() {
             let domain = context.functions.session.types.type_name(self.ty, -1);
-            return Err(SqlError::new(code::NOT_NULL_VIOLATION, format!("domain {domain} does not allow null values")));
+            let error = SqlError::new(code::NOT_NULL_VIOLATION, format!("domain {domain} does not allow null values"));
+            return Err(with_domain(error, self.ty, context));
         }
         self.checks
             .iter()
@@ -95,6 +96,14 @@ impl DomainCheck<'_> {
         }
         let domain = context.functions.session.types.type_name(self.domain, -1);
         let message = format!("value for domain {domain} violates check constraint \"{}\"", self.name);
-        Err(SqlError::new(code::CHECK_VIOLATION, message).constraint(self.name))
+        Err(with_domain(SqlError::new(code::CHECK_VIOLATION, message).constraint(self.name), self.domain, context))
     }
+}
+
+/// Adds a domain's name and schema to an error.
+fn with_domain(error: SqlError, domain: PgType, context: &EvalContext<'_>) -> SqlError {
+    let catalog = context.functions.catalog;
+    let Some(domain) = catalog.type_by_id(domain.oid()) else { return error };
+    let Some(schema) = catalog.schema_by_id(domain.schema_id) else { return error };
+    error.schema(&schema.name).data_type(&domain.name)
 }

@@ -150,7 +150,7 @@ impl<'a, H: Host> Interpreter<'a, H> {
                 ("constraint_name", Some(error)) => error.constraint.clone(),
                 ("table_name", Some(error)) => error.table.clone(),
                 ("schema_name", Some(error)) => error.schema.clone(),
-                ("pg_datatype_name", Some(_)) => return Err(SqlError::unsupported("PG_DATATYPE_NAME")),
+                ("pg_datatype_name", Some(error)) => error.data_type.clone(),
                 _ => {
                     return Err(SqlError::syntax(format!(
                         "diagnostics item {} is not allowed here",
@@ -170,6 +170,7 @@ fn with_part(error: SqlError, (option, text): (&str, String)) -> Result<SqlError
         "hint" => error.hint(text),
         "column" => error.column(text),
         "constraint" => error.constraint(text),
+        "datatype" => error.data_type(text),
         "table" => error.table(text),
         "schema" => error.schema(text),
         other => return Err(SqlError::unsupported(format!("RAISE … USING {}", other.to_uppercase()))),

@@ -89,8 +89,16 @@ impl Host for Session {
             return Ok(());
         }
 
-        let parts =
-            [&error.detail, &error.hint, &error.context, &error.column, &error.constraint, &error.table, &error.schema];
+        let parts = [
+            &error.detail,
+            &error.hint,
+            &error.context,
+            &error.column,
+            &error.constraint,
+            &error.table,
+            &error.schema,
+            &error.data_type,
+        ];
         let text_bytes = error.message.len() + parts.into_iter().flatten().map(String::len).sum::<usize>();
         self.notices_hold.grow(NOTICE_BYTES + text_bytes)?;
         self.notices.push(Notice { severity, error });

@@ -121,7 +121,7 @@ fn literals(ty: PgType) -> &'static [&'static str] {
         ENUM => &["open"],
         COMPOSITE => &["(7,open)", "(,)"],
         // No column has a pseudo-type.
-        Record | Void | Unknown => &[],
+        Cstring | Record | Void | Unknown => &[],
         _ if ty.has_no_values() => &[],
         _ if ty.is_array() => &[],
         _ => panic!("add literals of type {} to pin its encoding", ty.typname()),

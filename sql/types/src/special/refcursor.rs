@@ -1,4 +1,4 @@
-//! refcursor: the name of a cursor.
+//! refcursor, the name of a cursor, and the pseudo-type cstring. Both are text without operators.
 
 use super::base_type::{BaseType, Result};
 use crate::{Encoding, PgType, Special, TextStyle, TypeSettings};
