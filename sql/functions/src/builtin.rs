@@ -24,6 +24,7 @@ pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
         crate::sort_keys::register,
         system_columns::register,
         hashes::register,
+        crate::information_schema::register,
         ranges::register,
         networks::register,
         uuids::register,

@@ -27,6 +27,7 @@ mod statements;
 mod statistics;
 mod time_zones;
 mod user_types;
+mod view_action;
 
 pub(crate) use attribute::default_id;
 use attribute::has_default;
@@ -45,7 +46,7 @@ use sql_types::{Datum, PgType};
 use crate::Selection;
 
 /// The tables that need legacy text resolved. Drivers often read `pg_type` and `pg_index`, so those resolve only their part.
-const SHOWS_DEFINITIONS: [&str; 18] = [
+const SHOWS_DEFINITIONS: [&str; 19] = [
     "check_constraints",
     "column_column_usage",
     "columns",
@@ -60,6 +61,7 @@ const SHOWS_DEFINITIONS: [&str; 18] = [
     "pg_policies",
     "pg_policy",
     "pg_proc",
+    "pg_rewrite",
     "pg_trigger",
     "pg_views",
     "triggers",

@@ -103,6 +103,9 @@ pub(super) fn resolve_type(
     {
         return built_in;
     }
+    if let Some(ty) = information_schema_domain(&parts).filter(|_| !has_modifiers) {
+        return if is_array { ty.array() } else { Ok(ty) };
+    }
     let Some(found) = user_type(catalog, view, &parts, origin)? else {
         return built_in.map_err(
             |error| {
@@ -145,6 +148,19 @@ fn user_type(catalog: &Catalog, view: &SessionView, parts: &[String], origin: Na
         return Ok(all.find(|ty| !is_of_relation(*ty)).or(found));
     }
     Ok(found)
+}
+
+/// The base type of a domain of `information_schema`. The columns of its views have these types too.
+fn information_schema_domain(parts: &[String]) -> Option<Type> {
+    let [schema, name] = parts else { return None };
+    Some(match name.as_str() {
+        _ if schema != "information_schema" => return None,
+        "cardinal_number" => PgType::Int4.into(),
+        "character_data" | "yes_or_no" => PgType::Varchar.into(),
+        "sql_identifier" => PgType::Name.into(),
+        "time_stamp" => Type::new(PgType::TimestampTz, 2),
+        _ => return None,
+    })
 }
 
 fn missing(parts: &[String], is_array: bool) -> SqlError {

@@ -305,9 +305,11 @@ pub(super) fn pg_matviews(table: &SystemTable, context: &Context) -> Vec<Row> {
 
 /// PostgreSQL keeps the query of a view as a rule, which has the view's OID here. There are no other rules.
 pub(super) fn pg_rewrite(table: &SystemTable, context: &Context) -> Vec<Row> {
-    let mut rows = Rows::new(table, ["oid", "rulename", "ev_class", "ev_type", "ev_enabled", "is_instead"]);
+    let mut rows =
+        Rows::new(table, ["oid", "rulename", "ev_class", "ev_type", "ev_enabled", "is_instead", "ev_action"]);
     for view in context.tables().filter(|table| table.kind().has_query()) {
-        rows.push([oid(view.id), text("_RETURN"), oid(view.id), char('1'), char('O'), TRUE]);
+        let action = optional(super::view_action::action(view));
+        rows.push([oid(view.id), text("_RETURN"), oid(view.id), char('1'), char('O'), TRUE, action]);
     }
     rows.finish()
 }

@@ -1,8 +1,7 @@
 //! `information_schema.columns`.
 
 use sql_catalog::{ColumnDescriptor, Command, Identity, WritePath};
-use sql_types::interval::Qualifier;
-use sql_types::numeric::precision_and_scale;
+use sql_functions::{Sizes, interval_fields};
 use sql_types::{Collation, PgType, Type, format_type};
 
 use super::visibility::sees_column;
@@ -93,7 +92,7 @@ fn column_row(context: &Context, place: &Place<'_>, column: &ColumnDescriptor) -
     };
     let [udt_catalog, udt_schema, udt_name] = type_identifier(context, shown.declared());
     let [collation_catalog, collation_schema, collation_name] = collation_identifier(context, &declared);
-    let sizes = Sizes::of(shown.declared(), shown.typmod);
+    let [characters, octets, precision, radix, scale, datetime] = Sizes::listed(shown.declared(), shown.typmod);
     let default = column.default.as_ref().filter(|_| has_default(column));
     let default = default.map(|default| Printer(context).expression(default, None));
     let sequence = column.identity.and(column.sequence_id).and_then(|id| context.catalog.sequence(id));
@@ -113,12 +112,12 @@ fn column_row(context: &Context, place: &Place<'_>, column: &ColumnDescriptor) -
         optional(default),
         yes_or_no(column.nullable && domain.is_none_or(|domain| !domain.not_null)),
         data_type(shown.declared()),
-        sizes.characters,
-        sizes.octets,
-        sizes.precision,
-        sizes.radix,
-        sizes.scale,
-        sizes.datetime,
+        characters,
+        octets,
+        precision,
+        radix,
+        scale,
+        datetime,
         optional(interval_fields(column.ty, column.typmod)),
         collation_catalog,
         collation_schema,
@@ -142,11 +141,6 @@ fn column_row(context: &Context, place: &Place<'_>, column: &ColumnDescriptor) -
         optional(column.generated.as_ref().map(|expression| Printer(context).expression(expression, place.owner))),
         yes_or_no(place.updatable),
     ]
-}
-
-/// The fields that a column of intervals names: `DAY TO SECOND(3)`.
-pub(super) fn interval_fields(ty: PgType, typmod: i32) -> Option<String> {
-    format_type(ty, typmod).strip_prefix("interval ").filter(|_| !ty.is_array()).map(str::to_uppercase)
 }
 
 /// What the standard calls a type.
@@ -173,61 +167,4 @@ pub(super) fn collation_identifier(context: &Context, ty: &Type) -> [Datum; 3] {
 pub(super) fn type_identifier(context: &Context, ty: PgType) -> [Datum; 3] {
     let (schema_id, name) = context.type_place(ty);
     [catalog(context), schema(context, schema_id), text(name)]
-}
-
-/// How large values of a column can be.
-pub(super) struct Sizes {
-    characters: Datum,
-    octets: Datum,
-    precision: Datum,
-    radix: Datum,
-    scale: Datum,
-    datetime: Datum,
-}
-
-impl Sizes {
-    /// In the order in which all views have them.
-    pub(super) fn listed(ty: PgType, typmod: i32) -> [Datum; 6] {
-        let Sizes { characters, octets, precision, radix, scale, datetime } = Sizes::of(ty, typmod);
-        [characters, octets, precision, radix, scale, datetime]
-    }
-
-    fn of(ty: PgType, typmod: i32) -> Self {
-        let null = || Datum::Null;
-        let mut sizes = Sizes {
-            characters: null(),
-            octets: null(),
-            precision: null(),
-            radix: null(),
-            scale: null(),
-            datetime: null(),
-        };
-        let int = Datum::Int4;
-        match ty {
-            PgType::Varchar | PgType::Bpchar if typmod > 4 => {
-                sizes.characters = int(typmod - 4);
-                sizes.octets = int((typmod - 4).saturating_mul(4));
-            }
-            PgType::Bit | PgType::Varbit if typmod > 0 => sizes.characters = int(typmod),
-            PgType::Text | PgType::Varchar | PgType::Bpchar => sizes.octets = int(1 << 30),
-            PgType::Int2 | PgType::Int4 | PgType::Int8 => {
-                (sizes.precision, sizes.radix, sizes.scale) = (int(i32::from(ty.typlen()) * 8), int(2), int(0));
-            }
-            PgType::Float4 => (sizes.precision, sizes.radix) = (int(24), int(2)),
-            PgType::Float8 => (sizes.precision, sizes.radix) = (int(53), int(2)),
-            PgType::Numeric => {
-                sizes.radix = int(10);
-                if let Some((precision, scale)) = precision_and_scale(typmod) {
-                    (sizes.precision, sizes.scale) = (int(precision), int(scale));
-                }
-            }
-            PgType::Date => sizes.datetime = int(0),
-            PgType::Interval => sizes.datetime = int(Qualifier::of_typmod(typmod).digits().unwrap_or(6)),
-            PgType::Time | PgType::TimeTz | PgType::Timestamp | PgType::TimestampTz => {
-                sizes.datetime = int(if (0..=6).contains(&typmod) { typmod } else { 6 });
-            }
-            _ => {}
-        }
-        sizes
-    }
 }

@@ -1,8 +1,9 @@
 //! Domains and composite types in `information_schema`.
 
+use sql_functions::{Sizes, interval_fields};
 use sql_types::Type;
 
-use super::columns::{Sizes, collation_identifier, data_type, interval_fields, type_identifier};
+use super::columns::{collation_identifier, data_type, type_identifier};
 use super::visibility::usable_types;
 use super::{Context, Datum, Row, Rows, SystemTable, catalog, schema, shown_columns, text, yes_or_no};
 use crate::Printer;
