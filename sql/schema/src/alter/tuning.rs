@@ -19,12 +19,16 @@ pub(super) fn with_tuned_column(
     change: &TuningChange,
     session: &Activity,
 ) -> Result<TableDescriptor, SqlError> {
+    if matches!(change, TuningChange::IndexStatistics(..)) {
+        return Err(SqlError::unsupported("a column number outside an index"));
+    }
     let mut changed = table.descriptor().clone();
     let column = &mut changed.columns[find_column(table, &normalize(column))?];
 
     match change {
-        TuningChange::Statistics(target) => column.tuning.statistics_target = statistics_target(*target, session)?,
-        TuningChange::IndexStatistics(..) => return Err(SqlError::unsupported("a column number outside an index")),
+        TuningChange::Statistics(target) | TuningChange::IndexStatistics(_, target) => {
+            column.tuning.statistics_target = statistics_target(*target, session)?
+        }
         TuningChange::Storage(mode) => column.tuning.storage = Some(storage_letter(column, &mode.value)?),
         TuningChange::SetOptions(options) => {
             storage_parameters::set(&mut column.tuning.options, options, Target::Column)?
