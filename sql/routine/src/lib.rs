@@ -20,6 +20,7 @@
 
 mod body;
 mod call_stack;
+mod domains;
 mod expression;
 mod frame;
 mod host;

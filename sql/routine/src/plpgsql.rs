@@ -310,6 +310,7 @@ impl<'a, H: Host> Interpreter<'a, H> {
             Some(default) => self.value(default).await?,
             None => (Datum::Null, PgType::Unknown.into()),
         };
+        let first = self.checked(first, &ty).await?;
 
         let variable = self.frame.declare(label, name, ty, Datum::Null);
         self.frame.restrict(variable, false, is_not_null);
@@ -418,7 +419,8 @@ impl<'a, H: Host> Interpreter<'a, H> {
             None if self.outputs.is_empty() => return Err(SqlError::syntax("RETURN NEXT must have a parameter")),
             None => self.value_of_outputs()?,
             Some(value) => {
-                let (value, ty) = self.value(value).await?;
+                let value = self.value(value).await?;
+                let (value, ty) = self.checked(value, &self.result.clone()).await?;
                 let context = self.context();
                 if fields_of_type(&context, &self.result).is_some() && !matches!(value, Datum::Null | Datum::Record(_))
                 {

@@ -13,7 +13,7 @@ use crate::frame::Frame;
 use crate::host::Host;
 use crate::local::{self, Invoke};
 use crate::result::Fetch;
-use crate::{statements, values};
+use crate::{domains, statements, values};
 
 pub(crate) const NO_ROWS: &str = "Function's final statement must be SELECT or INSERT/UPDATE/DELETE RETURNING.";
 
@@ -29,6 +29,7 @@ pub(crate) async fn run<H: Host>(
     let mut frame = input_frame(call, args);
     let is_volatile = routine.volatility == RoutineVolatility::Volatile;
     let returns_rows = call.result.base != PgType::Void;
+    let needs_cast = call.result.domain.is_some() && domains::calls_routines(&host.context(), &call.result);
 
     let mut returned = KeptRows::new(host.state().memory);
     for index in 0..body.statements.len() {
@@ -40,7 +41,7 @@ pub(crate) async fn run<H: Host>(
         };
         let position = || format!("SQL function \"{}\" statement {}", routine.name, index + 1);
         let locate = |error: SqlError| error.context(position());
-        if fetch != Fetch::Count && !call.result.base.is_row() {
+        if fetch != Fetch::Count && !call.result.base.is_row() && !needs_cast {
             host.follow_catalog()?;
             let mut evaluator = body.evaluator(host.context(), host.state().settings_version);
             if let Some((simple, context)) = evaluator.simple(index, &frame)
@@ -65,7 +66,9 @@ pub(crate) async fn run<H: Host>(
         let fields = result.fields.take().ok_or_else(|| return_type_mismatch(&context, call, NO_ROWS))?;
         let is_by_name = converts_by_name(&context, call, &fields);
         for mut row in result.rows {
-            let value = if is_by_name {
+            let value = if needs_cast && fields.len() == 1 {
+                Box::pin(domains::cast(host, row.swap_remove(0), &fields[0].ty, &call.result)).await
+            } else if is_by_name {
                 let row = Expr::constant(row.swap_remove(0), fields[0].ty.clone());
                 values::evaluate(&context, |binder| binder.assign_to(row, &call.result, String::new))
             } else {

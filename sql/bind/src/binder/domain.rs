@@ -2,7 +2,8 @@
 //!
 //! Constraints are not folded, as PostgreSQL does not fold them: a value that is never computed is never refused.
 
-use std::collections::BTreeMap;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use sql_catalog::ColumnDescriptor;
@@ -18,6 +19,31 @@ use crate::tree::{Constraints, Expr, Op, Traits};
 
 /// The constraints that a statement has bound already, by declared type; `None` where there are none.
 pub(super) type KnownConstraints = BTreeMap<PgType, Option<Arc<Constraints>>>;
+
+thread_local! {
+    /// The types whose constraints are being bound. A cycle can pass through the binders of function bodies and defaults.
+    static IN_PROGRESS: RefCell<BTreeSet<PgType>> = const { RefCell::new(BTreeSet::new()) };
+}
+
+/// A type's entry in [`IN_PROGRESS`].
+struct InProgress(PgType);
+
+impl InProgress {
+    fn begin(ty: PgType) -> Result<Self> {
+        if !IN_PROGRESS.with_borrow_mut(|types| types.insert(ty)) {
+            return Err(
+                sql_error::stack::too_deep().detail("A constraint of a domain converts a value to that domain.")
+            );
+        }
+        Ok(InProgress(ty))
+    }
+}
+
+impl Drop for InProgress {
+    fn drop(&mut self) {
+        IN_PROGRESS.with_borrow_mut(|types| types.remove(&self.0));
+    }
+}
 
 impl Binder<'_> {
     /// A value that was read as the base of a type, as a value of the type itself.
@@ -44,6 +70,7 @@ impl Binder<'_> {
         if let Some(known) = self.constraints.get(&declared) {
             return Ok(known.clone());
         }
+        let _in_progress = InProgress::begin(declared)?;
         let bound = self.bind_constraints(declared)?;
         let demands =
             bound.not_null || !bound.checks.is_empty() || bound.elements.is_some() || !bound.fields.is_empty();

@@ -40,7 +40,7 @@ impl Constraints {
             let context = EvalContext { row: std::slice::from_ref(value), ..EvalContext::new(context.functions) };
             let result = check.condition.eval_ref(&context).map_err(|error| {
                 if self.calls_routines() && error.code == code::FEATURE_NOT_SUPPORTED {
-                    return error.hint("A domain's constraint calls it. Cast the value to the domain explicitly.");
+                    return error.hint("A domain's constraint calls it. Use the domain's base type here.");
                 }
                 error
             })?;

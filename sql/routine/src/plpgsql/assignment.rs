@@ -14,8 +14,8 @@ use super::Interpreter;
 use crate::expression::SimpleExpr;
 use crate::frame::Place;
 use crate::host::Host;
-use crate::local;
 use crate::values::{convert, evaluate};
+use crate::{domains, local};
 
 fn is_immediate<H: Host>(simple: &SimpleExpr) -> bool {
     !(simple.calls_routines() || (H::IS_TENTATIVE && simple.draws_random))
@@ -143,11 +143,21 @@ impl<H: Host> Interpreter<'_, H> {
         self.frame.assign(context, self.host.state().memory, place, (value, &ty))
     }
 
+    /// Converts a value in advance if its destination is a domain whose constraints call routines.
+    pub(super) async fn checked(&mut self, (value, ty): (Datum, Type), to: &Type) -> Result<(Datum, Type), SqlError> {
+        if to.domain.is_none() || !domains::calls_routines(&self.context(), to) {
+            return Ok((value, ty));
+        }
+        self.is_stale = true;
+        Ok((Box::pin(domains::cast(self.host, value, &ty, to)).await?, to.clone()))
+    }
+
     /// Returns whether it has assigned.
     pub(super) fn assign_now(&mut self, target: &Target, value: Sql) -> Result<bool, SqlError> {
         self.refresh()?;
         let place = self.target(target, value)?;
         match self.evaluator.simple(value, &self.frame) {
+            _ if place.ty.domain.is_some() => Ok(false),
             Some((simple, context)) if is_immediate::<H>(simple) && simple.appended_to(place.variable).is_none() => {
                 let value = simple.eval(context, &self.frame)?;
                 self.frame.assign(context, self.host.state().memory, &place, (value, &simple.ty)).map(|()| true)
@@ -164,6 +174,7 @@ impl<H: Host> Interpreter<'_, H> {
         let value = self.value(sql).await?;
         let place = self.target(target, sql)?;
         if subscripts.is_empty() {
+            let value = self.checked(value, &place.ty).await?;
             return self.assign(&place, value);
         }
 

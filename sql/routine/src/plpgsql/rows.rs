@@ -190,7 +190,7 @@ impl<'a, H: Host> Interpreter<'a, H> {
                 if statement.is_some() && count > 1 {
                     self.report("too_many_rows", self.not_one_row(count, &result.parameters))?;
                 }
-                self.assign_row(into, row.unwrap_or_else(|| vec![Datum::Null; fields.len()]), &fields)
+                self.assign_row(into, row.unwrap_or_else(|| vec![Datum::Null; fields.len()]), &fields).await
             }
         }
     }
@@ -213,7 +213,7 @@ impl<'a, H: Host> Interpreter<'a, H> {
     }
 
     /// Assigns a row to a row variable or to a list of variables. Extra values are dropped, and missing ones are NULL.
-    pub(super) fn assign_row(
+    pub(super) async fn assign_row(
         &mut self,
         targets: &[Target],
         mut row: Vec<Datum>,
@@ -227,10 +227,19 @@ impl<'a, H: Host> Interpreter<'a, H> {
             && only.ty.base.is_row()
             && (only.ty.base == PgType::Record || !is_one_value(&context, fields, &only.ty))
         {
-            let count = fields_of_type(&context, &only.ty).map_or(fields.len(), |expected| expected.len());
+            let expected = fields_of_type(&context, &only.ty);
+            let count = expected.as_ref().map_or(fields.len(), |expected| expected.len());
             self.check_field_counts(fields.len(), count)?;
             row.resize(count, Datum::Null);
-            let fields = if count == fields.len() { fields.clone() } else { padded.take(count).cloned().collect() };
+            let mut fields = if count == fields.len() { fields.clone() } else { padded.take(count).cloned().collect() };
+            for (at, wanted) in expected.as_deref().unwrap_or_default().iter().enumerate() {
+                if wanted.ty.domain.is_some() {
+                    let given = (std::mem::take(&mut row[at]), fields[at].ty.clone());
+                    let (value, ty) = self.checked(given, &wanted.ty).await?;
+                    row[at] = value;
+                    Arc::make_mut(&mut fields)[at].ty = ty;
+                }
+            }
             return self.assign(only, (Datum::record(fields, row)?, PgType::Record.into()));
         }
         if !fields.is_empty() {
@@ -238,11 +247,11 @@ impl<'a, H: Host> Interpreter<'a, H> {
         }
 
         row.resize(places.len(), Datum::Null);
-        places
-            .iter()
-            .zip(row)
-            .zip(padded)
-            .try_for_each(|((place, value), field)| self.assign(place, (value, field.ty.clone())))
+        for ((place, value), field) in places.iter().zip(row).zip(padded) {
+            let value = self.checked((value, field.ty.clone()), &place.ty).await?;
+            self.assign(place, value)?;
+        }
+        Ok(())
     }
 
     /// Evaluates the bounds, query or array of a loop.
@@ -272,7 +281,7 @@ impl<'a, H: Host> Interpreter<'a, H> {
                 let (fields, mut result) = self.query(source, fetch).await?;
                 result.rows.reverse();
                 if result.rows.is_empty() {
-                    self.assign_row(targets, vec![Datum::Null; fields.len()], &fields)?;
+                    self.assign_row(targets, vec![Datum::Null; fields.len()], &fields).await?;
                 }
                 let result = Arc::new(Mutex::new(result));
                 let queries = &mut self.host.call_stack().loop_queries;
@@ -356,15 +365,15 @@ impl<'a, H: Host> Interpreter<'a, H> {
                 *next += *step;
             }
             LoopState::Rows(targets, fields, result) => match self.next_row(result).await? {
-                Some(row) => self.assign_row(targets, row, fields)?,
+                Some(row) => self.assign_row(targets, row, fields).await?,
                 None => return Ok(false),
             },
             LoopState::Cursor(record, cursor) => return Box::pin(self.next_of_cursor(cursor, record)).await,
             LoopState::Elements(targets, elements, ty) => match (elements.pop(), &targets[..]) {
                 (None, _) => return Ok(false),
                 (Some(element), [only]) => self.assign(&self.place(only)?, (element, ty.clone()))?,
-                (Some(Datum::Record(row)), _) => self.assign_row(targets, row.values, &row.fields)?,
-                (Some(Datum::Null), _) => self.assign_row(targets, Vec::new(), &Arc::default())?,
+                (Some(Datum::Record(row)), _) => self.assign_row(targets, row.values, &row.fields).await?,
+                (Some(Datum::Null), _) => self.assign_row(targets, Vec::new(), &Arc::default()).await?,
                 _ => {
                     return Err(SqlError::new(
                         code::DATATYPE_MISMATCH,
