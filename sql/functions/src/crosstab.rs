@@ -24,6 +24,10 @@ fn crosstab(call: &Call<'_>, a: &[Datum]) -> Result<Rows, SqlError> {
     let Datum::Record(result) = &a[0] else {
         return Err(SqlError::syntax("crosstab must be called in FROM, with a column definition list"));
     };
+    if a.iter().any(Datum::is_null) {
+        return Err(SqlError::unsupported("crosstab in this place"));
+    }
+
     let categories = a.get(2).map(|rows| categories(call, rows)).transpose()?;
     let source = records(&a[1])
         .map(|row| check_columns(&row.fields, &result.fields, categories.as_ref()).map(|()| texts(call, row)))

@@ -62,15 +62,16 @@ impl Binder<'_> {
             return fail(code::SYNTAX_ERROR, message);
         }
         if matches!(&call.op, Op::Call(function) if function.name == "crosstab") {
+            let tag = call.tag;
             *call = self.define_crosstab(call.args.to_vec(), &fields)?;
-            return Ok(());
-        }
-        let Op::Routine(callee) = &mut call.op else {
+            call.tag = tag;
+        } else if let Op::Routine(callee) = &mut call.op {
+            call.ty = Type::record(fields);
+            *callee = Arc::new(RoutineCall { result: call.ty.clone(), ..RoutineCall::clone(callee) });
+        } else {
             return Err(SqlError::unsupported("a column definition list for this built-in function"));
-        };
+        }
 
-        call.ty = Type::record(fields);
-        *callee = Arc::new(RoutineCall { result: call.ty.clone(), ..RoutineCall::clone(callee) });
         if let (Some(mut recording), Some(index)) = (self.recorder(), call.tag.index()) {
             recording.values[index].ty = call.ty.clone();
             recording.values[index].is_defined = true;
