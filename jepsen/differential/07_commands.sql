@@ -14,7 +14,6 @@ CREATE RULE ru AS ON INSERT TO rt DO NOTHING;
 CREATE DOMAIN dom AS int CHECK (VALUE > 0);
 CREATE TYPE comp AS (a int, b text);
 CREATE AGGREGATE agg (int) (sfunc = int4pl, stype = int);
--- refused: users cannot define such objects
 CREATE CAST (text AS date) WITH INOUT;
 CREATE COLLATION coll FROM "C";
 CREATE MATERIALIZED VIEW mv AS SELECT 1 AS x;
