@@ -206,6 +206,7 @@ async fn on_own_cluster<T>(
     let result = judge(&mut cluster).await;
     if result.is_err() {
         cluster.print_logs();
+        println!("data and logs of this check's cluster are kept in {}", directory.keep().display());
     }
     result
 }
