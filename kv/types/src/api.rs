@@ -25,6 +25,7 @@ mod prepared;
 mod region_trace;
 mod requests;
 mod responses;
+mod span;
 mod txn_meta;
 mod validator;
 
@@ -39,6 +40,7 @@ pub use prepared::{Prepared, UpdatePrepared};
 pub use region_trace::{RegionTrace, RegionTrips};
 pub use requests::*;
 pub use responses::*;
+pub use span::{Refresh, Span};
 pub use txn_meta::{Isolation, SequenceSpan, TxnId, TxnMeta, TxnStatus};
 pub use validator::Validator;
 

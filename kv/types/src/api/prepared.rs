@@ -1,6 +1,7 @@
 //! Messages for prepared transactions, whose outcome an external transaction manager decides.
 
-use super::{Refresh, Span, TxnMeta, TxnStatus};
+use super::span::{Refresh, Span};
+use super::txn_meta::{TxnMeta, TxnStatus};
 
 /// The coordinator's state that a prepared transaction's record takes over.
 #[derive(Clone, PartialEq, prost::Message)]
