@@ -107,7 +107,7 @@ pub(crate) async fn create_routine(ddl: &mut Ddl<'_>, new: &NewRoutine) -> Resul
     let parameters = parameters_of(&context, &new.parameters)?;
     let mut routine = RoutineDescriptor {
         is_procedure: new.is_procedure,
-        language: language_of(&new.options)?,
+        language: language_of(&new.options, ddl.roles().is_superuser)?,
         result: result_of(&context, new, &parameters)?,
         parameters,
         returns_set: new.returns_set,
@@ -406,7 +406,7 @@ fn with_same_signature<'c>(context: &'c Context, routine: &RoutineDescriptor) ->
         .find(|other| other.signature() == routine.signature())
 }
 
-fn language_of(options: &[RoutineOption]) -> Result<Language, SqlError> {
+fn language_of(options: &[RoutineOption], is_superuser: bool) -> Result<Language, SqlError> {
     let name = options
         .iter()
         .find_map(|option| if let RoutineOption::Language(name) = option { Some(name.to_lowercase()) } else { None });
@@ -415,12 +415,10 @@ fn language_of(options: &[RoutineOption]) -> Result<Language, SqlError> {
     let language = match &*name.ok_or_else(|| invalid("no language specified"))? {
         "sql" => Language::Sql,
         "plpgsql" => Language::Plpgsql,
-        // Schemas written for hosted PostgreSQL catch this error, and fall back to SQL.
-        "c" => {
-            return Err(SqlError::new(code::INSUFFICIENT_PRIVILEGE, "permission denied for language c")
-                .detail("No role can load native code."));
+        name @ ("c" | "internal") if !is_superuser => {
+            return Err(SqlError::new(code::INSUFFICIENT_PRIVILEGE, format!("permission denied for language {name}")));
         }
-        "internal" => return Err(SqlError::unsupported("a routine in the language internal")),
+        name @ ("c" | "internal") => return Err(SqlError::unsupported(format!("a routine in the language {name}"))),
         name => return Err(SqlError::new(code::UNDEFINED_OBJECT, format!("language \"{name}\" does not exist"))),
     };
 
