@@ -28,7 +28,9 @@ const HOLD_TIME: Duration = Duration::from_secs(19);
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Statements that need the new cluster version.
-const GATED: [&str; 24] = [
+const GATED: [&str; 25] = [
+    "CREATE FUNCTION head(VARIADIC a int[]) RETURNS int LANGUAGE sql AS 'SELECT a[1]';
+     CREATE VIEW heads AS SELECT head(VARIADIC a => ARRAY[1])",
     "BEGIN; PREPARE TRANSACTION 'gated'",
     "CREATE TABLE readings (day date); CREATE INDEX ON readings USING brin (day)",
     "CREATE TYPE floatrange AS RANGE (subtype = float8)",

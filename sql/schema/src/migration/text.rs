@@ -116,6 +116,9 @@ fn refuse_stored_calls(table: &TableDescriptor) -> Result<(), SqlError> {
 /// Nodes of version 4 do not have these functions and views.
 fn refuse_new_built_ins(descriptor: &Descriptor) -> Result<(), SqlError> {
     for tree in descriptor.stored_definitions().into_iter().filter_map(StoredDefinition::resolved) {
+        if tree.nodes.iter().any(has_named_variadic_argument) {
+            return Err(SqlError::unsupported("a named VARIADIC argument in a stored definition"));
+        }
         if let Some(name) = tree.nodes.iter().find_map(new_function) {
             return Err(SqlError::unsupported(format!("{name}() in a stored definition")));
         }
@@ -169,4 +172,8 @@ fn new_function(node: &Node) -> Option<&str> {
     let is_hypothetical = !call.within_group.is_empty() && !sql_functions::is_aggregate(name);
     let is_new = sql_bind::is_built_in(name) && !VERSION_4.has_function(name, node.args.len());
     (is_new || is_hypothetical).then_some(name.as_str())
+}
+
+fn has_named_variadic_argument(node: &Node) -> bool {
+    matches!(&node.kind, NodeKind::Call(call) if call.is_variadic && matches!(call.argument_names.last(), Some(Some(_))))
 }
