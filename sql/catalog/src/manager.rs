@@ -62,6 +62,8 @@ pub struct CatalogManager {
     use_ended: Notify,
     /// The number of the next table lock.
     next_lock: AtomicU64,
+    /// See [`crate::peer_message::Synced::has_prepared`].
+    has_prepared: AtomicBool,
     /// Held while a newer catalog is read, so that it is read once.
     loading: tokio::sync::Mutex<()>,
     /// Locked before `pins`.
@@ -106,6 +108,7 @@ impl CatalogManager {
             peers: OnceLock::new(),
             use_ended: Notify::new(),
             next_lock: AtomicU64::new(1),
+            has_prepared: AtomicBool::new(false),
             loading: tokio::sync::Mutex::default(),
         });
         manager.bootstrap().await?;

@@ -7,6 +7,8 @@ clock::mutants! {
     AlterAtOldSnapshot = "alter-at-old-snapshot",
     /// DDL does not wait for the table locks of prepared transactions.
     PreparedLosesTables = "prepared-loses-tables",
+    /// DDL misses a transaction that is prepared while it waits for that transaction's session.
+    PreparedReadEarly = "prepared-read-early",
     /// DDL does not check whether concurrent commits conflict with its changes.
     DdlIgnoresConflicts = "ddl-ignores-conflicts",
     /// A new index takes rows before its ranges are where its zone confines them.

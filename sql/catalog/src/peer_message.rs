@@ -106,6 +106,9 @@ pub struct Synced {
     /// Whether one of its transactions still blocks a wanted lock.
     #[serde(rename = "is_blocked")]
     pub is_blocked: bool,
+    /// Whether this incarnation has ever begun to prepare a transaction.
+    #[serde(rename = "has_prepared", default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_prepared: bool,
 }
 
 /// What a session is told by another.

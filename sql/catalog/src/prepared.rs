@@ -7,7 +7,8 @@
 //! An entry only points to a record. A crash can leave one whose transaction has ended; it is ignored, and removed later.
 //!
 //! Invariant (`prepared_keeps_tables`): the entry is stored while the session's table locks hold, and DDL reads the entries
-//! after it has waited for the sessions. So DDL always finds one of the two.
+//! after it has waited for the sessions, unless it knows that none was added meanwhile.
+//! So DDL always finds one of the two.
 
 use std::time::Duration;
 
@@ -101,7 +102,7 @@ impl Entry {
     ///
     /// # Errors
     /// 42710 if its name is in use.
-    pub async fn register(&self, database: &Database) -> Result<Timestamp, SqlError> {
+    pub(crate) async fn register(&self, database: &Database) -> Result<Timestamp, SqlError> {
         loop {
             match exchange(database, &self.gid, None, Some(self)).await? {
                 Exchange::Done(timestamp) => return Ok(timestamp),
@@ -193,16 +194,16 @@ pub async fn sweep(database: &Database) -> Result<(), SqlError> {
     results.into_iter().collect()
 }
 
-/// Waits for the prepared transactions that hold conflicting table locks now.
+/// Waits for those of the transactions that hold conflicting table locks.
 ///
 /// # Errors
 /// 55P03.
 pub(crate) async fn wait_for_holders(
     database: &Database,
+    mut holders: Vec<Entry>,
     wanted: &[TableUse],
     lock_timeout: Option<Duration>,
 ) -> Result<(), SqlError> {
-    let mut holders = all_entries(database).await?;
     holders.retain(|entry| entry.blocks(wanted));
 
     let begun = Instant::now();
@@ -218,7 +219,8 @@ pub(crate) async fn wait_for_holders(
     Ok(())
 }
 
-async fn all_entries(database: &Database) -> Result<Vec<Entry>, SqlError> {
+/// The stored entries, whatever the state of their transactions.
+pub(crate) async fn all_entries(database: &Database) -> Result<Vec<Entry>, SqlError> {
     let reader = database.begin(TxnOptions::default())?;
     let rows = store::read_span(&reader, keys::prepared_span()).await?;
     rows.values().map(|value| store::decode(value)).collect()

@@ -10,6 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -24,7 +25,7 @@ use crate::lease::Lease;
 use crate::locks::LockReport;
 use crate::mutation::{self, Mutant};
 use crate::peer_message::{CatalogUpdate, SessionReport, SyncRequest, Synced};
-use crate::{Catalog, keys, store};
+use crate::{Catalog, keys, prepared, store};
 
 /// Nodes read a larger update from the store.
 const SENT_OBJECTS_MAX: usize = 32;
@@ -155,7 +156,20 @@ impl CatalogManager {
             0 => is_blocked(),
             wait_ms => timeout(Duration::from_millis(wait_ms), unblocked).await.is_err(),
         };
-        Some(Synced { incarnation: self.incarnation, is_blocked })
+        Some(Synced {
+            incarnation: self.incarnation,
+            is_blocked,
+            has_prepared: self.has_prepared.load(Ordering::SeqCst),
+        })
+    }
+
+    /// Stores the entry of a transaction that this node is about to prepare, and returns the timestamp of that.
+    ///
+    /// # Errors
+    /// 42710 if its name is in use.
+    pub async fn register_prepared(&self, entry: &prepared::Entry) -> Result<Timestamp, SqlError> {
+        self.has_prepared.store(true, Ordering::SeqCst);
+        entry.register(&self.database).await
     }
 
     /// Sends news to the live nodes. A node that misses it finds it at its next poll.
@@ -183,7 +197,7 @@ impl CatalogManager {
     pub(crate) async fn deliver(&self, news: SyncRequest) -> Result<(), SqlError> {
         let bound = Duration::from_millis(2 * self.settings.catalog_lease_ms + self.settings.ddl_wait_ms);
         let silence = |_| SqlError::new(code::SYSTEM_ERROR, "the range that holds the catalog does not answer");
-        timeout(bound, self.wait_for_nodes(news, None, None)).await.map_err(silence)?
+        timeout(bound, self.wait_for_nodes(news, None, None)).await.map_err(silence)?.map(drop)
     }
 
     /// Also waits for the older transactions that block the wanted locks, except that of `own_pin`.
@@ -197,22 +211,30 @@ impl CatalogManager {
         lock_timeout: Option<Duration>,
     ) -> Result<(), SqlError> {
         let wanted = request.wanted.clone();
-        self.wait_for_nodes(request, own_pin, lock_timeout).await?;
+        let read_entries = || Box::pin(prepared::all_entries(&self.database));
+        let waited = Box::pin(self.wait_for_nodes(request, own_pin, lock_timeout));
+
+        // Reading them early saves a round trip in clusters that prepare no transactions.
+        let (are_outdated, mut entries) = futures::future::try_join(waited, read_entries()).await?;
+        if are_outdated && !mutation::is(Mutant::PreparedReadEarly) {
+            entries = read_entries().await?;
+        }
         if mutation::is(Mutant::PreparedLosesTables) {
             return Ok(());
         }
-        Box::pin(crate::prepared::wait_for_holders(&self.database, &wanted, lock_timeout)).await
+        Box::pin(prepared::wait_for_holders(&self.database, entries, &wanted, lock_timeout)).await
     }
 
-    /// [`CatalogManager::wait_for_users`] without the prepared transactions, which belong to no node.
+    /// [`CatalogManager::wait_for_users`] without the prepared transactions, which belong to no node. Returns whether
+    /// one may have been prepared since the call.
     async fn wait_for_nodes(
         &self,
         mut request: SyncRequest,
         own_pin: Option<u64>,
         lock_timeout: Option<Duration>,
-    ) -> Result<(), SqlError> {
+    ) -> Result<bool, SqlError> {
         if mutation::is(Mutant::AlterWaitsForNobody) && !request.wanted.is_empty() {
-            return self.refresh().await;
+            return self.refresh().await.map(|()| true);
         }
         if let Some(peers) = self.peers().filter(|peers| !peers.has_object_locks()) {
             peers.announce(true);
@@ -221,6 +243,7 @@ impl CatalogManager {
         let begun = Instant::now();
         let mut blocked_since = None;
         let mut done = BTreeSet::new();
+        let mut has_waited = false;
 
         // The leases say who must answer. The live nodes are asked while those are read, which saves a round trip.
         let peers = self.peers().filter(|peers| peers.has_object_locks());
@@ -245,6 +268,8 @@ impl CatalogManager {
             );
             sent.clear();
             let answers = join_all(asked).await;
+            let has_prepared = answers.iter().flatten().any(|answer| answer.has_prepared);
+            let answers = Vec::from_iter(answers.into_iter().map(|answer| Some(answer?.is_blocked)));
             let finished = awaited.iter().zip(&answers).filter(|(_, is_blocked)| **is_blocked == Some(false));
             done.extend(finished.map(|((node, lease), _)| (**node, lease.incarnation)));
 
@@ -252,8 +277,10 @@ impl CatalogManager {
             let has_restarted = |lease: &Lease| now <= Timestamp::new(lease.incarnation, 0).plus(COMMIT_WINDOW);
             let is_settled = request.wanted.is_empty() || !leases.values().any(has_restarted);
             if is_settled && answers.iter().all(|is_blocked| *is_blocked == Some(false)) {
-                return Ok(());
+                // A node may have prepared one and then died during a wait.
+                return Ok(has_prepared || has_waited);
             }
+            has_waited = true;
 
             if answers.contains(&Some(true)) {
                 let is_first = blocked_since.is_none();
@@ -280,23 +307,31 @@ impl CatalogManager {
         request: &SyncRequest,
         own_pin: Option<u64>,
         sent: Option<PendingAnswer<'_>>,
-    ) -> Option<bool> {
+    ) -> Option<Synced> {
         if node == self.node {
-            return Some(self.sync(request, own_pin).await?.is_blocked);
+            return self.sync(request, own_pin).await;
         }
 
-        let by_lease = (lease.version >= request.version)
-            .then(|| lease.pins.iter().any(|used| used.blocks(request.version, &request.wanted)));
-        let Some(peers) = self.peers().filter(|peers| by_lease != Some(false) && peers.has_object_locks()) else {
-            return by_lease;
-        };
+        let is_blocked = lease.pins.iter().any(|used| used.blocks(request.version, &request.wanted));
+        let by_lease = (lease.version >= request.version).then_some(Synced {
+            incarnation: lease.incarnation,
+            is_blocked,
+            has_prepared: true,
+        });
+        let must_ask = by_lease.is_none() || is_blocked;
+        let Some(peers) = self.peers().filter(|peers| peers.has_object_locks()) else { return by_lease };
+        let is_current = |answer: &Synced| answer.incarnation == lease.incarnation;
+        if !must_ask {
+            let arrived = sent.and_then(FutureExt::now_or_never).flatten();
+            return arrived.filter(|answer| is_current(answer) && !answer.is_blocked).or(by_lease);
+        }
 
         let patience = ANSWER_TIMEOUT + Duration::from_millis(request.wait_ms);
         let answer = match sent {
             Some(sent) => sent.await,
             None => peers.sync_node(node, request.clone(), patience).await,
         };
-        answer.filter(|answer| answer.incarnation == lease.incarnation).map(|answer| answer.is_blocked).or(by_lease)
+        answer.filter(is_current).or(by_lease)
     }
 
     /// The nodes whose leases have not certainly run out.

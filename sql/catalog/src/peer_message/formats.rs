@@ -16,7 +16,8 @@ fn peer_messages() {
     let update = Some(golden.json("CatalogUpdate", update));
     let wanted = vec![(16_386, LockMode::Share)];
     let sync = golden.json("SyncRequest", SyncRequest { version: 9, update, wanted, wait_ms: 250 });
-    let synced = golden.json("Synced", Synced { incarnation: 2, is_blocked: true });
+    let synced = golden.json("Synced", Synced { incarnation: 2, is_blocked: true, has_prepared: false });
+    golden.json("Synced, after PREPARE", Synced { has_prepared: true, ..synced });
 
     golden.json_variants(variants!(Signal: Probe, Cancel, CancelWith(-7), Terminate));
     golden.json_variants(variants! { Question:

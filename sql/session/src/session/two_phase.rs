@@ -96,7 +96,7 @@ async fn register(session: &mut Session, gid: &str) -> Result<(Entry, Option<Arc
         advisory_record: advisory_holder.as_deref().map(|holder| RecordRef::of(holder, gid)).transpose()?,
     };
 
-    let registered_at = entry.register(&session.shared.database).await?;
+    let registered_at = session.shared.manager.register_prepared(&entry).await?;
     if !session.open_handle().pin.covers(registered_at) {
         let message = "restart transaction: its table locks may have been lost";
         return Err(
