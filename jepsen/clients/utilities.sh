@@ -4,9 +4,8 @@ createuser --createdb --connection-limit 5 clerk
 createdb --owner clerk --encoding UTF8 --template template0 ledger 'what is owed'
 pg_isready
 PGDATABASE=ledger
-if [[ $PGPORT != "$POSTGRES_PORT" ]]; then
-  grep 'PARTITION BY' <<<"$(pgbench --initialize --init-steps dt --partitions 2 2>&1)"
-fi
+pgbench --quiet --initialize --init-steps dtp --partitions 2
+[[ $(ask "SELECT count(*) FROM pg_inherits WHERE inhparent = 'pgbench_accounts'::regclass") == 2 ]]
 pgbench --quiet --initialize --init-steps dtpf --foreign-keys
 ask 'INSERT INTO pgbench_branches VALUES (1, 0); GRANT SELECT ON pgbench_branches TO clerk; CREATE VIEW branches AS TABLE pgbench_branches'
 vacuumdb --analyze --jobs 2
