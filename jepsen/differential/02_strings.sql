@@ -39,7 +39,6 @@ SELECT unistr('\0041');
 SELECT 'abc'::name, 'abc'::"char";
 SELECT 'foo' AS a UNION ALL SELECT 'bar' ORDER BY 1;
 SELECT parse_ident('a.b');
--- refused: values are kept otherwise than PostgreSQL keeps them
 SELECT pg_column_size(1) > 0, octet_length('abc'::text);
 SELECT normalize('é') = 'é';
 SELECT gen_random_uuid() IS NOT NULL, 'a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11'::uuid, 'A0EEBC999C0B4EF8BB6D6BB9BD380A11'::uuid, '{a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11}'::uuid;
