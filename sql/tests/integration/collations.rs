@@ -46,7 +46,10 @@ fn outdated_keys_are_not_used_until_reindex() {
             let session = &mut session(&later).await;
             for code in ["55000", "23505"] {
                 for rest in ["WHERE w = 'ö'", "WHERE w > 'z'", "ORDER BY w DESC LIMIT 1"] {
-                    assert_eq!(run(session, &format!("SELECT w::text AS found FROM t {rest}")).await.unwrap(), [[Datum::from("ö")]]);
+                    assert_eq!(
+                        run(session, &format!("SELECT w::text AS found FROM t {rest}")).await.unwrap(),
+                        [[Datum::from("ö")]]
+                    );
                 }
                 assert_eq!(run(session, "INSERT INTO t VALUES ('ö')").await.unwrap_err().code, code);
                 run(session, "REINDEX TABLE t").await.unwrap();
