@@ -3,7 +3,7 @@
 //! Invariant (`procedure_commits_once`): a statement that has ended a transaction is never retried, because that would
 //! repeat committed work.
 //!
-//! As for a client's COMMIT, neither a cancellation nor a timeout interrupts the commit itself.
+//! As for a client's COMMIT, a cancellation or a timeout stops the commit only while it waits for a lock.
 
 use std::pin::Pin;
 use std::sync::Arc;
