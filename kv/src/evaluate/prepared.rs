@@ -15,18 +15,7 @@ use crate::api::*;
 impl Evaluation<'_> {
     /// Stores the record. REQUIRES: the transaction could commit at the batch's timestamp.
     pub(super) fn prepare_txn(&mut self, txn: &TxnMeta, end: &EndTxn) -> ResponseKind {
-        let record = StoredRecord {
-            status: TxnStatus::Pending as i32,
-            epoch: txn.epoch,
-            write_timestamp: self.stand.write,
-            heartbeat: Some(self.input.now),
-            intents: end.intents.clone(),
-            locks: end.locks.clone(),
-            priority: txn.priority,
-            ignored: txn.ignored.clone(),
-            prepared: end.prepare.clone(),
-            ..StoredRecord::default()
-        };
+        let record = StoredRecord { prepared: end.prepare.clone(), ..self.pending_record(txn, end) };
         self.put_record(&txn.anchor, txn.id, &record);
         acknowledge(&record)
     }

@@ -136,6 +136,18 @@ impl Evaluation<'_> {
         self.overlay.put(keys::txn_record(anchor, id), record.encode_to_vec());
     }
 
+    /// A PENDING record with all that another node needs to end the transaction.
+    pub(super) fn pending_record(&self, txn: &TxnMeta, end: &EndTxn) -> StoredRecord {
+        StoredRecord {
+            write_timestamp: self.stand.write,
+            heartbeat: Some(self.input.now),
+            intents: end.intents.clone(),
+            locks: end.locks.clone(),
+            ignored: txn.ignored.clone(),
+            ..self.record_to_be(txn)
+        }
+    }
+
     /// Refuses to create a record for a transaction whose end may have been forgotten (`forgotten_is_final`). `holds` tells that
     /// it has left something behind in earlier batches, whether or not its coordinator says since when.
     pub(super) fn check_remembered(&self, txn: &TxnMeta, holds: bool) -> Result<(), Refusal> {

@@ -86,15 +86,8 @@ impl Evaluation<'_> {
             _ => {
                 let record = StoredRecord {
                     status: if may_commit { TxnStatus::Staging } else { TxnStatus::Pending } as i32,
-                    epoch: txn.epoch,
-                    write_timestamp: self.stand.write,
-                    heartbeat: Some(self.input.now),
-                    intents: end.intents.clone(),
-                    locks: end.locks.clone(),
-                    priority: txn.priority,
-                    ignored: txn.ignored.clone(),
                     withdrawn: !may_commit,
-                    ..StoredRecord::default()
+                    ..self.pending_record(txn, end)
                 };
                 self.put_record(&txn.anchor, txn.id, &record);
                 record
