@@ -71,19 +71,9 @@ impl Server {
         let cluster = Cluster::found(config).await?;
         let client = cluster.connect(0).await?;
         client.batch_execute("CREATE USER app; GRANT ALL ON SCHEMA public TO app").await?;
-        for extension in [
-            "pgcrypto",
-            "pg_trgm",
-            "uuid-ossp",
-            "citext",
-            "fuzzystrmatch",
-            "hstore",
-            "isn",
-            "ltree",
-            "unaccent",
-            "vector",
-        ] {
-            client.batch_execute(&format!("CREATE EXTENSION \"{extension}\"")).await?;
+        for row in client.query("SELECT name::text FROM pg_available_extensions", &[]).await? {
+            let extension: &str = row.get(0);
+            client.batch_execute(&format!("CREATE EXTENSION IF NOT EXISTS \"{extension}\" CASCADE")).await?;
         }
         client.batch_execute("SET ROLE app").await?;
         for statement in setup {

@@ -20,7 +20,7 @@ pub struct Call {
 
 /// All calls, each once, by a label that shows the argument types.
 pub fn all() -> BTreeMap<String, Call> {
-    let calls = functions().into_iter().chain(aggregates()).chain(operators_and_casts());
+    let calls = functions().into_iter().chain(crosstabs()).chain(aggregates()).chain(operators_and_casts());
     calls.map(|call| (format!("{} {:?}", call.template, call.arguments), call)).collect()
 }
 
@@ -43,6 +43,16 @@ fn functions() -> Vec<Call> {
         });
     }
     calls
+}
+
+/// `crosstab` takes its values from constant queries, and needs a column definition list.
+fn crosstabs() -> [Call; 2] {
+    const SOURCE: &str = "$query$SELECT n / 2, n % 2, § FROM generate_series(1, 500) n$query$";
+    ["", ", 'VALUES (0), (1)'"].map(|categories| Call {
+        name: "crosstab",
+        template: format!("(SELECT count(*) FROM crosstab({SOURCE}{categories}) AS pivot (n int, a text, b text))"),
+        arguments: vec![PgType::Text],
+    })
 }
 
 /// Tries every form of call. Those that an aggregate does not have fail quickly.
