@@ -66,6 +66,24 @@ async fn amplifying_calls_run_out_of_budget() {
 }
 
 #[tokio::test]
+async fn deep_statements_count_their_stack() {
+    let (_node, client, _data) = start().await;
+    let nested = |function: &str, depth| format!("{}1{}", format!("{function}(").repeat(depth), ")".repeat(depth));
+    let deep = nested("f", 4_900);
+    for statement in [
+        // A short text is parsed on the session's thread, and a long one on its own.
+        format!("SELECT {deep}"),
+        format!("SELECT {}", nested("abs", 4_900)),
+        format!("DO $$ BEGIN PERFORM {deep}; END $$"),
+        format!("DO $$ BEGIN EXECUTE 'SELECT {deep}'; END $$"),
+        format!("CREATE FUNCTION g() RETURNS int LANGUAGE sql AS 'SELECT {deep}'"),
+    ] {
+        assert_eq!(sqlstate(client.batch_execute(&statement)).await, "53200", "{statement:.60}");
+    }
+    assert_eq!(sqlstate(client.batch_execute(&format!("SELECT {}", nested("abs", 200)))).await, "ok");
+}
+
+#[tokio::test]
 async fn endless_calls_end_with_their_timeout() {
     let (node, client, _data) = start().await;
     client.batch_execute("SET statement_timeout = '300ms'").await.unwrap();

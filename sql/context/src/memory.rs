@@ -50,7 +50,7 @@ use std::sync::{Arc, OnceLock};
 use std::thread::ThreadId;
 
 use parking_lot::Mutex;
-use sql_error::SqlError;
+use sql_error::{SqlError, stack};
 
 pub use hold::{ClientMemory, Hold};
 pub use pool::Pool;
@@ -75,8 +75,9 @@ pub fn install_meter(meter: Meter) {
     let _ = METER.set(meter);
 }
 
+/// The thread's allocations and its mapped stack.
 pub(crate) fn held_by_thread() -> Option<i64> {
-    METER.get().map(|meter| meter())
+    METER.get().map(|meter| meter() + stack::mapped_bytes() as i64)
 }
 
 /// What one query holds.

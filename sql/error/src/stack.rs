@@ -9,7 +9,8 @@
 //!
 //! Trees of expressions and plans are walked by recursion: by us, by sqlparser, by DataFusion, and by whatever clones,
 //! compares and drops them. None of that can be told to use less stack, so it is given enough: so many bytes for each level that the
-//! statement has. Mapped memory that is not touched costs nothing.
+//! statement has. Mapped memory that is not touched costs nothing. The part in use counts toward the memory budget:
+//! see [`mapped_bytes`].
 //!
 //! Invariants:
 //! - `depth_is_bounded`: no tree of a statement has more levels than were measured when it was parsed, and none more than [`LEVELS_MAX`].
@@ -19,6 +20,7 @@
 //! Knows nothing of what the levels are of: the parser measures them.
 
 use std::any::Any;
+use std::cell::Cell;
 use std::future::Future;
 use std::ops::Deref;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -27,7 +29,7 @@ use std::task::{Context, Poll};
 
 use futures::Stream;
 
-use crate::{SqlError, code};
+use crate::{SqlError, checkpoint, code};
 
 /// The most levels that a statement may have: some more than PostgreSQL follows with the stack it has by default.
 pub const LEVELS_MAX: usize = 5_000;
@@ -38,6 +40,39 @@ const LEVEL_BYTES: usize = if cfg!(debug_assertions) { 40 << 10 } else { 20 << 1
 /// What a statement takes besides: the frames below the ones that recur.
 const BASE_BYTES: usize = 384 << 10;
 
+thread_local! {
+    /// The size of the current mapped segment, plus the bytes in use on those below it. Zero on the thread's own stack.
+    static MAPPED_CAPACITY: Cell<usize> = const { Cell::new(0) };
+}
+
+/// The stack that the caller uses in addition to its thread's own.
+#[inline]
+pub fn mapped_bytes() -> usize {
+    match MAPPED_CAPACITY.get() {
+        0 => 0,
+        capacity => capacity.saturating_sub(stacker::remaining_stack().unwrap_or(capacity)),
+    }
+}
+
+/// Restores [`MAPPED_CAPACITY`] when a segment is left, also by unwinding.
+struct OuterCapacity(usize);
+
+impl Drop for OuterCapacity {
+    fn drop(&mut self) {
+        MAPPED_CAPACITY.set(self.0);
+    }
+}
+
+/// Runs `work` on a new segment unless the current stack has `needed_bytes` left.
+#[inline(always)]
+fn ensure_room<T>(needed_bytes: usize, segment_bytes: usize, work: impl FnOnce() -> T) -> T {
+    if stacker::remaining_stack().is_some_and(|remaining| remaining >= needed_bytes) {
+        return work();
+    }
+    let _restore = OuterCapacity(MAPPED_CAPACITY.replace(mapped_bytes() + segment_bytes));
+    stacker::grow(segment_bytes, work)
+}
+
 /// 54001: there are too many levels.
 pub fn too_deep() -> SqlError {
     SqlError::new(code::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
@@ -47,14 +82,19 @@ pub fn too_deep() -> SqlError {
 /// Does work on trees of so many levels where there is room for it.
 pub fn with_room<T>(levels: usize, work: impl FnOnce() -> T) -> T {
     let bytes = BASE_BYTES + levels * LEVEL_BYTES;
-    stacker::maybe_grow(bytes, bytes + BASE_BYTES, work)
+    ensure_room(bytes, bytes + BASE_BYTES, work)
 }
 
-/// Does the work for one level of what recurs, wherever it was begun.
+/// Does the work for one level of what recurs, wherever it was begun. In a deep recursion, this is a [`checkpoint`].
 pub fn level<T>(work: impl FnOnce() -> T) -> T {
     const RED_ZONE_BYTES: usize = 128 << 10;
     const SEGMENT_BYTES: usize = 2 << 20;
-    stacker::maybe_grow(RED_ZONE_BYTES, SEGMENT_BYTES, work)
+    /// Gives one check in 16 levels.
+    const LEVEL_COST_BYTES: usize = 4 << 10;
+    if mapped_bytes() > SEGMENT_BYTES {
+        checkpoint::work(LEVEL_COST_BYTES);
+    }
+    ensure_room(RED_ZONE_BYTES, SEGMENT_BYTES, work)
 }
 
 /// The same for work that waits.

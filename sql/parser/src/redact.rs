@@ -9,6 +9,7 @@ mod tests;
 
 use std::borrow::Cow;
 
+use sql_error::{SqlError, checkpoint, stack};
 use sqlparser::tokenizer::Token;
 
 use crate::lexer::{self, Origin};
@@ -27,7 +28,7 @@ pub fn redact_secrets(text: &str) -> Cow<'_, str> {
     if role_option.is_none() && !may_have_secret(&lower) {
         return Cow::Borrowed(text);
     }
-    if parse(text).is_ok() {
+    if checkpoint::catch(check_stack, || parse(text)).is_ok() {
         return redact_tokens(text);
     }
 
@@ -39,6 +40,12 @@ pub fn redact_secrets(text: &str) -> Cow<'_, str> {
         Some(start) => Cow::Owned(masked_from(text, start)),
         None => Cow::Borrowed(text),
     }
+}
+
+/// Redaction has no memory budget, so it treats a deeply nested text as invalid, which masks more of it.
+fn check_stack(_wanted_bytes: usize) -> Result<(), SqlError> {
+    const STACK_BYTES_MAX: usize = 8 << 20;
+    if stack::mapped_bytes() > STACK_BYTES_MAX { Err(stack::too_deep()) } else { Ok(()) }
 }
 
 /// [`redact_secrets`] for a statement that is already parsed.

@@ -6,6 +6,7 @@ use parking_lot::Mutex;
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{Language, RoutineDescriptor};
 use sql_context::Column;
+use sql_context::interrupt::guarded;
 use sql_context::memory::{ClientMemory, Hold};
 use sql_error::SqlError;
 use sql_parser::plpgsql::Program;
@@ -62,7 +63,9 @@ impl<P> Body<P> {
         let (program, statements) = match language {
             Language::Internal => return Err(SqlError::internal("an aggregate or an operator has no body")),
             Language::Sql => (None, parse_statements(text)?),
-            Language::Plpgsql => parse_plpgsql(text).map(|(program, statements)| (Some(program), statements))?,
+            Language::Plpgsql => {
+                guarded(|| parse_plpgsql(text)).map(|(program, statements)| (Some(program), statements))?
+            }
         };
 
         Ok(Body::new(program, statements, hold))
@@ -86,5 +89,6 @@ impl<P> Body<P> {
 
 /// The non-empty statements of a text.
 pub(crate) fn parse_statements(text: &str) -> Result<Vec<Statement>, SqlError> {
-    Ok(parse(text).map_err(SqlError::without_position)?.into_iter().filter(|statement| !statement.is_empty()).collect())
+    let statements = guarded(|| parse(text)).map_err(SqlError::without_position)?;
+    Ok(statements.into_iter().filter(|statement| !statement.is_empty()).collect())
 }

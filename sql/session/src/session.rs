@@ -43,7 +43,7 @@ mod weight;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use sql_context::interrupt::SessionLimits;
+use sql_context::interrupt::{self, SessionLimits};
 use sql_context::names::truncated;
 use sql_context::{CancelToken, Deadline, SessionView, Timeouts, User};
 use sql_parser::Statement;
@@ -241,6 +241,7 @@ impl Session {
         let hold = self.memory.hold(sql.len())?;
         let has_escapes = self.settings.base().settings.changed("standard_conforming_strings").is_some();
         if sql.len() <= LONG_TEXT_BYTES {
+            let _entered = interrupt::enter(&self.shared.resources.apart.worker(options.cancel.clone()));
             return parse_held(&sql, has_escapes, hold);
         }
         // The parser goes on when nobody waits for it any more: what it takes is counted until it ends.

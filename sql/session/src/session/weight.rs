@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use sql_context::interrupt::guarded;
 use sql_context::memory::Hold;
 use sql_error::SqlError;
 use sql_parser::{Statement, TokenCount};
@@ -32,7 +33,7 @@ pub(super) fn parse_held(text: &str, has_escapes: bool, mut hold: Hold) -> Resul
         hold.resize(bytes(3, PARSING_BYTES, count))
     };
     let standard = has_escapes.then(|| sql_parser::with_standard_strings(text, &mut admit)).transpose()?;
-    let mut statements = sql_parser::parse_counted(standard.as_deref().unwrap_or(text), admit)?;
+    let mut statements = guarded(|| sql_parser::parse_counted(standard.as_deref().unwrap_or(text), admit))?;
     hold.resize(bytes(2, KEPT_BYTES, all))?;
     let hold = Arc::new(hold);
     statements.iter_mut().for_each(|statement| statement.hold = Some(hold.clone()));
