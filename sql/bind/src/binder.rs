@@ -64,7 +64,7 @@ pub(crate) use assigned_value::{is_default, row_fields};
 pub use call::is_built_in;
 pub use collation::find_collation;
 pub use names::{find_relation, find_table, name_parts, normalize};
-pub use query::{Output, Query, is_bare};
+pub use query::{Output, Query, is_bare, only_expression};
 pub use resolve::Site;
 pub use routine::ProcedureCall;
 pub use routine_type::routine_type;

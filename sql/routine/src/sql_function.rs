@@ -1,8 +1,8 @@
 //! Routines in LANGUAGE SQL.
 
 use sql_bind::tree::{Expr, RoutineCall};
-use sql_catalog::RoutineVolatility;
 use sql_catalog::pg_catalog::Context;
+use sql_catalog::{RoutineDescriptor, RoutineVolatility};
 use sql_error::{SqlError, code};
 use sql_execute::KeptRows;
 use sql_parser::plpgsql::NameConflict;
@@ -28,20 +28,22 @@ pub(crate) async fn run<H: Host>(
     let routine = &call.routine;
     let mut frame = input_frame(call, args);
     let is_volatile = routine.volatility == RoutineVolatility::Volatile;
-    let returns_rows = call.result.base != PgType::Void;
+    let is_void = call.result.base == PgType::Void;
+    let returns_rows = !is_void || is_plain_expression(routine, body);
     let needs_cast = call.result.domain.is_some() && domains::calls_routines(&host.context(), &call.result);
 
     let mut returned = KeptRows::new(host.state().memory);
     for index in 0..body.statements.len() {
         frame.definition = routine.resolved_statements().get(index);
         let fetch = match returns_rows && index + 1 == body.statements.len() {
+            true if is_void => Fetch::FirstAndCount,
             true if routine.returns_set => Fetch::All,
             true => Fetch::First(1),
             false => Fetch::Count,
         };
         let position = || format!("SQL function \"{}\" statement {}", routine.name, index + 1);
         let locate = |error: SqlError| error.context(position());
-        if fetch != Fetch::Count && !call.result.base.is_row() && !needs_cast {
+        if fetch != Fetch::Count && !is_void && !call.result.base.is_row() && !needs_cast {
             host.follow_catalog()?;
             let mut evaluator = body.evaluator(host.context(), host.state().settings_version);
             if let Some((simple, context)) = evaluator.simple(index, &frame)
@@ -58,7 +60,8 @@ pub(crate) async fn run<H: Host>(
         host.postponed_checks().add_context(checks, position);
 
         let mut result = result.map_err(locate)?;
-        if fetch == Fetch::Count {
+        let yields_void = matches!(result.fields.as_deref(), Some([only]) if only.ty.base == PgType::Void);
+        if fetch == Fetch::Count || (is_void && !yields_void) {
             continue;
         }
 
@@ -78,10 +81,17 @@ pub(crate) async fn run<H: Host>(
         }
     }
 
-    if !returns_rows && !routine.returns_set {
-        returned.push(vec![values::void()])?;
+    if is_void && !routine.returns_set && returned.rows().is_empty() {
+        returned.push(vec![Datum::Null])?;
     }
     Ok(returned)
+}
+
+/// Whether PostgreSQL replaces a call by the body's expression. Only then is a `void` result not NULL.
+fn is_plain_expression<P>(routine: &RoutineDescriptor, body: &Body<P>) -> bool {
+    !(routine.returns_set || routine.is_procedure || routine.is_security_definer)
+        && routine.settings.is_empty()
+        && matches!(&body.statements[..], [only] if sql_bind::only_expression(only).is_some())
 }
 
 /// Whether the result is the whole row of a child of the declared type, or in a standard body that of any relation.

@@ -302,7 +302,7 @@ pub fn is_bare(query: &ast::Query) -> bool {
 }
 
 /// The expression of a statement that is `SELECT expression` and nothing else.
-pub(super) fn only_expression(statement: &sql_parser::Statement) -> Option<&ast::Expr> {
+pub fn only_expression(statement: &sql_parser::Statement) -> Option<&ast::Expr> {
     let Some(ast::Statement::Query(query)) = statement.ast() else { return None };
     let ast::SetExpr::Select(select) = &*query.body else { return None };
     let has_clauses = !select.from.is_empty()
