@@ -186,9 +186,11 @@ impl TimeZone {
     pub fn offset_at_local(&self, micros: i64) -> i32 {
         let before = self.offset_at_utc(micros.saturating_sub(DAY_MICROS));
         let after = self.offset_at_utc(micros.saturating_add(DAY_MICROS));
-        let is_after =
-            before == after || self.offset_at_utc(micros.saturating_sub(i64::from(after) * 1_000_000)) == after;
-        if is_after { after } else { before }
+        let gives_after =
+            |offset: i32| self.offset_at_utc(micros.saturating_sub(i64::from(offset) * 1_000_000)) == after;
+        // An abbreviation has its new meaning throughout a gap.
+        let is_redefined = self.0 == Rule::Moscow && gives_after(before);
+        if before == after || gives_after(after) || is_redefined { after } else { before }
     }
 }
 
