@@ -17,7 +17,7 @@ use crate::tree::{RoutineCall, Traits};
 pub struct BoundStatement {
     /// The WITH items that are executed separately, with their names. [`crate::tree::Node::Step`] indexes this list.
     pub steps: Vec<(String, BoundStep)>,
-    /// The indexes of the writes among the steps whose rows nothing reads.
+    /// The indexes of the steps whose rows nothing reads.
     pub unread: Vec<usize>,
     /// The main statement.
     pub body: BoundBody,
@@ -62,9 +62,7 @@ impl BoundStatement {
             Body::Write(write) => BoundBody::Write(bind_write(write, binder)?),
         };
 
-        let mut unread = binder.finish_steps();
-        unread.retain(|index| matches!(steps[*index].1, BoundStep::Write(_)));
-        Ok(BoundStatement { steps, unread, body })
+        Ok(BoundStatement { steps, unread: binder.finish_steps(), body })
     }
 }
 

@@ -129,7 +129,7 @@ impl Modification {
 #[derive(Default)]
 pub struct WithSteps {
     steps: Vec<(String, Step)>,
-    /// The places of the changes whose rows nothing reads.
+    /// The places of the steps whose rows nothing reads. Of these, only the changes are executed.
     unread: Vec<usize>,
 }
 
@@ -172,7 +172,7 @@ impl Step {
 }
 
 impl WithSteps {
-    /// Builds the operators for named steps. `unread` indexes the writes whose rows nothing reads.
+    /// Builds the operators for named steps. `unread` indexes those whose rows nothing reads.
     pub fn new(steps: impl Iterator<Item = (String, StepPlan)>, unread: Vec<usize>) -> Self {
         let steps = steps.map(|(name, step)| match step {
             StepPlan::Query(plan) => (name, Step::Query(plan)),

@@ -96,6 +96,7 @@ impl Projection {
     }
 
     async fn apply_in<'p>(&'p self, mut run: Execution<'p>, mut rows: Vec<Row>) -> Result<Vec<Row>> {
+        run.subqueries = run.running.subquery_results.take(&self.plan);
         let prefetches = rows.len() > 1 && self.plan.traits.has(Traits::SUBQUERY);
         for position in 0..rows.len() {
             if prefetches && position % PREFETCHED_ROWS == 0 {
@@ -111,6 +112,7 @@ impl Projection {
             }
             *row = run.eval_all(outputs).await?;
         }
+        run.running.subquery_results.keep(&self.plan, run.subqueries);
         Ok(rows)
     }
 }
