@@ -34,6 +34,8 @@ async fn amplifying_calls_run_out_of_budget() {
         "cardinality(array_replace(array_fill('a'::text, ARRAY[2000]), 'a', repeat('x', 100000)))",
         "('[' || repeat('1e131000,', 5000) || '1]')::jsonb ? 'a'",
         "jsonb_path_query_array(to_jsonb(ARRAY[repeat('x', 100000)]), ('$[' || repeat('0,', 2000) || '0]')::jsonpath) ? 'a'",
+        "ARRAY(SELECT repeat('x', 100000) || n FROM generate_series(1, 600) n) IS NULL",
+        "ARRAY(SELECT ARRAY[repeat('x', 100000) || n] FROM generate_series(1, 600) n) IS NULL",
         // These run on the session's thread.
         "cardinality('{a,a,a,a,a,a,a,a,a,a}'::char(10000000)[])",
         "length(1::bit(83886080))",

@@ -57,8 +57,9 @@ fn crosstabs() -> [Call; 2] {
 
 /// Tries every form of call. Those that an aggregate does not have fail quickly.
 fn aggregates() -> Vec<Call> {
-    const FORMS: [&str; 4] = [
+    const FORMS: [&str; 5] = [
         "(v)",
+        "(v) OVER ()",
         "(v, v)",
         "() WITHIN GROUP (ORDER BY v)",
         "(array_fill(0.5::float8, ARRAY[20000])) WITHIN GROUP (ORDER BY v)",

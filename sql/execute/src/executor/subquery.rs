@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use sql_bind::tree::{Expr, Subquery, SubqueryKind, Traits};
-use sql_error::{SqlError, code};
+use sql_context::interrupt::guarded;
+use sql_error::{SqlError, checkpoint, code};
 use sql_plan::QueryPlan;
 use sql_types::{Datum, PgType, compare_sql};
 
@@ -82,13 +83,15 @@ impl<'p> Execution<'p> {
             SubqueryKind::Scalar => {
                 Ok(self.note_value(subquery, rows.len(), values.next().unwrap_or(Ok(Datum::Null))?))
             }
-            SubqueryKind::Array => {
-                Ok(Datum::array(expr.ty.base.element().unwrap_or(PgType::Text), values.collect::<Result<_>>()?))
-            }
-            SubqueryKind::NestedArray => {
+            // The rows may have spilled, but the array must fit in memory.
+            SubqueryKind::Array => guarded(|| {
+                let elements = values.inspect(report_size).collect::<Result<_>>()?;
+                Ok(Datum::array(expr.ty.base.element().unwrap_or(PgType::Text), elements))
+            }),
+            SubqueryKind::NestedArray => guarded(|| {
                 let mut all = Datum::array(expr.ty.base.element().unwrap_or(PgType::Text), Vec::new());
-                values.try_for_each(|array| all.accumulate(array?)).map(|()| all)
-            }
+                values.inspect(report_size).try_for_each(|array| all.accumulate(array?)).map(|()| all)
+            }),
             SubqueryKind::In => answer.contains(&operands),
             SubqueryKind::Any if expr.args[operands.len()].traits.has(Traits::WAITS) => {
                 Box::pin(self.any_waiting(&expr.args[operands.len()], &operands, &mut rows.clone())).await
@@ -156,6 +159,10 @@ impl<'p> Execution<'p> {
         }
         Ok(answer)
     }
+}
+
+fn report_size(value: &Result<Datum>) {
+    checkpoint::work(size_of::<Datum>() + value.as_ref().map_or(0, Datum::heap_bytes));
 }
 
 impl Answer {

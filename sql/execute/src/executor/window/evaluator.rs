@@ -323,8 +323,7 @@ impl<'p> CallState<'p> {
             None => UserState::new(aggregate, run).await?,
         };
         for row in rows {
-            run.spend(0)?;
-            let Some(args) = self.arguments(row)? else { continue };
+            let Some(args) = self.aggregate_input(row, run)? else { continue };
             state.add(args, run).await?;
         }
 
@@ -388,6 +387,13 @@ impl<'p> CallState<'p> {
         Ok((args.pop() == Some(Datum::Bool(true))).then_some(args))
     }
 
+    /// [`Self::arguments`], counted by their size: an aggregate may keep them, even though they had spilled.
+    fn aggregate_input(&self, row: usize, run: &mut Execution<'_>) -> Result<Option<Vec<Datum>>> {
+        let args = self.arguments(row)?;
+        run.spend(args.iter().flatten().map(Datum::heap_bytes).sum())?;
+        Ok(args)
+    }
+
     /// The first row of the frame (0), or the one behind its last (1).
     fn edge(&self, side: usize, partition: &Partition, order: &[SortKey], zone: &TimeZone) -> Result<usize> {
         let (bound, offset, rows) = (self.call.frame.bounds[side].0, &self.offsets[side], partition.rows);
@@ -421,8 +427,7 @@ impl<'p> CallState<'p> {
             (self.accumulator, self.added) = (Accumulator::default(), frame.start..frame.start);
         }
         for row in (self.added.start..frame.start).chain(self.added.end..frame.end) {
-            run.spend(0)?;
-            match self.arguments(row)? {
+            match self.aggregate_input(row, run)? {
                 Some(args) if row < frame.start => self.accumulator.remove(&args),
                 Some(mut args) => self.accumulator.add(function, &mut args, &run.running.view.types)?,
                 None => {}
@@ -442,8 +447,7 @@ impl<'p> CallState<'p> {
     ) -> Result<Datum> {
         let mut accumulator = Accumulator::default();
         for row in rows {
-            run.spend(0)?;
-            if let Some(mut args) = self.arguments(row)? {
+            if let Some(mut args) = self.aggregate_input(row, run)? {
                 accumulator.add(function, &mut args, &run.running.view.types)?;
             }
         }
