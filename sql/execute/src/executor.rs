@@ -62,7 +62,6 @@ pub(crate) use point::PointRead;
 pub use projection::Projection;
 pub use query::{execute, execute_for};
 pub use reader::Reader;
-pub use subquery::SubqueryResults;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -111,7 +110,7 @@ pub struct Execution<'p> {
     /// Where its memory is counted.
     account: Option<Arc<Account>>,
     /// What outlives the operators that made it: by subquery, by WITH query, by operator, by recursion.
-    subqueries: subquery::Caches,
+    subqueries: BTreeMap<usize, subquery::Cache>,
     spools: BTreeMap<usize, source::Spool<'p>>,
     probes: BTreeMap<usize, join::ProbeState<'p>>,
     work_tables: BTreeMap<ColumnId, Arc<RowBuffer>>,

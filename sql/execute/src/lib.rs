@@ -28,6 +28,7 @@ mod kept_rows;
 pub mod mutation;
 pub mod outbox;
 pub mod peers;
+mod plan_states;
 pub mod postponed;
 mod referrers;
 pub mod regional;

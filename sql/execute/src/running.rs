@@ -20,9 +20,9 @@ use crate::column_cache::{ColumnCache, ColumnCacheSize};
 use crate::cursor_position::CursorPosition;
 use crate::deferred::DeferredChecks;
 use crate::engine::Engine;
-use crate::executor::SubqueryResults;
 use crate::outbox::{Message, Outbox, Request};
 use crate::peers::Peers;
+use crate::plan_states::PlanStates;
 use crate::routines::{Invocation, Routines, check_fields};
 use crate::spill::SpillSpace;
 use crate::step_rows::{StepRows, TransitionRows};
@@ -121,7 +121,7 @@ pub struct Running {
     /// The rows of its WITH queries that are executed apart from it.
     pub steps: Vec<Arc<StepRows>>,
     /// The results of its subqueries that must run only once.
-    pub subquery_results: Arc<SubqueryResults>,
+    pub plan_states: Arc<PlanStates>,
     /// The transition tables of the trigger whose function it is part of.
     pub transition: Option<Arc<TransitionRows>>,
     /// Who executes the routines that it calls; none unless it calls any.

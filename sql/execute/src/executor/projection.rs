@@ -96,7 +96,7 @@ impl Projection {
     }
 
     async fn apply_in<'p>(&'p self, mut run: Execution<'p>, mut rows: Vec<Row>) -> Result<Vec<Row>> {
-        run.subqueries = run.running.subquery_results.take(&self.plan);
+        run.subqueries = run.running.plan_states.take(&self.plan).unwrap_or_default();
         let prefetches = rows.len() > 1 && self.plan.traits.has(Traits::SUBQUERY);
         for position in 0..rows.len() {
             if prefetches && position % PREFETCHED_ROWS == 0 {
@@ -112,7 +112,11 @@ impl Projection {
             }
             *row = run.eval_all(outputs).await?;
         }
-        run.running.subquery_results.keep(&self.plan, run.subqueries);
+
+        run.subqueries.retain(|_, cache| cache.runs_once);
+        if !run.subqueries.is_empty() {
+            run.running.plan_states.keep(&self.plan, run.subqueries);
+        }
         Ok(rows)
     }
 }

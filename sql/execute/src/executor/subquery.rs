@@ -1,13 +1,10 @@
 //! Subqueries: each runs when its value is first needed, and once for each value of its outer columns, unless it is volatile.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
 use sql_bind::tree::{Expr, Subquery, SubqueryKind, Traits};
 use sql_context::interrupt::guarded;
 use sql_error::{SqlError, checkpoint, code};
-use sql_plan::QueryPlan;
 use sql_types::{Datum, PgType, compare_sql};
 
 use super::buffer::{KeyMap, KeyTable, NumberList, RowBuffer, key_of, packed};
@@ -28,31 +25,7 @@ pub(super) struct Cache {
     /// The value of a scalar or EXISTS subquery that is the same for all outer rows.
     constant: Option<Datum>,
     /// The subquery is volatile and uncorrelated, so its statement must not run it again.
-    runs_once: bool,
-}
-
-/// The results of a statement's volatile uncorrelated subqueries, between the batches that a projection is applied to.
-#[derive(Default)]
-pub struct SubqueryResults(Mutex<Vec<(Arc<QueryPlan>, Caches)>>);
-
-/// By subquery ID.
-pub(super) type Caches = BTreeMap<usize, Cache>;
-
-impl SubqueryResults {
-    /// Removes the results that the previous execution of this plan left.
-    pub(super) fn take(&self, plan: &Arc<QueryPlan>) -> Caches {
-        let mut plans = self.0.lock();
-        let position = plans.iter().position(|(known, _)| Arc::ptr_eq(known, plan));
-        position.map(|position| plans.swap_remove(position).1).unwrap_or_default()
-    }
-
-    /// Keeps the results that the next execution of this plan must not compute again.
-    pub(super) fn keep(&self, plan: &Arc<QueryPlan>, mut caches: Caches) {
-        caches.retain(|_, cache| cache.runs_once);
-        if !caches.is_empty() {
-            self.0.lock().push((plan.clone(), caches));
-        }
-    }
+    pub runs_once: bool,
 }
 
 /// As many of a subquery's rows as its kind needs.

@@ -45,7 +45,7 @@ fn running(transaction: Arc<Transaction>, shared: &Shared) -> Running {
         is_outermost: true,
         may_load: false,
         steps: Vec::new(),
-        subquery_results: Arc::default(),
+        plan_states: Arc::default(),
         transition: None,
         routines: None,
         resources: shared.resources.clone(),

@@ -214,7 +214,7 @@ impl Session {
             is_outermost: !self.calls.is_within(),
             may_load: false,
             steps: Vec::new(),
-            subquery_results: Arc::default(),
+            plan_states: Arc::default(),
             transition: self.calls.transition.clone(),
             routines: None,
             resources: self.shared.resources.clone(),
