@@ -70,14 +70,15 @@ pub(super) struct Upgrade<'a>(pub &'a Shared);
 pub(super) async fn run(node: Arc<Shared>) {
     let upgrade = Upgrade(&node);
     let gates = node.registry.gates();
+    let newest = node.settings.newest_version;
     let interval_ms = node.settings.liveness_interval_ms;
     let mut unblocked_ms = 0;
     let mut logged = None;
 
-    while gates.record().active_version() < node.settings.newest_version {
+    while gates.record().active_version() < newest {
         tokio::time::sleep(Duration::from_millis(interval_ms)).await;
         let record = gates.record();
-        if let Some(reason) = upgrade.obstacle(record) {
+        if let Some(reason) = upgrade.obstacle(record, newest) {
             if logged.as_ref() != Some(&reason) {
                 tracing::info!(reason, "the upgrade is not finalized yet");
             }
@@ -88,7 +89,7 @@ pub(super) async fn run(node: Arc<Shared>) {
 
         unblocked_ms += interval_ms;
         let is_due = unblocked_ms >= node.settings.finalize_after_ms || record.is_finalizing();
-        if is_due && let Err(error) = upgrade.step().await {
+        if is_due && let Err(error) = upgrade.step(newest).await {
             tracing::debug!(%error, "a step of finalization failed and will be retried");
         }
     }
@@ -110,7 +111,7 @@ impl Upgrade<'_> {
             return Ok(());
         }
 
-        let waiting_for = self.obstacle(gates.record());
+        let waiting_for = self.obstacle(gates.record(), self.0.settings.newest_version);
         let waiting_for = waiting_for.unwrap_or_else(|| "the upgrade will be finalized shortly".to_owned());
         Err(FeatureGated { feature, active, waiting_for })
     }
@@ -170,36 +171,35 @@ impl Upgrade<'_> {
         Ok(())
     }
 
-    /// Takes the next step, if there is one: sets the fence, or activates the fenced version.
-    async fn step(self) -> Result<(), UpgradeError> {
-        let newest = self.0.settings.newest_version;
+    /// Takes the next step towards `target`, if there is one: sets the fence, or activates the fenced version.
+    async fn step(self, target: ClusterVersion) -> Result<(), UpgradeError> {
         let (record, read_at) = self.read_record().await?;
         // After the record, so that the members include every node that registered before the fence.
         self.0.read_records(0).await?;
-        if record.active_version() >= newest {
+        if record.active_version() >= target {
             return Ok(());
         }
-        if let Some(reason) = self.obstacle(record) {
+        if let Some(reason) = self.obstacle(record, target) {
             return Err(UpgradeError::Blocked(reason));
         }
 
         // Heartbeats are seconds old: a member may have been stopped for a rollback, or have met a new node, since.
         self.probe_members().await?;
-        if let Some(reason) = self.obstacle(record) {
+        if let Some(reason) = self.obstacle(record, target) {
             return Err(UpgradeError::Blocked(reason));
         }
 
         let next = match record.is_finalizing() {
             true => VersionRecord::at(record.fence_version()),
-            false => VersionRecord { fence: newest.0, ..record },
+            false => VersionRecord { fence: target.0, ..record },
         };
         self.swap_record(next, read_at).await?;
         Ok(())
     }
 
-    /// Why the next step cannot be taken, as far as this node knows.
-    fn obstacle(self, record: VersionRecord) -> Option<String> {
-        let wanted = if record.is_finalizing() { record.fence_version() } else { self.0.settings.newest_version };
+    /// Why the next step towards `target` cannot be taken, as far as this node knows.
+    fn obstacle(self, record: VersionRecord, target: ClusterVersion) -> Option<String> {
+        let wanted = if record.is_finalizing() { record.fence_version() } else { target };
         let mut reasons = Vec::new();
         if record.is_held {
             reasons.push(format!("{PRESERVE_DOWNGRADE} is set"));

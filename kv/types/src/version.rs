@@ -18,7 +18,7 @@ impl ClusterVersion {
     /// The oldest version that this binary can run at.
     pub const OLDEST: ClusterVersion = ClusterVersion(4);
     /// The newest version that this binary can run at, and the version of the clusters that it creates.
-    pub const NEWEST: ClusterVersion = ClusterVersion(5);
+    pub const NEWEST: ClusterVersion = ClusterVersion(6);
 
     /// The version in a protobuf field, which is 0 if an older binary wrote the message.
     pub fn from_field(field: u32) -> Self {
@@ -122,6 +122,11 @@ impl Feature {
     /// descriptor. `name` describes it in the error message.
     pub const fn catalog_v5(name: &'static str) -> Feature {
         Feature { name, since: ClusterVersion(5) }
+    }
+
+    /// Something that nodes before version 6 would misread or drop. `name` describes it in the error message.
+    pub const fn v6(name: &'static str) -> Feature {
+        Feature { name, since: ClusterVersion(6) }
     }
 }
 

@@ -13,8 +13,8 @@ pub struct WireVersions {
 
 impl WireVersions {
     /// Every version that this binary speaks. Version 7 adds the fields of the cluster version protocol, and
-    /// the frames for pieces and progress.
-    pub const SUPPORTED: WireVersions = WireVersions { oldest: 6, newest: 7 };
+    /// the frames for pieces and progress. Version 8 adds no frames: it identifies the binaries of cluster version 6.
+    pub const SUPPORTED: WireVersions = WireVersions { oldest: 6, newest: 8 };
 
     /// The newest version that both sides speak.
     ///

@@ -72,7 +72,7 @@ impl Upgrade<'_> {
 
         let mut heartbeats = 0;
         while gates.active() < version {
-            match self.step().await {
+            match self.step(version).await {
                 Err(UpgradeError::Blocked(_))
                     if gates.record().is_finalizing() && heartbeats < FINALIZE_HEARTBEATS_MAX =>
                 {
