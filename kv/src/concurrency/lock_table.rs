@@ -19,12 +19,14 @@
 
 mod carry;
 mod lock_state;
+mod resume;
 mod runs;
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use clock::Timestamp;
@@ -35,6 +37,7 @@ pub use lock_state::{Blocked, Holding, LockAccess, LockHolder};
 
 use crate::api::{LockInfo, LockStrength, TxnId, TxnMeta, UNREPLICATED_LOCKS_MAX};
 use lock_state::{LockState, Turn, Waiter};
+use resume::InterruptedWaits;
 use runs::{LockRun, LockRuns};
 
 /// The fewest locks that are kept as a run. Development builds use runs wherever they can, so that the simulator tests them.
@@ -63,6 +66,8 @@ pub struct LockRequest {
     pub txn: Option<TxnMeta>,
     /// What it wants.
     pub spans: Vec<LockSpan>,
+    /// How long earlier requests have waited for the lock that the last check found in its way.
+    pub waited: Duration,
     changed: Arc<Notify>,
     places: BTreeSet<Bytes>,
 }
@@ -73,6 +78,7 @@ struct Inner {
     locks: BTreeMap<Bytes, LockState>,
     held: BTreeMap<TxnId, BTreeSet<Bytes>>,
     runs: LockRuns,
+    interrupted: InterruptedWaits,
 }
 
 /// The lock table of one range.
@@ -90,6 +96,7 @@ impl LockTable {
             sequence: inner.last_sequence,
             txn,
             spans,
+            waited: Duration::ZERO,
             changed: Arc::new(Notify::new()),
             places: BTreeSet::new(),
         }
@@ -102,12 +109,23 @@ impl LockTable {
         if inner.locks.is_empty() {
             return None;
         }
-        let (key, access) =
-            request.spans.iter().find_map(|span| Some((inner.find_blocked(request, span)?, span.access)))?;
+        let (mut key, mut access) = inner.first_blocked(request)?;
+
+        let mut since = crate::pace::now();
+        request.waited = Duration::ZERO;
+        if let Some(txn) = request.txn.as_ref().filter(|_| request.places.is_empty())
+            && let Some(place) = inner.interrupted.take(txn.id, &key)
+        {
+            since = place.since;
+            request.sequence = place.sequence;
+            request.waited = since.elapsed();
+            (key, access) = inner.first_blocked(request)?;
+        }
+
         let state = inner.locks.get_mut(&key).expect("a key in the way is in the table");
         request.places.insert(key.clone());
         let (sequence, txn, changed) = (request.sequence, request.txn.clone(), request.changed.clone());
-        state.enqueue(Waiter { sequence, txn, access, turn: Turn::Follow, since: crate::pace::now(), changed });
+        state.enqueue(Waiter { sequence, txn, access, turn: Turn::Follow, since, changed });
         state.blocked(sequence, &key)
     }
 
@@ -170,14 +188,27 @@ impl LockTable {
         }
     }
 
+    /// Takes a request out of a queue for good: the transaction's next request starts a new wait.
+    pub fn give_up(&self, request: &LockRequest, key: &Bytes) {
+        if let Some(state) = self.inner.lock().locks.get_mut(key) {
+            state.queue.retain(|waiter| waiter.sequence != request.sequence);
+        }
+    }
+
     /// Gives up the places of a request that is done.
     pub fn leave(&self, request: &mut LockRequest) {
         if request.places.is_empty() {
             return;
         }
         let mut inner = self.inner.lock();
+        // Two requests must not inherit one sequence number.
+        let mut is_kept = false;
         for key in std::mem::take(&mut request.places) {
-            let Some(state) = inner.locks.get_mut(&key) else { continue };
+            let Inner { locks, interrupted, .. } = &mut *inner;
+            let Some(state) = locks.get_mut(&key) else { continue };
+            if let Some(waiter) = state.queue.iter().find(|waiter| waiter.sequence == request.sequence) {
+                is_kept = is_kept || interrupted.keep(&key, waiter);
+            }
             state.queue.retain(|waiter| waiter.sequence != request.sequence);
             state.wake_changed();
             inner.drop_if_empty(&key);
@@ -303,6 +334,11 @@ impl Inner {
                 self.expand(&span.start, span.end.as_ref().unwrap_or(&span.start), |run| Some(run.txn.id) != txn);
             }
         }
+    }
+
+    /// The first key where something is in the request's way, and what it wants there.
+    fn first_blocked(&self, request: &LockRequest) -> Option<(Bytes, LockAccess)> {
+        request.spans.iter().find_map(|span| Some((self.find_blocked(request, span)?, span.access)))
     }
 
     /// The first key of the span where something is in the request's way.

@@ -94,9 +94,11 @@ impl LockWaiter<'_> {
         }
         let conflict = blocked.conflict();
         let waiting = self.wait_in_rounds(blocked, batch, &mut edge);
-        tokio::time::timeout(Duration::from_millis(limit_ms), waiting)
-            .await
-            .unwrap_or(Err(KvError::LockUnavailable(conflict)))
+        let left = Duration::from_millis(limit_ms).saturating_sub(self.queued.request.waited);
+        tokio::time::timeout(left, waiting).await.unwrap_or_else(|_| {
+            self.queued.locks.give_up(&self.queued.request, &conflict.key);
+            Err(KvError::LockUnavailable(conflict))
+        })
     }
 
     async fn wait_in_rounds(

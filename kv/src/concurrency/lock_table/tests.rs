@@ -41,6 +41,26 @@ fn lock_fifo() {
     assert!(table.is_empty());
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_request_that_is_sent_again_keeps_its_place_and_age() {
+    let table = LockTable::default();
+    table.acquire(&"k".into(), &txn(1, 5), LOCK, Timestamp::MIN);
+    let (mut first, mut later) = (write_of(&table, 2), write_of(&table, 3));
+    table.check(&mut first);
+    table.check(&mut later);
+
+    tokio::time::advance(Duration::from_secs(10)).await;
+    table.leave(&mut first);
+    let mut again = write_of(&table, 2);
+    assert!(table.check(&mut again).expect("it is held").pushes);
+    assert_eq!(table.list(Timestamp::MIN, 9)[1].since, Duration::from_secs(10));
+
+    table.give_up(&again, &"k".into());
+    table.leave(&mut again);
+    assert!(!table.check(&mut write_of(&table, 2)).expect("it is held").pushes);
+    assert_eq!(table.list(Timestamp::MIN, 9)[2].since, Duration::ZERO);
+}
+
 #[test]
 fn lock_exclusive() {
     let table = LockTable::default();
