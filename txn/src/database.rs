@@ -9,6 +9,7 @@ use kv_types::api::{
     BatchHeader, BatchResponse, ClearSpan, Export, Exported, Increment, KvError, Request, RequestKind, ResponseKind,
     Scan, Sender, Span, TxnId, TxnMeta,
 };
+use shortcuts::Shortcut;
 
 use crate::gateway::Gateway;
 use crate::heartbeat::Heartbeats;
@@ -31,8 +32,12 @@ impl Database {
         tasks: Tasks,
         random: Random,
         gateway: u64,
-        settings: Settings,
+        mut settings: Settings,
     ) -> Self {
+        // Less would merge the spans of unrelated tables, which conflicts with background work.
+        let span_bytes = settings.read_span_bytes;
+        settings.read_span_bytes = Shortcut::CondensedSpans.select(usize::MAX, span_bytes, span_bytes.min(16 << 10));
+
         let heartbeats = Heartbeats::start(sender.clone(), hlc.clone(), &tasks, settings.heartbeat_interval);
         let (node_id, counts, staged) = (gateway, SharedCounts::default(), Default::default());
         let shared_buffer = Arc::new(tokio::sync::Semaphore::new(settings.shared_buffer_bytes));

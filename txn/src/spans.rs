@@ -10,6 +10,7 @@
 
 use bytes::Bytes;
 use kv_types::api::Span;
+use shortcuts::Shortcut;
 
 /// Spans whose memory is bounded; see the module.
 #[derive(Debug, Default)]
@@ -109,7 +110,7 @@ impl SpanSet {
         merge_overlapping(&mut self.spans);
         self.bytes = self.spans.iter().map(cost).sum();
         // Half the cap, so that the work is paid for by as many insertions again.
-        while self.bytes > cap_bytes / 2 && self.spans.len() > 1 {
+        while Shortcut::CondensedSpans.reached_if(self.bytes > cap_bytes / 2 && self.spans.len() > 1) {
             join_nearest(&mut self.spans);
             self.bytes = self.spans.iter().map(cost).sum();
         }

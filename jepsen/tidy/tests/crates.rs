@@ -15,6 +15,7 @@ const EDGES: &[(&str, &[&str])] = &[
     // First, so that it can depend on none of the others.
     ("jepsen-tidy", &[]),
     ("clock", &[]),
+    ("shortcuts", &[]),
     ("golden", &[]),
     ("topology", &[]),
     // Before the database's crates, so that a change to those cannot rebuild them.
@@ -183,7 +184,7 @@ const EDGES: &[(&str, &[&str])] = &[
         ],
     ),
 ];
-const EVERYWHERE: &str = "clock";
+const EVERYWHERE: [&str; 2] = ["clock", "shortcuts"];
 const EVERY_ROOM: [&str; 3] = ["sql-error", "sql-types", "sql-context"];
 /// What the rooms of `sql` see of `kv`: the forms of keys, localities, versions and zones. All access to data goes through `txn`.
 const FORMATS_OF_KV: [&str; 6] = ["encoding", "keys", "locality", "protection", "version", "zone"];
@@ -203,7 +204,8 @@ fn crates_depend_only_as_drawn() {
         for dependency in &package.dependencies {
             let target = dependency.name.as_str();
             let Some(target_place) = place_of(target) else { continue };
-            let is_drawn = EDGES[place].1.contains(&target) || target == EVERYWHERE || EVERY_ROOM.contains(&target);
+            let is_drawn =
+                EDGES[place].1.contains(&target) || EVERYWHERE.contains(&target) || EVERY_ROOM.contains(&target);
             let is_allowed = is_drawn || dependency.kind == DependencyKind::Development;
             if target_place >= place || !is_allowed || (is_room(target) && !is_inside_sql) {
                 wrong.push(format!("{name} may not depend on {target}"));

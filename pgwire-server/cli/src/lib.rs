@@ -41,6 +41,8 @@ pub fn main() -> ExitCode {
     let arguments = Arguments::parse();
     pgwire_server::logging::start(arguments.log_format, &arguments.log_directives());
     pgwire_server::mutants::check_selected();
+    // A malformed selection stops the process here, rather than failing its statements.
+    shortcuts::Selection::current();
     sql::install_meter(pgwire_server::allocator::held_bytes);
     let result = match arguments.command {
         Command::Demo(demo) => demo::run(&demo),

@@ -17,6 +17,7 @@ use arrow::datatypes::{
     DataType, Date32Type, Decimal128Type, Field, Float32Type, Float64Type, Int64Type, Schema, SchemaRef,
     Time64MicrosecondType, TimestampMicrosecondType,
 };
+use shortcuts::Shortcut;
 use sql_bind::tree::{Expr, Op};
 use sql_error::SqlError;
 use sql_plan::arrow_type::{data_type, from_decimal};
@@ -114,7 +115,7 @@ impl BatchBuilder {
     }
 
     pub fn is_full(&self) -> bool {
-        self.rows >= BATCH_ROWS || self.bytes >= BATCH_BYTES
+        self.rows >= Shortcut::RecordBatches.limit(BATCH_ROWS, 2) || self.bytes >= BATCH_BYTES
     }
 
     pub fn push<'v>(&mut self, values: impl Iterator<Item = &'v Datum>) {

@@ -66,6 +66,7 @@ pub use reader::Reader;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
+use shortcuts::Shortcut;
 use sql_bind::tree::{ColumnId, Columns, Rel};
 use sql_context::interrupt;
 use sql_context::memory::Account;
@@ -181,7 +182,7 @@ impl<'p> Execution<'p> {
     }
 
     fn is_over_budget(&self) -> bool {
-        self.steps > self.budget
+        Shortcut::ThreadHandoff.reached_if(self.steps > self.budget)
     }
 
     /// Prepares for large inputs: a thread of its own, a memory account and the column cache.
@@ -224,7 +225,9 @@ impl<'p> Execution<'p> {
     /// Where to spill a data structure of this size, if it is too large for memory.
     #[inline]
     fn overflow(&self, bytes: usize) -> Option<&SpillSpace> {
-        (bytes > UNSPILLED_BYTES && bytes > self.spill_space().threshold_bytes()).then(|| self.spill_space())
+        let is_large = bytes > UNSPILLED_BYTES && bytes > self.spill_space().threshold_bytes();
+        // A forced spill still leaves room for a row or two.
+        (bytes > 200 && Shortcut::OperatorSpill.is_taken_if(is_large)).then(|| self.spill_space())
     }
 }
 

@@ -14,6 +14,7 @@ mod run_file;
 use std::io;
 
 use clock::Tasks;
+use shortcuts::Shortcut;
 use sql_error::{SqlError, code};
 use txn::BulkBatch;
 
@@ -32,6 +33,7 @@ pub struct ExternalSort {
 #[derive(Default)]
 struct State {
     run_bytes: usize,
+    pushed_bytes: usize,
     run: BulkBatch,
     file: RunFile,
     merge: Option<Merge>,
@@ -48,12 +50,15 @@ impl ExternalSort {
 
     /// Adds an entry. Equal keys are all kept.
     pub fn push(&mut self, key: &[u8], value: &[u8]) {
+        self.state.pushed_bytes += key.len() + value.len();
         self.state.run.push(key, value);
     }
 
     /// Whether a run is complete.
     pub fn is_full(&self) -> bool {
-        self.state.run.bytes() >= self.state.run_bytes
+        // Forced runs start at a few entries, and grow so that large tests still end.
+        let forced_bytes = 64 + self.state.pushed_bytes / 2;
+        self.state.run.bytes() >= Shortcut::ExternalSort.limit(self.state.run_bytes, forced_bytes)
     }
 
     /// Says that no more entries come until all have come out; those that come then begin a new order.

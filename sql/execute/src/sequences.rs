@@ -14,6 +14,7 @@ pub use temporary::TemporaryCounters;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use shortcuts::Shortcut;
 use sql_catalog::sequence_cache::{Block, BlockLease};
 use sql_catalog::sequence_counter::{CounterRecord, SequenceState};
 use sql_catalog::{Catalog, CatalogManager, SequenceDescriptor, sequence_key, sequence_offset_key};
@@ -193,7 +194,7 @@ impl NodeSequences {
     fn block_size(&self, sequence: &SequenceDescriptor) -> i64 {
         match sequence.cache {
             0 if sequence.max.abs_diff(sequence.min) / sequence.increment.unsigned_abs() < CACHED_VALUES_MIN => 1,
-            0 => self.default_cache,
+            0 => Shortcut::SequenceBlocks.batch_rows(self.default_cache as usize) as i64,
             cache => cache,
         }
     }

@@ -14,6 +14,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use PgType::{Bool, JsonPath, Jsonb};
+use shortcuts::Shortcut;
 use sql_error::{SqlError, code};
 use sql_types::{Datum, JsonKind, JsonbBuilder, PgType, Special, json_path};
 
@@ -94,7 +95,9 @@ fn parsed(text: &str) -> Result<Rc<json_path::Path>, SqlError> {
     }
 
     RECENT.with_borrow_mut(|recent| {
-        if let Some((_, path)) = recent.iter().find(|(known, _)| known == text) {
+        if let Some((_, path)) = recent.iter().find(|(known, _)| known == text)
+            && Shortcut::JsonPathCache.is_taken()
+        {
             return Ok(path.clone());
         }
         let path = Rc::new(json_path::parse(text)?);

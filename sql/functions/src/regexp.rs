@@ -22,6 +22,7 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use PgType::{Bool, Int4, Text, TextArray};
+use shortcuts::Shortcut;
 use sql_error::{SqlError, code};
 use sql_types::{Datum, PgType};
 
@@ -50,7 +51,9 @@ fn compiled(letters: Letters, pattern: &str, flags: &str) -> Result<Rc<Regex>, S
         }
     }
     KEPT.with_borrow_mut(|kept| {
-        if let Some((.., regex)) = kept.iter().find(|(text, with, _)| text == pattern && *with == options) {
+        if let Some((.., regex)) = kept.iter().find(|(text, with, _)| text == pattern && *with == options)
+            && Shortcut::RegexCache.is_taken()
+        {
             return Ok(regex.clone());
         }
         let regex = Rc::new(Regex::new(pattern, options)?);

@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
+use shortcuts::Shortcut;
 use sql_catalog::Catalog;
 use sql_catalog::pg_catalog::{Context, SystemTable};
 use sql_context::{Row, Users};
@@ -115,7 +116,7 @@ impl RowCache {
         index.sort_unstable();
 
         let rows = Arc::new(CachedRows { rows, index });
-        if bytes <= BYTES_MAX {
+        if bytes <= BYTES_MAX && Shortcut::SystemRowCache.is_taken() {
             let settings =
                 context.session.settings.all_changed().map(|(name, value)| (name.to_owned(), value.to_owned()));
             let session =

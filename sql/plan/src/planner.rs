@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use shortcuts::Shortcut;
 use sql_bind::ColumnInfo;
 use sql_bind::tree::{ColumnId, Cte, Expr, Node, Op, Rel, Subquery, SubqueryKind, Traits};
 use sql_error::stack::level;
@@ -42,7 +43,7 @@ impl QueryPlan {
         let usage = Usage { locks_rows, ..Usage::default() };
         let mut query = Query { rel, outputs, context: &planner.context, usage };
 
-        if is_simple(&query.rel, &query.outputs) {
+        if is_simple(&query.rel, &query.outputs) && Shortcut::OptimizerBypass.is_taken() {
             planner.plan_subqueries(&mut query);
             rules::apply_directly(&mut query);
         } else {

@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use shortcuts::Shortcut;
 use sql_bind::dml::{
     BoundAction, BoundConflictUpdate, BoundNewRows, BoundQuery, BoundReturning, BoundStep, BoundWrite, MergeAction,
     RowExprs,
@@ -88,7 +89,7 @@ fn take_direct_values(action: &BoundAction, source: &mut BoundQuery) -> Option<R
         && !source.rel.traits().has(Traits::WAITS | Traits::COSTLY | Traits::SYSTEM | Traits::VOLATILE)
         && !source.outputs.iter().any(|value| value.traits.has(Traits::SUBQUERY | Traits::SEES_WRITES));
 
-    is_direct.then(|| {
+    (is_direct && Shortcut::DirectChange.is_taken()).then(|| {
         let outputs = std::mem::take(&mut source.outputs).split_off(change.rules.table.primary_positions.len());
         RowExprs { inputs: inputs.clone(), computed: Vec::new(), outputs, columns: source.columns.clone() }
     })

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
+use shortcuts::Shortcut;
 use sql_bind::Variables;
 use sql_catalog::{RoutineDescriptor, Table};
 use sql_context::memory::ClientMemory;
@@ -167,6 +168,7 @@ impl<P> CallStack<P> {
         let mut bodies = self.bodies.lock();
         if let Some((cached, body)) = bodies.get(&key)
             && (Arc::ptr_eq(cached, routine) || cached == routine)
+            && Shortcut::RoutineBodies.is_taken()
         {
             return Ok(body.clone());
         }

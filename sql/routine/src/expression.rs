@@ -9,6 +9,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::Mutex;
+use shortcuts::Shortcut;
 use sql_bind::Binder;
 use sql_bind::tree::{EvalContext, Expr, Op, Traits};
 use sql_catalog::Catalog;
@@ -138,6 +139,9 @@ impl SimpleExpr {
         let mut binder = Binder::of_statement(functions, statement, &[]).with_variables(Some(&variables));
         let (mut expr, columns) =
             with_room(statement.levels(), || guarded(|| binder.simple_expression(statement))).ok()??;
+        if !Shortcut::SimpleExpressions.is_taken() {
+            return None;
+        }
 
         let mut draws_random = false;
         expr.walk_mut(&mut |part| match &mut part.op {

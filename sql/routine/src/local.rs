@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use futures::future::BoxFuture;
+use shortcuts::Shortcut;
 use sql_bind::Variables;
 use sql_bind::tree::{EvalContext, Expr, Op, RoutineCall, Step, Traits};
 use sql_catalog::pg_catalog::Context;
@@ -74,6 +75,9 @@ pub(crate) async fn evaluate<H: Host>(
     }
     if !simple.calls_routines() {
         return part.eval(&eval_context(context, frame)).map(Some);
+    }
+    if !Shortcut::LocalCalls.is_taken() {
+        return Ok(None);
     }
 
     let mut local = LocalHost::new(host, context.clone(), invoke);
@@ -154,7 +158,7 @@ impl<P: Send + Sync + 'static> LocalCalls for LocalHost<P> {
         args: &'a [Datum],
     ) -> BoxFuture<'a, Result<Option<KeptRows>, SqlError>> {
         Box::pin(async move {
-            if self.refused.contains(&call.routine.id) {
+            if self.refused.contains(&call.routine.id) || !Shortcut::LocalCalls.is_taken() {
                 return Ok(None);
             }
 

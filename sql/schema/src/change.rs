@@ -14,6 +14,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kv_types::version::Feature;
+use shortcuts::Shortcut;
 use sql_catalog::{Catalog, LockMode, Table, TableDescriptor};
 use sql_error::{SqlError, code};
 use sql_parser::Statement;
@@ -229,6 +230,10 @@ async fn runs_as_job(ddl: &mut Ddl<'_>, table_id: u32, online: Online) -> Result
 /// Counts rows up to the threshold. Statistics would miss a table that has just been loaded.
 async fn is_large(ddl: &Ddl<'_>, table: &Table) -> Result<bool, SqlError> {
     let Some(min_rows) = ddl.host.settings().settings.integer("online_ddl_min_rows") else { return Ok(false) };
+    let Some(min_rows) = Shortcut::OnlineSchemaChange.select(None, Some(min_rows), Some(min_rows.min(1))) else {
+        return Ok(false);
+    };
+
     let transaction = ddl.node.database.begin(TxnOptions::default())?;
     transaction.set_non_blocking(true);
 
@@ -244,5 +249,5 @@ async fn is_large(ddl: &Ddl<'_>, table: &Table) -> Result<bool, SqlError> {
         let Some(rest) = page.resume else { break };
         request = request.resumed(rest);
     }
-    Ok(request.max_rows == 0 || request.max_bytes == 0)
+    Ok(Shortcut::OnlineSchemaChange.reached_if(request.max_rows == 0 || request.max_bytes == 0))
 }

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use clock::TimeSlice;
+use shortcuts::Shortcut;
 use sql_catalog::{IndexDescriptor, Table, index_span};
 use sql_context::Row;
 use sql_error::SqlError;
@@ -60,7 +61,7 @@ impl<'a> Pages<'a> {
         let Some(Span { start, end }) = self.rest.take() else { return Ok(None) };
         let request = ScanRequest {
             max_rows,
-            max_bytes: PAGE_BYTES,
+            max_bytes: Shortcut::SchemaScanPages.limit(PAGE_BYTES, 64),
             kind: ReadKind::Unverified,
             ..ScanRequest::over(start, end)
         };

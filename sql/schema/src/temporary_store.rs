@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use shortcuts::Shortcut;
 use sql_catalog::{Catalog, CatalogManager, PrivateObjects};
 use sql_context::memory::Hold;
 use sql_error::SqlError;
@@ -65,7 +66,9 @@ impl TemporaryStore {
         let (written, added_bytes) = transaction.local_writes();
 
         let bytes = self.rows.bytes() + added_bytes;
-        if bytes > LOCAL_BYTES_MAX || self.memory.resize(bytes).is_err() {
+        if Shortcut::TemporaryTableOverflow.is_taken_at(bytes, LOCAL_BYTES_MAX + 1)
+            || self.memory.resize(bytes).is_err()
+        {
             tables.extend(written);
         }
         tables

@@ -1,5 +1,7 @@
 //! Decides how many of a transaction's pipelined statements to execute at once.
 
+use shortcuts::Shortcut;
+
 /// Bounds on the statements of a group. Fewer would not repay a failed attempt.
 const GROUP_MIN: usize = 3;
 const GROUP_MAX: usize = 256;
@@ -33,7 +35,8 @@ impl Lookahead {
     /// The size of the next group. It is 0 if the last statement did not wait for another node.
     pub fn group_size(&mut self, waits: Waits) -> usize {
         let previous = std::mem::replace(&mut self.previous, waits);
-        if waits.remote == previous.remote || waits.rounds.saturating_sub(previous.rounds) > ROUNDS_MAX {
+        let pays = waits.remote != previous.remote && waits.rounds.saturating_sub(previous.rounds) <= ROUNDS_MAX;
+        if !Shortcut::PipelineGroups.select(false, pays, true) {
             return 0;
         }
         if self.pause > 0 {
@@ -45,7 +48,7 @@ impl Lookahead {
 
     /// Whether so many statements are worth an attempt.
     pub fn is_worthwhile(count: usize) -> bool {
-        count >= GROUP_MIN
+        Shortcut::PipelineGroups.is_taken_at(count, GROUP_MIN)
     }
 
     /// Records how many of a group's statements were executed.

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
+use shortcuts::Shortcut;
 use sql_bind::Binder;
 use sql_bind::tree::Traits;
 use sql_catalog::Catalog;
@@ -72,7 +73,7 @@ impl PlanCache {
             && entry.database_id == session.database_id
             && entry.users == session.users
             && settings.eq(session.settings.all_changed());
-        matches.then(|| entry.plan.clone())
+        (matches && Shortcut::SharedPlans.is_taken()).then(|| entry.plan.clone())
     }
 
     /// Keeps a plan if its binder recorded nothing else that execution needs. REQUIRES: [`PlanCache::may_hold`].

@@ -11,6 +11,7 @@
 use bytes::Bytes;
 use clock::Timestamp;
 use kv_types::api::{Isolation, LockStrength};
+use shortcuts::Shortcut;
 
 use super::{GetOptions, ReadKind, State, Transaction};
 use crate::Error;
@@ -75,6 +76,10 @@ impl Transaction {
             return None;
         }
 
+        if !Shortcut::Assumptions.is_taken() {
+            return None;
+        }
+
         let id = AssumptionId(state.next_sequence());
         let is_undoable = state.buffer.can_be_undone_in_part();
         state.assumptions.open.push(Assumption { id, keys, are_present, rivals, dependents, is_undoable });
@@ -86,7 +91,7 @@ impl Transaction {
     /// # Errors
     /// As [`Transaction::verify_assumptions`] and [`Transaction::spill`].
     pub async fn limit_assumptions(&self) -> Result<(), Error> {
-        if self.state.lock().assumptions.open.len() >= OPEN_MAX {
+        if self.state.lock().assumptions.open.len() >= Shortcut::Assumptions.threshold(OPEN_MAX) {
             self.verify_assumptions().await?;
         }
         if self.may_buffer(self.buffered_bytes()) { Ok(()) } else { Box::pin(self.spill()).await }

@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 use kv_types::api::LockStrength;
+use shortcuts::Shortcut;
 
 use super::{GetOptions, OwnWrites, ReadKind, State, Transaction};
 use crate::Error;
@@ -45,7 +46,8 @@ impl State {
 
     /// Serves a read from the cache, if the ranges would answer the same and add no lock.
     pub(super) fn read_cached(&mut self, key: &Bytes, options: GetOptions, cap_bytes: usize) -> Option<Option<Bytes>> {
-        let CachedRead { value, lock, read_at, .. } = self.cache.get(key)?.clone();
+        let CachedRead { value, lock, read_at, .. } =
+            self.cache.get(key).filter(|_| Shortcut::ReadCache.is_taken())?.clone();
         if lock < options.lock || !self.sees_all_intents(options) || self.check_active().is_err() {
             return None;
         }

@@ -22,6 +22,7 @@ use kv_types::api::{
     BatchHeader, BatchResponse, Cost, EndTxn, HeartbeatTxn, KvError, Prepared, Request, RequestKind, ResponseKind,
     RetryReason, TxnStatus,
 };
+use shortcuts::Shortcut;
 
 use super::refresh::Attempts;
 use super::{Phase, Transaction};
@@ -178,8 +179,8 @@ impl Transaction {
         self.rise_above_closed();
         self.aim_ahead(Duration::ZERO)?;
         self.catch_up().await?;
-        let in_one =
-            if spilled || !self.state.lock().buffer.fits_one_command() { None } else { self.one_phase().await? };
+        let fits = !spilled && self.state.lock().buffer.fits_one_command();
+        let in_one = if fits && Shortcut::OnePhaseCommit.is_taken() { self.one_phase().await? } else { None };
         let committed = match in_one {
             Some(committed) => committed,
             None => Box::pin(self.two_phases()).await?,

@@ -16,6 +16,7 @@
 use bytes::Bytes;
 use clock::Timestamp;
 use kv_types::api::Ingest;
+use shortcuts::Shortcut;
 
 use super::bulk::in_index_of;
 use super::{GetOptions, ReadKind, State, Transaction};
@@ -95,7 +96,7 @@ impl Transaction {
             // The least key goes the usual way, which anchors the transaction, and sends that one ahead of all others.
             let is_first = !std::mem::replace(&mut has_intents, true);
             let (run, later) = rest.split_at(if is_first { 1 } else { run_length(rest, settings) });
-            if is_first || run.len() < settings.run_keys_min {
+            if is_first || !Shortcut::SortedRuns.is_taken_at(run.len(), settings.run_keys_min) {
                 for (key, value, condition) in run.iter().cloned() {
                     self.buffer(key, Some(value), condition)?;
                 }
@@ -156,7 +157,8 @@ impl State {
         let bytes = cost_of(unique) + cost_of(others);
         let is_large = self.spills > 0 || self.buffer.bytes() + bytes > settings.write_buffer_bytes;
         // Fewer are not worth a round of consensus.
-        if is_large && bytes >= settings.write_batch_bytes.min(settings.write_buffer_bytes) {
+        let pays = is_large && bytes >= settings.write_batch_bytes.min(settings.write_buffer_bytes);
+        if (pays || unique.len() > 1) && Shortcut::ConditionalInserts.is_taken_if(pays) {
             return Way::Conditional;
         }
         if self.has_room_for_reads(unique.iter().map(|(key, _)| key), settings) { Way::ReadSpans } else { Way::ReadAt }
@@ -165,6 +167,7 @@ impl State {
     /// Whether these keys fit among the read spans. Half of the room is left for other reads.
     pub(super) fn has_room_for_reads<'k>(&self, keys: impl Iterator<Item = &'k Bytes>, settings: &Settings) -> bool {
         let span_bytes: usize = keys.map(|key| point_cost(key)).sum();
-        self.reads.bytes() + self.statement_reads.bytes() + span_bytes <= settings.read_span_bytes / 2
+        let bytes = self.reads.bytes() + self.statement_reads.bytes() + span_bytes;
+        !Shortcut::UnlistedInsertReads.is_taken_if(bytes > settings.read_span_bytes / 2)
     }
 }

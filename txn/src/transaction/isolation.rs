@@ -14,6 +14,7 @@
 
 use clock::Timestamp;
 use kv_types::api::{Isolation, KvError, LockStrength, RetryReason};
+use shortcuts::Shortcut;
 
 use super::{State, Transaction};
 use crate::mutation::{self, Mutant};
@@ -109,7 +110,7 @@ impl Transaction {
             (state.meta.clone(), refreshes)
         };
         let verified = async {
-            for batch in refreshes.chunks(CHECKS_A_REQUEST) {
+            for batch in refreshes.chunks(Shortcut::CheckBatches.batch_rows(CHECKS_A_REQUEST)) {
                 self.send_refreshes(&meta, batch.to_vec()).await?;
             }
             Ok::<(), KvError>(())

@@ -8,6 +8,7 @@ use kv_types::api::{
     BatchHeader, BatchResponse, Get, Isolation, KeyValue, KvError, LockStrength, Request, RequestKind, Response,
     ResponseKind, Rows, Scan, Span, Validator,
 };
+use shortcuts::Shortcut;
 
 use super::{State, Transaction};
 use crate::Error;
@@ -529,7 +530,7 @@ pub(super) fn see_through(header: &mut BatchHeader, sequence: Option<u32>) {
 fn cut_batch<'a>(rest: &mut &'a [usize], max_bytes: usize, bytes: usize, read: usize) -> Option<&'a [usize]> {
     let expected = match bytes.checked_div(read) {
         _ if max_bytes == usize::MAX => rest.len(),
-        None => FIRST_KEYS,
+        None => Shortcut::KeyPages.limit(FIRST_KEYS, 2),
         Some(average) => max_bytes.saturating_sub(bytes) / average.max(1),
     };
     let (batch, after) = rest.split_at(expected.clamp(1, rest.len().max(1)).min(rest.len()));

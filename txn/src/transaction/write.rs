@@ -4,6 +4,7 @@ use bytes::Bytes;
 use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt};
 use kv_types::api::{Ingest, PutRun, Request, RequestKind, Span};
+use shortcuts::{Mode, Shortcut};
 
 use super::Transaction;
 use super::bulk::in_index_of;
@@ -83,8 +84,18 @@ impl Transaction {
         if self.may_buffer(self.buffer(key, value, condition)?) { Ok(()) } else { Box::pin(self.spill()).await }
     }
 
-    /// Whether the buffer may hold so many bytes. Borrows from the gateway for that, if necessary.
+    /// Whether the buffer may hold so many bytes.
     pub(super) fn may_buffer(&self, bytes: usize) -> bool {
+        let must_spill = match Shortcut::WriteSpill.mode() {
+            Mode::Off => false,
+            Mode::Forced if !self.is_concurrent() && bytes > self.state.lock().forced_buffer_bytes() => true,
+            _ => !self.make_room(bytes),
+        };
+        !Shortcut::WriteSpill.reached_if(must_spill)
+    }
+
+    /// Borrows from the gateway if the buffer's own room is too small. Returns whether there is enough.
+    fn make_room(&self, bytes: usize) -> bool {
         let excess = bytes.saturating_sub(self.gateway.settings.write_buffer_bytes);
         if excess == 0 {
             return true;
@@ -130,7 +141,8 @@ impl Transaction {
             let state = &mut *state;
             let is_first = state.intents.is_empty();
             self.expect_intents(state);
-            let batch_bytes = self.gateway.settings.write_batch_bytes;
+            let batch_bytes =
+                Shortcut::IntentBatches.limit(self.gateway.settings.write_batch_bytes, 1 + state.buffer.bytes() / 2);
             let batches =
                 if may_go_back { state.buffer.to_spill(batch_bytes) } else { state.buffer.to_batches(batch_bytes) };
             (batches, is_first, state.meta.sequence, std::mem::replace(&mut state.all_written, false))
@@ -216,7 +228,8 @@ fn covering<'k>(keys: impl ExactSizeIterator<Item = &'k Bytes>) -> impl Iterator
     const SINGLE_KEYS_MAX: usize = 16_384;
     const KEYS_A_SPAN: usize = 128;
 
-    let followers = if keys.len() > SINGLE_KEYS_MAX { KEYS_A_SPAN - 1 } else { 0 };
+    let followers =
+        if Shortcut::IntentSpans.is_taken_at(keys.len(), SINGLE_KEYS_MAX + 1) { KEYS_A_SPAN - 1 } else { 0 };
     let mut keys = keys.peekable();
     std::iter::from_fn(move || {
         let first = keys.next()?;
@@ -227,6 +240,11 @@ fn covering<'k>(keys: impl ExactSizeIterator<Item = &'k Bytes>) -> impl Iterator
 }
 
 impl super::State {
+    /// The size of the buffer when spills are forced: about two writes at first. It grows so that large tests still end.
+    fn forced_buffer_bytes(&self) -> usize {
+        256 << (self.spills / 4).min(20)
+    }
+
     /// Below SERIALIZABLE no refresh vouches for a write, so it says at which snapshot it was decided.
     fn complete(&self, mut condition: Condition) -> Condition {
         if !self.is_serializable() && !condition.expects_absent {

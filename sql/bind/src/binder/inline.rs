@@ -2,6 +2,7 @@
 //!
 //! A body that fails to bind is not inlined; the call reports the error if it is reached.
 
+use shortcuts::Shortcut;
 use sql_catalog::{Language, Privileges, RoutineVolatility};
 use sql_error::stack::{level, with_room};
 use sql_parser::{Statement, parse};
@@ -61,7 +62,8 @@ impl Binder<'_> {
             && is_allowed_here
             && largest <= ARGUMENT_SIZE_MAX
             && args.iter().all(is_movable)
-            && may_execute())
+            && may_execute()
+            && Shortcut::FunctionInlining.is_taken())
         {
             return None;
         }

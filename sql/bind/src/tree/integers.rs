@@ -2,6 +2,7 @@
 //!
 //! The result is `None` for NULL, for an error and for any other operation. The general evaluator then decides.
 
+use shortcuts::Shortcut;
 use sql_types::{BinaryOperator, Datum, PgType};
 
 use super::{Expr, Op};
@@ -13,7 +14,7 @@ impl Expr {
     /// The value of an `integer` or `bigint` expression, if it is plain arithmetic that succeeds.
     #[inline]
     pub fn try_integer(&self, row: &[Datum], params: &[Datum]) -> Option<i64> {
-        self.integer(row, params, DEPTH_MAX)
+        self.integer(row, params, DEPTH_MAX).filter(|_| Shortcut::IntegerRegisters.is_taken())
     }
 
     /// The result of a comparison of two such expressions.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use clock::TimeSlice;
+use shortcuts::Shortcut;
 use sql_bind::Binder;
 use sql_bind::dml::RowExprs;
 use sql_bind::tree::Constraints;
@@ -244,6 +245,7 @@ impl CopyIn {
     /// # Errors
     /// As [`CopyIn::write`].
     pub async fn go_on(&mut self, staged: Option<Arc<Table>>) -> Result<(), SqlError> {
+        Shortcut::StagedCopy.reached_if(staged.is_some());
         if let Some(table) = staged {
             self.new_rows = NewRows::bind(&table, &self.targets, self.running.functions())?;
             self.load = BulkLoad::begin(&table, &self.running).await?;
@@ -295,7 +297,8 @@ impl CopyIn {
         {
             self.pending_bytes += fields.bytes();
             self.pending.push(fields);
-            if self.pending.len() >= BATCH_ROWS || self.pending_bytes >= PIECE_BYTES {
+            if self.pending.len() >= Shortcut::WriteBatches.batch_rows(BATCH_ROWS) || self.pending_bytes >= PIECE_BYTES
+            {
                 let gathers = self.is_held_back || (self.load.is_none() && !self.has_many());
                 // Where there is no room to gather them, they are written as few would be.
                 if !gathers || self.gathered.resize(self.pending_memory()).is_err() {

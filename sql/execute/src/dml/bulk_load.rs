@@ -3,6 +3,7 @@
 //! So a key that comes twice is found late, at the end of the statement if keys come in no order.
 
 use bytes::Bytes;
+use shortcuts::Shortcut;
 use sql_catalog::{IndexDescriptor, Table};
 use sql_context::Row;
 use sql_error::SqlError;
@@ -50,12 +51,13 @@ impl BulkLoad {
             }
             indexes.push(IndexLoad::new(running, table.id, index, 1 + table.indexes.len(), &greatest));
         }
-        Ok(Some(BulkLoad { indexes }))
+        Ok(Shortcut::BulkLoad.is_taken().then_some(BulkLoad { indexes }))
     }
 
     /// The same for the rows of a query, of which these are the first; `None` also if they are few.
     pub(super) async fn for_query(table: &Table, running: &Running, first: &[Row]) -> Result<Option<Self>, SqlError> {
-        let is_large = first.iter().map(|row| row_bytes(row)).sum::<usize>() >= LOADED_BYTES_MIN;
+        let is_large =
+            first.iter().map(|row| row_bytes(row)).sum::<usize>() >= Shortcut::BulkLoad.threshold(LOADED_BYTES_MIN);
         if is_large { BulkLoad::begin(table, running).await } else { Ok(None) }
     }
 

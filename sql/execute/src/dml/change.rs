@@ -10,6 +10,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use shortcuts::Shortcut;
 use sql_bind::dml::{BoundChange, CurrentOf};
 use sql_bind::tree::{EvalContext, Node, Path, Scan, Traits};
 use sql_catalog::Table;
@@ -183,7 +184,7 @@ impl ChangePlan {
         changed: &mut Changed,
         pending: &mut Pending,
     ) -> Result<(), SqlError> {
-        for rows in rows.chunks_mut(BATCH_ROWS) {
+        for rows in rows.chunks_mut(Shortcut::WriteBatches.batch_rows(BATCH_ROWS)) {
             if self.table.is_plain_view() {
                 let width = BoundChange::identifying_positions(&self.table).len();
                 let found =

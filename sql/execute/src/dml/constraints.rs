@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::FutureExt;
+use shortcuts::Shortcut;
 use sql_catalog::ReferentialAction;
 use sql_context::Row;
 use sql_error::SqlError;
@@ -63,7 +64,7 @@ async fn process_all(running: &Running, events: Vec<Event>, pending: &mut Pendin
 
     let mut events = events.into_iter();
     while !events.as_slice().is_empty() {
-        let window = Vec::from_iter(events.by_ref().take(WINDOW_EVENTS));
+        let window = Vec::from_iter(events.by_ref().take(Shortcut::ReferrerIndex.threshold(WINDOW_EVENTS)));
         let _looked_up = read_ahead(running, &window).await?;
         for event in window {
             process(running, event, pending).boxed().await?;

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
+use shortcuts::Shortcut;
 use sql_catalog::{Catalog, Command, ForeignKeyDescriptor, IndexDescriptor, KeySide, ReferentialAction, Table};
 use sql_context::Row;
 use sql_error::{SqlError, code};
@@ -222,6 +223,10 @@ impl<'c> ForeignKey<'c> {
         keys: &[&Row],
         rows_max: usize,
     ) -> Result<Option<Arc<Referrers>>, SqlError> {
+        if !Shortcut::ReferrerIndex.is_taken() {
+            return Ok(None);
+        }
+
         let keys = self.by_key(keys);
         let referrers = Referrers::new(keys.keys().cloned().collect(), &running.memory)?;
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use clock::TimeSlice;
 use futures::FutureExt;
+use shortcuts::Shortcut;
 use sql_bind::dml::BoundNewRows;
 use sql_catalog::Table;
 use sql_context::Row;
@@ -29,7 +30,7 @@ use crate::{RowStream, Running};
 /// Whether so many rows, of so many bytes, are as many as are written at a time by a large statement: enough to be
 /// [put on condition](txn::Transaction::insert), and for a COPY to be worth new indexes.
 pub(crate) fn are_many(rows: usize, bytes: usize) -> bool {
-    rows >= 16 * BATCH_ROWS || bytes >= 4 << 20
+    rows >= Shortcut::GatheredInserts.batch_rows(16 * BATCH_ROWS) || bytes >= 4 << 20
 }
 
 /// Executes an INSERT. [`sql_plan::WritePlan`] describes the fields.
@@ -94,7 +95,7 @@ impl NewRows {
 
     /// How many rows are made at a time.
     pub(crate) fn batch_rows(&self) -> usize {
-        if self.rules.go_row_by_row() { 1 } else { BATCH_ROWS }
+        if self.rules.go_row_by_row() { 1 } else { Shortcut::WriteBatches.batch_rows(BATCH_ROWS) }
     }
 }
 
@@ -125,12 +126,13 @@ impl InsertPlan {
             if running.may_load && changed.rows == 0 && self.conflict.is_none() {
                 load = Box::pin(BulkLoad::for_query(&self.table, running, &given)).await?;
             }
-            let batch_rows = if self.is_row_by_row { 1 } else { BATCH_ROWS };
+            let batch_rows = if self.is_row_by_row { 1 } else { Shortcut::WriteBatches.batch_rows(BATCH_ROWS) };
             let gathers = changed.rows > 0
                 && !self.is_row_by_row
                 && load.is_none()
                 && self.conflict.is_none()
-                && running.routines.is_none();
+                && running.routines.is_none()
+                && Shortcut::GatheredInserts.is_taken();
             let _held = if gathers { Some(Box::pin(gather(running, &mut stream, &mut given)).await?) } else { None };
             let mut given = given.into_iter();
             let mut batches = 0;

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
+use shortcuts::Shortcut;
 use sql_bind::dml::MergeAction;
 use sql_bind::tree::Traits;
 use sql_catalog::Table;
@@ -93,7 +94,7 @@ impl MergePlan {
     /// Applies each row's action, in the order of the rows. Returns how many rows were changed.
     async fn write(&self, running: &Running, rows: &mut [Row], pending: &mut Pending) -> Result<u64, SqlError> {
         let mut count = 0;
-        for rows in rows.chunks_mut(BATCH_ROWS) {
+        for rows in rows.chunks_mut(Shortcut::WriteBatches.batch_rows(BATCH_ROWS)) {
             if self.is_row_by_row || self.has_triggers() {
                 self.lock_targets(running, rows).await?;
             }

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use shortcuts::Shortcut;
 use sql_bind::Binder;
 use sql_bind::dml::{Assignments, BoundChange, default_of};
 use sql_bind::tree::Expr;
@@ -129,7 +130,7 @@ async fn change_referring_rows(
     let change = RowChange::new(BoundChange::bind(table, assignments, running.functions())?);
     change.rules.begin(running, pending).await?;
     let is_row_by_row = change.rules.go_row_by_row();
-    for batch in found.chunks(BATCH_ROWS) {
+    for batch in found.chunks(Shortcut::WriteBatches.batch_rows(BATCH_ROWS)) {
         if is_row_by_row || change.rereads_rows(running) {
             let keys = Vec::from_iter(batch.iter().map(|(row_key, _)| row_key.clone()));
             running.transaction.prefetch(&keys, change.strength()).await?;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 
 use bytes::Bytes;
 use clock::TimeSlice;
+use shortcuts::Shortcut;
 use sql_catalog::{Command, IndexDescriptor, Table};
 use sql_context::Row;
 use sql_error::SqlError;
@@ -376,7 +377,9 @@ impl<'a> Writer<'a> {
             self.rules.verify_check_options(self.running, new).await?;
         }
 
-        if let Some(references) = self.pending.take_references(REFERENCES_A_LOOKUP) {
+        if let Some(references) =
+            self.pending.take_references(Shortcut::ReferenceBatches.batch_rows(REFERENCES_A_LOOKUP))
+        {
             Box::pin(look_up(self.running, references, self.pending)).await?;
         }
         Ok(())

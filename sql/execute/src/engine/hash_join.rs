@@ -26,6 +26,7 @@ use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, InputDistributionRequirements, PlanProperties,
 };
 use futures::{StreamExt, TryStreamExt, stream};
+use shortcuts::Shortcut;
 use sql_context::interrupt;
 
 use super::batch_size::{fitted, peek_row_bytes, row_bytes};
@@ -70,7 +71,9 @@ async fn start(join: Arc<HashJoinExec>, context: Arc<TaskContext>) -> Result<Vec
     while let Some(batch) = input.try_next().await? {
         let bytes = batch_bytes(&batch) + ENTRY_BYTES * batch.num_rows();
         batches.push(batch);
-        if reservation.try_grow(bytes).is_err() || reservation.size() > UNSPILLED_BYTES.max(space.free_bytes() / 2) {
+        if reservation.try_grow(bytes).is_err()
+            || Shortcut::HashJoinSpill.is_taken_if(reservation.size() > UNSPILLED_BYTES.max(space.free_bytes() / 2))
+        {
             drop(reservation);
             let build = stream::iter(batches).map(Ok).chain(input).boxed();
             return Ok(vec![Some(partitioned::join(join, build, &space, context).await?)]);

@@ -15,6 +15,7 @@
 use std::collections::VecDeque;
 
 use futures::future::BoxFuture;
+use shortcuts::Shortcut;
 use sql_bind::tree::{Aggregate, AggregateCall, ColumnId, Rel};
 use sql_functions::Accumulator;
 use sql_storage::pack;
@@ -214,7 +215,7 @@ impl<'p> GroupTable<'p> {
         if is_distinct && self.seen.contains_key(&self.entry) {
             return Ok(());
         }
-        if is_distinct && self.seen_bytes < SEEN_BYTES_MAX {
+        if is_distinct && self.seen_bytes < SEEN_BYTES_MAX && Shortcut::DistinctCache.is_taken() {
             self.seen.insert(self.entry.clone(), ());
             self.seen_bytes += ENTRY_BYTES + key_len;
         }

@@ -10,6 +10,7 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use shortcuts::Shortcut;
 use sql_bind::tree::{ColumnId, Expr, JoinKind, Node, Probe, Rel};
 use sql_types::Datum;
 
@@ -159,6 +160,18 @@ impl<'p> ProbeState<'p> {
     /// Counts a lookup. Returns how many steps to spend on the hash table now.
     fn count_lookup(&mut self, rel: &Rel, probe: &Probe, run: &Execution<'_>) -> usize {
         self.asked += 1;
+        let steps = self.earned_steps(rel, probe, run);
+        if rel.inputs.len() < 2 {
+            return steps;
+        }
+
+        let steps = Shortcut::LookupHashTable.select(0, steps, if self.asked > 1 { usize::MAX } else { steps });
+        Shortcut::LookupHashTable.reached_if(steps > 0);
+        steps
+    }
+
+    /// The work on a hash table that the lookups so far justify.
+    fn earned_steps(&mut self, rel: &Rel, probe: &Probe, run: &Execution<'_>) -> usize {
         if !probe.is_indexed {
             // The first time may be the only one.
             return if rel.inputs.len() == 2 && self.asked == 1 { 0 } else { usize::MAX };

@@ -14,6 +14,7 @@ use arrow::compute::kernels::zip::zip;
 use arrow::compute::kernels::{cmp, numeric};
 use arrow::compute::{and_kleene, is_not_null, is_null, max, min, not, or_kleene};
 use arrow::datatypes::{DataType, Float64Type};
+use shortcuts::Shortcut;
 use sql_bind::tree::{ColumnId, Comparison, EvalContext, Expr, Op, Traits};
 use sql_plan::QueryPlan;
 use sql_plan::arrow_type::{data_type, to_scalar};
@@ -57,7 +58,7 @@ pub(super) fn sees_changing_settings(expr: &Expr, plan: &QueryPlan) -> bool {
 impl Operands<'_> {
     /// The values of an expression, in the Arrow type of its base type; `None` where they cannot be computed this way.
     pub fn compute(&self, expr: &Expr) -> Option<ArrayRef> {
-        self.array(expr, LEVELS_MAX)
+        self.array(expr, LEVELS_MAX).filter(|_| Shortcut::Kernels.is_taken())
     }
 
     fn column(&self, id: ColumnId) -> Option<&ArrayRef> {

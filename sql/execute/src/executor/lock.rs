@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use shortcuts::Shortcut;
 use sql_bind::tree::{ColumnId, Expr, LockWait, LockedTable, Node, Rel, RowLock};
 use sql_context::memory::PIECE_BYTES;
 use sql_error::{SqlError, code};
@@ -101,7 +102,7 @@ impl<'p> LockRows<'p> {
     async fn read_batch(&mut self, run: &mut Execution<'p>) -> Result<Vec<Vec<Bytes>>> {
         self.columns.iter().zip(self.left_off_at.drain(..)).for_each(|(id, value)| run.row[*id] = value);
         self.rows = RowBuffer::default();
-        let (mut keys, most) = (Vec::new(), self.wanted.clamp(1, BATCH_ROWS));
+        let (mut keys, most) = (Vec::new(), self.wanted.clamp(1, Shortcut::LockBatches.batch_rows(BATCH_ROWS)));
         while keys.len() < most && self.rows.bytes() < PIECE_BYTES && self.input.next(run).await? {
             run.keep(self.columns, &mut self.rows)?;
             let key_of = |locked: &LockedTable| {

@@ -15,6 +15,7 @@ mod size;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use shortcuts::Shortcut;
 use sql_bind::tree::{Expr, LockWait, Node, Op, Rel, SetKind, SubqueryKind, Traits};
 use sql_context::settings::Vectorize;
 use sql_error::stack::level;
@@ -116,7 +117,7 @@ impl<'p> Execution<'p> {
         let settings = &running.view.settings;
         let mut run = Execution {
             rows_left: demand.rows_max(),
-            budget: super::handoff::BUDGET_STEPS,
+            budget: Shortcut::ThreadHandoff.threshold(super::handoff::BUDGET_STEPS),
             vectorizes: settings.frequent.vectorize != Vectorize::Off,
             ..Execution::new(running, plan)
         };
@@ -222,8 +223,8 @@ impl<'p> Chooser<'_, 'p> {
     fn vectorize(&mut self, rel: &'p Rel, usage: Usage) -> bool {
         if let Some(scan) = scan::of(rel) {
             scan.access.for_each_expr(&mut |expr| self.choose_subqueries(expr));
-            let is_large = !usage.is_repeated
-                && (self.must_vectorize || size::rows_read(rel, scan, usage.is_drained, self.run) >= LARGE_ROWS as f64);
+            let pays = || size::rows_read(rel, scan, usage.is_drained, self.run) >= LARGE_ROWS as f64;
+            let is_large = !usage.is_repeated && (self.must_vectorize || Shortcut::VectorizedPlan.is_taken_if(pays()));
             return self.mark(rel, is_large);
         }
 
@@ -305,13 +306,14 @@ impl<'p> Chooser<'_, 'p> {
 
         let is_large = |leaf: &&Rel| {
             let table_scan = super::flow::table_scan_below(leaf);
-            table_scan.and_then(|(rel, scan)| column_scan::is_large(rel, scan, self.run)) == Some(true)
+            let is_large = table_scan.and_then(|(rel, scan)| column_scan::is_large(rel, scan, self.run));
+            Shortcut::DistributedPlan.select(false, is_large == Some(true), true)
         };
         let candidates = Vec::from_iter(leaves.iter().copied().filter(|leaf| self.must_distribute || is_large(leaf)));
         let placement = Placement::of(top, operators, &candidates, self.run)?;
 
         let pays = placement.spec.node_count() > 1
             && size::gateway_share(top, leaves, &placement, self.run) <= GATEWAY_SHARE_MAX;
-        (pays || self.must_distribute).then_some(placement)
+        (Shortcut::DistributedPlan.is_taken_if(pays) || self.must_distribute).then_some(placement)
     }
 }

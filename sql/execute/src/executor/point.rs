@@ -4,6 +4,7 @@
 //! so that tests hold the two against each other.
 
 use bytes::Bytes;
+use shortcuts::Shortcut;
 use sql_bind::tree::{Equal, EvalContext, Expr, Node, Scan, Traits};
 use sql_context::Row;
 use sql_plan::QueryPlan;
@@ -30,7 +31,8 @@ impl<'p> PointRead<'p> {
         let Node::Scan(scan) = &plan.rel.unfiltered().1.node else { return None };
         let is_by_key =
             !scan.table.kind().has_query() && scan.access.is_point(&scan.table) && scan.access.paths[0].index.is_none();
-        (is_by_key && !plan.traits.has(Traits::WAITS | Traits::COSTLY)).then_some(PointRead { plan, scan })
+        (is_by_key && !plan.traits.has(Traits::WAITS | Traits::COSTLY) && Shortcut::PointRead.is_taken())
+            .then_some(PointRead { plan, scan })
     }
 
     /// The stored row, locked so. REQUIRES: its statement has written nothing yet.

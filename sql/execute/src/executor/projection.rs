@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use shortcuts::Shortcut;
 use sql_bind::ColumnInfo;
 use sql_bind::dml::RowExprs;
 use sql_bind::tree::{ColumnId, EvalContext, Expr, Rel, Traits};
@@ -97,7 +98,7 @@ impl Projection {
 
     async fn apply_in<'p>(&'p self, mut run: Execution<'p>, mut rows: Vec<Row>) -> Result<Vec<Row>> {
         run.subqueries = run.running.plan_states.take(&self.plan).unwrap_or_default();
-        let prefetches = rows.len() > 1 && self.plan.traits.has(Traits::SUBQUERY);
+        let prefetches = rows.len() > 1 && self.plan.traits.has(Traits::SUBQUERY) && Shortcut::LookupBatches.is_taken();
         for position in 0..rows.len() {
             if prefetches && position % PREFETCHED_ROWS == 0 {
                 let batch = &rows[position..rows.len().min(position + PREFETCHED_ROWS)];

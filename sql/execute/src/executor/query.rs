@@ -7,6 +7,7 @@ use futures::channel::mpsc;
 use futures::future::BoxFuture;
 use futures::{FutureExt, SinkExt, StreamExt, stream};
 use parking_lot::Mutex;
+use shortcuts::Shortcut;
 use sql_bind::tree::{Expr, Traits};
 use sql_context::apart::Items;
 use sql_context::interrupt::Work;
@@ -140,7 +141,8 @@ fn produce(
 
         // Whoever writes the rows does so before the next call, which may read them.
         let sees_writes = (is_written && plan.traits.has(Traits::SEES_WRITES)) || running.interleaves_steps();
-        let bytes_max = if sees_writes || is_paced(&plan, demand) { 1 } else { SENT_BYTES };
+        let bytes_max =
+            if sees_writes || is_paced(&plan, demand) { 1 } else { Shortcut::ResultBatches.limit(SENT_BYTES, 256) };
         let mut cursor = Cursor::new(&plan.rel);
         let mut rows = Vec::new();
         let mut outcome = run.add_rows(&mut cursor, bytes_max, &mut rows).await;

@@ -14,6 +14,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use futures::future::try_join_all;
+use shortcuts::Shortcut;
 use sql_bind::tree::Scan;
 use sql_catalog::{EntryColumns, IndexKeys, Table};
 use sql_context::memory::PIECE_BYTES;
@@ -122,7 +123,7 @@ impl<'p> Reader<'p> {
             regions,
             searches,
             page_rows: run.row_count(&access.wanted)?.map_or(u64::MAX, |rows| rows.max(1) as u64),
-            page_bytes: FIRST_PAGE_BYTES,
+            page_bytes: Shortcut::ScanPages.limit(FIRST_PAGE_BYTES, 16),
             largest_page_bytes: match lock {
                 LockStrength::None => LARGEST_PAGE_BYTES,
                 // Rows that are locked are about to be changed, for which they are held several times.
@@ -223,7 +224,7 @@ impl<'p> Reader<'p> {
         let scans = readers.iter_mut().flat_map(|reader| &mut reader.scans).collect();
         let limits = BatchLimits {
             span_rows: page_rows.min(KEYS_MAX),
-            span_bytes: LOOKUP_PAGE_BYTES,
+            span_bytes: Shortcut::ScanPages.limit(LOOKUP_PAGE_BYTES, 16),
             total_bytes: LOOKUP_BATCH_BYTES as u64,
         };
         fill_together(scans, transaction, limits, shares_scans).await?;

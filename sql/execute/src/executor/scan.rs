@@ -5,6 +5,7 @@ use std::sync::Arc;
 use arrow::array::RecordBatch;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use shortcuts::Shortcut;
 use sql_bind::tree::{ColumnId, Columns, Expr, Node, Rel, Scan, Traits};
 use sql_context::memory::Account;
 use sql_storage::RowCodec;
@@ -134,7 +135,8 @@ impl<'p> TableScan<'p> {
         if self.at > 0 {
             tokio::task::coop::consume_budget().await;
         }
-        let becomes_large = self.rows_passed < LARGE_ROWS && self.rows_passed + self.page.len() >= LARGE_ROWS;
+        let becomes_large = self.rows_passed < Shortcut::ScanOverflow.threshold(LARGE_ROWS)
+            && Shortcut::ScanOverflow.is_taken_at(self.rows_passed + self.page.len(), LARGE_ROWS);
         self.rows_passed += self.page.len();
         if becomes_large || run.is_over_budget() {
             run.scale_up().await;

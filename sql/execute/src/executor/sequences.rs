@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use shortcuts::Shortcut;
 use sql_bind::tree::{Effect, Expr, Node, Traits};
 use sql_catalog::Privileges;
 use sql_context::Row;
@@ -18,6 +19,7 @@ impl<'p> Execution<'p> {
             && !matches!(plan.rel.node, Node::Unit)
             && !plan.rel.traits().has(Traits::EFFECTS)
             && plan.outputs.iter().all(|output| !output.traits.has(Traits::WAITS) || output.drawn_sequence().is_some())
+            && Shortcut::SequenceBatches.is_taken()
     }
 
     /// Adds the next rows of such a plan, and evaluates their `nextval` calls once the number of rows is known.
@@ -72,7 +74,7 @@ impl<'p> Execution<'p> {
 
     async fn reserve_draws(&mut self, draws: BTreeMap<u32, usize>) -> Result<()> {
         let running = self.running;
-        for (id, count) in draws {
+        for (id, count) in draws.into_iter().filter(|_| Shortcut::SequenceBatches.is_taken()) {
             let sequence = running.sequence_to_move(id, "nextval")?;
 
             // A call that will be refused must not use up values.

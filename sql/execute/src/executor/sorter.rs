@@ -1,5 +1,7 @@
 //! A stable external merge sort of byte strings, for the row executor.
 
+use shortcuts::Shortcut;
+
 use super::{Execution, Result};
 use crate::external_sort::{Merge, RunFile};
 use crate::spill::{DiskUsage, file_error};
@@ -54,7 +56,8 @@ impl Sorter {
     pub fn push(&mut self, bytes: &[u8], key_len: usize, run: &Execution<'_>) -> Result<()> {
         self.entries.push(Entry { bytes: bytes.into(), key_len });
         self.entry_bytes += bytes.len();
-        if self.entries.len() / 2 >= self.limit.max(GATHERED_MIN) {
+        if self.entries.len() / 2 >= self.limit && Shortcut::TopNSort.is_taken_at(self.entries.len(), 2 * GATHERED_MIN)
+        {
             self.sort();
         }
 

@@ -4,6 +4,7 @@ mod search;
 
 use std::cmp::Ordering;
 
+use shortcuts::Shortcut;
 use sql_bind::tree::{Bound, Comparison, Equal, EvalContext, Expr, Op, Path, Scan};
 use sql_catalog::{IndexColumn, RowRegion, Table};
 use sql_context::interrupt::guarded;
@@ -76,7 +77,8 @@ impl<'p> Execution<'p> {
         let most = statistics.as_ref().map_or(0, |table| (table.rows / ROWS_A_SPAN) as usize).max(SPANS_MAX);
         let most = if access.spans_regions(table) { most * table.regions.len() } else { most };
         let region = |span: &Span| region_of(table, &span.start).map(|(region, _)| region);
-        let are_too_many = access.is_rechecked && spans.iter().filter(|span| !span.is_row()).count() > most;
+        let are_too_many = access.is_rechecked
+            && Shortcut::MergedSpans.is_taken_at(spans.iter().filter(|span| !span.is_row()).count(), most + 1);
         spans.dedup_by(|next, kept| {
             let is_joined =
                 next.index == kept.index && ((are_too_many && region(next) == region(kept)) || next.start < kept.end());

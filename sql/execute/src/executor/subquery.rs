@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use shortcuts::Shortcut;
 use sql_bind::tree::{Expr, Subquery, SubqueryKind, Traits};
 use sql_context::interrupt::guarded;
 use sql_error::{SqlError, checkpoint, code};
@@ -99,7 +100,7 @@ impl<'p> Execution<'p> {
             return Ok(known.clone());
         }
         let answer = Arc::new(self.run_subquery(subquery).await?);
-        if subquery.outer.is_empty() || !subquery.traits.has(Traits::VOLATILE) {
+        if subquery.outer.is_empty() || (!subquery.traits.has(Traits::VOLATILE) && Shortcut::SubqueryCache.is_taken()) {
             let cache = self.subqueries.entry(subquery.id).or_default();
             if cache.bytes > CACHE_BYTES_MAX {
                 *cache = Cache::default();

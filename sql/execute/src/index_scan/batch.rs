@@ -9,6 +9,7 @@
 //! Spans that touch or overlap share a scan. A gap is never read, because that would conflict with its writers.
 
 use futures::future::try_join_all;
+use shortcuts::Shortcut;
 use sql_error::SqlError;
 use txn::{KeyValue, Page, ScanRequest, Transaction};
 
@@ -80,7 +81,7 @@ fn group<'a, 'b>(mut buckets: &'a mut [&'b mut Bucket], is_shared: bool) -> Vec<
             end = end.max(&next.end);
             count += 1;
         }
-        if count >= SHARED_SPANS_MIN {
+        if Shortcut::SharedScans.is_taken_at(count, SHARED_SPANS_MIN) {
             request.end = end.clone();
         } else {
             count = 1;

@@ -12,6 +12,7 @@ use datafusion::optimizer::optimize_unions::OptimizeUnions;
 use datafusion::optimizer::propagate_empty_relation::PropagateEmptyRelation;
 use datafusion::optimizer::push_down_limit::PushDownLimit;
 use datafusion::optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule};
+use shortcuts::Shortcut;
 
 use super::Rule;
 use super::filters::PushFilters;
@@ -29,9 +30,9 @@ pub(super) fn rules(context: &Arc<Context>, features: Features) -> Vec<Rule> {
         (features.nested_unions, Arc::new(OptimizeUnions)),
         // The first pushdown brings conditions to the outer joins, and the second through those that became inner joins.
         (features.condition, Arc::new(PushFilters(context.clone()))),
-        (features.outer_join, Arc::new(ReduceOuterJoins(context.clone()))),
+        (features.outer_join && Shortcut::OuterJoinReduction.is_taken(), Arc::new(ReduceOuterJoins(context.clone()))),
         (features.outer_join, Arc::new(PushFilters(context.clone()))),
-        (features.limit, Arc::new(PushDownLimit::new())),
+        (features.limit && Shortcut::LimitPushdown.is_taken(), Arc::new(PushDownLimit::new())),
         (true, Arc::new(OptimizeProjections::new())),
     ];
     rules.into_iter().filter_map(|(applies, rule)| applies.then_some(rule)).collect()

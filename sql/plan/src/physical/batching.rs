@@ -2,6 +2,7 @@
 //!
 //! Joins, filters and projections can do that. A correlated subquery elsewhere moves into a projection first.
 
+use shortcuts::Shortcut;
 use sql_bind::tree::{ColumnId, Expr, JoinKind, Node, Op, Rel, Traits};
 use sql_error::stack::level;
 
@@ -120,8 +121,8 @@ pub(super) fn mark(rel: &mut Rel, wanted: Option<usize>) -> Effects {
         _ => false,
     };
     let tolerated = if wanted.is_some() { Effects::None } else { Effects::BeyondLimit };
-    rel.lookahead_rows = match gains && inputs[0] <= tolerated {
-        true => wanted.unwrap_or(FIRST_BATCH_ROWS).clamp(1, FIRST_BATCH_ROWS),
+    rel.lookahead_rows = match gains && inputs[0] <= tolerated && Shortcut::LookupBatches.is_taken() {
+        true => wanted.unwrap_or(FIRST_BATCH_ROWS).clamp(1, Shortcut::LookupBatches.batch_rows(FIRST_BATCH_ROWS)),
         false => 0,
     };
 

@@ -17,6 +17,7 @@
 mod regions;
 mod search;
 
+use shortcuts::Shortcut;
 use sql_bind::tree::{Access, Bound, Comparison, Equal, Expr, Op, Path, Scan, SearchOperator, SubqueryKind, Traits};
 use sql_catalog::{ColumnStatistics, IndexColumn};
 use sql_types::{Datum, PgType};
@@ -45,7 +46,9 @@ pub(super) fn choose(scan: &Scan, conditions: &mut Vec<Expr>) -> Access {
             let (of_arm, _) = best_path(scan, &parts.iter().chain(all.iter().copied()).collect::<Vec<_>>());
             (score(scan, &of_arm) > score(scan, &path)).then_some(of_arm)
         };
-        if let Some(paths) = or.args.iter().map(narrower).collect() {
+        if let Some(paths) = or.args.iter().map(narrower).collect()
+            && Shortcut::IndexUnion.is_taken()
+        {
             return Access { paths, ..Access::default() };
         }
     }
@@ -143,7 +146,8 @@ fn best_path(scan: &Scan, conditions: &[&Expr]) -> (Path, Vec<usize>) {
     });
     secondary.fold(path_along(scan, None, conditions), |best, next| {
         let is_narrower = score(scan, &next.0) > score(scan, &best.0) && !overrules(scan, &best.0, &next.0);
-        if is_narrower || overrules(scan, &next.0, &best.0) { next } else { best }
+        let is_better = is_narrower || overrules(scan, &next.0, &best.0);
+        if is_better && Shortcut::SecondaryIndexes.is_taken() { next } else { best }
     })
 }
 

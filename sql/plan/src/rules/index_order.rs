@@ -1,5 +1,6 @@
 //! `use_index_order`: replaces a sort with the order of an index, and tells scans how many rows a LIMIT needs.
 
+use shortcuts::Shortcut;
 use sql_bind::tree::{Bound, Equal, Expr, JoinKind, Node, Op, Path, Rel, Scan, SetOperation, SortKey, Traits};
 use sql_catalog::{IndexColumn, Table};
 use sql_error::stack::level;
@@ -43,7 +44,7 @@ fn use_indexes(rel: &mut Rel) {
             if let Rel { node: Node::Lock(_, wanted), inputs, .. } = &mut rel.inputs[0] {
                 wanted.clone_from(counts);
                 if let Rel { node: Node::Sort(keys, _), inputs: sorted, .. } = &mut inputs[0]
-                    && provide(&mut sorted[0], keys, Need::First)
+                    && replaces_sort(&mut sorted[0], keys, Need::First)
                 {
                     inputs[0] = sorted.remove(0);
                 }
@@ -53,13 +54,18 @@ fn use_indexes(rel: &mut Rel) {
         }
         Node::Sort(keys, needed) => {
             let need = if needed.is_empty() { Need::All } else { Need::First };
-            if provide(&mut rel.inputs[0], keys, need) {
+            if replaces_sort(&mut rel.inputs[0], keys, need) {
                 *rel = rel.inputs.remove(0);
             }
         }
         _ => {}
     }
     rel.inputs.iter_mut().for_each(|input| level(|| use_indexes(input)));
+}
+
+fn replaces_sort(input: &mut Rel, keys: &[SortKey], need: Need) -> bool {
+    let need = Shortcut::IndexOrder.select(None, Some(need), Some(Need::First));
+    Shortcut::IndexOrder.reached_if(need.is_some_and(|need| provide(input, keys, need)))
 }
 
 fn is_known_before(count: &Expr) -> bool {

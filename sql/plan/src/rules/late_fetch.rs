@@ -8,6 +8,7 @@
 //!
 //! An OFFSET directly above a scan needs no join: the executor skips the entries.
 
+use shortcuts::Shortcut;
 use sql_bind::tree::{Access, Columns, Equal, Expr, JoinKind, Node, Path, Rel, Scan, Traits};
 use sql_error::stack::level;
 use sql_types::Datum;
@@ -31,7 +32,7 @@ pub(super) fn rewrite(query: &mut Query<'_>) {
 
 fn visit(rel: &mut Rel, context: &Context) {
     match candidate(rel) {
-        Some((scan, source)) if covering_index(scan, &source.columns).is_none() => {
+        Some((scan, source)) if covering_index(scan, &source.columns).is_none() && Shortcut::LateFetch.is_taken() => {
             let scan = scan.clone();
             *rel = split(std::mem::take(rel), scan, context);
         }

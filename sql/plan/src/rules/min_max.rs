@@ -6,6 +6,7 @@
 //!                                       Aggregate min(b) ─ Limit 1 ─ Scan of the index on b
 //! ```
 
+use shortcuts::Shortcut;
 use sql_bind::tree::{Aggregate, AggregateCall, ColumnId, Expr, JoinKind, Node, Op, Rel, SortKey, Traits};
 use sql_error::stack::level;
 
@@ -44,6 +45,7 @@ fn visit(rel: &mut Rel, context: &Context) {
     let parts: Option<Vec<Rel>> = calls.iter().map(|call| from_index(call.clone(), input.clone(), context)).collect();
     if let Some(joined) =
         parts.into_iter().flatten().reduce(|left, right| left.join(JoinKind::Inner, right, Vec::new()))
+        && Shortcut::MinMaxByIndex.is_taken()
     {
         *rel = joined;
     }

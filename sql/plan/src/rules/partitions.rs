@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use shortcuts::Shortcut;
 use sql_bind::tree::{Comparison, Expr, KeyTest, Node, Op, PartitionLevel, Rel, Scan, SetKind, Traits};
 use sql_error::stack::level;
 use sql_types::{CastContext, PgType};
@@ -26,6 +27,10 @@ pub(super) fn is_hierarchy(rel: &Rel) -> bool {
 /// Gives the scan of a partition the tests that follow from its conditions. REQUIRES: its access path is chosen.
 pub(super) fn add_tests(scan: &mut Scan, conditions: &[Expr]) {
     let Some(membership) = &mut scan.membership else { return };
+    if !Shortcut::PartitionPruning.is_taken() {
+        return;
+    }
+
     // The executor knows that a scan depends on outer columns only through its index keys.
     let mut index_keys = Vec::new();
     scan.access.for_each_expr(&mut |key| index_keys.push(key));

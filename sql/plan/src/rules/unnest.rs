@@ -12,6 +12,7 @@
 
 use std::sync::Arc;
 
+use shortcuts::Shortcut;
 use sql_bind::tree::{Comparison, Expr, JoinKind, Node, Op, Rel, Subquery, SubqueryKind, Traits};
 use sql_error::stack::level;
 
@@ -34,8 +35,9 @@ pub(crate) fn to_existence(condition: &mut Expr, columns: &Context) {
     let is_plain = test.args.iter().all(|value| !value.traits.has(Traits::VOLATILE | Traits::SUBQUERY));
     let Op::Subquery(shared) = &mut test.op else { return };
     // One that is shared is planned once for all its places.
-    let Some(subquery) = Arc::get_mut(shared).filter(|subquery| is_plain && may_join(subquery, SubqueryKind::In))
-    else {
+    let Some(subquery) = Arc::get_mut(shared).filter(|subquery| {
+        is_plain && may_join(subquery, SubqueryKind::In) && Shortcut::SubqueryUnnesting.is_enabled()
+    }) else {
         return;
     };
     let pairs = std::mem::take(&mut subquery.columns).into_iter().zip(std::mem::take(&mut test.args));
@@ -83,7 +85,8 @@ fn as_join(condition: &Expr, input: &Rel) -> Option<(JoinKind, Rel)> {
 
     // A filter evaluates a test that uses none of its input's columns only once.
     let uses_input = || input.defined().iter().any(|id| subquery.outer.contains(id));
-    (may_join(subquery, SubqueryKind::Exists) && gains && uses_input()).then(|| (kind, rows.clone()))
+    (may_join(subquery, SubqueryKind::Exists) && uses_input() && Shortcut::SubqueryUnnesting.is_taken_if(gains))
+        .then(|| (kind, rows.clone()))
 }
 
 /// A join may hash its other side instead. Only statistics tell of so many rows.

@@ -7,6 +7,7 @@
 //! repeated, the first value of each key stays. A rewrite therefore stores its rows, which may contain volatile values,
 //! before it derives any index from them.
 
+use shortcuts::Shortcut;
 use sql_catalog::{IndexDescriptor, Table};
 use sql_error::SqlError;
 use sql_execute::codec::{decode_row, index_entries_as};
@@ -66,6 +67,7 @@ async fn fill(
 ) -> Result<(), SqlError> {
     let _permit = context.node.scans.acquire().await;
     let chunk_rows = context.payload.environment.chunk_rows;
+    let mut forced_rows = 2_u64;
     let total = context.estimated_rows().await?;
     let restart = context.job.checkpoint(|progress| {
         progress.total = total;
@@ -79,6 +81,8 @@ async fn fill(
         while let Some(start) = pages.position().cloned() {
             let mut output = IndexBackfill::new(running, !context.payload.plan.is_rewrite());
             let (mut rows, mut reported) = (0, 0);
+            let chunk_rows = Shortcut::BackfillChunks.limit(chunk_rows, forced_rows);
+            forced_rows = forced_rows.saturating_mul(4);
             while rows < chunk_rows
                 && let Some(page) = pages.next_up_to(chunk_rows - rows).await?
             {

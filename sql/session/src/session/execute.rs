@@ -6,6 +6,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use shortcuts::Shortcut;
 use sql_context::Column;
 use sql_context::timeouts::Deadline;
 use sql_error::stack::contained_async;
@@ -70,6 +71,7 @@ impl Session {
                     && is_alone
                     && sql_schema::may_stage(copy.table())
                     && self.local_change_time(copy.table().id).is_none()
+                    && Shortcut::StagedCopy.is_enabled()
                 {
                     copy.hold_back();
                 }

@@ -3,6 +3,7 @@
 use std::sync::{Arc, Weak};
 
 use futures::future::BoxFuture;
+use shortcuts::Shortcut;
 use sql_bind::Variables;
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{Catalog, RoutineDescriptor};
@@ -295,6 +296,7 @@ impl NestedPlan {
             && self.planned.statistics_version == session.shared.manager.current().statistics.version()
             // A utility statement plans its query as it runs, so its variables must be recorded again.
             && !matches!(self.planned.plan, Plan::Utility)
+ && Shortcut::RoutinePlans.is_taken()
     }
 }
 

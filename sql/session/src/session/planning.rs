@@ -9,6 +9,7 @@
 
 use std::sync::Arc;
 
+use shortcuts::Shortcut;
 use sql_catalog::{ExplicitLock, LockMode};
 use sql_context::interrupt;
 use sql_error::stack::contained;
@@ -35,7 +36,8 @@ impl Session {
         loop {
             let (catalog, view) = (self.catalog(), self.view());
             let hold = self.memory.nothing();
-            let result = if statement.text.len() > LONG_TEXT_BYTES || statement.levels() > PLANNED_HERE_LEVELS_MAX {
+            let is_large = statement.text.len() > LONG_TEXT_BYTES || statement.levels() > PLANNED_HERE_LEVELS_MAX;
+            let result = if Shortcut::PlanningThread.is_taken_if(is_large) {
                 let (statement, given, catalog) = (statement.clone(), given.to_vec(), catalog.clone());
                 let (resources, variables) = (self.shared.resources.clone(), variables.clone());
                 let plan = move || {
@@ -143,7 +145,11 @@ impl Session {
         let version = if handle.ddl.is_some() { 0 } else { handle.catalog.version };
         let is_current =
             (planned.catalog_version, planned.statistics_version) == (version, handle.catalog.statistics.version());
-        if version != 0 && is_current && planned.settings_version == self.settings.version() {
+        if version != 0
+            && is_current
+            && planned.settings_version == self.settings.version()
+            && Shortcut::PreparedPlans.is_taken()
+        {
             return Ok(arc_swap::Guard::into_inner(planned));
         }
         drop(planned);

@@ -4,6 +4,7 @@
 //! server, and a block that only reads commits at its snapshot. Whether a block is going to write is not known at its first statement:
 //! it is expected to if that statement does, or if one of the session's last blocks has. A wrong guess costs a wait or a retry.
 
+use shortcuts::Shortcut;
 use sql_context::{CancelToken, Deadline};
 use sql_error::{SqlError, code};
 
@@ -37,7 +38,7 @@ impl Session {
         let mut ticket = Ticket::new(&self.shared.contention_queues, *table);
         let will_write = self.expected_writers > 0 || planned.writes(&prepared.statement).is_some();
         // The block whose turn it is may be waiting for one of this session's advisory locks.
-        if will_write && self.advisory_locks.is_empty() {
+        if will_write && self.advisory_locks.is_empty() && Shortcut::ContentionQueue.is_taken() {
             let limit = self.settings.timeouts().lock.map_or(WAIT_MAX, |limit| limit.min(WAIT_MAX));
             let wait = async {
                 ticket.wait(limit).await;

@@ -19,6 +19,7 @@
 use kv_types::api::{
     BatchResponse, EndTxn, HeartbeatTxn, KvError, RequestKind, ResponseKind, TxnRecord, TxnStatus, error_detail,
 };
+use shortcuts::Shortcut;
 
 use super::ambiguous_commit::{FIRST_PAUSE, LONGEST_PAUSE};
 use super::{Attempts, Committed, Sent, Transaction};
@@ -45,7 +46,7 @@ impl Transaction {
             let (keys, bytes) = (state.buffer.keys().len(), state.buffer.bytes());
             state.intents.is_empty() && keys <= settings.parallel_commit_keys && bytes <= settings.write_batch_bytes
         };
-        if !may_stage {
+        if !(may_stage && Shortcut::ParallelCommit.is_taken()) {
             return Ok(Staged::Unwritten);
         }
         self.catch_up().await?;

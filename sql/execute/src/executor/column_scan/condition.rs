@@ -4,6 +4,7 @@ use std::cmp::Ordering::{self, Equal, Greater, Less};
 use std::sync::Arc;
 
 use arrow::array::{Array, AsArray, BooleanArray};
+use shortcuts::Shortcut;
 use sql_bind::tree::{ColumnId, Comparison, EvalContext, Expr, Op, Rel, Traits};
 use sql_plan::arrow_type::data_type;
 use sql_storage::integer_datum;
@@ -59,7 +60,9 @@ impl PageFilter {
     /// Keeps the places of the rows that pass.
     pub fn retain(&mut self, places: &mut Vec<u32>, page: &Page, row: &mut [Datum], running: &Running) -> Result<()> {
         for (place, keys) in &self.join_keys {
-            if let (Column::Integers(values), Some(keys)) = (&*page[*place], keys.get()) {
+            if let (Column::Integers(values), Some(keys)) = (&*page[*place], keys.get())
+                && Shortcut::JoinKeyFilter.is_taken()
+            {
                 retain_values(places, values, |key| keys.may_contain(key));
             }
         }
@@ -89,7 +92,8 @@ impl Condition {
         let used = expr.columns();
         let columns = ids.iter().zip(0..).filter(|(id, _)| used.contains(id));
         let columns = Vec::from_iter(columns.map(|(id, place)| (*id, run.plan.columns[*id].ty.base, place)));
-        let is_of_one = used.len() == 1 && columns.len() == 1 && !expr.is_volatile();
+        let is_of_one =
+            used.len() == 1 && columns.len() == 1 && !expr.is_volatile() && Shortcut::ColumnConditions.is_taken();
 
         let bound = |by, column: &Expr, value| {
             // A date compares with a timestamp as its cast does.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use shortcuts::Shortcut;
 use sql_catalog::Table;
 use sql_error::SqlError;
 use sql_storage::StoredColumn;
@@ -67,12 +68,13 @@ impl Source {
             Found::Page(page) => (Some(page.clone()), page.span.end.clone()),
             Found::Gap(next) => (None, next.unwrap_or_else(|| end.clone())),
         };
+        let page_rows = Shortcut::ColumnPages.limit(PAGE_ROWS, 2);
         let growth = if former.is_some() { 2 } else { 1 };
-        let (end, max_rows, max_bytes) = (stop.min(end.clone()), growth * PAGE_ROWS, growth * PAGE_BYTES);
+        let (end, max_rows, max_bytes) = (stop.min(end.clone()), growth * page_rows, growth * PAGE_BYTES);
         let request = ScanRequest { end, max_rows, max_bytes, ..self.rest.clone() };
         // A page of which only some rows are wanted is neither used nor replaced.
         let is_part = former.as_ref().is_some_and(|page| page.keys[0] < request.start || request.end <= page.keys[1]);
-        let kept = match former.as_ref().filter(|_| !is_part) {
+        let kept = match former.as_ref().filter(|_| !is_part && Shortcut::ColumnCache.is_taken()) {
             Some(page) => cache.columns(page, &self.keys).await.map(|columns| {
                 (page.validator, ColumnPage { rows: page.rows, columns, was_cached: true, selected: None })
             }),

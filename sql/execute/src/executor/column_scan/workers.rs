@@ -19,6 +19,7 @@ use std::task::Poll;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::RwLock;
+use shortcuts::Shortcut;
 use sql_bind::tree::{Rel, Scan};
 use sql_context::apart::Items;
 use sql_error::stack::DeepStream;
@@ -119,7 +120,9 @@ impl Worker {
 /// How many workers a scan should have, by PostgreSQL's settings.
 pub(in crate::executor) fn wanted(rel: &Rel, scan: &Scan, run: &Execution<'_>) -> Option<usize> {
     // Nothing of a statement may read while a routine that it has called runs.
-    let is_parallel = scan.access.is_unordered && run.running.routines.is_none() && is_large(rel, scan, run)?;
+    let is_parallel = scan.access.is_unordered
+        && run.running.routines.is_none()
+        && Shortcut::ParallelScan.is_taken_if(is_large(rel, scan, run)?);
     run.running.view.settings.integer("max_parallel_workers_per_gather").filter(|_| is_parallel)
 }
 

@@ -10,6 +10,7 @@
 use std::collections::VecDeque;
 
 use futures::future::BoxFuture;
+use shortcuts::Shortcut;
 use sql_bind::tree::{ColumnId, Node, Rel, SetKind, Traits};
 use sql_error::SqlError;
 use sql_types::{Datum, row_bytes};
@@ -37,6 +38,7 @@ pub(super) fn applies(rel: &Rel, run: &Execution<'_>) -> bool {
     may_read_ahead
         && !(run.plan.traits.has(Traits::SYSTEM) && sorts_or_joins_catalog(rel))
         && vectorized::takes(rel, run.plan)
+        && Shortcut::OperatorOverflow.is_enabled()
 }
 
 /// System tables have no batches and few rows, so reading them ahead would only copy them once more for each operator.
@@ -107,11 +109,14 @@ impl<'p> Buffered<'p> {
         let mut values = Vec::new();
         let (mut rows, mut bytes, mut error) = (0, 0, None);
 
-        let is_full = |rows, bytes| rows >= LARGE_ROWS || bytes >= BUFFER_BYTES_MAX;
+        let is_full =
+            |rows, bytes| Shortcut::OperatorOverflow.is_taken_at(rows, LARGE_ROWS) || bytes >= BUFFER_BYTES_MAX;
         while !is_full(rows, bytes) && error.is_none() {
             // A short scan knows its size from its first page, which saves copying its rows.
             if let State::Open(operator) = &input.state
-                && operator.rows_left_max().is_some_and(|left| rows + left < LARGE_ROWS)
+                && operator
+                    .rows_left_max()
+                    .is_some_and(|left| rows + left < Shortcut::OperatorOverflow.threshold(LARGE_ROWS))
             {
                 break;
             }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use datafusion::catalog::TableProvider;
 use kv_types::version::Feature;
+use shortcuts::Shortcut;
 use sql_bind::tree::{AggregateCall, Node, Rel, Scan, Traits};
 use sql_error::stack::level;
 use sql_plan::estimate;
@@ -66,7 +67,9 @@ impl<'p> Placement<'p> {
         }
 
         let shuffles = |rel: &&Rel| match rel.node {
-            Node::Aggregate(_) => estimate(rel) > GATHERED_GROUPS_MAX,
+            Node::Aggregate(_) => {
+                Shortcut::ShuffledAggregate.is_taken_at(estimate(rel) as usize, GATHERED_GROUPS_MAX as usize + 1)
+            }
             _ => matches!(rel.node, Node::Join(..)),
         };
         let is_single_stage = !operators.iter().any(shuffles);

@@ -15,6 +15,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use futures::future::try_join_all;
+use shortcuts::Shortcut;
 use sql_storage::TermRange;
 use txn::{GetOptions, LockStrength, Transaction};
 
@@ -86,7 +87,9 @@ impl Intersection {
     }
 
     fn opening_reads(&mut self, start: &Bytes) -> Vec<(&mut PostingList, Read)> {
-        let share = |entries: usize, lists: usize| (entries / lists.max(1)).max(PAGE_ENTRIES_MIN);
+        let share = |entries: usize, lists: usize| {
+            Shortcut::PostingListPages.limit((entries / lists.max(1)).max(PAGE_ENTRIES_MIN), 2)
+        };
         let sample = share(SAMPLE_ENTRIES, self.groups.iter().map(|group| group.lists.len()).sum());
 
         let mut reads = Vec::new();

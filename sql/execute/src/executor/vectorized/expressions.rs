@@ -4,6 +4,7 @@ use arrow::datatypes::DataType;
 use datafusion::common::DFSchema;
 use datafusion::error::Result;
 use datafusion::logical_expr::{self as logical, ExprSchemable, LogicalPlanBuilder, ScalarUDF, ident, lit};
+use shortcuts::Shortcut;
 use sql_bind::tree::{ColumnId, Expr, Op};
 use sql_plan::arrow_type::{data_type, has_exact_equality, has_exact_order, to_scalar};
 use sql_plan::logical::{is_native, native};
@@ -77,7 +78,11 @@ impl<'a, 'p> Expressions<'a, 'p> {
         let mut nodes = 0;
         expr.walk(&mut |_| nodes += 1);
         let may_be_native = nodes <= NATIVE_NODES_MAX && !self.is_null_extended;
-        match may_be_native.then(|| self.native(expr, schema)).flatten() {
+        match may_be_native
+            .then(|| self.native(expr, schema))
+            .flatten()
+            .filter(|_| Shortcut::NativeExpressions.is_taken())
+        {
             Some(native) => Ok(native),
             None => self.function(expr, false),
         }

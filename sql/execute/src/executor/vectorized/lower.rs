@@ -7,6 +7,7 @@ use datafusion::common::{Column, JoinType};
 use datafusion::datasource::provider_as_source;
 use datafusion::error::Result;
 use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder, Partitioning};
+use shortcuts::Shortcut;
 use sql_bind::tree::{Aggregate, ColumnId, Expr, JoinKind, Node, Op, Rel, SortKey, Traits};
 use sql_error::stack::level;
 use sql_plan::arrow_type::has_exact_order;
@@ -199,7 +200,11 @@ impl<'a, 'p> Lowering<'a, 'p> {
     }
 
     fn sort(&mut self, input: LogicalPlanBuilder, keys: &[SortKey], needed: &[Expr]) -> Result<LogicalPlanBuilder> {
-        let needed = self.run.row_count(needed).map_err(to_datafusion)?.filter(|rows| (1..TOP_ROWS_MAX).contains(rows));
+        let needed = self
+            .run
+            .row_count(needed)
+            .map_err(to_datafusion)?
+            .filter(|rows| (1..TOP_ROWS_MAX).contains(rows) && Shortcut::TopNSort.is_taken());
 
         let (mut computed, mut order) = (Vec::new(), Vec::new());
         for key in keys {
@@ -236,7 +241,8 @@ impl<'a, 'p> Lowering<'a, 'p> {
             // Whether a row of the table has no match is known only where all its candidates meet it.
             let gives_built_rows = matches!(kind, JoinType::Left | JoinType::LeftSemi | JoinType::LeftAnti);
             let built = sides[0].rows;
-            if gives_built_rows || built > BROADCAST_ROWS_MAX || built * spec.node_count() as f64 > sides[1].rows {
+            let is_small = built <= BROADCAST_ROWS_MAX && built * spec.node_count() as f64 <= sides[1].rows;
+            if gives_built_rows || !Shortcut::BroadcastJoin.is_taken_if(is_small) {
                 (build, stream) = (shuffled(build, spec.partitions)?, shuffled(stream, spec.partitions)?);
             }
         }

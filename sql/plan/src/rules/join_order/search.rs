@@ -7,6 +7,7 @@
 
 use std::collections::BTreeSet;
 
+use shortcuts::Shortcut;
 use sql_bind::tree::{ColumnId, Columns, Comparison, Expr, Op, SubqueryKind};
 use sql_catalog::IndexColumn;
 
@@ -72,7 +73,9 @@ impl<'a> Graph<'a> {
         let greedy = firsts.filter_map(|first| self.greedy(first)).min_by(|one, other| one.cost.total_cmp(&other.cost));
         let greedy = greedy.expect("the order in which joins are written is always possible");
 
-        let is_searched = is_costed && self.items.len() > 2 && greedy.cost >= SEARCHED_COST_MIN;
+        let is_searched = is_costed
+            && self.items.len() > 2
+            && Shortcut::JoinOrderSearch.is_taken_if(greedy.cost >= SEARCHED_COST_MIN);
         is_searched.then(|| self.search(greedy.cost)).flatten().unwrap_or(greedy).links
     }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use shortcuts::Shortcut;
 use sql_catalog::RoutineDescriptor;
 use sql_context::settings::{names_user, shown_name};
 use sql_context::{SessionBase, User, Users};
@@ -122,7 +123,8 @@ impl Settings {
     ) -> Result<(RoutineSettings, SettingsMark), SqlError> {
         let previous =
             self.routines.remove(&routine.id).filter(|(cached, _)| Arc::ptr_eq(cached, routine) || cached == routine);
-        let entered = self.enter_routine(definer, &routine.settings, previous.map(|(_, settings)| settings))?;
+        let previous = previous.map(|(_, settings)| settings).filter(|_| Shortcut::RoutineSettings.is_taken());
+        let entered = self.enter_routine(definer, &routine.settings, previous)?;
 
         if self.routines.len() >= CACHED_ROUTINES_MAX {
             self.routines.clear();

@@ -1,0 +1,207 @@
+//! The list of shortcuts.
+
+macro_rules! shortcuts {
+    ($($(#[doc = $what:literal])+ $shortcut:ident = $name:literal,)+) => {
+        /// A fast path, cache, batch or size threshold.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Shortcut {
+            $($(#[doc = $what])+ $shortcut,)+
+        }
+
+        impl Shortcut {
+            /// Every shortcut, in the order of its discriminant.
+            pub const ALL: &[Shortcut] = &[$(Shortcut::$shortcut),+];
+
+            /// Its name in selections and reports.
+            pub fn name(self) -> &'static str {
+                [$($name),+][self as usize]
+            }
+        }
+    };
+}
+
+shortcuts! {
+    // Transactions
+    /// Writes in one range commit with one command.
+    OnePhaseCommit = "one-phase-commit",
+    /// A commit over several ranges stages its record beside its writes.
+    ParallelCommit = "parallel-commit",
+    /// A full write buffer becomes intents before the commit.
+    WriteSpill = "write-spill",
+    /// Intents are written by several concurrent requests.
+    IntentBatches = "intent-batches",
+    /// Neighbouring intents are remembered as one span.
+    IntentSpans = "intent-spans",
+    /// Many read spans are merged into fewer, wider ones.
+    CondensedSpans = "condensed-spans",
+    /// Inserted keys stay out of the read spans. Each write says when its key was read.
+    UnlistedInsertReads = "unlisted-insert-reads",
+    /// A large insert writes conditional intents instead of reading its keys.
+    ConditionalInserts = "conditional-inserts",
+    /// Conditional intents travel as sorted runs.
+    SortedRuns = "sorted-runs",
+    /// The unique and foreign key checks of single rows are postponed, and share a request.
+    Assumptions = "assumptions",
+    /// A statement reuses the values that it has read or prefetched.
+    ReadCache = "read-cache",
+    /// A read of many keys returns them in pages.
+    KeyPages = "key-pages",
+    /// A commit verifies the reads of constraint checks in batches.
+    CheckBatches = "check-batches",
+
+    // Sessions
+    /// Pipelined statements run concurrently.
+    PipelineGroups = "pipeline-groups",
+    /// A prepared statement reuses its plan.
+    PreparedPlans = "prepared-plans",
+    /// Sessions share the plans of catalog queries.
+    SharedPlans = "shared-plans",
+    /// A large statement is planned on a query thread.
+    PlanningThread = "planning-thread",
+    /// Transaction blocks that keep conflicting take turns.
+    ContentionQueue = "contention-queue",
+    /// A large temporary table moves from memory to the ranges.
+    TemporaryTableOverflow = "temporary-table-overflow",
+
+    // Routines and functions
+    /// The body of a simple SQL function replaces its call.
+    FunctionInlining = "function-inlining",
+    /// A routine evaluates an expression without a statement.
+    SimpleExpressions = "simple-expressions",
+    /// A function that only computes runs on its caller's thread.
+    LocalCalls = "local-calls",
+    /// A session reuses parsed routine bodies.
+    RoutineBodies = "routine-bodies",
+    /// A routine reuses the plans of its statements.
+    RoutinePlans = "routine-plans",
+    /// A call reuses the settings of the routine's previous call.
+    RoutineSettings = "routine-settings",
+    /// Integer arithmetic bypasses the general evaluator.
+    IntegerRegisters = "integer-registers",
+    /// A thread reuses compiled regular expressions.
+    RegexCache = "regex-cache",
+    /// A thread reuses parsed JSON paths.
+    JsonPathCache = "json-path-cache",
+
+    // Planning
+    /// A statement on one table skips DataFusion's optimizer.
+    OptimizerBypass = "optimizer-bypass",
+    /// An outer join whose padded rows are rejected becomes an inner join.
+    OuterJoinReduction = "outer-join-reduction",
+    /// Limits move into sorts, scans and joins.
+    LimitPushdown = "limit-pushdown",
+    /// An expensive join is ordered by dynamic programming.
+    JoinOrderSearch = "join-order-search",
+    /// Partitions that the conditions exclude are not read.
+    PartitionPruning = "partition-pruning",
+    /// Conditions are served by a secondary index.
+    SecondaryIndexes = "secondary-indexes",
+    /// Each arm of an OR reads its own index.
+    IndexUnion = "index-union",
+    /// The order of an index replaces a sort.
+    IndexOrder = "index-order",
+    /// A scan takes its columns from index entries.
+    IndexOnlyScan = "index-only-scan",
+    /// `min` and `max` read one end of an index.
+    MinMaxByIndex = "min-max-by-index",
+    /// A correlated test of existence becomes a join.
+    SubqueryUnnesting = "subquery-unnesting",
+    /// Inputs that are needed whole prefer table scans and hash joins.
+    BulkReads = "bulk-reads",
+    /// Table rows are fetched only after a limit.
+    LateFetch = "late-fetch",
+
+    // Queries
+    /// A row is read by its primary key, without operators.
+    PointRead = "point-read",
+    /// A long query moves from its session's thread to a query thread.
+    ThreadHandoff = "thread-handoff",
+    /// A scan reads growing pages.
+    ScanPages = "scan-pages",
+    /// A query delivers its rows in batches.
+    ResultBatches = "result-batches",
+    /// Many index spans are read as one, and rechecked.
+    MergedSpans = "merged-spans",
+    /// Adjacent index lookups share one scan.
+    SharedScans = "shared-scans",
+    /// The index lookups of many outer rows are prefetched together.
+    LookupBatches = "lookup-batches",
+    /// Repeated lookups give way to a hash table of the whole input.
+    LookupHashTable = "lookup-hash-table",
+    /// A correlated subquery reuses its result for equal outer values.
+    SubqueryCache = "subquery-cache",
+    /// An inverted index is intersected in windows.
+    PostingListPages = "posting-list-pages",
+    /// FOR UPDATE locks many rows with one request.
+    LockBatches = "lock-batches",
+    /// A sort under a limit discards rows early.
+    TopNSort = "top-n-sort",
+    /// Known DISTINCT arguments stay out of the sort.
+    DistinctCache = "distinct-cache",
+    /// A row operator moves its state to temporary files.
+    OperatorSpill = "operator-spill",
+    /// A node reuses the rows of system tables.
+    SystemRowCache = "system-row-cache",
+
+    // Vectorized and distributed queries
+    /// Operators above a scan that is known to be large run in DataFusion.
+    VectorizedPlan = "vectorized-plan",
+    /// A row operator hands an input that turns out to be large to DataFusion.
+    OperatorOverflow = "operator-overflow",
+    /// A scan that turns out to be large continues through the column cache.
+    ScanOverflow = "scan-overflow",
+    /// A scan reuses cached pages that their range confirms.
+    ColumnCache = "column-cache",
+    /// The column cache divides a table into pages.
+    ColumnPages = "column-pages",
+    /// A condition on one column is decided on compressed values, or once for each value.
+    ColumnConditions = "column-conditions",
+    /// DataFusion receives rows in batches.
+    RecordBatches = "record-batches",
+    /// DataFusion evaluates an expression itself.
+    NativeExpressions = "native-expressions",
+    /// An expression is evaluated a column at a time.
+    Kernels = "kernels",
+    /// The keys of a hash join filter the scan on its other side.
+    JoinKeyFilter = "join-key-filter",
+    /// A hash join partitions its inputs on disk.
+    HashJoinSpill = "hash-join-spill",
+    /// Several threads scan one table.
+    ParallelScan = "parallel-scan",
+    /// A plan runs at the leaseholders.
+    DistributedPlan = "distributed-plan",
+    /// A distributed aggregate is finished on all nodes.
+    ShuffledAggregate = "shuffled-aggregate",
+    /// A distributed join sends its smaller side to all nodes.
+    BroadcastJoin = "broadcast-join",
+
+    // Writes
+    /// UPDATE and DELETE lock and change rows during their scan.
+    DirectChange = "direct-change",
+    /// Many rows pass through each stage of a write together.
+    WriteBatches = "write-batches",
+    /// A large INSERT or COPY gathers its rows before it writes them.
+    GatheredInserts = "gathered-inserts",
+    /// Referenced keys are looked up together, before the statement ends.
+    ReferenceBatches = "reference-batches",
+    /// The events of a foreign key share one search for referring rows.
+    ReferrerIndex = "referrer-index",
+    /// The sequence values of many rows are reserved together.
+    SequenceBatches = "sequence-batches",
+    /// A node reserves a block of a sequence's values.
+    SequenceBlocks = "sequence-blocks",
+    /// Rows of a table that nobody else can see go straight to its ranges.
+    BulkLoad = "bulk-load",
+    /// A large COPY into an empty table fills new indexes.
+    StagedCopy = "staged-copy",
+    /// The entries of a new index are sorted in several runs.
+    ExternalSort = "external-sort",
+
+    // Schema changes
+    /// A change of a large table runs as a job.
+    OnlineSchemaChange = "online-schema-change",
+    /// A job fills an index in checkpointed chunks.
+    BackfillChunks = "backfill-chunks",
+    /// A schema change reads its table in pages.
+    SchemaScanPages = "schema-scan-pages",
+}
