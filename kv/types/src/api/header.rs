@@ -63,6 +63,14 @@ pub struct BatchHeader {
     /// A follower has the transaction's own writes once it has closed this: see [`super::BatchResponse::visible_at`].
     #[prost(message, optional, tag = "17")]
     pub min_closed: Option<Timestamp>,
+    /// Its locking gets are claims: they wait for a key's writers but not for replicated locks, and lock only absent keys.
+    /// `KeyShare` only waits. Only a hint: nodes of cluster version 5 take ordinary locks.
+    #[prost(bool, tag = "21")]
+    pub claims: bool,
+    /// Its scans return the keys that other transactions have locked, instead of rows. Only a hint, for spans without
+    /// rows: nodes of cluster version 5 return nothing.
+    #[prost(bool, tag = "22")]
+    pub lists_locks: bool,
 }
 
 /// The priority of a batch in admission control. Requests that bypass admission are recognized by their kind instead.
