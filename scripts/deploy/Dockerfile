@@ -3,7 +3,8 @@ FROM rust:1.95-bookworm AS build
 WORKDIR /src
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/src/target \
-    cargo build --locked --profile dist --bin meridian && strip -o /meridian target/dist/meridian
+    cargo build --locked --profile dist --bin meridian && strip -o /meridian target/dist/meridian \
+    && python3 scripts/licenses.py /notices/licenses && cp LICENSE NOTICE /notices
 
 FROM debian:bookworm-slim
 # curl is for the health check, and the CA certificates are for backups to S3.
@@ -13,6 +14,7 @@ RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates
     && useradd --uid 7432 --gid 7432 --no-create-home --home-dir /var/lib/meridian meridian \
     && install -d -o meridian -g meridian -m 0700 /var/lib/meridian /certs /ca
 COPY --from=build /meridian /usr/local/bin/meridian
+COPY --from=build /notices /usr/share/doc/meridian
 USER 7432:7432
 WORKDIR /var/lib/meridian
 ENV MERIDIAN_DATA=/var/lib/meridian/data

@@ -4,7 +4,7 @@ use crate::assert_none;
 use crate::source::{root, sources};
 
 const MAX_FILE_LINES: usize = 600;
-const ROOT: [&str; 16] = [
+const ROOT: [&str; 17] = [
     "pgwire-server",
     "sql",
     "txn",
@@ -20,6 +20,7 @@ const ROOT: [&str; 16] = [
     "ARCHITECTURE.md",
     "CHANGELOG.md",
     "LICENSE",
+    "NOTICE",
     "target",
 ];
 
