@@ -25,7 +25,7 @@ const KNOWN_CYCLES: &[&str] = &[
     "sql-execute::executor::{aggregate, buffer, column_scan, cursor, flow, join, \
      lock, lookup, pipeline, scan, set_operation, sort, source, system_scan, vectorized, window}",
     "sql-parser::grammar::{call, expression}",
-    "sql-session::session::{constraints, plan, prepared, utility}",
+    "sql-session::session::{plan, prepared, utility}",
 ];
 
 /// Bounds the re-exports followed for one path, since names of different kinds may be equal and form a loop.

@@ -10,7 +10,23 @@ const FRACTION_BITS: u32 = 52;
 #[derive(Debug, Default)]
 pub struct SeededRandom(Mutex<Option<Xoroshiro128StarStar>>);
 
+impl Clone for SeededRandom {
+    fn clone(&self) -> Self {
+        SeededRandom(Mutex::new(self.0.lock().clone()))
+    }
+}
+
 impl SeededRandom {
+    /// Goes back to the state of an earlier clone.
+    pub fn restore(&self, earlier: &SeededRandom) {
+        self.0.lock().clone_from(&earlier.0.lock());
+    }
+
+    /// Whether a seed was set or a number drawn since a clone was made.
+    pub fn has_moved_from(&self, earlier: &SeededRandom) -> bool {
+        *self.0.lock() != *earlier.0.lock()
+    }
+
     /// Restarts the sequence from a seed in `[-1, 1]`.
     pub fn seed(&self, seed: f64) {
         let scaled = (((1_u64 << FRACTION_BITS) - 1) as f64 * seed) as i64;

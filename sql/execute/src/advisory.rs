@@ -113,6 +113,7 @@ async fn sweep(holder: Weak<Transaction>, key: AdvisoryKey, time: Duration) {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AdvisoryMark {
     taken: usize,
+    warnings: usize,
     unlocks: u64,
 }
 
@@ -269,7 +270,7 @@ impl AdvisoryLocks {
     /// Where the open transaction stands now.
     pub fn mark(&self) -> AdvisoryMark {
         let state = self.0.lock();
-        AdvisoryMark { taken: state.taken.len(), unlocks: state.unlocks }
+        AdvisoryMark { taken: state.taken.len(), warnings: state.warnings.len(), unlocks: state.unlocks }
     }
 
     /// Gives up what was taken for the transaction since a mark; from the default one, all of that.
@@ -282,6 +283,7 @@ impl AdvisoryLocks {
     pub async fn undo(&self, mark: AdvisoryMark) -> bool {
         let can_be_undone = self.0.lock().unlocks == mark.unlocks;
         if can_be_undone {
+            self.0.lock().warnings.truncate(mark.warnings);
             self.give_up(mark, |_| true).await;
         }
         can_be_undone

@@ -23,8 +23,7 @@ pub(crate) struct Subject {
     pub check: Check,
 }
 
-/// Why it may be. Each is judged by the rows as they are then, so that one whose cause was undone does no harm, unless an
-/// older row breaks a NOT VALID foreign key with the same key.
+/// Why it may be. Each is judged by the rows as they are then.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Check {
     /// A row was written that refers to this key, which was not there.
@@ -52,7 +51,7 @@ pub(crate) type KeyedEvents = Vec<(EventOrder, Row)>;
 /// Checks by constraint. The subject says what their keys are.
 pub(crate) type Checks = BTreeMap<Subject, KeyedEvents>;
 
-/// What the open transaction of a session has put off. Nothing is taken out before its end, not even what SET CONSTRAINTS has had checked:
+/// What the open transaction of a session has put off. A check stays even after SET CONSTRAINTS has run it, because
 /// the transaction may go back to a savepoint at which it did not hold.
 #[derive(Debug, Default)]
 pub struct DeferredChecks {
@@ -72,7 +71,7 @@ struct State {
     fired: Vec<usize>,
 }
 
-/// An event of a deferred constraint trigger. Unlike a check, it is undone with the write that caused it.
+/// An event of a deferred constraint trigger.
 #[derive(Debug)]
 struct DeferredTrigger {
     call: TriggerCall,
@@ -84,6 +83,7 @@ struct DeferredTrigger {
 #[derive(Clone, Debug)]
 pub struct DeferredMark {
     modes: ConstraintModes,
+    checks: usize,
     triggers: usize,
     fired: usize,
 }
@@ -135,20 +135,31 @@ impl DeferredChecks {
         modes.named.extend(constraints.iter().map(|id| (*id, are_deferred)));
     }
 
-    /// The current modes and trigger events.
+    /// The current modes, checks and trigger events.
     pub fn mark(&self) -> DeferredMark {
         let state = self.state.lock();
-        DeferredMark { modes: state.modes.clone(), triggers: state.triggers.len(), fired: state.fired.len() }
+        DeferredMark {
+            modes: state.modes.clone(),
+            checks: state.checks.len(),
+            triggers: state.triggers.len(),
+            fired: state.fired.len(),
+        }
     }
 
     /// Goes back to a mark. A trigger that has fired since must fire again, because its effects are undone.
     pub fn restore(&self, mark: &DeferredMark) {
-        let State { modes, triggers, fired, .. } = &mut *self.state.lock();
+        let State { modes, checks, triggers, fired } = &mut *self.state.lock();
         modes.clone_from(&mark.modes);
+        checks.truncate(mark.checks);
         for position in fired.drain(mark.fired.min(fired.len())..) {
             triggers[position].has_fired = false;
         }
         triggers.truncate(mark.triggers);
+    }
+
+    /// Whether a trigger event was queued after a mark.
+    pub fn has_triggers_since(&self, mark: &DeferredMark) -> bool {
+        self.state.lock().triggers.len() > mark.triggers
     }
 
     /// Whether a trigger has yet to fire on a table whose OID passes a test.

@@ -51,6 +51,6 @@ pub use index_load::{Duplicate, IndexLoad};
 pub use kept_rows::KeptRows;
 pub use rows::{Batch, Cell, RowStream, Rows, SuspendedQuery};
 pub use running::{Resources, Running};
-pub use sequences::{CounterHandover, NodeSequences, SessionSequences};
+pub use sequences::{CounterHandover, LastValues, NodeSequences, SessionSequences};
 pub use step_rows::{StepRows, TransitionRows};
 pub use transaction_id::assign_transaction_id;

@@ -8,7 +8,7 @@ mod session;
 mod temporary;
 
 pub use handover::CounterHandover;
-pub use session::SessionSequences;
+pub use session::{LastValues, SessionSequences};
 pub use temporary::TemporaryCounters;
 
 use std::sync::Arc;

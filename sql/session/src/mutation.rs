@@ -3,6 +3,8 @@
 clock::mutants! {
     /// Pipelined statements that ran at once are kept although one depends on another.
     PipelineIgnoresDependencies = "pipeline-ignores-dependencies",
+    /// An undone group of pipelined statements leaves its deferred triggers.
+    ShortcutPipelineUndo = "shortcut-pipeline-undo",
     /// A conflict restarts a CALL that has already committed.
     ProcedureRetried = "procedure-retried",
     /// Pending notifications enter the queue newest first.

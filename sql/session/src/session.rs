@@ -23,6 +23,7 @@ mod pipeline;
 mod plan;
 mod planning;
 mod prepared;
+mod prepared_names;
 mod procedure;
 mod row_limit;
 mod savepoint;
@@ -37,6 +38,7 @@ mod tracking;
 mod transaction;
 mod turns;
 mod two_phase;
+mod undo;
 mod utility;
 mod weight;
 
@@ -55,7 +57,7 @@ pub use tracking::{Disconnect, SuspendedStatement};
 pub(crate) use utility::done;
 
 use sql_catalog::{Catalog, DatabaseDescriptor, EnabledRoles};
-use sql_context::activity::{Activity, Phase, PreparedStatement};
+use sql_context::activity::{Activity, Phase};
 use sql_context::memory::{ClientMemory, Hold};
 use sql_error::{SqlError, code};
 use sql_execute::AdvisoryLocks;
@@ -67,6 +69,7 @@ use crate::audit::AuditTrail;
 use crate::connection_limits::ConnectionSlot;
 use crate::notifications::Listener;
 use crate::shared::Shared;
+use prepared_names::PreparedNames;
 use settings::{Settings, Severity};
 use transaction::Open;
 use weight::parse_held;
@@ -136,8 +139,7 @@ pub struct Session {
     /// Held while a client is connected.
     connection_slot: Option<ConnectionSlot>,
     open: Open,
-    /// By name, each with what its name and its place take.
-    prepared: BTreeMap<String, (Arc<Prepared>, Hold)>,
+    prepared: PreparedNames,
     /// The cursors that have outlived their transactions.
     held_cursors: cursor::Cursors,
     cursor_counters: cursor::CursorCounters,
@@ -195,7 +197,7 @@ impl Session {
             activity,
             connection_slot: None,
             open: Open::default(),
-            prepared: BTreeMap::new(),
+            prepared: PreparedNames::default(),
             held_cursors: BTreeMap::new(),
             cursor_counters: cursor::CursorCounters::default(),
             procedure: procedure::ProcedureState::default(),
@@ -442,24 +444,14 @@ impl Session {
     /// # Errors
     /// 42P05 when the name is taken; 53200.
     pub fn store_prepared(&mut self, name: &str, prepared: Arc<Prepared>) -> Result<(), SqlError> {
-        if self.prepared.contains_key(name) {
+        if self.prepared.get(name).is_some() {
             return Err(SqlError::new(
                 code::DUPLICATE_PREPARED_STATEMENT,
                 format!("prepared statement \"{name}\" already exists"),
             ));
         }
         let hold = self.memory.hold(2 * name.len() + PREPARED_BYTES)?;
-        if !name.is_empty() {
-            let sql = prepared.statement.sql.clone();
-            let told = PreparedStatement {
-                params: prepared.params.clone(),
-                prepared_micros: self.now_micros(),
-                is_from_sql: prepared.statement.verb() == "PREPARE",
-                sql,
-            };
-            self.activity.state.lock().prepared.insert(name.to_owned(), told);
-        }
-        self.prepared.insert(name.to_owned(), (prepared, hold));
+        self.prepared.insert(name, prepared, self.now_micros(), hold, &self.activity);
         Ok(())
     }
 
@@ -468,20 +460,18 @@ impl Session {
     /// # Errors
     /// 26000 when there is none.
     pub fn prepared(&self, name: &str) -> Result<Arc<Prepared>, SqlError> {
-        self.prepared.get(name).map(|(prepared, _)| prepared.clone()).ok_or_else(|| {
+        self.prepared.get(name).cloned().ok_or_else(|| {
             SqlError::new(code::INVALID_SQL_STATEMENT_NAME, format!("prepared statement \"{name}\" does not exist"))
         })
     }
 
     /// Forgets a prepared statement; that there was none is no error.
     pub fn close_prepared(&mut self, name: &str) {
-        self.prepared.remove(name);
-        self.activity.state.lock().prepared.remove(name);
+        self.prepared.remove(name, &self.activity);
     }
 
     fn close_all_prepared(&mut self) {
-        self.prepared.clear();
-        self.activity.state.lock().prepared.clear();
+        self.prepared.restore(&PreparedNames::default(), &self.activity);
     }
 
     /// Tells others that it waits for its client.

@@ -88,6 +88,25 @@ fn a_deferred_trigger_takes_effect_once() {
 }
 
 #[test]
+fn a_retry_forgets_even_what_outlasts_a_rollback() {
+    in_runtime(async {
+        for (setup, body, expected) in [
+            (
+                "CREATE SEQUENCE s; SELECT nextval('s')",
+                "INSERT INTO done VALUES (currval('s')); PERFORM nextval('s')",
+                1,
+            ),
+            ("SELECT setseed(0.5)", "INSERT INTO done VALUES (1000 * random())", 985),
+            ("SELECT", "EXECUTE 'PREPARE p AS INSERT INTO done VALUES (3)'; EXECUTE 'EXECUTE p'", 3),
+            ("PREPARE p AS INSERT INTO done VALUES (4)", "EXECUTE 'EXECUTE p'; EXECUTE 'DEALLOCATE p'", 4),
+        ] {
+            let block = format!("DO $$BEGIN {body}; PERFORM collide(); END$$");
+            assert_eq!(Box::pin(with_conflict(setup, &block)).await, (None, 2, vec![expected]), "{body}");
+        }
+    });
+}
+
+#[test]
 fn a_pipelined_procedure_commits_before_the_sync() {
     in_runtime(async {
         let node = remote_node(3).await;

@@ -19,14 +19,20 @@ pub struct SessionSequences {
     tentative: Option<Mutex<Vec<Block>>>,
 }
 
+/// The state behind `currval` and `lastval`. It is cheap to clone.
+#[derive(Clone, Default)]
+pub struct LastValues {
+    /// `currval`, by sequence.
+    current: imbl::OrdMap<u32, i64>,
+    /// The sequence of the last `nextval`.
+    last: Option<u32>,
+}
+
 #[derive(Default)]
 struct Drawn {
     /// Values reserved for a batch, by sequence. They are revoked like those of the node.
     ready: BTreeMap<u32, VecDeque<Block>>,
-    /// `currval`, by sequence.
-    current: BTreeMap<u32, i64>,
-    /// The sequence of the last `nextval`.
-    last: Option<u32>,
+    values: LastValues,
     /// How often the session has drawn from a `CACHE 1` sequence.
     uncached_draws: u32,
     /// Set during EXPLAIN ANALYZE.
@@ -35,8 +41,8 @@ struct Drawn {
 
 impl Drawn {
     fn returned(&mut self, sequence: u32, value: i64) {
-        self.last = Some(sequence);
-        self.current.insert(sequence, value);
+        self.values.last = Some(sequence);
+        self.values.current.insert(sequence, value);
     }
 
     fn usable(&mut self, sequence: &SequenceDescriptor, lease: &BlockLease) -> Option<&mut VecDeque<Block>> {
@@ -103,6 +109,16 @@ impl SessionSequences {
 
     fn trace(&self) -> Option<txn::RegionTrace> {
         self.state.lock().trace.clone()
+    }
+
+    /// The current results of `currval` and `lastval`.
+    pub fn last_values(&self) -> LastValues {
+        self.state.lock().values.clone()
+    }
+
+    /// Restores them for a retry. The values that were drawn meanwhile become gaps.
+    pub fn restore_last_values(&self, earlier: &LastValues) {
+        self.state.lock().values.clone_from(earlier);
     }
 
     /// DISCARD SEQUENCES.
@@ -175,13 +191,13 @@ impl SessionSequences {
 
     /// `currval`; 55000 before the first `nextval`.
     pub(crate) fn current(&self, sequence: &SequenceDescriptor) -> Result<i64, SqlError> {
-        let value = self.state.lock().current.get(&sequence.id).copied();
+        let value = self.state.lock().values.current.get(&sequence.id).copied();
         value.ok_or_else(|| undefined(&format!("currval of sequence \"{}\"", sequence.name)))
     }
 
     /// `lastval`; 55000 also if the sequence was dropped, 42501 without a privilege on it.
     pub(crate) fn last(&self, catalog: &Catalog, roles: &EnabledRoles) -> Result<i64, SqlError> {
-        let last = self.state.lock().last;
+        let last = self.state.lock().values.last;
         let sequence = last.and_then(|id| catalog.sequence(id)).ok_or_else(|| undefined("lastval"))?;
         roles.require(sequence.securable(), Privileges::USAGE | Privileges::SELECT)?;
         self.current(sequence)
@@ -197,7 +213,7 @@ impl SessionSequences {
     ) -> Result<(), SqlError> {
         Box::pin(self.node.set(catalog, sequence, SequenceState { last_value, is_called })).await?;
         if is_called {
-            self.state.lock().current.insert(sequence.id, last_value);
+            self.state.lock().values.current.insert(sequence.id, last_value);
         }
         Ok(())
     }

@@ -3,10 +3,15 @@
 use futures::future::join_all;
 use sql_catalog::KeyFormatter;
 use sql_context::names::quote_identifier;
-use sql_error::{SqlError, code};
+use sql_error::{RetryScope, SqlError, code};
 use txn::{Conflict, Isolation, TxnId};
 
 use super::Session;
+
+/// An error that no statement can be executed again for.
+pub(super) fn of_whole_transaction(error: SqlError) -> SqlError {
+    if error.retry == RetryScope::Statement { error.retrying(RetryScope::Transaction) } else { error }
+}
 
 impl Session {
     /// The error with what stood in the way put in words, if nobody has done that yet. Every error of a session goes through here, those

@@ -10,6 +10,8 @@ use sql_execute::Running;
 use sql_execute::dml::constraints::{check_deferred, fire_deferred};
 use sqlparser::ast::ObjectName;
 
+use super::conflict::of_whole_transaction;
+use super::undo::AttemptMark;
 use super::{Outcome, Session, done};
 
 /// How often the checks before a commit are begun anew because what they have read has changed meanwhile.
@@ -79,21 +81,17 @@ impl Session {
         running.transaction.statement();
         self.cover_deferred_checks().await.map_err(of_whole_transaction)?;
 
-        let session_mark = Box::new(self.mark());
-        let advisory_mark = self.advisory_locks.mark();
-        let notices = self.notices.len();
+        let session_mark = AttemptMark::of(self);
         let mut attempt = 0;
         loop {
             attempt += 1;
             let mark = running.transaction.statement();
             match self.check_deferred(true).await {
                 Err(error) if error.retry == RetryScope::Statement && attempt < CHECK_ATTEMPTS => {
-                    if self.has_used_cursors(session_mark.cursors) || !self.advisory_locks.undo(advisory_mark).await {
+                    if !Box::pin(session_mark.undo(self)).await {
                         return Err(of_whole_transaction(error));
                     }
                     running.transaction.rewind(mark)?;
-                    self.notices.truncate(notices);
-                    Box::pin(self.go_back(&session_mark)).await;
                 }
                 Err(error) => return Err(of_whole_transaction(error)),
                 Ok(()) => break,
@@ -105,11 +103,6 @@ impl Session {
         }
         sql_schema::prepare_temporary_commit(&mut self.ddl()).await.map_err(of_whole_transaction)
     }
-}
-
-/// An error that no statement can be executed again for.
-pub(super) fn of_whole_transaction(error: SqlError) -> SqlError {
-    if error.retry == RetryScope::Statement { error.retrying(RetryScope::Transaction) } else { error }
 }
 
 /// The OIDs of all constraints of a name in the first schema that has one.

@@ -20,6 +20,7 @@ use sql_types::Datum;
 use super::plan::{Plan, Planned};
 use super::row_limit::RowLimit;
 use super::transaction::{Handle, Open};
+use super::undo::AttemptMark;
 use super::utility::explain;
 use super::{ExecuteOptions, Outcome, Prepared, RowsTag, Session, procedure, tracking};
 use crate::mutation::{self, Mutant};
@@ -236,9 +237,9 @@ impl Session {
         params: Arc<[Datum]>,
         options: &ExecuteOptions,
     ) -> Result<Outcome, SqlError> {
-        let (mut attempt, notices, audit_mark) = (0, self.notices.len(), self.audit.mark());
-        let (mut deadline, advisory_mark) = (self.deadline(options), self.advisory_locks.mark());
-        let cursor_mark = self.mark_cursors();
+        let mut attempt = 0;
+        let mut deadline = self.deadline(options);
+        let mark = AttemptMark::of(self);
         let transactions_ended = self.procedure.ended;
         self.wait_for_turn(prepared, &options.cancel, &mut deadline).await?;
         loop {
@@ -249,7 +250,6 @@ impl Session {
             }
             // Only the first statement of a transaction stands for all of it.
             let first = self.open.statements == 0;
-            let settings = prepared.planned.load().may_change_settings().then(|| Box::new(self.settings.mark()));
             let result = self.once(prepared, &params, options, &mut deadline).await;
             let error = match result.and_then(|outcome| self.keep_snapshot().map(|()| outcome)) {
                 Ok(outcome) => {
@@ -284,23 +284,15 @@ impl Session {
                 return Err(procedure::without_retry(error));
             }
             let again = match error.retry {
-                _ if self.has_used_cursors(cursor_mark) => false,
                 RetryScope::None => false,
                 RetryScope::Statement => true,
                 RetryScope::Transaction => first && prepared.statement.can_be_repeated(),
             };
-            if !again || attempt >= ATTEMPTS || !Box::pin(self.advisory_locks.undo(advisory_mark)).await {
+            if !again || attempt >= ATTEMPTS || !Box::pin(mark.undo(self)).await {
                 return Err(error);
             }
             tracing::debug!(%error, attempt, verb = prepared.statement.verb(), "a statement is tried again");
             tracking::statement_retried(self, &error);
-            self.audit.log_rollback(audit_mark);
-            self.notices.truncate(notices);
-            self.take_cursors_back_to(cursor_mark);
-            self.schema_jobs.iter_mut().for_each(Vec::clear);
-            if let Some(settings) = settings {
-                self.settings.go_back(&settings, &mut self.parameter_changes);
-            }
             if error.retry == RetryScope::Transaction {
                 Box::pin(self.restart_transaction(&error, attempt)).await;
             }
@@ -360,9 +352,7 @@ impl Session {
             .set_single_statement(is_alone && matches!(planned.plan, Plan::Modify(_)) && !planned.calls_routines);
         transaction.set_lock_timeout(lock_timeout);
         transaction.set_non_blocking(may_push && is_query);
-        let ddl = handle.ddl.clone().map(Box::new);
-        let (mark, requests) = (transaction.statement(), handle.outbox.count());
-        let deferred = planned.may_change_settings().then(|| Box::new(self.deferred.mark()));
+        let mark = transaction.statement();
         let limit = RowLimit::of_portal(options, self.open.explicit);
         let mut result = if procedure::may_commit(self, prepared, is_alone) {
             Box::pin(procedure::run(self, &planned, &prepared.statement, params, options, deadline)).await
@@ -384,14 +374,10 @@ impl Session {
         }
         match result {
             Err(error) if error.retry == RetryScope::Statement => {
-                let handle = self.open.handle.as_mut();
-                let Some(handle) = handle.filter(|handle| Arc::ptr_eq(&handle.transaction, &transaction)) else {
+                if !self.open.handle.as_ref().is_some_and(|handle| Arc::ptr_eq(&handle.transaction, &transaction)) {
                     // The statement has begun its transaction anew on the way.
                     return Err(error.retrying(RetryScope::Transaction));
-                };
-                handle.outbox.go_back(requests);
-                deferred.iter().for_each(|mark| self.deferred.restore(mark));
-                self.open.restore_ddl(ddl.map(|ddl| *ddl));
+                }
                 transaction.rewind(mark)?;
                 Err(error)
             }

@@ -19,8 +19,8 @@ use txn::Transaction;
 
 use super::plan::{Plan, Planned};
 use super::row_limit::RowLimit;
-use super::savepoint::SessionMark;
 use super::settings::{RoutineSettings, SettingsMark, Severity};
+use super::undo::{AttemptMark, SessionMark};
 use super::{Notice, Outcome, Session};
 
 /// Attempts of a statement that has its own snapshot, before its transaction fails.
@@ -242,7 +242,7 @@ impl Host for Session {
                 self.deferred.postponed.verify().await?;
             }
             self.open.is_unused = false;
-            Ok((transaction, Subtransaction(self.mark())))
+            Ok((transaction, Subtransaction(SessionMark::of(self))))
         })
     }
 
@@ -252,8 +252,7 @@ impl Host for Session {
         cause: SqlError,
     ) -> BoxFuture<'a, Result<SqlError, SqlError>> {
         Box::pin(async move {
-            self.settings.base().asked_settings.take();
-            self.go_back(&mark.0).await;
+            mark.0.restore(self).await;
             Ok(self.in_words(cause).await)
         })
     }
@@ -329,9 +328,7 @@ impl NestedStatement<'_> {
             return self.run(session).await;
         }
 
-        let mark = session.mark();
-        let advisory_mark = session.advisory_locks.mark();
-        let notices = session.notices.len();
+        let mark = AttemptMark::of(session);
         let transactions_ended = session.procedure.ended;
         let mut attempts = 0;
         loop {
@@ -343,10 +340,7 @@ impl NestedStatement<'_> {
             };
 
             attempts += 1;
-            if attempts == ATTEMPTS_MAX
-                || session.has_used_cursors(mark.cursors)
-                || !Box::pin(session.advisory_locks.undo(advisory_mark)).await
-            {
+            if attempts == ATTEMPTS_MAX || !Box::pin(mark.undo(session)).await {
                 return Err(error.retrying(RetryScope::Transaction));
             }
             let is_row_conflict = nested.can_rewind();
@@ -355,8 +349,6 @@ impl NestedStatement<'_> {
             } else {
                 nested.undo()?;
             }
-            session.notices.truncate(notices);
-            Box::pin(session.go_back(&mark)).await;
 
             if !is_row_conflict && !adopts_newer_catalog(session)? {
                 return Err(error);
@@ -368,9 +360,7 @@ impl NestedStatement<'_> {
     /// but this statement can, because nothing else has used its snapshot.
     async fn run_first(&self, session: &mut Session) -> Result<StatementResult, SqlError> {
         let transaction = session.open_handle().transaction.clone();
-        let mark = session.mark();
-        let advisory_mark = session.advisory_locks.mark();
-        let notices = session.notices.len();
+        let mark = AttemptMark::of(session);
 
         let mut attempts = 0;
         loop {
@@ -383,15 +373,10 @@ impl NestedStatement<'_> {
             drop(nested);
 
             attempts += 1;
-            if attempts == ATTEMPTS_MAX
-                || session.has_used_cursors(mark.cursors)
-                || !session.advisory_locks.undo(advisory_mark).await
-            {
+            if attempts == ATTEMPTS_MAX || !mark.undo(session).await {
                 return Err(error);
             }
             transaction.rewind(statement)?;
-            session.notices.truncate(notices);
-            session.go_back(&mark).await;
             session.use_tables(&self.planned.tables, &self.planned.row_modes).await?;
         }
     }

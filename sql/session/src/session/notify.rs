@@ -18,7 +18,7 @@ use sql_execute::outbox::{Message, Request};
 use sql_parser::ChannelStatement;
 use txn::CommitOutcome;
 
-use super::constraints::of_whole_transaction;
+use super::conflict::of_whole_transaction;
 use super::{Outcome, Session, done};
 use crate::notifications::{Listener, Notification, Sent};
 

@@ -22,6 +22,7 @@ use super::execute::read_or_write;
 use super::outcome::Executed;
 use super::plan::{Plan, Planned};
 use super::row_limit::RowLimit;
+use super::undo::AttemptMark;
 use super::{ExecuteOptions, Outcome, Prepared, Session};
 use crate::lookahead::{Lookahead, Waits};
 use crate::mutation::{self, Mutant};
@@ -146,16 +147,15 @@ impl Session {
         let Some(concurrent) = transaction.concurrent_statements() else { return Ok(Attempt::Undone(0)) };
         transaction.set_non_blocking(false);
 
-        let (settings, settings_version) = (self.settings.mark(), self.settings.version());
-        let notices = self.notices.len();
+        let mark = AttemptMark::of(self);
+        let settings_version = self.settings.version();
         let sequences = Vec::from_iter(group.iter().map(|_| self.sequences.fork()));
 
         // The group has the time of one statement. If that runs out, each statement gets its own.
         let mut deadline = self.deadline(options);
         let results = deadline.hold(&options.cancel, Box::pin(self.run_group(group, &sequences))).await;
-        let results =
-            results.ok().filter(|_| self.settings.version() == settings_version && self.notices.len() == notices);
-        let results = results.unwrap_or_default();
+        let is_unordered = self.settings.version() == settings_version && !mark.has_ordered_effects(self);
+        let results = results.ok().filter(|_| is_unordered).unwrap_or_default();
 
         let failed =
             results.iter().position(|result| result.as_ref().is_err_and(|error| error.retry != RetryScope::Statement));
@@ -181,8 +181,8 @@ impl Session {
         }
 
         self.abandon_routines();
-        self.settings.go_back(&settings, &mut self.parameter_changes);
-        self.notices.truncate(notices);
+        let is_undone = mutation::is(Mutant::ShortcutPipelineUndo) || Box::pin(mark.undo(self)).await;
+        assert!(is_undone, "pipeline_is_sequential: a concurrent statement had an effect that cannot be undone");
         self.sequences.give_back(&sequences);
 
         let locks = concurrent.undo()?;

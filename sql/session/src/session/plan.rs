@@ -334,11 +334,6 @@ impl Planned {
         self.calls_routines || (self.is_eager && !self.calls_session)
     }
 
-    /// Whether a failed attempt may leave settings changed.
-    pub(super) fn may_change_settings(&self) -> bool {
-        self.calls_session || matches!(self.plan, Plan::Utility)
-    }
-
     /// Whether the statement looks for tables and their like only as it is executed.
     pub(super) fn resolves_names_late(&self, statement: &Statement) -> bool {
         use StatementKind::{CheckReplicas, ShowObjects, ShowPartitions, ShowRanges, ShowZones, SplitAt};

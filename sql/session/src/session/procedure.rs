@@ -17,7 +17,7 @@ use sql_parser::Statement;
 use sql_routine::TransactionEnd;
 use sql_types::Datum;
 
-use super::constraints::of_whole_transaction;
+use super::conflict::of_whole_transaction;
 use super::plan::Planned;
 use super::{ExecuteOptions, Outcome, Prepared, Session};
 

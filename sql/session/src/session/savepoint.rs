@@ -14,13 +14,10 @@ use sql_bind::normalize;
 use sql_catalog::Table;
 use sql_context::memory::Hold;
 use sql_error::{SqlError, code};
-use sql_execute::AdvisoryMark;
-use sql_execute::deferred::DeferredMark;
 use sql_schema::DdlState;
 use sqlparser::ast;
 
-use super::cursor::CursorMark;
-use super::settings::SettingsMark;
+use super::undo::SessionMark;
 use super::{ExecuteOptions, Outcome, Session};
 
 /// What a savepoint takes, beside its name and the settings it may go back to.
@@ -36,22 +33,6 @@ pub(super) struct Savepoint {
     _hold: Hold,
 }
 
-/// How a session stood at a savepoint, or where a block of PL/pgSQL began that handles exceptions.
-#[derive(Clone)]
-pub(super) struct SessionMark {
-    settings: SettingsMark,
-    read_only: bool,
-    deferred: DeferredMark,
-    advisory_locks: AdvisoryMark,
-    ddl: Option<DdlState>,
-    /// How many requests were in the outbox.
-    requests: usize,
-    /// How many strong table locks were held.
-    table_locks: usize,
-    audited: u64,
-    pub cursors: CursorMark,
-}
-
 impl Session {
     /// SAVEPOINT.
     pub(super) async fn set_savepoint(
@@ -63,7 +44,7 @@ impl Session {
         // Where it begins the transaction proper, that may have to wait.
         self.deadline(options).hold(&options.cancel, Box::pin(self.handle())).await?;
         let hold = self.memory.hold(SAVEPOINT_BYTES + name.value.len() + self.settings.held_bytes())?;
-        let (writes, session) = (self.handle().await?.transaction.savepoint()?, self.mark());
+        let (writes, session) = (self.handle().await?.transaction.savepoint()?, SessionMark::of(self));
 
         self.open.savepoints.push(Savepoint { name: normalize(name), writes, session, _hold: hold });
         // From here on the transaction cannot be begun anew behind the client's back.
@@ -110,40 +91,10 @@ impl Session {
         if let Err(error) = deadline.hold(&options.cancel, Box::pin(release)).await {
             tracing::debug!(%error, "locks stay until the end of their transaction");
         }
-        self.go_back(&mark).await;
+        mark.restore(self).await;
         self.open.locked.release_since(mark.table_locks).await;
         self.open.failed = false;
         super::done("ROLLBACK")
-    }
-
-    /// REQUIRES: the transaction has begun.
-    pub(super) fn mark(&mut self) -> SessionMark {
-        let handle = self.open_handle();
-        let (ddl, requests) = (handle.ddl.clone(), handle.outbox.count());
-        SessionMark {
-            settings: self.settings.mark(),
-            read_only: self.modes().is_read_only,
-            deferred: self.deferred.mark(),
-            advisory_locks: self.advisory_locks.mark(),
-            ddl,
-            requests,
-            table_locks: self.open.locked.len(),
-            audited: self.audit.mark(),
-            cursors: self.mark_cursors(),
-        }
-    }
-
-    /// Undoes all since a mark but the writes, which are undone already.
-    pub(super) async fn go_back(&mut self, mark: &SessionMark) {
-        self.take_cursors_back_to(mark.cursors);
-        self.audit.log_rollback(mark.audited);
-        self.advisory_locks.roll_back_to(mark.advisory_locks).await;
-        let handle = self.open_handle();
-        handle.outbox.go_back(mark.requests);
-        self.open.restore_ddl(mark.ddl.clone());
-        self.settings.go_back(&mark.settings, &mut self.parameter_changes);
-        self.force_read_only(mark.read_only);
-        self.deferred.restore(&mark.deferred);
     }
 
     /// Whether rows may go straight into a table's ranges, where nothing takes them back and every reader finds them: no block of a
@@ -159,7 +110,7 @@ impl Session {
         let made = |ddl: &DdlState| ddl.fresh.contains(&(table_id, index_id));
         let now = self.open.handle.as_ref().and_then(|handle| handle.ddl.as_ref());
         now.is_some_and(made)
-            && !self.open.savepoints.iter().any(|savepoint| savepoint.session.ddl.as_ref().is_some_and(made))
+            && !self.open.savepoints.iter().any(|savepoint| savepoint.session.ddl.as_deref().is_some_and(made))
     }
 
     /// Whether the statement in hand is one of several in its transaction: behind BEGIN, or in a routine.

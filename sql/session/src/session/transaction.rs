@@ -314,7 +314,7 @@ impl Session {
             Err(error) => {
                 self.clear(ddl.fresh);
                 self.settle_temporary(None);
-                return Err(super::constraints::of_whole_transaction(error));
+                return Err(super::conflict::of_whole_transaction(error));
             }
         };
         self.clear(ddl.unused());

@@ -34,7 +34,7 @@ pub(super) async fn run(
 
     if let Err(error) = Box::pin(prepare(session, gid, options)).await {
         Box::pin(session.roll_back()).await;
-        return Err(super::constraints::of_whole_transaction(error));
+        return Err(super::conflict::of_whole_transaction(error));
     }
     let abandoned = session.end_open().abandoned;
     session.clear(abandoned);

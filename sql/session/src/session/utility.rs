@@ -25,7 +25,7 @@ use sql_schema::{dotted_name, setting_text, setting_value};
 use sql_types::{Datum, PgType};
 use sqlparser::ast::{self, Expr};
 
-use super::constraints::of_whole_transaction;
+use super::conflict::of_whole_transaction;
 use super::plan::is_missing;
 use super::{Outcome, Prepared, Session};
 

@@ -15,10 +15,14 @@ const SCHEMA: &str = "
     CREATE FUNCTION stamp() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
         IF NEW.id = 101 THEN RAISE NOTICE 'seen'; ELSIF NEW.id > 101 THEN INSERT INTO logged (v) VALUES (NEW.id); END IF;
         NEW.v = NEW.id * 2; RETURN NEW; END $$;
-    CREATE TRIGGER stamp BEFORE INSERT ON stamped FOR EACH ROW EXECUTE FUNCTION stamp()";
+    CREATE TRIGGER stamp BEFORE INSERT ON stamped FOR EACH ROW EXECUTE FUNCTION stamp();
+    CREATE TABLE account (id int PRIMARY KEY, v float8);
+    INSERT INTO account SELECT g, 0 FROM generate_series(1, 100) g;
+    CREATE FUNCTION post() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO logged (v) VALUES (NEW.id); RETURN NULL; END';
+    CREATE CONSTRAINT TRIGGER post AFTER UPDATE ON account INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION post()";
 
 /// Statements, with the most round trips for the parameters 1 to 100 and a commit.
-const STATEMENTS: [(&str, u128); 10] = [
+const STATEMENTS: [(&str, u128); 12] = [
     ("UPDATE item SET v = v + 1 WHERE id = $1 RETURNING v", 3),
     ("INSERT INTO item VALUES ($1 + 50, 0) ON CONFLICT (id) DO UPDATE SET v = item.v + 7 RETURNING v", 5),
     ("SELECT v FROM item WHERE id = $1", 2),
@@ -29,6 +33,8 @@ const STATEMENTS: [(&str, u128); 10] = [
     ("INSERT INTO item VALUES ($1 + 1000, 0)", 3),
     ("DELETE FROM item WHERE id = $1", 10),
     ("UPDATE item SET v = lastval() WHERE id = $1 RETURNING v", u128::MAX),
+    ("UPDATE account SET v = v + 1 WHERE id = $1", u128::MAX),
+    ("UPDATE item SET v = 900 * random() WHERE id = $1 RETURNING v", u128::MAX),
 ];
 
 const LEVELS: [&str; 3] = ["SERIALIZABLE", "REPEATABLE READ", "READ COMMITTED"];
@@ -95,6 +101,7 @@ fn transcript(level: &str, statements: &[(usize, u64)], pipeline_size: usize) ->
     in_runtime(async {
         let [_near, mut far] = clients().await;
         far.ask(&format!("BEGIN ISOLATION LEVEL {level}; INSERT INTO logged (v) VALUES (0); SAVEPOINT s")).await;
+        far.ask("SELECT setseed(0.5)").await;
 
         for pipeline in statements.chunks(pipeline_size) {
             send(&mut far, pipeline).await;

@@ -1,0 +1,127 @@
+//! The session state that is restored when work is undone. The transaction undoes its own writes.
+//!
+//! ```text
+//!   savepoints, exception blocks ─▶ SessionMark   what a rollback undoes in PostgreSQL
+//!                                        ▲
+//!   retries, pipeline groups ─────▶ AttemptMark   also what outlasts a rollback: the client never learns of the attempt
+//! ```
+//!
+//! State that a statement can change belongs in one of the two. No other code saves and restores parts of a session.
+
+use sql_context::SeededRandom;
+use sql_execute::deferred::DeferredMark;
+use sql_execute::{AdvisoryMark, LastValues};
+use sql_schema::DdlState;
+
+use super::Session;
+use super::cursor::CursorMark;
+use super::prepared_names::PreparedNames;
+use super::settings::SettingsMark;
+
+/// A session's transactional state at one moment.
+#[derive(Clone)]
+pub(super) struct SessionMark {
+    settings: SettingsMark,
+    pub read_only: bool,
+    deferred: DeferredMark,
+    advisory_locks: AdvisoryMark,
+    pub ddl: Option<Box<DdlState>>,
+    /// The number of requests in the outbox.
+    requests: usize,
+    /// The number of strong table locks.
+    pub table_locks: usize,
+    audited: u64,
+    pub cursors: CursorMark,
+}
+
+/// A session's state before work that may have to be repeated.
+pub(super) struct AttemptMark {
+    session: SessionMark,
+    notices: usize,
+    warnings: usize,
+    schema_jobs: usize,
+    last_values: LastValues,
+    random: SeededRandom,
+    prepared: PreparedNames,
+}
+
+impl SessionMark {
+    pub fn of(session: &mut Session) -> Self {
+        let handle = session.open.handle.as_ref();
+        SessionMark {
+            settings: session.settings.mark(),
+            read_only: session.modes().is_read_only,
+            deferred: session.deferred.mark(),
+            advisory_locks: session.advisory_locks.mark(),
+            ddl: handle.and_then(|handle| handle.ddl.clone()).map(Box::new),
+            requests: handle.map_or(0, |handle| handle.outbox.count()),
+            table_locks: session.open.locked.len(),
+            audited: session.audit.mark(),
+            cursors: session.mark_cursors(),
+        }
+    }
+
+    /// Undoes all since the mark, apart from writes and table locks.
+    pub async fn restore(&self, session: &mut Session) {
+        session.take_cursors_back_to(self.cursors);
+        session.audit.log_rollback(self.audited);
+        session.advisory_locks.roll_back_to(self.advisory_locks).await;
+        session.deferred.restore(&self.deferred);
+
+        if let Some(handle) = &session.open.handle {
+            handle.outbox.go_back(self.requests);
+        }
+        session.open.restore_ddl(self.ddl.as_deref().cloned());
+
+        session.settings.base().asked_settings.take();
+        session.settings.go_back(&self.settings, &mut session.parameter_changes);
+        if session.modes().is_read_only != self.read_only {
+            session.force_read_only(self.read_only);
+        }
+    }
+}
+
+impl AttemptMark {
+    pub fn of(session: &mut Session) -> Self {
+        let warnings = session.activity.state.lock().warnings.len();
+        AttemptMark {
+            session: SessionMark::of(session),
+            notices: session.notices.len(),
+            warnings,
+            schema_jobs: session.schema_jobs.as_ref().map_or(0, Vec::len),
+            last_values: session.sequences.last_values(),
+            random: session.activity.seeded_random.clone(),
+            prepared: session.prepared.clone(),
+        }
+    }
+
+    /// Whether the attempt had effects that show in which order its statements ran.
+    pub fn has_ordered_effects(&self, session: &Session) -> bool {
+        session.notices.len() != self.notices
+            || session.activity.state.lock().warnings.len() != self.warnings
+            || session.deferred.has_triggers_since(&self.session.deferred)
+            || session.activity.seeded_random.has_moved_from(&self.random)
+    }
+
+    /// Makes the session forget an attempt. Table locks stay, since the next attempt needs them too.
+    ///
+    /// Returns `false` and changes nothing if the attempt must not be repeated, because it has moved an older cursor or
+    /// released an advisory lock.
+    #[must_use]
+    pub async fn undo(&self, session: &mut Session) -> bool {
+        if session.has_used_cursors(self.session.cursors)
+            || !session.advisory_locks.undo(self.session.advisory_locks).await
+        {
+            return false;
+        }
+        self.session.restore(session).await;
+
+        session.notices.truncate(self.notices);
+        session.activity.state.lock().warnings.truncate(self.warnings);
+        session.schema_jobs.iter_mut().for_each(|jobs| jobs.truncate(self.schema_jobs));
+        session.sequences.restore_last_values(&self.last_values);
+        session.activity.seeded_random.restore(&self.random);
+        session.prepared.restore(&self.prepared, &session.activity);
+        true
+    }
+}
