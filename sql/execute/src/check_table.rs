@@ -160,7 +160,7 @@ impl Check<'_> {
                 self.report("misplaced_row", &found.key, format!("its values belong at {}", self.named(&key)));
             }
             Ok((_, row)) => {
-                if let Err(error) = self.rules.verify_without_routines(&row, self.running.functions()) {
+                if let Err(error) = self.rules.verify_stored(self.running, &row).await {
                     self.report("constraint_violation", &found.key, error.message.clone());
                 }
                 return Some(row);

@@ -259,9 +259,26 @@ impl Rules {
     /// # Errors
     /// 23502, 23514.
     pub async fn verify(&self, running: &Running, row: &[Datum]) -> Result<(), SqlError> {
+        self.verify_selected(running, row, |_| true).await
+    }
+
+    /// Verifies a stored row. Skips the checks that call mutable routines, which need not give the same result twice.
+    pub(crate) async fn verify_stored(&self, running: &Running, row: &[Datum]) -> Result<(), SqlError> {
+        self.verify_selected(running, row, Projection::calls_only_immutable).await
+    }
+
+    async fn verify_selected(
+        &self,
+        running: &Running,
+        row: &[Datum],
+        is_selected: fn(&Projection) -> bool,
+    ) -> Result<(), SqlError> {
         self.verify_without_routines(row, running.with_current_settings().functions())?;
 
         for (name, check) in &self.waiting_checks {
+            if !is_selected(check) {
+                continue;
+            }
             if Box::pin(check.apply(running, vec![row.to_vec()])).await?[0] == [Datum::Bool(false)] {
                 return Err(self.check_violation(name, row, running.functions()));
             }
@@ -269,7 +286,7 @@ impl Rules {
         Ok(())
     }
 
-    /// The same without the checks that call routines, which need not give twice what they gave once.
+    /// Verifies NOT NULL, and the checks that call no routine.
     pub(crate) fn verify_without_routines(&self, row: &[Datum], context: FunctionContext<'_>) -> Result<(), SqlError> {
         let (table, context) = (&self.table, &EvalContext { row, ..EvalContext::new(context) });
         for (column, value) in table.columns.iter().zip(context.row) {

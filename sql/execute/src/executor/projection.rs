@@ -96,6 +96,19 @@ impl Projection {
         running.resources.apart.run(apart).await
     }
 
+    /// Whether it is not volatile, and all routines that it calls are IMMUTABLE.
+    pub(crate) fn calls_only_immutable(&self) -> bool {
+        let mut is_immutable = !self.plan.traits.has(Traits::VOLATILE);
+        for output in &self.plan.outputs {
+            output.walk(&mut |part| {
+                if let sql_bind::tree::Op::Routine(call) = &part.op {
+                    is_immutable &= call.routine.volatility == sql_catalog::RoutineVolatility::Immutable;
+                }
+            });
+        }
+        is_immutable
+    }
+
     async fn apply_in<'p>(&'p self, mut run: Execution<'p>, mut rows: Vec<Row>) -> Result<Vec<Row>> {
         run.subqueries = run.running.plan_states.take(&self.plan).unwrap_or_default();
         let prefetches = rows.len() > 1 && self.plan.traits.has(Traits::SUBQUERY) && Shortcut::LookupBatches.is_taken();
