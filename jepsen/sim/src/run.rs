@@ -17,6 +17,7 @@ mod liveness;
 mod progress;
 mod restore;
 mod stale_store;
+mod tables;
 
 use std::time::{Duration, Instant};
 
@@ -269,6 +270,9 @@ async fn safety_and_liveness(
     let (history, mut verdict) =
         workload::drive(workload, database, load, &recorder, nemesis).await.map_err(failed).ok()?;
     liveness::liveness(cluster, database).await;
+    if let Err(problem) = tables::check(database).await {
+        cluster.monitor().report("corrupt table", &format!("{problem:#}"));
+    }
     if cluster.has_topology() {
         // Regional clients have already worked past the faults, and the remaining checks do not depend on regions.
         return Some(verdict);

@@ -4,11 +4,13 @@
 //! A record that Meridian does not answer so is marked `onlyif postgresql`, below a comment that says why, and is counted.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
 use async_trait::async_trait;
 use clap::Args;
 use jepsen_harness::cluster::{Cluster, connect, connect_to_database};
+use jepsen_workloads::client::STORED_TABLES;
 use sqllogictest::{AsyncDB, Condition, DBOutput, DefaultColumnType, Record, Runner};
 use tokio_postgres::{Client, SimpleQueryMessage, SimpleQueryRow};
 
@@ -88,9 +90,9 @@ async fn run_file(
     mut fails: impl FnMut(String),
 ) -> Result<usize> {
     connect(port).await?.batch_execute(&format!("CREATE DATABASE {database}")).await?;
-    let client = connect_to_database(([127, 0, 0, 1], port).into(), database).await?;
+    let client = Arc::new(connect_to_database(([127, 0, 0, 1], port).into(), database).await?);
     client.batch_execute("SET TimeZone = 'UTC'").await?;
-    let mut connection = Some(Connection(client));
+    let mut connection = Some(Connection(client.clone()));
     let mut runner = Runner::new(|| std::future::ready(Ok(connection.take().expect("a file uses one connection"))));
     runner.add_label(server);
     let mut count = 0;
@@ -106,7 +108,29 @@ async fn run_file(
             fails(error.to_string());
         }
     }
+
+    if server == "meridian" {
+        check_tables(&client).await?.iter().for_each(|problem| fails(format!("{}: {problem}", file.display())));
+    }
     Ok(count)
+}
+
+/// Checks the indexes and constraints of all tables that a file has left. Returns the problems.
+async fn check_tables(client: &Client) -> Result<Vec<String>> {
+    client.batch_execute("ROLLBACK; RESET SESSION AUTHORIZATION; RESET ALL").await?;
+
+    let mut problems = Vec::new();
+    for table in client.query(STORED_TABLES, &[]).await? {
+        let check = format!("CHECK TABLE {}", table.get::<_, &str>(0));
+        match client.simple_query(&check).await {
+            Ok(messages) => problems.extend(messages.iter().filter_map(|message| match message {
+                SimpleQueryMessage::Row(row) => Some(format!("{check}: {}", line(row))),
+                _ => None,
+            })),
+            Err(error) => problems.push(format!("{check}: {}", describe(&error))),
+        }
+    }
+    Ok(problems)
 }
 
 /// Shows the server's message, where the driver's error shows only "db error".
@@ -118,7 +142,7 @@ fn describe(error: &tokio_postgres::Error) -> String {
     error.as_db_error().map_or_else(|| error.to_string(), |error| format!("{} {error}", error.code().code()))
 }
 
-struct Connection(Client);
+struct Connection(Arc<Client>);
 
 #[async_trait]
 impl AsyncDB for Connection {

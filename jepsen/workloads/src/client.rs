@@ -12,6 +12,10 @@ pub use isolation::{AtIsolation, Isolation};
 /// Rows of text; `None` is NULL.
 pub type Rows = Vec<Vec<Option<String>>>;
 
+/// A query for the quoted names of all tables and materialized views that store rows which the session can read.
+pub const STORED_TABLES: &str = "SELECT oid::regclass::text FROM pg_catalog.pg_class
+    WHERE oid >= 16384 AND relkind IN ('r', 'm') AND (relpersistence <> 't' OR relnamespace = pg_my_temp_schema())";
+
 /// Why SQL brought no rows.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{}: {message}", code.as_deref().unwrap_or("connection"))]

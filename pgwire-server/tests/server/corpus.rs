@@ -4,15 +4,26 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 
-use crate::support::Node;
+use crate::support::{Node, meridian};
 
 /// Turns a hang into a failure.
-const TIMEOUT: Duration = Duration::from_secs(1_200);
+const TIMEOUT: Duration = Duration::from_secs(2_400);
 
 #[tokio::test]
 async fn every_record_passes() -> Result<()> {
+    run_with_shortcuts("default").await
+}
+
+#[tokio::test]
+async fn every_record_passes_with_shortcuts_forced() -> Result<()> {
+    run_with_shortcuts("forced").await
+}
+
+async fn run_with_shortcuts(selection: &str) -> Result<()> {
     let data = tempfile::tempdir()?;
-    let node = Node::start(data.path()).await?;
+    let mut command = meridian();
+    command.env(shortcuts::VARIABLE, selection);
+    let node = Node::launch(command, data.path(), &["start-single-node", "--insecure"])?.ready().await?;
 
     let corpus = jepsen_suite::corpus::run("meridian", node.sql_port);
     let records = tokio::time::timeout(TIMEOUT, corpus).await.context("the corpus timed out")??;
