@@ -33,6 +33,8 @@ use crate::mvcc::Resolution;
 const LONGEST_PAUSE: Duration = Duration::from_millis(250);
 /// How long those behind the head of a queue wait before they look for a deadlock: the head does that sooner.
 const FOLLOWERS_PAUSE: Duration = Duration::from_millis(200);
+/// How long the writes of a commit wait in one request, at least.
+const COMMIT_PATIENCE: Duration = Duration::from_secs(1);
 /// How long a push or a step of the walk may take.
 const STEP_TIMEOUT_MS: u64 = 3_000;
 /// How many transactions a walk visits.
@@ -107,6 +109,7 @@ impl LockWaiter<'_> {
         batch: &BatchRequest,
         edge: &mut EdgeGuard<'_>,
     ) -> Result<(), KvError> {
+        let begun = crate::pace::now();
         let mut pause = self.push_delay;
         let mut seen_cycle: Option<Vec<u64>> = None;
         if batch.header.no_wait {
@@ -158,8 +161,20 @@ impl LockWaiter<'_> {
                 continue;
             }
             seen_cycle = None;
+            if self.must_report_back(batch, begun.elapsed()) {
+                return Err(KvError::LockUnavailable(blocked.conflict()));
+            }
             pause = (pause * 2).min(LONGEST_PAUSE);
         }
+    }
+
+    /// A commit can be canceled only between requests, so its coordinator gets to send it again now and then. The
+    /// intervals grow, so that even a slow search for deadlocks completes.
+    fn must_report_back(&self, batch: &BatchRequest, waited: Duration) -> bool {
+        waited >= COMMIT_PATIENCE.max(self.queued.request.waited / 4)
+            && batch.header.work_class() == WorkClass::LockHolder
+            && batch.header.lock_timeout_ms == 0
+            && batch.written_bytes() > 0
     }
 
     /// For a request that does not wait: only what is left over from those that have ended is cleared away. A parallel commit gets a

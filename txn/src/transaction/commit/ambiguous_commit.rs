@@ -45,6 +45,8 @@ impl Transaction {
         requests: Vec<Request>,
     ) -> Result<Committed, Error> {
         let mut pause = FIRST_PAUSE;
+        // A range interrupts the lock waits of a commit about once a second.
+        let mut lock_waits = 0..self.gateway.settings.request_timeout.as_secs() / 2;
         loop {
             tokio::time::sleep(pause).await;
             pause = (pause * 2).min(LONGEST_PAUSE);
@@ -54,6 +56,7 @@ impl Transaction {
                     return Ok(Committed::already(detail.actual, one_phase));
                 }
                 Err(error) if proves_nothing(&error) => {}
+                Err(KvError::LockUnavailable(_)) if header.lock_timeout_ms == 0 && lock_waits.next().is_some() => {}
                 Err(refused) => {
                     return match self.roll_back(one_phase, &header).await {
                         Proof::Committed(committed) => Ok(committed),
