@@ -39,4 +39,6 @@ clock::mutants! {
     BackfillBelowFuture = "backfill-below-future",
     /// A load into a GLOBAL range commits below a timestamp that was closed before its rows were written.
     LoadBelowClosed = "load-below-closed",
+    /// Buffered writes become intents before an earlier bulk load is complete, whose rows then replace them.
+    SpillOvertakesLoad = "shortcut-bulk-index-spill",
 }

@@ -22,7 +22,7 @@ const LOCK_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Has an index cleared unless the transaction commits it.
 ///
-/// REQUIRES: the statement cannot be rewound any more, and the index is newer than every savepoint.
+/// REQUIRES: no rewind of the statement keeps the index, and the index is newer than every savepoint.
 ///
 /// # Errors
 /// As any write.

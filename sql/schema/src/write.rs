@@ -146,6 +146,7 @@ impl Ddl<'_> {
         if let Some(state) = self.host.state() {
             state.fresh.insert((table_id, index.index_id));
         }
+        self.host.transaction().allow_rewind_of_loads();
         for prefix in IndexKeys::of(table_id, index).bucket_prefixes().into_iter().skip(1).rev() {
             self.node.cluster.split_at(prefix.into()).await?;
         }

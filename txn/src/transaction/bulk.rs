@@ -1,11 +1,20 @@
 //! Bulk loads: rows of an index that nobody else can see yet, sorted a batch at a time, and ingested by the ranges.
 //!
-//! They are committed versions from the start, at or below the transaction's write timestamp. What makes them visible is the
-//! catalog entry that the same transaction commits; if it rolls back, whoever owns the span clears it.
+//! They are committed versions from the start. What makes them visible is the catalog entry that the same transaction
+//! commits; if it rolls back, whoever owns the span clears it.
+//!
+//! Invariant (`load_precedes_writes`): loaded rows lie below every snapshot of their transaction, and reach the ranges before
+//! its later intents. They have no sequence number, so nothing else orders them:
+//!
+//! ```text
+//!   k is batched ─▶ its deletion becomes an intent ─▶ the batch is sent, and replaces the intent ─▶ k is back
+//!   k is batched ─▶ it is deleted at snapshot 5 ─▶ the batch is sent at 7 ─▶ the commit takes k@7 for a conflict
+//! ```
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use clock::Timestamp;
@@ -23,6 +32,8 @@ pub(super) struct Bulk {
     /// Whether anything is batched or in flight; read without the lock.
     busy: AtomicBool,
     load: tokio::sync::Mutex<Load>,
+    /// The number of the statement that has called [`Transaction::allow_rewind_of_loads`].
+    rewindable_statement: parking_lot::Mutex<Option<u64>>,
 }
 
 #[derive(Default)]
@@ -31,6 +42,8 @@ struct Load {
     in_flight: VecDeque<JoinHandle<Result<BatchResponse, KvError>>>,
     /// The least and the greatest key on their way.
     bounds: Option<(Vec<u8>, Vec<u8>)>,
+    /// The newest timestamp at which a range has stored rows.
+    stored_at: Option<Timestamp>,
 }
 
 /// A run for each index: what lies between two of them is in use, and must not be latched.
@@ -63,13 +76,18 @@ impl Transaction {
     /// Writes rows that nobody else can see yet: no buffer, no intent, no undo. A key that is written twice keeps either value.
     ///
     /// Memory is bounded: the call waits when too many batches are on their way. Errors of a batch appear in a later call, at the
-    /// latest in the commit. A statement that has loaded cannot be rewound.
+    /// latest in the commit. A statement that has loaded cannot be rewound, unless it has [allowed](Self::allow_rewind_of_loads) that.
     ///
     /// # Errors
     /// Any [`Error`].
     pub async fn put_invisible<'a>(&self, rows: impl IntoIterator<Item = (&'a [u8], &'a [u8])>) -> Result<(), Error> {
-        self.state.lock().statement_loaded = true;
-        self.state.lock().cache.clear();
+        {
+            let mut state = self.state.lock();
+            let is_rewindable = *self.bulk.rewindable_statement.lock() == Some(state.statement);
+            state.statement_loaded |= !is_rewindable;
+            state.cache.clear();
+        }
+
         let mut load = self.bulk.load.lock().await;
         self.bulk.busy.store(true, Ordering::Release);
         for (key, value) in rows {
@@ -86,6 +104,12 @@ impl Transaction {
             }
         }
         Ok(())
+    }
+
+    /// Declares that the current statement loads only indexes that it has created itself, which a rewind abandons.
+    pub fn allow_rewind_of_loads(&self) {
+        let statement = self.state.lock().statement;
+        *self.bulk.rewindable_statement.lock() = Some(statement);
     }
 
     /// Durably writes entries that were derived from this historical snapshot, at its timestamp. Keys with a version at or
@@ -159,7 +183,7 @@ impl Transaction {
         if overlaps { self.finish_bulk().await } else { Ok(()) }
     }
 
-    /// Sends what is left and waits for everything, then moves the snapshot above it. A commit does so by itself.
+    /// Sends what is left and waits for everything. A spill and a commit do so by themselves.
     ///
     /// # Errors
     /// As [`Transaction::put_invisible`].
@@ -167,8 +191,16 @@ impl Transaction {
         if self.bulk.busy.load(Ordering::Acquire) { Box::pin(self.await_bulk()).await } else { Ok(()) }
     }
 
+    /// Panics if intents that are sent now could overtake loaded rows.
+    pub(super) fn assert_loaded(&self) {
+        assert!(
+            !self.bulk.busy.load(Ordering::Acquire) || mutation::is(Mutant::SpillOvertakesLoad),
+            "load_precedes_writes: intents are written while loaded rows are on their way"
+        );
+    }
+
     async fn await_bulk(&self) -> Result<(), Error> {
-        {
+        let stored_at = {
             let mut load = self.bulk.load.lock().await;
             self.send_batch(&mut load)?;
             while !load.in_flight.is_empty() {
@@ -176,8 +208,11 @@ impl Transaction {
             }
             load.bounds = None;
             self.bulk.busy.store(false, Ordering::Release);
-        }
-        self.catch_up().await
+            load.stored_at
+        };
+
+        // A range may have stored rows later than it was asked to.
+        if stored_at > Some(self.read_timestamp()) { self.catch_up().await } else { Ok(()) }
     }
 
     /// Puts the commit of a load above every timestamp that was closed before its last row was written. The rows may lie below one:
@@ -202,7 +237,10 @@ impl Transaction {
             let mut state = self.state.lock();
             state.check_active()?;
             state.loaded = true;
-            state.meta.clone()
+
+            // An intent also conflicts with a version exactly at its snapshot.
+            let loaded_at = state.meta.begin_timestamp.min(state.meta.read_timestamp).minus(Duration::from_nanos(1));
+            TxnMeta { read_timestamp: loaded_at, write_timestamp: loaded_at, ..state.meta.clone() }
         };
         let batch = std::mem::take(&mut load.batch);
         if !batch.is_empty() {
@@ -213,10 +251,14 @@ impl Transaction {
     }
 
     async fn await_oldest(&self, load: &mut Load) -> Result<(), Error> {
-        let Some(oldest) = load.in_flight.pop_front() else { return Ok(()) };
+        // The batch stays listed during the wait: the transaction may outlive a statement that is canceled here.
+        let Some(oldest) = load.in_flight.front_mut() else { return Ok(()) };
         let sent = oldest.await.map_err(|error| Error::Internal(format!("a bulk load was cut short: {error}")));
+        load.in_flight.pop_front();
+
         match sent.and_then(|answer| answer.map_err(Error::from)) {
             Ok(response) => {
+                load.stored_at = load.stored_at.max(Some(response.write_timestamp));
                 self.state.lock().absorb(&response);
                 Ok(())
             }

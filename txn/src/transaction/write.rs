@@ -12,6 +12,7 @@ use super::refresh::Attempts;
 use crate::Error;
 use crate::buffer::Condition;
 use crate::footprints::Access;
+use crate::mutation::{self, Mutant};
 use crate::spans::{point, successor};
 
 /// How much of the gateway's shared buffer a transaction borrows at a time, and how often at most.
@@ -64,6 +65,9 @@ impl Transaction {
         self.verify_assumptions().await?;
         for table in self.local_writes().0 {
             Box::pin(self.replicate(table)).await?;
+        }
+        if !mutation::is(Mutant::SpillOvertakesLoad) {
+            self.finish_bulk().await?;
         }
         self.write_intents(true).await
     }
@@ -195,6 +199,7 @@ impl Transaction {
     /// Sees to all that must be so before what is buffered is sent as intents.
     pub(super) fn expect_intents(&self, state: &mut super::State) {
         state.assumptions.assert_verified();
+        self.assert_loaded();
         self.written_global_ranges(state);
         state.choose_anchor();
         state.spilled_through = state.meta.sequence;

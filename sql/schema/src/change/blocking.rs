@@ -17,7 +17,7 @@ use crate::verify::{duplicate_error, verify_exclusions, verify_foreign_key, veri
 
 /// REQUIRES: the transaction has written the plans' targets.
 pub(super) async fn run(ddl: &mut Ddl<'_>, plans: &[ChangePlan]) -> Result<(), SqlError> {
-    // A statement cannot be retried once it has loaded rows, so all tables are acquired first.
+    // Acquiring a table may retry the statement, which would waste the loads.
     let foreign_keys = Vec::from_iter(plans.iter().flat_map(|plan| plan.foreign_keys_to_validate(&ddl.catalog())));
     for (_, key) in &foreign_keys {
         let referenced = ddl.catalog().ids_with_partitions(key.referenced_table);
