@@ -165,6 +165,8 @@ pub struct ErrorFields {
     pub conflict: Option<Box<txn::Conflict>>,
     /// A key whose range is in an unreachable region. The session names its table and index.
     pub unavailable_key: Option<Box<[u8]>>,
+    /// If an index or constraint that is not public has caused it, the OID of the table that a job is changing.
+    pub unfinished_change: Option<u32>,
 }
 
 /// How much must be executed again for an error to go away.
@@ -382,6 +384,26 @@ impl SqlError {
     /// What stood in the way, if nobody has put it in words yet.
     pub fn take_conflict(&mut self) -> Option<Box<txn::Conflict>> {
         self.0.conflict.take()
+    }
+
+    /// Attributes it to an index or constraint that a job is adding to this table, or dropping from it.
+    #[must_use]
+    pub fn of_unfinished_change(mut self, table_id: u32) -> Self {
+        if self.retry == RetryScope::None && matches!(&self.code[..2], "22" | "23" | "54" | "P0") {
+            self.0.unfinished_change = Some(table_id);
+        }
+        self
+    }
+
+    /// The error to raise instead of handling this one, if the constraint behind it may never take effect.
+    pub fn retry_after_change(&self) -> Option<SqlError> {
+        let table_id = self.unfinished_change?;
+        let message = "could not serialize access due to an unfinished schema change";
+        let mut error = SqlError::new(code::SERIALIZATION_FAILURE, message)
+            .detail(format!("The outcome depends on a constraint that is being added or dropped: {}.", self.message))
+            .hint("Try the transaction again when the change has ended. See SHOW JOBS.");
+        error.0.unfinished_change = Some(table_id);
+        Some(error.retrying(RetryScope::Transaction))
     }
 
     /// Says how much to execute again.
