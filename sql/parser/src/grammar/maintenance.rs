@@ -23,29 +23,38 @@ const VACUUM_OPTIONS: [&str; 10] = [
 impl Grammar<'_, '_> {
     pub(super) fn maintenance(&mut self) -> Result<StatementKind> {
         let (tag, why, objects) = match self.advance() {
-            "vacuum" => {
-                let analyzes = match self.maintenance_options("VACUUM", &VACUUM_OPTIONS)? {
-                    Some(enabled) => enabled.iter().any(|option| option == "analyze"),
-                    None => {
-                        ["full", "freeze", "verbose"].into_iter().for_each(|word| _ = self.take(word));
-                        self.take("analyze") || self.take("analyse")
-                    }
-                };
-                if analyzes {
-                    return Ok(StatementKind::Analyze { tag: "VACUUM", tables: self.maintained_tables()? });
-                }
-                ("VACUUM", "old versions of rows are removed in the background", self.maintained_tables()?)
-            }
+            "vacuum" => return self.vacuum(),
             "analyze" | "analyse" => {
-                let _ =
-                    self.maintenance_options("ANALYZE", &["verbose", "skip_locked"])?.is_some() || self.take("verbose");
-                return Ok(StatementKind::Analyze { tag: "ANALYZE", tables: self.maintained_tables()? });
+                let options = self.maintenance_options("ANALYZE", &["verbose", "skip_locked"])?;
+                let _ = options.is_some() || self.take("verbose");
+                let skips_locked = options.iter().flatten().any(|option| option == "skip_locked");
+                return Ok(StatementKind::Analyze { tag: "ANALYZE", tables: self.maintained_tables()?, skips_locked });
             }
             "reindex" => return self.reindex(),
             "cluster" => ("CLUSTER", "rows are always in the order of the primary key", self.clustered()?),
             _ => ("CHECKPOINT", "what is acknowledged is durable", Vec::new()),
         };
-        Ok(StatementKind::Maintenance { tag, why, objects })
+        Ok(StatementKind::Maintenance { tag, why, objects, skips_locked: false })
+    }
+
+    fn vacuum(&mut self) -> Result<StatementKind> {
+        let tag = "VACUUM";
+        let options = self.maintenance_options(tag, &VACUUM_OPTIONS)?;
+        let skips_locked = options.iter().flatten().any(|option| option == "skip_locked");
+        let analyzes = match options {
+            Some(enabled) => enabled.iter().any(|option| option == "analyze"),
+            None => {
+                ["full", "freeze", "verbose"].into_iter().for_each(|word| _ = self.take(word));
+                self.take("analyze") || self.take("analyse")
+            }
+        };
+
+        let tables = self.maintained_tables()?;
+        if analyzes {
+            return Ok(StatementKind::Analyze { tag, tables, skips_locked });
+        }
+        let why = "old versions of rows are removed in the background";
+        Ok(StatementKind::Maintenance { tag, why, objects: tables, skips_locked })
     }
 
     /// `[(option [value], …)]`. Answers those that are not switched off, if there is such a list.
@@ -84,7 +93,12 @@ impl Grammar<'_, '_> {
 
         let Some(kind) = kind else {
             let objects = vec![Maintained::Database(self.name()?)];
-            return Ok(StatementKind::Maintenance { tag: "REINDEX", why: "system catalogs have no indexes", objects });
+            return Ok(StatementKind::Maintenance {
+                tag: "REINDEX",
+                why: "system catalogs have no indexes",
+                objects,
+                skips_locked: false,
+            });
         };
         let name = match kind {
             ObjectType::Index | ObjectType::Table => self.qualified_name()?,

@@ -64,8 +64,8 @@ impl Session {
             StatementKind::Empty => Ok(Outcome::Empty),
             StatementKind::Do { body } => sql_routine::run_do(self, body).await.and(done("DO")),
             StatementKind::SetTransactionTime => done("SET"),
-            StatementKind::Analyze { tag, tables } => Box::pin(self.analyze(tables)).await.and(done(*tag)),
-            StatementKind::Maintenance { tag, why, objects } => {
+            StatementKind::Analyze { tag, tables, .. } => Box::pin(self.analyze(tables)).await.and(done(*tag)),
+            StatementKind::Maintenance { tag, why, objects, .. } => {
                 self.find_maintained(objects).await?;
                 self.check_maintainer(tag, objects)?;
                 self.notice(format!("{tag} does nothing: {why}"));
