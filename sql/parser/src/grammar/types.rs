@@ -43,7 +43,7 @@ impl Grammar<'_, '_> {
     /// A type, with the brackets or the ARRAY behind it.
     pub(super) fn data_type(&mut self) -> Result<DataType> {
         self.refuse("setof", "SETOF")?;
-        let element = self.element_type()?;
+        let mut element = self.element_type()?;
         let mut length = None;
         if self.take("array") {
             if self.take("[") {
@@ -53,8 +53,14 @@ impl Grammar<'_, '_> {
         } else if !self.at("[") {
             return Ok(element);
         } else {
-            // Neither lengths nor the number of dimensions are part of a type.
+            // Neither lengths nor the number of dimensions are part of a type, but the catalogs show that number.
+            const DIMENSIONS_MAX: usize = 32;
+            let mut dimensions = 0;
             while self.take("[") {
+                dimensions += 1;
+                if (2..=DIMENSIONS_MAX).contains(&dimensions) {
+                    element = DataType::Array(ArrayElemTypeDef::SquareBracket(Box::new(element), length));
+                }
                 length = if self.at("]") { None } else { Some(self.integer()?) };
                 self.expect("]")?;
             }
