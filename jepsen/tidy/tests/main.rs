@@ -12,6 +12,7 @@ mod files;
 mod formats;
 mod links;
 mod modules;
+mod pins;
 mod source;
 mod tokens;
 

@@ -3,7 +3,7 @@
 use sql_error::checkpoint;
 use sql_types::PgType::{Bool, Citext, Int4, Text, TextArray};
 use sql_types::special::citext::fold;
-use sql_types::{Datum, PgType};
+use sql_types::{Datum, PgType, unicode};
 
 use crate::function::{Result, comparisons, function, integer, text};
 use crate::{Body, Call, Extension, ExtensionType, Function};
@@ -107,8 +107,7 @@ fn split_part(_: &Call<'_>, a: &[Datum]) -> Result {
 /// As in PostgreSQL, lower case is translated first, and then the upper case in that result.
 fn translate(_: &Call<'_>, a: &[Datum]) -> Result {
     let lower = fold(text(&a[1]));
-    let to_upper = |c: char| Some(c.to_uppercase()).filter(|all| all.len() == 1).and_then(Iterator::last).unwrap_or(c);
-    let upper: String = checkpoint::each(lower.chars()).map(to_upper).collect();
+    let upper: String = checkpoint::each(lower.chars()).map(unicode::upper).collect();
 
     let pass = |c: char, from: &str| match checkpoint::each(from.chars()).position(|known| known == c) {
         Some(position) => text(&a[2]).chars().nth(position),

@@ -45,7 +45,7 @@ fn digest<D: Digest>(bytes: &[u8]) -> Vec<u8> {
 
 /// The hash function of this name, and how many bytes its blocks have.
 fn algorithm(name: &Datum) -> Result<(Hash, usize)> {
-    Ok(match &*text(name).to_lowercase() {
+    Ok(match &*text(name).to_ascii_lowercase() {
         "md5" => (digest::<Md5>, 64),
         "sha1" => (|bytes| ring::digest::digest(&ring::digest::SHA1_FOR_LEGACY_USE_ONLY, bytes).as_ref().to_vec(), 64),
         "sha224" => (digest::<Sha224>, 64),

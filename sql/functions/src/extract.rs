@@ -82,7 +82,7 @@ fn unit_error(name: &str, value: &Datum, is_known: bool) -> SqlError {
         (code::INVALID_PARAMETER_VALUE, "recognized")
     };
     let ty = sql_types::format_type(value.natural_type().unwrap_or(PgType::Unknown), -1);
-    SqlError::new(code, format!("unit \"{}\" not {what} for type {ty}", name.to_lowercase()))
+    SqlError::new(code, format!("unit \"{}\" not {what} for type {ty}", name.to_ascii_lowercase()))
 }
 
 fn date_trunc(name: &str, value: &Datum, zone: &TimeZone) -> Result<Datum, SqlError> {

@@ -67,7 +67,7 @@ impl Sizes {
 
 /// The fields that a column of intervals names: `DAY TO SECOND(3)`.
 pub fn interval_fields(ty: PgType, typmod: i32) -> Option<String> {
-    format_type(ty, typmod).strip_prefix("interval ").filter(|_| !ty.is_array()).map(str::to_uppercase)
+    format_type(ty, typmod).strip_prefix("interval ").filter(|_| !ty.is_array()).map(str::to_ascii_uppercase)
 }
 
 pub(super) fn register(r: &mut Registry) {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use sql_catalog::Catalog;
-use sql_types::Collator;
+use sql_types::{Collator, unicode};
 
 /// The order of the strings within a value, or within each element of an array.
 #[derive(Clone, Debug, PartialEq)]
@@ -47,13 +47,12 @@ impl Letters {
         if self == Letters::Ascii {
             return c.to_ascii_uppercase();
         }
-        let mut mapped = c.to_uppercase();
-        mapped.next().filter(|_| mapped.len() == 0).unwrap_or(c)
+        unicode::upper(c)
     }
 
     pub(crate) fn lower(self, c: char) -> char {
         match self {
-            Letters::Unicode | Letters::Icu(_) => c.to_lowercase().next().unwrap_or(c),
+            Letters::Unicode | Letters::Icu(_) => unicode::lower(c),
             Letters::Ascii => c.to_ascii_lowercase(),
         }
     }
@@ -96,16 +95,14 @@ impl Letters {
         let joins = |at: usize, c: char| match c {
             _ if at == 0 || !matches!(self, Letters::Icu(_)) => false,
             '\'' | '’' | '.' => {
-                text[..at].ends_with(char::is_alphabetic) && text[at + c.len_utf8()..].starts_with(char::is_alphabetic)
+                text[..at].ends_with(unicode::is_letter) && text[at + c.len_utf8()..].starts_with(unicode::is_letter)
             }
             _ => c == '_' || unicode_normalization::char::is_combining_mark(c),
         };
-        text.char_indices()
-            .find(|(at, c)| !self.is_alphanumeric(*c) && !joins(*at, *c))
-            .map_or(text.len(), |(at, _)| at)
+        text.char_indices().find(|(at, c)| !self.is_in_word(*c) && !joins(*at, *c)).map_or(text.len(), |(at, _)| at)
     }
 
-    fn is_alphanumeric(self, c: char) -> bool {
-        (self != Letters::Ascii || c.is_ascii()) && c.is_alphanumeric()
+    fn is_in_word(self, c: char) -> bool {
+        (self != Letters::Ascii || c.is_ascii()) && unicode::is_letter_or_number(c)
     }
 }

@@ -6,7 +6,7 @@
 //! Source: PostgreSQL 15 manual, 10.2 (operators) and 10.3 (functions).
 
 use sql_error::{SqlError, code};
-use sql_types::{CastContext, PgType, Type, cast_context, common_type};
+use sql_types::{CastContext, PgType, Type, cast_context, common_type, unicode};
 
 use super::builtin::TABLE;
 use super::polymorphic::Polymorphism;
@@ -190,7 +190,7 @@ fn keep_best<T: Ord>(candidates: &mut Vec<Candidate<'_>>, score: impl Fn(&Overlo
 }
 
 fn is_operator(name: &str) -> bool {
-    !name.starts_with(|c: char| c.is_alphabetic() || c == '_')
+    !name.starts_with(|c: char| unicode::is_letter(c) || c == '_')
 }
 
 /// The error for a call that nothing fits.

@@ -83,7 +83,7 @@ fn take_word<'a>(template: &mut &'a str, upper: &str) -> Option<&'a str> {
 
 /// A word in the case in which its pattern is written: all upper, all lower, or else as it is.
 fn cased(word: &str, pattern: &str) -> String {
-    match (pattern.contains(char::is_uppercase), pattern.contains(char::is_lowercase)) {
+    match (pattern.contains(|c: char| c.is_ascii_uppercase()), pattern.contains(|c: char| c.is_ascii_lowercase())) {
         (true, false) => word.to_ascii_uppercase(),
         (false, true) => word.to_ascii_lowercase(),
         _ => word.to_owned(),

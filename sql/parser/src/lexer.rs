@@ -17,6 +17,7 @@ use std::ops::Range;
 
 use sql_context::names::{NAME_BYTES_MAX, truncated};
 use sql_error::SqlError;
+use sql_types::unicode;
 use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan};
 
 /// The spelling of every string.
@@ -246,7 +247,7 @@ impl<'t> Lexer<'t> {
     fn word(&mut self) {
         let word = self.pass(is_of_word);
         // Only ASCII is folded. Other capitals stay, which in a tree is said by quotes.
-        if self.origin == Origin::Client && word.chars().any(|one| !one.is_ascii() && one.to_lowercase().ne([one])) {
+        if self.origin == Origin::Client && word.chars().any(|one| !one.is_ascii() && unicode::lower(one) != one) {
             return self.quoted_name(&word.to_ascii_lowercase());
         }
         let word = self.within_limit(word, str::to_ascii_lowercase);

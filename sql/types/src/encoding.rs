@@ -94,7 +94,7 @@ impl Encoding {
 
     /// The one of a name, of which only letters and digits count: drivers quote it, or write `utf-8`.
     pub fn named(name: &str) -> Option<Encoding> {
-        let bare = |name: &str| name.to_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "");
+        let bare = |name: &str| name.to_ascii_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "");
         match &*bare(name) {
             "" => None,
             "UNICODE" => Some(Encoding::UTF8),

@@ -55,6 +55,7 @@ mod time_zone;
 pub mod trigram;
 pub mod tsquery;
 pub mod tsvector;
+pub mod unicode;
 mod user;
 
 pub use arithmetic::{

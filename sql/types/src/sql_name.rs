@@ -1,6 +1,8 @@
 //! Types by their SQL names: `double precision`, `character varying(20)`, `int[]`; and back.
 
 use sql_error::{SqlError, checkpoint};
+
+use crate::unicode;
 use sqlparser::ast::{ArrayElemTypeDef, CharacterLength, DataType, ExactNumberInfo, TimezoneInfo};
 
 use super::identifiers::{leading_name, simple_name, split_unquoted};
@@ -110,7 +112,7 @@ pub fn from_sqlparser(data_type: &DataType) -> Result<(PgType, i32), SqlError> {
 const ABSENT: [&str; 3] = ["aclitem", "regcollation", "regoper"];
 
 fn unknown_type(name: &str) -> SqlError {
-    let lower = name.to_lowercase();
+    let lower = unicode::lowercase(name);
     let plain = lower.split('(').next().unwrap_or_default().trim();
     if ABSENT.contains(&plain) {
         return SqlError::unsupported(format!("the type {lower}"));

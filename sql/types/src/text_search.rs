@@ -1,5 +1,7 @@
 //! The fixed names and numbers of text search: token types, languages and built-in configurations. They are PostgreSQL 15's.
 
+use crate::unicode;
+
 /// The OID of the configuration `simple`.
 pub const SIMPLE_CONFIGURATION: u32 = 3748;
 /// The OID of the configuration `english`.
@@ -40,7 +42,7 @@ pub fn languages() -> impl Iterator<Item = (u32, &'static str)> {
 
 /// The OID of the built-in configuration with this possibly qualified name.
 pub fn configuration_oid(name: &str) -> Option<u32> {
-    let folded = name.to_lowercase().replace('"', "");
+    let folded = unicode::lowercase(name).replace('"', "");
     let bare = folded.strip_prefix("pg_catalog.").unwrap_or(&folded);
     configurations().find(|(_, own)| *own == bare).map(|(oid, _)| oid)
 }

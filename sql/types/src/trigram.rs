@@ -11,6 +11,8 @@ use std::collections::BTreeSet;
 
 use sql_error::checkpoint;
 
+use crate::unicode;
+
 /// Each once, in order.
 pub type Trigrams = BTreeSet<[char; 3]>;
 
@@ -101,7 +103,8 @@ fn of_characters(characters: impl Iterator<Item = Option<char>>) -> Trigrams {
 
 fn for_each_trigram(characters: impl Iterator<Item = Option<char>>, mut visit: impl FnMut([char; 3])) {
     const BLANK: Option<char> = Some(' ');
-    let folded = |one: char| one.to_lowercase().next().filter(|lower| lower.is_alphanumeric()).unwrap_or(' ');
+    let folded =
+        |one: char| Some(unicode::lower(one)).filter(|lower| unicode::is_letter_or_number(*lower)).unwrap_or(' ');
     let mut last = [BLANK; 2];
     for next in checkpoint::each(characters).map(|one| one.map(folded)).chain([BLANK]) {
         if let ([Some(first), Some(second)], Some(third)) = (last, next)

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use sql_catalog::{Catalog, RelationRef, Table};
 use sql_context::SessionView;
 use sql_error::{SqlError, code};
+use sql_types::unicode;
 use sqlparser::ast::{Ident, ObjectName};
 
 /// An identifier as PostgreSQL takes it: folded to lower case unless quoted.
 pub fn normalize(ident: &Ident) -> String {
     match ident.quote_style {
         Some(_) => ident.value.clone(),
-        None => ident.value.to_lowercase(),
+        None => unicode::lowercase(&ident.value),
     }
 }
 

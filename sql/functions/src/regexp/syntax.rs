@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use regex_syntax::hir::ClassUnicode;
 use sql_error::{SqlError, checkpoint, code};
+use sql_types::unicode;
 
 use super::class;
 use crate::letters::Letters;
@@ -170,7 +171,7 @@ impl Parser<'_> {
             return Ok(());
         }
         self.eat("***:");
-        if self.rest.strip_prefix("(?").is_some_and(|rest| rest.starts_with(char::is_alphabetic)) {
+        if self.rest.strip_prefix("(?").is_some_and(|rest| rest.starts_with(unicode::is_letter)) {
             self.eat("(?");
             while !self.eat(")") {
                 if !self.next().map_or(Ok(false), |letter| self.options.set(letter))? {

@@ -75,7 +75,7 @@ fn debug(call: &Call<'_>, arguments: &[Datum]) -> Result<Rows, SqlError> {
 }
 
 fn statistics(_: &Call<'_>, arguments: &[Datum]) -> Result<Rows, SqlError> {
-    let letters = arguments.get(1).map_or("", text).to_uppercase();
+    let letters = arguments.get(1).map_or("", text).to_ascii_uppercase();
     let weights = ['D', 'C', 'B', 'A'].map(|letter| letters.contains(letter));
 
     let mut counts = BTreeMap::<&str, (i32, i32)>::new();

@@ -18,6 +18,7 @@ use regex_automata::{Anchored, Input};
 use sql_context::interrupt;
 use sql_error::SqlError;
 use sql_types::text_search::TokenType as Kind;
+use sql_types::unicode;
 
 use crate::letters::Letters;
 
@@ -83,7 +84,7 @@ pub(super) fn for_each_token<'t>(
         };
         let (kind, length) = found.unwrap_or_else(|| {
             let behind = rest[rest.ceil_char_boundary(1)..]
-                .trim_start_matches(|c: char| !c.is_alphanumeric() && !TOKEN_STARTS.contains(c));
+                .trim_start_matches(|c: char| !unicode::is_letter_or_number(c) && !TOKEN_STARTS.contains(c));
             (Kind::Blank, rest.len() - behind.len())
         });
 
@@ -132,7 +133,8 @@ fn give_with_parts<'t>(kind: Kind, token: &'t str, give: &mut impl FnMut(Kind, &
         Kind::Entity if token.ends_with('/') => give(Kind::Protocol, token),
         // The contents of a script or a style sheet count as a blank.
         Kind::Tag => {
-            let is_element = token.get(1..6).is_some_and(|name| ["scrip", "style"].contains(&&*name.to_lowercase()));
+            let is_element =
+                token.get(1..6).is_some_and(|name| ["scrip", "style"].contains(&&*name.to_ascii_lowercase()));
             let (opening, rest) =
                 token.split_at(token.find('>').filter(|_| is_element).map_or(token.len(), |at| at + 1));
             let (contents, closing) = rest.split_at(rest.rfind("</").unwrap_or(rest.len()));

@@ -2,6 +2,7 @@
 
 use sql_error::SqlError;
 use sql_types::tsquery::{Kind, Node, Operator, Term, TsQuery};
+use sql_types::unicode;
 
 use super::dictionary::{Configuration, lexemes};
 
@@ -49,7 +50,7 @@ pub(super) fn of_web_search(configuration: Configuration<'_>, mut rest: &str) ->
 /// What follows the word `or`, if a text begins with that and goes on.
 fn behind_or(text: &str) -> Option<&str> {
     let (_, rest) = text.split_at_checked(2).filter(|(word, _)| word.eq_ignore_ascii_case("or"))?;
-    let operand = rest.strip_prefix(|c: char| !c.is_alphanumeric() && !matches!(c, '-' | '_'))?;
+    let operand = rest.strip_prefix(|c: char| !unicode::is_letter_or_number(c) && !matches!(c, '-' | '_'))?;
     (!operand.trim_start().is_empty()).then_some(rest)
 }
 

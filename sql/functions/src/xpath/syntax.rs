@@ -3,6 +3,7 @@
 use sql_error::stack::{level, too_deep};
 use sql_error::{SqlError, checkpoint};
 use sql_types::special::xml::NodeKind;
+use sql_types::unicode;
 
 use super::Result;
 
@@ -98,7 +99,7 @@ impl<'a> Parser<'a> {
 
     fn path(&mut self) -> Result<Expr<'a>> {
         let starts_step =
-            |rest: &str| rest.trim_ascii().starts_with(|c: char| c.is_alphabetic() || "/.@*_".contains(c));
+            |rest: &str| rest.trim_ascii().starts_with(|c: char| unicode::is_letter(c) || "/.@*_".contains(c));
         if self.rest.strip_prefix('/').is_some_and(|rest| !starts_step(rest)) {
             self.advance(1);
             return Ok(Expr::Root);
@@ -218,8 +219,10 @@ impl<'a> Parser<'a> {
     }
 
     fn name(&mut self) -> Option<&'a str> {
-        let is_name = self.rest.starts_with(|c: char| c.is_alphabetic() || c == '_');
-        is_name.then(|| self.take_while(|c| c.is_alphanumeric() || !c.is_ascii() || matches!(c, '_' | '-' | '.')))
+        let is_name = self.rest.starts_with(|c: char| unicode::is_letter(c) || c == '_');
+        is_name.then(|| {
+            self.take_while(|c| unicode::is_letter_or_number(c) || !c.is_ascii() || matches!(c, '_' | '-' | '.'))
+        })
     }
 
     fn expect(&mut self, symbol: &str) -> Result<()> {

@@ -1,6 +1,7 @@
 //! Names and plain values. Which words may name what is said by [`sql_context::names`].
 
 use sql_context::names::{Category, category};
+use sql_types::unicode;
 use sqlparser::ast::{Expr, Ident, ObjectName, Value};
 use sqlparser::tokenizer::Token;
 
@@ -32,7 +33,7 @@ impl Grammar<'_, '_> {
 
     /// The same as text, in lower case unless it is quoted.
     pub(super) fn folded(&mut self) -> Result<String> {
-        self.label().map(|word| if word.quote_style.is_some() { word.value } else { word.value.to_lowercase() })
+        self.label().map(|word| if word.quote_style.is_some() { word.value } else { unicode::lowercase(&word.value) })
     }
 
     /// The name of a table, a column, or whatever else is neither a function nor a type.

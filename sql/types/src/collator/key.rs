@@ -6,10 +6,8 @@ use serde::{Deserialize, Serialize};
 use sql_error::{SqlError, code};
 
 use super::Collator;
+use crate::unicode::VERSION as UNICODE_VERSION;
 use crate::{Collation, Datum};
-
-/// The Unicode version of the compiler's case tables and character classes: 1700 for 17.0.
-const UNICODE_VERSION: u16 = char::UNICODE_VERSION.0 as u16 * 100 + char::UNICODE_VERSION.1 as u16;
 
 /// How a column of an index or of a partition key orders strings. The default is byte order.
 ///

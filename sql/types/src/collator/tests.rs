@@ -1,22 +1,6 @@
 use super::{Collator, KeyCollation};
 use crate::Datum;
 
-/// ICU4X does not promise stable sort keys. Before changing these versions, raise `Collator::VERSION`, unless the new
-/// release is known to produce the same keys.
-#[test]
-fn the_key_version_follows_the_library() {
-    let lock = include_str!("../../../../Cargo.lock");
-    let pinned = [
-        ("icu_collator", "2.4.1"),
-        ("icu_collator_data", "2.4.0"),
-        ("icu_normalizer_data", "2.4.0"),
-        ("icu_casemap_data", "2.4.0"),
-    ];
-    for (name, version) in pinned {
-        assert!(lock.contains(&format!("name = \"{name}\"\nversion = \"{version}\"")), "{name} has changed");
-    }
-}
-
 #[test]
 fn spellings_of_a_locale_give_one_collator() {
     for (one, other) in [("de_DE.UTF-8", "de-DE"), ("@colStrength=secondary", "und-u-ks-level2")] {

@@ -3,7 +3,7 @@
 use sql_error::checkpoint;
 
 use super::base_type::{BaseType, Result};
-use crate::{CastContext, Encoding, PgType, Special, TextStyle, TypeSettings};
+use crate::{CastContext, Encoding, PgType, Special, TextStyle, TypeSettings, unicode};
 
 /// The form in which strings compare. Each character maps to one character, as in `lower`.
 pub fn fold(text: &str) -> String {
@@ -11,7 +11,7 @@ pub fn fold(text: &str) -> String {
     if text.is_ascii() {
         return text.to_ascii_lowercase();
     }
-    checkpoint::each(text.chars()).map(|c| c.to_lowercase().next().unwrap_or(c)).collect()
+    checkpoint::each(text.chars()).map(unicode::lower).collect()
 }
 
 pub(super) struct Methods;

@@ -4,7 +4,7 @@ use sql_error::{SqlError, checkpoint, code};
 
 use super::base_type::{BaseType, Result, receive_versioned, send_versioned};
 use super::citext::fold;
-use crate::{Datum, Encoding, PgType, Special, TextStyle, TypeSettings};
+use crate::{Datum, Encoding, PgType, Special, TextStyle, TypeSettings, unicode};
 
 /// The most labels in a path.
 pub(super) const LEVELS_MAX: usize = 65_535;
@@ -131,7 +131,7 @@ impl<'a> Scanner<'a> {
     }
 
     fn label(&mut self) -> Result<&'a str> {
-        let label = self.take_while(|c| c.is_alphanumeric() || c == '_');
+        let label = self.take_while(|c| unicode::is_letter_or_number(c) || c == '_');
         match label.chars().count() {
             0 => Err(self.error()),
             1..=LABEL_CHARS_MAX => Ok(label),

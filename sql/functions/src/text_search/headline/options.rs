@@ -53,14 +53,14 @@ impl Options {
 
     fn set(&mut self, name: &str, value: String) -> Result<(), SqlError> {
         let number = || parse_text(&value, PgType::Int4, -1, &TypeSettings::default()).map(|n| n.as_i64().unwrap_or(0));
-        match name.to_lowercase().as_str() {
+        match name.to_ascii_lowercase().as_str() {
             _ if value.len() > MARK_BYTES_MAX => return Err(invalid(format!("value for \"{name}\" is too long"))),
             "minwords" => self.min_words = number()?,
             "maxwords" => self.max_words = number()?,
             "shortword" => self.short_word = number()?,
             "maxfragments" => self.max_fragments = number()?,
             "highlightall" => {
-                self.highlights_all = matches!(&*value.to_lowercase(), "1" | "on" | "true" | "t" | "y" | "yes")
+                self.highlights_all = matches!(&*value.to_ascii_lowercase(), "1" | "on" | "true" | "t" | "y" | "yes")
             }
             "startsel" => self.start_mark = value,
             "stopsel" => self.stop_mark = value,

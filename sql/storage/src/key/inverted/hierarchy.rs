@@ -3,7 +3,7 @@
 
 use kv_types::encoding;
 use sql_types::special::ltree;
-use sql_types::{Datum, Network, PgType, TypeSettings, to_text};
+use sql_types::{Datum, Network, PgType, TypeSettings, to_text, unicode};
 
 use super::{TERM_BYTES, Term, TermRange, term};
 
@@ -47,7 +47,7 @@ pub(super) fn path_search(operator: &str, value: &Datum) -> Option<Vec<TermRange
         }
         ("~", PgType::Lquery) => {
             let pattern = to_text(value, PgType::Lquery, -1, &TypeSettings::default());
-            let is_literal = |item: &&str| item.chars().all(|one| one.is_alphanumeric() || one == '_');
+            let is_literal = |item: &&str| item.chars().all(|one| unicode::is_letter_or_number(one) || one == '_');
             descendants(path_key(pattern.split('.').take_while(is_literal)))
         }
         _ => None,
