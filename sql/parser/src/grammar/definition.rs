@@ -24,7 +24,9 @@ impl Grammar<'_, '_> {
         let name = if self.at("on") && !if_not_exists { None } else { Some(self.name()?) };
         self.expect("on")?;
         let only = self.at("only");
-        let (table_name, using) = (self.table_name()?, self.behind("using", Self::name)?);
+        let table_name = self.table_name()?;
+        let dumped_sharding = self.sharding_comment();
+        let using = self.behind("using", Self::name)?;
 
         let (columns, class_options) = self.tuple(Self::index_element)?.into_iter().unzip();
         let sharding = self.sharding()?;
@@ -46,7 +48,7 @@ impl Grammar<'_, '_> {
             using,
             columns,
             class_options,
-            sharding,
+            sharding: sharding.or(dumped_sharding),
             include,
             nulls_not_distinct,
             with,
@@ -107,6 +109,16 @@ impl Grammar<'_, '_> {
             grammar.expect(")").map(|()| count)
         })?;
         Ok(Some(HashSharding { bucket_count }))
+    }
+
+    /// `/* meridian: bucket_count = n */` before the next token. Dumps use this form, which PostgreSQL ignores.
+    fn sharding_comment(&self) -> Option<HashSharding> {
+        let lexemes = &self.dialect.lexemes;
+        let next = self.parser.index();
+        let gap = self.dialect.text.get(lexemes.bytes(next - 1)?.end..lexemes.bytes(next)?.start)?;
+
+        let (count, _) = gap.trim_start().strip_prefix("/* meridian: bucket_count =")?.split_once("*/")?;
+        Some(HashSharding { bucket_count: Some(count.trim().to_owned()) })
     }
 
     /// `[NULLS [NOT] DISTINCT]`.

@@ -16,8 +16,12 @@ use crate::deparse::{Style, sort_order};
 pub(crate) fn definition(context: &Context, table: &Arc<Table>, index: &IndexDescriptor, style: Style) -> String {
     let name = table_name(context, table, style);
     let only = if table.is_partitioned() { "ONLY " } else { "" };
+
+    // ORMs parse the text after USING, so the comment must come before it.
+    let bucket_count = index.bucket_count.filter(|_| style == Style::Plain);
+    let sharding = bucket_count.map(|count| format!(" /* meridian: bucket_count = {count} */")).unwrap_or_default();
     format!(
-        "{} {only}{name} USING {} {}",
+        "{} {only}{name}{sharding} USING {} {}",
         head(index),
         index.declared_method().name(),
         body(context, table, index, style)
