@@ -134,6 +134,8 @@ pub struct Binder<'a> {
     is_stored_text: bool,
     /// See [`sql_catalog::ColumnDescriptor::applies_collations`].
     applies_collations: bool,
+    /// See [`sql_catalog::TextRules::orders_like_queries`].
+    orders_like_queries: bool,
     /// Whether calls of simple SQL functions are replaced by their bodies.
     inlines: bool,
     /// The number of parameter defaults around the current expression.
@@ -184,6 +186,7 @@ impl<'a> Binder<'a> {
             pinned: None,
             is_stored_text: false,
             applies_collations: true,
+            orders_like_queries: true,
             inlines: true,
             default_depth: 0,
             hides_user_operators: false,

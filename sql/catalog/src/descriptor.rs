@@ -43,7 +43,7 @@ pub use hierarchy::{PartitionBound, PartitionKey, PartitionStrategy, RangeDatum}
 pub use index::{FIRST_INDEX_ID, IndexColumn, IndexDescriptor, PartitionDescriptor};
 pub use index_method::IndexMethod;
 pub use kind::RelationKind;
-pub use locale::Locale;
+pub use locale::{Locale, TextRules};
 pub use object::{
     CollationDefinition, DictionaryDefinition, DictionaryTemplate, ObjectDefinition, SchemaObject, TokenMappings,
 };
@@ -233,6 +233,9 @@ pub struct TableDescriptor {
     /// Its partition key, if it is partitioned. Its own indexes are then always empty.
     #[serde(rename = "partition_key", default, skip_serializing_if = "Option::is_none")]
     pub partition_key: Option<PartitionKey>,
+    /// How its keys fold case and order nested strings.
+    #[serde(rename = "text_rules", default, skip_serializing_if = "TextRules::is_default")]
+    pub text_rules: TextRules,
     /// The composite type that defines its columns, if it is a typed table.
     #[serde(rename = "of_type", default, skip_serializing_if = "Option::is_none")]
     pub of_type: Option<u32>,

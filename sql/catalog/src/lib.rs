@@ -78,6 +78,7 @@ mod snapshot;
 pub mod staged;
 mod statistics;
 mod store;
+pub mod string_order;
 mod table;
 mod table_locks;
 pub mod template;
@@ -107,7 +108,7 @@ pub use descriptor::{
     ExtensionDescriptor, Language, Parameter, ParameterMode, PlannerHints, RoutineDescriptor, RoutineType,
     RoutineVolatility, StandardBody, UserCast,
 };
-pub use descriptor::{PartitionBound, PartitionKey, PartitionStrategy, RangeDatum};
+pub use descriptor::{PartitionBound, PartitionKey, PartitionStrategy, RangeDatum, TextRules};
 pub use descriptor::{PendingChange, Shadow, ShadowState};
 pub use drop_plan::DropPlan;
 pub use entry_columns::EntryColumns;

@@ -7,18 +7,21 @@ use std::ops::Bound::{self, Excluded, Included, Unbounded};
 use std::sync::Arc;
 
 use sql_error::SqlError;
-use sql_types::{Datum, KeyCollation, PgType, compare};
+use sql_types::{Datum, Folding, KeyCollation, PgType, compare};
 
+use crate::definition::Constant;
 use crate::hash::hash_partition_key;
-use crate::{Catalog, ColumnDescriptor, PartitionBound, PartitionStrategy, RangeDatum, Table};
+use crate::string_order::{OrderRules, StringOrder};
+use crate::{Catalog, ColumnDescriptor, PartitionBound, PartitionStrategy, RangeDatum, Table, TableDescriptor};
 
 /// The decoded bounds of a table's direct partitions. A partition is identified by its index in [`Self::partitions`].
 #[derive(Debug)]
 pub struct PartitionMap {
     strategy: PartitionStrategy,
     columns: Vec<ColumnDescriptor>,
-    /// Bounds and ranges hold the sort keys of a column that has a collator.
-    collations: Vec<KeyCollation>,
+    /// Bounds and ranges hold the sort keys of a column that has an order.
+    orders: Vec<Option<StringOrder>>,
+    folding: Folding,
     /// In the order of their bounds, with the default partition last.
     partitions: Vec<(Arc<Table>, Keys)>,
     /// All listed values in order, each with its partition.
@@ -63,6 +66,23 @@ pub fn compare_key_values(column: &ColumnDescriptor, left: &Datum, right: &Datum
     }
 }
 
+/// The order of each column of a table's partition key.
+///
+/// # Errors
+/// As [`OrderRules::of_type`].
+pub fn key_orders(catalog: &Catalog, table: &TableDescriptor) -> Result<Vec<Option<StringOrder>>, SqlError> {
+    let needs_order = table.partition_key.as_ref().is_some_and(|key| key.strategy == PartitionStrategy::Range);
+    let rules = OrderRules { default: table.text_rules.collator, needs_order, is_complete: true };
+
+    let order = |(at, column): (usize, &ColumnDescriptor)| match table.partition_collation(at).collator {
+        None if table.text_rules.orders_like_queries && column.ty != PgType::QChar => {
+            rules.of_type(catalog, &column.full_type())
+        }
+        collator => Ok(collator.map(StringOrder::Strings)),
+    };
+    table.partition_columns().enumerate().map(order).collect()
+}
+
 impl PartitionMap {
     /// The map of all partitions of a partitioned table.
     ///
@@ -87,7 +107,8 @@ impl PartitionMap {
             strategy: key.strategy,
             columns: parent.partition_columns().cloned().collect(),
             partitions: Vec::new(),
-            collations: key.collations.clone(),
+            orders: key_orders(catalog, parent)?,
+            folding: parent.text_rules.folding,
             listed: Vec::new(),
             hashed: BTreeMap::new(),
         };
@@ -113,9 +134,21 @@ impl PartitionMap {
         &self.columns
     }
 
-    /// The collation of a key column.
-    pub fn collation(&self, column: usize) -> KeyCollation {
-        self.collations.get(column).copied().unwrap_or_default()
+    /// The order of a key column; `None` if its values are compared as they are.
+    pub fn order(&self, column: usize) -> Option<&StringOrder> {
+        self.orders[column].as_ref()
+    }
+
+    /// The sort key of a value in a bound.
+    ///
+    /// # Errors
+    /// As [`Catalog::constant_value`].
+    pub fn bound_key(&self, catalog: &Catalog, column: usize, value: &Constant) -> Result<Datum, SqlError> {
+        let value = catalog.constant_value(value, self.columns[column].ty, self.folding)?;
+        match self.order(column) {
+            Some(order) => order.key(&value, None),
+            None => Ok(value),
+        }
     }
 
     /// The partitions in the order of their bounds.
@@ -129,8 +162,9 @@ impl PartitionMap {
     /// 42883 if the key cannot be hashed.
     pub fn find(&self, key: &[Datum]) -> Result<Option<&Arc<Table>>, SqlError> {
         let mut key = Cow::Borrowed(key);
-        for (at, collation) in self.collations.iter().enumerate() {
-            let sort_key = collation.key(&key[at])?.into_owned();
+        for (at, order) in self.orders.iter().enumerate() {
+            let Some(order) = order else { continue };
+            let sort_key = order.key(&key[at], None)?;
             key.to_mut()[at] = sort_key;
         }
         Ok(self.index_of(&key)?.map(|index| &self.partitions[index].0))
@@ -176,7 +210,7 @@ impl PartitionMap {
                 matches!(self.partitions.get(index), Some((_, Keys::Range(from, _))) if precedes(from)).then_some(index)
             }
             PartitionStrategy::Hash => {
-                let types = self.columns.iter().enumerate().map(|(at, column)| match self.collation(at).collator {
+                let types = self.columns.iter().enumerate().map(|(at, column)| match self.order(at) {
                     Some(_) if column.ty.is_array() => PgType::ByteaArray,
                     Some(_) => PgType::Bytea,
                     None => column.ty,
@@ -204,9 +238,7 @@ impl PartitionMap {
     }
 
     fn decode(&self, catalog: &Catalog, partition: &Table) -> Result<Keys, SqlError> {
-        let key = |at: usize, value: &crate::definition::Constant| {
-            self.collation(at).key(&catalog.constant_value(value, self.columns[at].ty)?).map(Cow::into_owned)
-        };
+        let key = |at: usize, value: &Constant| self.bound_key(catalog, at, value);
         let cut = |bound: &[RangeDatum]| {
             let values = bound.iter().enumerate().map_while(|(at, part)| match part {
                 RangeDatum::Value(value) => Some(key(at, value)),

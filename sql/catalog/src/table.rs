@@ -61,7 +61,11 @@ impl Table {
         let primary_positions = positions(&descriptor, &descriptor.primary);
         let visible_positions =
             descriptor.columns.iter().enumerate().filter(|(_, column)| !column.hidden).map(|(at, _)| at).collect();
-        let settings = TypeSettings { user_types: descriptor.user_types().into(), ..TypeSettings::default() };
+        let settings = TypeSettings {
+            user_types: descriptor.user_types().into(),
+            folding: descriptor.text_rules.folding,
+            ..TypeSettings::default()
+        };
         let absent: Vec<Datum> = descriptor
             .columns
             .iter()

@@ -2,8 +2,7 @@
 
 use sql_error::checkpoint;
 use sql_types::PgType::{Bool, Citext, Int4, Text, TextArray};
-use sql_types::special::citext::fold;
-use sql_types::{Datum, PgType, unicode};
+use sql_types::{CaseRules, Datum, PgType};
 
 use crate::function::{Result, comparisons, function, integer, text};
 use crate::{Body, Call, Extension, ExtensionType, Function};
@@ -50,9 +49,10 @@ pub(crate) const OVERLOADS: &[Function] = &[
         Body::Pattern("regexp_replace", with_flags::<3>),
     ),
     Function::new("replace", &[Citext; 3], Text, Body::Pattern("regexp_replace", literal_replacement)),
-    function("strpos", &[Citext; 2], Int4, |_, a| {
-        let whole = fold(text(&a[0]));
-        Ok(Datum::Int4(whole.find(&fold(text(&a[1]))).map_or(0, |at| whole[..at].chars().count() as i32 + 1)))
+    function("strpos", &[Citext; 2], Int4, |call, a| {
+        let case = call.session.types.folding.case;
+        let whole = case.lowercase(text(&a[0]));
+        Ok(Datum::Int4(whole.find(&case.lowercase(text(&a[1]))).map_or(0, |at| whole[..at].chars().count() as i32 + 1)))
     }),
     function("split_part", &[Citext, Citext, Int4], Text, split_part),
     function("translate", &[Citext, Citext, Text], Text, translate),
@@ -85,9 +85,11 @@ fn literal_replacement(arguments: &[Datum]) -> Vec<String> {
 }
 
 /// Unlike the built-in function, this gives NULL for a part that does not exist.
-fn split_part(_: &Call<'_>, a: &[Datum]) -> Result {
-    let whole = fold(text(&a[0]));
-    let delimiter = fold(text(&a[1]));
+fn split_part(call: &Call<'_>, a: &[Datum]) -> Result {
+    // PostgreSQL splits by a regular expression, which knows no language's rules.
+    let case = Some(call.session.types.folding.case).filter(|case| *case == CaseRules::Ascii).unwrap_or_default();
+    let whole = case.lowercase(text(&a[0]));
+    let delimiter = case.lowercase(text(&a[1]));
     let delimiter_chars = delimiter.chars().count();
 
     // Folding preserves the positions of characters, but not of bytes.
@@ -105,9 +107,10 @@ fn split_part(_: &Call<'_>, a: &[Datum]) -> Result {
 }
 
 /// As in PostgreSQL, lower case is translated first, and then the upper case in that result.
-fn translate(_: &Call<'_>, a: &[Datum]) -> Result {
-    let lower = fold(text(&a[1]));
-    let upper: String = checkpoint::each(lower.chars()).map(unicode::upper).collect();
+fn translate(call: &Call<'_>, a: &[Datum]) -> Result {
+    let case = call.session.types.folding.case;
+    let lower = case.lowercase(text(&a[1]));
+    let upper = case.uppercase(&lower);
 
     let pass = |c: char, from: &str| match checkpoint::each(from.chars()).position(|known| known == c) {
         Some(position) => text(&a[2]).chars().nth(position),

@@ -4,7 +4,7 @@ use sql_error::{SqlError, checkpoint, code};
 use sql_types::PgType::{Bool, Int4, Lquery, LqueryArray, Ltree, LtreeArray, Ltxtquery, Text};
 use sql_types::special::ltree::{labels, of_labels};
 use sql_types::special::{lquery, ltxtquery};
-use sql_types::{Datum, parse_text};
+use sql_types::{CaseRules, Datum, parse_text};
 
 use crate::function::{ORDERING, Result, comparisons, function, integer, text};
 use crate::{Call, Extension, ExtensionType, Function};
@@ -51,30 +51,38 @@ const PATHS: &[Function] = &[
 ];
 
 const SEARCHES: &[Function] = &[
-    function("ltq_regex", &[Ltree, Lquery], Bool, |_, a| any(&a[0], &a[1], lquery::matches)).operators(&["~", "^~"]),
-    function("ltq_rregex", &[Lquery, Ltree], Bool, |_, a| any(&a[1], &a[0], lquery::matches)).operators(&["~", "^~"]),
-    function("_ltq_regex", &[LtreeArray, Lquery], Bool, |_, a| any(&a[0], &a[1], lquery::matches))
+    function("ltq_regex", &[Ltree, Lquery], Bool, |c, a| any(&a[0], &a[1], folding(c, lquery::matches)))
         .operators(&["~", "^~"]),
-    function("_ltq_rregex", &[Lquery, LtreeArray], Bool, |_, a| any(&a[1], &a[0], lquery::matches))
+    function("ltq_rregex", &[Lquery, Ltree], Bool, |c, a| any(&a[1], &a[0], folding(c, lquery::matches)))
         .operators(&["~", "^~"]),
-    function("_ltq_extract_regex", &[LtreeArray, Lquery], Ltree, |_, a| first(&a[0], &a[1], lquery::matches))
-        .operators(&["?~"]),
-    function("lt_q_regex", &[Ltree, LqueryArray], Bool, |_, a| any(&a[0], &a[1], matches_any)).operators(&["?", "^?"]),
-    function("lt_q_rregex", &[LqueryArray, Ltree], Bool, |_, a| any(&a[1], &a[0], matches_any)).operators(&["?", "^?"]),
-    function("_lt_q_regex", &[LtreeArray, LqueryArray], Bool, |_, a| any(&a[0], &a[1], matches_any))
+    function("_ltq_regex", &[LtreeArray, Lquery], Bool, |c, a| any(&a[0], &a[1], folding(c, lquery::matches)))
+        .operators(&["~", "^~"]),
+    function("_ltq_rregex", &[Lquery, LtreeArray], Bool, |c, a| any(&a[1], &a[0], folding(c, lquery::matches)))
+        .operators(&["~", "^~"]),
+    function("_ltq_extract_regex", &[LtreeArray, Lquery], Ltree, |c, a| {
+        first(&a[0], &a[1], folding(c, lquery::matches))
+    })
+    .operators(&["?~"]),
+    function("lt_q_regex", &[Ltree, LqueryArray], Bool, |c, a| any(&a[0], &a[1], folding(c, matches_any)))
         .operators(&["?", "^?"]),
-    function("_lt_q_rregex", &[LqueryArray, LtreeArray], Bool, |_, a| any(&a[1], &a[0], matches_any))
+    function("lt_q_rregex", &[LqueryArray, Ltree], Bool, |c, a| any(&a[1], &a[0], folding(c, matches_any)))
         .operators(&["?", "^?"]),
-    function("ltxtq_exec", &[Ltree, Ltxtquery], Bool, |_, a| any(&a[0], &a[1], ltxtquery::matches))
+    function("_lt_q_regex", &[LtreeArray, LqueryArray], Bool, |c, a| any(&a[0], &a[1], folding(c, matches_any)))
+        .operators(&["?", "^?"]),
+    function("_lt_q_rregex", &[LqueryArray, LtreeArray], Bool, |c, a| any(&a[1], &a[0], folding(c, matches_any)))
+        .operators(&["?", "^?"]),
+    function("ltxtq_exec", &[Ltree, Ltxtquery], Bool, |c, a| any(&a[0], &a[1], folding(c, ltxtquery::matches)))
         .operators(&["@", "^@"]),
-    function("ltxtq_rexec", &[Ltxtquery, Ltree], Bool, |_, a| any(&a[1], &a[0], ltxtquery::matches))
+    function("ltxtq_rexec", &[Ltxtquery, Ltree], Bool, |c, a| any(&a[1], &a[0], folding(c, ltxtquery::matches)))
         .operators(&["@", "^@"]),
-    function("_ltxtq_exec", &[LtreeArray, Ltxtquery], Bool, |_, a| any(&a[0], &a[1], ltxtquery::matches))
+    function("_ltxtq_exec", &[LtreeArray, Ltxtquery], Bool, |c, a| any(&a[0], &a[1], folding(c, ltxtquery::matches)))
         .operators(&["@", "^@"]),
-    function("_ltxtq_rexec", &[Ltxtquery, LtreeArray], Bool, |_, a| any(&a[1], &a[0], ltxtquery::matches))
+    function("_ltxtq_rexec", &[Ltxtquery, LtreeArray], Bool, |c, a| any(&a[1], &a[0], folding(c, ltxtquery::matches)))
         .operators(&["@", "^@"]),
-    function("_ltxtq_extract_exec", &[LtreeArray, Ltxtquery], Ltree, |_, a| first(&a[0], &a[1], ltxtquery::matches))
-        .operators(&["?@"]),
+    function("_ltxtq_extract_exec", &[LtreeArray, Ltxtquery], Ltree, |c, a| {
+        first(&a[0], &a[1], folding(c, ltxtquery::matches))
+    })
+    .operators(&["?@"]),
     function("ltree_isparent", &[Ltree, Ltree], Bool, |_, a| any(&a[0], &a[1], is_ancestor))
         .operators(&["@>", "^@>"])
         .cheap(),
@@ -96,7 +104,7 @@ const SEARCHES: &[Function] = &[
 ];
 
 /// Tests a path against a query or another path.
-type Test = fn(&Datum, &Datum) -> Result<bool>;
+type Matcher = fn(&Datum, &Datum, CaseRules) -> Result<bool>;
 
 fn parse(call: &Call<'_>, path: &Datum) -> Result {
     parse_text(text(path), Ltree, -1, &call.session.types)
@@ -162,7 +170,11 @@ fn items(value: &Datum) -> Result<&[Datum]> {
     Ok(&array.values)
 }
 
-fn find<'a>(candidates: &'a Datum, other: &Datum, test: Test) -> Result<Option<&'a Datum>> {
+fn find<'a>(
+    candidates: &'a Datum,
+    other: &Datum,
+    test: impl Fn(&Datum, &Datum) -> Result<bool>,
+) -> Result<Option<&'a Datum>> {
     for candidate in checkpoint::each(items(candidates)?.iter()) {
         if test(candidate, other)? {
             return Ok(Some(candidate));
@@ -171,11 +183,11 @@ fn find<'a>(candidates: &'a Datum, other: &Datum, test: Test) -> Result<Option<&
     Ok(None)
 }
 
-fn any(paths: &Datum, other: &Datum, test: Test) -> Result {
+fn any(paths: &Datum, other: &Datum, test: impl Fn(&Datum, &Datum) -> Result<bool>) -> Result {
     Ok(Datum::Bool(find(paths, other, test)?.is_some()))
 }
 
-fn first(paths: &Datum, other: &Datum, test: Test) -> Result {
+fn first(paths: &Datum, other: &Datum, test: impl Fn(&Datum, &Datum) -> Result<bool>) -> Result {
     Ok(find(paths, other, test)?.cloned().unwrap_or_default())
 }
 
@@ -188,6 +200,12 @@ fn is_descendant(path: &Datum, other: &Datum) -> Result<bool> {
     is_ancestor(other, path)
 }
 
-fn matches_any(path: &Datum, queries: &Datum) -> Result<bool> {
-    Ok(find(queries, path, |query, path| lquery::matches(path, query))?.is_some())
+/// A test that ignores case, where the query asks for it, as the database does.
+fn folding(call: &Call<'_>, matcher: Matcher) -> impl Fn(&Datum, &Datum) -> Result<bool> {
+    let case = call.session.types.folding.case;
+    move |path, query| matcher(path, query, case)
+}
+
+fn matches_any(path: &Datum, queries: &Datum, case: CaseRules) -> Result<bool> {
+    Ok(find(queries, path, |query, path| lquery::matches(path, query, case))?.is_some())
 }

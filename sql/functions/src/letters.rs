@@ -1,22 +1,7 @@
-//! The parts of a collation that functions use: character classes, case mapping and order.
-
-use std::sync::Arc;
+//! The parts of a collation that functions use: character classes and case mapping.
 
 use sql_catalog::Catalog;
 use sql_types::{Collator, unicode};
-
-/// The order of the strings within a value, or within each element of an array.
-#[derive(Clone, Debug, PartialEq)]
-pub enum StringOrder {
-    /// The value is a string.
-    Strings(Collator),
-    /// The value is jsonb.
-    Json(Collator),
-    /// The value is a `"char"`, which is held and indexed as escaped text, but ordered by its byte.
-    Byte,
-    /// The value is a row. `None` for a field that needs no sort key.
-    Fields(Arc<[Option<StringOrder>]>),
-}
 
 /// The characters that count as letters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -65,7 +65,7 @@ pub use aggregate::{Accumulator, AggregateFunction, aggregate_names, is_aggregat
 pub use builtin::signatures;
 pub use hashes::is_hash_function;
 pub use information_schema::{Sizes, interval_fields};
-pub use letters::{Letters, StringOrder};
+pub use letters::Letters;
 pub use like::like_prefix;
 pub use polymorphic::Polymorphism;
 pub use registry::{FunctionContext, Resolved, Rows};
@@ -73,6 +73,7 @@ pub use resolve::{
     choose_routine, exists, is_absent, no_function, not_unique, range_constructor, resolve, resolve_variadic,
 };
 pub use sort_keys::{COLLATED, SORT_KEY, UNCOLLATED, uncollated};
+pub use sql_catalog::string_order::StringOrder;
 pub use sql_extensions::Volatility;
 pub use system_columns::{CTID_OF, SAMPLE_OF, XMIN_OF};
 pub use text_search::{Configuration, concatenated_tsvector};

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use sql_catalog::string_order::StringOrder;
 use sql_catalog::{Catalog, pg_catalog};
 use sql_context::{SessionView, interrupt};
 use sql_error::{SqlError, checkpoint};
 use sql_extensions::{Extension, Function, Volatility};
 use sql_types::{Datum, Field, PgType, Type, TypeSettings};
 
-use super::letters::{Letters, StringOrder};
+use super::letters::Letters;
 
 /// What functions know of where they are called.
 #[derive(Clone, Copy)]

@@ -6,11 +6,11 @@
 //! | [`COLLATED`] | The value together with its key; only the key is compared | Grouping, DISTINCT, set operations, `min` |
 //! | [`UNCOLLATED`] | That value again | The results of those |
 
+use sql_catalog::string_order::key_bytes;
 use sql_error::{SqlError, code};
-use sql_storage::{KeyColumn, collated_jsonb_key, encode_key, pack, unpack};
+use sql_storage::{pack, unpack};
 use sql_types::{Datum, PgType};
 
-use super::letters::StringOrder;
 use super::registry::{Arg, Call, Registry, Ret};
 
 /// The name of the function that gives a value's sort key.
@@ -22,9 +22,9 @@ pub const UNCOLLATED: &str = "meridian.uncollated";
 
 /// The binder sets the result types.
 pub(super) fn register(r: &mut Registry) {
-    r.polymorphic(SORT_KEY, &[Arg::Any], Ret::Is(PgType::Bytea), |call, a| key(order_of(call)?, &a[0]));
+    r.polymorphic(SORT_KEY, &[Arg::Any], Ret::Is(PgType::Bytea), |call, a| key(call, &a[0]));
     r.polymorphic(COLLATED, &[Arg::Any], Ret::Is(PgType::Bytea), |call, a| {
-        let key = encoded(&[key(order_of(call)?, &a[0])?]);
+        let key = key_bytes(&[key(call, &a[0])?]);
         let mut bytes = [&(key.len() as u32).to_be_bytes()[..], &key].concat();
         pack(&mut bytes, &a[0]);
         Ok(Datum::encoded(PgType::Collated, bytes))
@@ -45,31 +45,7 @@ pub fn uncollated(value: Datum) -> Result<Datum, SqlError> {
     unpack(&mut packed.unwrap_or_default())
 }
 
-fn order_of<'a>(call: &Call<'a>) -> Result<&'a StringOrder, SqlError> {
-    call.order.ok_or_else(|| SqlError::new(code::FEATURE_NOT_SUPPORTED, "sort key functions cannot be called directly"))
-}
-
-fn key(order: &StringOrder, value: &Datum) -> Result<Datum, SqlError> {
-    match (order, value) {
-        (StringOrder::Strings(collator), _) => Ok(collator.key(value)),
-        (_, Datum::Array(array)) => array.map(PgType::Bytea, |element| key(order, element)),
-        (StringOrder::Json(collator), Datum::Jsonb(json)) => {
-            collated_jsonb_key(json.root(), *collator).map(Datum::Bytea)
-        }
-        (StringOrder::Byte, _) if let Some(text) = value.as_str() => Ok(Datum::Bytea(vec![sql_types::char_byte(text)])),
-        (StringOrder::Fields(orders), Datum::Record(row)) => {
-            let keys = row.values.iter().enumerate().map(|(at, field)| match orders.get(at) {
-                Some(Some(order)) => key(order, field),
-                _ => Ok(field.clone()),
-            });
-            Ok(Datum::Bytea(encoded(&keys.collect::<Result<Vec<_>, _>>()?)))
-        }
-        (_, other) => Ok(other.clone()),
-    }
-}
-
-fn encoded(values: &[Datum]) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    values.iter().for_each(|value| encode_key(&mut bytes, value, &KeyColumn::ascending(PgType::Unknown)));
-    bytes
+fn key(call: &Call<'_>, value: &Datum) -> Result<Datum, SqlError> {
+    let direct = || SqlError::new(code::FEATURE_NOT_SUPPORTED, "sort key functions cannot be called directly");
+    call.order.ok_or_else(direct)?.key(value, Some(call.context.catalog))
 }

@@ -5,7 +5,7 @@ use sql_error::{SqlError, checkpoint, code};
 use sql_types::PgType::{Bool, Float4, Text, TextArray};
 use sql_types::{Datum, trigram};
 
-use super::registry::{Registry, text};
+use super::registry::{Call, Registry, text};
 
 const THRESHOLD: &str = "pg_trgm.similarity_threshold";
 
@@ -36,8 +36,8 @@ fn checked(name: &str, value: &str) -> Result<f64, SqlError> {
     })
 }
 
-fn similarity(texts: &[Datum]) -> f32 {
-    trigram::similarity(text(&texts[0]), text(&texts[1]))
+fn similarity(call: &Call<'_>, texts: &[Datum]) -> f32 {
+    trigram::similarity(text(&texts[0]), text(&texts[1]), call.settings().folding.trigrams)
 }
 
 /// Registers a test and a distance. The argument at `WANTED` is looked for in the other one.
@@ -46,37 +46,44 @@ fn word_operators<const WANTED: usize, const IS_STRICT: bool>(
     test: &'static str,
     distance: &'static str,
 ) {
-    r.strict(distance, &[Text, Text], Float4, |_, a| Ok(Datum::Float4(1.0 - word_similarity(a, WANTED, IS_STRICT))));
+    r.strict(distance, &[Text, Text], Float4, |call, a| {
+        Ok(Datum::Float4(1.0 - word_similarity(call, a, WANTED, IS_STRICT)))
+    });
     r.strict(test, &[Text, Text], Bool, |call, a| {
         let threshold = similarity_threshold(call.context.session, if IS_STRICT { "%>>" } else { "%>" })?;
-        Ok(Datum::Bool(f64::from(word_similarity(a, WANTED, IS_STRICT)) >= threshold))
+        Ok(Datum::Bool(f64::from(word_similarity(call, a, WANTED, IS_STRICT)) >= threshold))
     })
     .stable();
 }
 
-fn word_similarity(texts: &[Datum], wanted: usize, is_strict: bool) -> f32 {
-    trigram::word_similarity(text(&texts[wanted]), text(&texts[1 - wanted]), is_strict)
+fn word_similarity(call: &Call<'_>, texts: &[Datum], wanted: usize, is_strict: bool) -> f32 {
+    trigram::word_similarity(
+        text(&texts[wanted]),
+        text(&texts[1 - wanted]),
+        is_strict,
+        call.settings().folding.trigrams,
+    )
 }
 
 pub(super) fn register(r: &mut Registry) {
-    r.strict("word_similarity", &[Text, Text], Float4, |_, a| Ok(Datum::Float4(word_similarity(a, 0, false))));
-    r.strict("strict_word_similarity", &[Text, Text], Float4, |_, a| Ok(Datum::Float4(word_similarity(a, 0, true))));
+    r.strict("word_similarity", &[Text, Text], Float4, |call, a| Ok(Datum::Float4(word_similarity(call, a, 0, false))));
+    r.strict("strict_word_similarity", &[Text, Text], Float4, |call, a| {
+        Ok(Datum::Float4(word_similarity(call, a, 0, true)))
+    });
     word_operators::<0, false>(r, "<%", "<<->");
     word_operators::<1, false>(r, "%>", "<->>");
     word_operators::<0, true>(r, "<<%", "<<<->");
     word_operators::<1, true>(r, "%>>", "<->>>");
 
-    r.strict("similarity", &[Text, Text], Float4, |_, a| Ok(Datum::Float4(similarity(a))));
-    r.strict("<->", &[Text, Text], Float4, |_, a| Ok(Datum::Float4(1.0 - similarity(a))));
+    r.strict("similarity", &[Text, Text], Float4, |call, a| Ok(Datum::Float4(similarity(call, a))));
+    r.strict("<->", &[Text, Text], Float4, |call, a| Ok(Datum::Float4(1.0 - similarity(call, a))));
     r.strict("%", &[Text, Text], Bool, |call, a| {
-        Ok(Datum::Bool(f64::from(similarity(a)) >= similarity_threshold(call.context.session, "%")?))
+        Ok(Datum::Bool(f64::from(similarity(call, a)) >= similarity_threshold(call.context.session, "%")?))
     })
     .stable();
-    r.strict("show_trgm", &[Text], TextArray, |_, a| {
-        Ok(Datum::array(
-            Text,
-            checkpoint::each(trigram::of_text(text(&a[0])).iter()).map(String::from_iter).map(Datum::Text).collect(),
-        ))
+    r.strict("show_trgm", &[Text], TextArray, |call, a| {
+        let trigrams = trigram::of_text(text(&a[0]), call.settings().folding.trigrams);
+        Ok(Datum::array(Text, checkpoint::each(trigrams.iter()).map(String::from_iter).map(Datum::Text).collect()))
     });
     r.strict("show_limit", &[], Float4, |call, _| {
         Ok(Datum::Float4(similarity_threshold(call.context.session, "%")? as f32))

@@ -13,6 +13,7 @@
 //!
 //! Sources: CockroachDB's RESTORE, for the syntax and the options.
 
+mod folding;
 mod ids;
 mod job;
 pub mod mutation;

@@ -91,6 +91,11 @@ impl Plan {
 
         // Tables hold copies of their types, and those may be existing ones.
         for new in &mut descriptors {
+            if let Descriptor::Table(table) = new
+                && let Some(locale) = locale_of(&catalog, table.schema_id)
+            {
+                crate::folding::adopt(&catalog, table, locale.folding, !request.has(SCHEMA_ONLY))?;
+            }
             sql_schema::summarize(new, &catalog);
             catalog.insert(new.clone());
         }

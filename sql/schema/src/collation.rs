@@ -5,7 +5,8 @@ use sql_bind::{find_collation, normalize};
 use sql_catalog::definition::Reference;
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{
-    Catalog, ColumnDescriptor, Descriptor, IndexDescriptor, Locale, PG_CATALOG_OID, TableDescriptor, TypeDefinition,
+    Catalog, ColumnDescriptor, Descriptor, IndexDescriptor, Locale, PG_CATALOG_OID, TableDescriptor, TextRules,
+    TypeDefinition,
 };
 use sql_context::ObjectClass;
 use sql_error::{SqlError, code};
@@ -18,6 +19,20 @@ use crate::setting_value::setting_text;
 
 /// Older nodes would sort and index by bytes, and know only English.
 const LANGUAGES: Feature = Feature::catalog_v5("storing a linguistic collation or a text search language");
+
+/// Older nodes would drop the rules from descriptors, and compute other keys.
+pub(crate) const TEXT_RULES: Feature = Feature::v6("case folding by locale, and collations within partition keys");
+
+/// The rules for a new table of the current database.
+pub(crate) fn new_text_rules(context: &Context, cluster: &dyn ClusterView) -> Result<TextRules, SqlError> {
+    // The node that created the database may have opened its gate before this one.
+    let folding = context.session.types.folding;
+    if folding.is_default() && cluster.require(TEXT_RULES).is_err() {
+        return Ok(TextRules::default());
+    }
+    let collator = context.catalog.collator(context.session.database_id, Collation::Default)?;
+    Ok(TextRules { folding, orders_like_queries: true, collator })
+}
 
 /// The locale that the options of CREATE DATABASE ask for. `LC_COLLATE` and `LC_CTYPE` override `LOCALE`.
 pub(crate) fn database_locale(catalog: &Catalog, options: &[(ast::Ident, ast::Expr)]) -> Result<Locale, SqlError> {

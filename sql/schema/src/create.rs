@@ -177,7 +177,9 @@ pub(crate) async fn begin_relation(
     if on_commit.is_some() {
         ddl.host.expect_commit_actions();
     }
+    let text_rules = crate::collation::new_text_rules(&ddl.context(), &*ddl.node.cluster)?;
     Ok(Some(TableDescriptor {
+        text_rules,
         deep_jsonb_indexes: ddl.node.cluster.require(Feature::BINARY_JSONB).is_ok().then(Vec::new),
         options,
         on_commit,

@@ -68,6 +68,9 @@ pub(crate) async fn create_database(
         locale: crate::collation::database_locale(&ddl.catalog(), options)?,
         ..configured
     };
+    if ddl.node.cluster.require(crate::collation::TEXT_RULES).is_ok() {
+        database.locale.folding = database.locale.own_folding()?;
+    }
     if let Some(template) = template {
         template.pass_on_locale(&mut database, options)?;
         if !template.is_pristine() {

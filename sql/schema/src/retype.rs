@@ -129,7 +129,7 @@ fn with_untyped_literals(stored: &StoredDefinition, context: &Context) -> Stored
 
     for node in tree.nodes.iter_mut().filter(|node| !matches!(node.ty.base.category(), 'N' | 'B')) {
         if let NodeKind::Constant(constant) = &mut node.kind
-            && let Ok(value) = context.catalog.constant_value(constant, node.ty.base)
+            && let Ok(value) = context.catalog.constant_value(constant, node.ty.base, context.session.types.folding)
         {
             if !value.is_null() {
                 *constant = Constant::Text(to_text(&value, node.ty.base, -1, &TypeSettings::default()));

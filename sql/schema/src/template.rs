@@ -91,9 +91,13 @@ impl Template {
         if !is_given {
             database.locale = self.database.locale.clone();
         }
-        if database.locale != self.database.locale
-            && self.objects.iter().any(|object| matches!(object, Descriptor::Table(_)))
-        {
+        if !self.objects.iter().any(|object| matches!(object, Descriptor::Table(_))) {
+            return Ok(());
+        }
+
+        // Rows and keys are copied unchanged.
+        database.locale.folding = self.database.locale.folding;
+        if database.locale != self.database.locale {
             return Err(SqlError::new(
                 code::INVALID_PARAMETER_VALUE,
                 "new locale is incompatible with the locale of the template database",

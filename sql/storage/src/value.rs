@@ -28,8 +28,8 @@ use std::sync::Arc;
 use sql_error::SqlError;
 use sql_types::numeric::BigInt;
 use sql_types::{
-    ArrayValue, Cut, Datum, Dimension, Domain, EnumValue, Field, Interval, Jsonb, JsonbForm, Network, Numeric, PgType,
-    Span, Special, Type, UserKind, UserTypes, bits,
+    ArrayValue, Collation, Cut, Datum, Dimension, Domain, EnumValue, Field, Interval, Jsonb, JsonbForm, Network,
+    Numeric, PgType, Span, Special, Type, UserKind, UserTypes, bits,
 };
 
 use decimal::{SCALE_OFFSET, small_integer};
@@ -288,14 +288,24 @@ fn record_from(mut input: &[u8]) -> Result<Datum, SqlError> {
 
 fn put_type(out: &mut Vec<u8>, ty: &Type) {
     put_varint(out, ty.base.code());
-    put_varint(out, zigzag(ty.typmod.into()));
+    // The collation changes only the high half, which nodes before cluster version 6 ignore.
+    let collation = i64::from(ty.collation.oid() ^ Collation::Default.oid()) << 32;
+    put_varint(out, zigzag(i64::from(ty.typmod) ^ collation));
     put_varint(out, ty.domain.map_or(0, |domain| domain.oid.into()));
     ty.domain.into_iter().for_each(|domain| put_varint(out, domain.base.code()));
 }
 
 fn take_type(input: &mut &[u8]) -> Result<Type, SqlError> {
     let take_base = |input: &mut &[u8]| PgType::from_code(take_varint(input)?).ok_or_else(corrupt);
-    let ty = Type::new(take_base(input)?, unzigzag(take_varint(input)?) as i32);
+    let base = take_base(input)?;
+    let modifiers = unzigzag(take_varint(input)?);
+    let typmod = modifiers as i32;
+    let collation = match ((modifiers ^ i64::from(typmod)) >> 32) as u32 ^ Collation::Default.oid() {
+        0 => Collation::Indeterminate,
+        oid => Collation::from_oid(oid),
+    };
+
+    let ty = Type { collation, ..Type::new(base, typmod) };
     Ok(match take_varint(input)? as u32 {
         0 => ty,
         oid => Type { domain: Some(Domain { oid, base: take_base(input)? }), ..ty },

@@ -16,8 +16,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use sql_error::{SqlError, checkpoint};
 
 use self::locale::Tailoring;
-use crate::special::citext::fold;
-use crate::{Datum, PgType};
+use crate::special::citext::folded;
+use crate::{CaseRules, Datum, PgType};
 
 /// Separates ICU's key, which has no zero bytes, from the string that breaks ties.
 const TIE_BREAK: u8 = 0;
@@ -80,7 +80,7 @@ impl Collator {
             Datum::Text(text) => Datum::Bytea(self.key_bytes(text)),
             Datum::Padded(text) => Datum::Bytea(self.key_bytes(text.trim_end_matches(' '))),
             Datum::Special(text) if value.natural_type() == Some(PgType::Citext) => {
-                Datum::Bytea(self.key_bytes(&fold(text.encoded_text())))
+                Datum::Bytea(self.key_bytes(&folded(text)))
             }
             Datum::Array(array) => array.map(PgType::Bytea, |element| Ok(self.key(element))).unwrap_or_default(),
             other => other.clone(),
@@ -90,6 +90,15 @@ impl Collator {
     /// The string that has this key. Only a deterministic collator's keys contain it.
     pub fn string_of(key: &[u8]) -> Option<&str> {
         std::str::from_utf8(&key[key.iter().position(|byte| *byte == TIE_BREAK)? + 1..]).ok()
+    }
+
+    /// The case mapping of its language.
+    pub fn case_rules(self) -> CaseRules {
+        match self.0.language.language.as_str() {
+            "tr" | "az" => CaseRules::Turkic,
+            "lt" => CaseRules::Lithuanian,
+            _ => CaseRules::Full,
+        }
     }
 
     /// The locale's full case mapping, which may change the length.

@@ -30,6 +30,7 @@ pub mod datetime;
 mod datum;
 mod encoding;
 mod float;
+mod folding;
 mod full_type;
 pub mod geometry;
 #[cfg(test)]
@@ -73,6 +74,7 @@ pub use datum::{
 pub use datum::{padding, row_bytes};
 pub use encoding::Encoding;
 pub use float::format_general;
+pub use folding::{CaseRules, Folding};
 pub use full_type::{Domain, Field, Type};
 pub use input::utf8;
 pub use jsonb::{JsonKind, Jsonb, JsonbBuilder, JsonbForm, JsonbRef};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{TextStyle, TimeZone, UserTypes};
+use super::{Folding, TextStyle, TimeZone, UserTypes};
 
 /// The session's settings that text forms and casts depend on.
 #[derive(Clone)]
@@ -17,12 +17,21 @@ pub struct TypeSettings {
     pub names: Option<Arc<dyn Names>>,
     /// What the types that users have made consist of.
     pub user_types: Arc<UserTypes>,
+    /// How the database ignores case.
+    pub folding: Folding,
 }
 
 impl Default for TypeSettings {
     fn default() -> Self {
         let (timezone, style) = (TimeZone::UTC, TextStyle::default());
-        TypeSettings { timezone, style, transaction_micros: 0, names: None, user_types: Arc::default() }
+        TypeSettings {
+            timezone,
+            style,
+            transaction_micros: 0,
+            names: None,
+            user_types: Arc::default(),
+            folding: Folding::default(),
+        }
     }
 }
 

@@ -11,14 +11,14 @@ use std::collections::BTreeSet;
 
 use sql_error::checkpoint;
 
-use crate::unicode;
+use crate::{CaseRules, unicode};
 
 /// Each once, in order.
 pub type Trigrams = BTreeSet<[char; 3]>;
 
 /// Those of a text.
-pub fn of_text(text: &str) -> Trigrams {
-    of_characters(text.chars().map(Some))
+pub fn of_text(text: &str, case: CaseRules) -> Trigrams {
+    of_characters(characters(text, case))
 }
 
 /// Some that every text has which matches a pattern of LIKE or ILIKE.
@@ -36,8 +36,8 @@ pub fn of_pattern(pattern: &str) -> Trigrams {
 }
 
 /// The share of their trigrams that two texts have in common, from 0 to 1.
-pub fn similarity(one: &str, other: &str) -> f32 {
-    let (one, other) = (of_text(one), of_text(other));
+pub fn similarity(one: &str, other: &str, case: CaseRules) -> f32 {
+    let (one, other) = (of_text(one, case), of_text(other, case));
     let common = one.intersection(&other).count();
     common as f32 / (one.len() + other.len() - common).max(1) as f32
 }
@@ -67,10 +67,10 @@ pub fn of_regexp(pattern: &str) -> Trigrams {
 /// and ends at word boundaries.
 ///
 /// As in PostgreSQL the search is greedy: a stretch grows to the right, and never regains what it drops on the left.
-pub fn word_similarity(wanted: &str, text: &str, whole_words: bool) -> f32 {
-    let (wanted, mut sequence) = (of_text(wanted), Vec::new());
+pub fn word_similarity(wanted: &str, text: &str, whole_words: bool, case: CaseRules) -> f32 {
+    let (wanted, mut sequence) = (of_text(wanted, case), Vec::new());
     checkpoint::allocate(text.len() * size_of::<[char; 3]>());
-    for_each_trigram(text.chars().map(Some), |trigram| sequence.push(trigram));
+    for_each_trigram(characters(text, case), |trigram| sequence.push(trigram));
 
     let first_match = sequence.iter().position(|trigram| wanted.contains(trigram)).unwrap_or(sequence.len());
     let (mut start, mut best) = (if whole_words { 0 } else { first_match }, 0.0_f32);
@@ -92,6 +92,14 @@ pub fn word_similarity(wanted: &str, text: &str, whole_words: bool) -> f32 {
         best = best.max(best_here);
     }
     best
+}
+
+fn characters(text: &str, case: CaseRules) -> impl Iterator<Item = Option<char>> {
+    text.chars().map(move |one| match case {
+        CaseRules::Simple => Some(one),
+        CaseRules::Ascii if !one.is_ascii() => Some(' '),
+        _ => Some(case.lower(one)),
+    })
 }
 
 /// `None` stands for any characters.

@@ -134,6 +134,16 @@ impl TsQuery {
         self.parts().filter_map(|part| if let Kind::Term(term) = part { Some(term) } else { None })
     }
 
+    /// Bytes that order queries as PostgreSQL does: by size, and then by their operators and the checksums of their
+    /// words, both descending. Weights and prefix marks break ties.
+    pub fn sort_key(&self) -> Vec<u8> {
+        let sizes = [self.parts().count(), self.terms().map(|term| term.word.len() + 1).sum()];
+        let mut key = sizes.map(|size| (size as u32).to_be_bytes()).concat();
+        self.0.iter().for_each(|node| put_sort_key(&mut key, node));
+        key.extend(self.to_bytes());
+        key
+    }
+
     /// The binary form, on the wire and on disk: the number of its [parts](TsQuery::parts), then those.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut out = (self.parts().count() as u32).to_be_bytes().to_vec();
@@ -154,7 +164,7 @@ impl TsQuery {
         out
     }
 
-    /// Reads that.
+    /// Reads [`TsQuery::to_bytes`].
     ///
     /// # Errors
     /// 22P03 or 08P01 when it is none.
@@ -164,6 +174,37 @@ impl TsQuery {
         let is_whole = bytes.is_empty() && usize::try_from(count) == Ok(query.parts().count());
         if is_whole { Ok(query) } else { Err(invalid("invalid tsquery")) }
     }
+}
+
+fn put_sort_key(key: &mut Vec<u8>, node: &Node) {
+    match &node.kind {
+        Kind::Pair(operator, both) => {
+            let (rank, distance) = match operator {
+                Operator::Phrase(distance) => (0, *distance),
+                Operator::Or => (1, 0),
+                Operator::And => (2, 0),
+            };
+            key.push(rank);
+            both.iter().rev().for_each(|operand| put_sort_key(key, operand));
+            key.extend((!distance).to_be_bytes());
+        }
+        Kind::Not(inner) => {
+            key.push(3);
+            put_sort_key(key, inner);
+        }
+        Kind::Term(term) => {
+            key.push(4);
+            // Descending, as a signed number.
+            key.extend((checksum(&term.word) ^ 0x7FFF_FFFF).to_be_bytes());
+            key.extend(term.word.bytes().chain([0]));
+        }
+    }
+}
+
+/// PostgreSQL's legacy CRC-32, which shifts to the left but uses the table of the reflected polynomial.
+fn checksum(word: &str) -> u32 {
+    let entry = |index: u32| (0..8).fold(index, |bits, _| (bits >> 1) ^ ((bits & 1) * 0xEDB8_8320));
+    !checkpoint::each(word.bytes()).fold(u32::MAX, |sum, byte| entry((sum >> 24) ^ u32::from(byte)) ^ (sum << 8))
 }
 
 fn take_node(input: &mut &[u8], above: u16) -> Option<Node> {

@@ -337,6 +337,8 @@ impl Binder<'_> {
         }
         if function.uses_collation() {
             function.letters = self.letters_for(&function, &args)?;
+        } else if function.extension() == Some("citext") && !self.context.session.types.folding.is_default() {
+            function.letters = self.letters_for(&function, &[])?;
         }
         self.changes_settings |= function.volatility() == sql_functions::Volatility::Effects;
         self.collated_call(function, args)

@@ -5,6 +5,7 @@
 
 use sql_catalog::Catalog;
 use sql_catalog::definition::NodeKind;
+use sql_catalog::string_order::indeterminate;
 use sql_context::{ObjectClass, SessionView};
 use sql_error::{SqlError, code};
 use sql_functions::{Letters, Resolved};
@@ -42,13 +43,7 @@ pub(super) fn is_same_key(one: &Expr, other: &Expr) -> bool {
     one == other && one.ty.effective_collation() == other.ty.effective_collation()
 }
 
-/// The error for an operation on strings whose collations conflict.
-pub(super) fn indeterminate(operation: &str) -> SqlError {
-    SqlError::new("42P22", format!("could not determine which collation to use for {operation}"))
-        .hint("Use the COLLATE clause to set the collation explicitly.")
-}
-
-/// The error for a sort or grouping key that combines such strings.
+/// The error for a sort or grouping key that combines strings whose collations conflict.
 pub(super) fn implicit_mismatch() -> SqlError {
     SqlError::new(COLLATION_MISMATCH, "collation mismatch between implicit collations")
         .hint("You can choose the collation by applying the COLLATE clause to one or both expressions.")

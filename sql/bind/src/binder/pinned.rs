@@ -73,7 +73,9 @@ impl Binder<'_> {
         let value = match &node.kind {
             NodeKind::Constant(constant) => {
                 let ty = node.ty.clone();
-                let value = Expr::constant(self.context.catalog.constant_value(constant, ty.base)?, ty.clone());
+                let folding = self.context.session.types.folding;
+                let value =
+                    Expr::constant(self.context.catalog.constant_value(constant, ty.base, folding)?, ty.clone());
                 // The fields of a composite constant may have domains.
                 return if ty.base.user_oid().is_some() { self.constrained(value, &ty) } else { Ok(value) };
             }

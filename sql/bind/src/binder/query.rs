@@ -273,11 +273,16 @@ impl Binder<'_> {
         if ty.collation == Collation::Indeterminate {
             return Err(implicit_mismatch());
         }
-        if self.string_order(ty, Compared::Equality)?.is_none() {
+        let order = self.string_order(ty, Compared::Equality)?;
+        if order.is_none() {
             return Ok(ty.clone());
         }
         if matches!(kind, SetKind::Recursive(_)) {
-            return Err(nondeterministic("recursive UNION"));
+            return if self.is_nondeterministic(order) {
+                Err(nondeterministic("recursive UNION"))
+            } else {
+                Ok(ty.clone())
+            };
         }
 
         for input in inputs {

@@ -12,12 +12,12 @@
 
 use std::sync::Arc;
 
-use sql_error::stack::level;
+use sql_catalog::string_order::OrderRules;
 use sql_error::{SqlError, code};
 use sql_functions::{AggregateFunction, COLLATED, Resolved, SORT_KEY, StringOrder, UNCOLLATED, resolve};
 use sql_types::{Collation, PgType, Type};
 
-use super::collation::{implicit_mismatch, indeterminate, input_collation};
+use super::collation::{implicit_mismatch, input_collation};
 use super::{Binder, Result};
 use crate::tree::{AggregateCall, Expr, Op};
 
@@ -96,7 +96,8 @@ impl Binder<'_> {
     pub(super) fn collate_aggregate(&self, call: &mut AggregateCall) -> Result<()> {
         let arity = call.function.arity();
         self.check_collations(&call.args[..arity])?;
-        if call.function.name == "mode" && self.common_order(&call.args, Compared::Equality)?.is_some() {
+        if call.function.name == "mode" && self.is_nondeterministic(self.common_order(&call.args, Compared::Equality)?)
+        {
             return Err(nondeterministic("mode"));
         }
 
@@ -139,6 +140,7 @@ impl Binder<'_> {
         }
         let ty = match name {
             COLLATED => PgType::Collated,
+            _ if matches!(order, Some(StringOrder::Untyped(_))) => value.ty.base,
             _ if value.ty.base.is_array() => PgType::ByteaArray,
             _ => PgType::Bytea,
         };
@@ -158,47 +160,41 @@ impl Binder<'_> {
     fn common_order(&self, operands: &[Expr], compared: Compared) -> Result<Option<StringOrder>> {
         if operands.iter().any(|operand| operand.ty.base.is_collatable()) {
             self.check_collations(operands)?;
-            return self.order_under(input_collation(operands), compared);
+            let Some(rules) = self.order_rules(compared)? else { return Ok(None) };
+            return rules.of_collation(self.context.catalog, input_collation(operands));
         }
-        operands.iter().find_map(|operand| self.string_order(&operand.ty, compared).transpose()).transpose()
+
+        // An operand whose fields are known decides for the untyped records that it is compared with.
+        let is_untyped = |ty: &Type| ty.base.element().unwrap_or(ty.base) == PgType::Record && ty.fields.is_none();
+        let are_untyped = operands.iter().all(|operand| is_untyped(&operand.ty));
+        let mut deciding = operands.iter().filter(|operand| are_untyped || !is_untyped(&operand.ty));
+        deciding.find_map(|operand| self.string_order(&operand.ty, compared).transpose()).transpose()
     }
 
     /// `None` if comparing the bytes of such values gives the right result.
     pub(super) fn string_order(&self, ty: &Type, compared: Compared) -> Result<Option<StringOrder>> {
-        if ty.base.is_collatable() {
-            return self.order_under(ty.effective_collation(), compared);
-        }
-        let scalar = ty.base.element().unwrap_or(ty.base);
-        let needs_order = compared == Compared::Order && self.applies_collations;
-        match scalar {
-            PgType::Citext => return self.order_under(Collation::Default, compared),
-            PgType::QChar if needs_order => return Ok(Some(StringOrder::Byte)),
-            PgType::Jsonb if needs_order => {
-                let collator = self.context.catalog.collator(self.context.session.database_id, Collation::Default)?;
-                return Ok(collator.map(StringOrder::Json));
-            }
-            _ if !scalar.is_row() => return Ok(None),
-            _ => {}
-        }
-
-        let fields = ty.fields.as_ref().or_else(|| self.context.catalog.user_types().fields(scalar));
-        let fields = fields.into_iter().flat_map(|fields| fields.iter());
-        let orders =
-            fields.map(|field| level(|| self.string_order(&field.ty, compared))).collect::<Result<Vec<_>>>()?;
-        Ok(orders.iter().any(Option::is_some).then(|| StringOrder::Fields(orders.into())))
+        self.order_rules(compared)?.map_or(Ok(None), |rules| rules.of_type(self.context.catalog, ty))
     }
 
-    fn order_under(&self, collation: Collation, compared: Compared) -> Result<Option<StringOrder>> {
-        match (collation, compared) {
-            _ if !self.applies_collations => Ok(None),
-            (Collation::Indeterminate, _) => Err(indeterminate("string comparison")),
-            (Collation::Other(_), _) | (Collation::Default, Compared::Order) => {
-                let collator = self.context.catalog.collator(self.context.session.database_id, collation)?;
-                let needed = collator.filter(|collator| compared == Compared::Order || !collator.is_deterministic());
-                Ok(needed.map(StringOrder::Strings))
-            }
-            _ => Ok(None),
-        }
+    /// Whether an operation that can only compare bytes must refuse values with this order of equality. Untyped records
+    /// are refused only if the statement has a column with a nondeterministic collation.
+    pub(super) fn is_nondeterministic(&self, order: Option<StringOrder>) -> bool {
+        let is_certain =
+            |ty: &Type| matches!(self.string_order(ty, Compared::Equality), Ok(Some(own)) if own.is_certain());
+        order.is_some_and(|order| order.is_certain() || self.columns.iter().any(|column| is_certain(&column.ty)))
+    }
+
+    fn order_rules(&self, compared: Compared) -> Result<Option<OrderRules>> {
+        let needs_order = compared == Compared::Order;
+        let default = match needs_order {
+            true => self.context.catalog.collator(self.context.session.database_id, Collation::Default)?,
+            false => None,
+        };
+        Ok(self.applies_collations.then_some(OrderRules {
+            default,
+            needs_order,
+            is_complete: self.orders_like_queries,
+        }))
     }
 }
 

@@ -123,6 +123,7 @@ impl Binder<'_> {
 
         let mut binder = Binder::new(FunctionContext { session, ..self.context }, "", &[]).for_stored_text();
         binder.applies_collations = column.applies_collations;
+        binder.orders_like_queries = table.text_rules.orders_like_queries;
         binder.inlines = inlines;
         binder.columns = std::mem::take(&mut self.columns);
         binder.scope().items.push(Item { name: Some(table.name.clone()), ..item.clone() });

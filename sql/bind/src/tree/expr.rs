@@ -441,6 +441,12 @@ impl Expr {
         if let Op::Column(id) = self.op { Some(id) } else { None }
     }
 
+    /// The value and its order, if it computes a sort key of any kind.
+    pub fn as_ordered(&self) -> Option<(&Expr, &StringOrder)> {
+        let Op::Call(function) = &self.op else { return None };
+        self.args.first().zip(function.order.as_ref())
+    }
+
     /// The strings and their collator, if it computes a sort key.
     pub fn as_sort_key(&self) -> Option<(&Expr, sql_types::Collator)> {
         let Op::Call(function) = &self.op else { return None };

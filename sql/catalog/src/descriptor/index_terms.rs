@@ -10,7 +10,9 @@ impl TableDescriptor {
     pub fn term_kind(&self, index: &IndexDescriptor, column: usize) -> TermKind {
         let id = index.declared_columns()[column].column_id;
         match self.column_by_id(id).map_or(PgType::Unknown, |column| column.ty) {
-            _ if matches!(index.operator_class(id), Some("gin_trgm_ops" | "gist_trgm_ops")) => TermKind::Trigrams,
+            _ if matches!(index.operator_class(id), Some("gin_trgm_ops" | "gist_trgm_ops")) => {
+                TermKind::Trigrams(self.text_rules.folding.trigrams)
+            }
             PgType::LtreeArray if index.method == IndexMethod::Gist => TermKind::Paths,
             ty => TermKind::of(ty),
         }

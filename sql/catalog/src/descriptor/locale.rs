@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use sql_error::SqlError;
-use sql_types::Collator;
+use sql_types::{CaseRules, Collator, Folding};
 
 /// The locale names that it was created with. ICU's rules also stand in for those of the C library.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,6 +16,29 @@ pub struct Locale {
     /// With the provider `icu`, the locale that overrides both.
     #[serde(rename = "icu", default, skip_serializing_if = "Option::is_none")]
     pub icu: Option<String>,
+    /// A database's [`Locale::own_folding`]; the default if it was created before cluster version 6.
+    #[serde(rename = "folding", default, skip_serializing_if = "Folding::is_default")]
+    pub folding: Folding,
+}
+
+/// The rules for text that a table's rows and keys were written with. The default is that of cluster version 5.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TextRules {
+    /// Always that of its database.
+    #[serde(rename = "folding", default, skip_serializing_if = "Folding::is_default")]
+    pub folding: Folding,
+    /// Whether its partition key and index expressions order rows, jsonb and tsquery exactly as queries do.
+    #[serde(rename = "orders_like_queries")]
+    pub orders_like_queries: bool,
+    /// The default collation within its partition key. It stays if the table is restored into another database.
+    #[serde(rename = "collator", default, skip_serializing_if = "Option::is_none")]
+    pub collator: Option<Collator>,
+}
+
+impl TextRules {
+    pub(super) fn is_default(&self) -> bool {
+        *self == TextRules::default()
+    }
 }
 
 impl Default for Locale {
@@ -32,7 +55,7 @@ impl Locale {
             Some(name) => name,
             None => "C.UTF-8".to_owned(),
         });
-        Locale { collate, ctype, icu: None }
+        Locale { collate, ctype, icu: None, folding: Folding::default() }
     }
 
     /// Whether both names are `C.UTF-8`.
@@ -66,6 +89,18 @@ impl Locale {
     pub fn case_rules(&self) -> Result<Option<Collator>, SqlError> {
         let is_turkic = self.ctype.starts_with("tr_") || self.ctype.starts_with("az_");
         self.icu.as_ref().or(is_turkic.then_some(&self.ctype)).map(|name| Collator::new(name, true)).transpose()
+    }
+
+    /// How a new database with this locale ignores case.
+    ///
+    /// # Errors
+    /// As [`Collator::new`].
+    pub fn own_folding(&self) -> Result<Folding, SqlError> {
+        let case = |locale: &Locale| {
+            let plain = if locale.is_ascii() { CaseRules::Ascii } else { CaseRules::Simple };
+            locale.case_rules().map(|collator| collator.map_or(plain, Collator::case_rules))
+        };
+        Ok(Folding { case: case(self)?, trigrams: case(&Locale { icu: None, ..self.clone() })? })
     }
 
     /// The version of its order, as the system tables show it; `None` for byte order.

@@ -1,7 +1,7 @@
 //! Converts between values and the constants of resolved definitions, which refer to labels and fields by ID.
 
 use sql_error::{SqlError, code};
-use sql_types::{Datum, Dimension, Field, Interval, PgType, Special, TypeSettings, parse_text, to_text};
+use sql_types::{Datum, Dimension, Field, Folding, Interval, PgType, Special, TypeSettings, parse_text, to_text};
 
 use super::Catalog;
 use crate::definition::{Constant, FieldOwner};
@@ -62,14 +62,14 @@ impl Catalog {
         })
     }
 
-    /// The value of a stored constant.
+    /// The value of a stored constant, in a database with this folding.
     ///
     /// # Errors
     /// 42704 if its type or its enum label is not in this catalog.
-    pub fn constant_value(&self, constant: &Constant, ty: PgType) -> Result<Datum, SqlError> {
+    pub fn constant_value(&self, constant: &Constant, ty: PgType, folding: Folding) -> Result<Datum, SqlError> {
         match constant {
             Constant::Null => Ok(Datum::Null),
-            Constant::Text(text) => parse_text(text, ty, -1, &TypeSettings::default()),
+            Constant::Text(text) => parse_text(text, ty, -1, &TypeSettings { folding, ..TypeSettings::default() }),
             Constant::Object(oid) => Ok(Datum::Oid(*oid)),
             Constant::Label(id) => {
                 let label = self.labels(ty).iter().find(|label| label.id == *id);
@@ -77,8 +77,10 @@ impl Catalog {
             }
             Constant::Array { dimensions, elements } => {
                 let element = ty.element().ok_or_else(|| missing_part(ty))?;
-                let values =
-                    elements.iter().map(|value| self.constant_value(value, element)).collect::<Result<_, _>>()?;
+                let values = elements
+                    .iter()
+                    .map(|value| self.constant_value(value, element, folding))
+                    .collect::<Result<_, _>>()?;
                 let dimensions: Vec<_> =
                     dimensions.iter().map(|&(lower, length)| Dimension { lower, length }).collect();
                 Datum::shaped_array(element, values, &dimensions)
@@ -86,7 +88,7 @@ impl Catalog {
             Constant::Record(stored) => {
                 let fields = self.user_types().fields(ty).ok_or_else(|| missing_part(ty))?;
                 let value = |(id, field): (u32, &Field)| match stored.iter().find(|(own, _)| *own == id) {
-                    Some((_, value)) => self.constant_value(value, field.ty.base),
+                    Some((_, value)) => self.constant_value(value, field.ty.base, folding),
                     None => Ok(Datum::Null),
                 };
                 Datum::record(

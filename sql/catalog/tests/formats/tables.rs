@@ -47,6 +47,7 @@ pub fn table(golden: &mut Golden, user_type: TypeDescriptor) -> TableDescriptor 
         parents: Vec::new(),
         partition_bound: None,
         partition_key: None,
+        text_rules: TextRules::default(),
         of_type: None,
         view: Some(view),
         on_commit: Some(OnCommit::Drop),
@@ -102,6 +103,18 @@ fn hierarchy(golden: &mut Golden) {
         ..TableDescriptor::default()
     };
     golden.json("TableDescriptor, in a hierarchy", table);
+    text_rules(golden);
+}
+
+fn text_rules(golden: &mut Golden) {
+    use sql_types::CaseRules::{Ascii, Full, Lithuanian, Simple, Turkic};
+    golden.json("CaseRules", vec![Simple, Ascii, Full, Turkic, Lithuanian]);
+    let folding = golden.json("Folding", sql_types::Folding { case: Full, trigrams: Ascii });
+    golden.json("Locale, with folding", Locale { folding, ..Locale::default() });
+
+    let collator = sql_types::Collator::new("sv", true).ok();
+    let text_rules = golden.json("TextRules", TextRules { folding, orders_like_queries: true, collator });
+    golden.json("TableDescriptor, with text rules", TableDescriptor { text_rules, ..TableDescriptor::default() });
 }
 
 pub fn check() -> CheckDescriptor {

@@ -43,7 +43,7 @@ pub(super) fn requirements(
 
     // Similarity is at most the share of the value's trigrams that a row has. It is rounded to a real.
     let threshold = similarity_threshold(session, operator)?;
-    let terms = Vec::from_iter(kind.terms(value).into_iter().map(TermRange::from));
+    let terms = Vec::from_iter(kind.similarity_terms(value).into_iter().map(TermRange::from));
     let needed = (threshold * 0.9999 * terms.len() as f64).ceil() as usize;
     Ok(Vec::from_iter((threshold > 0.0).then_some(Requirement { column, terms, needed: needed.max(1) })))
 }

@@ -23,7 +23,8 @@ pub(super) fn typed(scope: Scope<'_>, constant: &Constant, declared: &Type) -> S
 
 /// A constant without its type.
 pub(super) fn literal(scope: Scope<'_>, constant: &Constant, ty: PgType) -> String {
-    let text = match (constant, scope.context.catalog.constant_value(constant, ty)) {
+    let text = match (constant, scope.context.catalog.constant_value(constant, ty, scope.context.session.types.folding))
+    {
         (Constant::Null, _) => return "NULL".to_owned(),
         (_, Ok(mut value)) => {
             if scope.is_source() {

@@ -143,7 +143,7 @@ impl Extractor<'_> {
         }
         if let Some(key) = self.key(operand) {
             // Only equality of bytes says anything about the order of a collation.
-            if by != Equal && self.level.map.collation(key).collator.is_some() && operand.as_sort_key().is_none() {
+            if by != Equal && self.level.map.order(key).is_some() && operand.as_ordered().is_none() {
                 return None;
             }
             let test = |by| KeyTest::Compare(key, by, value.clone());
@@ -170,8 +170,8 @@ impl Extractor<'_> {
 
     /// The key column that has the same value as an expression.
     fn key(&self, expr: &Expr) -> Option<usize> {
-        if let Some((value, collator)) = expr.as_sort_key() {
-            return self.key(value).filter(|key| self.level.map.collation(*key).collator == Some(collator));
+        if let Some((value, order)) = expr.as_ordered() {
+            return self.key(value).filter(|key| self.level.map.order(*key) == Some(order));
         }
         let is_same = |form: &Expr| form == expr || (form.as_column().is_some() && form.op == expr.op);
         let found = self.level.keys.iter().find(|(_, form)| is_same(form)).map(|(key, _)| *key);

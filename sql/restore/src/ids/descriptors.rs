@@ -33,7 +33,8 @@ visit_fields! {
         nested: [acl, columns, primary, indexes, checks, foreign_keys, triggers, statistics, row_security, view, types,
             comments, partition_bound],
         plain: [version, name, next_column_id, has_primary_key, skips_foreign_keys, names_routines, on_commit,
-            is_unlogged, replica_identity, options, zone, locality, row_id_floor_ns, pending, lock, partition_key]
+            is_unlogged, replica_identity, options, zone, locality, row_id_floor_ns, pending, lock, partition_key,
+            text_rules]
     }
     // `missing` is a value, and is translated like those of rows.
     ColumnDescriptor {

@@ -20,6 +20,7 @@ use txn::ScanRequest;
 use super::attempt::Attempt;
 use super::loader::Loader;
 use super::state::RestoreState;
+use crate::folding::{Refolder, changes_entries};
 use crate::ids::holds_object_ids;
 use crate::plan::RestoredTable;
 
@@ -29,6 +30,7 @@ const PAGE_BYTES: u64 = 256 << 10;
 pub(super) fn is_rebuilt(catalog: &Catalog, table: &RestoredTable, index: &IndexDescriptor) -> bool {
     let mut columns = index.column_ids().filter_map(|id| table.new.column_by_id(id));
     needs_rebuild(catalog, &table.new, index)
+        || changes_entries(catalog, &table.old, &table.new, index)
         || (table.changes_locale && columns.any(ColumnDescriptor::depends_on_locale))
 }
 
@@ -119,6 +121,7 @@ impl<'a> Rebuild<'a> {
             column.missing = self.table.old.column_by_id(column.id).and_then(|old| old.missing.clone());
         }
         let stored = Table::new(stored);
+        let refolder = Refolder::new(&attempt.plan.catalog, &self.table.old, table);
 
         let mut slice = TimeSlice::begin();
         for piece in attempt.row_pieces(self.table)? {
@@ -130,6 +133,7 @@ impl<'a> Rebuild<'a> {
                     for (column, value) in table.columns.iter().zip(&mut row) {
                         attempt.plan.ids.translate(value, column.ty);
                     }
+                    refolder.convert(&mut row)?;
                     if let Some((rules, running)) = expressions {
                         rules.compute_virtual(running, &mut row).await?;
                     }
@@ -161,6 +165,10 @@ impl<'a> Rebuild<'a> {
             next = page.resume.map(|rest| request.resumed(rest));
         }
 
+        if found != expected && self.table.changes_locale {
+            let message = format!("cannot restore index \"{}\": its keys collide under the new locale", index.name);
+            return Err(SqlError::new(code::UNIQUE_VIOLATION, message));
+        }
         if found != expected {
             let message = format!("cannot restore index \"{}\": its keys collide under the new OIDs", index.name);
             return Err(

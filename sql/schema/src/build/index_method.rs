@@ -53,7 +53,7 @@ impl TableBuilder<'_> {
             is_gated |= match index.is_inverted() {
                 true => !matches!(
                     self.table.term_kind(index, place),
-                    TermKind::Elements | TermKind::Document | TermKind::Lexemes | TermKind::Trigrams
+                    TermKind::Elements | TermKind::Document | TermKind::Lexemes | TermKind::Trigrams(_)
                 ),
                 false => index.operator_class(column.id).is_some_and(|name| {
                     name == "cidr_ops" || OperatorClass::find(index.method, column.ty, Some(name)).is_err()

@@ -3,6 +3,7 @@
 use sql_bind::{Site, name_parts, normalize};
 use sql_catalog::definition::{NodeKind, StoredDefinition};
 use sql_catalog::hash::is_hashable;
+use sql_catalog::partition_map::key_orders;
 use sql_catalog::pg_catalog::OperatorClass;
 use sql_catalog::{ColumnDescriptor, IndexMethod, PartitionKey, PartitionStrategy};
 use sql_error::{SqlError, code};
@@ -50,6 +51,15 @@ impl TableBuilder<'_> {
             let key = if strategy == PartitionStrategy::Range { own } else { KeyCollation::new(None, own.equality()) };
             collations.push(column.with_key_versions(key));
         }
+
+        // Collations within a value have versions too.
+        self.table.partition_key = Some(PartitionKey { strategy, columns: columns.clone(), collations: Vec::new() });
+        for (key, order) in collations.iter_mut().zip(key_orders(&self.context.catalog, &self.table)?) {
+            if order.is_some() && key.collator.is_none() {
+                *key = key.with_all_versions();
+            }
+        }
+
         if collations.iter().all(KeyCollation::is_default) {
             collations.clear();
         }

@@ -33,8 +33,10 @@ pub(super) fn check(catalog: &Catalog, parent: &Table, name: &str, bound: &Parti
 fn of_list(catalog: &Catalog, parent: &Table, values: &[Constant]) -> Result<Option<String>, SqlError> {
     let map = PartitionMap::new(catalog, parent)?;
     for value in values {
-        let key: Result<Vec<_>, _> =
-            parent.partition_columns().map(|column| catalog.constant_value(value, column.ty)).collect();
+        let key: Result<Vec<_>, _> = parent
+            .partition_columns()
+            .map(|column| catalog.constant_value(value, column.ty, parent.text_rules.folding))
+            .collect();
         if let Some(other) = map.find(&key?)?.filter(|other| other.partition_bound != Some(PartitionBound::Default)) {
             return Ok(Some(other.name.clone()));
         }
@@ -80,13 +82,9 @@ fn of_hash(
 }
 
 fn compare(catalog: &Catalog, parent: &Table, left: &[RangeDatum], right: &[RangeDatum]) -> Result<Ordering, SqlError> {
+    let map = PartitionMap::of_some(catalog, parent, [])?;
     for (at, (column, pair)) in parent.partition_columns().zip(left.iter().zip(right)).enumerate() {
-        let value = |constant| {
-            parent
-                .partition_collation(at)
-                .key(&catalog.constant_value(constant, column.ty)?)
-                .map(|key| key.into_owned())
-        };
+        let value = |constant| map.bound_key(catalog, at, constant);
         let order = match pair {
             (RangeDatum::Value(left), RangeDatum::Value(right)) => {
                 compare_key_values(column, &value(left)?, &value(right)?)

@@ -30,7 +30,7 @@ pub(super) fn define(context: &Context, options: &[ObjectOption]) -> Result<Obje
     let locale = match text("provider").map(|provider| provider.to_lowercase()).as_deref() {
         Some("icu") => Locale { icu: Some(locale_name("locale")?), ..Locale::default() },
         Some("libc") | None => {
-            Locale { collate: locale_name("lc_collate")?, ctype: locale_name("lc_ctype")?, icu: None }
+            Locale { collate: locale_name("lc_collate")?, ctype: locale_name("lc_ctype")?, ..Locale::default() }
         }
         Some(other) => return Err(invalid(format!("unrecognized collation provider: {other}"))),
     };

@@ -167,7 +167,8 @@ impl Settings {
     fn new_view(&self, catalog: &Arc<Catalog>) -> Arc<SessionView> {
         let (timezone, style, user_types) =
             (self.base.settings.timezone, self.base.settings.style, catalog.user_types().clone());
-        let types = TypeSettings { timezone, style, transaction_micros: 0, names: None, user_types };
+        let folding = catalog.database_by_id(self.base.database_id).map(|own| own.locale.folding).unwrap_or_default();
+        let types = TypeSettings { timezone, style, transaction_micros: 0, names: None, user_types, folding };
         let mut view = SessionView { base: self.base.clone(), types };
         let names = pg_catalog::Context { catalog: catalog.clone(), session: Arc::new(view.clone()) };
         view.types.names = Some(Arc::new(names));

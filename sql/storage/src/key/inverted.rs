@@ -23,7 +23,7 @@ use kv_types::encoding;
 use sql_error::checkpoint;
 use sql_types::trigram::{self, Trigrams};
 use sql_types::tsquery::{Kind, Node, Operator};
-use sql_types::{Datum, JsonKind, Jsonb, JsonbRef, Special};
+use sql_types::{CaseRules, Datum, JsonKind, Jsonb, JsonbRef, Special};
 
 use super::{jsonb, put_value};
 pub use kind::TermKind;
@@ -101,7 +101,7 @@ pub fn terms_of(value: &Datum) -> BTreeSet<Term> {
     let document = match value {
         Datum::Jsonb(value) if jsonb::is_too_deep(value.root()) => return BTreeSet::new(),
         Datum::Jsonb(value) => value.root(),
-        Datum::Text(text) | Datum::Padded(text) => return of_trigrams(&trigram::of_text(text)),
+        Datum::Text(text) | Datum::Padded(text) => return of_trigrams(&trigram::of_text(text, CaseRules::Simple)),
         _ if let Some(Special::TsVector(vector)) = value.as_special() => {
             return vector.words().map(|word| term(word.as_bytes())).collect();
         }

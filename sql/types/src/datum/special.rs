@@ -97,7 +97,12 @@ impl Special {
     }
 
     pub(crate) fn encoded_text(&self) -> &str {
-        std::str::from_utf8(self.encoded_bytes()).unwrap_or_default()
+        let text = match self.encoded_bytes() {
+            // A citext may start with its case rules.
+            [0xF8..=0xFF, text @ ..] => text,
+            text => text,
+        };
+        std::str::from_utf8(text).unwrap_or_default()
     }
 
     /// Bytes that it takes in memory, about.

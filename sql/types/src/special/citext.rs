@@ -1,24 +1,28 @@
 //! citext: a string that keeps its case, and compares in lower case.
-
-use sql_error::checkpoint;
+//!
+//! Values compare without a context, but lower case depends on the database. So a value whose lower case is not the
+//! simple one starts with the byte of its [`CaseRules`], in memory and in stored rows.
 
 use super::base_type::{BaseType, Result};
-use crate::{CastContext, Encoding, PgType, Special, TextStyle, TypeSettings, unicode};
+use crate::{CaseRules, CastContext, Encoding, PgType, Special, TextStyle, TypeSettings};
 
-/// The form in which strings compare. Each character maps to one character, as in `lower`.
-pub fn fold(text: &str) -> String {
-    checkpoint::allocate(text.len());
-    if text.is_ascii() {
-        return text.to_ascii_lowercase();
-    }
-    checkpoint::each(text.chars()).map(unicode::lower).collect()
+/// The form in which a value compares.
+pub(crate) fn folded(value: &Special) -> String {
+    let rules = value.encoded_bytes().first().copied().and_then(CaseRules::from_byte);
+    rules.unwrap_or_default().lowercase(value.encoded_text())
+}
+
+fn encode(text: &str, rules: CaseRules) -> Special {
+    let is_simple = rules == CaseRules::Simple || rules.lowercase(text) == CaseRules::Simple.lowercase(text);
+    let mark = (!is_simple).then_some(rules as u8);
+    Special::Encoded(PgType::Citext, [mark.as_slice(), text.as_bytes()].concat())
 }
 
 pub(super) struct Methods;
 
 impl BaseType for Methods {
-    fn parse(&self, text: &str, ty: PgType, _: &TypeSettings) -> Result<Special> {
-        Ok(Special::Encoded(ty, text.into()))
+    fn parse(&self, text: &str, _: PgType, settings: &TypeSettings) -> Result<Special> {
+        Ok(encode(text, settings.folding.case))
     }
 
     fn format(&self, value: &Special, _: TextStyle) -> String {
@@ -34,7 +38,12 @@ impl BaseType for Methods {
     }
 
     fn key(&self, value: &Special) -> Vec<u8> {
-        fold(value.encoded_text()).into_bytes()
+        folded(value).into_bytes()
+    }
+
+    /// ASCII's rules leave every key unchanged.
+    fn load_key(&self, key: &[u8], _: PgType) -> Option<Special> {
+        Some(encode(std::str::from_utf8(key).ok()?, CaseRules::Ascii))
     }
 
     /// As for every type in the string category, the casts go through text.

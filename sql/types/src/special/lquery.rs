@@ -4,13 +4,13 @@ use sql_error::{SqlError, checkpoint, code};
 
 use super::base_type::{BaseType, Result, receive_versioned, send_versioned};
 use super::ltree::{LEVELS_MAX, LabelPattern, Scanner, labels};
-use crate::{Datum, Encoding, PgType, Special, TextStyle, TypeSettings};
+use crate::{CaseRules, Datum, Encoding, PgType, Special, TextStyle, TypeSettings};
 
 /// Whether a path matches a pattern.
 ///
 /// # Errors
 /// 42601 if the stored pattern is corrupt.
-pub fn matches(path: &Datum, query: &Datum) -> Result<bool> {
+pub fn matches(path: &Datum, query: &Datum, case: CaseRules) -> Result<bool> {
     let labels = Vec::from_iter(labels(path));
 
     // Whether the levels so far can match exactly this many labels.
@@ -20,7 +20,7 @@ pub fn matches(path: &Datum, query: &Datum) -> Result<bool> {
         let (least, most) = level.repeats.unwrap_or((1, 1));
         let mut next = vec![false; reached.len()];
         for start in checkpoint::each(0..reached.len()).filter(|start| reached[*start]) {
-            let run = labels[start..].iter().take(most).take_while(|label| level.accepts(label)).count();
+            let run = labels[start..].iter().take(most).take_while(|label| level.accepts(label, case)).count();
             if run >= least {
                 next[start + least..=start + run].fill(true);
             }
@@ -64,10 +64,10 @@ struct Level<'a> {
 }
 
 impl Level<'_> {
-    fn accepts(&self, label: &str) -> bool {
+    fn accepts(&self, label: &str, case: CaseRules) -> bool {
         checkpoint::step();
         self.alternatives.is_empty()
-            || self.alternatives.iter().any(|pattern| pattern.matches(label)) != self.is_negated
+            || self.alternatives.iter().any(|pattern| pattern.matches(label, case)) != self.is_negated
     }
 
     fn to_text(&self) -> String {

@@ -3,8 +3,7 @@
 use sql_error::{SqlError, checkpoint, code};
 
 use super::base_type::{BaseType, Result, receive_versioned, send_versioned};
-use super::citext::fold;
-use crate::{Datum, Encoding, PgType, Special, TextStyle, TypeSettings, unicode};
+use crate::{CaseRules, Datum, Encoding, PgType, Special, TextStyle, TypeSettings, unicode};
 
 /// The most labels in a path.
 pub(super) const LEVELS_MAX: usize = 65_535;
@@ -153,18 +152,18 @@ pub(super) struct LabelPattern<'a> {
 }
 
 impl LabelPattern<'_> {
-    pub fn matches(&self, label: &str) -> bool {
+    pub fn matches(&self, label: &str, case: CaseRules) -> bool {
         if !self.by_words {
-            return self.matches_word(self.text, label);
+            return self.matches_word(self.text, label, case);
         }
         let mut wanted = self.text.split('_').filter(|word| !word.is_empty());
-        wanted.all(|wanted| label.split('_').any(|word| self.matches_word(wanted, word)))
+        wanted.all(|wanted| label.split('_').any(|word| self.matches_word(wanted, word, case)))
     }
 
-    fn matches_word(&self, wanted: &str, word: &str) -> bool {
+    fn matches_word(&self, wanted: &str, word: &str, case: CaseRules) -> bool {
         checkpoint::step();
         let test = |wanted: &str, word: &str| if self.is_prefix { word.starts_with(wanted) } else { word == wanted };
-        if self.ignores_case { test(&fold(wanted), &fold(word)) } else { test(wanted, word) }
+        if self.ignores_case { test(&case.lowercase(wanted), &case.lowercase(word)) } else { test(wanted, word) }
     }
 
     pub fn to_text(&self) -> String {

@@ -6,18 +6,18 @@ use sql_error::checkpoint;
 
 use super::base_type::{BaseType, Result, receive_versioned, send_versioned};
 use super::ltree::{LabelPattern, Scanner, labels};
-use crate::{Datum, Encoding, PgType, Special, TextStyle, TypeSettings};
+use crate::{CaseRules, Datum, Encoding, PgType, Special, TextStyle, TypeSettings};
 
 /// Whether a path satisfies a query.
 ///
 /// # Errors
 /// 42601 if the stored query is corrupt.
-pub fn matches(path: &Datum, query: &Datum) -> Result<bool> {
+pub fn matches(path: &Datum, query: &Datum, case: CaseRules) -> Result<bool> {
     let mut stack: Vec<bool> = Vec::new();
     for item in parse(query.encoded_text())? {
         let mut pop = || stack.pop().unwrap_or_default();
         let result = match item {
-            Item::Label(pattern) => labels(path).any(|label| pattern.matches(label)),
+            Item::Label(pattern) => labels(path).any(|label| pattern.matches(label, case)),
             Item::Operator(Operator::Not) => !pop(),
             Item::Operator(Operator::And) => [pop(), pop()] == [true; 2],
             Item::Operator(Operator::Or) => [pop(), pop()].contains(&true),

@@ -63,8 +63,8 @@ impl PartitionLevel {
         value_of: &dyn Fn(&Expr) -> Option<Datum>,
     ) -> bool {
         let columns = self.map.columns();
-        let keyed = |key: usize, value: &Expr| match self.map.collation(key).collator {
-            Some(collator) => value_of(value).map(|value| collator.key(&value)),
+        let keyed = |key: usize, value: &Expr| match self.map.order(key) {
+            Some(order) => order.key(&value_of(value)?, None).ok(),
             None => value_of(value),
         };
         for test in tests {

@@ -63,7 +63,7 @@ pub(super) fn by_alias(class: ObjectClass, parts: &[String]) -> Option<&'static 
 type Entry = (u32, String, ObjectDefinition);
 
 fn collations() -> impl Iterator<Item = Entry> {
-    let libc = |name: &str| Locale { collate: name.to_owned(), ctype: name.to_owned(), icu: None };
+    let libc = |name: &str| Locale { collate: name.to_owned(), ctype: name.to_owned(), ..Locale::default() };
     let mut all = Vec::from(STANDARD.map(|(collation, name, locale)| (collation.oid(), name.to_owned(), libc(locale))));
 
     all.push((FIRST_LIBC_OID, "C.utf8".to_owned(), libc("C.utf8")));

@@ -40,7 +40,11 @@ fn comparison(scan: &Scan, part: &IndexColumn, condition: &Expr) -> Option<(Sear
 fn operation(scan: &Scan, part: &IndexColumn, kind: TermKind, condition: &Expr) -> Option<(SearchOperator, Expr)> {
     let (symbol, left, right) = match (&condition.op, &condition.args[..]) {
         // Trigrams are folded without regard to the language.
-        (Op::Call(function), _) if function.name == "~~*" && function.letters.has_tailored_case() => return None,
+        (Op::Call(function), _)
+            if matches!(function.name, "~~*" | "citext_like") && function.letters.has_tailored_case() =>
+        {
+            return None;
+        }
         (Op::Call(function), [left, right]) => (function.name, left, right),
         (Op::Compare(by), [left, right]) => (by.symbol(), left, right),
         _ => return None,

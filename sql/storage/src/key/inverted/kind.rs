@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use sql_types::special::hstore;
-use sql_types::{Datum, PgType, trigram};
+use sql_types::{CaseRules, Datum, PgType, trigram};
 
 use super::{
     Term, TermRange, hierarchy, interval, of_element, of_trigrams, term, terms_of, terms_of_contained, terms_of_key,
@@ -19,8 +19,8 @@ pub enum TermKind {
     Document,
     /// The lexemes of a tsvector.
     Lexemes,
-    /// The trigrams of a text.
-    Trigrams,
+    /// The trigrams of a text: under these rules for similarity, and under the simple ones for patterns.
+    Trigrams(CaseRules),
     /// The keys and the pairs of an hstore.
     Pairs,
     /// The value itself, in its sort order.
@@ -80,7 +80,7 @@ impl TermKind {
             TermKind::Elements => &["@>", "&&"],
             TermKind::Document | TermKind::Pairs => &["@>", "?", "?|", "?&"],
             TermKind::Lexemes => &["@@"],
-            TermKind::Trigrams => &["~~", "~~*", "~", "~*", "%", "%>", "%>>"],
+            TermKind::Trigrams(_) => &["~~", "~~*", "~", "~*", "%", "%>", "%>>"],
             TermKind::Scalar => &[],
             TermKind::Cube => &["=", "&&", "@>", "<@"],
             TermKind::Network => &["&&", "<<", "<<=", ">>", ">>="],
@@ -99,9 +99,18 @@ impl TermKind {
             TermKind::Cube => interval::cube_terms(value),
             TermKind::Pairs => hstore::pairs(value).flat_map(|pair| [key_term(pair.0), pair_term(pair)]).collect(),
             TermKind::Paths => value.elements().iter().filter_map(of_element).collect(),
-            TermKind::Trigrams => of_trigrams(&trigram::of_text(text_of(value))),
+            TermKind::Trigrams(CaseRules::Simple) => self.similarity_terms(value),
+            TermKind::Trigrams(_) => {
+                &self.similarity_terms(value) | &TermKind::Trigrams(CaseRules::Simple).terms(value)
+            }
             _ => terms_of(value),
         }
+    }
+
+    /// The terms of a text that the similarity operators count.
+    pub fn similarity_terms(self, value: &Datum) -> BTreeSet<Term> {
+        let TermKind::Trigrams(case) = self else { return BTreeSet::new() };
+        of_trigrams(&trigram::of_text(text_of(value), case))
     }
 
     /// Lists of ranges: a row for which `column operator value` holds has a term in each list. There is no list if any
@@ -116,8 +125,8 @@ impl TermKind {
             (TermKind::Document, "?" | "?|") => vec![any(keys.flat_map(terms_of_key))],
             (TermKind::Document, "?&") => keys.map(|key| any(terms_of_key(key))).collect(),
             (TermKind::Lexemes, "@@") => terms_of_query(value).into_iter().map(any).collect(),
-            (TermKind::Trigrams, "~~" | "~~*") => all(of_trigrams(&trigram::of_pattern(text_of(value)))),
-            (TermKind::Trigrams, "~" | "~*") => all(of_trigrams(&trigram::of_regexp(text_of(value)))),
+            (TermKind::Trigrams(_), "~~" | "~~*") => all(of_trigrams(&trigram::of_pattern(text_of(value)))),
+            (TermKind::Trigrams(_), "~" | "~*") => all(of_trigrams(&trigram::of_regexp(text_of(value)))),
             (TermKind::Pairs, "@>") => all(hstore::pairs(value).map(pair_term)),
             (TermKind::Pairs, "?" | "?|") => vec![any(keys.map(key_term))],
             (TermKind::Pairs, "?&") => all(keys.map(key_term)),
