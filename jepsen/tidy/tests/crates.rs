@@ -110,6 +110,7 @@ const EDGES: &[(&str, &[&str])] = &[
     (
         "sql-session",
         &[
+            "sql-storage",
             "sql-schedule",
             "sql-destination",
             "sql-stats",

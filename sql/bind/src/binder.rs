@@ -18,6 +18,7 @@ mod extension;
 mod from;
 mod grouping;
 mod hierarchy;
+mod historical;
 mod hypothetical;
 pub mod index_functions;
 mod inline;

@@ -59,6 +59,8 @@ pub struct Catalog {
     schema_names: Names<u32>,
     /// Pairs of a schema and an object in it.
     contents: OrdSet<(u32, u32)>,
+    /// Set in the copy of a historical transaction, whose plans then test policies at the present time too.
+    pub rechecks_policies: bool,
     /// Pairs of a table and a sequence that it owns.
     sequence_owners: OrdSet<(u32, u32)>,
     tables: OrdMap<u32, Arc<Table>>,

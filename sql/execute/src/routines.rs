@@ -32,6 +32,8 @@ pub enum Invocation {
     Trigger(TriggerCall),
     /// The changes that `set_config` has requested.
     Settings,
+    /// See [`sql_bind::tree::Effect::CurrentPolicy`], whose arguments these are. Gives a row if the policies hold.
+    CurrentPolicy(Vec<Datum>),
 }
 
 /// Why a trigger fires.

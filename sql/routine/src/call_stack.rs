@@ -52,6 +52,8 @@ pub struct CallStack<P> {
     pub(crate) altered_tables: Vec<u32>,
     /// Whether one of the running routines computes an index entry.
     pub(crate) computes_index_entry: bool,
+    /// Whether one of them is part of a policy that a historical read tests at the present time too.
+    pub is_rechecked: bool,
     /// The transition tables of the innermost routine.
     pub transition: Option<Arc<TransitionRows>>,
     /// The number of writing statements that routines have executed.
@@ -82,6 +84,7 @@ impl<P> CallStack<P> {
             tables_in_use: Vec::new(),
             altered_tables: Vec::new(),
             computes_index_entry: false,
+            is_rechecked: false,
             transition: None,
             writes: 0,
             steps: 0,
@@ -137,6 +140,7 @@ impl<P> CallStack<P> {
         self.depth = 0;
         self.non_atomic_depth = 0;
         self.computes_index_entry = false;
+        self.is_rechecked = false;
         self.variables = None;
         self.transition = None;
         self.tables_in_use.clear();

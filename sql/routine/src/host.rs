@@ -51,6 +51,9 @@ pub trait Host: Send + Sync + 'static {
     /// Queues a message for the client, subject to `client_min_messages`. Fails with 53200 if too many are queued.
     fn send_notice(&mut self, severity: &'static str, notice: SqlError) -> Result<(), SqlError>;
 
+    /// Evaluates [`sql_bind::tree::Effect::CurrentPolicy`] for these arguments.
+    fn passes_current_policy<'a>(&'a mut self, args: &'a [Datum]) -> BoxFuture<'a, Result<bool, SqlError>>;
+
     /// Applies the pending calls of `set_config`. Fails as SET would.
     fn apply_set_config(&mut self) -> Result<(), SqlError>;
 

@@ -65,9 +65,12 @@ async fn serve_calls<H: Host, T>(
         let writes = host.call_stack().writes;
         let outer_tables = host.call_stack().tables_in_use.len();
 
+        let was_rechecked = host.call_stack().is_rechecked;
+        host.call_stack().is_rechecked |= matches!(&invocation, Invocation::Routine(call, _) if call.is_rechecked);
         host.call_stack().tables_in_use.extend(tables);
         let values = invoke_as(host, invocation, owner).await;
         host.call_stack().tables_in_use.truncate(outer_tables);
+        host.call_stack().is_rechecked = was_rechecked;
 
         if host.call_stack().writes != writes {
             routines.note_writes();
@@ -152,6 +155,13 @@ fn invoke<H: Host>(host: &mut H, invocation: Invocation) -> BoxFuture<'_, Result
         let catalog = host.context().catalog;
         let (routine, usage) = match &invocation {
             Invocation::Settings => return host.apply_set_config().map(|()| KeptRows::new(&memory)),
+            Invocation::CurrentPolicy(args) => {
+                let mut rows = KeptRows::new(&memory);
+                if host.passes_current_policy(args).await? {
+                    rows.push(Vec::new())?;
+                }
+                return Ok(rows);
+            }
             Invocation::Routine(call, _) => {
                 catalog.enabled_in(host.state().session).require(call.routine.securable(), Privileges::EXECUTE)?;
                 (call.routine.clone(), if call.index_owner.is_some() { Usage::Index } else { Usage::Call })
@@ -210,7 +220,7 @@ async fn run_body<H: Host>(
             host.state().session.activity.state.lock().trigger_depth -= 1;
             values
         }
-        Invocation::Settings => Err(SqlError::internal("a change of settings has no routine")),
+        Invocation::Settings | Invocation::CurrentPolicy(_) => Err(SqlError::internal("the invocation has no routine")),
     };
 
     let has_changed_settings = host.state().settings_version != settings_version;

@@ -208,6 +208,10 @@ impl<P: Send + Sync + 'static> Host for LocalHost<P> {
         refuse()
     }
 
+    fn passes_current_policy<'a>(&'a mut self, _: &'a [Datum]) -> BoxFuture<'a, Result<bool, SqlError>> {
+        Box::pin(async { refuse() })
+    }
+
     fn apply_set_config(&mut self) -> Result<(), SqlError> {
         Ok(())
     }

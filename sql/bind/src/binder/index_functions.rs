@@ -170,6 +170,7 @@ pub(super) fn attach_settings(expr: &mut Expr, column: &ColumnDescriptor, owner:
                 types: call.types.clone(),
                 result: call.result.clone(),
                 index_owner: Some(owner),
+                is_rechecked: false,
             });
         }
         pending.extend(args.iter_mut());

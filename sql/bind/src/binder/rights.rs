@@ -26,11 +26,18 @@ pub(super) struct Rights {
     pub is_checked: bool,
     /// A client has just written the names. Those that the catalog keeps were checked when it got them.
     pub checks_names: bool,
+    /// See [`crate::tree::RoutineCall::is_rechecked`].
+    pub is_rechecked: bool,
 }
 
 impl Rights {
     pub fn of_session(context: FunctionContext<'_>) -> Self {
-        Rights { roles: context.catalog.enabled_in(context.session), is_checked: true, checks_names: false }
+        Rights {
+            roles: context.catalog.enabled_in(context.session),
+            is_checked: true,
+            checks_names: false,
+            is_rechecked: false,
+        }
     }
 
     /// Whose privileges count.
@@ -125,6 +132,9 @@ impl Binder<'_> {
         if !self.is_subject_to_policies(table)? {
             return Ok(rel);
         }
+        if self.context.catalog.rechecks_policies && commands == [Command::Select] {
+            return self.behind_rechecked_policies(rel, table, columns);
+        }
         let conditions = commands.iter().map(|command| self.policies(table, columns, *command, false));
         Ok(rel.filter(conditions.collect::<Result<_>>()?).then(Node::Barrier))
     }
@@ -177,7 +187,7 @@ impl Binder<'_> {
     }
 
     /// One of the permissive policies for a command, and all the restrictive ones.
-    fn policies(
+    pub(super) fn policies(
         &mut self,
         table: &Arc<Table>,
         columns: &[ColumnId],

@@ -307,6 +307,7 @@ impl Binder<'_> {
             Polymorphism::infer(&declared, &types).ok_or_else(|| no_function(&routine.name, &given(&args)))?;
 
         let mut call = RoutineCall::new(self.context, routine, Some(&polymorphism))?;
+        call.is_rechecked = self.rights.is_rechecked;
         // The collations in a standard body were fixed when it was created.
         for ty in call.types.iter_mut().filter(|_| call.routine.standard_body.is_none()) {
             ty.collation = ty.clone().collated_like(args.iter().map(|(_, value)| &value.ty)).collation;
@@ -449,7 +450,7 @@ impl RoutineCall {
             .collect();
         let is_row = fields.len() > usize::from(!routine.is_procedure);
         let result = if is_row { Type::record(fields.into()) } else { resolved(routine.result)? };
-        Ok(RoutineCall { routine, types, result, index_owner: None })
+        Ok(RoutineCall { routine, types, result, index_owner: None, is_rechecked: false })
     }
 }
 

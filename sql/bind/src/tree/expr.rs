@@ -130,6 +130,8 @@ pub struct RoutineCall {
     pub result: Type,
     /// If the call computes index entries, the owner of the table.
     pub index_owner: Option<u32>,
+    /// Whether it is part of a policy that [`Effect::CurrentPolicy`] tests again.
+    pub is_rechecked: bool,
 }
 
 impl RoutineCall {
@@ -171,6 +173,9 @@ pub enum Effect {
     BlockingPids,
     /// `pg_relation_size` and the other size functions.
     Size(sql_catalog::pg_catalog::SizeFunction),
+    /// In a historical read, whether a row passes its table's policies at the present time too. The arguments are an
+    /// ignored column, the OIDs of the table and of the role, and the row.
+    CurrentPolicy,
     /// `pg_notify`.
     Notify,
     /// `pg_export_snapshot`.
@@ -359,6 +364,7 @@ impl Op {
             Op::Effect(Effect::Size(_)) => Traits::VOLATILE | Traits::WAITS,
             // Reading a sequence changes nothing, so the planner may skip it for unused columns and filtered rows.
             Op::Effect(Effect::SequenceValue | Effect::SequenceLastValue | Effect::SequenceIsCalled) => Traits::WAITS,
+            Op::Effect(Effect::CurrentPolicy) => Traits::WAITS,
             Op::Effect(_) => Traits::VOLATILE | Traits::EFFECTS | Traits::WAITS,
             Op::Routine(call) => {
                 let is_volatile = call.routine.volatility == RoutineVolatility::Volatile;

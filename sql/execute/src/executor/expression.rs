@@ -110,6 +110,14 @@ impl<'p> Execution<'p> {
         Ok(values)
     }
 
+    async fn passes_current_policy(&mut self, args: &[Datum]) -> Result<Datum> {
+        let running = self.running;
+        let test = async {
+            running.invoke(Invocation::CurrentPolicy(args.to_vec())).await.map(|kept| !kept.rows().is_empty())
+        };
+        aside_async(self.account.as_deref(), test).await.map(Datum::Bool)
+    }
+
     pub(super) async fn eval_with(&mut self, expr: &'p Expr, operands: &[Datum]) -> Result<Datum> {
         match expr.traits.has(Traits::WAITS) {
             true if self.is_ready(expr, READY_LEVELS_MAX) => self.eval_ready(expr, &self.context(operands)),
@@ -210,6 +218,7 @@ impl<'p> Execution<'p> {
                 }
                 Op::Subquery(subquery) => self.subquery(expr, subquery, values).await,
                 Op::Routine(call) => Ok(self.call_routine(call, &values).await?.pop().unwrap_or_default()),
+                Op::Effect(Effect::CurrentPolicy) => Box::pin(self.passes_current_policy(&values)).await,
                 Op::Effect(effect) if *effect != Effect::Notify && values.iter().any(Datum::is_null) => Ok(Datum::Null),
                 Op::Effect(column @ (Effect::SequenceValue | Effect::SequenceIsCalled)) => {
                     Box::pin(self.sequence_column(*column, &values[0])).await
@@ -358,6 +367,7 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
             return given.await.map(Datum::Bool);
         }
         Effect::Size(function) => return crate::size::call(running, function, args).await,
+        Effect::CurrentPolicy => return Err(SqlError::internal("a policy is tested by the session")),
         Effect::ReloadConfig => return request_reload(running),
         Effect::ResetStatements | Effect::ResetCounters => return reset_statistics(running, effect, args).await,
         Effect::BlockingPids => return Ok(blockers_of(running, number(0) as u32).await),

@@ -5,6 +5,8 @@
 
 mod guards;
 mod historical;
+mod present;
+mod recheck;
 
 use std::sync::Arc;
 

@@ -188,6 +188,21 @@ impl Session {
         Ok(())
     }
 
+    /// Opens a read-only session with the roles and settings of this one, at a time or else at the present.
+    pub(super) async fn open_reader(&mut self, time: Option<Timestamp>) -> Result<Box<Session>, SqlError> {
+        let catalog = self.catalog();
+        let database = catalog.database_by_id(self.activity.database_id).ok_or_else(SqlError::terminated)?;
+        let mut reader = Box::new(Session::new(self.shared.clone(), self.activity.user.clone(), database)?);
+        reader.settings.inherit(&self.settings);
+        reader.memory = self.memory.clone();
+        reader.open.as_of = time.map(AsOf::of_source);
+        reader.force_read_only(true);
+
+        // It must not wait for the client's own writes.
+        reader.handle().await?.transaction.set_non_blocking(true);
+        Ok(reader)
+    }
+
     /// Goes back to the snapshot that a follower has offered, if that is what the error is about. REQUIRES: no transaction proper is open.
     pub(super) fn take_older_snapshot(&mut self, error: &SqlError) -> bool {
         let offer = error.conflict.as_ref().filter(|conflict| conflict.reason == RetryReason::NotClosed);

@@ -402,6 +402,9 @@ impl Session {
             }
             self.handle().await?;
             let planned = self.current_plan(prepared).await?;
+            if self.starts_rechecking(&planned.tables, planned.calls_routines).await? {
+                continue;
+            }
 
             let Handle { transaction, pin, .. } = self.open_handle();
             let version = pin.committed().version;
@@ -514,7 +517,7 @@ impl Session {
     /// The rows of a query that is part of the statement in hand.
     pub(crate) async fn query_rows(&mut self, statement: &Statement) -> Result<(Arc<[Column]>, RowStream), SqlError> {
         self.handle().await?;
-        let planned = self.plan(statement, &[]).await?;
+        let planned = self.plan_to_run(statement, &[]).await?;
         self.use_planned(&planned).await?;
         match self.run(&planned, statement, &Arc::from([])).await? {
             Outcome::Rows { columns, rows, .. } => Ok((columns, rows)),

@@ -22,7 +22,7 @@ use sql_parser::{Statement, StatementKind, TableStatement};
 use sql_types::{Datum, PgType};
 use sqlparser::ast;
 
-use super::as_of::{AsOf, parameters_of};
+use super::as_of::parameters_of;
 use super::plan::Planned;
 use super::schema_host::SchemaHost;
 use super::{Outcome, Session};
@@ -45,7 +45,7 @@ pub(super) async fn parameter_types(
         return Ok(given.to_vec());
     }
 
-    let reader = open_reader(session).await?;
+    let reader = session.open_reader(session.source_time).await?;
     bind(&reader, statement, given, |binder| binder.query(query).map(|_| binder.params.so_far()))
 }
 
@@ -65,8 +65,8 @@ pub(super) fn run<'a>(
         let given = Vec::from_iter(described.params.iter().copied().map(Some));
         let is_insert = matches!(**statement.kind, StatementKind::Dml(_));
 
-        let mut reader = open_reader(session).await?;
-        let read = reader.plan(&source, &given).await?;
+        let mut reader = session.open_reader(session.source_time).await?;
+        let read = reader.plan_to_run(&source, &given).await?;
         reader.use_planned(&read).await?;
         refuse_temporary_names(session, &reader, &read)?;
 
@@ -96,21 +96,6 @@ pub(super) fn run<'a>(
             create_table(session, statement, write, params).await
         }
     })
-}
-
-/// Opens a read-only session at the source's time, or at the present if that is not known yet.
-async fn open_reader(session: &mut Session) -> Result<Box<Session>, SqlError> {
-    let catalog = session.catalog();
-    let database = catalog.database_by_id(session.activity.database_id).ok_or_else(SqlError::terminated)?;
-    let mut reader = Box::new(Session::new(session.shared.clone(), session.activity.user.clone(), database)?);
-    reader.settings.inherit(&session.settings);
-    reader.memory = session.memory.clone();
-    reader.open.as_of = session.source_time.map(AsOf::of_source);
-    reader.force_read_only(true);
-
-    // It must not wait for the client's own writes.
-    reader.handle().await?.transaction.set_non_blocking(true);
-    Ok(reader)
 }
 
 fn bind<T>(

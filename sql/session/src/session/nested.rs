@@ -106,6 +106,10 @@ impl Host for Session {
         Ok(())
     }
 
+    fn passes_current_policy<'a>(&'a mut self, args: &'a [Datum]) -> BoxFuture<'a, Result<bool, SqlError>> {
+        Box::pin(self.recheck_policy(args))
+    }
+
     fn apply_set_config(&mut self) -> Result<(), SqlError> {
         self.take_asked_settings()
     }
@@ -145,6 +149,9 @@ impl Host for Session {
                     Some(cached) => cached.clone(),
                     None => NestedPlan::make(self, statement, &variables(), catalog).await?,
                 };
+                if self.starts_rechecking(&plan.tables, plan.executable.planned.calls_routines).await? {
+                    continue;
+                }
                 if plan.tables.is_empty() || self.open.as_of.is_some() {
                     return Ok(plan);
                 }

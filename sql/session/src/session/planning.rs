@@ -89,6 +89,20 @@ impl Session {
         }
     }
 
+    /// Plans a statement that is about to run as part of another one.
+    pub(super) async fn plan_to_run(
+        &mut self,
+        statement: &Statement,
+        given: &[Option<PgType>],
+    ) -> Result<Arc<Planned>, SqlError> {
+        loop {
+            let planned = self.plan(statement, given).await?;
+            if !self.starts_rechecking(&planned.tables, planned.calls_routines).await? {
+                return Ok(planned);
+            }
+        }
+    }
+
     /// Reads the newest catalog and adopts it, unless the transaction reads at a fixed time.
     async fn refresh_catalog(&mut self) -> Result<(), SqlError> {
         if self.open.as_of.as_ref().is_some_and(|as_of| !as_of.is_bounded() || self.open.cut_off.is_some()) {

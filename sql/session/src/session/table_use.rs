@@ -97,9 +97,7 @@ impl Session {
             return Err(table_changed(&*outdated?));
         }
 
-        let Some(access) = &mut handle.access else { return Ok(()) };
-        let is_nested = self.calls.is_within();
-        access.check(&self.shared, &handle.transaction, &handle.catalog, self.settings.base(), tables, is_nested).await
+        self.check_historical_access(tables).await
     }
 }
 

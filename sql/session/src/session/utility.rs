@@ -293,7 +293,7 @@ impl Session {
     /// Executes a prepared statement as part of the one in hand.
     async fn run_nested(&mut self, prepared: &Arc<Prepared>, params: Vec<Datum>) -> Result<Outcome, SqlError> {
         self.handle().await?;
-        let planned = self.plan(&prepared.statement, &prepared.given).await?;
+        let planned = self.plan_to_run(&prepared.statement, &prepared.given).await?;
         self.use_planned(&planned).await?;
         self.run(&planned, &prepared.statement, &params.into()).await
     }

@@ -24,25 +24,32 @@ pub(super) struct Guards {
 }
 
 impl Guards {
-    /// Those of a statement that uses these relations, directly or through views and policies.
-    pub fn of(catalog: &Catalog, reader: &EnabledRoles, used: &[u32]) -> Guards {
+    /// Those of the policies on the relations that a statement uses.
+    pub fn of_policies(catalog: &Catalog, reader: &EnabledRoles, used: &[u32]) -> Guards {
         let mut guards = Guards::default();
 
-        for table in used.iter().filter_map(|id| catalog.table(*id)) {
-            if table.row_security.is_enabled && !reader.sees_all_of(table) {
-                let policies = table.row_security.policies.iter();
-                let for_reads = policies.filter(|policy| matches!(policy.command, None | Some(Command::Select)));
-                for condition in for_reads.filter_map(|policy| policy.using.as_ref()) {
-                    // It depends on its own row, but reading other rows of the table would be infinite recursion.
-                    guards.add(catalog, condition, Some(table.id));
-                }
+        let tables = used.iter().filter_map(|id| catalog.table(*id));
+        for table in tables.filter(|table| table.row_security.is_enabled && !reader.sees_all_of(table)) {
+            let policies = table.row_security.policies.iter();
+            let for_reads = policies.filter(|policy| matches!(policy.command, None | Some(Command::Select)));
+            for condition in for_reads.filter_map(|policy| policy.using.as_ref()) {
+                // It depends on its own row, but reading other rows of the table would be infinite recursion.
+                guards.add(catalog, condition, Some(table.id));
             }
-            if let Some(view) = plain_view(table).filter(|_| !reader.has(table.owner))
-                && !table.has_option("security_invoker")
-                && (table.has_option("security_barrier") || depends_on_caller(catalog, view))
-            {
-                guards.add_view(catalog, view);
-            }
+        }
+
+        guards.relations.retain(|id| used.contains(id));
+        guards
+    }
+
+    /// Those of one of the relations, if it is a view that decides what the reader sees.
+    pub fn of_view(catalog: &Catalog, reader: &EnabledRoles, table: &Table, used: &[u32]) -> Guards {
+        let mut guards = Guards::default();
+        if let Some(view) = plain_view(table).filter(|_| !reader.has(table.owner))
+            && !table.has_option("security_invoker")
+            && (table.has_option("security_barrier") || depends_on_caller(catalog, view))
+        {
+            guards.add_view(catalog, view);
         }
 
         guards.relations.retain(|id| used.contains(id));

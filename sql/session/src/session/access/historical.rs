@@ -2,9 +2,10 @@
 //!
 //! The statement is planned with the old tables and the current privileges, policies and routines
 //! ([`Catalog::for_historical_reader`]). It is refused where an access decision would still rest on the past: on an old
-//! view definition, on a former owner, or on old rows of a table that guards other data.
+//! view definition, on a former owner, or on old rows of a table that guards other data and that [`super::recheck`]
+//! cannot replace with its current rows.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use sql_catalog::{Catalog, EnabledRoles, Table};
@@ -13,6 +14,7 @@ use sql_error::{RetryScope, SqlError, code};
 use txn::{KeyValue, ScanRequest, Transaction, TxnOptions};
 
 use super::guards::Guards;
+use super::present::PolicyTester;
 use super::reader_id;
 use crate::shared::Shared;
 
@@ -25,23 +27,48 @@ pub(in crate::session) struct HistoricalAccess {
     current: Arc<Catalog>,
     /// The role for which the transaction's catalog was derived from these two.
     reader: Option<u32>,
-    /// Guard tables that the outermost statement has found unchanged.
-    unchanged: BTreeSet<u32>,
+    /// Whether each guard table that the outermost statement has compared is unchanged.
+    compared: BTreeMap<u32, bool>,
     /// The outermost statement decides access by routines, so all that they read is a guard.
     routines_are_guards: bool,
+    /// A policy has read a table that has changed since. This outlasts the statement, as its cursor may.
+    pub(super) has_outdated_policies: bool,
+    /// Tests policies at the present time, for the outermost statement.
+    pub(super) tester: Option<Box<PolicyTester>>,
+    /// The transaction only serves the checks of another one, and shows its rows to nobody.
+    pub(super) is_unchecked: bool,
+}
+
+/// What runs a statement.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Caller {
+    Client,
+    Routine,
+    /// A routine of a policy that is tested at the present time too.
+    RecheckedPolicy,
 }
 
 impl HistoricalAccess {
     /// REQUIRES: [`HistoricalAccess::follow`] before `past` is used.
     pub fn new(past: Arc<Catalog>) -> Self {
         let current = past.clone();
-        HistoricalAccess { past, current, reader: None, unchanged: BTreeSet::new(), routines_are_guards: false }
+        HistoricalAccess {
+            past,
+            current,
+            reader: None,
+            compared: BTreeMap::new(),
+            routines_are_guards: false,
+            has_outdated_policies: false,
+            tester: None,
+            is_unchecked: false,
+        }
     }
 
     /// Begins a statement. Returns the catalog to plan it with, if that has changed.
     pub fn follow(&mut self, current: Arc<Catalog>, session: &SessionBase, is_outermost: bool) -> Option<Catalog> {
         if is_outermost {
-            self.unchanged.clear();
+            self.compared.clear();
+            self.tester = None;
             self.routines_are_guards = false;
         }
 
@@ -57,46 +84,87 @@ impl HistoricalAccess {
         Some(catalog)
     }
 
-    /// Checks a statement that was planned with `catalog` and uses these relations.
+    /// Checks a statement that was planned with `catalog` and uses these relations. Returns the views whose guard tables
+    /// have changed, which the caller must still check.
     ///
     /// # Errors
     /// 42501; 40001 if the privileges of a relation have changed since it was planned.
-    pub async fn check(
+    pub(super) async fn check(
         &mut self,
         shared: &Shared,
         transaction: &Transaction,
         catalog: &Catalog,
         session: &SessionBase,
         used: &[u32],
-        is_nested: bool,
-    ) -> Result<(), SqlError> {
+        caller: Caller,
+    ) -> Result<Vec<Arc<Table>>, SqlError> {
         let reader = catalog.enabled_roles(reader_id(session), session.database_id);
-        if reader.is_superuser {
-            return Ok(());
+        if reader.is_superuser || self.is_unchecked {
+            return Ok(Vec::new());
         }
         for table in used.iter().filter_map(|id| catalog.table(*id)) {
             self.check_definition(shared, transaction, &reader, table).await?;
         }
 
-        let mut guards = Guards::of(catalog, &reader, used);
-        let is_elevated = session.users.definer.as_ref().is_some_and(|definer| !reader.has(definer.id));
-        if is_elevated || (is_nested && self.routines_are_guards) {
-            guards.relations.extend(used);
+        let policies = Guards::of_policies(catalog, &reader, used);
+        let mut rechecked = BTreeSet::new();
+        let mut required = BTreeSet::new();
+        match catalog.rechecks_policies {
+            true => rechecked = policies.relations,
+            false => required = policies.relations,
         }
-        self.routines_are_guards |= guards.calls_routines;
 
-        let trees = guards.relations.iter().flat_map(|id| self.past.table_tree(*id));
-        for id in Vec::from_iter(trees.map(|table| table.id)) {
-            let Some(table) = self.past.table(id).filter(|_| !self.unchanged.contains(&id)) else { continue };
-            if !self.current.table(id).is_some_and(|now| has_same_layout(table, now))
-                || !self.past.has_same_children(&self.current, id)
-                || !has_same_rows(shared, transaction, table).await?
-            {
-                return Err(denied(table, "A policy, view or routine decides access by it, and it has changed since."));
-            }
-            self.unchanged.insert(id);
+        let is_elevated = session.users.definer.as_ref().is_some_and(|definer| !reader.has(definer.id));
+        if caller == Caller::RecheckedPolicy {
+            rechecked.extend(used);
+        } else if is_elevated || (caller == Caller::Routine && self.routines_are_guards) {
+            required.extend(used);
         }
-        Ok(())
+        self.routines_are_guards |= policies.calls_routines && !catalog.rechecks_policies;
+
+        if let Some(table) = self.first_changed(shared, transaction, &required).await? {
+            return Err(denied(&table, "A policy, view or routine decides access by it, and it has changed since."));
+        }
+        if !self.has_outdated_policies {
+            self.has_outdated_policies = self.first_changed(shared, transaction, &rechecked).await?.is_some();
+        }
+
+        let mut views = Vec::new();
+        for table in used.iter().filter_map(|id| catalog.table(*id)) {
+            let guards = Guards::of_view(catalog, &reader, table, used);
+            self.routines_are_guards |= guards.calls_routines;
+            if self.first_changed(shared, transaction, &guards.relations).await?.is_some() {
+                views.push(table.clone());
+            }
+        }
+        Ok(views)
+    }
+
+    /// One of these relations, or of their descendants, that has changed since the snapshot of `transaction`.
+    pub(super) async fn first_changed(
+        &mut self,
+        shared: &Shared,
+        transaction: &Transaction,
+        relations: &BTreeSet<u32>,
+    ) -> Result<Option<Arc<Table>>, SqlError> {
+        let ids = Vec::from_iter(relations.iter().flat_map(|id| self.past.table_tree(*id)).map(|table| table.id));
+        for id in ids {
+            let Some(table) = self.past.table(id) else { continue };
+            let is_same = match self.compared.get(&id) {
+                Some(known) => *known,
+                None => {
+                    self.current.table(id).is_some_and(|now| has_same_layout(table, now))
+                        && self.past.has_same_children(&self.current, id)
+                        && has_same_rows(shared, transaction, table).await?
+                }
+            };
+
+            self.compared.insert(id, is_same);
+            if !is_same {
+                return Ok(Some(table.clone()));
+            }
+        }
+        Ok(None)
     }
 
     async fn check_definition(
@@ -200,7 +268,7 @@ impl<'a> RowReader<'a> {
     }
 }
 
-fn denied(table: &Table, reason: &str) -> SqlError {
+pub(super) fn denied(table: &Table, reason: &str) -> SqlError {
     SqlError::denied(format!("permission denied to read {} {} as of that time", table.kind(), table.name))
         .detail(reason)
         .hint("Read at a later time, or without AS OF SYSTEM TIME.")

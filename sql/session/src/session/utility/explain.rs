@@ -104,7 +104,7 @@ impl Session {
         }
 
         let begun = self.shared.database.now()?;
-        let planned = self.plan(&statement, &given).await?;
+        let planned = self.plan_to_run(&statement, &given).await?;
         if options.logical {
             return Ok(outcome(options, Box::pin(self.logical_plan(statement, given)).await?));
         }

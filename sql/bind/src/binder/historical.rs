@@ -1,0 +1,69 @@
+//! The parts of a historical read's access rules that are evaluated at the present time too.
+//!
+//! ```text
+//!   scan ─▶ its policies, then ─▶ barrier ─▶ its policies, now ─▶ barrier ─▶ the statement's own conditions
+//! ```
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use sql_catalog::{Command, Table};
+use sql_error::SqlError;
+use sql_types::{Datum, PgType};
+
+use super::{Binder, Result};
+use crate::tree::{ColumnId, Effect, Expr, Node, Op, Rel, Traits};
+
+impl Binder<'_> {
+    /// The condition under which a role may read a row like this one, and the columns that stand for the row.
+    pub fn read_policy(&mut self, table: &Arc<Table>, role: u32, row: &[Datum]) -> Result<(Vec<ColumnId>, Expr)> {
+        self.rights.roles = self.context.catalog.enabled_roles(role, self.context.session.database_id);
+
+        let mut columns = self.row_of(table);
+        for locator in row.iter().skip(columns.len()) {
+            columns.push(self.new_column(locator.natural_type().unwrap_or(PgType::Oid)));
+        }
+        let condition = self.policies(table, &columns, Command::Select, false)?;
+        Ok((columns, condition))
+    }
+
+    /// All rows and columns of a view, whatever the privileges on the view itself.
+    pub fn whole_view(&mut self, table: &Arc<Table>) -> Result<(Rel, Vec<Expr>)> {
+        let view = table.view.as_ref().ok_or_else(|| SqlError::internal("the relation is not a view"))?;
+        let (rel, item) = self.expand_view(table, view, None)?;
+        Ok((rel, item.columns.iter().map(|column| column.expr.clone()).collect()))
+    }
+
+    pub(super) fn behind_rechecked_policies(
+        &mut self,
+        rel: Rel,
+        table: &Arc<Table>,
+        columns: &[ColumnId],
+    ) -> Result<Rel> {
+        // A role could use a policy of its own to reveal what another role's routine returned in the past.
+        let is_foreign = !self.context.catalog.enabled_in(self.context.session).has(table.owner);
+        let outer = std::mem::replace(&mut self.rights.is_rechecked, is_foreign);
+        let condition = self.policies(table, columns, Command::Select, false);
+        self.rights.is_rechecked = outer;
+        let condition = condition?;
+
+        let mut used = BTreeSet::new();
+        condition.for_each_column(|id| _ = used.insert(id));
+        let may_read_tables = condition.traits.has(Traits::WAITS);
+        let rel = rel.filter(vec![condition]).then(Node::Barrier);
+        if !may_read_tables {
+            return Ok(rel);
+        }
+
+        // The second test relies on the first having run. Depending on some column keeps it above the barrier.
+        let mut args = vec![self.column(columns[table.primary_positions.first().copied().unwrap_or(0)])];
+        args.extend([table.id, self.rights.roles.id].map(|id| Expr::constant(Datum::Oid(id), PgType::Oid)));
+        args.extend(columns.iter().map(|id| match used.contains(id) {
+            true => self.column(*id),
+            false => Expr::constant(Datum::Null, PgType::Bool),
+        }));
+
+        self.calls_routines = true;
+        Ok(rel.filter(vec![Expr::new(Op::Effect(Effect::CurrentPolicy), args, PgType::Bool)]).then(Node::Barrier))
+    }
+}

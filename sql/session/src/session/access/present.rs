@@ -1,0 +1,152 @@
+//! Evaluates policies and views in a second session, on behalf of a historical read.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use sql_bind::Binder;
+use sql_catalog::{Catalog, Table};
+use sql_context::interrupt::guarded;
+use sql_error::SqlError;
+use sql_error::stack::{Deep, KEPT_LEVELS_MAX, contained, contained_async};
+use sql_execute::Running;
+use sql_execute::executor::{Projection, execute};
+use sql_plan::QueryPlan;
+use sql_types::Datum;
+
+use crate::session::Session;
+
+/// The size at which the remembered verdicts are forgotten.
+const VERDICT_BYTES_MAX: usize = 1 << 20;
+
+/// Estimated size of an entry in a set, without its key.
+const ENTRY_BYTES: usize = 64;
+
+/// Tests rows against the policies of their tables, at one snapshot.
+pub(super) struct PolicyTester {
+    /// The version of the client's settings that the session has copied.
+    pub settings_version: u64,
+    session: Box<Session>,
+    running: Running,
+    /// By table, role and number of columns.
+    conditions: BTreeMap<(u32, u32, usize), Deep<Projection>>,
+    verdicts: BTreeMap<Vec<u8>, bool>,
+    verdict_bytes: usize,
+}
+
+impl PolicyTester {
+    pub fn new(session: Box<Session>, settings_version: u64) -> Self {
+        let running = running(&session);
+        PolicyTester {
+            settings_version,
+            session,
+            running,
+            conditions: BTreeMap::new(),
+            verdicts: BTreeMap::new(),
+            verdict_bytes: 0,
+        }
+    }
+
+    /// Whether a role may read a row. `args` are the OIDs of the table and the role, and the row as `past` lays it out.
+    pub async fn passes(&mut self, past: &Catalog, args: &[Datum]) -> Result<bool, SqlError> {
+        let key = packed(args);
+        if let Some(known) = self.verdicts.get(&key) {
+            return Ok(*known);
+        }
+
+        let malformed = || SqlError::internal("a policy test names no table");
+        let [Datum::Oid(table), Datum::Oid(role), row @ ..] = args else { return Err(malformed()) };
+        let policy = (*table, *role, row.len());
+        if !self.conditions.contains_key(&policy) {
+            let table = past.table(*table).ok_or_else(malformed)?;
+            let condition = plan(&self.running, |mut binder| {
+                let (inputs, condition) = binder.read_policy(table, *role, row)?;
+                Ok(Projection::new(inputs, vec![condition], &binder.columns))
+            })?;
+            self.conditions.insert(policy, condition);
+        }
+
+        let test = self.conditions[&policy].apply(&self.running, vec![row.to_vec()]);
+        let passes = serve(&mut self.session, &self.running, test).await? == [[Datum::Bool(true)]];
+
+        if self.verdict_bytes > VERDICT_BYTES_MAX {
+            self.verdicts.clear();
+            self.verdict_bytes = 0;
+        }
+        self.verdict_bytes += ENTRY_BYTES + key.len();
+        self.verdicts.insert(key, passes);
+        Ok(passes)
+    }
+}
+
+/// Whether a view shows the session `present` every row that it shows the session `past`.
+pub(super) async fn still_has_rows(
+    past: &mut Session,
+    present: &mut Session,
+    view: &Arc<Table>,
+) -> Result<bool, SqlError> {
+    let mut hold = past.memory.nothing();
+    let mut missing = BTreeMap::<Vec<u8>, i64>::new();
+    let read = for_each_row(past, view, |row| {
+        hold.grow(ENTRY_BYTES + row.len()).map(|()| *missing.entry(row).or_default() += 1)
+    });
+    match read.await {
+        // Apart from conflicts, limits and outages, an error could quote an old value.
+        Err(error) if !["40", "53", "57", "58"].iter().any(|class| error.code.starts_with(class)) => return Ok(false),
+        read => read?,
+    }
+
+    let remove = |row: Vec<u8>| {
+        missing.entry(row).and_modify(|count| *count -= 1);
+        Ok(())
+    };
+    for_each_row(present, view, remove).await?;
+    Ok(missing.values().all(|count| *count <= 0))
+}
+
+async fn for_each_row(
+    session: &mut Session,
+    view: &Arc<Table>,
+    mut visit: impl FnMut(Vec<u8>) -> Result<(), SqlError> + Send,
+) -> Result<(), SqlError> {
+    let running = running(session);
+    let query = plan(&running, |mut binder| {
+        let (rel, outputs) = binder.whole_view(view)?;
+        Ok(QueryPlan::new(rel, outputs, binder.columns))
+    })?;
+
+    let read = async {
+        let mut rows = execute(&query, &running).await?;
+        while let Some(batch) = rows.next().await? {
+            for row in batch {
+                visit(packed(&row))?;
+            }
+        }
+        Ok(())
+    };
+    serve(session, &running, read).await
+}
+
+fn running(session: &Session) -> Running {
+    Running { levels: KEPT_LEVELS_MAX, routines: Some(Arc::default()), ..session.running(Arc::from([])) }
+}
+
+fn plan<T>(running: &Running, bind: impl FnOnce(Binder<'_>) -> Result<T, SqlError>) -> Result<Deep<T>, SqlError> {
+    let planned = contained(KEPT_LEVELS_MAX, || guarded(|| bind(Binder::new(running.functions(), "", &[]))))?;
+    Ok(Deep::new(KEPT_LEVELS_MAX, planned))
+}
+
+/// Runs some work while the session executes the routines that it calls.
+async fn serve<T>(
+    session: &mut Session,
+    running: &Running,
+    work: impl Future<Output = Result<T, SqlError>>,
+) -> Result<T, SqlError> {
+    let served = sql_routine::serve(session, running.routines.clone(), &[], Box::pin(work));
+    contained_async(KEPT_LEVELS_MAX, Box::pin(served)).await
+}
+
+fn packed(values: &[Datum]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    values.iter().for_each(|value| sql_storage::pack(&mut bytes, value));
+    bytes
+}

@@ -1,0 +1,112 @@
+//! Serves a historical read whose guard tables have changed, by deciding access at the present time too.
+//!
+//! Invariant: a row under a policy is shown only if the policy holds both with the old and with the current rows of its
+//! guard tables. The first keeps a new member out of the past, and the second keeps a former member out.
+
+use std::sync::Arc;
+
+use sql_catalog::Catalog;
+use sql_error::SqlError;
+use sql_types::Datum;
+use txn::Timestamp;
+
+use super::guards::Guards;
+use super::historical::{Caller, HistoricalAccess, denied};
+use super::present::{PolicyTester, still_has_rows};
+use super::reader_id;
+use crate::session::Session;
+
+impl Session {
+    /// Makes a historical transaction test policies at the present time too, if a plan that uses these relations may
+    /// need that. Returns whether the statement must be planned again.
+    pub(in crate::session) async fn starts_rechecking(
+        &mut self,
+        used: &[u32],
+        calls_routines: bool,
+    ) -> Result<bool, SqlError> {
+        let Some(handle) = self.open.handle.as_mut().filter(|handle| !handle.catalog.rechecks_policies) else {
+            return Ok(false);
+        };
+        let Some(access) = handle.access.as_mut().filter(|access| !access.is_unchecked) else { return Ok(false) };
+
+        let session = self.settings.base();
+        let reader = handle.catalog.enabled_roles(reader_id(session), session.database_id);
+        let guards = Guards::of_policies(&handle.catalog, &reader, used);
+
+        // The tables that a routine reads are known only when it runs.
+        let is_needed = (guards.calls_routines && calls_routines)
+            || Box::pin(access.first_changed(&self.shared, &handle.transaction, &guards.relations)).await?.is_some();
+        if is_needed {
+            let mut catalog = Catalog::clone(&handle.catalog);
+            catalog.rechecks_policies = true;
+            // No cached plan fits it.
+            catalog.version = 0;
+            handle.catalog = Arc::new(catalog);
+        }
+        Ok(is_needed)
+    }
+
+    /// Checks a historical statement that uses these relations.
+    ///
+    /// # Errors
+    /// As [`HistoricalAccess::check`].
+    pub(in crate::session) async fn check_historical_access(&mut self, used: &[u32]) -> Result<(), SqlError> {
+        let Some(handle) = &mut self.open.handle else { return Ok(()) };
+        let Some(access) = &mut handle.access else { return Ok(()) };
+        let caller = match self.calls.is_within() {
+            true if self.calls.is_rechecked => Caller::RecheckedPolicy,
+            true => Caller::Routine,
+            false => Caller::Client,
+        };
+
+        let then = handle.transaction.read_timestamp();
+        let session = self.settings.base();
+        let views = access.check(&self.shared, &handle.transaction, &handle.catalog, session, used, caller).await?;
+        for view in views {
+            let mut past = self.unchecked_reader(then).await?;
+            let mut present = self.unchecked_reader(self.shared.database.now()?).await?;
+            if !still_has_rows(&mut past, &mut present, &view).await? {
+                return Err(denied(
+                    &view,
+                    "It decides access, and no longer shows some of the rows that it showed then.",
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Evaluates [`sql_bind::tree::Effect::CurrentPolicy`]. REQUIRES: the row has passed the policies of the past.
+    pub(in crate::session) async fn recheck_policy(&mut self, args: &[Datum]) -> Result<bool, SqlError> {
+        let access = self.historical_access()?;
+        if !access.has_outdated_policies {
+            return Ok(true);
+        }
+
+        let kept = access.tester.take();
+        let settings_version = self.settings.version();
+        let mut tester = match kept.filter(|tester| tester.settings_version == settings_version) {
+            Some(tester) => tester,
+            None => {
+                let present = self.unchecked_reader(self.shared.database.now()?).await?;
+                Box::new(PolicyTester::new(present, settings_version))
+            }
+        };
+
+        let catalog = self.catalog();
+        let passes = tester.passes(&catalog, &args[1..]).await?;
+        self.historical_access()?.tester = Some(tester);
+        Ok(passes)
+    }
+
+    /// A session that takes no table locks, since those could queue behind DDL that waits for this session.
+    async fn unchecked_reader(&mut self, time: Timestamp) -> Result<Box<Session>, SqlError> {
+        let mut reader = Box::pin(self.open_reader(Some(time))).await?;
+        reader.historical_access()?.is_unchecked = true;
+        Ok(reader)
+    }
+
+    fn historical_access(&mut self) -> Result<&mut HistoricalAccess, SqlError> {
+        let access = self.open.handle.as_mut().and_then(|handle| handle.access.as_deref_mut());
+        access.ok_or_else(|| SqlError::internal("the transaction is not historical"))
+    }
+}
