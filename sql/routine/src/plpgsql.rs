@@ -28,7 +28,7 @@ use crate::expression::Evaluator;
 use crate::frame::Frame;
 use crate::host::Host;
 use crate::local::Invoke;
-use crate::values::{check_structure, convert, fields_of_type, void};
+use crate::values::{convert, fields_of_type, void};
 
 /// One call of a routine.
 struct Interpreter<'a, H: Host> {
@@ -425,11 +425,6 @@ impl<'a, H: Host> Interpreter<'a, H> {
                 if fields_of_type(&context, &self.result).is_some() && !matches!(value, Datum::Null | Datum::Record(_))
                 {
                     return refuse("cannot return non-composite value from function returning composite type");
-                }
-                if let Datum::Record(row) = &value
-                    && self.result.base.is_row()
-                {
-                    check_structure(&context, &row.fields, &row.values, &self.result)?;
                 }
                 convert(&context, value, &ty, &self.result)?
             }

@@ -54,7 +54,8 @@ pub(crate) fn is_one_value(context: &Context, fields: &[Field], to: &Type) -> bo
     matches!(fields, [only] if !to.base.is_row() || (only.ty.base.is_row() && !wraps_row()))
 }
 
-/// Converts a result row to a value of type `to`.
+/// Converts a result row to a value of type `to`, as an assignment would. For RETURN QUERY, PostgreSQL requires equal
+/// types instead, but released programs rely on the conversion.
 pub(crate) fn row_to_value(
     context: &Context,
     mut row: Vec<Datum>,
@@ -68,53 +69,6 @@ pub(crate) fn row_to_value(
         return Err(column_count_mismatch(fields.len(), 1));
     }
     convert(context, Datum::record(fields.clone(), row)?, &PgType::Record.into(), to)
-}
-
-/// Rejects a row of RETURN QUERY, or a returned row, if conversion to the declared types would change a value.
-/// PostgreSQL requires equal types, but earlier releases converted, and stored routines rely on that.
-pub(crate) fn check_structure(context: &Context, fields: &[Field], row: &[Datum], to: &Type) -> Result<(), SqlError> {
-    let declared = fields_of_type(context, to);
-    let expected = match &declared {
-        _ if !to.base.is_row() => vec![to],
-        Some(expected) if std::ptr::eq(&**expected, fields) => return Ok(()),
-        Some(expected) if !is_one_value(context, fields, to) => expected.iter().map(|field| &field.ty).collect(),
-        _ => return Ok(()),
-    };
-    if expected.len() != fields.len() {
-        return Err(column_count_mismatch(fields.len(), expected.len()));
-    }
-
-    for (column, ((field, value), expected)) in (1_usize..).zip(fields.iter().zip(row).zip(expected)) {
-        if !keeps_value(context, value, &field.ty, expected) {
-            let given = field.ty.base;
-            let expected = expected.base;
-            return Err(SqlError::new(
-                code::DATATYPE_MISMATCH,
-                "structure of query does not match function result type",
-            )
-            .detail(format!("Returned type {given} does not match expected type {expected} in column {column}.")));
-        }
-    }
-    Ok(())
-}
-
-/// Whether a value survives conversion to another type.
-fn keeps_value(context: &Context, value: &Datum, from: &Type, to: &Type) -> bool {
-    if from.base == to.base || value.is_null() || (from.base.is_row() && to.base.is_row()) {
-        return true;
-    }
-
-    let Ok(converted) = convert(context, value.clone(), from, to) else { return false };
-
-    match (from.base, to.base) {
-        (_, PgType::Text | PgType::Varchar) | (PgType::Json, PgType::Jsonb) => true,
-        // These differ only beyond the precision of a float, as when `avg` is returned as double precision.
-        (PgType::Numeric, PgType::Float8) | (PgType::Float8, PgType::Numeric) if to.typmod < 0 => true,
-        // Text is parsed like a literal, and need not be in the canonical form.
-        (given, expected) if given.is_string() && !expected.is_string() => true,
-        _ => convert(context, converted, to, from)
-            .is_ok_and(|back| back == *value || (from.is_comparable() && sql_types::compare(&back, value).is_eq())),
-    }
 }
 
 /// Whether [`with_current_fields`] would leave a value unchanged. The rows of an array all have the same fields.

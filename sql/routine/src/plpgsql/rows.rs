@@ -12,7 +12,7 @@ use super::cursors::OpenCursor;
 use crate::host::Host;
 use crate::result::{Fetch, StatementResult};
 use crate::statements;
-use crate::values::{check_structure, fields_of_type, is_one_value, row_to_value};
+use crate::values::{fields_of_type, is_one_value, row_to_value};
 
 /// PostgreSQL's batch sizes for a FOR loop. They are observable if the query has side effects.
 const FIRST_BATCH_ROWS: usize = 10;
@@ -145,7 +145,6 @@ impl<'a, H: Host> Interpreter<'a, H> {
 
         let (fields, result) = self.query(source, Fetch::All).await?;
         let context = self.host.context();
-        result.rows.iter().try_for_each(|row| check_structure(&context, &fields, row, &self.result))?;
         self.set_row_count(result.rows.len() as u64);
         result
             .rows
