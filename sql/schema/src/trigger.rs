@@ -252,8 +252,13 @@ fn refuse_new_generated(context: &Context, table: &Arc<Table>, condition: &ViewD
     let (old, new) = (binder.row_of(table), binder.row_of(table));
     let bound = binder.kept_condition(table, condition, &[("old", &old), ("new", &new)], Clause::Plain("WHEN"))?;
 
+    // Released programs compare whole rows. There the generated columns of NEW still have their old values.
     let used = bound.columns();
-    if table.columns.iter().zip(&new).any(|(column, id)| column.generated.is_some() && used.contains(id)) {
+    let has_whole_row = crate::definitions::uses_whole_row(&condition.query)
+        && table.visible_positions.iter().all(|at| used.contains(&new[*at]));
+    if !has_whole_row
+        && table.columns.iter().zip(&new).any(|(column, id)| column.generated.is_some() && used.contains(id))
+    {
         let message = "BEFORE trigger's WHEN condition cannot reference NEW generated columns";
         return Err(SqlError::new(code::INVALID_OBJECT_DEFINITION, message));
     }

@@ -53,6 +53,16 @@ impl Collation {
         }
     }
 
+    /// Whether it is one of the four that cluster version 4 accepted anywhere.
+    pub const fn is_standard(self) -> bool {
+        matches!(self, Self::Default | Self::C | Self::Posix | Self::UcsBasic)
+    }
+
+    /// Whether one operation cannot have both. Released programs mix the standard ones, although PostgreSQL refuses that.
+    pub fn conflicts_with(self, other: Collation) -> bool {
+        self != other && !(self.is_standard() && other.is_standard())
+    }
+
     /// Whether it is the database's default.
     pub const fn is_default(&self) -> bool {
         matches!(self, Self::Default)

@@ -115,7 +115,7 @@ impl Type {
             } else if input.has_explicit_collation || self.collation.is_default() {
                 self.collation = collation;
                 self.has_explicit_collation = input.has_explicit_collation;
-            } else if is_derived && !collation.is_default() && collation != self.collation {
+            } else if is_derived && !collation.is_default() && collation.conflicts_with(self.collation) {
                 self.collation = Collation::Indeterminate;
             }
         }

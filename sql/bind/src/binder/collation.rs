@@ -23,7 +23,12 @@ pub(super) const COLLATION_MISMATCH: &str = "42P21";
 /// 42704 for an unknown collation, 42804 for a type that has none.
 pub fn find_collation(catalog: &Catalog, session: &SessionView, name: &ObjectName, ty: PgType) -> Result<Collation> {
     let found = catalog.find_object(session, ObjectClass::Collation, &name_parts(name)?)?;
-    check_collatable(ty).map(|()| Collation::from_oid(found.id))
+    let collation = Collation::from_oid(found.id);
+    match check_collatable(ty) {
+        // Released programs give these to any type, where they have no effect.
+        Err(_) if collation.is_standard() => Ok(Collation::Default),
+        checked => checked.map(|()| collation),
+    }
 }
 
 fn check_collatable(ty: PgType) -> Result<()> {
@@ -58,7 +63,7 @@ impl Binder<'_> {
                 Some(NodeKind::Collate(collation)) => *collation,
                 _ => find_collation(self.context.catalog, self.context.session, name, value.ty.base)?,
             };
-            value.ty.has_explicit_collation = true;
+            value.ty.has_explicit_collation = value.ty.base.or_text().is_collatable();
         }
         Ok(value)
     }
@@ -80,12 +85,17 @@ impl Binder<'_> {
     pub(super) fn check_collations(&self, args: &[Expr]) -> Result<()> {
         let mut explicit = args.iter().filter(|arg| arg.ty.has_explicit_collation).map(|arg| arg.ty.collation);
         let Some(first) = explicit.next() else { return Ok(()) };
-        let Some(other) = explicit.find(|other| *other != first) else { return Ok(()) };
 
-        let is_standard = |collation| !matches!(collation, Collation::Other(_));
-        if is_standard(first) && is_standard(other) && (self.is_from_catalog() || self.is_in_routine()) {
-            return Ok(());
-        }
+        // Under a linguistic locale, the choice between "default" and "C" would change the order.
+        let is_linguistic = |collation| {
+            matches!(self.context.catalog.collator(self.context.session.database_id, collation), Ok(Some(_)))
+        };
+        let is_stored = self.is_from_catalog() || self.is_in_routine();
+        let differs = |other: Collation| {
+            other.conflicts_with(first) || (!is_stored && is_linguistic(other) != is_linguistic(first))
+        };
+        let Some(other) = explicit.find(|other| differs(*other)) else { return Ok(()) };
+
         let [first, other] =
             [first, other].map(|one| self.context.catalog.object(one.oid()).map_or("", |one| &one.name));
         fail(COLLATION_MISMATCH, format!("collation mismatch between explicit collations \"{first}\" and \"{other}\""))

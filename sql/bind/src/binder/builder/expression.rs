@@ -48,7 +48,8 @@ impl<'a> Builder<'a> {
             let ty = self.tree[inner].ty.clone();
             // The clause has no effect on a type without collations.
             let sql_functions::FunctionContext { catalog, session } = self.context;
-            let Ok(collation) = find_collation(catalog, session, collation, ty.base) else { return Ok(inner) };
+            let found = find_collation(catalog, session, collation, ty.base).ok();
+            let Some(collation) = found.filter(|_| ty.base.or_text().is_collatable()) else { return Ok(inner) };
             return Ok(self.tree.add(NodeKind::Collate(collation), vec![inner], Type { collation, ..ty }));
         }
 
