@@ -13,7 +13,7 @@ use crate::{Catalog, RoutineDescriptor};
 /// The built-in names of one release, one per line.
 pub struct ReleasedNames {
     version: ClusterVersion,
-    /// Includes the implemented functions of extensions, but neither aggregates nor window functions.
+    /// Includes the implemented functions of extensions; from version 5 on, also aggregates and window functions.
     functions: &'static str,
     /// Overloads that later releases added to those functions, by their number of arguments.
     later_overloads: &'static [(&'static str, usize)],
@@ -28,7 +28,15 @@ pub const VERSION_4: ReleasedNames = ReleasedNames {
     types: include_str!("released_names/version_4_types.txt"),
 };
 
-const RELEASES: &[ReleasedNames] = &[VERSION_4];
+/// Release `3652390e`.
+pub const VERSION_5: ReleasedNames = ReleasedNames {
+    version: ClusterVersion(5),
+    functions: include_str!("released_names/version_5_functions.txt"),
+    later_overloads: &[],
+    types: include_str!("released_names/version_5_types.txt"),
+};
+
+const RELEASES: &[ReleasedNames] = &[VERSION_4, VERSION_5];
 
 impl ReleasedNames {
     /// Whether the release resolved a call with this many arguments among its built-in functions.

@@ -3,7 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use kv_types::version::Feature;
+use sql_catalog::definition::{Callee, NodeKind};
 use sql_catalog::pg_catalog::Context;
+use sql_catalog::released_names::VERSION_5;
 use sql_catalog::{Catalog, CatalogManager, EnabledRoles, LockMode, Table};
 use sql_context::activity::Activity;
 use sql_context::{SessionView, User};
@@ -15,6 +18,9 @@ use sql_types::Datum;
 use crate::cluster::ClusterView;
 use crate::host::Host;
 use crate::state::DdlState;
+
+/// Older nodes could not evaluate the definition.
+const NEW_BUILT_INS: Feature = Feature::v6("storing a call of this built-in function");
 
 /// PostgreSQL's command tag, such as `CREATE TABLE`.
 pub(crate) type CommandTag = String;
@@ -73,7 +79,22 @@ impl<'a> Ddl<'a> {
 
     /// The `named_at_version` of an object that is created or renamed now.
     pub(crate) fn naming_version(&self) -> Option<u32> {
-        self.node.cluster.require(kv_types::version::Feature::RESOLVED_DEFINITIONS).is_ok().then_some(5)
+        let mut gates = [NEW_BUILT_INS, Feature::RESOLVED_DEFINITIONS].into_iter();
+        gates.find(|gate| self.node.cluster.require(*gate).is_ok()).map(|gate| gate.since.0)
+    }
+
+    /// Refuses to store a call of a function that nodes of version 5 lack, while there may be any.
+    pub(crate) fn check_built_ins(&self, descriptor: &sql_catalog::Descriptor) -> Result<(), SqlError> {
+        let Err(gated) = self.node.cluster.require(NEW_BUILT_INS) else { return Ok(()) };
+        let is_new = |node: &sql_catalog::definition::Node| match &node.kind {
+            NodeKind::Call(call) if let Callee::BuiltIn(name) = &call.callee => {
+                sql_bind::is_built_in(name) && !VERSION_5.has_function(name, node.args.len())
+            }
+            _ => false,
+        };
+
+        let mut trees = descriptor.stored_definitions().into_iter().filter_map(|definition| definition.resolved());
+        if trees.any(|tree| tree.nodes.iter().any(is_new)) { Err(gated) } else { Ok(()) }
     }
 
     /// The catalog and settings that names are resolved in.

@@ -19,6 +19,7 @@ const SECONDARY_PRIMARY_KEYS: Feature =
 impl Ddl<'_> {
     /// Writes an object. A table's version rises.
     pub(crate) async fn put_descriptor(&mut self, mut descriptor: Descriptor) -> Result<(), SqlError> {
+        self.check_built_ins(&descriptor)?;
         collation::check_storable(&descriptor, &*self.node.cluster)?;
         let warning = collation::remove_gated(&mut descriptor, &self.context().catalog, &*self.node.cluster);
         if let Some(warning) = warning {
