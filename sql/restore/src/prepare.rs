@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use kv_types::version::{ClusterVersion, Feature};
 use sql_backup::{Chain, Node, Options};
 use sql_context::SessionBase;
 use sql_context::names::truncated;
@@ -64,6 +65,10 @@ pub fn prepare<'a>(
     options: RestoreOptions,
 ) -> BoxFuture<'a, Result<(NewJob, Vec<String>), SqlError>> {
     Box::pin(async move {
+        // Older nodes would misread the descriptors and rows of a newer backup.
+        let version = chain.layers.iter().map(|layer| layer.cluster_version).max().unwrap_or_default();
+        node.cluster.require(Feature { name: "restoring this backup", since: ClusterVersion(version) })?;
+
         let snapshot = Arc::new(chain.snapshot(as_of)?);
         let RestoreOptions { new_name, into_database, flags } = options;
         let selection = select(&snapshot, targets, session)?;
