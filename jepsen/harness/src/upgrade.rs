@@ -27,8 +27,12 @@ const HOLD_TIME: Duration = Duration::from_secs(19);
 /// How long to wait for a change of state.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Statements that need the new cluster version.
-const GATED: [&str; 25] = [
+/// The statements that need each cluster version.
+const GATED: [(u32, &[&str]); 2] = [(5, GATED_BY_5), (6, GATED_BY_6)];
+
+const GATED_BY_6: &[&str] = &["CREATE VIEW live_rows AS SELECT pg_stat_get_live_tuples('s1.items'::regclass)"];
+
+const GATED_BY_5: &[&str] = &[
     "CREATE FUNCTION head(VARIADIC a int[]) RETURNS int LANGUAGE sql AS 'SELECT a[1]';
      CREATE VIEW heads AS SELECT head(VARIADIC a => ARRAY[1])",
     "BEGIN; PREPARE TRANSACTION 'gated'",
@@ -97,7 +101,7 @@ impl Upgrade {
 
         self.restart("upgrade", 0, new, Signal::Terminate).await?;
         let old_version = version(&self.cluster, 0).await?;
-        self.expect_gated("runs an older binary").await?;
+        self.expect_gated(&old_version, "runs an older binary").await?;
         query(&self.cluster, 0, &format!("SET CLUSTER SETTING cluster.preserve_downgrade_option = '{old_version}'"))
             .await?;
         for node in 1..3 {
@@ -108,7 +112,7 @@ impl Upgrade {
             Ok(())
         })
         .await?;
-        self.expect_gated("cluster.preserve_downgrade_option is set").await?;
+        self.expect_gated(&old_version, "cluster.preserve_downgrade_option is set").await?;
 
         for (name, binary, signal) in [("roll back", old, Signal::Kill), ("upgrade", new, Signal::Terminate)] {
             for node in 0..3 {
@@ -165,15 +169,15 @@ impl Upgrade {
         })
         .await?;
 
-        for statement in GATED {
+        for statement in gated_at(old_version.parse()?) {
             query(&self.cluster, 0, statement).await?;
         }
         Ok(())
     }
 
-    async fn expect_gated(&self, reason: &str) -> Result<()> {
+    async fn expect_gated(&self, old_version: &str, reason: &str) -> Result<()> {
         let client = self.cluster.connect(0).await?;
-        for statement in GATED {
+        for statement in gated_at(old_version.parse()?) {
             let result = client.batch_execute(statement).await;
             let error = result.as_ref().err().and_then(tokio_postgres::Error::as_db_error);
             let is_gated = error.is_some_and(|error| {
@@ -221,6 +225,10 @@ impl Upgrade {
         }
         Ok(())
     }
+}
+
+fn gated_at(version: u32) -> Vec<&'static str> {
+    GATED.iter().filter(|(since, _)| *since > version).flat_map(|(_, statements)| *statements).copied().collect()
 }
 
 async fn query(cluster: &Cluster, node: usize, sql: &str) -> Result<Vec<Vec<String>>> {

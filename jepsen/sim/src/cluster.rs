@@ -196,7 +196,7 @@ impl SimCluster {
         time.set_skew(offset_ns, 0, limit_ns);
         let is_old = self.shared.settings.upgrades && index < self.shared.settings.nodes;
         slots.push(Slot {
-            binary: if is_old { ClusterVersion::OLDEST } else { ClusterVersion::NEWEST },
+            binary: if is_old { self.old_version() } else { ClusterVersion::NEWEST },
             time,
             disk: SimDir::new(random.fork(&format!("disk {index}"))),
             log: SimDir::new(random.fork(&format!("log disk {index}"))),

@@ -8,6 +8,7 @@
 
 mod backups;
 mod taken_names;
+mod text_rules;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -21,7 +22,9 @@ use tokio_postgres::{Client, SimpleQueryMessage, SimpleQueryRow};
 use crate::support::Node;
 
 /// The parts of a new fixture. Existing fixtures depend on these scripts, so add a part instead of editing one.
-const PARTS: [&str; 4] = ["types", "objects", "basic", "rich"];
+const PARTS: [&str; 5] = ["types", "objects", "basic", "rich", "text-rules"];
+/// Starts the line of a script that switches to another database, as in psql.
+const CONNECT: &str = "\\c ";
 /// Formats that no release wrote.
 const UNRELEASED_FORMATS: [u32; 2] = [2, 3];
 const FINALIZATION_TIMEOUT: Duration = Duration::from_secs(120);
@@ -72,7 +75,7 @@ async fn a_sequence_keeps_its_counter_until_finalization() -> Result<()> {
     assert_eq!(error.code().map(|state| state.code()), Some("0A000"));
 
     client.batch_execute("reset cluster setting cluster.preserve_downgrade_option").await?;
-    client.batch_execute("set cluster setting version = '5'").await?;
+    client.batch_execute("set cluster setting version = '6'").await?;
     client.batch_execute(reverse).await?;
     assert_eq!(rows(&client, "select nextval('ticket')").await?, ["5"]);
     drop(client);
@@ -159,7 +162,7 @@ async fn check_renames(migrates_first: bool) -> Result<()> {
 /// Finalizes the upgrade and waits for the migration of text definitions.
 async fn migrate(client: &Client) -> Result<()> {
     client.batch_execute("reset cluster setting cluster.preserve_downgrade_option").await?;
-    client.batch_execute("set cluster setting version = '5'").await?;
+    client.batch_execute("set cluster setting version = '6'").await?;
 
     let migrated = async {
         while rows(client, "select status from pg_catalog.pg_jobs where job_type = 'MIGRATION'").await? != ["succeeded"]
@@ -214,9 +217,12 @@ async fn record(archive: &Path) -> Result<()> {
 
     let node = Node::start(&root.join("data")).await?;
     for part in PARTS {
-        let client = node.connect().await?;
+        let mut client = node.connect().await?;
         for statement in statements(&format!("{part}.sql"))? {
-            client.batch_execute(&statement).await.context(statement)?;
+            match statement.strip_prefix(CONNECT) {
+                Some(database) => client = node.connect_to(database).await?,
+                None => client.batch_execute(&statement).await.context(statement)?,
+            }
         }
     }
     // Without a clean shutdown, opening the fixture also replays the log.
@@ -262,8 +268,12 @@ async fn read_everything(node: &Node) -> Result<Contents> {
 async fn answers(node: &Node, parts: &str) -> Result<String> {
     let mut lines = Vec::new();
     for part in parts.split_whitespace() {
-        let client = node.connect().await?;
+        let mut client = node.connect().await?;
         for statement in statements(&format!("{part}-read.sql"))? {
+            if let Some(database) = statement.strip_prefix(CONNECT) {
+                client = node.connect_to(database).await?;
+                continue;
+            }
             match rows(&client, &statement).await {
                 Ok(rows) => lines.extend(rows),
                 Err(error) => {

@@ -1,6 +1,6 @@
 //! A rolling upgrade beside the faults of a run, and the checkers of its invariants.
 //!
-//! An "old" node runs today's code, limited to the previous cluster version. That tests the protocol; real binaries of
+//! An "old" node runs today's code, limited to an earlier cluster version. That tests the protocol; real binaries of
 //! the previous release are tested by `jepsen upgrade`.
 
 use std::time::Duration;
@@ -13,7 +13,6 @@ use kv::version::{ClusterVersion, Feature};
 use super::{SimCluster, Standing};
 use crate::strike::Death;
 
-const OLD: ClusterVersion = ClusterVersion::OLDEST;
 const NEW: ClusterVersion = ClusterVersion::NEWEST;
 
 /// How many seconds a healthy, fully upgraded cluster may take to finalize.
@@ -25,6 +24,12 @@ impl SimCluster {
         self.shared.settings.upgrades
     }
 
+    /// The version that this run upgrades from.
+    pub(super) fn old_version(&self) -> ClusterVersion {
+        let is_oldest = self.shared.random.fork("old version").chance(0.5);
+        if is_oldest { ClusterVersion::OLDEST } else { ClusterVersion(NEW.0 - 1) }
+    }
+
     /// Upgrades the first node, rolls it back, and upgrades all nodes. In half of the runs the last one is away for
     /// long enough to be missed. Ends before `duration` does.
     pub(crate) async fn roll_upgrade(&self, duration: Duration) {
@@ -34,7 +39,7 @@ impl SimCluster {
         }
 
         let last = settings.nodes - 1;
-        let steps = [(0, NEW), (0, OLD)].into_iter().chain((0..last).map(|index| (index, NEW)));
+        let steps = [(0, NEW), (0, self.old_version())].into_iter().chain((0..last).map(|index| (index, NEW)));
         for (index, binary) in steps {
             self.replace_binary(index, binary, Duration::ZERO).await;
             tokio::time::sleep(duration * 2 / 5 / (last as u32 + 2)).await;
@@ -71,7 +76,7 @@ impl SimCluster {
             .collect();
         for (index, own) in &stores {
             let Some(admin) = self.node(*index).map(|node| node.admin()) else { continue };
-            if own.active_version < NEW.0 && admin.require(Feature::TIME_UNTIL_STORE_DEAD).is_ok() {
+            if own.active_version < NEW.0 && admin.require(Feature { name: "the newest gate", since: NEW }).is_ok() {
                 self.monitor().report("old_until_finalized", &format!("a gate is open on n{}", own.node_id));
             }
 

@@ -11,7 +11,7 @@ use crate::liveness::{Membership, NodeDescriptor, Registry};
 use crate::node::upgrade::{PRESERVE_DOWNGRADE, VERSION};
 use crate::settings::cluster::TIME_UNTIL_STORE_DEAD;
 use crate::store::StoreIdentity;
-use crate::version::{ClusterVersion, VersionRecord};
+use crate::version::{ClusterVersion, Feature, VersionRecord};
 
 const OLD: ClusterVersion = ClusterVersion::OLDEST;
 const NEW: ClusterVersion = ClusterVersion::NEWEST;
@@ -64,7 +64,7 @@ fn old_until_finalized() {
         pass(40).await;
         assert_at(&cluster, OLD);
         assert_refused(set(&cluster, 1, TIME_UNTIL_STORE_DEAD, "1h").await, "node 3 runs an older binary");
-        assert_refused(set(&cluster, 1, VERSION, "5").await, "node 3 runs an older binary");
+        assert_refused(set(&cluster, 1, VERSION, "6").await, "node 3 runs an older binary");
 
         restart(&mut cluster, &[3], NEW).await;
         pass(20).await;
@@ -79,6 +79,28 @@ fn old_until_finalized() {
         }
         cluster.start(1).await;
         assert_at(&cluster, NEW);
+    });
+}
+
+#[test]
+fn a_cluster_can_stop_at_each_version() {
+    simulate(908, async {
+        let middle = ClusterVersion(5);
+        let feature = Feature::v6("a test");
+        let mut cluster = old_cluster(908, 3).await;
+        restart(&mut cluster, &[1, 2], NEW).await;
+        restart(&mut cluster, &[3], middle).await;
+
+        set(&cluster, 1, VERSION, "5").await.unwrap();
+        pass(40).await;
+        assert_at(&cluster, middle);
+        assert_refused(set(&cluster, 1, VERSION, "6").await, "node 3 runs an older binary");
+        assert!(cluster.node(1).admin().require(feature).is_err());
+
+        restart(&mut cluster, &[3], NEW).await;
+        pass(20).await;
+        assert_at(&cluster, NEW);
+        cluster.node(1).admin().require(feature).unwrap();
     });
 }
 
@@ -99,10 +121,10 @@ fn a_hold_survives_a_rollback_and_admits_old_binaries() {
         restart(&mut cluster, &[1, 2, 3, 4, 5], NEW).await;
         pass(40).await;
         assert_at(&cluster, OLD);
-        assert_refused(set(&cluster, 2, VERSION, "5").await, PRESERVE_DOWNGRADE);
+        assert_refused(set(&cluster, 2, VERSION, "6").await, PRESERVE_DOWNGRADE);
 
         set(&cluster, 3, PRESERVE_DOWNGRADE, "").await.unwrap();
-        set(&cluster, 2, VERSION, "5").await.unwrap();
+        set(&cluster, 2, VERSION, "6").await.unwrap();
         pass(2).await;
         assert_at(&cluster, NEW);
     });
@@ -121,7 +143,7 @@ fn either_the_hold_or_the_finalization_wins() {
                 };
                 let finalize = async {
                     tokio::time::sleep(Duration::from_millis(20)).await;
-                    set(&cluster, 3, VERSION, "5").await
+                    set(&cluster, 3, VERSION, "6").await
                 };
                 let (held, finalized) = tokio::join!(hold, finalize);
 
@@ -143,7 +165,7 @@ fn an_absent_node_blocks_finalization_until_it_is_decommissioned() {
         cluster.crash(4).await;
         pass(60).await;
         assert_at(&cluster, OLD);
-        assert_refused(set(&cluster, 1, VERSION, "5").await, "node 4 is down");
+        assert_refused(set(&cluster, 1, VERSION, "6").await, "node 4 is down");
 
         let admin = cluster.node(1).admin();
         admin.set_membership(4, Membership::Decommissioning).await.unwrap();
@@ -223,7 +245,7 @@ fn a_crash_after_the_fence_is_reported_and_only_delays_finalization() {
         let fence = Put { key: crate::keys::cluster_version(), value, ..Put::default() };
         cluster.send(1, RequestKind::Put(fence)).await.unwrap();
 
-        assert_refused(set(&cluster, 1, VERSION, "5").await, "finalization has begun");
+        assert_refused(set(&cluster, 1, VERSION, "6").await, "finalization has begun");
         assert_refused(set(&cluster, 2, TIME_UNTIL_STORE_DEAD, "1h").await, "node 3 is down");
 
         cluster.start(3).await;

@@ -232,8 +232,8 @@ async fn the_only_new_binary_among_many_old_ones_becomes_the_relay() {
 #[tokio::test(start_paused = true)]
 async fn a_relay_does_not_bridge_incompatible_wire_versions() {
     let mesh = Mesh::of(3).cut().await;
-    mesh.members[2].transport.set_wire_versions(WireVersions { oldest: 7, newest: 8 });
-    mesh.members[1].transport.set_wire_versions(WireVersions { oldest: 8, newest: 8 });
+    mesh.members[2].transport.set_wire_versions(WireVersions { oldest: 8, newest: 9 });
+    mesh.members[1].transport.set_wire_versions(WireVersions { oldest: 9, newest: 9 });
 
     let error = mesh.call("hello").await.expect_err("fenced");
     assert!(error.to_string().contains("no common wire version"), "{error}");

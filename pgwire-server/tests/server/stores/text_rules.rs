@@ -1,0 +1,76 @@
+//! Databases and tables of cluster version 5 keep their case folding and partition order. New ones follow their locale.
+
+use anyhow::{Context, Result};
+use tokio_postgres::Client;
+
+use super::{answers, fixtures, read_everything, rows, tar};
+use crate::support::Node;
+
+const FOLDS_ACCENTS: &str = "create extension if not exists citext; select 'É'::citext = 'é'";
+
+#[tokio::test]
+async fn text_rules_change_only_for_new_objects() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let root = directory.path();
+    tar(root, "-xf", &fixtures().join("format-5-text-rules.tar.xz"), &[])?;
+    let node = Node::start(&root.join("data")).await?;
+    let client = node.connect().await?;
+
+    run(&client, &["set cluster setting cluster.preserve_downgrade_option = '5'", "create database held locale 'C'"])
+        .await?;
+    assert_eq!(partition_of_books(&client, "held").await?, ["held_rest"]);
+
+    run(&client, &["reset cluster setting cluster.preserve_downgrade_option", "set cluster setting version = '6'"])
+        .await?;
+    run(&client, &["create database fresh locale 'C'", "create database copied template plain locale 'C'"]).await?;
+    assert_eq!(partition_of_books(&client, "fresh").await?, ["fresh_early"]);
+    for (database, expected) in [("plain", "t"), ("held", "t"), ("copied", "t"), ("fresh", "f")] {
+        assert_eq!(rows(&node.connect_to(database).await?, FOLDS_ACCENTS).await?, [expected], "{database}");
+    }
+
+    assert_eq!(answers(&node, "text-rules").await?, std::fs::read_to_string(root.join("answers"))?);
+    assert_eq!(rows(&client, "select query from searches where query < 'c' order by 1").await?, ["'d'", "'a'"]);
+    assert_eq!(rows(&client, "select pg_stat_get_live_tuples(0::oid)").await?, ["-7"]);
+
+    check_restore(&node).await?;
+    read_everything(&node).await?;
+    drop(client);
+    node.stop().await
+}
+
+async fn partition_of_books(client: &Client, table: &str) -> Result<Vec<String>> {
+    let script = format!(
+        "create table {table} (label label) partition by range (label);
+         create table {table}_early partition of {table} for values from ('(a)') to ('(d)');
+         create table {table}_rest partition of {table} default;
+         insert into {table} values ('(Books)') returning tableoid::regclass"
+    );
+    Ok(rows(client, &script).await?)
+}
+
+/// A restored table takes the rules of its new database, unless rows would have to move or keys would collide.
+async fn check_restore(node: &Node) -> Result<()> {
+    let client = node.connect_to("fresh").await?;
+    let restore = |table: &str, database: &str| {
+        format!("restore table {table} from latest in 'nodelocal://1/rules' with into_db = '{database}'")
+    };
+    let backup = "backup database plain, fresh into 'nodelocal://1/rules'";
+
+    run(&client, &[backup, &restore("plain.public.names", "fresh"), "insert into names values ('émile')", backup])
+        .await?;
+    assert_eq!(rows(&client, "select name from names where name = 'ÉMILE' and note % 'l phant'").await?, ["Émile"]);
+
+    for (table, database, code) in [("plain.public.hashed", "fresh", "0A000"), ("fresh.public.names", "held", "23505")]
+    {
+        let error = client.batch_execute(&restore(table, database)).await.expect_err(table);
+        assert_eq!(error.code().map(|state| state.code()), Some(code), "{error:?}");
+    }
+    Ok(())
+}
+
+async fn run(client: &Client, statements: &[&str]) -> Result<()> {
+    for statement in statements {
+        client.batch_execute(statement).await.with_context(|| (*statement).to_owned())?;
+    }
+    Ok(())
+}
