@@ -3,6 +3,7 @@
 
 mod batched_writes;
 mod beneath;
+mod case_folding;
 mod catalog_caches;
 mod collations;
 mod column_cache;
@@ -24,6 +25,7 @@ mod memory;
 mod object_locks;
 mod online_changes;
 mod queries_as_views;
+mod released_programs;
 mod routine_retries;
 mod routine_snapshots;
 mod scans;

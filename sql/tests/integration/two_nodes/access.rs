@@ -173,6 +173,73 @@ fn a_historical_read_does_not_undo_a_withdrawal() {
     }
 }
 
+const TEAMS: &str = "CREATE TABLE teams (name text, team int); INSERT INTO teams VALUES ('reader', 1), ('reader', 2), ('bob', 3);
+    CREATE TABLE notes (team int); INSERT INTO notes VALUES (1), (2), (3), (4); ALTER TABLE notes ENABLE ROW LEVEL SECURITY;
+    CREATE FUNCTION is_in(text, int) RETURNS bool STABLE SECURITY DEFINER LANGUAGE plpgsql
+    AS 'BEGIN RETURN ($1, $2) IN (TABLE teams); END';
+    CREATE FUNCTION own_teams() RETURNS SETOF int LANGUAGE sql AS 'SELECT team FROM teams WHERE name = current_user';
+    CREATE FUNCTION all_notes() RETURNS SETOF int LANGUAGE plpgsql AS 'BEGIN RETURN QUERY TABLE notes; END';
+    CREATE VIEW own_notes AS SELECT team FROM notes JOIN teams USING (team) WHERE name = current_user;
+    GRANT SELECT ON teams, notes, own_notes TO reader";
+
+async fn numbers(session: &mut Session, query: &str) -> Result<Vec<i64>, &'static str> {
+    let rows = run(session, query).await.map_err(|error| error.code)?;
+    let mut numbers = Vec::from_iter(rows.iter().filter_map(|row| row[0].as_i64()));
+    numbers.sort_unstable();
+    Ok(numbers)
+}
+
+#[test]
+fn a_historical_read_shows_the_rows_that_a_policy_allows_both_then_and_now() {
+    for condition in [
+        "team IN (SELECT team FROM teams WHERE name = current_user)",
+        "EXISTS (SELECT FROM teams JOIN members USING (name) WHERE team = notes.team AND name = current_user)",
+        "team < 3 AND team NOT IN (SELECT team FROM teams WHERE name = 'eve')",
+        "is_in(current_user::text, team)",
+        "team IN (SELECT own_teams())",
+    ] {
+        in_runtime(async {
+            let nodes = two_nodes().await;
+            let grant = format!("{TEAMS}; CREATE POLICY p ON notes USING ({condition})");
+            let (mut admin, mut reader) = admin_and_reader(&nodes, &grant).await;
+            let queries = [as_of_now(&mut admin, "notes").await, as_of_now(&mut admin, "all_notes()").await];
+
+            for (change, expected) in [
+                ("UPDATE teams SET team = 4 WHERE name = 'bob'", vec![1, 2]),
+                ("DELETE FROM notes; INSERT INTO teams VALUES ('reader', 3)", vec![1, 2]),
+                ("UPDATE teams SET name = 'eve' WHERE team = 1", vec![2]),
+            ] {
+                run(&mut admin, change).await.expect(change);
+                for query in &queries {
+                    assert_eq!(
+                        numbers(&mut reader, query).await.as_ref(),
+                        Ok(&expected),
+                        "{condition}: {change}: {query}"
+                    );
+                }
+            }
+        });
+    }
+}
+
+#[test]
+fn a_historical_read_of_a_view_or_a_routine_ends_with_the_membership() {
+    in_runtime(async {
+        let nodes = two_nodes().await;
+        let grant = format!("{TEAMS}; CREATE POLICY p ON notes USING (is_in(current_user::text, team))");
+        let (mut admin, mut reader) = admin_and_reader(&nodes, &grant).await;
+        let of_view = as_of_now(&mut admin, "own_notes").await;
+        let beside_policy = as_of_now(&mut admin, "notes, is_in('bob', team)").await;
+
+        run(&mut admin, "UPDATE teams SET name = 'reader'").await.expect("joined");
+        assert_eq!(numbers(&mut reader, &of_view).await, Ok(vec![1, 2]));
+        assert_eq!(numbers(&mut reader, &beside_policy).await, Err("42501"));
+
+        run(&mut admin, "DELETE FROM teams WHERE team = 1").await.expect("left");
+        assert_eq!(numbers(&mut reader, &of_view).await, Err("42501"));
+    });
+}
+
 #[test]
 fn a_withdrawal_applies_to_the_next_statement_of_an_open_block() {
     for (grant, source, withdrawal) in OF_ROLES_AND_ROUTINES {
