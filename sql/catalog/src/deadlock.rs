@@ -1,8 +1,8 @@
-//! Ends the waits for tables and jobs that are part of a deadlock.
+//! Ends the waits for tables, sequences and jobs that are part of a deadlock.
 //!
-//! Ranges find deadlocks among row, object and advisory locks, but know nothing of tables. After `deadlock_timeout`, a
-//! session that waits for a table gathers the locks of all nodes and looks for a cycle in which it is the victim. The
-//! answers are not from one moment, so it must find the cycle twice:
+//! Ranges end the cycles that consist only of row, object and advisory locks. Every other cycle has a member that waits
+//! here. It gathers the locks of all kinds from all nodes, as `pg_locks` does, and searches their
+//! [graph](crate::locks::graph). The answers are not from one moment, so a victim must find its cycle twice:
 //!
 //! ```text
 //!   node 1: B holds t, which A wants ─▶ B commits and begins again ─▶ node 2: B waits for A's row ─▶ a false cycle
@@ -12,14 +12,20 @@ use std::time::Duration;
 
 use sql_context::SessionBase;
 use sql_error::{SqlError, code, shortened};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep_until};
 use txn::TxnId;
 
-use crate::locks::{LockReport, Wait, blocks_own_blocker, deadlock_of};
+use crate::locks::graph::{deadlock_of, obstructors};
+use crate::locks::{LockReport, Wait};
+use crate::manager::Requester;
 use crate::{CatalogManager, KeyFormatter};
 
-/// The pause between searches after the first one.
+/// The pause between searches.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Every waiter reads all queues, so long queues lengthen the pause.
+const EDGES_PER_INTERVAL: usize = 500;
+const INTERVALS_MAX: usize = 10;
 
 /// The number of characters of a statement that an error shows.
 const SHOWN_MAX: usize = 200;
@@ -44,49 +50,76 @@ pub async fn describe_transaction(manager: &CatalogManager, session: &SessionBas
     words
 }
 
-/// Runs a wait, or fails with 40P01. REQUIRES: the wait is reported.
-pub(crate) async fn unless_deadlocked<T>(
-    manager: &CatalogManager,
-    session: &SessionBase,
-    wait: impl Future<Output = Result<T, SqlError>>,
-) -> Result<T, SqlError> {
-    tokio::select! {
-        biased;
-        result = Box::pin(wait) => result,
-        deadlock = Box::pin(find_deadlock(manager, session)) => Err(deadlock),
-    }
+/// Searches for cycles on behalf of one wait. REQUIRES: the wait is reported.
+pub(crate) struct Detector<'a> {
+    manager: &'a CatalogManager,
+    requester: Requester<'a>,
+    /// The end of `deadlock_timeout`.
+    may_fail_at: Instant,
+    next_search: Instant,
+    /// The last search found its place in a cycle, and left it to another waiter to yield.
+    was_obstructing: bool,
 }
 
-/// Returns when a queued request should let those behind it pass: see [`blocks_own_blocker`].
-pub(crate) async fn must_yield(manager: &CatalogManager, backend_pid: u32) {
-    loop {
-        sleep(SEARCH_INTERVAL).await;
-        if blocks_own_blocker(&gather(manager).await, backend_pid) {
-            return;
+impl<'a> Detector<'a> {
+    pub fn new(manager: &'a CatalogManager, requester: Requester<'a>) -> Self {
+        let now = Instant::now();
+        let timeout = requester.deadlock_timeout();
+        let next_search = now + timeout.min(SEARCH_INTERVAL);
+        Detector { manager, requester, may_fail_at: now + timeout, next_search, was_obstructing: false }
+    }
+
+    /// Runs a wait outside the queues, or fails with 40P01.
+    pub async fn watch<T>(&mut self, wait: impl Future<Output = Result<T, SqlError>>) -> Result<T, SqlError> {
+        let mut wait = Box::pin(wait);
+        loop {
+            tokio::select! {
+                biased;
+                result = &mut wait => return result,
+                verdict = self.must_yield() => verdict?,
+            }
         }
     }
+
+    /// Returns when the waiter must go to the back of its queue, or fails with 40P01.
+    pub async fn must_yield(&mut self) -> Result<(), SqlError> {
+        loop {
+            sleep_until(self.next_search).await;
+            if Box::pin(self.search()).await? {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn search(&mut self) -> Result<bool, SqlError> {
+        let own = self.manager.reported_pid(self.requester.activity);
+        let locks = gather(self.manager).await;
+
+        let ends = |wait: &Wait<'_>| (wait.waiter.transaction, wait.blocker.transaction, wait.waiter.key.clone());
+        if let Some(session) = self.requester.session.filter(|_| Instant::now() >= self.may_fail_at)
+            && let Some(cycle) = deadlock_of(&locks, own)
+            && let Some(again) = deadlock_of(&gather(self.manager).await, own)
+            && cycle.iter().map(ends).eq(again.iter().map(ends))
+        {
+            return Err(deadlock_error(self.manager, session, &cycle).await);
+        }
+
+        let edges: usize = locks.iter().filter_map(LockReport::place).map(|place| place.behind.len()).sum();
+        self.next_search =
+            Instant::now() + SEARCH_INTERVAL * (1 + edges / EDGES_PER_INTERVAL).min(INTERVALS_MAX) as u32;
+
+        let rank = obstructors(&locks, own).iter().position(|pid| *pid == own);
+        let must_yield = rank.is_some_and(|rank| rank == 0 || self.was_obstructing);
+        self.was_obstructing = rank.is_some() && !must_yield;
+        Ok(must_yield)
+    }
 }
 
-async fn gather(manager: &CatalogManager) -> Vec<LockReport> {
+/// The locks of all nodes that may be part of a wait.
+pub(crate) async fn gather(manager: &CatalogManager) -> Vec<LockReport> {
     match manager.peers() {
         Some(peers) => peers.contended_locks().await,
         None => Vec::new(),
-    }
-}
-
-async fn find_deadlock(manager: &CatalogManager, session: &SessionBase) -> SqlError {
-    let own = session.activity.backend_pid;
-    let ends = |wait: &Wait<'_>| (wait.waiter.transaction, wait.blocker.transaction, wait.waiter.key.clone());
-
-    sleep(session.settings.timeouts.deadlock.unwrap_or_default()).await;
-    loop {
-        if let Some(cycle) = deadlock_of(&gather(manager).await, own)
-            && let Some(again) = deadlock_of(&gather(manager).await, own)
-            && cycle.iter().map(ends).eq(again.iter().map(ends))
-        {
-            return deadlock_error(manager, session, &cycle).await;
-        }
-        sleep(SEARCH_INTERVAL).await;
     }
 }
 
@@ -94,8 +127,8 @@ async fn deadlock_error(manager: &CatalogManager, session: &SessionBase, cycle: 
     let catalog = manager.current();
     let mut lines = Vec::new();
     for Wait { waiter, blocker } in cycle {
-        let wanted = match waiter.table.and_then(|(id, _)| catalog.table(id)) {
-            Some(table) => format!("{} on relation \"{}\"", waiter.mode().name(), table.name),
+        let wanted = match waiter.table.and_then(|(id, _)| catalog.relation_name(id)) {
+            Some(name) => format!("{} on relation \"{name}\"", waiter.mode().name()),
             None => KeyFormatter::new(&catalog, session).in_words(&waiter.key).0,
         };
         let other = match blocker.is_job {

@@ -316,7 +316,7 @@ pub enum OnCommit {
 }
 
 /// Who is changing a table.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct TableLock {
     /// The node.
     #[serde(rename = "node")]

@@ -7,19 +7,20 @@ use sql_context::activity::Activity;
 use sql_error::{RetryScope, SqlError, code};
 use txn::{Transaction, TxnOptions};
 
+use crate::deadlock::gather;
+use crate::locks::waits_of;
 use crate::manager::{LockRequest, Requester};
 use crate::peer_message::SyncRequest;
 use crate::table_locks::Request;
 use crate::{Catalog, CatalogManager, CatalogWriter, Descriptor, LockMode, TableLocks};
-
-/// How long a step waits for an object lock while the job keeps clients out of its tables.
-const LOCKED_PATIENCE: Duration = Duration::from_millis(200);
 
 /// The locks of a running job. Dropping it releases them.
 pub struct JobLocks {
     manager: Arc<CatalogManager>,
     activity: Arc<Activity>,
     locks: TableLocks,
+    /// How long a step waits for an object lock while `locks` keep clients out.
+    patience: Option<Duration>,
     _reports: Vec<LockRequest>,
 }
 
@@ -33,7 +34,7 @@ pub struct JobStep {
 impl JobLocks {
     /// Reports the job as the holder of the tables that carry its pending change.
     pub fn new(manager: &Arc<CatalogManager>, activity: &Arc<Activity>, tables: &[u32]) -> Self {
-        let requester = Requester { activity, is_job: true };
+        let requester = Requester { activity, session: None };
         let report = |table: &u32| manager.report_wait(requester, (*table, LockMode::ShareUpdateExclusive));
         let reports = Vec::from_iter(tables.iter().map(report));
         reports.iter().for_each(LockRequest::grant);
@@ -42,6 +43,7 @@ impl JobLocks {
             manager: manager.clone(),
             activity: activity.clone(),
             locks: TableLocks::default(),
+            patience: None,
             _reports: reports,
         }
     }
@@ -51,13 +53,13 @@ impl JobLocks {
         self.manager.refresh().await?;
         let writer = CatalogWriter::new(&self.manager, self.manager.current());
 
-        let lock_timeout = (!self.locks.is_empty()).then_some(LOCKED_PATIENCE);
+        let lock_timeout = self.patience.filter(|_| !self.locks.is_empty());
         let transaction = self.manager.database.begin(TxnOptions { lock_timeout, ..TxnOptions::default() })?;
         self.activity.state.lock().transaction = Some(transaction.id());
         Ok(JobStep { transaction, writer })
     }
 
-    /// Commits a step, and releases the locks of [`JobLocks::try_lock`]. Returns once every node has the change.
+    /// Commits a step, and releases the locks of [`JobLocks::lock`]. Returns once every node has the change.
     pub async fn commit(&mut self, mut step: JobStep) -> Result<(), SqlError> {
         let committed = step.writer.commit(&step.transaction, &mut self.locks).await?;
         self.unlock().await;
@@ -72,7 +74,7 @@ impl JobLocks {
         mode: LockMode,
         lock_timeout: Option<Duration>,
     ) -> Result<(), SqlError> {
-        let _report = self.manager.report_wait(Requester { activity: &self.activity, is_job: true }, (table, mode));
+        let _report = self.manager.report_wait(Requester { activity: &self.activity, session: None }, (table, mode));
         self.manager.refresh().await?;
 
         let wanted = vec![(table, mode)];
@@ -80,25 +82,43 @@ impl JobLocks {
         self.manager.wait_for_users(request, None, lock_timeout).await
     }
 
-    /// Locks tables in a strong mode. Gives up, and returns `false`, once their users have blocked it for `patience`.
-    pub async fn try_lock(&mut self, tables: &[u32], mode: LockMode, patience: Duration) -> Result<bool, SqlError> {
+    /// Locks tables in a strong mode. Fails with 55P03 once their users have blocked it for `patience`, if any.
+    pub async fn lock(&mut self, tables: &[u32], mode: LockMode, patience: Option<Duration>) -> Result<(), SqlError> {
         // Long transactions and silent nodes are waited out first, while no client is queued behind the lock.
         for &table in tables {
             self.wait_for_older_users(table, mode, None).await?;
         }
 
-        let requester = Requester { activity: &self.activity, is_job: true };
-        let lock_timeout = Some(patience);
-        let request = Request { manager: &self.manager, requester, used: &[], pin: None, tables, mode, lock_timeout };
-        match self.locks.acquire(&request).await {
-            Err(error) if error.code == code::LOCK_NOT_AVAILABLE => Ok(false),
-            acquired => acquired.map(|()| true),
-        }
+        let requester = Requester { activity: &self.activity, session: None };
+        self.patience = patience;
+        let request = Request {
+            manager: &self.manager,
+            requester,
+            pin: None,
+            tables,
+            mode,
+            is_for_change: true,
+            lock_timeout: patience,
+        };
+        self.locks.acquire(&request).await
     }
 
-    /// Releases the locks of [`JobLocks::try_lock`].
+    /// Releases the locks of [`JobLocks::lock`].
     pub async fn unlock(&mut self) {
         std::mem::take(&mut self.locks).release().await;
+    }
+}
+
+impl CatalogManager {
+    /// For how long one transaction has kept the job that owns a table waiting, on whichever node that runs.
+    pub async fn job_blocked_for(&self, table: u32) -> Duration {
+        let locks = gather(self).await;
+        let reservation = Some((table, LockMode::ShareUpdateExclusive));
+        let owner = locks.iter().find(|lock| lock.is_job && lock.is_granted && lock.table == reservation);
+
+        let waits = owner.and_then(|lock| lock.backend_pid).into_iter().flat_map(|job| waits_of(&locks, job));
+        let longest = waits.map(|wait| wait.waiter.age_micros.min(wait.blocker.age_micros)).max();
+        Duration::from_micros(longest.unwrap_or(0).unsigned_abs())
     }
 }
 

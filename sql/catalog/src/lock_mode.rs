@@ -62,7 +62,7 @@ impl LockMode {
     }
 }
 
-/// A table, by its ID, in a mode.
+/// A table or sequence, by its ID, in a mode.
 pub type TableUse = (u32, LockMode);
 
 /// A strong lock that DDL or LOCK TABLE holds or waits for.
@@ -77,6 +77,9 @@ pub struct ExplicitLock {
     /// Whose it is.
     #[serde(rename = "holder")]
     pub holder: TableLock,
+    /// Weak locks that were awaited before it keep their turn. Since cluster version 6.
+    #[serde(rename = "is_fair", default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_fair: bool,
 }
 
 impl ExplicitLock {

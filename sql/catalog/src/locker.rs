@@ -15,9 +15,11 @@ use sql_context::SessionBase;
 use sql_error::{SqlError, code};
 use txn::Transaction;
 
-use crate::deadlock::unless_deadlocked;
+use crate::deadlock::Detector;
+use crate::lock_queue::LockSet;
 use crate::manager::Requester;
 use crate::mutation::{self, Mutant};
+use crate::queued_use::{QueuedUse, is_locked_in_descriptor};
 use crate::table_locks::{Request, has_job};
 use crate::{Catalog, CatalogManager, CatalogWriter, LockMode, Pin, TableLocks, TableUse, keys};
 
@@ -41,7 +43,7 @@ impl Locker<'_> {
     /// Takes ACCESS SHARE on `tables`, and the weak modes of `row_modes`.
     pub async fn use_tables(&mut self, tables: &[u32], row_modes: &[TableUse]) -> Result<(), SqlError> {
         while let Some(wanted) = self.try_use(tables, row_modes)? {
-            Box::pin(self.wait(wanted, false)).await?;
+            Box::pin(self.queue(wanted)).await?;
             if !self.is_nested {
                 // A transaction that has read nothing yet sees the holder's writes.
                 self.transaction.renew_unused_snapshot();
@@ -55,7 +57,7 @@ impl Locker<'_> {
         let before = self.pin.noted().len();
         tables.iter().for_each(|id| self.pin.note((*id, LockMode::AccessShare)));
         row_modes.iter().for_each(|wanted| self.pin.note(*wanted));
-        let (used, new) = self.pin.noted().split_at(before);
+        let new = &self.pin.noted()[before..];
         if new.is_empty() {
             return Ok(None);
         }
@@ -64,37 +66,81 @@ impl Locker<'_> {
         let is_current = current.version == self.pin.committed().version
             || self.transaction.is_historical()
             || mutation::is(Mutant::WaiterKeepsPlan);
-        let outcome = match new.iter().rfind(|wanted| self.locks.is_blocked(&current, used, **wanted)) {
+        let is_contended = new.iter().any(|wanted| is_contended(&current, *wanted));
+        let outcome = match is_contended.then(|| self.find_blocked(&current, new)).flatten() {
             None if !is_current => {
                 new.iter().try_for_each(|(id, _)| self.pin.check_current(*id, &current)).map(|()| None)
             }
-            blocked => Ok(blocked.copied()),
+            blocked => Ok(blocked),
         };
         if !matches!(outcome, Ok(None)) {
             self.pin.truncate(before);
+            return outcome;
         }
-        outcome
+
+        if is_contended {
+            self.pin.backdate(before);
+        }
+        self.pin.turn = None;
+        Ok(None)
     }
 
-    /// Takes a strong mode, as LOCK TABLE does.
+    /// The last of some new uses that must wait for a strong lock.
+    fn find_blocked(&self, catalog: &Catalog, new: &[TableUse]) -> Option<TableUse> {
+        let mut holdings = self.pin.manager.holdings(&self.session.activity, Some(self.pin.id));
+        new.iter().for_each(|wanted| _ = holdings.locks.0.remove(wanted));
+        holdings.locks.0.extend(self.pin.turn.as_ref().map(|turn| turn.wanted));
+
+        // With many partitions, one search for all of them is much cheaper.
+        let blocks = |wanted: &[TableUse]| {
+            !holdings.blockers(&catalog.explicit_locks, &LockSet(wanted.iter().copied().collect())).is_empty()
+                || wanted.iter().any(|(table, _)| is_locked_in_descriptor(catalog, &holdings, *table))
+        };
+        if blocks(new) { new.iter().copied().rfind(|wanted| blocks(&[*wanted])) } else { None }
+    }
+
+    /// Waits for its turn at a table. It gives up an earlier turn, because statements list their tables in any order.
+    async fn queue(&mut self, wanted: TableUse) -> Result<(), SqlError> {
+        self.pin.turn = None;
+        let manager = self.pin.manager.clone();
+        let turn = QueuedUse::acquire(&manager, self.session, self.pin.id, wanted, self.lock_timeout).await;
+        let explain = |error| explain_timeout(error, &manager.current(), wanted.0, "locked by another transaction");
+        self.pin.turn = Some(turn.map_err(explain)?);
+        Ok(())
+    }
+
+    /// Takes a strong mode on tables and sequences, as LOCK TABLE does.
     pub async fn lock_tables(&mut self, tables: &[u32], mode: LockMode) -> Result<(), SqlError> {
+        self.lock_strongly(tables, mode, false).await
+    }
+
+    async fn lock_strongly(&mut self, tables: &[u32], mode: LockMode, is_for_change: bool) -> Result<(), SqlError> {
         let manager = self.pin.manager.clone();
         let mut missing = Vec::from_iter(tables.iter().copied());
-        missing.retain(|id| self.pin.committed().table(*id).is_some() && self.locks.granted_at(*id, mode).is_none());
+        missing.retain(|id| {
+            self.pin.committed().relation_name(*id).is_some() && self.locks.granted_at(*id, mode).is_none()
+        });
 
         if let Some(&first) = missing.first() {
             let request = Request {
                 manager: &manager,
-                requester: Requester { activity: &self.session.activity, is_job: false },
-                used: self.pin.noted(),
+                requester: Requester::of(self.session),
                 pin: Some(self.pin.id),
                 tables: &missing,
                 mode,
+                is_for_change,
                 lock_timeout: self.lock_timeout,
             };
-            let acquired = unless_deadlocked(&manager, self.session, self.locks.acquire(&request)).await;
+            let acquired = Box::pin(self.locks.acquire(&request)).await;
             acquired
                 .map_err(|error| explain_timeout(error, &manager.current(), first, "in use by other transactions"))?;
+        }
+
+        // An earlier LOCK TABLE may have passed a job.
+        for &table in tables {
+            if is_for_change && has_job(&manager.current(), table) {
+                Box::pin(self.wait_for_reservation(table)).await?;
+            }
         }
 
         // A restarted transaction keeps its locks, but its new pin notices only later removals.
@@ -114,7 +160,7 @@ impl Locker<'_> {
         let mode = if self.pin.manager.has_object_locks() { mode } else { LockMode::AccessExclusive };
 
         if mode >= LockMode::Share {
-            self.lock_tables(tables, mode).await?;
+            self.lock_strongly(tables, mode, true).await?;
         } else {
             for &table in tables {
                 self.lock_definition(writer, (table, mode)).await?;
@@ -136,15 +182,23 @@ impl Locker<'_> {
         Ok(())
     }
 
-    /// Takes a table's object lock and a use. It never holds one while it waits for the other: their holders may need both.
+    /// Takes a table's object lock and a use. It does not wait with the object lock, which the table's holder may need.
     async fn lock_definition(&mut self, writer: &mut CatalogWriter, wanted: TableUse) -> Result<(), SqlError> {
         let table = wanted.0;
         loop {
-            if !writer.has_locked(table) && self.is_blocked(&self.pin.manager.current(), wanted, true) {
-                // An earlier attempt of the statement may have left the object lock.
-                self.transaction.unlock_unreplicated(keys::object_lock_key(table)).await?;
+            let current = self.pin.manager.current();
+            let has_job = has_job(&current, table);
+            if has_job || (!self.pin.noted().contains(&wanted) && self.find_blocked(&current, &[wanted]).is_some()) {
+                if !writer.has_locked(table) {
+                    // An earlier attempt of the statement may have left the object lock.
+                    self.transaction.unlock_unreplicated(keys::object_lock_key(table)).await?;
+                }
+                match has_job {
+                    true => self.wait_for_reservation(table).await?,
+                    false => self.queue(wanted).await?,
+                }
+                continue;
             }
-            self.wait(wanted, true).await?;
 
             let before = writer.clone();
             writer.lock_objects(self.transaction, &[table]).await?;
@@ -155,21 +209,15 @@ impl Locker<'_> {
         }
     }
 
-    fn is_blocked(&self, catalog: &Catalog, wanted: TableUse, is_ddl: bool) -> bool {
-        self.locks.is_blocked(catalog, self.pin.noted(), wanted) || (is_ddl && has_job(catalog, wanted.0))
-    }
-
-    async fn wait(&self, (table, mode): TableUse, is_ddl: bool) -> Result<(), SqlError> {
+    /// Waits until no job owns a table.
+    async fn wait_for_reservation(&mut self, table: u32) -> Result<(), SqlError> {
+        self.pin.turn = None;
         let manager = &self.pin.manager;
-        let is_blocked = |catalog: &Catalog| self.is_blocked(catalog, (table, mode), is_ddl);
-        if !is_blocked(&manager.current()) {
-            return Ok(());
-        }
-
-        let shown = if is_ddl { LockMode::ShareUpdateExclusive } else { mode };
+        let is_reserved = |catalog: &Catalog| has_job(catalog, table);
         let tables = [table];
-        let freed = manager.wait_while(&is_blocked, &tables, self.lock_timeout);
-        let waited = reported(manager, self.session, (table, shown), freed).await;
+
+        let freed = manager.wait_while(&is_reserved, &tables, self.lock_timeout);
+        let waited = manager.wait_for_job(self.session, table, freed).await;
         waited.map_err(|error| explain_timeout(error, &manager.current(), table, "locked by another transaction"))
     }
 }
@@ -185,18 +233,15 @@ impl CatalogManager {
         table: u32,
         finished: impl Future<Output = Result<T, SqlError>>,
     ) -> Result<T, SqlError> {
-        reported(self, session, (table, LockMode::ShareUpdateExclusive), finished).await
+        let _report = self.report_wait(Requester::of(session), (table, LockMode::ShareUpdateExclusive));
+        Detector::new(self, Requester::of(session)).watch(finished).await
     }
 }
 
-async fn reported<T>(
-    manager: &Arc<CatalogManager>,
-    session: &SessionBase,
-    wanted: TableUse,
-    wait: impl Future<Output = Result<T, SqlError>>,
-) -> Result<T, SqlError> {
-    let _report = manager.report_wait(Requester { activity: &session.activity, is_job: false }, wanted);
-    unless_deadlocked(manager, session, wait).await
+/// Whether any transaction holds or awaits a strong lock that conflicts with a use.
+fn is_contended(catalog: &Catalog, wanted: TableUse) -> bool {
+    catalog.explicit_locks.iter().any(|entry| entry.conflicts_with(wanted))
+        || catalog.table(wanted.0).is_some_and(|table| table.lock.is_some())
 }
 
 fn explain_timeout(error: SqlError, catalog: &Catalog, table: u32, state: &str) -> SqlError {

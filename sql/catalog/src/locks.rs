@@ -1,15 +1,16 @@
 //! The locks on keys and tables as users see them: who holds what, and who waits for whom.
 
+pub(crate) mod graph;
 #[cfg(test)]
 mod tests;
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use txn::{LockStrength, TxnId};
 
-use crate::{AdvisoryKey, LockMode, TableUse};
+use crate::{AdvisoryKey, LockMode, TableLock, TableUse};
 
 /// A lock that is held or waited for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,6 +39,37 @@ pub struct LockReport {
     /// It belongs to a job, which is never the victim of a deadlock.
     #[serde(rename = "is_job", default, skip_serializing_if = "std::ops::Not::not")]
     pub is_job: bool,
+    /// Set while a table is awaited. Nodes of cluster version 5 neither send nor read it.
+    #[serde(rename = "wait", default, skip_serializing_if = "Option::is_none")]
+    pub wait: Option<TableWait>,
+}
+
+/// What the deadlock detector needs to know of a wait for a table.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TableWait {
+    /// When it began, in microseconds since the Unix epoch.
+    #[serde(rename = "since_micros")]
+    pub since_micros: i64,
+    /// When its `deadlock_timeout` ends, likewise.
+    #[serde(rename = "check_micros")]
+    pub check_micros: i64,
+    /// `None` while it waits outside the queue, where it blocks nobody.
+    #[serde(rename = "place")]
+    pub place: Option<QueuePlace>,
+}
+
+/// A waiter's place in the queue of a table.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QueuePlace {
+    /// The catalog version at which it joined the queue.
+    #[serde(rename = "version")]
+    pub version: u64,
+    /// Its identity in the stored list; `None` for a weak lock.
+    #[serde(rename = "request")]
+    pub request: Option<TableLock>,
+    /// The stored requests that it waits for.
+    #[serde(rename = "behind")]
+    pub behind: BTreeSet<TableLock>,
 }
 
 /// The locks at the leaseholders of one node, and those that its sessions have on tables.
@@ -79,9 +111,20 @@ impl LockReport {
         TxnId::from_bytes(self.transaction).to_string()
     }
 
-    /// Whether it is a request for a table that may be queued ahead of another, whatever their ages.
-    fn may_precede(&self, other: &LockReport) -> bool {
-        self.table.is_some_and(|(_, mode)| !mode.is_weak()) && !self.is_granted && !self.is_job && self.blocks(other)
+    pub(crate) fn place(&self) -> Option<&QueuePlace> {
+        self.wait.as_ref()?.place.as_ref()
+    }
+
+    /// Of two waiters for one table: whether the other is queued behind this one.
+    fn is_ahead_of(&self, other: &LockReport) -> bool {
+        let Some(own) = self.place() else { return false };
+        match (&own.request, other.place()) {
+            (Some(request), Some(theirs)) => theirs.behind.contains(request),
+            (Some(_), None) => !other.is_job,
+            (None, Some(theirs)) => theirs.request.is_some() && own.version < theirs.version,
+            // A job waits for the older uses, even those that are still queued.
+            (None, None) => other.is_job,
+        }
     }
 
     /// Whether it is in the way of a later one on the same key.
@@ -109,25 +152,44 @@ pub fn waiting_pids(of_key: &[LockReport], place: usize) -> impl Iterator<Item =
     waiting.map(|later| later.backend_pid.unwrap_or(0))
 }
 
-/// The locks on tables of all nodes, in the order of [`NodeLocks::locks`]. One that waits only for the nodes to hear of it is left out.
+/// The locks on tables of all nodes, in the order of [`NodeLocks::locks`]. A strong request that waits only for the
+/// nodes to hear of it, or for another table, is left out unless others are queued behind it.
 pub fn in_turns(mut tables: Vec<LockReport>) -> Vec<LockReport> {
     tables.sort_by_key(|lock| (lock.table.map(|(id, _)| id), !lock.is_granted, Reverse(lock.age_micros)));
+
+    // A holder without a process is reported by each of its waiters.
+    let mut seen = BTreeSet::new();
+    tables.retain(|lock| lock.backend_pid.is_some() || seen.insert((lock.table, lock.transaction)));
+
     let shown = by_key(&tables).flat_map(|of_key| {
-        let is_shown = |(place, lock): &(usize, &LockReport)| {
-            lock.is_granted
-                || blockers(of_key, *place).next().is_some()
-                || of_key.iter().any(|other| other.may_precede(lock))
+        let is_running_job = |lock: &LockReport| lock.is_job && lock.backend_pid.is_some();
+        let is_shown = move |(place, lock): &(usize, &LockReport)| match lock.is_granted {
+            true => !lock.is_job || is_running_job(lock) || !of_key.iter().any(is_running_job),
+            false => {
+                lock.mode().is_weak()
+                    || blockers(of_key, *place).next().is_some()
+                    || of_key.iter().any(|other| lock.blocks(other) && lock.is_ahead_of(other))
+            }
         };
         of_key.iter().enumerate().filter(is_shown).map(|(_, lock)| lock.clone())
     });
     shown.collect()
 }
 
-/// The locks in the way of the one at a place among those of one key. Nobody queues behind one who waits for him.
+/// The locks in the way of the one at a place among those of one key. A holder passes the requests that wait for it.
 fn blockers(of_key: &[LockReport], place: usize) -> impl Iterator<Item = &LockReport> {
     let own = &of_key[place];
     let held = of_key.iter().take_while(|lock| lock.is_granted).filter(|lock| lock.transaction == own.transaction);
-    of_key[..place].iter().filter(move |earlier| earlier.blocks(own) && !held.clone().any(|held| held.blocks(earlier)))
+
+    let is_in_way = move |(at, other): &(usize, &LockReport)| {
+        let is_ahead = if own.table.is_some() { other.is_granted || other.is_ahead_of(own) } else { *at < place };
+        let is_passed = || match own.place() {
+            Some(_) => other.is_job && other.mode() == LockMode::ShareUpdateExclusive,
+            None => !other.is_granted && held.clone().any(|held| held.blocks(other)),
+        };
+        is_ahead && other.blocks(own) && !is_passed()
+    };
+    of_key.iter().enumerate().filter(is_in_way).map(|(_, other)| other)
 }
 
 /// One session's wait for another.
@@ -139,7 +201,14 @@ pub struct Wait<'a> {
     pub blocker: &'a LockReport,
 }
 
-fn waits_of(locks: &[LockReport], backend_pid: u32) -> impl Iterator<Item = Wait<'_>> {
+impl Wait<'_> {
+    /// Whether no other order of a table's queue would end it.
+    fn is_hard(&self) -> bool {
+        self.waiter.table.is_none() || self.blocker.is_granted
+    }
+}
+
+pub(crate) fn waits_of(locks: &[LockReport], backend_pid: u32) -> impl Iterator<Item = Wait<'_>> {
     by_key(locks).flat_map(move |of_key| {
         let own = of_key.iter().enumerate().filter(move |(_, lock)| lock.backend_pid == Some(backend_pid));
         own.flat_map(|(place, waiter)| blockers(of_key, place).map(|blocker| Wait { waiter, blocker }))
@@ -152,55 +221,4 @@ pub fn blocking_pids(locks: &[LockReport], backend_pid: u32) -> Vec<u32> {
     blocking.sort_unstable();
     blocking.dedup();
     blocking
-}
-
-/// A cycle of waits whose victim a session is, from its own wait on: of those in it that wait for a table, it has the highest process ID
-/// (`deterministic_victim`). For a table only holders count, since those who wait for one keep no certain order.
-pub(crate) fn deadlock_of(locks: &[LockReport], victim: u32) -> Option<Vec<Wait<'_>>> {
-    let (mut reached, mut open) = (BTreeMap::new(), VecDeque::from([victim]));
-    while !reached.contains_key(&victim) {
-        let pid = open.pop_front()?;
-        let counts = |wait: &Wait<'_>| {
-            wait.waiter.table.is_none() || (wait.blocker.is_granted && (pid <= victim || wait.waiter.is_job))
-        };
-        for wait in waits_of(locks, pid).filter(counts) {
-            if let Some(next) = wait.blocker.backend_pid.filter(|next| !reached.contains_key(next)) {
-                reached.insert(next, (pid, wait));
-                open.push_back(next);
-            }
-        }
-    }
-    let back = std::iter::successors(reached.get(&victim), |(pid, _)| reached.get(pid).filter(|_| *pid != victim));
-    let mut cycle = Vec::from_iter(back.map(|(_, wait)| *wait));
-    cycle.reverse();
-    Some(cycle)
-}
-
-/// Whether a holder that `requester` waits for is itself waiting, however indirectly, behind that request. Letting the
-/// queue pass ends such a deadlock without a victim.
-pub(crate) fn blocks_own_blocker(locks: &[LockReport], requester: u32) -> bool {
-    let holders = waits_of(locks, requester).filter(|wait| wait.blocker.is_granted);
-    let mut open = Vec::from_iter(holders.filter_map(|wait| wait.blocker.backend_pid));
-    let mut reached = BTreeSet::from([requester]);
-
-    while let Some(pid) = open.pop() {
-        if !reached.insert(pid) {
-            continue;
-        }
-        open.extend(waits_of(locks, pid).filter_map(|wait| wait.blocker.backend_pid));
-
-        for of_key in by_key(locks) {
-            let own = || of_key.iter().filter(|lock| lock.backend_pid == Some(pid));
-            let is_ahead = |other: &&LockReport| {
-                own().any(|own| other.may_precede(own)) && !own().any(|own| own.is_granted && own.blocks(other))
-            };
-            for ahead in of_key.iter().filter(is_ahead).filter_map(|lock| lock.backend_pid) {
-                if ahead == requester {
-                    return true;
-                }
-                open.push(ahead);
-            }
-        }
-    }
-    false
 }

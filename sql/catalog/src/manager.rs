@@ -24,11 +24,12 @@ use txn::{Expiration, LeasedReads, LockStrength, Timestamp, Transaction, TxnId, 
 
 use super::lease::Lease;
 use super::sequence_cache::SequenceCache;
-use super::{Catalog, TableUse, keys, store};
+use super::{Catalog, keys, store};
 pub use cut_off::CutOff;
 pub(crate) use lock_reports::{LockRequest, Requester};
-pub(crate) use pins::PinRecord;
+pub use pins::PinId;
 use pins::Pins;
+pub(crate) use pins::{ALWAYS_OLDER, PinRecord, Place};
 pub use publish::CatalogPeers;
 
 /// How many OIDs a node takes ahead, so that a definition seldom waits for a round of consensus to get one.
@@ -150,9 +151,9 @@ impl CatalogManager {
         (self.node, self.incarnation)
     }
 
-    /// Wakes the schema changes that may be waiting for these uses.
-    pub(crate) fn uses_ended(&self, pins: &Pins, ended: &[(TableUse, u64)]) {
-        if ended.first().is_some_and(|(_, oldest)| *oldest < self.version()) {
+    /// Wakes the schema changes that may be waiting for uses that began at these versions.
+    pub(crate) fn uses_ended(&self, pins: &Pins, versions: impl IntoIterator<Item = u64>) {
+        if versions.into_iter().min().is_some_and(|oldest| oldest < self.version()) {
             self.use_ended.notify_waiters();
             if pins.are_in_lease {
                 self.wake(false);

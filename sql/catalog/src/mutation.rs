@@ -31,6 +31,8 @@ clock::mutants! {
     SequenceNotPrefetched = "sequence-not-prefetched",
     /// Catalog leases are stored among the tables, whose ranges need not survive a region.
     LeasesKeptAtHome = "leases-kept-at-home",
+    /// `nextval` does not lock its sequence.
+    SequenceUsedUnlocked = "sequence-used-unlocked",
     /// `setval` revokes the cached sequence values of its own node only.
     SetvalStaysLocal = "setval-stays-local",
 }

@@ -18,8 +18,9 @@ use sql_context::activity::Activity;
 use sql_error::{RetryScope, SqlError, code};
 use txn::{Expiration, Isolation, LeasedReads, ScanRequest, Timestamp, Transaction};
 
-use crate::manager::PinRecord;
+use crate::manager::{ALWAYS_OLDER, PinId, PinRecord};
 use crate::mutation::{self, Mutant};
+use crate::queued_use::QueuedUse;
 use crate::{Catalog, CatalogManager, CatalogWriter, Descriptor, LockMode, PrivateObjects, Table, TableUse, keys};
 
 /// Registers the tables that an open transaction uses, until it is dropped.
@@ -27,7 +28,10 @@ pub struct Pin {
     /// The session's private objects, which its schema changes start from.
     pub private: Option<Arc<PrivateObjects>>,
     pub(crate) manager: Arc<CatalogManager>,
-    pub(crate) id: u64,
+    /// Its identity, by which a running statement locks sequences.
+    pub id: PinId,
+    /// The lock that a statement has waited for. It keeps the statement's turn while that is planned again.
+    pub(crate) turn: Option<QueuedUse>,
     /// The catalog of the current statement, without the transaction's own changes.
     committed: Arc<Catalog>,
     /// At or above the commit timestamp of `committed`.
@@ -58,15 +62,16 @@ impl Pin {
     /// Pins the node's current catalog for a transaction that is about to begin.
     pub fn new(manager: &Arc<CatalogManager>, by: &Arc<Activity>) -> Pin {
         let mut pins = manager.pins.lock();
-        let id = pins.next;
+        let id = PinId(pins.next);
         pins.next += 1;
-        pins.open.insert(id, PinRecord { snapshot: None, tables: Vec::new(), by: by.clone() });
+        pins.open.insert(id, PinRecord::new(by.clone()));
 
         let committed = manager.current();
         Pin {
             private: None,
             manager: manager.clone(),
             id,
+            turn: None,
             at_snapshot: committed.clone(),
             committed,
             committed_at: pins.first_read_at,
@@ -110,7 +115,7 @@ impl Pin {
         let pins = self.manager.pins.lock();
         self.committed = self.manager.current();
         self.committed_at = pins.first_read_at;
-        if self.noted.is_empty() {
+        if pins.open.get(&self.id).is_none_or(|record| record.uses().next().is_none()) {
             self.read_at = pins.read_at;
             self.expiration = pins.expiration.clone();
         }
@@ -263,11 +268,21 @@ impl Pin {
         &self.noted
     }
 
+    /// All its locks, including those on sequences.
+    pub fn locks(&self) -> Vec<TableUse> {
+        self.manager.pins.lock().open.get(&self.id).into_iter().flat_map(PinRecord::granted).collect()
+    }
+
     /// The keys to verify beyond the lease: the descriptors in use, unless the commit verifies them.
     pub fn leased_reads(&self, is_verified: impl Fn(u32) -> bool) -> LeasedReads {
         let used = self.noted.iter().filter(|(id, mode)| *mode == LockMode::AccessShare && !is_verified(*id));
         let mut keys = Vec::with_capacity(self.noted.len() + 1);
         keys.extend(used.map(|(id, _)| keys::descriptor_key(*id)));
+        if let Some(record) = self.manager.pins.lock().open.get(&self.id) {
+            let drawn = record.sequences.keys().filter(|(_, mode)| *mode == LockMode::RowExclusive).map(|(id, _)| *id);
+            let shared = drawn.filter(|id| self.committed.sequence(*id).is_some() && !is_verified(*id));
+            keys.extend(shared.map(keys::descriptor_key));
+        }
         keys.extend((!keys.is_empty() && !self.has_object_locks).then(keys::explicit_locks_key));
         LeasedReads { keys, read_at: self.read_at, expiration: self.expiration.clone() }
     }
@@ -290,12 +305,37 @@ impl Pin {
         }
     }
 
+    /// Makes every stored request wait for all uses but the first `count`, which have passed some.
+    pub(crate) fn backdate(&self, count: usize) {
+        if let Some(record) = self.manager.pins.lock().open.get_mut(&self.id) {
+            record.tables[count..].iter_mut().for_each(|(_, since)| *since = ALWAYS_OLDER);
+        }
+    }
+
     /// Withdraws all uses but the first `count`.
     pub fn truncate(&mut self, count: usize) {
-        self.noted.truncate(count);
+        self.withdraw(count, |_| true);
+    }
+
+    /// Releases the locks of a subtransaction, which began with `count` uses.
+    ///
+    /// A serializable transaction keeps ACCESS SHARE. Its reads still count, and their verification would not notice
+    /// that the table was truncated or rewritten.
+    pub fn roll_back_to(&mut self, count: usize, isolation: Isolation) {
+        self.turn = None;
+        self.withdraw(count, |mode| mode != LockMode::AccessShare || isolation != Isolation::Serializable);
+    }
+
+    fn withdraw(&mut self, count: usize, is_meant: impl Fn(LockMode) -> bool) {
+        if count >= self.noted.len() {
+            return;
+        }
+        self.noted.extract_if(count.., |(_, mode)| is_meant(*mode)).for_each(drop);
+
         let mut pins = self.manager.pins.lock();
-        let ended = pins.open.get_mut(&self.id).map(|record| record.tables.split_off(count));
-        self.manager.uses_ended(&pins, &ended.unwrap_or_default());
+        let Some(record) = pins.open.get_mut(&self.id) else { return };
+        let oldest = record.tables.extract_if(count.., |((_, mode), _)| is_meant(*mode)).map(|(_, since)| since).min();
+        self.manager.uses_ended(&pins, oldest);
     }
 }
 
@@ -303,7 +343,7 @@ impl Drop for Pin {
     fn drop(&mut self) {
         let mut pins = self.manager.pins.lock();
         let record = pins.open.remove(&self.id);
-        record.iter().for_each(|record| self.manager.uses_ended(&pins, &record.tables));
+        self.manager.uses_ended(&pins, record.iter().flat_map(|record| record.uses()).map(|(_, since)| since));
         drop(pins);
     }
 }

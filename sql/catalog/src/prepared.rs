@@ -152,7 +152,7 @@ impl Entry {
         exchange(database, &self.gid, Some(self), None).await.map(drop)
     }
 
-    fn blocks(&self, wanted: &[TableUse]) -> bool {
+    pub(crate) fn blocks(&self, wanted: &[TableUse]) -> bool {
         self.tables
             .iter()
             .any(|(table, held)| wanted.iter().any(|(id, mode)| id == table && held.conflicts_with(*mode)))
@@ -194,18 +194,15 @@ pub async fn sweep(database: &Database) -> Result<(), SqlError> {
     results.into_iter().collect()
 }
 
-/// Waits for those of the transactions that hold conflicting table locks.
+/// Waits for the end of transactions that hold conflicting table locks.
 ///
 /// # Errors
 /// 55P03.
 pub(crate) async fn wait_for_holders(
     database: &Database,
-    mut holders: Vec<Entry>,
-    wanted: &[TableUse],
+    holders: Vec<Entry>,
     lock_timeout: Option<Duration>,
 ) -> Result<(), SqlError> {
-    holders.retain(|entry| entry.blocks(wanted));
-
     let begun = Instant::now();
     for entry in holders {
         while entry.record.state(database).await? != PreparedState::Ended {

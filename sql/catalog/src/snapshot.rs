@@ -210,6 +210,11 @@ impl Catalog {
         self.reserved.iter().filter_map(|id| self.table(*id)?.pending.as_ref())
     }
 
+    /// The name of the table or sequence with that OID.
+    pub fn relation_name(&self, id: u32) -> Option<&str> {
+        self.table(id).map(|table| table.name.as_str()).or_else(|| Some(self.sequence(id)?.name.as_str()))
+    }
+
     /// The table with that OID.
     pub fn table(&self, id: u32) -> Option<&Arc<Table>> {
         self.tables.get(&id)

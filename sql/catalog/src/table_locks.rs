@@ -1,8 +1,8 @@
 //! The strong table locks of one transaction or job.
 //!
 //! ```text
-//!   locker     adds its lock to the stored list ─▶ every node has it, or has lost its lease ─▶ no older use conflicts
-//!   statement  registers its use ─▶ reads its node's copy of the list ─▶ on a conflict, withdraws the use and waits
+//!   locker     joins the stored list ─▶ its turn comes ─▶ every node has the list, or no lease ─▶ no older use conflicts
+//!   statement  registers its use ─▶ reads its node's copy of the list ─▶ on a conflict, withdraws the use and queues
 //! ```
 //!
 //! Each writes before it reads what the other writes, so one of them sees the other. A node that was not waited for has
@@ -15,11 +15,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use sql_error::{SqlError, code};
+use tokio::time::Instant;
 use txn::Timestamp;
 
-use crate::deadlock::must_yield;
-use crate::manager::{LockRequest, Requester};
-use crate::{Catalog, CatalogManager, ExplicitLock, LockMode, TableLock, TableUse};
+use crate::deadlock::Detector;
+use crate::lock_queue::{Holdings, LockSet};
+use crate::locks::QueuePlace;
+use crate::manager::{LockRequest, PinId, Requester};
+use crate::peer_message::SyncRequest;
+use crate::queued_use::is_locked_in_descriptor;
+use crate::{Catalog, CatalogManager, ExplicitLock, LockMode, TableLock};
 
 /// How long a release is awaited before it continues in the background. A rollback must not wait for a quorum.
 const RELEASE_PATIENCE: Duration = Duration::from_secs(1);
@@ -43,12 +48,12 @@ pub struct TableLocks {
 pub(crate) struct Request<'a> {
     pub manager: &'a Arc<CatalogManager>,
     pub requester: Requester<'a>,
-    /// The requester's own uses, which do not block it.
-    pub used: &'a [TableUse],
-    /// The ID of the pin that has them.
-    pub pin: Option<u64>,
+    /// The pin with the requester's own uses, which do not block it.
+    pub pin: Option<PinId>,
     pub tables: &'a [u32],
     pub mode: LockMode,
+    /// Whether it is for changing the tables. Otherwise a user of a table passes its job, which may be waiting for it.
+    pub is_for_change: bool,
     pub lock_timeout: Option<Duration>,
 }
 
@@ -79,18 +84,6 @@ impl TableLocks {
         self.held.iter().find(|(lock, _)| lock.table == table && includes(lock.mode)).map(|(_, at)| *at)
     }
 
-    /// Whether the holder of these locks and uses must wait for `wanted`. It passes requests that are waiting for it.
-    pub(crate) fn is_blocked(&self, catalog: &Catalog, used: &[TableUse], wanted: TableUse) -> bool {
-        let held = || used.iter().copied().chain(self.held.iter().map(|(lock, _)| (lock.table, lock.mode)));
-        let blocks = |lock: &ExplicitLock| {
-            lock.conflicts_with(wanted) && !self.owns(lock) && !held().any(|own| lock.conflicts_with(own))
-        };
-
-        // DDL of the previous release keeps its ACCESS EXCLUSIVE lock in the descriptor.
-        let is_altered = catalog.table(wanted.0).is_some_and(|table| table.lock.is_some());
-        catalog.explicit_locks.iter().any(blocks) || (is_altered && held().all(|(table, _)| table != wanted.0))
-    }
-
     pub(crate) fn owns(&self, lock: &ExplicitLock) -> bool {
         self.held.iter().any(|(own, _)| own == lock)
     }
@@ -108,72 +101,44 @@ impl TableLocks {
 
     /// Takes locks. After an error, or if the future is dropped, none of them is held.
     pub(crate) async fn acquire(&mut self, request: &Request<'_>) -> Result<(), SqlError> {
-        let &Request { manager, requester, tables, mode, .. } = request;
-        let reports = Vec::from_iter(tables.iter().map(|table| manager.report_wait(requester, (*table, mode))));
+        let &Request { manager, requester, pin, tables, mode, .. } = request;
+        let waiter = Waiter {
+            request,
+            holdings: manager.holdings(requester.activity, pin),
+            wanted: LockSet(tables.iter().map(|table| (*table, mode)).collect()),
+            reports: tables.iter().map(|table| manager.report_wait(requester, (*table, mode))).collect(),
+            has_queue: manager.peers().is_some_and(|peers| peers.has_lock_queue()),
+        };
+        let mut detector = Detector::new(manager, requester);
+        let mut lock_timeout = request.lock_timeout;
 
         loop {
-            let holder = manager.new_holder();
-            let locks = tables.iter().map(|&table| ExplicitLock { table, mode, holder: holder.clone() });
-            let locks = Vec::from_iter(locks);
+            let begun = Instant::now();
             let mut queued = TableLocks { held: Vec::new(), reports: Vec::new(), manager: Some(manager.clone()) };
+            let is_granted = tokio::select! {
+                biased;
+                is_granted = Box::pin(waiter.attempt(&mut queued, lock_timeout)) => is_granted,
+                verdict = detector.must_yield() => verdict.map(|()| false),
+            };
 
-            let is_granted = self.attempt(request, &locks, &mut queued).await;
             if matches!(is_granted, Ok(true)) {
                 let now = manager.database.now()?;
-                reports.iter().for_each(LockRequest::grant);
-                self.reports.extend(reports);
+                waiter.reports.iter().for_each(LockRequest::grant);
+                self.reports.extend(waiter.reports);
                 self.held.extend(queued.held.drain(..).map(|(lock, _)| (lock, now)));
                 self.manager = Some(manager.clone());
                 return Ok(());
             }
 
             let was_queued = !queued.is_empty();
+            waiter.reports.iter().for_each(LockRequest::leave_queue);
             queued.release().await;
             is_granted?;
             if was_queued {
                 tokio::time::sleep(YIELD_PAUSE).await;
             }
+            lock_timeout = time_left(lock_timeout, begun);
         }
-    }
-
-    /// Queues the locks, with `queued` as their owner, and waits for them. Returns `false` if it must start over.
-    async fn attempt(
-        &self,
-        request: &Request<'_>,
-        locks: &[ExplicitLock],
-        queued: &mut TableLocks,
-    ) -> Result<bool, SqlError> {
-        let &Request { manager, requester, used, pin, tables, mode, lock_timeout } = request;
-        let is_blocked = |catalog: &Catalog| {
-            tables.iter().any(|&table| {
-                self.is_blocked(catalog, used, (table, mode)) || (!requester.is_job && has_job(catalog, table))
-            })
-        };
-        manager.wait_while(&is_blocked, tables, lock_timeout).await?;
-
-        queued.held.extend(locks.iter().map(|lock| (lock.clone(), Timestamp::MIN)));
-        let Some(mut news) = manager.enqueue_locks(locks, &is_blocked).await? else {
-            queued.forget();
-            return Ok(false);
-        };
-
-        news.wanted.extend(tables.iter().map(|table| (*table, mode)));
-        tokio::select! {
-            biased;
-            waited = manager.wait_for_users(news, pin, lock_timeout) => waited?,
-            () = must_yield(manager, requester.activity.backend_pid) => return Ok(false),
-        }
-
-        // Other nodes remove the locks if this node's lease ran out during the wait.
-        let current = manager.current();
-        if queued.check_held(&current).is_err() {
-            return Ok(false);
-        }
-
-        // A transaction that it waited for may have passed it with a lock that outlasts its use, or have started a job.
-        let mut others = Catalog::clone(&current);
-        others.explicit_locks.retain(|lock| lock.holder != locks[0].holder);
-        Ok(!is_blocked(&others))
     }
 
     /// Forgets locks that are not stored.
@@ -213,6 +178,111 @@ impl Drop for TableLocks {
             }
         });
     }
+}
+
+/// A request that is not granted yet.
+struct Waiter<'a> {
+    request: &'a Request<'a>,
+    holdings: Holdings,
+    wanted: LockSet,
+    reports: Vec<LockRequest>,
+    /// Before cluster version 6, the list has no order, and a request joins it only when nothing there blocks it.
+    has_queue: bool,
+}
+
+impl Waiter<'_> {
+    /// Joins the list, with `queued` as the owner of its entries, and waits. Returns `false` if it must start over.
+    async fn attempt(&self, queued: &mut TableLocks, lock_timeout: Option<Duration>) -> Result<bool, SqlError> {
+        let &Request { manager, tables, mode, .. } = self.request;
+        let may_queue = self.has_queue && lock_timeout != Some(Duration::ZERO);
+        let stays_out = |catalog: &Catalog| self.is_reserved(catalog) || (!may_queue && self.has_rival(catalog, None));
+
+        let begun = Instant::now();
+        manager.wait_while(&stays_out, tables, lock_timeout).await?;
+        let lock_timeout = time_left(lock_timeout, begun);
+
+        // Weak waiters may be waiting for it, directly or behind a request that it passes.
+        let is_fair = self.has_queue
+            && !tables.iter().any(|table| self.holdings.locks.has_table(*table))
+            && !self.holdings.is_awaited(&manager.current().explicit_locks);
+        let holder = manager.new_holder();
+        let locks =
+            Vec::from_iter(tables.iter().map(|&table| ExplicitLock { table, mode, holder: holder.clone(), is_fair }));
+        queued.held.extend(locks.iter().map(|lock| (lock.clone(), Timestamp::MIN)));
+        let Some(news) = manager.enqueue_locks(&locks, &self.holdings, &stays_out).await? else {
+            queued.forget();
+            return Ok(false);
+        };
+
+        // Other nodes remove the entries if this node loses its lease. A job must not find them ahead of its own.
+        let version = news.version;
+        let may_stay = |catalog: &Catalog| {
+            let is_stored = catalog.explicit_locks.iter().any(|entry| entry.holder == holder);
+            catalog.version < version || (is_stored && !self.is_reserved(catalog))
+        };
+        tokio::select! {
+            biased;
+            waited = self.wait_for_turn(&holder, news, lock_timeout) => waited?,
+            () = manager.until_not(&may_stay) => return Ok(false),
+        }
+
+        let current = manager.current();
+        Ok(may_stay(&current) && (self.has_queue || !self.has_rival(&current, Some(&holder))))
+    }
+
+    /// Waits for the conflicting requests ahead of it, and then for the older uses on all nodes.
+    async fn wait_for_turn(
+        &self,
+        own: &TableLock,
+        mut news: SyncRequest,
+        mut lock_timeout: Option<Duration>,
+    ) -> Result<(), SqlError> {
+        let &Request { manager, pin, tables, .. } = self.request;
+        let version = news.version;
+        let is_behind = |catalog: &Catalog| {
+            let list = &catalog.explicit_locks;
+            let ahead = &list[..list.iter().position(|entry| entry.holder == *own).unwrap_or(list.len())];
+            let behind = self.holdings.blockers(ahead, &self.wanted).into_iter().map(|entry| entry.holder.clone());
+
+            let place = QueuePlace { version, request: Some(own.clone()), behind: behind.collect() };
+            self.reports.iter().for_each(|report| report.set_place(place.clone()));
+            !place.behind.is_empty()
+        };
+
+        if is_behind(&manager.current()) {
+            manager.broadcast(news.clone()).await;
+        }
+        news.wanted.extend(self.wanted.0.iter().copied());
+        loop {
+            let begun = Instant::now();
+            manager.wait_while(&is_behind, tables, lock_timeout).await?;
+            manager.wait_for_users(news.clone(), pin, time_left(lock_timeout, begun)).await?;
+
+            // A transaction that it waited for may have passed it with a lock that outlasts its use.
+            if !is_behind(&manager.current()) {
+                return Ok(());
+            }
+            lock_timeout = time_left(lock_timeout, begun);
+        }
+    }
+
+    /// Whether a request anywhere in the list blocks it.
+    fn has_rival(&self, catalog: &Catalog, own: Option<&TableLock>) -> bool {
+        self.holdings.blockers(&catalog.explicit_locks, &self.wanted).iter().any(|entry| Some(&entry.holder) != own)
+    }
+
+    /// Whether a lock outside the list blocks it.
+    fn is_reserved(&self, catalog: &Catalog) -> bool {
+        let is_job = self.request.requester.session.is_none();
+        self.request.tables.iter().any(|&table| {
+            let passes_job = is_job || (!self.request.is_for_change && self.holdings.locks.has_table(table));
+            is_locked_in_descriptor(catalog, &self.holdings, table) || (!passes_job && has_job(catalog, table))
+        })
+    }
+}
+
+fn time_left(limit: Option<Duration>, begun: Instant) -> Option<Duration> {
+    limit.map(|limit| limit.saturating_sub(begun.elapsed()))
 }
 
 /// Whether an online schema change owns the table. That is a SHARE UPDATE EXCLUSIVE lock which outlives its node.

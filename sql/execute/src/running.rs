@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use kv_types::version::Feature;
 use sql_bind::tree::{EvalContext, Expr, StepSource};
-use sql_catalog::{Catalog, SequenceDescriptor, Table};
+use sql_catalog::{Catalog, LockMode, PinId, SequenceDescriptor, Table};
 use sql_context::SessionView;
 use sql_context::apart::Apart;
 use sql_context::memory::{ClientMemory, Pool};
@@ -102,6 +102,8 @@ pub struct Running {
     pub params: Arc<[Datum]>,
     /// What the session has drawn from sequences.
     pub sequences: Arc<SessionSequences>,
+    /// The owner of the transaction's weak locks; `None` away from its gateway.
+    pub pin: Option<PinId>,
     /// What its transaction leaves to be checked at the commit.
     pub deferred: Arc<DeferredChecks>,
     /// What its transaction has asked for by LISTEN and NOTIFY.
@@ -193,10 +195,24 @@ impl Running {
     pub async fn prepare_sequences(&self, exprs: &[Expr], times: usize) -> Result<(), SqlError> {
         for expr in exprs {
             if let Some(id) = expr.drawn_sequence() {
-                self.sequences.prepare(&self.catalog, self.sequence_to_move(id, "nextval")?, times).await?;
+                let sequence = self.sequence_to_move(id, "nextval")?;
+                self.lock_sequence(id, LockMode::RowExclusive).await?;
+                self.sequences.prepare(&self.catalog, sequence, times).await?;
             }
         }
         Ok(())
+    }
+
+    /// Locks a sequence in a weak mode until the transaction ends.
+    pub(crate) async fn lock_sequence(&self, id: u32, mode: LockMode) -> Result<(), SqlError> {
+        let manager = &self.sequences.node.manager;
+        let Some(pin) = self.pin.filter(|_| !self.transaction.is_historical()) else { return Ok(()) };
+        if manager.try_lock_sequence(pin, (id, mode)) {
+            return Ok(());
+        }
+
+        self.transaction.require_sequential()?;
+        Box::pin(manager.lock_sequence(&self.view, pin, (id, mode))).await
     }
 
     /// The sequence of this OID, for a function that moves it.

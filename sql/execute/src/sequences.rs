@@ -34,7 +34,7 @@ pub struct NodeSequences {
     /// The counters of temporary sequences.
     pub temporary: TemporaryCounters,
     database: txn::Database,
-    manager: Arc<CatalogManager>,
+    pub(crate) manager: Arc<CatalogManager>,
     peers: Arc<Peers>,
     /// The block size of a sequence without a CACHE clause.
     default_cache: i64,

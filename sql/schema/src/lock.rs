@@ -63,7 +63,7 @@ impl Ddl<'_> {
             .ok_or_else(|| SqlError::new(code::UNDEFINED_TABLE, format!("relation with OID {id} does not exist")))
     }
 
-    /// Locks the tables among these objects in order to change them, in one round.
+    /// Locks the tables and sequences among these objects in order to change them, in one round.
     pub(crate) async fn lock_tables(&mut self, ids: &[u32], mode: LockMode) -> Result<(), SqlError> {
         ids.iter().filter_map(|id| self.table_by_id(*id)).try_for_each(|table| self.host.check_not_in_use(&table))?;
         self.acquire_tables(ids, mode).await
@@ -85,6 +85,19 @@ impl Ddl<'_> {
             if own_schema.is_none_or(|own| own.id != table.schema_id) && self.locked.get(&table.id) < Some(&mode) {
                 wanted.push(table.id);
             }
+        }
+
+        // A job locks its sequences when it publishes.
+        let mut sequences = Vec::new();
+        for sequence in ids.iter().filter_map(|id| catalog.sequence(*id)).filter(|_| mode >= LockMode::Share) {
+            if own_schema.is_none_or(|own| own.id != sequence.schema_id) {
+                sequences.push(sequence.id);
+            }
+        }
+        if !sequences.is_empty() {
+            let all = [&wanted[..], &sequences[..]].concat();
+            Box::pin(self.host.locker().0.lock_tables(&all, mode)).await?;
+            self.locked.extend(sequences.iter().map(|id| (*id, mode)));
         }
 
         // Nobody else sees the tables that the transaction has created.
@@ -113,7 +126,7 @@ impl Ddl<'_> {
 
     /// Takes the table locks that writing or deleting an object needs, unless the statement has them.
     pub(crate) async fn lock_for_write(&mut self, id: u32, new: Option<&Descriptor>) -> Result<(), SqlError> {
-        if self.host.locker().0.pin.committed().table(id).is_some() && !self.locked.contains_key(&id) {
+        if self.host.locker().0.pin.committed().relation_name(id).is_some() && !self.locked.contains_key(&id) {
             self.lock_tables(&[id], self.lock_mode).await?;
         }
 

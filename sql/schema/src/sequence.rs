@@ -5,7 +5,7 @@ use std::sync::Arc;
 use kv_types::version::Feature;
 use sql_bind::{name_parts, normalize};
 use sql_catalog::pg_catalog::Context;
-use sql_catalog::{Acl, Descriptor, Identity, RelationRef, SequenceDescriptor, TableDescriptor};
+use sql_catalog::{Acl, Descriptor, Identity, LockMode, RelationRef, SequenceDescriptor, TableDescriptor};
 use sql_context::SessionView;
 use sql_error::{SqlError, code};
 use sql_execute::CounterHandover;
@@ -113,6 +113,8 @@ pub(crate) async fn altered(
     old: SequenceDescriptor,
     clauses: &SequenceClauses,
 ) -> Result<SequenceDescriptor, SqlError> {
+    ddl.lock_tables(&[old.id], ddl.lock_mode.min(LockMode::ShareRowExclusive)).await?;
+
     let (catalog, view) = (ddl.catalog(), ddl.view());
     let counter = old.counter();
     let ty = clauses.data_type.as_ref().map(from_sqlparser).transpose()?.map_or(old.ty, |(ty, _)| ty);

@@ -43,20 +43,33 @@ pub(crate) async fn truncate(ddl: &mut Ddl<'_>, truncate: &ast::Truncate) -> Res
     for id in &tables[named..] {
         ddl.locked_table_if(*id, may_truncate).await?;
     }
+    let mut restarted = Vec::new();
+    if matches!(truncate.identity, Some(ast::TruncateIdentityOption::Restart)) {
+        restarted = lock_sequences(ddl, &tables).await?;
+    }
+
     fire_for_truncation(ddl, &tables, true).await?;
+    for id in restarted {
+        let Some(mut sequence) = ddl.catalog().sequence(id).map(|old| SequenceDescriptor::clone(old)) else { continue };
+        sequence.restart(ddl.node.manager.allocate_id().await?, sequence.start);
+        ddl.put_descriptor(Descriptor::Sequence(sequence)).await?;
+    }
     for id in tables.clone() {
         let descriptor = ddl.locked_table(id).await?.descriptor().clone();
-        if matches!(truncate.identity, Some(ast::TruncateIdentityOption::Restart)) {
-            for owned in ddl.context().catalog.owned_sequences(id, None) {
-                ddl.roles().require_ownership(owned.securable())?;
-                let mut sequence = SequenceDescriptor::clone(owned);
-                sequence.restart(ddl.node.manager.allocate_id().await?, owned.start);
-                ddl.put_descriptor(Descriptor::Sequence(sequence)).await?;
-            }
-        }
         ddl.put_emptied(descriptor).await?;
     }
     fire_for_truncation(ddl, &tables, false).await.and(done("TRUNCATE TABLE"))
+}
+
+/// Locks the sequences that the tables own, in one round, and returns their IDs.
+async fn lock_sequences(ddl: &mut Ddl<'_>, tables: &[u32]) -> Result<Vec<u32>, SqlError> {
+    let catalog = ddl.catalog();
+    let mut ids = Vec::new();
+    for owned in tables.iter().flat_map(|id| catalog.owned_sequences(*id, None)) {
+        ddl.roles().require_ownership(owned.securable())?;
+        ids.push(owned.id);
+    }
+    ddl.lock_tables(&ids, ddl.lock_mode).await.map(|()| ids)
 }
 
 async fn fire_for_truncation(ddl: &mut Ddl<'_>, tables: &[u32], is_before: bool) -> Result<(), SqlError> {

@@ -1,5 +1,7 @@
 //! DDL beside other transactions, on two nodes and in virtual time: who waits, and what each sees afterwards.
 
+mod queue;
+
 use std::time::Duration;
 
 use sql::types::Datum;

@@ -61,6 +61,7 @@ impl PeerNetwork for View {
             age_micros: i64::try_from(lock.since.as_micros()).unwrap_or(i64::MAX),
             backend_pid: None,
             is_job: false,
+            wait: None,
         };
         NodeLocks {
             is_cut: locks.len() >= LISTED_LOCKS_MAX,

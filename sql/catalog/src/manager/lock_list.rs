@@ -8,6 +8,7 @@ use tokio::time::timeout;
 use txn::TxnOptions;
 
 use super::{CatalogManager, prepare_retry};
+use crate::lock_queue::Holdings;
 use crate::peer_message::{CatalogUpdate, SyncRequest};
 use crate::{Catalog, Descriptor, ExplicitLock, TableDescriptor, TableLock};
 
@@ -25,10 +26,11 @@ impl CatalogManager {
     pub(crate) async fn enqueue_locks(
         &self,
         locks: &[ExplicitLock],
+        holdings: &Holdings,
         is_blocked: Condition<'_>,
     ) -> Result<Option<SyncRequest>, SqlError> {
         self.update_locks(&|newest| {
-            let locks = [&newest.explicit_locks[..], locks].concat();
+            let locks = holdings.insert(&newest.explicit_locks, locks);
             (!is_blocked(newest)).then(|| CatalogUpdate { locks, ..CatalogUpdate::default() })
         })
         .await
@@ -85,6 +87,11 @@ impl CatalogManager {
             Some(limit) => timeout(limit, freed).await.unwrap_or_else(|_| Err(SqlError::lock_timeout())),
             None => freed.await,
         }
+    }
+
+    /// Returns when the current catalog no longer meets a condition.
+    pub(crate) async fn until_not(&self, condition: Condition<'_>) {
+        _ = self.changed.subscribe().wait_for(|()| !condition(&self.current())).await;
     }
 
     async fn remove_dead_locks(&self, tables: &[u32]) -> Result<(), SqlError> {

@@ -20,7 +20,7 @@ use sql_error::{SqlError, code};
 use tokio::time::{Instant, sleep, timeout};
 use txn::{COMMIT_WINDOW, ReadKind, Timestamp, Transaction, TxnId, TxnOptions};
 
-use super::CatalogManager;
+use super::{CatalogManager, PinId};
 use crate::lease::Lease;
 use crate::locks::LockReport;
 use crate::mutation::{self, Mutant};
@@ -47,6 +47,9 @@ type PendingAnswer<'a> = Shared<BoxFuture<'a, Option<Synced>>>;
 pub trait CatalogPeers: Send + Sync {
     /// Whether `Feature::OBJECT_LOCKS` is open, so that no node runs the previous release.
     fn has_object_locks(&self) -> bool;
+
+    /// Whether all nodes grant table locks in the order of the stored list.
+    fn has_lock_queue(&self) -> bool;
 
     /// The unreachable regions without which the key's range has no quorum, and how long stale reads may go on then.
     fn cut_off_from(&self, key: &[u8]) -> Option<(Vec<String>, Duration)>;
@@ -130,7 +133,7 @@ impl CatalogManager {
     }
 
     /// Answers a request of any node. The pin `except` does not block.
-    pub async fn sync(&self, request: &SyncRequest, except: Option<u64>) -> Option<Synced> {
+    pub async fn sync(&self, request: &SyncRequest, except: Option<PinId>) -> Option<Synced> {
         let known = self.current();
         if let Some(update) = request.update.as_ref().filter(|_| known.version + 1 == request.version) {
             self.apply(&known, update);
@@ -205,9 +208,9 @@ impl CatalogManager {
     /// `lock_timeout` starts when such a transaction is found. It does not limit the time to reach the nodes, because no
     /// value would suit both.
     pub(crate) async fn wait_for_users(
-        &self,
+        self: &Arc<Self>,
         request: SyncRequest,
-        own_pin: Option<u64>,
+        own_pin: Option<PinId>,
         lock_timeout: Option<Duration>,
     ) -> Result<(), SqlError> {
         let wanted = request.wanted.clone();
@@ -222,7 +225,10 @@ impl CatalogManager {
         if mutation::is(Mutant::PreparedLosesTables) {
             return Ok(());
         }
-        Box::pin(prepared::wait_for_holders(&self.database, entries, &wanted, lock_timeout)).await
+
+        entries.retain(|entry| entry.blocks(&wanted));
+        let _reports = Vec::from_iter(entries.iter().flat_map(|entry| self.report_prepared(entry)));
+        Box::pin(prepared::wait_for_holders(&self.database, entries, lock_timeout)).await
     }
 
     /// [`CatalogManager::wait_for_users`] without the prepared transactions, which belong to no node. Returns whether
@@ -230,7 +236,7 @@ impl CatalogManager {
     async fn wait_for_nodes(
         &self,
         mut request: SyncRequest,
-        own_pin: Option<u64>,
+        own_pin: Option<PinId>,
         lock_timeout: Option<Duration>,
     ) -> Result<bool, SqlError> {
         if mutation::is(Mutant::AlterWaitsForNobody) && !request.wanted.is_empty() {
@@ -305,7 +311,7 @@ impl CatalogManager {
         node: u64,
         lease: &Lease,
         request: &SyncRequest,
-        own_pin: Option<u64>,
+        own_pin: Option<PinId>,
         sent: Option<PendingAnswer<'_>>,
     ) -> Option<Synced> {
         if node == self.node {

@@ -3,8 +3,8 @@
 use golden::variants;
 
 use super::*;
-use crate::LockMode;
-use crate::locks::LockReport;
+use crate::locks::{LockReport, QueuePlace, TableWait};
+use crate::{LockMode, TableLock};
 
 const TXN: [u8; 16] = [7; 16];
 
@@ -54,7 +54,13 @@ fn peer_messages() {
         age_micros: 300,
         backend_pid: Some(77),
         is_job: false,
+        wait: None,
     };
+    let request = TableLock { node: 1, incarnation: 2, number: 3 };
+    let place = QueuePlace { version: 9, request: Some(request.clone()), behind: [request].into() };
+    let place = Some(golden.json("QueuePlace", place));
+    let wait = Some(golden.json("TableWait", TableWait { since_micros: 100, check_micros: 200, place }));
+    golden.json("LockReport, with a wait", LockReport { wait, ..lock(None) });
     golden.json("LockReport, of a job", LockReport { is_job: true, ..lock(Some((16_385, LockMode::Share))) });
     let tables = vec![golden.json("LockReport", lock(Some((16_385, LockMode::Share))))];
     let locks = golden.json("NodeLocks", NodeLocks { locks: vec![lock(None)], is_cut: true, tables });

@@ -58,7 +58,9 @@ fn leases_and_locks() {
         AccessShare, RowShare, RowExclusive, ShareUpdateExclusive, Share, ShareRowExclusive, Exclusive, AccessExclusive,
     });
     let holder = golden.json("TableLock", TableLock { node: 1, incarnation: 2, number: 3 });
-    golden.json("ExplicitLock", ExplicitLock { table: 16_384, mode: LockMode::Share, holder });
+    let lock =
+        golden.json("ExplicitLock", ExplicitLock { table: 16_384, mode: LockMode::Share, holder, is_fair: false });
+    golden.json("ExplicitLock, fair", ExplicitLock { is_fair: true, ..lock });
 
     let pin = golden.json("OlderPin", OlderPin(16_384, 4, LockMode::RowExclusive));
     golden.json("Lease", Lease { incarnation: 2, version: 5, expiration_ns: 6, pins: vec![pin] });

@@ -337,6 +337,9 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
     if outlasts_rollback(effect) {
         running.deferred.postponed.verify().await?;
     }
+    if effect == Effect::NextIdentity || needed_on_sequence(effect).is_some() {
+        running.lock_sequence(number(0) as u32, sql_catalog::LockMode::RowExclusive).await?;
+    }
     Ok(Datum::Int8(match effect {
         Effect::NextVal | Effect::NextIdentity => sequences.next(&running.catalog, sequence("nextval")?).await?,
         Effect::CurrVal => sequences.current(running.sequence(number(0) as u32)?)?,

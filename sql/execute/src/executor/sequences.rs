@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use shortcuts::Shortcut;
 use sql_bind::tree::{Effect, Expr, Node, Traits};
-use sql_catalog::Privileges;
+use sql_catalog::{LockMode, Privileges};
 use sql_context::Row;
 use sql_types::{Datum, row_bytes};
 
@@ -80,6 +80,7 @@ impl<'p> Execution<'p> {
             // A call that will be refused must not use up values.
             let needed = Privileges::USAGE | Privileges::UPDATE;
             if running.catalog.enabled_in(&running.view).require(sequence.securable(), needed).is_ok() {
+                running.lock_sequence(id, LockMode::RowExclusive).await?;
                 running.sequences.prepare(&running.catalog, sequence, count).await?;
             }
         }
@@ -92,6 +93,7 @@ impl<'p> Execution<'p> {
         let sequence = running.sequence(id.as_i64().unwrap_or_default() as u32)?;
         running.catalog.enabled_in(&running.view).require(sequence.securable(), Privileges::SELECT)?;
         running.transaction.require_sequential()?;
+        running.lock_sequence(sequence.id, LockMode::AccessShare).await?;
 
         let state = match self.sequence_row.take() {
             Some((id, read_for, state)) if id == sequence.id && read_for != column => state,

@@ -12,6 +12,8 @@ use txn::TxnId;
 
 use super::Peers;
 
+const LOCK_QUEUE: Feature = Feature::v6("a queue for table locks");
+
 impl CatalogPeers for Peers {
     fn cut_off_from(&self, key: &[u8]) -> Option<(Vec<String>, Duration)> {
         self.network.cut_off_from(key)
@@ -19,6 +21,10 @@ impl CatalogPeers for Peers {
 
     fn has_object_locks(&self) -> bool {
         self.network.require(Feature::OBJECT_LOCKS).is_ok()
+    }
+
+    fn has_lock_queue(&self) -> bool {
+        self.network.require(LOCK_QUEUE).is_ok()
     }
 
     fn live_nodes(&self) -> Vec<u64> {

@@ -53,9 +53,10 @@ impl Peers {
     pub(super) fn own_processes(&self, wanted: &BTreeSet<[u8; 16]>) -> Answer {
         let mut found = Vec::new();
         for session in self.sessions.all() {
+            let pid = self.manager.reported_pid(&session);
             let state = session.state.lock();
             let own = [state.transaction, state.advisory_holder].into_iter().flatten().map(TxnId::to_bytes);
-            found.extend(own.filter(|id| wanted.contains(id)).map(|id| (id, session.backend_pid)));
+            found.extend(own.filter(|id| wanted.contains(id)).map(|id| (id, pid)));
         }
         Answer::Processes(found)
     }

@@ -63,6 +63,7 @@ pub fn pg_locks(table: &SystemTable, context: &Context, locks: &[LockReport], no
     rows.finish()
 }
 
-fn database_of(catalog: &Catalog, table_id: u32) -> Option<u32> {
-    Some(catalog.schema_by_id(catalog.table(table_id)?.schema_id)?.database_id)
+fn database_of(catalog: &Catalog, id: u32) -> Option<u32> {
+    let schema_id = catalog.table(id).map(|table| table.schema_id).or_else(|| Some(catalog.sequence(id)?.schema_id))?;
+    Some(catalog.schema_by_id(schema_id)?.database_id)
 }

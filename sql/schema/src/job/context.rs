@@ -194,6 +194,7 @@ impl<'a> JobContext<'a> {
         let session = self.node.sessions.open(options).await?;
 
         let mut running = session.running();
+        self.node.manager.report_as_job(&running.view.activity, &self.activity);
         Arc::make_mut(&mut running.view).types.transaction_micros = environment.transaction_micros;
         Ok((session, running))
     }

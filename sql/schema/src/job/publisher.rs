@@ -74,9 +74,12 @@ impl<'a> Publisher<'a> {
         Ok(())
     }
 
-    /// Tries to lock the tables exclusively until the next commit.
-    pub async fn try_lock(&mut self, timeout: Duration) -> Result<bool, SqlError> {
-        self.locks.try_lock(&self.tables, LockMode::AccessExclusive, timeout).await
+    /// Locks the tables and the changed sequences exclusively until the next commit.
+    pub async fn lock(&mut self, patience: Option<Duration>) -> Result<(), SqlError> {
+        let others = self.context.payload.others.iter();
+        let sequences = others.filter(|other| matches!(other.before, Some(Descriptor::Sequence(_))));
+        let ids = Vec::from_iter(self.tables.iter().copied().chain(sequences.map(|other| other.id)));
+        self.locks.lock(&ids, LockMode::AccessExclusive, patience).await
     }
 
     pub async fn unlock(&mut self) {

@@ -14,12 +14,17 @@ use super::publisher::{Publisher, Transition};
 use super::validation::validate;
 use super::{backfill, replay};
 
-/// How long an attempt to lock the tables waits for open transactions, while new ones queue behind it.
+/// The number of attempts to lock the tables that give way to clients. The next one waits for as long as it takes.
+const BRIEF_ATTEMPTS: u32 = 2;
+
+/// How long such an attempt waits for open transactions, while new ones queue behind it.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(400);
 
-/// Bounds of the pause after a failed attempt.
-const LOCK_BACKOFF_MIN: Duration = Duration::from_millis(500);
-const LOCK_BACKOFF_MAX: Duration = Duration::from_secs(8);
+/// The pause after a failed attempt.
+const LOCK_BACKOFF: Duration = Duration::from_millis(500);
+
+/// After so many replays that hardly shorten the backlog, the writers are stopped.
+const STALLED_REPLAYS_MAX: u32 = 3;
 
 /// The backlog that may be left to replay under the lock: this much work, or this many rows if that is more.
 const LOCKED_REPLAY_TIME: Duration = Duration::from_millis(100);
@@ -110,51 +115,60 @@ async fn fill(context: &JobContext<'_>, publisher: &mut Publisher<'_>, checkpoin
     publisher.commit(Transition::NewVersion, checkpoint.at(Stage::Validating)).await
 }
 
-/// Publishes the target under a brief exclusive lock. Long transactions are waited for without it.
+/// Publishes the target under an exclusive lock, which it first tries to keep brief.
 async fn switch(context: &JobContext<'_>, publisher: &mut Publisher<'_>) -> Result<(), SqlError> {
-    let mut backoff = LOCK_BACKOFF_MIN;
     let mut checkpoint = context.checkpoint().await?;
-    loop {
-        let mut backlog = None;
-        if context.payload.plan.is_rewrite() {
-            backlog = Some(catch_up(context, publisher, &mut checkpoint).await?);
-        } else {
-            publisher.commit(Transition::NewVersion, checkpoint.clone()).await?;
-            publisher.wait_for_users(LockMode::AccessExclusive).await?;
+    for _ in 0..BRIEF_ATTEMPTS {
+        match Box::pin(try_switch(context, publisher, &mut checkpoint, Some(LOCK_TIMEOUT))).await {
+            Err(error) if error.code == sql_error::code::LOCK_NOT_AVAILABLE => publisher.unlock().await,
+            result => return result,
         }
-
-        if publisher.try_lock(LOCK_TIMEOUT).await? {
-            // A large transaction may have committed since the backlog was counted.
-            if let Some((change_log, max_rows)) = backlog {
-                if replay::exceeds(context, change_log, 2 * max_rows + LATE_ROWS).await? {
-                    publisher.unlock().await;
-                    continue;
-                }
-
-                context.holds_lock.store(true, Ordering::Relaxed);
-                let replayed = replay::replay(context, &[change_log]).await;
-                context.holds_lock.store(false, Ordering::Relaxed);
-                if replayed.as_ref().is_err_and(|error| error.code == sql_error::code::LOCK_NOT_AVAILABLE) {
-                    publisher.unlock().await;
-                    continue;
-                }
-                replayed?;
-            }
-            return publisher.commit(Transition::Publish, checkpoint.at(Stage::Published)).await;
-        }
-
-        tokio::time::sleep(backoff).await;
-        backoff = LOCK_BACKOFF_MAX.min(2 * backoff);
+        tokio::time::sleep(LOCK_BACKOFF).await;
     }
+    Box::pin(try_switch(context, publisher, &mut checkpoint, None)).await
 }
 
-/// Replays change logs until a short one is left. Returns that log, and the number of rows that counts as short.
+/// Waits for the open transactions without the lock, and then takes it. With `patience`, fails with 55P03 rather than
+/// keep clients out for long.
+async fn try_switch(
+    context: &JobContext<'_>,
+    publisher: &mut Publisher<'_>,
+    checkpoint: &mut Checkpoint,
+    patience: Option<Duration>,
+) -> Result<(), SqlError> {
+    if !context.payload.plan.is_rewrite() {
+        publisher.commit(Transition::NewVersion, checkpoint.clone()).await?;
+        publisher.lock(patience).await?;
+        return publisher.commit(Transition::Publish, checkpoint.at(Stage::Published)).await;
+    }
+
+    let (change_log, max_rows) = catch_up(context, publisher, checkpoint).await?;
+    let (max_rows, patience) = max_rows.zip(patience).unzip();
+    publisher.lock(patience).await?;
+
+    // A large transaction may have committed since the backlog was counted.
+    if let Some(max_rows) = max_rows
+        && replay::exceeds(context, change_log, 2 * max_rows + LATE_ROWS).await?
+    {
+        return Err(SqlError::lock_timeout());
+    }
+
+    context.holds_lock.store(patience.is_some(), Ordering::Relaxed);
+    let replayed = replay::replay(context, &[change_log]).await;
+    context.holds_lock.store(false, Ordering::Relaxed);
+    replayed?;
+    publisher.commit(Transition::Publish, checkpoint.at(Stage::Published)).await
+}
+
+/// Replays change logs until a short one is left. Returns that log, and the number of rows that counts as short; `None`
+/// if the writers outrun the job.
 async fn catch_up(
     context: &JobContext<'_>,
     publisher: &mut Publisher<'_>,
     checkpoint: &mut Checkpoint,
-) -> Result<(u32, u64), SqlError> {
+) -> Result<(u32, Option<u64>), SqlError> {
     let mut previous_rows = u64::MAX;
+    let mut stalls = 0;
     loop {
         let change_log = start_change_log(context, publisher, checkpoint.clone()).await?;
         checkpoint.change_logs.push(change_log);
@@ -171,7 +185,12 @@ async fn catch_up(
         let floor = if rows >= previous_rows { replay::BATCH_ROWS } else { LOCKED_REPLAY_ROWS };
         let max_rows = floor.max((rows as f64 * LOCKED_REPLAY_TIME.div_duration_f64(elapsed)) as u64);
         if !replay::exceeds(context, change_log, max_rows).await? {
-            return Ok((change_log, max_rows));
+            return Ok((change_log, Some(max_rows)));
+        }
+
+        stalls += u32::from(rows >= previous_rows - previous_rows / 10);
+        if stalls == STALLED_REPLAYS_MAX {
+            return Ok((change_log, None));
         }
         previous_rows = rows;
     }

@@ -6,7 +6,7 @@ use sql_catalog::JobLocks;
 use sql_context::{CancelToken, Deadline, SessionBase};
 use sql_error::{SqlError, code};
 use sql_jobs::JobCommand;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::context::Node;
 use crate::host::SubmittedJob;
@@ -14,6 +14,9 @@ use crate::host::SubmittedJob;
 /// How long an interrupted statement waits for the request to cancel a job, and then for the job to revert.
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(2);
 const REVERT_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Each check of `lock_timeout` asks all nodes.
+const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(100);
 
 /// Starts committed jobs and waits for them. If the wait is interrupted or one of them fails, the rest are canceled.
 ///
@@ -30,7 +33,11 @@ pub async fn wait_for_jobs(
         for job in jobs {
             apply_lock_timeout(node, session, job).await?;
             node.jobs.start(job.id);
-            node.manager.wait_for_job(session, job.table_id, node.jobs.wait(job.id)).await?;
+            tokio::select! {
+                biased;
+                result = node.manager.wait_for_job(session, job.table_id, node.jobs.wait(job.id)) => result?,
+                error = lock_timeout_of_job(node, session, job) => return Err(error),
+            }
         }
         Ok(())
     };
@@ -55,10 +62,21 @@ pub async fn wait_for_jobs(
     Ok(())
 }
 
-/// `lock_timeout` limits the wait for the transactions that were open when the statement began.
+/// Returns once a transaction has blocked the job for the session's `lock_timeout`.
+async fn lock_timeout_of_job(node: &Node, session: &SessionBase, job: &SubmittedJob) -> SqlError {
+    let Some(limit) = session.settings.timeouts.lock else { return std::future::pending().await };
+    let mut left = limit;
+    while !left.is_zero() {
+        sleep(left.max(CHECK_INTERVAL_MIN)).await;
+        left = limit.saturating_sub(node.manager.job_blocked_for(job.table_id).await);
+    }
+    SqlError::lock_timeout()
+}
+
+/// Waits for the open transactions before the job starts, so that a timeout leaves nothing to revert.
 async fn apply_lock_timeout(node: &Node, session: &SessionBase, job: &SubmittedJob) -> Result<(), SqlError> {
     let Some(limit) = session.settings.timeouts.lock else { return Ok(()) };
-    let locks = JobLocks::new(&node.manager, &session.activity, &[]);
+    let locks = JobLocks::new(&node.manager, &session.activity, &[job.table_id]);
     locks.wait_for_older_users(job.table_id, job.lock_mode, Some(limit)).await
 }
 

@@ -46,10 +46,10 @@ impl Session {
         handle.pin.cover_tables(&handle.transaction, &used, false).await
     }
 
-    /// The token that stops [`Session::before_commit`]. Only user code can keep that from ending.
+    /// The token that stops [`Session::before_commit`]. Deferred work may run user code, or wait for a lock.
     pub(super) fn commit_cancel_token(&self) -> CancelToken {
         let running = self.activity.state.lock().running.clone();
-        running.filter(|_| self.deferred.has_pending_triggers(|_| true)).unwrap_or_default()
+        running.filter(|_| !self.deferred.is_empty()).unwrap_or_default()
     }
 
     /// Fires the due triggers, and then checks the due constraints. An exclusion constraint may call user functions.

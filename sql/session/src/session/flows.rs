@@ -38,6 +38,7 @@ fn running(transaction: Arc<Transaction>, shared: &Shared) -> Running {
         sequences: SessionSequences::new(&shared.sequences),
         deferred: Arc::default(),
         outbox: Arc::default(),
+        pin: None,
         advisory_locks: Arc::default(),
         cursors: Vec::new(),
         is_read_only: true,

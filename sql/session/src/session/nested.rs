@@ -259,7 +259,7 @@ impl Host for Session {
         cause: SqlError,
     ) -> BoxFuture<'a, Result<SqlError, SqlError>> {
         Box::pin(async move {
-            mark.0.restore(self).await;
+            mark.0.roll_back(self).await;
             Ok(self.in_words(cause).await)
         })
     }

@@ -7,7 +7,7 @@
 //!   ROLLBACK TO s2: s1' is gone, s2 stays; a failed transaction goes on
 //! ```
 //!
-//! Values drawn from sequences, prepared statements and weak table locks stay. A savepoint does not make a
+//! Values drawn from sequences, the locks of `nextval` and prepared statements stay. A savepoint does not make a
 //! conflict good: after 40001 the whole transaction must be tried again.
 
 use sql_bind::normalize;
@@ -91,8 +91,7 @@ impl Session {
         if let Err(error) = deadline.hold(&options.cancel, Box::pin(release)).await {
             tracing::debug!(%error, "locks stay until the end of their transaction");
         }
-        mark.restore(self).await;
-        self.open.locked.release_since(mark.table_locks).await;
+        mark.roll_back(self).await;
         self.open.failed = false;
         super::done("ROLLBACK")
     }

@@ -1,17 +1,19 @@
 //! Lets a client stop a commit that waits for a lock. A prepared transaction can hold one indefinitely.
 
-use std::pin::pin;
 use std::time::Duration;
 
 use sql_context::Deadline;
 use sql_error::{SqlError, code};
-use txn::{CommitOutcome, Transaction};
+use txn::Transaction;
 
 use super::Session;
 
-/// Commits. After a cancel request or `statement_timeout` it waits for no more locks, but still finds out its outcome.
-pub(super) async fn commit(session: &mut Session, transaction: &Transaction) -> Result<CommitOutcome, SqlError> {
-    let mut commit = pin!(transaction.commit());
+/// Runs a commit. After a cancel request or `statement_timeout` it waits for no more locks, but still finds out its outcome.
+pub(super) async fn commit<T, E: Into<SqlError>>(
+    session: &mut Session,
+    transaction: &Transaction,
+    mut commit: impl Future<Output = Result<T, E>> + Unpin,
+) -> Result<T, SqlError> {
     let stopped = async move {
         let cancel = session.activity.state.lock().running.clone().unwrap_or_default();
         let mut deadline = Deadline::after(session.settings.timeouts().statement);
@@ -23,13 +25,10 @@ pub(super) async fn commit(session: &mut Session, transaction: &Transaction) -> 
     };
     let reason = tokio::select! {
         biased;
-        result = &mut commit => return Ok(result?),
+        result = &mut commit => return result.map_err(E::into),
         reason = stopped => reason,
     };
 
     transaction.set_lock_timeout(Some(Duration::ZERO));
-    commit
-        .await
-        .map_err(SqlError::from)
-        .map_err(|error| if error.code == code::LOCK_NOT_AVAILABLE { reason } else { error })
+    commit.await.map_err(E::into).map_err(|error| if error.code == code::LOCK_NOT_AVAILABLE { reason } else { error })
 }

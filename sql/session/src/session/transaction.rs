@@ -205,6 +205,7 @@ impl Session {
             view: self.view(),
             params,
             sequences: self.sequences.clone(),
+            pin: Some(handle.pin.id),
             deferred: self.deferred.clone(),
             outbox: handle.outbox.clone(),
             advisory_locks: self.advisory_locks.clone(),
@@ -261,7 +262,10 @@ impl Session {
             self.has_committed_writes = true;
             return Ok(None);
         }
-        let result = contained_commit(pin!(super::stoppable::commit(self, &handle.transaction))).await;
+        let result = {
+            let commit = pin!(handle.transaction.commit());
+            contained_commit(pin!(super::stoppable::commit(self, &handle.transaction, commit))).await
+        };
         self.tracker.past_round_trips += u64::from(handle.transaction.rounds());
         drop(handle);
         self.clear(abandoned);
@@ -286,8 +290,9 @@ impl Session {
         abandoned: BTreeSet<(u32, u32)>,
     ) -> Result<(), SqlError> {
         let mut ddl = handle.ddl.take().unwrap_or_else(|| DdlState::new(handle.pin.writer()));
-        let commit = ddl.commit(&self.shared.manager, &self.shared.sequences, &handle.transaction, &mut locked);
-        let result = contained_commit(Box::pin(commit)).await;
+        let shared = self.shared.clone();
+        let commit = Box::pin(ddl.commit(&shared.manager, &shared.sequences, &handle.transaction, &mut locked));
+        let result = contained_commit(pin!(super::stoppable::commit(self, &handle.transaction, commit))).await;
         if result.is_err() {
             handle.transaction.rollback().await;
         }

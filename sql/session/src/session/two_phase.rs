@@ -91,7 +91,7 @@ async fn register(session: &mut Session, gid: &str) -> Result<(Entry, Option<Arc
         xid,
         owner: session.settings.base().user().id,
         database_id: session.settings.base().database_id,
-        tables: session.open_handle().pin.noted().to_vec(),
+        tables: session.open_handle().pin.locks(),
         record: RecordRef::of(&transaction, gid)?,
         advisory_record: advisory_holder.as_deref().map(|holder| RecordRef::of(holder, gid)).transpose()?,
     };

@@ -28,8 +28,9 @@ pub(super) struct SessionMark {
     pub ddl: Option<Box<DdlState>>,
     /// The number of requests in the outbox.
     requests: usize,
-    /// The number of strong table locks.
-    pub table_locks: usize,
+    /// The numbers of strong and of weak table locks.
+    table_locks: usize,
+    table_uses: usize,
     audited: u64,
     pub cursors: CursorMark,
 }
@@ -56,13 +57,23 @@ impl SessionMark {
             ddl: handle.and_then(|handle| handle.ddl.clone()).map(Box::new),
             requests: handle.map_or(0, |handle| handle.outbox.count()),
             table_locks: session.open.locked.len(),
+            table_uses: handle.map_or(0, |handle| handle.pin.noted().len()),
             audited: session.audit.mark(),
             cursors: session.mark_cursors(),
         }
     }
 
+    /// Undoes all since the mark, and releases the table locks taken since. REQUIRES: the writes are undone.
+    pub async fn roll_back(&self, session: &mut Session) {
+        self.restore(session).await;
+        if let Some(handle) = &mut session.open.handle {
+            handle.pin.roll_back_to(self.table_uses, handle.transaction.isolation());
+        }
+        session.open.locked.release_since(self.table_locks).await;
+    }
+
     /// Undoes all since the mark, apart from writes and table locks.
-    pub async fn restore(&self, session: &mut Session) {
+    async fn restore(&self, session: &mut Session) {
         session.take_cursors_back_to(self.cursors);
         session.audit.log_rollback(self.audited);
         session.advisory_locks.roll_back_to(self.advisory_locks).await;

@@ -31,6 +31,10 @@ fn sequence_reset_holds_within_an_open_transaction_of_another_node() {
             ("ALTER TABLE t ALTER id RESTART 300", 300),
             ("TRUNCATE t RESTART IDENTITY", 1),
         ] {
+            if !change.contains("setval") {
+                // DDL waits for the transactions that have used the sequence.
+                run(&mut user, "COMMIT; BEGIN; SELECT 1").await.expect("begun again");
+            }
             run(&mut admin, change).await.expect(change);
             assert_eq!(value(&mut user, NEXT).await, next, "{change}");
             assert_eq!(value(&mut admin, "SELECT last_value FROM pg_sequences").await, next, "{change}");
@@ -84,13 +88,12 @@ fn an_altered_sequence_continues_after_the_values_used_before_the_commit() {
         let (mut user, mut admin) = (session(&one).await, session(&two).await);
         run(&mut admin, CREATE).await.expect("created");
 
-        run(&mut admin, "BEGIN; ALTER SEQUENCE s INCREMENT 10").await.expect("altered");
         assert_eq!(run(&mut user, "SELECT nextval('s'), nextval('s')").await.expect("drawn")[0][1], Datum::Int8(2));
-        run(&mut admin, "COMMIT").await.expect("committed");
-        assert_eq!(value(&mut user, NEXT).await, 12);
+        run(&mut admin, "BEGIN; ALTER SEQUENCE s INCREMENT 10").await.expect("altered");
+        assert_eq!(value(&mut admin, NEXT).await, 12);
 
-        run(&mut admin, "BEGIN; ALTER SEQUENCE s INCREMENT 5; SELECT nextval('s')").await.expect("altered");
-        assert_eq!(value(&mut user, NEXT).await, 22);
-        assert_eq!(run(&mut admin, "COMMIT").await.expect_err("both have used it").code, "40001");
+        let (next, committed) = tokio::join!(value(&mut user, NEXT), run(&mut admin, "COMMIT"));
+        committed.expect("committed");
+        assert!(next > 12 && next % 10 == 2, "{next}");
     });
 }

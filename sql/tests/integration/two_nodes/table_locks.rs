@@ -153,8 +153,8 @@ fn a_deadlock_over_tables_ends_one_transaction() {
             ["LOCK t IN SHARE MODE", "LOCK t IN SHARE MODE", "INSERT INTO t VALUES (1)", "DELETE FROM t"],
             ["TABLE t", "TABLE t", "LOCK t", "TRUNCATE t"],
         ] {
-            for (session, holds) in [(&mut a, a_holds), (&mut b, b_holds)] {
-                let begin = format!("BEGIN; SET deadlock_timeout = 100; SET lock_timeout = '1min'; {holds}");
+            for (session, holds, timeout) in [(&mut a, a_holds, "1min"), (&mut b, b_holds, "1s")] {
+                let begin = format!("BEGIN; SET deadlock_timeout = '{timeout}'; SET lock_timeout = '1min'; {holds}");
                 run(session, &begin).await.expect(holds);
             }
             let (survivor, victim) = tokio::join!(run(&mut a, a_wants), run(&mut b, b_wants));

@@ -52,7 +52,14 @@ pub(super) async fn run(
         JobAction::Show => return Ok(show(&context, &records)),
         JobAction::ShowWhenComplete => {
             for record in &mut records {
-                *record = jobs.finished(record.id).await?;
+                let (manager, id) = (&session.shared.manager, record.id);
+                let current = manager.current();
+                let reserved =
+                    current.tables().find(|table| table.pending.as_ref().is_some_and(|change| change.job == id.0));
+                *record = match reserved {
+                    Some(table) => manager.wait_for_job(&context.session, table.id, jobs.finished(id)).await?,
+                    None => jobs.finished(id).await?,
+                };
             }
             return Ok(show(&context, &records));
         }

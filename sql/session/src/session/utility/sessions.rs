@@ -134,7 +134,7 @@ impl Session {
         let catalog = self.shared.manager.current();
         let (key, table) = match of_key[0].table {
             Some(_) if of_key.iter().all(|lock| lock.mode().is_weak()) => return Vec::new(),
-            Some((id, _)) => ("the whole table".to_owned(), catalog.table(id).map(|table| table.name.clone())),
+            Some((id, _)) => ("the whole table".to_owned(), catalog.relation_name(id).map(str::to_owned)),
             None => self.key_words(&of_key[0].key),
         };
         let row = |(place, lock): (usize, &LockReport)| {
