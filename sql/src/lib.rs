@@ -51,12 +51,13 @@ pub use sql_session::{
 pub use sql_types as types;
 
 /// The names of the mutants in the SQL crates.
-pub const MUTANTS: [&[&str]; 7] = [
+pub const MUTANTS: [&[&str]; 8] = [
     sql_restore::mutation::NAMES,
     sql_backup::mutation::NAMES,
     sql_jobs::mutation::NAMES,
     sql_schedule::mutation::NAMES,
     sql_catalog::mutation::NAMES,
+    sql_plan::mutation::NAMES,
     sql_execute::mutation::NAMES,
     sql_session::mutation::NAMES,
 ];

@@ -142,6 +142,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "sql-parser",
             "sql-catalog",
             "sql-functions",
+            "sql-plan",
             "sql-execute",
             "sql-session",
         ],

@@ -5,6 +5,8 @@ clock::mutants! {
     FailedStreamEnds = "failed-stream-ends",
     /// A write checks a unique value only in its row's region.
     UniqueCheckedLocally = "unique-checked-locally",
+    /// A unique key is taken to determine its generated region, even under a nondeterministic collation.
+    RegionalUniqueness = "shortcut-regional-uniqueness",
     /// Bulk loads and index builds do not compare the unique values of different regions.
     LoadSkipsRegions = "load-skips-regions",
     /// A search that starts in the gateway's region never reads the others.

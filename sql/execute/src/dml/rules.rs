@@ -111,8 +111,12 @@ impl Rules {
             return false;
         }
 
+        // Strings that are equal under a nondeterministic collation may still give different regions.
         let has = |position: &usize| {
-            index.declared_columns().iter().any(|part| part.column_id == self.table.columns[*position].id)
+            index.declared_columns().iter().any(|part| {
+                part.column_id == self.table.columns[*position].id
+                    && (part.collation.equality().is_none() || mutation::is(Mutant::RegionalUniqueness))
+            })
         };
         let determines_region = self.table.region_position().as_ref().is_some_and(has)
             || self.region_inputs.as_ref().is_some_and(|inputs| inputs.iter().all(has));

@@ -9,6 +9,7 @@ use sql_types::{Collator, Datum, PgType};
 use super::Query;
 use super::indexes::scan_below;
 use super::partitions::is_hierarchy;
+use crate::mutation::{self, Mutant};
 
 /// Why rows are wanted in an order.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -220,8 +221,12 @@ fn provide_by_index(scan: &mut Scan, keys: &[Key], need: Need) -> bool {
         // A merge would wait for all regions, even if the rows are at home.
         return scan.access.is_point(table) && keys.iter().all(|(key, _)| scan.position(key.column).is_some());
     }
+
+    // The same values select the same rows only under the same collations.
     let fixed = |path: &Path| {
-        path.index_in(table).columns.iter().take(path.equal.len()).map(|part| part.column_id).collect::<Vec<_>>()
+        let collator = |part: &IndexColumn| part.collation.collator.filter(|_| !mutation::is(Mutant::SortCollation));
+        let parts = path.index_in(table).columns.iter().take(path.equal.len());
+        Vec::from_iter(parts.map(|part| (part.column_id, collator(part))))
     };
     let others = (0..table.indexes.len()).filter(|_| need != Need::All && path.bounds.is_empty());
     // Only the predicate of the chosen index is known to hold.
