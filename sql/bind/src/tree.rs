@@ -19,6 +19,7 @@ mod expr;
 mod implication;
 mod integers;
 mod rel;
+mod subplans;
 
 pub use access::pruning::{KeyTest, Membership, PartitionLevel};
 pub use access::{Access, Bound, Equal, Path, SearchOperator};

@@ -39,6 +39,7 @@ mod point;
 mod projection;
 mod query;
 mod reader;
+mod reuse;
 mod scan;
 mod sequences;
 mod set_operation;
@@ -68,9 +69,9 @@ use std::sync::{Arc, OnceLock};
 
 use shortcuts::Shortcut;
 use sql_bind::tree::{ColumnId, Columns, Rel};
-use sql_context::interrupt;
 use sql_context::memory::Account;
-use sql_error::{SqlError, code};
+use sql_context::{SessionBase, interrupt};
+use sql_error::{RetryScope, SqlError, code};
 use sql_plan::QueryPlan;
 use sql_types::Datum;
 
@@ -115,6 +116,8 @@ pub struct Execution<'p> {
     spools: BTreeMap<usize, source::Spool<'p>>,
     probes: BTreeMap<usize, join::ProbeState<'p>>,
     work_tables: BTreeMap<ColumnId, Arc<RowBuffer>>,
+    /// The settings that `subqueries` and `probes` are valid for, once the statement has changed them.
+    cached_for: Option<Arc<SessionBase>>,
     /// Prefetched index lookups, by scan operator.
     lookups: BTreeMap<usize, lookup::LookupCache<'p>>,
     /// The keys that hash joins accept from a scan, by operator.
@@ -155,6 +158,7 @@ impl<'p> Execution<'p> {
             spools: BTreeMap::new(),
             probes: BTreeMap::new(),
             work_tables: BTreeMap::new(),
+            cached_for: None,
             lookups: BTreeMap::new(),
             key_filters: BTreeMap::new(),
             spill_space: OnceLock::new(),
@@ -233,7 +237,11 @@ impl<'p> Execution<'p> {
 
 /// Whether an error comes from the values of one row, so that it counts only if that row is asked for.
 pub fn is_row_error(error: &SqlError) -> bool {
-    error.code.starts_with("22") || error.code == code::CARDINALITY_VIOLATION
+    // Besides data exceptions: unknown names and bad syntax in a value, unsupported arguments, and domain constraints.
+    const CLASSES: [&str; 6] = ["21", "22", "3D", "3F", "42", "0A"];
+    let is_of_values = CLASSES.iter().any(|class| error.code.starts_with(class))
+        || matches!(error.code, code::NOT_NULL_VIOLATION | code::CHECK_VIOLATION);
+    is_of_values && error.retry == RetryScope::None
 }
 
 /// Tells an operator from the others of its plan.

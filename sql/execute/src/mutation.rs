@@ -9,6 +9,8 @@ clock::mutants! {
     RegionalUniqueness = "shortcut-regional-uniqueness",
     /// Bulk loads and index builds do not compare the unique values of different regions.
     LoadSkipsRegions = "load-skips-regions",
+    /// The hash tables and cached results of subqueries outlive a change of settings, and fail on rows that nobody selects.
+    SubqueryCache = "shortcut-subquery-cache",
     /// A search that starts in the gateway's region never reads the others.
     LocalMissIsFinal = "local-miss-is-final",
 }

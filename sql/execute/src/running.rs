@@ -143,10 +143,14 @@ impl Running {
         EvalContext { params: &self.params, changed_view, ..EvalContext::new(self.functions()) }
     }
 
+    /// The current settings, if the statement has changed them.
+    pub(crate) fn changed_view(&self) -> Option<Arc<SessionView>> {
+        self.routines.as_ref()?.changed_view.replacing(&self.view)
+    }
+
     /// Itself with the settings that the statement has changed so far.
     pub(crate) fn with_current_settings(&self) -> Cow<'_, Running> {
-        let changed = self.routines.as_ref().and_then(|routines| routines.changed_view.replacing(&self.view));
-        changed.map_or(Cow::Borrowed(self), |view| Cow::Owned(Running { view, ..self.clone() }))
+        self.changed_view().map_or(Cow::Borrowed(self), |view| Cow::Owned(Running { view, ..self.clone() }))
     }
 
     /// What functions know of where they are called.

@@ -120,6 +120,8 @@ impl Binder<'_> {
         source.hash(&mut hasher);
         self.pinned.as_ref().map(|pinned| pinned.identity()).hash(&mut hasher);
         let (id, fingerprint, outer, traits) = (self.next_subplan(), hasher.finish(), rel.outer(), rel.traits());
-        Expr::new(Op::Subquery(Arc::new(Subquery { id, fingerprint, kind, rel, columns, outer, traits })), args, ty)
+        let subquery =
+            Subquery { id, enclosing_cte: self.newest_cte(), fingerprint, kind, rel, columns, outer, traits };
+        Expr::new(Op::Subquery(Arc::new(subquery)), args, ty)
     }
 }

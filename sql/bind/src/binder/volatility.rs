@@ -8,7 +8,7 @@ use sql_catalog::RoutineVolatility;
 use sql_functions::Volatility;
 use sql_types::{BinaryOperator, PgType};
 
-use crate::tree::{Expr, Op};
+use crate::tree::{Expr, Node, Op, Rel};
 
 /// Functions that convert any value to text.
 const PRINTING: [&str; 12] = [
@@ -57,6 +57,25 @@ pub fn depends_on_session(expr: &Expr) -> bool {
             Op::Routine(_) => is_mutable_routine(expr),
             op => matches!(op, Op::Effect(_) | Op::Subquery(_) | Op::Param(_)),
         }
+}
+
+impl Rel {
+    /// Whether its rows may differ after the session changes a setting or its role.
+    pub fn reads_settings(&self) -> bool {
+        let has_output_setting = |ty| matches!(ty, PgType::Float4 | PgType::Float8 | PgType::Bytea);
+        let reads = |part: &Expr| match part.op {
+            Op::Param(_) | Op::Subquery(_) => false,
+            Op::Routine(_) | Op::Constrain(_) => true,
+            _ => depends_on_session(part) || (converts_text(part) && types(part).any(has_output_setting)),
+        };
+
+        let mut found = false;
+        self.walk_with_subplans(&mut |rel| {
+            found |= matches!(rel.node, Node::System(..));
+            rel.node.for_each_expr(|expr| found |= any_part(expr, reads));
+        });
+        found
+    }
 }
 
 /// Whether it calls a user's function that is not marked IMMUTABLE.

@@ -80,6 +80,11 @@ impl Binder<'_> {
         Ok(())
     }
 
+    /// The highest ID of the visible WITH queries.
+    pub(super) fn newest_cte(&self) -> Option<usize> {
+        self.named.iter().filter_map(|named| if let Rows::Bound(cte) = &named.rows { Some(cte.id) } else { None }).max()
+    }
+
     /// Makes a separately executed WITH item visible to FROM clauses. `fields` is `None` if it lacks RETURNING.
     pub(crate) fn name_step(
         &mut self,

@@ -269,6 +269,8 @@ pub enum Comparison {
 pub struct Subquery {
     /// Tells it from the statement's other ones.
     pub id: usize,
+    /// The highest ID of the WITH queries around it. Those that it reads with a higher ID are its own.
+    pub enclosing_cte: Option<usize>,
     /// Of its text: a subquery in GROUP BY is recognised where it is written again.
     pub fingerprint: u64,
     /// What is made of its rows.

@@ -5,6 +5,9 @@
 //! whole. Whichever way would have been the better one, it takes a small multiple of that. A unique key that is found in the
 //! partial table needs no lookup.
 //!
+//! The hash table covers rows that no lookup would read. If one of them raises an error, the probe drops the table and keeps
+//! to lookups, which raise that error only if they reach the row.
+//!
 //! Source: the ski-rental problem (Karlin et al., "Competitive Snoopy Caching", 1988).
 
 use std::sync::Arc;
@@ -17,7 +20,9 @@ use sql_types::Datum;
 use super::buffer::{KeyTable, NumberList, RowBuffer, key_of, packed};
 use super::cursor::{Cursor, Opened, Operator};
 use super::lookup::ReadAhead;
-use super::{Execution, Result, identity, system_scan};
+use super::{Execution, Result, identity, is_row_error, system_scan};
+use crate::Running;
+use crate::mutation::{self, Mutant};
 
 /// The lookups before a hash table is started: single ones, and batched ones.
 const LOOKUPS_ALONE: usize = 32;
@@ -59,6 +64,9 @@ impl<'p> Operator<'p> for NestedLoop<'p> {
                 return Ok(true);
             }
             while self.left.next(run).await? {
+                let outer = &self.rel.inputs[0].columns;
+                run.restart(&self.rel.inputs[1], |cte| cte.outer.iter().any(|id| outer.contains(id)));
+
                 let right = self.right.insert(Cursor::new(&self.rel.inputs[1]));
                 let has_row = !self.is_right_empty && right.next(run).await?;
                 if self.is_right_empty || (!has_row && run.is_always_empty(right.rel)) {
@@ -139,6 +147,8 @@ async fn join_key<'p>(exprs: &'p [Expr], run: &mut Execution<'p>) -> Result<Opti
 pub(super) struct ProbeState<'p> {
     /// The values of the outer columns that its table is for.
     outer: Vec<u8>,
+    /// Its table stands in for lookups whose rows depend on settings that the statement may change.
+    pub follows_settings: bool,
     asked: usize,
     /// How many of the next lookups were prefetched.
     prefetched: usize,
@@ -152,9 +162,20 @@ pub(super) struct ProbeState<'p> {
 }
 
 impl<'p> ProbeState<'p> {
-    fn new(rel: &'p Rel, outer: Vec<u8>) -> Self {
+    fn new(rel: &'p Rel, outer: Vec<u8>, running: &Running) -> Self {
         let building = Some(Box::new((HashTable::default(), Cursor::below(rel))));
-        ProbeState { outer, asked: 0, prefetched: 0, allowed: 0, steps: 0, expected_steps: None, building, built: None }
+        let follows_settings = running.routines.is_some() && rel.inputs.len() == 2 && reads_settings(rel);
+        ProbeState {
+            outer,
+            follows_settings,
+            asked: 0,
+            prefetched: 0,
+            allowed: 0,
+            steps: 0,
+            expected_steps: None,
+            building,
+            built: None,
+        }
     }
 
     /// Counts a lookup. Returns how many steps to spend on the hash table now.
@@ -174,7 +195,11 @@ impl<'p> ProbeState<'p> {
     fn earned_steps(&mut self, rel: &Rel, probe: &Probe, run: &Execution<'_>) -> usize {
         if !probe.is_indexed {
             // The first time may be the only one.
-            return if rel.inputs.len() == 2 && self.asked == 1 { 0 } else { usize::MAX };
+            return if rel.inputs.len() == 2 && self.asked == 1 && !has_groups(&rel.inputs[1]) {
+                0
+            } else {
+                usize::MAX
+            };
         }
 
         let source = source_of(&rel.inputs[0]);
@@ -254,6 +279,12 @@ impl<'p> ProbeState<'p> {
     }
 }
 
+/// Whether the rows or keys of a probe's hash table depend on settings.
+fn reads_settings(rel: &Rel) -> bool {
+    let keys = if let Node::Probe(probe) = &rel.node { probe.keys.clone() } else { Vec::new() };
+    rel.inputs[0].reads_settings() || Rel::default().filter(keys).reads_settings()
+}
+
 /// The leaf that an input of an indexed probe starts from.
 fn source_of(mut rel: &Rel) -> &Rel {
     while let Some(input) = rel.inputs.first() {
@@ -287,7 +318,8 @@ impl<'p> Execution<'p> {
         }
         match &rel.node {
             Node::Probe(probe) if probe.outer.is_empty() => {
-                let table = self.probes.get(&identity(rel)).and_then(|state| state.built.as_ref());
+                let state = self.probes.get(&identity(rel)).filter(|state| !state.follows_settings);
+                let table = state.and_then(|state| state.built.as_ref());
                 table.is_some_and(|table| table.rows.len() == 0)
             }
             Node::System(table, _) => sql_pg_catalog::constant_rows(table).is_some_and(<[_]>::is_empty),
@@ -305,16 +337,22 @@ impl<'p> Execution<'p> {
     /// Records that the next lookups of a probe are prefetched, and therefore cheap.
     pub(super) fn expect_batch(&mut self, rel: &'p Rel, probe: &Probe, lookups: usize) {
         let outer = packed(self.values(&probe.outer));
-        let state = self.probes.entry(identity(rel)).or_insert_with(|| ProbeState::new(rel, outer));
+        let state = self.probes.entry(identity(rel)).or_insert_with(|| ProbeState::new(rel, outer, self.running));
         state.prefetched = state.prefetched.max(lookups);
     }
 }
 
 pub(super) async fn probe<'p>(rel: &'p Rel, probe: &'p Probe, run: &mut Execution<'p>) -> Result<Opened<'p>> {
+    run.follow_settings();
     let outer = packed(run.values(&probe.outer));
     let kept = run.probes.remove(&identity(rel)).filter(|state| state.outer == outer);
-    let mut state = kept.unwrap_or_else(|| ProbeState::new(rel, outer));
-    let opened = state.open(rel, probe, run).await?;
+    let mut state = kept.unwrap_or_else(|| ProbeState::new(rel, outer, run.running));
+
+    let has_lookup = rel.inputs.len() == 2 && !mutation::is(Mutant::SubqueryCache);
+    let opened: Opened<'p> = match state.open(rel, probe, run).await {
+        Err(error) if has_lookup && is_row_error(&error) => Box::new(Cursor::new(&rel.inputs[1])),
+        opened => opened?,
+    };
     run.probes.insert(identity(rel), state);
     Ok(opened)
 }

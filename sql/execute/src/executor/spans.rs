@@ -92,7 +92,8 @@ impl<'p> Execution<'p> {
 
     /// A key for each combination of the values of a path's fixed columns.
     async fn prefixes(&mut self, table: &Table, path: &'p Path) -> Result<Vec<Vec<u8>>> {
-        let (index, settings) = (path.index_in(table), &self.running.view.types);
+        let changed = self.running.changed_view();
+        let (index, settings) = (path.index_in(table), &changed.as_ref().unwrap_or(&self.running.view).types);
         let mut prefixes = vec![table.keys(index).prefix()];
         for (equal, part) in path.equal.iter().zip(&index.columns) {
             let mut longer = Vec::new();
@@ -159,7 +160,8 @@ impl<'p> Execution<'p> {
         parts: &[IndexColumn],
         bounds: &'p [Bound],
     ) -> Result<Option<Vec<Limit>>> {
-        let (mut limits, settings) = (Vec::new(), &self.running.view.types);
+        let changed = self.running.changed_view();
+        let (mut limits, settings) = (Vec::new(), &changed.as_ref().unwrap_or(&self.running.view).types);
         if let Some(first) = parts.first().filter(|_| !bounds.is_empty()) {
             let null = encode(table, first, Datum::Null, settings)?;
             limits.extend(null.map(|(key, _)| Limit { key, is_start: first.nulls_first, is_inclusive: false }));

@@ -25,7 +25,7 @@ pub(super) struct Cache {
     bytes: usize,
     /// The value of a scalar or EXISTS subquery that is the same for all outer rows.
     constant: Option<Datum>,
-    /// The subquery is volatile and uncorrelated, so its statement must not run it again.
+    /// The subquery is uncorrelated and could give another result later, so its statement must not run it again.
     pub runs_once: bool,
 }
 
@@ -95,10 +95,13 @@ impl<'p> Execution<'p> {
     }
 
     pub(super) async fn answer(&mut self, subquery: &'p Subquery) -> Result<Arc<Answer>> {
+        self.follow_settings();
         let outer = packed(self.values(&subquery.outer));
         if let Some(known) = self.subqueries.get(&subquery.id).and_then(|cache| cache.answers.get(&outer)) {
             return Ok(known.clone());
         }
+
+        self.restart(&subquery.rel, |cte| Some(cte.id) > subquery.enclosing_cte);
         let answer = Arc::new(self.run_subquery(subquery).await?);
         if subquery.outer.is_empty() || (!subquery.traits.has(Traits::VOLATILE) && Shortcut::SubqueryCache.is_taken()) {
             let cache = self.subqueries.entry(subquery.id).or_default();
@@ -107,7 +110,8 @@ impl<'p> Execution<'p> {
             }
             cache.bytes += ANSWER_BYTES + outer.len() + answer.rows.bytes() + BYTES_A_STEP * answer.rows.len();
             cache.answers.insert(outer, answer.clone());
-            cache.runs_once = subquery.traits.has(Traits::VOLATILE);
+            let may_differ = subquery.traits.has(Traits::VOLATILE) || self.running.routines.is_some();
+            cache.runs_once = subquery.outer.is_empty() && may_differ;
         }
         Ok(answer)
     }

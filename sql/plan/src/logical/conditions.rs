@@ -1,6 +1,6 @@
 //! Splits conditions into conjuncts, and decides which may move below an extension node.
 
-use sql_bind::tree::{ColumnId, Columns, Expr, Node, Op, Traits};
+use sql_bind::tree::{ColumnId, Columns, Expr, Node, Op, Rel, Traits};
 use sql_error::stack::level;
 use sql_types::{Datum, PgType};
 
@@ -53,6 +53,18 @@ pub(crate) fn is_leakproof(expr: &Expr, columns: &Columns) -> bool {
     };
     !expr.uses(|id| columns.contains(&id))
         || (is_harmless && expr.args.iter().all(|arg| level(|| is_leakproof(arg, columns))))
+}
+
+/// Whether an expression may fail for some rows and not for others.
+pub(crate) fn may_fail(expr: &Expr) -> bool {
+    !is_leakproof(expr, &expr.columns())
+}
+
+/// Whether an operator or one of its inputs has such an expression.
+pub(crate) fn any_expr(rel: &Rel, is_such: impl Fn(&Expr) -> bool) -> bool {
+    let mut found = false;
+    rel.walk(&mut |part| part.node.for_each_expr(|expr| found |= is_such(expr)));
+    found
 }
 
 /// What a disjunction over several tables demands of the columns of one: `(a AND x) OR (b AND y)` implies `a OR b`. It is tested before

@@ -9,6 +9,7 @@ use sql_error::stack::level;
 use super::{Query, access, indexes, partitions};
 use crate::estimate::{TABLE_ROWS, estimate};
 use crate::logical::Context;
+use crate::logical::conditions::{any_expr, may_fail};
 
 /// The values of an `IN` subquery are looked up in an index unless they are expected to reach this fraction of the table.
 const LOOKED_UP_FRACTION_MAX: f64 = 0.1;
@@ -35,7 +36,10 @@ fn prefer_bulk(rel: &mut Rel, is_unordered: bool, context: &Context) {
             return;
         }
         Node::Join(JoinKind::Semi | JoinKind::Anti, _) if is_unordered => {
-            rel.is_vectorized = indexes::is_hashed(&rel.inputs[0], &rel.inputs[1]) == Some(true);
+            // Only the row executor can fall back to lookups when the hash table meets an error.
+            let probe = rel.inputs[1].unfiltered().1;
+            let may_fall_back = probe.inputs.len() == 2 && any_expr(&rel.inputs[1], may_fail);
+            rel.is_vectorized = !may_fall_back && indexes::is_hashed(&rel.inputs[0], &rel.inputs[1]) == Some(true);
             true
         }
         Node::Filter(_) | Node::Map(_) | Node::Join(..) | Node::Probe(_) => is_unordered,

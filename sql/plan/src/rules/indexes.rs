@@ -2,6 +2,9 @@
 //!
 //! Rows that are requested repeatedly by equalities with outer columns become a [`Probe`]. It has a plan for a hash table and,
 //! if an index serves the conditions, a plan for lookups. The executor chooses between them.
+//!
+//! A hash table evaluates expressions for rows that nobody asks for, under the settings of one moment. Where that could show,
+//! the probe has the second plan even without an index, and the executor falls back to it.
 
 mod derived;
 
@@ -11,7 +14,7 @@ use sql_types::{Datum, PgType};
 
 use super::{Query, access, partitions};
 use crate::estimate::{LOOKUP_COST, claimed_rows, estimate, is_one_row_with_effects, rows_read};
-use crate::logical::conditions::{conjuncts, take};
+use crate::logical::conditions::{any_expr, conjuncts, is_leakproof, may_fail, take};
 
 /// For up to this many rows, an index is likely to be faster than reading a table of unknown size.
 const LOOKUP_ROWS_MAX: f64 = 1_000.0;
@@ -42,10 +45,10 @@ fn choose(mut rel: Rel) -> Rel {
     })
 }
 
-fn choose_filtered(rel: Rel, mut conditions: Vec<Expr>) -> Rel {
+fn choose_filtered(rel: Rel, conditions: Vec<Expr>) -> Rel {
     match &rel.node {
         Node::Scan(scan) if conditions.iter().any(|condition| condition.uses(|id| scan.position(id).is_none())) => {
-            return probe(rel, conditions);
+            return probe_table(rel, conditions);
         }
         Node::Scan(_) => return direct(rel, conditions),
         Node::System(..) if is_system_lookup(&rel, &conditions) => return probe(rel, conditions),
@@ -53,7 +56,7 @@ fn choose_filtered(rel: Rel, mut conditions: Vec<Expr>) -> Rel {
             return filtered(choose(rel), conditions);
         }
         Node::Aggregate(_) | Node::Window(_) | Node::Unique(_)
-            if derived::lookup(&rel, &conditions, &rel.defined()).is_some() =>
+            if derived::lookup(&rel, &conditions, &rel.defined(), true).is_some() =>
         {
             return probe(rel, conditions);
         }
@@ -61,13 +64,69 @@ fn choose_filtered(rel: Rel, mut conditions: Vec<Expr>) -> Rel {
         _ => {}
     }
 
-    let rel = choose(rel);
+    probe_derived(rel, conditions)
+}
+
+/// Plans a table under correlated conditions.
+fn probe_table(rel: Rel, mut conditions: Vec<Expr>) -> Rel {
     let defined = rel.defined();
-    if !conditions.iter().any(|condition| key_side(condition, &defined).is_some()) || !rel.outer().is_empty() {
-        return filtered(rel, conditions);
+    put_selection_first(&mut conditions, &defined);
+
+    if conditions.iter().any(|condition| calls_routine(condition, &defined)) {
+        let lookup = direct(rel.clone(), conditions.clone());
+        if scan_below(&lookup).is_some_and(|scan| scan.access.is_lookup()) {
+            return lookup;
+        }
     }
+
+    let calls = take_guarded_calls(&mut conditions, &defined);
+    filtered(probe(rel, conditions), calls)
+}
+
+/// Plans computed rows under conditions. They are hashed if a condition equates them with outer columns.
+fn probe_derived(rel: Rel, mut conditions: Vec<Expr>) -> Rel {
+    let defined = rel.defined();
+    put_selection_first(&mut conditions, &defined);
+    let has_key = conditions.iter().any(|condition| key_side(condition, &defined).is_some());
+    if !has_key || !rel.outer().is_empty() || any_expr(&rel, Expr::is_volatile) {
+        return filtered(choose(rel), conditions);
+    }
+
+    let calls = take_guarded_calls(&mut conditions, &defined);
+    let narrowed = any_expr(&rel, may_fail).then(|| derived::lookup(&rel, &conditions, &defined, false)).flatten();
+    if let Some(rows) = narrowed.as_ref().filter(|rows| any_expr(rows, |expr| calls_routine(expr, &defined))) {
+        return filtered(rows.clone(), [conditions, calls].concat());
+    }
+
+    let rel = choose(rel);
+    let needs_plain = narrowed.is_some() || conditions.iter().any(may_fail);
+    let plain = filtered(narrowed.unwrap_or_else(|| rel.clone()), conditions.clone());
+
     let local = take(&mut conditions, |condition| !condition.uses(|id| !defined.contains(&id)));
-    filtered(hashed(filtered(rel, local), &defined, &mut conditions), conditions)
+    let mut probed = hashed(filtered(rel, local), &defined, &mut conditions);
+    if needs_plain || plain.reads_settings() {
+        probed.inputs.push(plain);
+    }
+    filtered(probed, [conditions, calls].concat())
+}
+
+/// Moves the plain comparisons with outer columns to the front, so that they guard the other conditions. PostgreSQL gets
+/// this order by testing the cheapest conditions first.
+fn put_selection_first(conditions: &mut [Expr], defined: &Columns) {
+    conditions.sort_by_cached_key(|condition| !condition.uses(|id| !defined.contains(&id)) || may_fail(condition));
+}
+
+fn calls_routine(condition: &Expr, defined: &Columns) -> bool {
+    condition.traits.has(Traits::EFFECTS) && !is_leakproof(condition, defined)
+}
+
+/// Removes the first routine call that follows a correlated condition, and the fallible conditions after it. They stay out of
+/// a hash table, because the executor cannot recover from a routine's error.
+fn take_guarded_calls(conditions: &mut Vec<Expr>, defined: &Columns) -> Vec<Expr> {
+    let guard = conditions.iter().position(|condition| condition.uses(|id| !defined.contains(&id)));
+    let mut guarded = guard.map_or(0..0, |guard| guard + 1..conditions.len());
+    let Some(first) = guarded.find(|at| calls_routine(&conditions[*at], defined)) else { return Vec::new() };
+    conditions.extract_if(first.., |condition| may_fail(condition)).collect()
 }
 
 /// REQUIRES: `left` is planned, and `right` is not.
@@ -127,27 +186,34 @@ fn remove_barriers(rel: &mut Rel) {
 }
 
 /// Plans rows that are asked for again and again, under conditions on outer columns.
-fn probe(rel: Rel, mut conditions: Vec<Expr>) -> Rel {
+fn probe(mut rel: Rel, mut conditions: Vec<Expr>) -> Rel {
     let defined = rel.defined();
     let is_correlated = |expr: &Expr| expr.uses(|id| !defined.contains(&id));
-    let local = take(&mut conditions, |condition| !is_correlated(condition));
+    if let Node::Filter(own) = &mut rel.node {
+        put_selection_first(own, &defined);
+    }
     guard_keys(&mut conditions, &defined);
+    let all = conditions.clone();
+    let local = take(&mut conditions, |condition| !is_correlated(condition));
 
     let mut is_indexed = is_system_lookup(&rel, &conditions);
     let mut lookup = ((is_indexed || scan_below(&rel).is_some()) && !rel.traits().has(Traits::VOLATILE)).then(|| {
-        let helps =
-            |condition: &&Expr| !condition.traits.has(Traits::SUBQUERY) || key_side(condition, &defined).is_some();
-        direct(rel.clone(), local.iter().chain(conditions.iter().filter(helps)).cloned().collect())
+        let helps = |condition: &&Expr| {
+            !condition.traits.has(Traits::SUBQUERY)
+                || !is_correlated(condition)
+                || key_side(condition, &defined).is_some()
+        };
+        direct(rel.clone(), all.iter().filter(helps).cloned().collect())
     });
     if let Some(scan) = lookup.as_ref().and_then(scan_below) {
         scan.access.for_each_expr(&mut |value| is_indexed |= is_correlated(value));
     }
     if lookup.is_none() {
-        lookup = derived::lookup(&rel, &conditions, &defined).map(|rows| filtered(rows, local.clone()));
+        lookup = derived::lookup(&rel, &conditions, &defined, true).map(|rows| filtered(rows, local.clone()));
         is_indexed = lookup.is_some();
     }
     if is_indexed && conditions.iter().all(|condition| key_side(condition, &defined).is_none()) {
-        return direct(rel, [local, conditions].concat());
+        return direct(rel, all);
     }
 
     let mut probed = hashed(choose(rel.filter(local)), &defined, &mut conditions);
@@ -162,13 +228,20 @@ fn probe(rel: Rel, mut conditions: Vec<Expr>) -> Rel {
 /// it may fail: `x <> 0 AND id = 2 / x`.
 fn guard_keys(conditions: &mut [Expr], defined: &Columns) {
     let is_outer = |expr: &Expr| !expr.uses(|id| defined.contains(&id));
-    let is_guard =
-        |condition: &&Expr| is_outer(condition) && !condition.traits.has(Traits::SUBQUERY) && !condition.is_volatile();
+    let is_correlated = |expr: &Expr| expr.uses(|id| !defined.contains(&id));
+    let is_guard = |condition: &&Expr| {
+        is_outer(condition)
+            && is_correlated(condition)
+            && !condition.traits.has(Traits::SUBQUERY)
+            && !condition.is_volatile()
+    };
     let guards: Vec<Expr> = conditions.iter().filter(is_guard).cloned().collect();
-    for condition in conditions.iter_mut().filter(|condition| !guards.is_empty() && !is_outer(condition)) {
+    for condition in
+        conditions.iter_mut().filter(|condition| !guards.is_empty() && !is_outer(condition) && is_correlated(condition))
+    {
         if let (Op::Compare(_), 2) = (&condition.op, condition.args.len()) {
-            let may_fail = |side: &&mut Expr| is_outer(side) && !side.is_leaf() && side.ty.base != PgType::Record;
-            for key in condition.args.iter_mut().filter(may_fail) {
+            let is_computed = |side: &&mut Expr| is_outer(side) && !side.is_leaf() && side.ty.base != PgType::Record;
+            for key in condition.args.iter_mut().filter(is_computed) {
                 let (guard, null) =
                     (Expr::connect(Op::And, guards.clone()), Expr::constant(Datum::Null, key.ty.clone()));
                 *key = Expr::new(Op::Case, vec![guard, key.clone(), null], key.ty.clone());

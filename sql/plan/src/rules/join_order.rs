@@ -14,7 +14,7 @@ use super::Query;
 use super::indexes::{filtered, take_passing};
 use super::partitions::is_hierarchy;
 use crate::estimate::{Analyzed, claimed_rows, estimate, is_one_row_with_effects};
-use crate::logical::conditions::{conjuncts, implied, is_leakproof, rename, take};
+use crate::logical::conditions::{conjuncts, implied, is_leakproof, may_fail, rename, take};
 use search::{CANDIDATES_MAX, Graph, Link};
 
 /// Something to be joined.
@@ -169,7 +169,12 @@ fn join(left: Rel, item: Item, ready: Vec<Expr>, all: &Columns) -> Rel {
         None => (JoinKind::Inner, ready, Vec::new()),
     };
     let is_lateral = item.outer.iter().any(|id| all.contains(id));
-    let is_local = |condition: &Expr| is_lateral || !condition.uses(|id| !item.defined.contains(&id));
+
+    // A comparison with an enclosing query's column stays with the item's own conditions if it may guard one of them.
+    let is_own = |condition: &&Expr| !condition.uses(|id| !item.defined.contains(&id));
+    let needs_guards = on.iter().chain(item.rel.unfiltered().0).filter(is_own).any(may_fail);
+    let is_foreign = |id: ColumnId| !item.defined.contains(&id) && (all.contains(&id) || !needs_guards);
+    let is_local = |condition: &Expr| is_lateral || !condition.uses(is_foreign);
     let local = take(&mut on, |condition| !condition.is_volatile() && is_local(condition));
 
     Rel::new(Node::Join(kind, on), vec![left, order(item.rel, local)]).filter(above)

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use sql_bind::tree::{Rel, Scan};
 use sql_context::memory::{Account, PIECE_BYTES};
 use sql_storage::pack;
+use sql_types::PgType;
 use txn::KeyValue;
 
 use crate::executor::buffer::KeyMap;
@@ -38,12 +39,20 @@ pub(in crate::executor) struct LookupCache<'p> {
     overruns: usize,
     /// Whether one scan has been serving most lookups with adjacent spans.
     shares_scans: bool,
+    /// Its spans depend on settings too: a setting may prune its partition, and the time zone rounds a value to a date.
+    pub follows_settings: bool,
     account: Option<Arc<Account>>,
 }
 
 impl<'p> LookupCache<'p> {
     pub(super) fn new(rel: &Rel, scan: &Scan, run: &Execution<'p>) -> Self {
+        let mut follows_settings = scan.membership.is_some();
+        scan.access.for_each_expr(&mut |key| {
+            follows_settings |= key.ty.base.element().unwrap_or(key.ty.base) == PgType::TimestampTz;
+        });
+
         LookupCache {
+            follows_settings,
             decoders: Arc::new(Decoders::new(rel, scan)),
             positions: KeyMap::default(),
             readers: Vec::new(),
@@ -70,6 +79,7 @@ impl<'p> LookupCache<'p> {
 
     /// The scan for the current row, if its first page was prefetched.
     pub fn open(rel: &'p Rel, run: &mut Execution<'p>) -> Option<TableScan<'p>> {
+        run.follow_settings();
         let cache = run.lookups.get(&identity(rel))?;
         let scan = scan::of(rel)?;
         let position = *cache.positions.get(&Self::key(scan, run)?)?;

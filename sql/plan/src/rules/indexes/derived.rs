@@ -12,8 +12,9 @@ use sql_error::stack::level;
 use super::{direct, filtered, key_side, scan_below, take_passing};
 use crate::logical::conditions::{compared_column, is_leakproof, rename, take};
 
-/// The rows of `rel` that satisfy the equalities with outer columns, if an index of each table serves those.
-pub(super) fn lookup(rel: &Rel, conditions: &[Expr], defined: &Columns) -> Option<Rel> {
+/// The rows of `rel` that satisfy the equalities with outer columns, if those can be applied to its tables. With
+/// `needs_index`, an index of each table must serve them.
+pub(super) fn lookup(rel: &Rel, conditions: &[Expr], defined: &Columns, needs_index: bool) -> Option<Rel> {
     let keys = Vec::from_iter(conditions.iter().filter(|condition| key_side(condition, defined).is_some()).cloned());
     if keys.is_empty() || keys.iter().any(|key| key.traits.has(Traits::WAITS)) {
         return None;
@@ -21,18 +22,19 @@ pub(super) fn lookup(rel: &Rel, conditions: &[Expr], defined: &Columns) -> Optio
 
     let mut has_join = false;
     rel.walk(&mut |part| has_join |= matches!(part.node, Node::Join(..)));
-    if has_join || rel.traits().has(Traits::VOLATILE | Traits::EFFECTS) {
+    if has_join || rel.traits().has(Traits::VOLATILE) || (needs_index && rel.traits().has(Traits::EFFECTS)) {
         return None;
     }
-    push_keys(rel.clone(), keys, defined)
+    push_keys(rel.clone(), keys, defined, needs_index)
 }
 
-fn push_keys(mut rel: Rel, mut keys: Vec<Expr>, defined: &Columns) -> Option<Rel> {
+fn push_keys(mut rel: Rel, mut keys: Vec<Expr>, defined: &Columns, needs_index: bool) -> Option<Rel> {
     if keys.is_empty() {
         return None;
     }
     if scan_below(&rel).is_some() {
-        return Some(direct(rel, keys)).filter(|rows| scan_below(rows).is_some_and(|scan| scan.access.is_lookup()));
+        return Some(direct(rel, keys))
+            .filter(|rows| !needs_index || scan_below(rows).is_some_and(|scan| scan.access.is_lookup()));
     }
 
     // An equality on a grouping column selects whole groups. An expression might tell their equal values apart.
@@ -55,7 +57,7 @@ fn push_keys(mut rel: Rel, mut keys: Vec<Expr>, defined: &Columns) -> Option<Rel
         if let Node::SetOperation(set) = &rel.node {
             rename(&mut passed, |id| Some(set.sources[position][set.columns.iter().position(|own| *own == id)?]));
         }
-        *input = level(|| push_keys(std::mem::take(input), passed, defined))?;
+        *input = level(|| push_keys(std::mem::take(input), passed, defined, needs_index))?;
     }
     Some(filtered(rel, keys))
 }
