@@ -29,8 +29,9 @@ pub use expr::{
     Advisory, AdvisoryScope, Comparison, Effect, Expr, Op, RoutineCall, Subquery, SubqueryKind, Tag, Traits,
 };
 pub use rel::{
-    Aggregate, AggregateCall, Cte, Frame, FrameBound, FrameUnits, JoinKind, LockWait, LockedTable, Node, Probe, Rel,
-    RowLock, Scan, SetKind, SetOperation, SortKey, StepSource, UserAggregate, Window, WindowCall, WindowFunction,
+    Aggregate, AggregateCall, Cte, Frame, FrameBound, FrameUnits, JoinKind, LockPhase, LockWait, LockedTable, Node,
+    Probe, Rel, RowLock, Scan, SetKind, SetOperation, SortKey, StepSource, UserAggregate, Window, WindowCall,
+    WindowFunction,
 };
 
 /// A column of a statement: its place among all of them, and in the row that the statement is executed with.

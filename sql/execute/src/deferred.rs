@@ -10,6 +10,7 @@ use sql_context::memory::{ClientMemory, Hold};
 use sql_error::SqlError;
 use sql_types::row_bytes;
 
+use crate::changed_rows::RowWatches;
 use crate::postponed::PostponedChecks;
 use crate::referrers::LiveReferrers;
 use crate::routines::TriggerCall;
@@ -60,6 +61,8 @@ pub struct DeferredChecks {
     pub(crate) referrers: LiveReferrers,
     /// The checks that are put off within a statement, to save requests.
     pub postponed: Arc<PostponedChecks>,
+    /// The changes that locking queries check for before they return a row.
+    pub row_watches: RowWatches,
 }
 
 #[derive(Debug, Default)]
@@ -86,6 +89,7 @@ pub struct DeferredMark {
     checks: usize,
     triggers: usize,
     fired: usize,
+    row_changes: u64,
 }
 
 /// The deferred checks of one batch.
@@ -143,6 +147,7 @@ impl DeferredChecks {
             checks: state.checks.len(),
             triggers: state.triggers.len(),
             fired: state.fired.len(),
+            row_changes: self.row_watches.mark(),
         }
     }
 
@@ -155,6 +160,7 @@ impl DeferredChecks {
             triggers[position].has_fired = false;
         }
         triggers.truncate(mark.triggers);
+        self.row_watches.restore(mark.row_changes);
     }
 
     /// Whether a trigger event was queued after a mark.

@@ -8,6 +8,7 @@
 //! Knows nothing of sessions, and of how statements are retried.
 
 mod advisory;
+mod changed_rows;
 pub mod check_table;
 pub mod codec;
 mod column_cache;
@@ -43,6 +44,7 @@ mod step_rows;
 mod transaction_id;
 
 pub use advisory::{AdvisoryLocks, AdvisoryMark};
+pub use changed_rows::{ChangedRows, RowWatches};
 pub use column_cache::{ColumnCacheSize, ColumnFileRoom};
 pub use columns::ColumnRows;
 pub use cursor_position::{CursorPosition, CursorTargets};

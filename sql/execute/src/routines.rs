@@ -21,7 +21,7 @@ use sql_error::{SqlError, code};
 use sql_types::{Datum, Field, PgType, UserTypes};
 use tokio::sync::{Notify, oneshot};
 
-use crate::{KeptRows, TransitionRows};
+use crate::{ChangedRows, KeptRows, TransitionRows};
 
 /// What is to be executed.
 #[derive(Debug)]
@@ -76,10 +76,17 @@ pub struct Routines {
     local: Mutex<Option<Box<dyn LocalCalls>>>,
     /// The settings, once an invocation has changed them.
     pub changed_view: sql_context::ChangedView,
+    /// Set if the statement locks rows, and its transaction may change them before it returns them.
+    pub(crate) changed_rows: Option<Arc<ChangedRows>>,
     has_written: AtomicBool,
 }
 
 impl Routines {
+    /// For a statement that skips these rows when it locks.
+    pub fn skipping(changed_rows: Option<Arc<ChangedRows>>) -> Arc<Self> {
+        Arc::new(Routines { changed_rows, ..Routines::default() })
+    }
+
     /// The next invocation, with the table owner to run it as if a referential action makes it. Cancel safe.
     pub async fn next(&self) -> (Invocation, Option<User>, Reply) {
         loop {

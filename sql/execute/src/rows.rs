@@ -28,8 +28,8 @@ pub struct RowStream {
 pub struct SuspendedQuery {
     /// Gives one row per request.
     pub rows: RowStream,
-    /// The data that it sees.
-    pub view: txn::StatementView,
+    /// The data that it sees; `None` if it has read all its rows, and only skips those that change.
+    pub view: Option<txn::StatementView>,
     /// The transaction that it belongs to.
     pub transaction: std::sync::Weak<txn::Transaction>,
     /// Its calls to the session.

@@ -20,8 +20,8 @@ use sql_types::{Datum, PgType};
 use sqlparser::ast::{self, LockType, NonBlock, SetExpr};
 
 use super::scope::Item;
-use super::{Binder, Query, Result, fail, name_parts};
-use crate::tree::{Expr, LockWait, LockedTable, Node, Rel, RowLock};
+use super::{Binder, Output, Query, Result, fail, name_parts};
+use crate::tree::{ColumnId, Expr, LockPhase, LockWait, LockedTable, Node, Rel, RowLock, Traits};
 
 /// What a locking clause asks for.
 #[derive(Clone, Copy)]
@@ -109,12 +109,20 @@ impl Locks {
                         key: item.key.clone(),
                         strength,
                         wait,
+                        phase: LockPhase::Both,
                     });
                     strength
                 }
                 (Lockable::Hierarchy(hierarchy), Some(LockMode { strength, wait })) => {
                     let (table, hierarchy) = (hierarchy.root.clone(), Some(hierarchy.clone()));
-                    tables.push(LockedTable { table, hierarchy, key: item.locator.clone(), strength, wait });
+                    tables.push(LockedTable {
+                        table,
+                        hierarchy,
+                        key: item.locator.clone(),
+                        strength,
+                        wait,
+                        phase: LockPhase::Both,
+                    });
                     strength
                 }
                 (Lockable::Subquery(inner), Some(mode)) if inner.has_tables => {
@@ -221,7 +229,7 @@ impl Binder<'_> {
 
     /// Locks the rows of the SELECT at hand, unless the query around it can. LIMIT counts those that are not skipped, and none is
     /// locked that it would leave out.
-    pub(super) fn locking(&mut self, mut rel: Rel, tables: Vec<LockedTable>) -> Result<Rel> {
+    pub(super) fn locking(&mut self, mut rel: Rel, outputs: &mut [Output], tables: Vec<LockedTable>) -> Result<Rel> {
         let locks = &mut self.scope().locks;
         let skips = tables.iter().any(|table| table.wait == LockWait::SkipLocked);
         match &rel.node {
@@ -232,6 +240,7 @@ impl Binder<'_> {
                 }
                 Err(SqlError::unsupported("SKIP LOCKED of a view or a subquery that has WITH TIES"))
             }
+            _ if !locks.written.is_empty() && may_write(&rel, outputs) => Ok(self.lock_around(rel, outputs, &tables)),
             Node::Limit(..) if skips => {
                 let one_at_a_time = vec![Expr::constant(Datum::Int8(1), PgType::Int8)];
                 Ok(rel.inputs.remove(0).then(Node::Lock(tables, one_at_a_time)).then(rel.node))
@@ -245,6 +254,36 @@ impl Binder<'_> {
             }
         }
     }
+
+    /// Locks each row, computes the select list, and skips the row if that has changed it. LIMIT counts the remaining rows.
+    fn lock_around(&mut self, mut rel: Rel, outputs: &mut [Output], tables: &[LockedTable]) -> Rel {
+        let limit = matches!(rel.node, Node::Limit(..)).then(|| take_top(&mut rel));
+        let computed = is_writing_map(&rel).then(|| take_top(&mut rel));
+
+        let in_phase = |phase| Vec::from_iter(tables.iter().map(|table| LockedTable { phase, ..table.clone() }));
+        let wanted = Vec::from_iter(limit.as_ref().map(|_| Expr::constant(Datum::Int8(1), PgType::Int8)));
+        let locked = rel.then(Node::Lock(in_phase(LockPhase::Acquire), wanted));
+
+        let rel = self.compute_effects(computed.into_iter().fold(locked, Rel::then), outputs);
+        limit.into_iter().fold(rel.then(Node::Lock(in_phase(LockPhase::Recheck), Vec::new())), Rel::then)
+    }
+}
+
+/// Whether a select list may change rows. With an OFFSET, it is already computed below the limit.
+fn may_write(rel: &Rel, outputs: &[Output]) -> bool {
+    outputs.iter().any(|output| output.expr.traits.has(Traits::SEES_WRITES))
+        || (matches!(rel.node, Node::Limit(..)) && is_writing_map(&rel.inputs[0]))
+}
+
+fn is_writing_map(rel: &Rel) -> bool {
+    let writes = |(_, expr): &(ColumnId, Expr)| expr.traits.has(Traits::SEES_WRITES);
+    matches!(&rel.node, Node::Map(list) if list.iter().any(writes))
+}
+
+/// Replaces an operator with its input.
+fn take_top(rel: &mut Rel) -> Node {
+    let input = rel.inputs.remove(0);
+    std::mem::replace(rel, input).node
 }
 
 fn words(strength: RowLock) -> &'static str {

@@ -234,7 +234,7 @@ impl Binder<'_> {
     }
 
     /// Computes a select list that has effects below OFFSET: as in PostgreSQL, they also happen for the skipped rows.
-    fn compute_effects(&mut self, rel: Rel, outputs: &mut [Output]) -> Rel {
+    pub(super) fn compute_effects(&mut self, rel: Rel, outputs: &mut [Output]) -> Rel {
         let mut computed = Computed::default();
         if outputs.iter().any(|output| output.expr.is_volatile() && output.expr.traits.has(Traits::EFFECTS)) {
             for output in outputs.iter_mut().filter(|output| !output.expr.is_leaf()) {

@@ -58,9 +58,9 @@ impl Binder<'_> {
         }
         let (before, behind) = if ordering.depends_on(&sets) { (sets, Vec::new()) } else { (Vec::new(), sets) };
         let rel = expand(self.windows(rel, windows), before);
-        let Query { rel, outputs } =
+        let Query { rel, mut outputs } =
             self.finish(Query { rel, outputs }, ordering, |rel| expand(rel, behind), around)?;
-        Ok(Query { rel: self.locking(rel, locked)?, outputs })
+        Ok(Query { rel: self.locking(rel, &mut outputs, locked)?, outputs })
     }
 
     /// The condition of a clause, if it has one.

@@ -109,6 +109,20 @@ pub struct LockedTable {
     pub strength: RowLock,
     /// What to do about a row that another transaction holds.
     pub wait: LockWait,
+    /// The same for all tables of an operator.
+    pub phase: LockPhase,
+}
+
+/// A locking query skips the rows that its transaction changes while it runs. If its select list may change them, that is
+/// computed between two operators.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LockPhase {
+    /// Locks rows.
+    Acquire,
+    /// Skips changed rows.
+    Recheck,
+    /// Does both.
+    Both,
 }
 
 /// The locking clauses, the weakest first.

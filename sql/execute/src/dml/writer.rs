@@ -135,6 +135,7 @@ impl<'a> Writer<'a> {
         for Replacement { key, old, new } in &*changes {
             let (first_claim, first_stale) = (claims.len(), stale.len());
             let has_moved = self.add_row(new, Some((key, old)), &mut claims, &mut puts)?;
+            self.running.deferred.row_watches.note(self.table.id, key)?;
             if has_moved {
                 stale.push(key.clone());
                 self.tell_cursors(key, Departure::Moved)?;
@@ -225,6 +226,7 @@ impl<'a> Writer<'a> {
         }
 
         self.tell_cursors(key, Departure::Deleted)?;
+        self.running.deferred.row_watches.note(self.table.id, key)?;
         self.running.transaction.delete(key.clone()).await?;
         self.queue_triggers(Turn::BeforeForeignKeys, Some(row), None).await?;
         self.rules.capture(Some(row), None, self.pending)?;

@@ -1,6 +1,6 @@
 //! How many rows of a query are needed. Rows that nobody asks for must cause neither effects nor errors.
 
-use sql_bind::tree::{Node, Rel, Traits};
+use sql_bind::tree::{LockPhase, Node, Rel, Traits};
 use sql_plan::QueryPlan;
 
 /// The rows that the caller of a query will take.
@@ -49,5 +49,10 @@ pub(super) fn feeds_result(operator: &Rel, plan: &QueryPlan) -> bool {
 }
 
 fn passes_rows(rel: &Rel) -> bool {
-    matches!(rel.node, Node::Filter(_) | Node::Map(_) | Node::Limit(..))
+    matches!(rel.node, Node::Filter(_) | Node::Map(_) | Node::Limit(..)) || is_recheck(rel)
+}
+
+/// Whether an operator only skips the changed rows among those that another has locked.
+pub(super) fn is_recheck(rel: &Rel) -> bool {
+    matches!(&rel.node, Node::Lock(tables, _) if tables[0].phase == LockPhase::Recheck)
 }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use shortcuts::Shortcut;
-use sql_bind::tree::{ColumnId, Expr, LockWait, LockedTable, Node, Rel, RowLock};
+use sql_bind::tree::{ColumnId, Expr, LockPhase, LockWait, LockedTable, Node, Rel, RowLock, Traits};
 use sql_context::memory::PIECE_BYTES;
 use sql_error::{SqlError, code};
 use sql_types::Datum;
@@ -21,6 +21,7 @@ use txn::{LockStrength, Timestamp, Transaction, WaitPolicy};
 use super::buffer::RowBuffer;
 use super::cursor::{Cursor, Opened, Operator};
 use super::{Execution, Result, aside_async};
+use crate::ChangedRows;
 use crate::codec::located_key;
 
 /// Rows that are locked at a time, each time at the cost of a round of consensus.
@@ -46,12 +47,24 @@ pub(super) fn open<'p>(
         }
     }
     let demanded = if super::demand::feeds_result(rel, run.plan) { run.rows_left } else { usize::MAX };
+
+    // Without a volatile routine, the only writes are the statement's own, whose batches must not show.
+    let skips_changed = tables[0].phase != LockPhase::Acquire && run.plan.traits.has(Traits::SEES_WRITES);
+    let changed = run.running.routines.as_ref().and_then(|routines| routines.changed_rows.as_deref());
+    let changed = changed.filter(|_| skips_changed);
+    let input_writes = changed.is_some() && rel.traits().has(Traits::SEES_WRITES);
     Ok(Box::new(LockRows {
+        skipped_on_read: changed.filter(|_| input_writes),
+        skipped_on_return: changed.filter(|_| !input_writes),
+        keys: Vec::new(),
         input: Cursor::below(rel),
         columns: &rel.columns,
         tables,
         snapshot: run.running.transaction.read_timestamp(),
-        wanted: run.row_count(wanted)?.unwrap_or(usize::MAX).min(demanded),
+        wanted: match tables[0].phase {
+            LockPhase::Recheck => 1,
+            _ => run.row_count(wanted)?.unwrap_or(usize::MAX).min(demanded),
+        },
         rows: RowBuffer::default(),
         locked: Vec::new().into_iter(),
         left_off_at: Vec::new(),
@@ -69,6 +82,11 @@ struct LockRows<'p> {
     /// The batch at hand, and the places in it of those that are still to be given.
     rows: RowBuffer,
     locked: std::vec::IntoIter<usize>,
+    /// The keys of each row in the batch, by table.
+    keys: Vec<Vec<Bytes>>,
+    /// An input that changes rows is checked as it is read: without batches, a row would be returned before the next is computed.
+    skipped_on_read: Option<&'p ChangedRows>,
+    skipped_on_return: Option<&'p ChangedRows>,
     /// The input's last row, which it must find again.
     left_off_at: Vec<Datum>,
 }
@@ -77,7 +95,9 @@ impl<'p> Operator<'p> for LockRows<'p> {
     fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
             loop {
-                if let Some(at) = self.locked.next() {
+                let is_current =
+                    |at: &usize| self.skipped_on_return.is_none_or(|rows| !rows.includes_any(&self.keys[*at]));
+                if let Some(at) = self.locked.find(is_current) {
                     self.wanted = self.wanted.saturating_sub(1);
                     return self.rows.load(at, self.columns, &mut run.row).map(|()| true);
                 }
@@ -87,11 +107,15 @@ impl<'p> Operator<'p> for LockRows<'p> {
                 }
                 let mut places: Vec<usize> = (0..keys.len()).collect();
                 for (column, table) in self.tables.iter().enumerate() {
+                    if table.phase == LockPhase::Recheck {
+                        continue;
+                    }
                     let key_of = |at: usize| &keys[at][column];
                     let locking = lock(&run.running.transaction, table, self.snapshot, key_of, &mut places);
                     aside_async(run.account.as_deref(), locking).await?;
                 }
                 self.locked = places.into_iter();
+                self.keys = keys;
             }
         })
     }
@@ -104,15 +128,23 @@ impl<'p> LockRows<'p> {
         self.rows = RowBuffer::default();
         let (mut keys, most) = (Vec::new(), self.wanted.clamp(1, Shortcut::LockBatches.batch_rows(BATCH_ROWS)));
         while keys.len() < most && self.rows.bytes() < PIECE_BYTES && self.input.next(run).await? {
-            run.keep(self.columns, &mut self.rows)?;
-            let key_of = |locked: &LockedTable| {
-                located_key(&locked.table, locked.hierarchy.as_deref(), run.values(&locked.key).cloned())
-            };
-            keys.push(self.tables.iter().map(key_of).collect::<Result<_>>()?);
+            let of_row = row_keys(self.tables, |id| &run.row[id])?;
+            if self.skipped_on_read.is_none_or(|rows| !rows.includes_any(&of_row)) {
+                run.keep(self.columns, &mut self.rows)?;
+                keys.push(of_row);
+            }
         }
         self.left_off_at = run.values(self.columns).cloned().collect();
         Ok(keys)
     }
+}
+
+/// The keys of the stored rows that a query's row is made of.
+pub(super) fn row_keys<'r>(tables: &[LockedTable], value: impl Fn(ColumnId) -> &'r Datum) -> Result<Vec<Bytes>> {
+    let key_of = |locked: &LockedTable| {
+        located_key(&locked.table, locked.hierarchy.as_deref(), locked.key.iter().map(|id| value(*id).clone()))
+    };
+    tables.iter().map(key_of).collect()
 }
 
 /// Locks one table's rows in these places of a batch, and takes out the places of those that are skipped.

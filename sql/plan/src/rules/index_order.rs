@@ -1,7 +1,9 @@
 //! `use_index_order`: replaces a sort with the order of an index, and tells scans how many rows a LIMIT needs.
 
 use shortcuts::Shortcut;
-use sql_bind::tree::{Bound, Equal, Expr, JoinKind, Node, Op, Path, Rel, Scan, SetOperation, SortKey, Traits};
+use sql_bind::tree::{
+    Bound, Equal, Expr, JoinKind, LockPhase, Node, Op, Path, Rel, Scan, SetOperation, SortKey, Traits,
+};
 use sql_catalog::{IndexColumn, Table};
 use sql_error::stack::level;
 use sql_types::{Collator, Datum, PgType};
@@ -42,7 +44,7 @@ fn use_indexes(rel: &mut Rel) {
                 needed.clone_from(counts);
             }
             // Rows may be skipped: all are sorted, unless an index has them in order.
-            if let Rel { node: Node::Lock(_, wanted), inputs, .. } = &mut rel.inputs[0] {
+            if let Rel { node: Node::Lock(_, wanted), inputs, .. } = below_recheck(&mut rel.inputs[0]) {
                 wanted.clone_from(counts);
                 if let Rel { node: Node::Sort(keys, _), inputs: sorted, .. } = &mut inputs[0]
                     && replaces_sort(&mut sorted[0], keys, Need::First)
@@ -67,6 +69,17 @@ fn use_indexes(rel: &mut Rel) {
 fn replaces_sort(input: &mut Rel, keys: &[SortKey], need: Need) -> bool {
     let need = Shortcut::IndexOrder.select(None, Some(need), Some(Need::First));
     Shortcut::IndexOrder.reached_if(need.is_some_and(|need| provide(input, keys, need)))
+}
+
+/// The operator that acquires the locks which `rel` rechecks; otherwise `rel` itself.
+fn below_recheck(mut rel: &mut Rel) -> &mut Rel {
+    if matches!(&rel.node, Node::Lock(tables, _) if tables[0].phase == LockPhase::Recheck) {
+        rel = &mut rel.inputs[0];
+        while matches!(rel.node, Node::Map(_)) {
+            rel = &mut rel.inputs[0];
+        }
+    }
+    rel
 }
 
 fn is_known_before(count: &Expr) -> bool {
@@ -106,7 +119,7 @@ pub(super) fn expect_few(mut rel: &mut Rel, counts: &[Expr]) {
                 0
             }
             Node::Limit(..) => {
-                if let Node::Lock(_, wanted) = &mut rel.inputs[0].node {
+                if let Node::Lock(_, wanted) = &mut below_recheck(&mut rel.inputs[0]).node {
                     lock_few(wanted, counts);
                 }
                 return;

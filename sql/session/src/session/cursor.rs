@@ -168,8 +168,11 @@ impl Session {
         // A query must not read on while its routine executes other statements.
         let streams = may_wait && !planned.is_eager && !self.calls.is_within();
         let limit = RowLimit::Resumable(0);
-        let stream = if may_suspend && planned.suspends_after(limit, query, streams).is_some() {
-            if self.open.cursors.values().filter(|cursor| cursor.rows.is_suspended()).count() >= SUSPENDED_MAX {
+        let only_skips = planned.locks_rows() && !options.is_holdable && !executor::reads_after_locking(query);
+        let stream = if (may_suspend || only_skips) && planned.suspends_after(limit, query, streams).is_some() {
+            if !only_skips
+                && self.open.cursors.values().filter(|cursor| cursor.rows.needs_session()).count() >= SUSPENDED_MAX
+            {
                 let message = format!("cannot have more than {SUSPENDED_MAX} unfinished cursors with side effects");
                 return Err(SqlError::new(code::PROGRAM_LIMIT_EXCEEDED, message).hint("Close some cursors first."));
             }
@@ -276,7 +279,7 @@ impl Session {
 
     /// Whether fetching from a cursor may execute routines.
     pub fn is_cursor_suspended(&self, name: &str) -> bool {
-        self.cursor(name).is_some_and(|cursor| cursor.rows.is_suspended())
+        self.cursor(name).is_some_and(|cursor| cursor.rows.needs_session())
     }
 
     /// Computes the rows that a suspended cursor needs for a move.

@@ -509,7 +509,7 @@ impl Session {
                 && matches!(&planned.plan, Plan::Modify(insert) if self.may_load(insert.parts().0)),
             levels: planned.levels,
             steps: Vec::from_iter(planned.source.clone()),
-            routines: planned.calls_session.then(Arc::default),
+            routines: planned.calls_session.then(|| self.routines_for(&planned.tables, planned.locks_rows())),
             ..self.running(params.clone())
         }
     }

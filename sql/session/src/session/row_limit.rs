@@ -2,15 +2,13 @@
 //!
 //! A query that calls volatile routines cannot stream by itself, because its session executes them. It computes the requested rows and
 //! is then suspended. When resumed, it still sees the data as of its start, while its routines see the current data.
+//! A locking query is suspended too, so that it can skip the rows that its transaction changes meanwhile.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use sql_bind::tree::{Expr, Node, Rel};
-use sql_context::memory::Hold;
 use sql_error::SqlError;
 use sql_error::stack::contained_async;
-use sql_execute::executor::{Demand, execute_for};
+use sql_execute::executor::{Demand, execute_for, execute_locking, reads_after_locking};
 use sql_execute::routines::Routines;
 use sql_execute::{KeptRows, RowStream, Running, SuspendedQuery};
 use sql_plan::QueryPlan;
@@ -60,27 +58,36 @@ impl Session {
         locks_rows: bool,
         count: usize,
     ) -> Result<RowStream, SqlError> {
-        let routines = running.routines.get_or_insert_default().clone();
+        let routines = running.routines.get_or_insert_with(|| self.routines_for(tables, locks_rows)).clone();
         let rows = if locks_rows {
-            let locking = Box::pin(lock_all_rows(query, &running));
-            let (rest, hold) = sql_routine::serve(self, Some(routines.clone()), tables, locking).await?;
-            execute_for(&rest, &running, Demand::Incremental).await?.holding(hold)
+            let locking = Box::pin(execute_locking(query, &running));
+            sql_routine::serve(self, Some(routines.clone()), tables, locking).await?
         } else {
             execute_for(query, &running, Demand::Incremental).await?
         };
-        self.compute_and_suspend(rows, routines, tables.to_vec(), count).await
+
+        let reads_on = !locks_rows || reads_after_locking(query);
+        self.compute_and_suspend(rows, routines, tables.to_vec(), reads_on, count).await
+    }
+
+    /// The link to this session for a statement on these tables.
+    pub(super) fn routines_for(&self, tables: &[u32], locks_rows: bool) -> Arc<Routines> {
+        Routines::skipping(locks_rows.then(|| self.deferred.row_watches.watch(tables.to_vec(), &self.memory)))
     }
 
     /// Computes up to `count` more rows of a suspended query. REQUIRES: no portal is streaming.
     pub(super) async fn resume_query(&mut self, query: SuspendedQuery, count: usize) -> Result<RowStream, SqlError> {
         let transaction = query.transaction.upgrade().filter(|transaction| !transaction.is_finished());
         let transaction = transaction.ok_or_else(|| SqlError::no_cursor(""))?;
-        self.read_cursors_ahead(|_| true).await?;
-        transaction.set_non_blocking(false);
-        query.routines.changed_view.publish(self.view());
+        let reads_on = query.view.is_some();
+        if reads_on {
+            self.read_cursors_ahead(|_| true).await?;
+            transaction.set_non_blocking(false);
+            query.routines.changed_view.publish(self.view());
+        }
 
-        let _resumed = transaction.resume(query.view);
-        self.compute_and_suspend(query.rows, query.routines, query.tables, count).await
+        let _resumed = query.view.map(|view| transaction.resume(view));
+        self.compute_and_suspend(query.rows, query.routines, query.tables, reads_on, count).await
     }
 
     async fn compute_and_suspend(
@@ -88,6 +95,7 @@ impl Session {
         mut rows: RowStream,
         routines: Arc<Routines>,
         tables: Vec<u32>,
+        reads_on: bool,
         count: usize,
     ) -> Result<RowStream, SqlError> {
         let mut kept = KeptRows::new(&self.memory);
@@ -103,33 +111,9 @@ impl Session {
         let mut computed = RowStream::kept(kept);
         if may_have_more {
             let transaction = &self.open_handle().transaction;
-            let (view, transaction) = (transaction.suspend(), Arc::downgrade(transaction));
+            let (view, transaction) = (reads_on.then(|| transaction.suspend()), Arc::downgrade(transaction));
             computed.suspended = Some(Box::new(SuspendedQuery { rows, view, transaction, routines, tables }));
         }
         Ok(computed)
     }
-}
-
-/// Runs a locking query without its select list. Returns a query that computes the select list from the locked rows, and
-/// the memory of those.
-async fn lock_all_rows(query: &QueryPlan, running: &Running) -> Result<(Arc<QueryPlan>, Hold), SqlError> {
-    let plan =
-        |rel, outputs| Arc::new(QueryPlan { rel, outputs, columns: query.columns.clone(), traits: query.traits });
-    let used = Vec::from_iter(BTreeSet::from_iter(query.outputs.iter().flat_map(Expr::columns)));
-    let inputs = Vec::from_iter(used.iter().map(|id| Expr::column(*id, query.columns[*id].ty.clone())));
-
-    let mut locked = execute_for(&plan(query.rel.clone(), inputs.clone()), running, Demand::All).await?;
-    let mut hold = running.memory.nothing();
-    let mut rows = Vec::new();
-    while let Some(batch) = locked.next().await? {
-        for row in batch {
-            hold.grow(sql_types::row_bytes(&row) + size_of_val(&inputs[..]))?;
-            rows.push(
-                row.into_iter().zip(&inputs).map(|(value, input)| Expr::constant(value, input.ty.clone())).collect(),
-            );
-        }
-    }
-
-    let rel = Rel { columns: used.clone(), ..Rel::leaf(Node::Values(used, rows)) };
-    Ok((plan(rel, query.outputs.clone()), hold))
 }

@@ -16,6 +16,7 @@ impl Printer<'_, '_> {
             Node::System(table, _) => PlanNode::new("Seq Scan").on(table.name),
             Node::Cte(cte, _) => cte_scan(&cte.name),
             Node::Step(_, name, _) => cte_scan(name),
+            Node::Lock(..) if crate::executor::demand::is_recheck(rel) => PlanNode::new("Recheck Rows"),
             Node::Lock(..) => PlanNode::new("LockRows"),
             Node::Unit | Node::Barrier | Node::Filter(_) | Node::Map(_) => PlanNode::new("Result"),
             Node::Values(..) => PlanNode::new("Values Scan"),

@@ -72,11 +72,15 @@ impl CursorRows {
 
     /// Whether its query may still read.
     pub fn is_streaming(&self) -> bool {
-        matches!(self.rest, Rest::Coming(_))
+        matches!(self.rest, Rest::Coming(_)) && (self.needs_session() || !self.is_suspended())
     }
 
     /// Whether its session has to compute its further rows.
-    pub fn is_suspended(&self) -> bool {
+    pub fn needs_session(&self) -> bool {
+        matches!(&self.rest, Rest::Coming(rows) if rows.lock().suspended.as_ref().is_some_and(|query| query.view.is_some()))
+    }
+
+    fn is_suspended(&self) -> bool {
         matches!(&self.rest, Rest::Coming(rows) if rows.lock().suspended.is_some())
     }
 

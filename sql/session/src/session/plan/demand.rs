@@ -1,6 +1,6 @@
 //! How much of a planned query runs for a caller that takes only some rows.
 
-use sql_bind::tree::Traits;
+use sql_catalog::LockMode;
 use sql_execute::executor::{Demand, has_effects, has_effects_after_first_row};
 use sql_plan::QueryPlan;
 
@@ -8,6 +8,11 @@ use super::Planned;
 use crate::session::row_limit::RowLimit;
 
 impl Planned {
+    /// Whether it has FOR UPDATE or another locking clause.
+    pub(in crate::session) fn locks_rows(&self) -> bool {
+        self.row_modes.iter().any(|(_, mode)| *mode == LockMode::RowShare)
+    }
+
     /// The number of rows after which its query is suspended, if it has to be. A stream needs no suspension.
     pub(in crate::session) fn suspends_after(
         &self,
@@ -16,14 +21,13 @@ impl Planned {
         may_stream: bool,
     ) -> Option<usize> {
         let RowLimit::Resumable(rows) = limit else { return None };
+        if self.query_writes.is_some() {
+            return self.with.is_empty().then_some(rows);
+        }
+
         let has_later_effects = if rows == 0 { has_effects(query) } else { has_effects_after_first_row(query) };
-        // A query locks all its rows at once, while a conflict can still retry it. Only its select list can wait.
-        let can_wait = self.query_writes.is_none()
-            || (self.with.is_empty()
-                && !query.rel.traits().has_side_effects()
-                && !query.outputs.iter().any(|output| output.traits.has(Traits::SUBQUERY)));
         let streams = may_stream && !self.is_eager;
-        (!streams && can_wait && self.call_targets.is_none() && has_later_effects).then_some(rows)
+        (!streams && self.call_targets.is_none() && has_later_effects).then_some(rows)
     }
 
     /// The demand on a query that is not suspended.
