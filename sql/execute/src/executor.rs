@@ -55,6 +55,7 @@ mod user_aggregate;
 mod vectorized;
 mod window;
 
+pub(crate) use demand::drains_step;
 pub use demand::{Demand, has_effects, has_effects_after_first_row};
 pub(crate) use explain::explain_rows;
 pub use explain::{analyze, explain};
@@ -99,6 +100,8 @@ pub struct Execution<'p> {
     budget: usize,
     /// How many more rows of the result may be needed.
     rows_left: usize,
+    /// How many rows its caller takes.
+    demand: Demand,
     /// Whether the settings allow batches.
     vectorizes: bool,
     /// The mode of each operator.
@@ -149,6 +152,7 @@ impl<'p> Execution<'p> {
             looked_at: 0,
             budget: usize::MAX,
             rows_left: usize::MAX,
+            demand: Demand::All,
             vectorizes: false,
             physical: physical::PhysicalPlan::default(),
             handoff: None,

@@ -8,6 +8,7 @@
 //! Invariant: nothing of a statement reads or writes while a routine runs that it has called. So a query that runs apart computes its
 //! next rows only when they are asked for.
 
+use std::any::Any;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -28,6 +29,8 @@ use crate::{ChangedRows, KeptRows, TransitionRows};
 pub enum Invocation {
     /// A function or a procedure, with the values of its inputs.
     Routine(Arc<RoutineCall>, Vec<Datum>),
+    /// A set-returning SQL function, for its next rows.
+    NextRows(Arc<RoutineCall>, Vec<Datum>, Continuation),
     /// The function of a trigger.
     Trigger(TriggerCall),
     /// The changes that `set_config` has requested.
@@ -35,6 +38,10 @@ pub enum Invocation {
     /// See [`sql_bind::tree::Effect::CurrentPolicy`], whose arguments these are. Gives a row if the policies hold.
     CurrentPolicy(Vec<Datum>),
 }
+
+/// The state of a function between two of its rows, whose type only the session knows. It is empty before the first row and after
+/// the last.
+pub type Continuation = Arc<Mutex<Option<Box<dyn Any + Send>>>>;
 
 /// Why a trigger fires.
 #[derive(Clone, Debug)]

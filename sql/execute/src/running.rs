@@ -186,7 +186,11 @@ impl Running {
         let Some(routines) = &self.routines else {
             return Err(SqlError::unsupported("a function that a user has made in this place"));
         };
-        let result_type = if let Invocation::Routine(call, _) = &invocation { Some(call.result.base) } else { None };
+        let result_type = if let Invocation::Routine(call, _) | Invocation::NextRows(call, ..) = &invocation {
+            Some(call.result.base)
+        } else {
+            None
+        };
         let values = routines.invoke(invocation, self.view.users.referential_owner().cloned()).await?;
 
         if let Some(ty) = result_type {

@@ -29,6 +29,7 @@ pub struct StepRows {
     requests: Option<mpsc::UnboundedSender<Request>>,
     stream: Option<tokio::sync::Mutex<Streamed>>,
     spool: Option<tokio::sync::Mutex<Spool>>,
+    has_effects: bool,
 }
 
 /// The part of a query's result that no reader has reached.
@@ -119,21 +120,25 @@ pub(crate) struct StepProducer {
 }
 
 impl StepRows {
+    fn new(rows: KeptRows) -> Self {
+        StepRows { rows: Mutex::new(rows), requests: None, stream: None, spool: None, has_effects: false }
+    }
+
+    /// Whether reading another row may cause side effects that would not happen otherwise.
+    pub(crate) fn has_effects(&self) -> bool {
+        self.has_effects
+    }
+
     /// Rows that are read once, in order, and not kept.
     pub(crate) fn streamed(rows: Batches, memory: &ClientMemory) -> Arc<Self> {
         let stream = Streamed { batch: Vec::new().into_iter(), rest: rows, next_index: 0 };
-        Arc::new(StepRows {
-            rows: Mutex::new(KeptRows::new(memory)),
-            requests: None,
-            stream: Some(stream.into()),
-            spool: None,
-        })
+        Arc::new(StepRows { stream: Some(stream.into()), ..Self::new(KeptRows::new(memory)) })
     }
 
     /// Rows that are computed when a reader first reaches them, and kept for the other readers.
-    pub(crate) fn spooled(rows: Batches, memory: &ClientMemory) -> Arc<Self> {
+    pub(crate) fn spooled(rows: Batches, has_effects: bool, memory: &ClientMemory) -> Arc<Self> {
         let spool = Some(Spool { rest: Ok(Some(rows)) }.into());
-        Arc::new(StepRows { rows: Mutex::new(KeptRows::new(memory)), requests: None, stream: None, spool })
+        Arc::new(StepRows { spool, has_effects, ..Self::new(KeptRows::new(memory)) })
     }
 
     /// Computes all rows. After an error, readers still get the rows before it.
@@ -146,17 +151,12 @@ impl StepRows {
     }
 
     pub(crate) fn complete(rows: KeptRows) -> Arc<Self> {
-        Arc::new(StepRows { rows: Mutex::new(rows), requests: None, stream: None, spool: None })
+        Arc::new(Self::new(rows))
     }
 
-    pub(crate) fn on_demand(memory: &ClientMemory) -> (Arc<Self>, StepProducer) {
+    pub(crate) fn on_demand(has_effects: bool, memory: &ClientMemory) -> (Arc<Self>, StepProducer) {
         let (sender, requests) = mpsc::unbounded_channel();
-        let step = Arc::new(StepRows {
-            rows: Mutex::new(KeptRows::new(memory)),
-            requests: Some(sender),
-            stream: None,
-            spool: None,
-        });
+        let step = Arc::new(StepRows { requests: Some(sender), has_effects, ..Self::new(KeptRows::new(memory)) });
         (step.clone(), StepProducer { step, requests, current: None })
     }
 

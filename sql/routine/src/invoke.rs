@@ -66,7 +66,8 @@ async fn serve_calls<H: Host, T>(
         let outer_tables = host.call_stack().tables_in_use.len();
 
         let was_rechecked = host.call_stack().is_rechecked;
-        host.call_stack().is_rechecked |= matches!(&invocation, Invocation::Routine(call, _) if call.is_rechecked);
+        host.call_stack().is_rechecked |=
+            matches!(&invocation, Invocation::Routine(call, _) | Invocation::NextRows(call, ..) if call.is_rechecked);
         host.call_stack().tables_in_use.extend(tables);
         let values = invoke_as(host, invocation, owner).await;
         host.call_stack().tables_in_use.truncate(outer_tables);
@@ -162,7 +163,7 @@ fn invoke<H: Host>(host: &mut H, invocation: Invocation) -> BoxFuture<'_, Result
                 }
                 return Ok(rows);
             }
-            Invocation::Routine(call, _) => {
+            Invocation::Routine(call, _) | Invocation::NextRows(call, ..) => {
                 catalog.enabled_in(host.state().session).require(call.routine.securable(), Privileges::EXECUTE)?;
                 (call.routine.clone(), if call.index_owner.is_some() { Usage::Index } else { Usage::Call })
             }
@@ -211,9 +212,12 @@ async fn run_body<H: Host>(
     let has_result = !matches!(&invocation, Invocation::Trigger(call) if !call.table.triggers[call.place].is_before);
     let values = match invocation {
         Invocation::Routine(call, args) => match routine.language {
-            Language::Sql | Language::Internal => sql_function::run(host, invoke, body, &call, args).await,
+            Language::Sql | Language::Internal => sql_function::run(host, invoke, body, &call, args, None).await,
             Language::Plpgsql => plpgsql::run_routine(host, invoke, body, &call, args).await,
         },
+        Invocation::NextRows(call, args, continuation) => {
+            sql_function::run(host, invoke, body, &call, args, Some(&continuation)).await
+        }
         Invocation::Trigger(call) => {
             host.state().session.activity.state.lock().trigger_depth += 1;
             let values = plpgsql::run_trigger(host, invoke, body, routine, call).await;

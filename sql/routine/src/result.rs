@@ -5,6 +5,7 @@ use std::sync::Arc;
 use sql_context::memory::{ClientMemory, Hold};
 use sql_context::{Column, Row};
 use sql_error::SqlError;
+use sql_execute::executor::is_row_error;
 use sql_execute::{KeptRows, RowStream, SuspendedQuery};
 use sql_types::{Datum, Field, Type};
 
@@ -19,6 +20,8 @@ pub enum Fetch {
     First(usize),
     /// This many rows for now if the query has side effects, and otherwise all rows.
     Batch(usize),
+    /// As `Batch(1)`, but the error of a later row is returned beside the rows before it.
+    OnDemand,
     /// All rows.
     All,
     /// None for now: they become those of a new cursor with this name and SCROLL option.
@@ -41,6 +44,8 @@ pub struct StatementResult {
     pub(crate) parameters: Vec<(String, Datum, Type)>,
     /// The rest of a query after [`Fetch::Batch`].
     pub(crate) suspended: Option<Box<SuspendedQuery>>,
+    /// The error that follows the rows after [`Fetch::OnDemand`].
+    pub(crate) later_error: Option<SqlError>,
     _hold: Option<Hold>,
 }
 
@@ -64,15 +69,21 @@ impl StatementResult {
             Fetch::Count => 0,
             Fetch::FirstAndCount => 1,
             Fetch::First(rows) => rows,
-            Fetch::Batch(_) | Fetch::All | Fetch::Cursor(..) => usize::MAX,
+            Fetch::Batch(_) | Fetch::OnDemand | Fetch::All | Fetch::Cursor(..) => usize::MAX,
         };
 
         let mut kept = KeptRows::new(memory);
         let mut count = 0;
-        while let Some(batch) = stream.next().await? {
+        let later_error = loop {
+            let batch = match stream.next().await {
+                Ok(Some(batch)) => batch,
+                Ok(None) => break None,
+                Err(error) if fetch == Fetch::OnDemand && count > 0 && is_row_error(&error) => break Some(error),
+                Err(error) => return Err(error),
+            };
             count += batch.len() as u64;
             batch.into_iter().take(limit - kept.rows().len()).try_for_each(|row| kept.push(row))?;
-        }
+        };
 
         let (rows, hold) = kept.into_parts();
         Ok(StatementResult {
@@ -80,6 +91,7 @@ impl StatementResult {
             rows,
             count: Some(count),
             suspended: stream.suspended,
+            later_error,
             _hold: Some(hold),
             ..Self::default()
         })

@@ -1,10 +1,13 @@
 //! Routines in LANGUAGE SQL.
 
+use std::sync::Arc;
+
 use sql_bind::tree::{Expr, RoutineCall};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{RoutineDescriptor, RoutineVolatility};
 use sql_error::{SqlError, code};
-use sql_execute::KeptRows;
+use sql_execute::routines::Continuation;
+use sql_execute::{KeptRows, SuspendedQuery};
 use sql_parser::plpgsql::NameConflict;
 use sql_types::{Datum, Field, PgType};
 
@@ -12,20 +15,34 @@ use crate::body::Body;
 use crate::frame::Frame;
 use crate::host::Host;
 use crate::local::{self, Invoke};
-use crate::result::Fetch;
+use crate::result::{Fetch, StatementResult};
 use crate::{domains, statements, values};
 
 pub(crate) const NO_ROWS: &str = "Function's final statement must be SELECT or INSERT/UPDATE/DELETE RETURNING.";
 
+/// The last statement of a function, between two of its rows.
+struct Suspended {
+    query: Result<Box<SuspendedQuery>, SqlError>,
+    fields: Arc<[Field]>,
+}
+
 /// Executes the statements in order. The last one supplies the result.
+///
+/// With a `continuation`, a last query that has side effects gives one row per call.
 pub(crate) async fn run<H: Host>(
     host: &mut H,
     invoke: Invoke<H::Plan>,
     body: &Body<H::Plan>,
     call: &RoutineCall,
     args: Vec<Datum>,
+    continuation: Option<&Continuation>,
 ) -> Result<KeptRows, SqlError> {
     let routine = &call.routine;
+    let suspended = continuation.and_then(|state| state.lock().take()?.downcast::<Suspended>().ok());
+    if let Some(suspended) = suspended {
+        return Box::pin(resume(host, body, call, *suspended, continuation)).await;
+    }
+
     let mut frame = input_frame(call, args);
     let is_volatile = routine.volatility == RoutineVolatility::Volatile;
     let is_void = call.result.base == PgType::Void;
@@ -37,6 +54,7 @@ pub(crate) async fn run<H: Host>(
         frame.definition = routine.resolved_statements().get(index);
         let fetch = match returns_rows && index + 1 == body.statements.len() {
             true if is_void => Fetch::FirstAndCount,
+            true if continuation.is_some() => Fetch::OnDemand,
             true if routine.returns_set => Fetch::All,
             true => Fetch::First(1),
             false => Fetch::Count,
@@ -59,30 +77,72 @@ pub(crate) async fn run<H: Host>(
         let result = Box::pin(statements::run_static(host, body, index, &frame, is_volatile, fetch.clone())).await;
         host.postponed_checks().add_context(checks, position);
 
-        let mut result = result.map_err(locate)?;
+        let result = result.map_err(locate)?;
         let yields_void = matches!(result.fields.as_deref(), Some([only]) if only.ty.base == PgType::Void);
         if fetch == Fetch::Count || (is_void && !yields_void) {
             continue;
         }
 
-        let context = host.context();
-        let fields = result.fields.take().ok_or_else(|| return_type_mismatch(&context, call, NO_ROWS))?;
-        let is_by_name = converts_by_name(&context, call, &fields);
-        for mut row in result.rows {
-            let value = if needs_cast && fields.len() == 1 {
-                Box::pin(domains::cast(host, row.swap_remove(0), &fields[0].ty, &call.result)).await
-            } else if is_by_name {
-                let row = Expr::constant(row.swap_remove(0), fields[0].ty.clone());
-                values::evaluate(&context, |binder| binder.assign_to(row, &call.result, String::new))
-            } else {
-                values::row_to_value(&context, row, &fields, &call.result)
-            };
-            returned.push(vec![value.map_err(locate)?])?;
+        if result.fields.is_none() {
+            return Err(return_type_mismatch(&host.context(), call, NO_ROWS));
         }
+        returned = returned_values(host, call, result, continuation).await.map_err(locate)?;
     }
 
     if is_void && !routine.returns_set && returned.rows().is_empty() {
         returned.push(vec![Datum::Null])?;
+    }
+    Ok(returned)
+}
+
+/// Computes the next row of a function's last statement.
+async fn resume<H: Host>(
+    host: &mut H,
+    body: &Body<H::Plan>,
+    call: &RoutineCall,
+    Suspended { query, fields }: Suspended,
+    continuation: Option<&Continuation>,
+) -> Result<KeptRows, SqlError> {
+    let position = || format!("SQL function \"{}\" statement {}", call.routine.name, body.statements.len());
+    let locate = |error: SqlError| error.context(position());
+
+    let checks = host.postponed_checks().mark();
+    let rows = host.fetch_more(*query.map_err(locate)?, 1).await;
+    host.postponed_checks().add_context(checks, position);
+
+    let mut result =
+        StatementResult::from_rows(Arc::default(), rows.map_err(locate)?, Fetch::All, host.state().memory).await?;
+    result.fields = Some(fields);
+    returned_values(host, call, result, continuation).await.map_err(locate)
+}
+
+/// Converts the rows of the last statement to the result type, and saves the rest of its query.
+async fn returned_values<H: Host>(
+    host: &mut H,
+    call: &RoutineCall,
+    mut result: StatementResult,
+    continuation: Option<&Continuation>,
+) -> Result<KeptRows, SqlError> {
+    let context = host.context();
+    let fields = result.fields.take().unwrap_or_default();
+    let needs_cast = call.result.domain.is_some() && domains::calls_routines(&context, &call.result);
+    let is_by_name = converts_by_name(&context, call, &fields);
+
+    let mut returned = KeptRows::new(host.state().memory);
+    for mut row in result.rows {
+        let value = if needs_cast && fields.len() == 1 {
+            Box::pin(domains::cast(host, row.swap_remove(0), &fields[0].ty, &call.result)).await
+        } else if is_by_name {
+            let row = Expr::constant(row.swap_remove(0), fields[0].ty.clone());
+            values::evaluate(&context, |binder| binder.assign_to(row, &call.result, String::new))
+        } else {
+            values::row_to_value(&context, row, &fields, &call.result)
+        };
+        returned.push(vec![value?])?;
+    }
+
+    if let Some((state, query)) = continuation.zip(result.suspended.map(Ok).or(result.later_error.map(Err))) {
+        *state.lock() = Some(Box::new(Suspended { query, fields }));
     }
     Ok(returned)
 }

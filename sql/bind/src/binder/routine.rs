@@ -450,7 +450,7 @@ impl RoutineCall {
             .collect();
         let is_row = fields.len() > usize::from(!routine.is_procedure);
         let result = if is_row { Type::record(fields.into()) } else { resolved(routine.result)? };
-        Ok(RoutineCall { routine, types, result, index_owner: None, is_rechecked: false })
+        Ok(RoutineCall { routine, types, result, index_owner: None, is_rechecked: false, is_in_select_list: false })
     }
 }
 

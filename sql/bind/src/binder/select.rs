@@ -6,6 +6,8 @@
 //!
 //! Set-returning functions come behind ORDER BY and DISTINCT ON where these use none of them, as in PostgreSQL.
 
+use std::sync::Arc;
+
 use sql_error::{SqlError, code};
 use sqlparser::ast::{self, SelectItem, SelectItemQualifiedWildcardKind};
 
@@ -13,7 +15,7 @@ use super::column_name::name_of;
 use super::expression::fields_of;
 use super::scope::visible;
 use super::{Binder, Clause, Output, Query, Result, fail, name_parts, normalize};
-use crate::tree::{ColumnId, Columns, Expr, JoinKind, Node, Rel};
+use crate::tree::{ColumnId, Columns, Expr, JoinKind, Node, Op, Rel};
 
 /// The most columns of a select list.
 const OUTPUTS_MAX: usize = 10_000;
@@ -122,6 +124,12 @@ impl Binder<'_> {
 
 /// Each row with those that set-returning functions make of it: side by side, but for those that take another's result.
 fn expand(mut rel: Rel, mut calls: Vec<(ColumnId, Expr)>) -> Rel {
+    for (_, call) in &mut calls {
+        if let Op::Routine(callee) = &mut call.op {
+            Arc::make_mut(callee).is_in_select_list = true;
+        }
+    }
+
     while !calls.is_empty() {
         let pending: Columns = calls.iter().map(|(id, _)| *id).collect();
         let ready = calls.extract_if(.., |(_, call)| !call.uses(|id| pending.contains(&id))).collect();

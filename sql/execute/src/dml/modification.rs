@@ -12,6 +12,7 @@ use std::sync::Arc;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Either, select, select_all};
 use sql_bind::dml::BoundAction;
+use sql_bind::tree::{Node, StepSource, Traits};
 use sql_catalog::Table;
 use sql_error::SqlError;
 use sql_plan::{QueryPlan, StepPlan, WritePlan};
@@ -24,7 +25,9 @@ use super::pending::Pending;
 use super::returning::Changed;
 use super::row_change::RowChange;
 use super::upsert::OnConflict;
-use crate::executor::{Demand, Projection, execute, execute_for, explain, explain_rows, has_effects, is_row_error};
+use crate::executor::{
+    Demand, Projection, drains_step, execute, execute_for, explain, explain_rows, has_effects, is_row_error,
+};
 use crate::report::{Constants, PlanNode, modifying};
 use crate::step_rows::{StepProducer, StepRows};
 use crate::{KeptRows, RowStream, Running};
@@ -141,6 +144,11 @@ enum Step {
 }
 
 impl Step {
+    /// Whether it is a query with side effects, which runs only as far as it is read.
+    fn has_optional_effects(&self) -> bool {
+        matches!(self, Step::Query(plan) | Step::Recursive(plan) if has_effects(plan))
+    }
+
     fn is_order_sensitive(&self) -> bool {
         match self {
             Step::Query(plan) | Step::Recursive(plan) => has_effects(plan),
@@ -174,12 +182,16 @@ impl Step {
 impl WithSteps {
     /// Builds the operators for named steps. `unread` indexes those whose rows nothing reads.
     pub fn new(steps: impl Iterator<Item = (String, StepPlan)>, unread: Vec<usize>) -> Self {
-        let steps = steps.map(|(name, step)| match step {
-            StepPlan::Query(plan) => (name, Step::Query(plan)),
-            StepPlan::Recursive(plan) => (name, Step::Recursive(plan)),
-            StepPlan::Write(plan) => (name, Step::Change(Box::new(Modification::new(*plan)))),
-        });
-        WithSteps { steps: steps.collect(), unread }
+        let mut built = Vec::new();
+        for (name, step) in steps {
+            let step = match step {
+                StepPlan::Query(plan) => Step::Query(with_effects_of_inputs(plan, &built)),
+                StepPlan::Recursive(plan) => Step::Recursive(with_effects_of_inputs(plan, &built)),
+                StepPlan::Write(plan) => Step::Change(Box::new(Modification::new(*plan))),
+            };
+            built.push((name, step));
+        }
+        WithSteps { steps: built, unread }
     }
 
     /// Whether there is none.
@@ -195,7 +207,7 @@ impl WithSteps {
     /// Executes them before a query, which finds their rows in `running` then. After an error the caller takes back what was written.
     pub async fn before_query(&self, running: &mut Running) -> Result<(), SqlError> {
         let mut pending = Pending::new(&running.memory);
-        self.execute_read(running, &mut pending).await?;
+        self.execute_read(running, None, &mut pending).await?;
         self.execute_unread(running, &mut pending).await?;
         end_statement(running, pending).await
     }
@@ -208,6 +220,9 @@ impl WithSteps {
         demand: Demand,
     ) -> Result<RowStream, SqlError> {
         if !self.must_interleave(running, has_effects(plan), false) {
+            if has_effects(plan) || self.steps.iter().any(|(_, step)| step.has_optional_effects()) {
+                return Box::pin(self.query_with_effects(running, plan, demand)).await;
+            }
             self.before_query(running).await?;
             return execute_for(plan, running, demand).await;
         }
@@ -216,6 +231,21 @@ impl WithSteps {
         let running = &*running;
         let query = Box::pin(async move { execute_for(plan, running, demand).await?.keep(&running.memory).await });
         self.interleave(running, outputs, Pending::new(&running.memory), query).await.map(RowStream::kept)
+    }
+
+    /// Runs the query before the steps that nothing reads, because its side effects come before theirs.
+    async fn query_with_effects(
+        &self,
+        running: &mut Running,
+        plan: &Arc<QueryPlan>,
+        demand: Demand,
+    ) -> Result<RowStream, SqlError> {
+        let mut pending = Pending::new(&running.memory);
+        self.execute_read(running, (demand == Demand::All).then_some(plan), &mut pending).await?;
+        let rows = execute_for(plan, running, demand).await?.keep(&running.memory).await?;
+
+        self.execute_unread(running, &mut pending).await?;
+        end_statement(running, pending).await.map(|()| RowStream::kept(rows))
     }
 
     /// Executes them with a statement that changes rows. After an error the caller takes back what was written.
@@ -227,7 +257,7 @@ impl WithSteps {
                 let main = modification.execute(&running, &mut pending).boxed();
                 return Box::pin(self.interleave(&running, outputs, shared, main)).await;
             }
-            Box::pin(self.execute_read(&mut running, &mut pending)).await?;
+            Box::pin(self.execute_read(&mut running, Some(modification.parts().1), &mut pending)).await?;
         }
         let changed = modification.execute(&running, &mut pending).await?;
         if !self.unread.is_empty() {
@@ -245,7 +275,11 @@ impl WithSteps {
     }
 
     fn open_on_demand(&self, running: &mut Running) -> Vec<StepProducer> {
-        let (steps, outputs) = self.steps.iter().map(|_| StepRows::on_demand(&running.memory)).unzip();
+        let (steps, outputs) = self
+            .steps
+            .iter()
+            .map(|(_, step)| StepRows::on_demand(step.has_optional_effects(), &running.memory))
+            .unzip();
         running.steps = steps;
         outputs
     }
@@ -278,17 +312,38 @@ impl WithSteps {
         end_statement(running, pending).await.map(|()| result)
     }
 
-    async fn execute_read(&self, running: &mut Running, pending: &mut Pending) -> Result<(), SqlError> {
+    /// The positions of the queries whose rows are all read by a part of the statement that runs to its end.
+    fn drained(&self, main: Option<&Arc<QueryPlan>>) -> Vec<usize> {
+        let mut complete = Vec::from_iter(self.changes().map(|change| change.parts().1).chain(main));
+        let mut drained = Vec::new();
+        for (place, (_, step)) in self.steps.iter().enumerate().rev() {
+            if let Step::Query(plan) = step
+                && complete.iter().any(|reader| drains_step(reader, place))
+            {
+                complete.push(plan);
+                drained.push(place);
+            }
+        }
+        drained
+    }
+
+    /// Starts the steps whose rows are read. `main` is the statement's own query, if that runs to its end.
+    async fn execute_read(
+        &self,
+        running: &mut Running,
+        main: Option<&Arc<QueryPlan>>,
+        pending: &mut Pending,
+    ) -> Result<(), SqlError> {
         running.steps = self.steps.iter().map(|_| StepRows::complete(KeptRows::new(&running.memory))).collect();
         for (place, (_, step)) in self.steps.iter().enumerate().filter(|(place, _)| !self.unread.contains(place)) {
             let rows = match step {
-                Step::Query(plan) if has_effects(plan) => {
+                Step::Query(plan) if has_effects(plan) && self.drained(main).contains(&place) => {
                     StepRows::complete(execute(plan, running).await?.keep(&running.memory).await?)
                 }
                 Step::Query(plan) | Step::Recursive(plan) => {
                     let stream = execute_for(plan, running, Demand::Incremental).await?;
-                    let rows = StepRows::spooled(stream.into_row_batches(), &running.memory);
-                    if matches!(step, Step::Query(_)) {
+                    let rows = StepRows::spooled(stream.into_row_batches(), has_effects(plan), &running.memory);
+                    if matches!(step, Step::Query(_)) && !has_effects(plan) {
                         // An error in a row counts only if a reader reaches that row.
                         rows.read_ahead()
                             .await
@@ -327,4 +382,20 @@ impl WithSteps {
         };
         self.steps.iter().flat_map(nodes).collect()
     }
+}
+
+/// A WITH query has side effects if it advances an earlier one that has.
+fn with_effects_of_inputs(mut plan: Arc<QueryPlan>, earlier: &[(String, Step)]) -> Arc<QueryPlan> {
+    let mut inherits = false;
+    plan.rel.clone().filter(plan.outputs.clone()).walk_with_subplans(&mut |rel| {
+        if let Node::Step(StepSource::Query(place), ..) = rel.node {
+            inherits |= earlier.get(place).is_some_and(|(_, step)| step.has_optional_effects());
+        }
+    });
+
+    if inherits {
+        let own = Arc::get_mut(&mut plan).expect("a new plan is not shared");
+        own.traits = own.traits | Traits::VOLATILE | Traits::EFFECTS;
+    }
+    plan
 }

@@ -1,6 +1,6 @@
 //! How many rows of a query are needed. Rows that nobody asks for must cause neither effects nor errors.
 
-use sql_bind::tree::{LockPhase, Node, Rel, Traits};
+use sql_bind::tree::{JoinKind, LockPhase, Node, Rel, StepSource, Traits};
 use sql_plan::QueryPlan;
 
 /// The rows that the caller of a query will take.
@@ -40,6 +40,28 @@ pub fn has_effects_after_first_row(plan: &QueryPlan) -> bool {
         Node::Functions(..) | Node::Sort(..) | Node::Aggregate(_) => per_row.has_side_effects(),
         _ => has_effects(plan),
     }
+}
+
+/// Whether a query that runs to its end reads all rows of the WITH query at this position among its statement's steps.
+pub(crate) fn drains_step(plan: &QueryPlan, step: usize) -> bool {
+    let mut drained = vec![&plan.rel];
+    while let Some(rel) = drained.pop() {
+        match &rel.node {
+            Node::Step(source, ..) if *source == StepSource::Query(step) => return true,
+            Node::Limit(..) => {}
+            Node::Filter(conditions) if conditions.iter().any(|condition| !condition.uses(|_| true)) => {}
+            Node::Join(kind, _) if *kind != JoinKind::Full => drained.push(&rel.inputs[0]),
+            _ => drained.extend(&rel.inputs),
+        }
+    }
+    false
+}
+
+/// Whether some operator of a query may be left before its end.
+pub(super) fn may_stop_early(plan: &QueryPlan, demand: Demand) -> bool {
+    let mut found = demand != Demand::All || plan.traits.has(Traits::SUBQUERY);
+    plan.rel.walk_with_subplans(&mut |rel| found |= matches!(rel.node, Node::Limit(..)));
+    found
 }
 
 /// Whether an operator's rows go straight to the result, so that the demand applies to it too.

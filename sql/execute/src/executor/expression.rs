@@ -101,10 +101,13 @@ impl<'p> Execution<'p> {
         if call.routine.is_strict && args.iter().any(Datum::is_null) {
             return Ok(Vec::new());
         }
+        self.invoke(|| Invocation::Routine(call.clone(), args.to_vec())).await
+    }
+
+    /// The values of an invocation, which is built outside the query's memory account.
+    pub(super) async fn invoke(&mut self, invocation: impl FnOnce() -> Invocation) -> Result<Vec<Datum>> {
         let (account, running) = (self.account.as_deref(), self.running);
-        let kept =
-            aside_async(account, async { running.invoke(Invocation::Routine(call.clone(), args.to_vec())).await })
-                .await?;
+        let kept = aside_async(account, async { running.invoke(invocation()).await }).await?;
         let values = kept.rows().iter().flatten().cloned().collect();
         aside(account, || drop(kept));
         Ok(values)
@@ -370,7 +373,7 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
             return given.await.map(Datum::Bool);
         }
         Effect::Size(function) => return crate::size::call(running, function, args).await,
-        Effect::CurrentPolicy => return Err(SqlError::internal("a policy is tested by the session")),
+        Effect::CurrentPolicy => return Err(sql_error::SqlError::internal("a policy is tested by the session")),
         Effect::ReloadConfig => return request_reload(running),
         Effect::ResetStatements | Effect::ResetCounters => return reset_statistics(running, effect, args).await,
         Effect::BlockingPids => return Ok(blockers_of(running, number(0) as u32).await),

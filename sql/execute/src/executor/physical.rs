@@ -21,7 +21,7 @@ use sql_context::settings::Vectorize;
 use sql_error::stack::level;
 use sql_plan::QueryPlan;
 
-use super::demand::{Demand, has_effects};
+use super::demand::{Demand, has_effects, may_stop_early};
 use super::flow::Placement;
 use super::mode::{LARGE_ROWS, Mode};
 use super::{Execution, PointRead, column_scan, identity, scan, vectorized, window};
@@ -117,10 +117,16 @@ impl<'p> Execution<'p> {
         let settings = &running.view.settings;
         let mut run = Execution {
             rows_left: demand.rows_max(),
+            demand,
             budget: Shortcut::ThreadHandoff.threshold(super::handoff::BUDGET_STEPS),
             vectorizes: settings.frequent.vectorize != Vectorize::Off,
             ..Execution::new(running, plan)
         };
+
+        // A batch would read ahead in a WITH query that has side effects.
+        if running.steps.iter().any(|step| step.has_effects()) && may_stop_early(plan, demand) {
+            run.vectorizes = false;
+        }
         if !run.vectorizes {
             return run;
         }

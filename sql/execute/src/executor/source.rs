@@ -1,13 +1,18 @@
 //! Rows that come from no stored table: VALUES, functions, WITH queries.
 
+use std::sync::Arc;
+
 use futures::future::BoxFuture;
-use sql_bind::tree::{ColumnId, Cte, Expr, Op};
+use sql_bind::tree::{ColumnId, Cte, Expr, Op, RoutineCall};
+use sql_catalog::Language;
 use sql_functions::Rows;
 use sql_types::{Datum, row_bytes};
 
 use super::buffer::{RowBuffer, packed};
 use super::cursor::{Cursor, Opened, Operator};
+use super::demand::may_stop_early;
 use super::{Execution, Result};
+use crate::routines::{Continuation, Invocation};
 use crate::step_rows::StepRows;
 
 pub(super) fn unit<'p>() -> Opened<'p> {
@@ -40,6 +45,7 @@ pub(super) async fn functions<'p>(
 ) -> Result<Opened<'p>> {
     let mut columns = Vec::with_capacity(calls.len());
     for (id, call) in calls {
+        let mut rest = None;
         let rows: Rows = match &call.op {
             Op::Call(function) if function.returns_set() => {
                 let args = run.eval_all(&call.args).await?;
@@ -47,17 +53,46 @@ pub(super) async fn functions<'p>(
             }
             Op::Routine(routine) if call.returns_set() => {
                 let args = run.eval_all(&call.args).await?;
-                Box::new(run.call_routine(routine, &args).await?.into_iter().map(Ok))
+                if runs_on_demand(routine, &args, run) {
+                    rest = Some(LazyCall { routine: routine.clone(), args, continuation: Continuation::default() });
+                    Box::new(std::iter::empty())
+                } else {
+                    Box::new(run.call_routine(routine, &args).await?.into_iter().map(Ok))
+                }
             }
             _ => Box::new(std::iter::once(run.eval(call).await)),
         };
-        columns.push((*id, rows.fuse()));
+        columns.push((*id, rows.fuse(), rest));
     }
     Ok(Box::new(Functions { columns, number, count: 0 }))
 }
 
+/// Whether a function computes only the requested rows. As in PostgreSQL, only a SQL function in a select list can.
+fn runs_on_demand(call: &RoutineCall, args: &[Datum], run: &Execution<'_>) -> bool {
+    let routine = &call.routine;
+    call.is_in_select_list
+        && routine.language == Language::Sql
+        && !(routine.is_strict && args.iter().any(Datum::is_null))
+        && (!run.running.steps.is_empty() || may_stop_early(run.plan, run.demand))
+}
+
+/// A call that may have more rows.
+struct LazyCall {
+    routine: Arc<RoutineCall>,
+    args: Vec<Datum>,
+    continuation: Continuation,
+}
+
+impl LazyCall {
+    /// The next rows; none only at the end.
+    async fn next_rows(&self, run: &mut Execution<'_>) -> Result<Rows> {
+        let invocation = || Invocation::NextRows(self.routine.clone(), self.args.clone(), self.continuation.clone());
+        Ok(Box::new(run.invoke(invocation).await?.into_iter().map(Ok)))
+    }
+}
+
 struct Functions {
-    columns: Vec<(ColumnId, std::iter::Fuse<Rows>)>,
+    columns: Vec<(ColumnId, std::iter::Fuse<Rows>, Option<LazyCall>)>,
     number: Option<ColumnId>,
     count: i64,
 }
@@ -66,8 +101,13 @@ impl<'p> Operator<'p> for Functions {
     fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
             let mut has_row = false;
-            for (id, rows) in &mut self.columns {
-                let value = rows.next().transpose()?;
+            for (id, rows, rest) in &mut self.columns {
+                let mut value = rows.next().transpose()?;
+                if let Some(call) = rest.take_if(|_| value.is_none()) {
+                    *rows = Box::pin(call.next_rows(run)).await?.fuse();
+                    *rest = Some(call).filter(|call| call.continuation.lock().is_some());
+                    value = rows.next().transpose()?;
+                }
                 has_row |= value.is_some();
                 run.row[*id] = value.unwrap_or_default();
             }

@@ -414,6 +414,7 @@ impl NestedStatement<'_> {
         let limit = match self.fetch {
             Fetch::First(rows) => RowLimit::Final(rows),
             Fetch::Batch(rows) if self.planned.is_eager || has_effects => RowLimit::Resumable(rows),
+            Fetch::OnDemand if self.is_volatile || !has_effects => RowLimit::Resumable(1),
             _ => RowLimit::None,
         };
 
