@@ -81,6 +81,7 @@ def write_all():
             named |= column(theirs, f"SELECT {name}::oid FROM {table} WHERE {condition}")
     all_types = "unnest(prorettype || coalesce(proallargtypes, proargtypes::oid[]))"
     tables["pg_proc"] = f"oid {among(named)} AND (SELECT bool_and(one {types}) FROM {all_types} one)"
+    tables["pg_amproc"] = f"amprocfamily {families} AND amproc IN (SELECT oid FROM pg_proc WHERE {tables['pg_proc']})"
     other = {"prosupport": "0", "prosrc": "proname", "proacl": "NULL", "prosqlbody": "NULL", "proargdefaults": "NULL"}
     other |= {name: f"CASE WHEN {name} {known} THEN {name} ELSE 0 END" for name in ("oprcom", "oprnegate")}
     for table, condition in tables.items():

@@ -146,7 +146,8 @@ impl TableBuilder<'_> {
             ));
         }
 
-        self.table.columns.push(ColumnDescriptor::new(self.table.next_column_id, name, ty));
+        let column = ColumnDescriptor::new(self.table.next_column_id, name, ty);
+        self.table.columns.push(ColumnDescriptor { array_dimensions: ty.declared().is_array().then_some(0), ..column });
         self.table.next_column_id += 1;
         self.column_mut(name)
     }
@@ -180,10 +181,9 @@ impl TableBuilder<'_> {
             let sequence = self.add_sequence(&name, ty, &SequenceClauses::default()).await?;
             self.column_mut(&name)?.default = Some(Definition::next_value(sequence).into());
         } else {
-            self.add_plain_column(
-                &name,
-                &find_type(&self.context.catalog, &self.context.session, &definition.data_type)?,
-            )?;
+            let ty = find_type(&self.context.catalog, &self.context.session, &definition.data_type)?;
+            self.add_plain_column(&name, &ty)?.array_dimensions =
+                crate::array_dimensions::declared(&ty, &definition.data_type);
         }
 
         for option in &definition.options {

@@ -13,6 +13,7 @@
 
 mod aggregate;
 mod alter;
+mod array_dimensions;
 mod attributes;
 mod build;
 mod cast;

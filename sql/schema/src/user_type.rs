@@ -15,7 +15,7 @@ use sql_context::SessionView;
 use sql_error::{SqlError, code};
 use sql_parser::{Statement, TypeStatement};
 use sql_types::{PgType, Type};
-use sqlparser::ast::ObjectName;
+use sqlparser::ast::{DataType, ObjectName};
 
 use crate::context::{CommandTag, Ddl, done};
 use crate::names::{exists_already, place};
@@ -36,18 +36,19 @@ pub(crate) async fn run_type_statement(
     let (verb, is_domain) = match kind {
         TypeStatement::CreateEnum { name, labels } => {
             let definition = new_enum(ddl, labels).await?;
-            create_type(ddl, name, definition).await.map(|()| ("CREATE", false))?
+            create_type(ddl, name, definition, &[]).await.map(|()| ("CREATE", false))?
         }
         TypeStatement::CreateComposite { name, attributes } => {
             let definition = new_composite(ddl, attributes).await?;
-            create_type(ddl, name, definition).await.map(|()| ("CREATE", false))?
+            let written = Vec::from_iter(attributes.iter().map(|attribute| &attribute.data_type));
+            create_type(ddl, name, definition, &written).await.map(|()| ("CREATE", false))?
         }
         TypeStatement::CreateRange { name, subtype, attributes } => {
             range::create_range(ddl, name, subtype, attributes).await.map(|()| ("CREATE", false))?
         }
         TypeStatement::CreateDomain { name, over, options } => {
             let definition = new_domain(ddl, statement, name, over, options).await?;
-            create_type(ddl, name, definition).await.map(|()| ("CREATE", true))?
+            create_type(ddl, name, definition, &[over]).await.map(|()| ("CREATE", true))?
         }
         TypeStatement::Alter { is_domain, name, change } => {
             alter_type(ddl, statement, name, *is_domain, change).await.map(|()| ("ALTER", *is_domain))?
@@ -60,12 +61,21 @@ pub(crate) async fn run_type_statement(
     done(format!("{verb} {}", if is_domain { "DOMAIN" } else { "TYPE" }))
 }
 
-async fn create_type(ddl: &mut Ddl<'_>, name: &ObjectName, definition: TypeDefinition) -> Result<(), SqlError> {
+/// `written` has the syntax of its attributes' types, or of its base type.
+async fn create_type(
+    ddl: &mut Ddl<'_>,
+    name: &ObjectName,
+    definition: TypeDefinition,
+    written: &[&DataType],
+) -> Result<(), SqlError> {
     ddl.begin_ddl().await?;
     let (catalog, view) = (ddl.catalog(), ddl.view());
     let (schema_id, name) = place(&catalog, &view, name)?;
     let id = ddl.node.manager.allocate_ids(TypeDescriptor::OIDS).await?;
-    let ty = new_type(ddl, id, (schema_id, name), definition);
+    let mut ty = new_type(ddl, id, (schema_id, name), definition);
+    for (position, syntax) in written.iter().enumerate() {
+        crate::array_dimensions::record(&mut ty, position, syntax);
+    }
 
     // A dump of a multi-region database contains its region enum.
     if let Some(regions) = catalog.type_in(schema_id, &ty.name).filter(|old| catalog.is_region_type(old.id))
@@ -89,6 +99,7 @@ fn new_type(ddl: &Ddl<'_>, id: u32, (schema_id, name): (u32, String), definition
         acl: Acl::default(),
         definition,
         dropped_attributes: Vec::new(),
+        array_dimensions: Vec::new(),
         named_types: Vec::new(),
         named_at_version: ddl.naming_version(),
         comment: None,

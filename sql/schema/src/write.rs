@@ -8,7 +8,7 @@ use sql_catalog::{Descriptor, IndexDescriptor, IndexKeys, Table, TableDescriptor
 use sql_error::SqlError;
 
 use crate::context::Ddl;
-use crate::{collation, definitions, grant, ownership, row_type};
+use crate::{array_dimensions, collation, definitions, grant, ownership, row_type};
 
 const NEW_BASE_TYPES: Feature = Feature::catalog_v5("a stored object that uses this data type");
 
@@ -24,6 +24,12 @@ impl Ddl<'_> {
         let warning = collation::remove_gated(&mut descriptor, &self.context().catalog, &*self.node.cluster);
         if let Some(warning) = warning {
             self.warning(warning);
+        }
+
+        if self.node.cluster.require(array_dimensions::STORED).is_err()
+            && !self.catalog().descriptor(descriptor.id()).is_some_and(|mut old| array_dimensions::clear(&mut old))
+        {
+            array_dimensions::clear(&mut descriptor);
         }
 
         if let Descriptor::Table(table) = &mut descriptor {

@@ -71,9 +71,8 @@ fn an_empty_input_is_not_probed_for_each_row() {
     in_runtime(async {
         let node = support::nodes(1, 23, SqlSettings::default()).await.remove(0);
         let mut a = session(&node).await;
-        let query =
-            "EXPLAIN ANALYZE SELECT privtype, EXISTS (SELECT FROM pg_depend WHERE objid = p.oid AND deptype = 'x')
-            FROM pg_proc p LEFT JOIN pg_init_privs ON objoid = p.oid";
+        let query = "EXPLAIN ANALYZE SELECT label, EXISTS (SELECT FROM pg_depend WHERE objid = p.oid AND deptype = 'x')
+            FROM pg_proc p LEFT JOIN pg_seclabel ON objoid = p.oid";
         let plan = format!("{:?}", run(&mut a, query).await.expect("explained"));
         assert!(plan.contains("loops=") && plan.split("loops=").skip(1).all(|rest| rest.starts_with("1)")), "{plan}");
     });

@@ -25,6 +25,9 @@ pub struct ColumnDescriptor {
     /// PostgreSQL's type modifier; -1 for none.
     #[serde(rename = "typmod")]
     pub typmod: i32,
+    /// For an array, the number of dimensions in its declaration, unless that is 1. Only `attndims` shows it.
+    #[serde(rename = "array_dimensions", default, skip_serializing_if = "Option::is_none")]
+    pub array_dimensions: Option<u8>,
     /// The declared collation, or that of its domain.
     #[serde(rename = "collation", default, skip_serializing_if = "Collation::is_default")]
     pub collation: Collation,
@@ -87,6 +90,7 @@ impl ColumnDescriptor {
             ty: ty.base,
             domain: ty.domain,
             typmod: ty.typmod,
+            array_dimensions: None,
             collation: ty.collation,
             applies_collations: false,
             function_settings: Vec::new(),

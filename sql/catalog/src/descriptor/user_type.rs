@@ -33,6 +33,9 @@ pub struct TypeDescriptor {
     /// The attribute IDs of a composite type that are no longer in use, in ascending order.
     #[serde(rename = "dropped_attributes", default, skip_serializing_if = "Vec::is_empty")]
     pub dropped_attributes: Vec<DroppedAttribute>,
+    /// As [`super::ColumnDescriptor::array_dimensions`], by attribute ID. A domain's base type has the ID 1.
+    #[serde(rename = "array_dimensions", default, skip_serializing_if = "Vec::is_empty")]
+    pub array_dimensions: Vec<(u32, u8)>,
     /// The OIDs of the types that its expressions name.
     #[serde(rename = "named_types", default)]
     pub named_types: Vec<u32>,

@@ -12,10 +12,11 @@ use sql_types::{Datum, TypeSettings, parse_text};
 
 use super::{SystemTable, layout};
 
-const FILES: [(&str, &str); 14] = [
+const FILES: [(&str, &str); 15] = [
     ("pg_aggregate", include_str!("builtin/pg_aggregate.tsv")),
     ("pg_am", include_str!("builtin/pg_am.tsv")),
     ("pg_amop", include_str!("builtin/pg_amop.tsv")),
+    ("pg_amproc", include_str!("builtin/pg_amproc.tsv")),
     ("pg_cast", include_str!("builtin/pg_cast.tsv")),
     ("pg_language", include_str!("builtin/pg_language.tsv")),
     ("pg_opclass", include_str!("builtin/pg_opclass.tsv")),

@@ -191,6 +191,7 @@ fn user_type(golden: &mut Golden) -> TypeDescriptor {
         acl: acl(),
         definition: TypeDefinition::Enum(vec![label]),
         dropped_attributes: Vec::new(),
+        array_dimensions: Vec::new(),
         named_types: vec![5],
         named_at_version: None,
         comment: comment(),
@@ -203,6 +204,8 @@ fn user_type(golden: &mut Golden) -> TypeDescriptor {
     };
     golden.json("TypeDescriptor, with a version", TypeDescriptor { named_at_version: Some(5), ..descriptor.clone() });
     golden.json("TypeDescriptor, with a dropped attribute", composite);
+    let array_dimensions = vec![(1, 2)];
+    golden.json("TypeDescriptor, with dimensions", TypeDescriptor { array_dimensions, ..descriptor.clone() });
     golden.json("TypeDescriptor", descriptor)
 }
 

@@ -139,6 +139,7 @@ fn column(golden: &mut Golden) -> ColumnDescriptor {
         typmod: -1,
         collation: Collation::Default,
         applies_collations: false,
+        array_dimensions: None,
         function_settings: Vec::new(),
         nullable: false,
         default: Some(StoredDefinition::Legacy("3".into())),
@@ -159,6 +160,7 @@ fn column(golden: &mut Golden) -> ColumnDescriptor {
     let function_settings = vec![("TimeZone".into(), "UTC".into())];
     golden.json("ColumnDescriptor, with function settings", ColumnDescriptor { function_settings, ..column.clone() });
     golden.json("ColumnDescriptor, inherited", ColumnDescriptor { only_inherited: true, ..column.clone() });
+    golden.json("ColumnDescriptor, with dimensions", ColumnDescriptor { array_dimensions: Some(2), ..column.clone() });
     golden.json("ColumnDescriptor", column)
 }
 

@@ -20,6 +20,8 @@ struct Attribute<'a> {
     number: usize,
     name: &'a str,
     ty: Type,
+    /// The declared dimensions of an array, unless that is 1.
+    dimensions: Option<u8>,
     not_null: bool,
     has_default: bool,
     missing: Option<&'a str>,
@@ -38,6 +40,7 @@ impl<'a> Attribute<'a> {
             number,
             name,
             ty: ty.into(),
+            dimensions: None,
             not_null: false,
             has_default: false,
             missing: None,
@@ -116,7 +119,7 @@ pub(super) fn pg_attribute(table: &SystemTable, context: &Context, selection: &S
             Datum::Int4(declared_typmod(&attribute.ty)),
             Datum::Int4(attribute.tuning.and_then(|tuning| tuning.statistics_target).map_or(-1, i32::from)),
             Datum::Int4(-1),
-            int4(usize::from(declared.is_array())),
+            array_dimensions(declared, attribute.dimensions),
             Datum::Bool(by_value),
             char(align),
             char(attribute.tuning.and_then(|tuning| tuning.storage).unwrap_or(storage)),
@@ -158,11 +161,15 @@ fn attributes<'c>(context: &'c Context, selection: &Selection) -> Vec<Attribute<
     let mut all = Vec::new();
     for system in selection.system_tables(context) {
         let columns = system.columns.iter().enumerate();
-        all.extend(columns.map(|(at, column)| Attribute::plain(system.oid, at + 1, column.name, column.ty)));
+        all.extend(columns.map(|(at, column)| Attribute {
+            dimensions: (system.kind == 'v').then_some(0),
+            ..Attribute::plain(system.oid, at + 1, column.name, column.ty)
+        }));
     }
     for table in selection.tables(context) {
         all.extend(listed_columns(context, table).map(|column| Attribute {
             inheritance_count: context.catalog.column_inheritance_count(table, &column.name),
+            dimensions: if table.kind().has_query() { Some(0) } else { column.array_dimensions },
             ..Attribute::of(table.id, column)
         }));
         for index in shown_indexes(table) {
@@ -170,15 +177,16 @@ fn attributes<'c>(context: &'c Context, selection: &Selection) -> Vec<Attribute<
             all.extend(columns.map(|(at, column)| {
                 let name = if column.is_virtual() { "expr" } else { &column.name };
                 let tuning = column.is_virtual().then_some(&column.tuning);
-                Attribute { tuning, ..Attribute::plain(index.id, at + 1, name, column.full_type()) }
+                let dimensions = if column.is_virtual() { Some(0) } else { column.array_dimensions };
+                Attribute { tuning, dimensions, ..Attribute::plain(index.id, at + 1, name, column.full_type()) }
             }));
         }
     }
     for ty in context.composites() {
-        let fields = ty.numbered_attributes().map(|(id, field)| (id as _, field));
-        all.extend(
-            fields.map(|(number, field)| Attribute::plain(ty.relation_id(), number, &field.name, field.ty.clone())),
-        );
+        all.extend(ty.numbered_attributes().map(|(id, field)| Attribute {
+            dimensions: ty.array_dimensions.iter().find(|(own, _)| *own == id).map(|(_, count)| *count),
+            ..Attribute::plain(ty.relation_id(), id as usize, &field.name, field.ty.clone())
+        }));
     }
     for sequence in context.sequences().filter(|sequence| selection.includes(sequence.id, &sequence.name)) {
         let columns = SEQUENCE_COLUMNS.iter().enumerate();
@@ -190,6 +198,11 @@ fn attributes<'c>(context: &'c Context, selection: &Selection) -> Vec<Attribute<
         );
     }
     all
+}
+
+/// `attndims` or `typndims`.
+pub(super) fn array_dimensions(ty: PgType, declared: Option<u8>) -> Datum {
+    Datum::Int4(if ty.is_array() { declared.unwrap_or(1).into() } else { 0 })
 }
 
 /// The modifier that a type was declared with: that of a domain's base belongs to the domain.

@@ -1,6 +1,8 @@
 //! Statistics and their objects. Values are shown only to a user who may read them in every row; those of `pg_stats_ext` only to the owner.
 
-use sql_catalog::{ColumnDescriptor, ColumnSet, Privileges, StatisticsDescriptor};
+use sql_catalog::pg_catalog::builtin::{built_in_type_name, operators};
+use sql_catalog::pg_catalog::context::collation_id;
+use sql_catalog::{ColumnDescriptor, ColumnSet, ColumnStatistics, Privileges, StatisticsDescriptor};
 use sql_context::Row;
 use sql_types::{Datum, PgType, to_text};
 
@@ -24,11 +26,6 @@ pub(super) fn pg_stats(table: &SystemTable, context: &Context) -> Vec<Row> {
         let Some(statistics) = context.catalog.statistics.of(table) else { continue };
         for column in table.columns.iter().filter(|column| roles.may_on_column(table, column, Privileges::SELECT)) {
             let Some(found) = statistics.column(column).filter(|_| !column.hidden) else { continue };
-            let (distinct, all) = (found.distinct.unwrap_or(0.0), statistics.rows as f64);
-            let declared = column
-                .tuning
-                .n_distinct()
-                .filter(|_| column.tuning.distinct_among(statistics.rows).map(f64::round) == Some(distinct.round()));
             rows.push([
                 optional(context.schema_name_of(table.schema_id)),
                 text(&table.name),
@@ -36,8 +33,7 @@ pub(super) fn pg_stats(table: &SystemTable, context: &Context) -> Vec<Row> {
                 FALSE,
                 Datum::Float4(found.null_fraction as f32),
                 int4(found.width),
-                // Below zero it is a fraction of the rows.
-                Datum::Float4(declared.unwrap_or(if distinct > all / 10.0 { -distinct / all } else { distinct }) as f32),
+                distinct_values(column, found, statistics.rows),
                 array_text(&found.common_values, column, context),
                 array(PgType::Float4, found.common_fractions.iter().map(|fraction| Datum::Float4(*fraction as f32))),
                 array_text(&found.histogram, column, context),
@@ -45,6 +41,90 @@ pub(super) fn pg_stats(table: &SystemTable, context: &Context) -> Vec<Row> {
         }
     }
     rows.finish()
+}
+
+/// The data of `pg_stats`, with the most common values and the histogram in the first slots that are free.
+pub(super) fn pg_statistic(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let names = [
+        "starelid",
+        "staattnum",
+        "stanullfrac",
+        "stawidth",
+        "stadistinct",
+        "stakind1",
+        "staop1",
+        "stacoll1",
+        "stanumbers1",
+        "stavalues1",
+        "stakind2",
+        "staop2",
+        "stacoll2",
+        "stavalues2",
+    ];
+    let mut rows = Rows::new(table, names);
+    let roles = context.roles();
+
+    for table in context.tables().filter(|table| !roles.is_subject_to_policies(table)) {
+        let Some(statistics) = context.catalog.statistics.of(table) else { continue };
+        for column in table.columns.iter().filter(|column| roles.may_on_column(table, column, Privileges::SELECT)) {
+            let Some(found) = statistics.column(column).filter(|_| !column.hidden) else { continue };
+            let kinds = [(1, "=", &found.common_values), (2, "<", &found.histogram)];
+            let mut slots =
+                kinds.into_iter().filter(|(.., values)| !values.is_empty()).map(|(kind, symbol, values)| {
+                    let collation = collation_id(&column.full_type());
+                    [
+                        int2(kind),
+                        oid(operator_id(symbol, column.ty)),
+                        oid(collation),
+                        array_text(values, column, context),
+                    ]
+                });
+            let mut next = || slots.next().unwrap_or([int2(0), oid(0), oid(0), Datum::Null]);
+            let [kind1, operator1, collation1, values1] = next();
+            let [kind2, operator2, collation2, values2] = next();
+
+            rows.push([
+                oid(table.id),
+                int2(column.id as usize),
+                Datum::Float4(found.null_fraction as f32),
+                int4(found.width),
+                distinct_values(column, found, statistics.rows),
+                kind1,
+                operator1,
+                collation1,
+                array(PgType::Float4, found.common_fractions.iter().map(|fraction| Datum::Float4(*fraction as f32))),
+                values1,
+                kind2,
+                operator2,
+                collation2,
+                values2,
+            ]);
+        }
+    }
+    rows.finish()
+}
+
+/// The built-in operator that compares two values of a type; 0 if there is none.
+fn operator_id(symbol: &str, ty: PgType) -> u32 {
+    let declared = match ty.category() {
+        _ if ty == PgType::Varchar => Some("text"),
+        _ if ty == PgType::Cidr => Some("inet"),
+        'A' => Some("anyarray"),
+        'C' => Some("record"),
+        'E' => Some("anyenum"),
+        'R' => Some(if ty.range() == Some(ty) { "anyrange" } else { "anymultirange" }),
+        _ => built_in_type_name(ty.oid()),
+    };
+    let mut named = operators().iter().filter(|operator| operator.symbol == symbol);
+    named.find(|operator| operator.sides.map(built_in_type_name) == [declared; 2]).map_or(0, |operator| operator.id)
+}
+
+/// The number of distinct values. Below zero it is a fraction of the rows.
+fn distinct_values(column: &ColumnDescriptor, found: &ColumnStatistics, rows: u64) -> Datum {
+    let (distinct, all) = (found.distinct.unwrap_or(0.0), rows as f64);
+    let is_declared = column.tuning.distinct_among(rows).map(f64::round) == Some(distinct.round());
+    let declared = column.tuning.n_distinct().filter(|_| is_declared);
+    Datum::Float4(declared.unwrap_or(if distinct > all / 10.0 { -distinct / all } else { distinct }) as f32)
 }
 
 pub(super) fn pg_statistic_ext(table: &SystemTable, context: &Context) -> Vec<Row> {

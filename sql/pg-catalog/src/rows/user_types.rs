@@ -6,7 +6,7 @@ use sql_catalog::{PG_CATALOG_OID, TypeDefinition, TypeDescriptor};
 use sql_context::Row;
 use sql_types::{Datum, PgType, Type};
 
-use super::attribute::{declared_typmod, physical};
+use super::attribute::{array_dimensions, declared_typmod, physical};
 use super::roles::acl;
 use super::{ARRAY_FUNCTIONS, ARRAY_SUBSCRIPTS, Rows, TRUE, builtin, char, extension, int4, oid, optional, text};
 use crate::Printer;
@@ -123,7 +123,7 @@ fn type_row(
         Datum::Bool(domain.is_some_and(|domain| domain.not_null)),
         oid(over.map_or(0, |over| over.declared().oid())),
         Datum::Int4(over.map_or(-1, declared_typmod)),
-        int4(usize::from(over.is_some_and(|over| over.declared().is_array()))),
+        over.map_or(int4(0), |over| array_dimensions(over.declared(), ty.array_dimensions.first().map(|own| own.1))),
         oid(ty.domain().map_or(0, |domain| collation_id(&domain.over))),
         default.clone(),
         default,

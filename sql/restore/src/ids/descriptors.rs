@@ -41,7 +41,7 @@ visit_fields! {
         ids: [sequence_id: Reference],
         nested: [ty, domain, collation, default, generated, acl],
         plain: [id, name, typmod, applies_collations, function_settings, nullable, missing, identity, hidden,
-            only_inherited, tuning]
+            only_inherited, tuning, array_dimensions]
     }
     IndexDescriptor {
         ids: [id: Own, index_id: Own, parent: Reference],
@@ -85,7 +85,7 @@ visit_fields! {
     TypeDescriptor {
         ids: [id: Own, schema_id: Reference, owner: Role, named_types: Reference],
         nested: [acl, definition],
-        plain: [name, dropped_attributes, named_at_version, comment]
+        plain: [name, dropped_attributes, array_dimensions, named_at_version, comment]
     }
     EnumLabel { ids: [id: Own], nested: [], plain: [label, key, sort_order] }
     DomainDefinition { ids: [], nested: [over, default, checks], plain: [not_null] }

@@ -45,6 +45,7 @@ pub(super) async fn alter_types(
         let Type { base, typmod, domain, collation: inherited, .. } =
             find_type(&context.catalog, &context.session, data_type)?;
         (column.ty, column.typmod, column.domain) = (base, typmod, domain);
+        column.array_dimensions = crate::array_dimensions::declared(&column.full_type(), data_type);
         require_usage(&context.catalog, &context.session, &column.full_type())?;
         column.collation = collation
             .as_ref()

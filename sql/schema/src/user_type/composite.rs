@@ -10,6 +10,7 @@ use sql_parser::ddl::{ColumnDef, ColumnOption};
 use sql_types::Field;
 
 use super::is_pseudo_type;
+use crate::array_dimensions;
 use crate::context::Ddl;
 use crate::dependents::{describe, drop_objects};
 use crate::type_change::{Alteration, storing_column};
@@ -61,9 +62,11 @@ pub(super) async fn alter_attributes(
     }
     for change in changes {
         if let AttributeChange::Add { definition, .. } = change {
-            let new = attribute(definition, ty.attributes().len(), context)?;
+            let position = ty.attributes().len();
+            let new = attribute(definition, position, context)?;
             check_name_is_new(ty, &new.name)?;
             attributes_mut(ty)?.push(new);
+            array_dimensions::record(ty, position, &definition.data_type);
         }
     }
     alteration.finish(ddl).await
@@ -97,6 +100,7 @@ fn set_type(ty: &mut TypeDescriptor, definition: &ColumnDef, context: &Context) 
     }
 
     attributes_mut(ty)?[position] = new;
+    array_dimensions::record(ty, position, &definition.data_type);
     Ok(())
 }
 
