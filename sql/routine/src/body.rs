@@ -28,6 +28,8 @@ pub struct StatementPlan<P> {
     pub call_targets: Option<Vec<Option<usize>>>,
     /// The result columns of a query or a RETURNING clause.
     pub columns: Option<Arc<[Column]>>,
+    /// The type of a query's only column, if that is a record. Unlike `columns`, it has the fields.
+    pub record_type: Option<Type>,
     /// The IDs of the tables that the statement uses.
     pub tables: Vec<u32>,
     /// The name of the command, if it writes or locks.

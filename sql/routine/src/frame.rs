@@ -325,6 +325,13 @@ impl<'a> Frame<'a> {
             slot.reserve(memory, value.heap_bytes())?;
             if slot.is_record {
                 slot.ty = type_of_row(&value);
+
+                // The fields of a whole row are selected by their column aliases, which only its static type has.
+                if let (PgType::Record, Some(aliased), Some(own)) = (from.base, &from.fields, &slot.ty.fields)
+                    && aliased.iter().map(|field| field.ty.base).eq(own.iter().map(|field| field.ty.base))
+                {
+                    slot.ty = Type::record(aliased.clone());
+                }
             }
             *whole = value;
         }

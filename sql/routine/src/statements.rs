@@ -105,6 +105,9 @@ async fn run_plan<H: Host>(
     let mut result = host.execute_nested(plan, statement, params.into(), is_volatile, fetch.clone()).await?;
 
     result.fields = result.columns.as_ref().map(|columns| fields_of(&host.context(), columns)).transpose()?;
+    if let (Some(ty), Some([only])) = (&plan.record_type, result.fields.as_mut().and_then(Arc::get_mut)) {
+        only.ty = ty.clone();
+    }
     result.targets.clone_from(&plan.call_targets);
     if matches!(fetch, Fetch::First(2) | Fetch::FirstAndCount) && result.count != Some(1) {
         result.parameters = frame.named_values(&Vec::from_iter(plan.variables.iter().map(|(variable, _)| *variable)));

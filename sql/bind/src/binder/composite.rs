@@ -9,6 +9,31 @@ use super::expression::{fields_of, row};
 use super::{Binder, Result, fail};
 use crate::tree::{Expr, Op};
 
+impl Expr {
+    /// Gives the values of a whole row the names that its type declares, which JSON and hstore show. Its static type keeps the
+    /// column aliases, by which queries select its fields.
+    pub(super) fn with_declared_names(mut self, names: &[String]) -> Expr {
+        let fields = self.ty.fields.clone().unwrap_or_default();
+        if fields.iter().zip(names).all(|(field, name)| field.name == *name) {
+            return self;
+        }
+
+        let declared = fields.iter().zip(names).map(|(field, name)| Field { name: name.clone(), ty: field.ty.clone() });
+        let aliased = std::mem::replace(&mut self.ty, Type::record(declared.collect()));
+        Expr::new(Op::Coalesce, vec![self], aliased)
+    }
+
+    /// Undoes [`Expr::with_declared_names`], for operations that take a row apart.
+    pub(super) fn without_declared_names(mut self) -> Expr {
+        match (&self.op, &self.args[..]) {
+            (Op::Coalesce, [row]) if row.op == Op::Row && row.ty != self.ty => {
+                Expr { op: Op::Row, args: self.args.remove(0).args, ..self }
+            }
+            _ => self,
+        }
+    }
+}
+
 impl Binder<'_> {
     /// A type with its fields, if it is a composite type.
     pub(super) fn with_fields(&self, ty: &Type) -> Type {
@@ -76,6 +101,7 @@ impl Binder<'_> {
     /// A row that is written field by field, with each of them cast to the type that it has in a composite type. That gives
     /// literals and parameters among them their types.
     pub(super) fn fit_row(&mut self, value: Expr, to: &Type, how: CastContext) -> Result<Expr> {
+        let value = if to.base.is_row() && to.base != PgType::Record { value.without_declared_names() } else { value };
         let Some(fields) = self
             .context
             .catalog

@@ -38,6 +38,7 @@ impl Binder<'_> {
             args.push(value);
             operand
         };
+        let value = value.without_declared_names();
         let shared = match value.op {
             Op::Row => Expr::new(Op::Row, value.args.into_iter().map(&mut share).collect(), value.ty),
             _ => share(value),

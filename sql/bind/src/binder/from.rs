@@ -266,6 +266,11 @@ impl Binder<'_> {
             other => return Err(SqlError::unsupported(format!("{other} in FROM"))),
         };
 
+        if !alias.as_ref().is_some_and(|alias| self.keeps_field_names(alias)) {
+            item.field_names.clear();
+        } else if item.relation.is_some() {
+            item.field_names = item.columns.iter().map(|column| column.name.clone()).collect();
+        }
         self.record_item(Some(factor), &mut item);
         self.pin_item(&mut item, alias.as_ref());
         self.add_item(item, alias.as_ref()).map(|()| rel)
@@ -490,7 +495,10 @@ impl Binder<'_> {
         columns.extend(number.map(|id| Output { name: "ordinality".to_owned(), expr: self.column(id) }));
         let is_scalar = columns.len() == 1 && fields.is_empty();
         let name = names.first().cloned();
-        let item = Item { name, columns, is_scalar, ..Item::default() };
+        let has_named_type =
+            !is_numbered && !is_scalar && matches!(&calls[..], [(_, call)] if call.ty.base != PgType::Record);
+        let field_names = columns.iter().filter(|_| has_named_type).map(|column| column.name.clone()).collect();
+        let item = Item { name, columns, is_scalar, field_names, ..Item::default() };
         Ok((Rel::leaf(Node::Functions(calls, number)).map(fields), item))
     }
 }

@@ -160,6 +160,7 @@ impl Binder<'_> {
 
     /// A comparison; of two rows, field by field.
     pub(super) fn compare(&mut self, by: Comparison, left: Expr, right: Expr) -> Result<Expr> {
+        let [left, right] = [left, right].map(Expr::without_declared_names);
         if left.op != Op::Row || right.op != Op::Row {
             return self.compare_values(by, left, right);
         }
@@ -184,7 +185,7 @@ impl Binder<'_> {
     }
 
     pub(super) fn is_distinct(&mut self, left: &Ast, right: &Ast) -> Result<Expr> {
-        let (left, right) = (self.bind(left)?, self.bind(right)?);
+        let [left, right] = [self.bind(left)?, self.bind(right)?].map(Expr::without_declared_names);
         let pairs = match (&left.op, &right.op) {
             (Op::Row, Op::Row) => self.field_pairs("=", left, right)?,
             (_, Op::Const(Datum::Null)) if right.ty.base == PgType::Unknown => vec![[left, right]],

@@ -15,7 +15,7 @@ use sqlparser::ast;
 
 use super::expansion::pin_index;
 use super::lock::Lockable;
-use super::scope::Item;
+use super::scope::{FIELD_NAMES_MARK, Item};
 use super::{Binder, Output, Result};
 use crate::tree::{Expr, Op, Rel};
 
@@ -272,6 +272,14 @@ impl Binder<'_> {
             if let Some(name) = alias.or_else(|| stored_name(id.checked_sub(1)? as usize)) {
                 column.name.clone_from(name);
             }
+        }
+    }
+
+    /// Whether an alias renames columns, but not the fields in the values of the whole row.
+    pub(super) fn keeps_field_names(&self, alias: &ast::TableAlias) -> bool {
+        match self.pin(&alias.name.value) {
+            Some((tree, index)) => tree.ranges[index].column_aliases.iter().any(|(id, _)| *id == FIELD_NAMES_MARK),
+            None => !alias.columns.is_empty() && !self.is_stored_text,
         }
     }
 

@@ -84,6 +84,8 @@ pub(super) enum CallTarget {
 /// An item of FROM, or the merged columns of a join.
 pub(super) struct FromItem {
     pub relation: Option<u32>,
+    /// See [`Item::field_names`].
+    pub has_field_names: bool,
     pub names: Vec<String>,
     pub column_ids: Vec<u32>,
     /// The columns under a join's alias, or the left and right column of each merged pair.
@@ -167,7 +169,13 @@ impl Recording {
             names.push(output.name.clone());
         }
 
-        self.items.push(FromItem { relation: item.relation, names, column_ids: item.column_ids.clone(), inputs });
+        self.items.push(FromItem {
+            relation: item.relation,
+            has_field_names: !item.field_names.is_empty(),
+            names,
+            column_ids: item.column_ids.clone(),
+            inputs,
+        });
         item.range = Some(range);
         range
     }

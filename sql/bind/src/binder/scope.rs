@@ -54,6 +54,11 @@ pub(super) struct Scope {
     pub xmax: Option<ColumnId>,
 }
 
+/// An entry with this number among a stored range's column aliases says that its whole rows have [`Item::field_names`].
+/// Definitions from earlier releases lack it, and go on showing the aliases. It matches no column, so older nodes ignore it
+/// and store it again unchanged.
+pub(super) const FIELD_NAMES_MARK: u32 = u32::MAX;
+
 /// Something in FROM.
 #[derive(Clone, Default)]
 pub(super) struct Item {
@@ -61,6 +66,8 @@ pub(super) struct Item {
     /// The schema that may qualify `name`. Only a relation without an alias has one.
     pub schema: Option<String>,
     pub columns: Vec<Output>,
+    /// The names of `columns` before aliases, if its rows have a named type. Otherwise empty.
+    pub field_names: Vec<String>,
     /// Its hidden region columns, which are found only by name.
     pub hidden: Vec<Output>,
     /// Its columns are found by their qualified names only: a join has merged them.
@@ -277,7 +284,8 @@ impl Binder<'_> {
             return item.columns[0].expr.clone();
         }
 
-        let mut row = self.if_present(item, self.with_row_type(Output::row(item.columns.clone()), item.relation));
+        let row = self.with_row_type(Output::row(item.columns.clone()), item.relation);
+        let mut row = self.if_present(item, row.with_declared_names(&item.field_names));
         self.record_reference(&mut row, || item.range.map(NodeKind::WholeRow));
         row
     }

@@ -14,7 +14,7 @@ use sql_execute::postponed::PostponedChecks;
 use sql_execute::{RowStream, SuspendedQuery};
 use sql_parser::{CursorStatement, Statement, StatementKind};
 use sql_routine::{CallStack, Fetch, Host, HostState, Scope, StatementPlan, StatementResult, TransactionEnd};
-use sql_types::Datum;
+use sql_types::{Datum, PgType};
 use txn::Transaction;
 
 use super::plan::{Plan, Planned};
@@ -285,7 +285,12 @@ impl NestedPlan {
         let is_utility = matches!(planned.plan, Plan::Utility);
         let write_command = planned.writes(statement);
         let variable = |target: &Option<usize>| planned.used_variables.get((*target)?).copied();
+        let record_type = match &planned.plan {
+            Plan::Rows(query) if let [only] = &query.outputs[..] => Some(only.ty.clone()),
+            _ => None,
+        };
         Ok(Arc::new(StatementPlan {
+            record_type: record_type.filter(|ty| ty.base == PgType::Record),
             variables: planned.used_variables.iter().map(|at| (*at, variables.types[*at].clone())).collect(),
             call_targets: planned.call_targets.as_ref().map(|targets| targets.iter().map(variable).collect()),
             columns: planned.columns.clone().filter(|_| !is_utility),

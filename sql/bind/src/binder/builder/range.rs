@@ -10,6 +10,7 @@ use super::Builder;
 use crate::binder::call::positional;
 use crate::binder::from::{argument_lists, is_rows_from, join_parts, plain_arguments};
 use crate::binder::recording::{FromItem, Value, unrecorded};
+use crate::binder::scope::FIELD_NAMES_MARK;
 use crate::binder::{Result, name_parts, normalize};
 
 impl<'a> Builder<'a> {
@@ -87,10 +88,15 @@ impl<'a> Builder<'a> {
         };
 
         let column_aliases = alias.iter().flat_map(|alias| &alias.columns).map(|column| normalize(&column.name));
+        let mut column_aliases = Vec::from_iter(item.column_ids.iter().copied().zip(column_aliases));
+        if item.has_field_names && !column_aliases.is_empty() {
+            column_aliases.push((FIELD_NAMES_MARK, String::new()));
+        }
+
         let range = self.add_range(Range {
             alias: alias.as_ref().map(|alias| normalize(&alias.name)),
             columns: if matches!(kind, RangeKind::Relation { .. }) { Vec::new() } else { item.names.clone() },
-            column_aliases: item.column_ids.iter().copied().zip(column_aliases).collect(),
+            column_aliases,
             kind,
         });
         self.ranges.insert(recorded, range);
