@@ -41,13 +41,24 @@ impl Tag {
 
 impl PartialEq for Expr {
     fn eq(&self, other: &Expr) -> bool {
-        // NaN is the same expression as NaN, and 0 is not the same as -0.
         let is_same_op = match (self.as_const(), other.as_const()) {
-            (Some(Datum::Float4(left)), Some(Datum::Float4(right))) => left.to_bits() == right.to_bits(),
-            (Some(Datum::Float8(left)), Some(Datum::Float8(right))) => left.to_bits() == right.to_bits(),
+            (Some(left), Some(right)) => is_same_constant(left, right),
             _ => self.op == other.op,
         };
         is_same_op && self.args == other.args && self.ty == other.ty && self.traits == other.traits
+    }
+}
+
+/// NaN is the same constant as NaN, and 0 is not the same as -0, even within another value.
+fn is_same_constant(left: &Datum, right: &Datum) -> bool {
+    match (left, right) {
+        (Datum::Float4(left), Datum::Float4(right)) => left.to_bits() == right.to_bits(),
+        (Datum::Float8(left), Datum::Float8(right)) => left.to_bits() == right.to_bits(),
+        _ if left != right => false,
+        (Datum::Array(_), _) => left.elements().iter().zip(right.elements()).all(|(a, b)| is_same_constant(a, b)),
+        // These hold floats in many shapes, whose signs their debug form shows.
+        (Datum::Record(_) | Datum::Range(_) | Datum::Special(_), _) => format!("{left:?}") == format!("{right:?}"),
+        _ => true,
     }
 }
 
