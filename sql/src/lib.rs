@@ -51,7 +51,7 @@ pub use sql_session::{
 pub use sql_types as types;
 
 /// The names of the mutants in the SQL crates.
-pub const MUTANTS: [&[&str]; 8] = [
+pub const MUTANTS: [&[&str]; 9] = [
     sql_restore::mutation::NAMES,
     sql_backup::mutation::NAMES,
     sql_jobs::mutation::NAMES,
@@ -59,5 +59,6 @@ pub const MUTANTS: [&[&str]; 8] = [
     sql_catalog::mutation::NAMES,
     sql_plan::mutation::NAMES,
     sql_execute::mutation::NAMES,
+    sql_schema::mutation::NAMES,
     sql_session::mutation::NAMES,
 ];

@@ -78,7 +78,7 @@ pub(crate) fn since_max(manifest: &Manifest) -> Timestamp {
 fn sanitized(mut descriptor: Descriptor, is_cluster: bool) -> Descriptor {
     match &mut descriptor {
         Descriptor::Table(table) => {
-            table.pending = None;
+            table.discard_pending_change();
             table.lock = None;
         }
         Descriptor::Role(role) if !is_cluster => *role = RoleDescriptor::new(role.id, &role.name),

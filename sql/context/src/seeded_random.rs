@@ -33,6 +33,11 @@ impl SeededRandom {
         *self.0.lock() = Some(Xoroshiro128StarStar::seed_from_u64(scaled.cast_unsigned()));
     }
 
+    /// Whether the session has set a seed.
+    pub fn is_seeded(&self) -> bool {
+        self.0.lock().is_some()
+    }
+
     /// The next number in `[0, 1)`; `None` if the session has set no seed.
     pub fn draw(&self) -> Option<f64> {
         let bits = self.0.lock().as_mut()?.next_u64() >> (u64::BITS - FRACTION_BITS);

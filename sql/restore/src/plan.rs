@@ -167,7 +167,7 @@ fn creation_order(object: &Descriptor) -> u8 {
 fn reset_state(object: &mut Descriptor, request: &RestoreRequest) {
     let Descriptor::Table(table) = object else { return };
     table.version = 1;
-    table.pending = None;
+    table.discard_pending_change();
     table.lock = None;
     table.row_id_floor_ns = None;
     table.prune_comments();

@@ -8,6 +8,7 @@
 //! Invariant: between `begin` and `finish`, DDL code writes no rows or index entries.
 
 mod blocking;
+mod expressions;
 mod submit;
 
 use std::collections::BTreeSet;
@@ -20,7 +21,10 @@ use sql_error::{SqlError, code};
 use sql_parser::Statement;
 use txn::{ReadKind, ScanRequest, TxnOptions};
 
+use self::expressions::Dependencies;
 use crate::context::Ddl;
+use crate::definitions::functions;
+use crate::mutation::{self, Mutant};
 use crate::plan::{ChangePlan, RowMapping};
 use crate::state::DdlState;
 
@@ -81,13 +85,20 @@ impl Change {
         ddl.planned_tables.remove(&self.source.id);
         let Some(savepoint) = &self.savepoint else { return Box::pin(blocking::run(ddl, &[plan])).await };
 
-        let Some(reason) = reason_to_block(ddl, &self, &plan) else {
-            let submitted = Box::pin(submit::submit(ddl, &self, savepoint, statement, plan)).await;
+        let dependencies = Dependencies::of(&plan, functions(&ddl.context()), &self.before).unwrap_or_else(|_| {
+            // The blocking runner reports the error, if it needs that expression.
+            Dependencies { obstacle: Some("an invalid definition".to_owned()), ..Dependencies::default() }
+        });
+        let Some(reason) = reason_to_block(ddl, &self, &plan, &dependencies) else {
+            let submitted = Box::pin(submit::submit(ddl, &self, savepoint, statement, plan, dependencies)).await;
             ddl.lock_mode = self.blocking_mode;
             return submitted;
         };
 
-        ddl.notice(format!("table \"{}\" is locked during this change, because {reason}", self.source.name));
+        tracing::info!(table = %self.source.name, %reason, "a schema change locks its table");
+        if self.online == Online::Requested {
+            ddl.notice(format!("table \"{}\" is locked during this change, because {reason}", self.source.name));
+        }
         ddl.lock_mode = self.blocking_mode;
         let tables = Vec::from_iter(self.involved_tables(&ddl.catalog(), &plan));
         let (mut locker, state) = ddl.host.locker();
@@ -146,8 +157,8 @@ pub(crate) async fn put_with_row_work(
         return Ok(());
     }
     if ddl.lock_mode == LockMode::ShareUpdateExclusive {
-        return Err(SqlError::unsupported("an online schema change that cascades to another table's primary key")
-            .hint("Run the schema change inside a transaction block."));
+        // An online change has cascaded to this table, and will not become a job.
+        ddl.lock_tables(&[source.id], LockMode::AccessExclusive).await?;
     }
 
     let plan = plan(ddl, source, RowMapping::default()).await?;
@@ -178,7 +189,7 @@ fn changes_prefix(source: &TableDescriptor, target: &TableDescriptor) -> bool {
 }
 
 /// Why a job cannot run this plan, if it cannot.
-fn reason_to_block(ddl: &Ddl<'_>, change: &Change, plan: &ChangePlan) -> Option<String> {
+fn reason_to_block(ddl: &Ddl<'_>, change: &Change, plan: &ChangePlan, dependencies: &Dependencies) -> Option<String> {
     let catalog = ddl.catalog();
 
     // Writers cannot enforce a foreign key on values that only the job has.
@@ -187,16 +198,38 @@ fn reason_to_block(ddl: &Ddl<'_>, change: &Change, plan: &ChangePlan) -> Option<
         return Some(format!("it affects the key columns of foreign key \"{}\"", key.name));
     }
 
-    // The last replay would wait for the job's own lock.
-    if plan.is_rewrite() && plan.may_use_other_objects() && change.involved_tables(&catalog, plan).len() > 1 {
-        return Some("its expressions may read another table that it changes".to_owned());
+    // Writers would have to run its actions before it is validated, and a failure could not undo them.
+    let mut added = keys.iter().map(|(_, key)| key).filter(|key| plan.adds_foreign_key(key));
+    if let Some(key) = added.find(|key| key.on_delete.writes() || key.on_update.writes())
+        && !mutation::is(Mutant::UnfinishedKeyActs)
+    {
+        return Some(format!("foreign key \"{}\" has an action that changes rows", key.name));
+    }
+
+    for id in catalog.changed_objects(&change.before).into_iter().filter(|id| *id != plan.target.id) {
+        if let Some((old, new)) = change.before.table(id).zip(catalog.table(id))
+            && new.all_indexes().any(|index| !old.has_index_at(index.index_id))
+        {
+            return Some(format!("it also rebuilds table \"{}\"", new.name));
+        }
+    }
+
+    if !mutation::is(Mutant::JobEvaluatesAnything) {
+        if let Some(obstacle) = &dependencies.obstacle {
+            return Some(format!("its expressions depend on {obstacle}"));
+        }
+
+        // CONCURRENTLY asks for a build in other transactions. An index function has stored settings, and cannot use tables.
+        if dependencies.has_opaque_index && change.online != Online::Requested {
+            return Some("an index calls a user-defined function".to_owned());
+        }
     }
 
     let temporary = catalog.schema(ddl.activity.database_id, &ddl.host.settings().temporary_schema)?;
     let has_temporary_objects = catalog.contents_of(temporary.id).next().is_some();
-    let is_temporary = |id: u32| catalog.descriptor(id).and_then(|used| used.schema_id()) == Some(temporary.id);
-    let uses_temporary = catalog.referenced_ids(plan.target.id).into_iter().any(is_temporary);
-    (uses_temporary || (has_temporary_objects && plan.may_use_other_objects()))
+    let is_temporary = |id: &u32| catalog.descriptor(*id).and_then(|used| used.schema_id()) == Some(temporary.id);
+    let uses_temporary = catalog.referenced_ids(plan.target.id).union(&dependencies.objects).any(is_temporary);
+    (uses_temporary || (has_temporary_objects && dependencies.has_opaque_index))
         .then(|| "its expressions may use the session's temporary objects".to_owned())
 }
 

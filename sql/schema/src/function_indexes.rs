@@ -5,7 +5,7 @@ mod text_search;
 use std::collections::BTreeSet;
 
 use sql_bind::index_functions::{Reachable, rename_stored_schema};
-use sql_catalog::{Catalog, ColumnDescriptor, LockMode, RoutineVolatility};
+use sql_catalog::{Catalog, ColumnDescriptor, LockMode, PendingChange, RoutineVolatility};
 use sql_error::{RetryScope, SqlError, code};
 use sql_parser::Statement;
 
@@ -19,6 +19,8 @@ use crate::reindex::rebuild;
 pub(crate) async fn follow_changes(ddl: &mut Ddl<'_>, statement: &Statement, before: &Catalog) -> Result<(), SqlError> {
     let after = ddl.catalog();
     let mut changed = before.changed_objects(&after);
+    wait_for_dependent_job(ddl, before, &changed).await?;
+
     let text_search = Vec::from_iter(changed.iter().filter_map(|id| TextSearchChange::of(before, &after, *id)));
     changed.retain(|id| before.routine(*id).or(after.routine(*id)).is_some() || before.schema_by_id(*id).is_some());
     if changed.is_empty() && text_search.is_empty() {
@@ -85,10 +87,43 @@ fn retry_if_indexed_meanwhile(
             || text_search.iter().any(|change| change.affects(&newest, column))
     };
     if columns.any(is_affected) {
-        let message = "could not serialize access due to a concurrent change of an index that calls the function";
-        return Err(SqlError::new(code::SERIALIZATION_FAILURE, message).retrying(RetryScope::Statement));
+        return Err(concurrent_use());
     }
     Ok(())
+}
+
+/// Waits for a job that evaluates a redefined function or text search object, and then has the statement retried.
+async fn wait_for_dependent_job(ddl: &mut Ddl<'_>, before: &Catalog, changed: &BTreeSet<u32>) -> Result<(), SqlError> {
+    let (after, newest) = (ddl.catalog(), ddl.node.manager.current());
+    let (mut functions, mut objects) = (BTreeSet::new(), BTreeSet::new());
+    for &id in changed {
+        let versions = before.routine(id).zip(after.routine(id));
+        if versions.is_some_and(|(old, new)| old.volatility != new.volatility || !old.computes_same_as(new)) {
+            functions.insert(id);
+        } else if before.object(id).zip(after.object(id)).is_some_and(|(old, new)| old.definition != new.definition) {
+            objects.extend(after.referrers(id).into_iter().filter(|user| after.object(*user).is_some()).chain([id]));
+        }
+    }
+    if functions.is_empty() && objects.is_empty() {
+        return Ok(());
+    }
+
+    // A job calls functions only for indexes, which its shadow shows once it has one.
+    let has_shadow = |job: u64| newest.pending_changes().any(|other| other.job == job && other.shadow.is_some());
+    let depends = |pending: &PendingChange| {
+        pending.uses.iter().any(|id| objects.contains(id) || (functions.contains(id) && !has_shadow(pending.job)))
+    };
+    let reserved = newest.tables().find(|table| table.pending.as_ref().is_some_and(depends)).map(|table| table.id);
+    let Some(table_id) = reserved else { return Ok(()) };
+
+    ddl.lock_tables(&[table_id], LockMode::ShareUpdateExclusive).await?;
+    Err(concurrent_use())
+}
+
+/// Retries a statement whose catalog lacks a new use of the object that it changes.
+pub(crate) fn concurrent_use() -> SqlError {
+    let message = "could not serialize access due to a concurrent change of a table that uses the object";
+    SqlError::new(code::SERIALIZATION_FAILURE, message).retrying(RetryScope::Statement)
 }
 
 fn check_still_immutable(before: &Catalog, catalog: &Catalog, id: u32) -> Result<(), SqlError> {

@@ -36,6 +36,8 @@ pub enum Scope {
 /// A job that completes a statement after its transaction has committed.
 pub struct SubmittedJob {
     pub(crate) id: sql_jobs::JobId,
+    /// The OIDs of the sequences that it draws from on the session's behalf.
+    pub sequences: Vec<u32>,
     pub(crate) table_id: u32,
     /// The lock that the statement would have waited for without a job.
     pub(crate) lock_mode: sql_catalog::LockMode,

@@ -42,6 +42,7 @@ mod lock;
 mod lock_level;
 mod lock_table;
 mod migration;
+pub mod mutation;
 mod names;
 mod operator;
 mod ownership;

@@ -13,7 +13,6 @@ mod mapping;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use sql_catalog::definition::Reference;
 use sql_catalog::{
     Catalog, CheckDescriptor, ColumnDescriptor, ForeignKeyDescriptor, IndexDescriptor, Table, TableDescriptor,
 };
@@ -123,13 +122,10 @@ impl ChangePlan {
         rest(target) == rest(self.source.clone())
     }
 
-    /// Whether converting or checking a row may call a user-defined function, or use a sequence in a USING clause.
-    pub fn may_use_other_objects(&self) -> bool {
-        let clauses = self.mapping.conversions.iter().filter_map(|conversion| conversion.using.as_ref()?.resolved());
-        let mut references = clauses.flat_map(|using| using.references());
-        references.any(|used| !matches!(used, Reference::OwnColumn(_) | Reference::Type(_) | Reference::Label(_)))
-            || (self.target.names_routines && (self.is_rewrite() || self.validates_rows()))
-            || self.target.computes_with_functions()
+    /// Whether a foreign key is one that the change adds.
+    pub fn adds_foreign_key(&self, key: &ForeignKeyDescriptor) -> bool {
+        let is_in = |table: &TableDescriptor| table.foreign_keys.iter().any(|own| own.id == key.id);
+        is_in(&self.target) && !is_in(&self.source)
     }
 
     fn validates_check(&self, check: &CheckDescriptor) -> bool {

@@ -4,8 +4,10 @@ use std::sync::Arc;
 
 use kv_types::version::Feature;
 use sql_bind::index_functions::{Reachable, settings_to_store};
-use sql_catalog::{Descriptor, IndexDescriptor, IndexKeys, Table, TableDescriptor};
+use sql_catalog::{Catalog, Descriptor, IndexDescriptor, IndexKeys, Table, TableDescriptor};
+use sql_context::ObjectClass;
 use sql_error::SqlError;
+use sql_types::PgType;
 
 use crate::context::Ddl;
 use crate::{array_dimensions, collation, definitions, grant, ownership, row_type};
@@ -35,6 +37,7 @@ impl Ddl<'_> {
         if let Descriptor::Table(table) = &mut descriptor {
             crate::inheritance::check_descriptor(self, table)?;
             prepare_function_indexes(self, table).await?;
+            lock_text_search_objects(self, table).await?;
         }
 
         let context = self.context();
@@ -217,12 +220,36 @@ async fn prepare_function_indexes(ddl: &mut Ddl<'_>, table: &mut TableDescriptor
 
     // A body may use any text search object of the database.
     if !reached.is_empty() {
-        let database_of = |schema_id| context.catalog.schema_by_id(schema_id).map(|schema| schema.database_id);
-        let objects =
-            context.catalog.user_objects().filter(|one| database_of(one.schema_id) == database_of(table.schema_id));
-        reached.extend(objects.map(|object| object.id));
+        reached.extend(text_search_objects(&context.catalog, table.schema_id));
     }
 
     let transaction = ddl.host.transaction();
     Box::pin(ddl.state()?.writer.keep_unchanged(&transaction, &reached)).await
+}
+
+/// Keeps text search rules unchanged until a new index that uses them is committed, and so can be found and rebuilt.
+async fn lock_text_search_objects(ddl: &mut Ddl<'_>, table: &TableDescriptor) -> Result<(), SqlError> {
+    let catalog = ddl.catalog();
+    let is_new = |id: u32| catalog.table(table.id).is_none_or(|old| old.column_by_id(id).is_none());
+    let uses_text_search = table.columns.iter().any(|column| {
+        let tree = column.generated.as_ref().filter(|_| column.is_virtual() && is_new(column.id));
+        let mut nodes = tree.and_then(|stored| stored.resolved()).into_iter().flat_map(|tree| &tree.nodes);
+        nodes.any(|node| matches!(node.ty.base, PgType::Regconfig | PgType::Regdictionary))
+    });
+    if !uses_text_search {
+        return Ok(());
+    }
+
+    let objects = text_search_objects(&catalog, table.schema_id);
+    let transaction = ddl.host.transaction();
+    Box::pin(ddl.state()?.writer.keep_unchanged(&transaction, &objects)).await
+}
+
+/// The OIDs of the user-defined text search objects in a schema's database.
+pub(crate) fn text_search_objects(catalog: &Catalog, schema_id: u32) -> Vec<u32> {
+    let database_of = |schema_id| catalog.schema_by_id(schema_id).map(|schema| schema.database_id);
+    let objects = catalog.user_objects().filter(|object| {
+        object.class() != ObjectClass::Collation && database_of(object.schema_id) == database_of(schema_id)
+    });
+    objects.map(|object| object.id).collect()
 }

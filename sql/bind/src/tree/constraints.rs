@@ -28,6 +28,12 @@ impl Constraints {
         self.traits.has(Traits::EFFECTS)
     }
 
+    /// All conditions, including those of elements and fields.
+    pub fn conditions(&self) -> Vec<&Expr> {
+        let parts = self.elements.iter().chain(self.fields.iter().map(|(_, field)| field));
+        self.checks.iter().map(|(_, condition)| condition).chain(parts.flat_map(|part| part.conditions())).collect()
+    }
+
     /// Verifies a value.
     ///
     /// # Errors

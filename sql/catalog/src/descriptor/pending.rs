@@ -16,6 +16,9 @@ pub struct PendingChange {
     /// Extra work for the table's writers.
     #[serde(rename = "shadow", default, skip_serializing_if = "Option::is_none")]
     pub shadow: Option<Shadow>,
+    /// The OIDs of the new foreign keys. Until they are valid, the table lists them only so that writers enforce them.
+    #[serde(rename = "provisional_keys", default, skip_serializing_if = "Vec::is_empty")]
+    pub provisional_keys: Vec<u32>,
 }
 
 /// Indexes and constraints that are not public, because they are being added or dropped.
@@ -53,6 +56,19 @@ impl TableDescriptor {
     /// The indexes and constraints that a job is adding or dropping.
     pub fn shadow(&self) -> Option<&Shadow> {
         self.pending.as_ref()?.shadow.as_ref()
+    }
+
+    /// Whether the constraint with this OID is a foreign key that will vanish if its job fails.
+    pub fn is_provisional(&self, constraint: u32) -> bool {
+        self.pending.as_ref().is_some_and(|pending| pending.provisional_keys.contains(&constraint))
+            && self.foreign_keys.iter().any(|key| key.id == constraint && key.not_valid)
+    }
+
+    /// Removes the reservation, and everything that its job has not published.
+    pub fn discard_pending_change(&mut self) {
+        if let Some(pending) = self.pending.take() {
+            self.foreign_keys.retain(|key| !(key.not_valid && pending.provisional_keys.contains(&key.id)));
+        }
     }
 
     /// The indexes that hold data but are not public.

@@ -67,8 +67,14 @@ pub fn table(golden: &mut Golden, user_type: TypeDescriptor) -> TableDescriptor 
         .json("TableDescriptor, restored", TableDescriptor { row_id_floor_ns: Some(1), ..TableDescriptor::default() });
     golden.json_variants(variants!(ShadowState: DeleteOnly, WriteOnly, Logged(1)));
     let shadow = Some(golden.json("Shadow", Shadow { table: Box::default(), state: ShadowState::WriteOnly }));
-    let pending = Some(golden.json("PendingChange", PendingChange { job: 1, uses: vec![2], shadow }));
+    let pending = Some(
+        golden.json("PendingChange", PendingChange { job: 1, uses: vec![2], shadow, provisional_keys: Vec::new() }),
+    );
     golden.json("TableDescriptor, with a job", TableDescriptor { pending, ..TableDescriptor::default() });
+    golden.json(
+        "PendingChange, with a foreign key",
+        PendingChange { job: 1, uses: Vec::new(), shadow: None, provisional_keys: vec![3] },
+    );
     golden.json_variants(variants!(TableLocality: PrimaryRegion, Region("eu".into()), ByRow(1), Global));
     golden.json(
         "TableDescriptor, global",

@@ -121,6 +121,21 @@ impl SessionSequences {
         self.state.lock().values.clone_from(earlier);
     }
 
+    /// Sets `currval` and `lastval` after a job has drawn from a new sequence on the session's behalf.
+    ///
+    /// # Errors
+    /// As any read.
+    pub async fn adopt_last_value(&self, id: u32) -> Result<(), SqlError> {
+        let catalog = self.node.manager.current();
+        let Some(sequence) = catalog.sequence(id) else { return Ok(()) };
+
+        let state = self.node.state(&catalog, sequence).await?;
+        if state.is_called {
+            self.state.lock().returned(id, state.last_value);
+        }
+        Ok(())
+    }
+
     /// DISCARD SEQUENCES.
     pub fn discard(&self) {
         *self.state.lock() = Drawn::default();

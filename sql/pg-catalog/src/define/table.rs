@@ -83,7 +83,7 @@ fn separate_sequences(context: &Context, table: &Table) -> (Vec<String>, Vec<Str
 fn elements(context: &Context, table: &Table) -> Vec<String> {
     let columns = table.columns.iter().filter(|column| column.is_nameable());
     let columns = columns.map(|column| column_definition(context, table, column));
-    let constraints = table.constraints().filter_map(|(id, name, _)| {
+    let constraints = table.constraints().filter(|(id, ..)| !table.is_provisional(*id)).filter_map(|(id, name, _)| {
         Some(format!("CONSTRAINT {} {}", quote_identifier(name), constraint::of_table(context, table, id, STYLE)?))
     });
     columns.chain(constraints).collect()

@@ -45,7 +45,7 @@ pub(super) fn pg_constraint(table: &SystemTable, context: &Context, selection: &
     let of_ids = |ids: &[u32]| numbers(ids.iter().map(|id| *id as usize).collect());
     let mut rows = Rows::new(table, TOLD);
     for user in selection.tables(context) {
-        for (id, name, when) in user.constraints() {
+        for (id, name, when) in user.constraints().filter(|(id, ..)| !user.is_provisional(*id)) {
             let index = shown_indexes(user).find(|index| index.id == id);
             let check = user.checks.iter().find(|check| check.id == id);
             let foreign = user.foreign_keys.iter().find(|key| key.id == id);

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use kv_types::version::Feature;
 use sql_catalog::{Catalog, Descriptor, PendingChange};
 use sql_context::settings::{Settings, definition, names_user};
 use sql_error::SqlError;
 use sql_jobs::{IndexBuild, NewJob};
 use sql_parser::Statement;
 
+use super::expressions::Dependencies;
 use super::{Change, Online};
 use crate::context::Ddl;
 use crate::host::SubmittedJob;
@@ -15,12 +17,15 @@ use crate::job::{Environment, JOB_KIND, ObjectChange, Payload};
 use crate::plan::ChangePlan;
 use crate::state::DdlState;
 
+const PROVISIONAL_KEYS: Feature = Feature::v6("hiding a foreign key that is being added");
+
 pub(super) async fn submit(
     ddl: &mut Ddl<'_>,
     change: &Change,
     savepoint: &DdlState,
     statement: &Statement,
     plan: ChangePlan,
+    dependencies: Dependencies,
 ) -> Result<(), SqlError> {
     let after = ddl.catalog();
     let changed = after.changed_objects(&change.before);
@@ -31,7 +36,12 @@ pub(super) async fn submit(
     let payload = payload(ddl, change, savepoint, plan, &changed).await?;
     ddl.state()?.writer = savepoint.writer.clone();
 
+    // These locks wait for uncommitted changes. Later ones find the reservation.
     let transaction = ddl.host.transaction();
+    let is_redefinable = |id: &u32| after.routine(*id).is_some() || after.object(*id).is_some();
+    let redefinable = Vec::from_iter(dependencies.objects.iter().copied().filter(is_redefinable));
+    Box::pin(ddl.state()?.writer.keep_unchanged(&transaction, &redefinable)).await?;
+
     let job = NewJob {
         kind: JOB_KIND,
         description: sql_parser::redacted_statement(statement).into_owned(),
@@ -41,14 +51,24 @@ pub(super) async fn submit(
     };
     let id = ddl.node.jobs.create(&transaction, job).await?;
 
-    let pending = PendingChange { job: id.0, uses: used_objects(&after, &payload.plan), shadow: None };
+    let uses = used_objects(&after, &payload.plan, dependencies.objects);
+    let mut pending = PendingChange { job: id.0, uses, shadow: None, provisional_keys: Vec::new() };
+    if ddl.node.cluster.require(PROVISIONAL_KEYS).is_ok() {
+        let added = payload.foreign_keys.iter().filter(|key| payload.plan.adds_foreign_key(key));
+        pending.provisional_keys.extend(added.map(|key| key.id));
+    }
     for table_id in &payload.tables {
         let mut table = ddl.locked_table(*table_id).await?.descriptor().clone();
         table.pending = Some(pending.clone());
         ddl.put_table(table).await?;
     }
 
-    ddl.host.wait_after_commit(SubmittedJob { id, table_id: change.source.id, lock_mode: change.blocking_mode });
+    ddl.host.wait_after_commit(SubmittedJob {
+        id,
+        sequences: dependencies.sequences,
+        table_id: change.source.id,
+        lock_mode: change.blocking_mode,
+    });
     Ok(())
 }
 
@@ -106,9 +126,9 @@ fn inherited_settings(settings: &Settings) -> Vec<(String, String)> {
     inherited.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
-/// The other objects that the target depends on.
-fn used_objects(after: &Catalog, plan: &ChangePlan) -> Vec<u32> {
-    let mut used = after.referenced_ids(plan.target.id);
+/// The other objects that the target depends on, added to those that its expressions use.
+fn used_objects(after: &Catalog, plan: &ChangePlan, mut used: BTreeSet<u32>) -> Vec<u32> {
+    used.extend(after.referenced_ids(plan.target.id));
     used.extend(plan.target.types.iter().map(|ty| ty.id));
     if plan.source.locality != plan.target.locality {
         used.extend(after.regions_of(&plan.target).map(|regions| regions.type_id));

@@ -34,13 +34,17 @@ async fn scan(context: &JobContext<'_>, scanned: &AtomicU64) -> Result<(), SqlEr
     if context.payload.plan.validates_rows() {
         session.serve(table.id, Box::pin(verify_rows(&running, table, Some(scanned)))).await?;
     }
-    for key in &context.payload.foreign_keys {
-        verify_foreign_key(&running, &context.source, key, Some(scanned)).await?;
-    }
 
     let (mut session, running) = context.snapshot(context.source.owner).await?;
     session.serve(table.id, Box::pin(checksum::verify_indexes(context, &running, scanned))).await?;
-    session.serve(table.id, Box::pin(verify_exclusions(&running, table, Some(scanned)))).await
+    session.serve(table.id, Box::pin(verify_exclusions(&running, table, Some(scanned)))).await?;
+
+    // Foreign keys come last, as in a blocking change, so that both report the same violation.
+    let (_session, running) = context.snapshot(context.job.owner()).await?;
+    for key in &context.payload.foreign_keys {
+        verify_foreign_key(&running, &context.source, key, Some(scanned)).await?;
+    }
+    Ok(())
 }
 
 /// Stores the number of scanned rows, averaged over the scans, until that fails.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use sql_bind::Binder;
-use sql_bind::dml::default_of;
+use sql_bind::dml::{RowExprs, default_of};
 use sql_bind::tree::Expr;
 use sql_catalog::definition::StoredDefinition;
 use sql_catalog::{ColumnDescriptor, Table};
@@ -13,6 +13,7 @@ use sql_error::SqlError;
 use sql_execute::Running;
 use sql_execute::dml::rules::Rules;
 use sql_execute::executor::Projection;
+use sql_functions::FunctionContext;
 
 use crate::verify::existing_row_error;
 
@@ -59,7 +60,26 @@ impl RowMapping {
     }
 
     pub fn bind(&self, running: &Running, source: &Arc<Table>, target: &Arc<Table>) -> Result<RowMapper, SqlError> {
-        let mut binder = Binder::new(running.functions(), "", &[]);
+        let projection = Projection::from(self.bind_values(running.functions(), source, target)?);
+        let mut rules = Rules::of_valid(target, running.functions())?;
+        rules.keep_generated(|position| self.copies_generated(source, &target.columns[position]));
+        Ok(RowMapper { projection, rules })
+    }
+
+    /// Whether a generated column keeps its stored values. Its function may have been replaced since it computed them.
+    pub fn copies_generated(&self, source: &Table, column: &ColumnDescriptor) -> bool {
+        let is_copied = source.column_by_id(column.id).is_some() && self.conversion(column.id).is_none();
+        is_copied && column.called_functions().next().is_some()
+    }
+
+    /// The target's values as expressions over a row of the source.
+    pub fn bind_values(
+        &self,
+        context: FunctionContext<'_>,
+        source: &Arc<Table>,
+        target: &Table,
+    ) -> Result<RowExprs, SqlError> {
+        let mut binder = Binder::new(context, "", &[]);
         binder.add_table(source)?;
 
         let mut values = Vec::new();
@@ -75,23 +95,15 @@ impl RowMapping {
                 (None, _) => {
                     let added = self.computed.iter().find(|added| added.id == column.id);
                     match added.or(column.is_row_id().then_some(column)) {
-                        Some(added) => default_of(added, &running.catalog, &running.view)?,
+                        Some(added) => default_of(added, context.catalog, context.session)?,
                         None => Expr::constant(missing, column.full_type()),
                     }
                 }
             });
         }
 
-        let projection = Projection::new((0..source.columns.len()).collect(), values, &binder.columns);
-
-        // A function may have been replaced since it computed a stored value, and a rewrite must not change that value.
-        let mut rules = Rules::of_valid(target, running.functions())?;
-        rules.keep_generated(|position| {
-            let column = &target.columns[position];
-            let is_copied = source.column_by_id(column.id).is_some() && self.conversion(column.id).is_none();
-            is_copied && column.called_functions().next().is_some()
-        });
-        Ok(RowMapper { projection, rules })
+        let inputs = (0..source.columns.len()).collect();
+        Ok(RowExprs { inputs, computed: Vec::new(), outputs: values, columns: binder.columns })
     }
 }
 

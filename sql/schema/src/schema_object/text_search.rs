@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use sql_bind::name_parts;
 use sql_catalog::definition::{Constant, Node, NodeKind};
 use sql_catalog::pg_catalog::Context;
-use sql_catalog::{DictionaryDefinition, DictionaryTemplate, ObjectDefinition, TokenMappings};
+use sql_catalog::{ColumnDescriptor, DictionaryDefinition, DictionaryTemplate, ObjectDefinition, TokenMappings};
 use sql_context::ObjectClass;
 use sql_error::{SqlError, code};
 use sql_parser::{MappingChange, ObjectChange, ObjectOption, Statement};
@@ -15,6 +15,7 @@ use sqlparser::ast::ObjectName;
 
 use crate::change::{Change, Online};
 use crate::context::Ddl;
+use crate::function_indexes::concurrent_use;
 use crate::reindex::rebuild;
 
 pub(super) fn define_configuration(context: &Context, options: &[ObjectOption]) -> Result<ObjectDefinition, SqlError> {
@@ -75,13 +76,20 @@ pub(super) async fn rebuild_indexes(ddl: &mut Ddl<'_>, statement: &Statement, id
         _ => true,
     };
 
+    let is_stale = |column: &ColumnDescriptor| {
+        let stored = column.generated.as_ref().filter(|_| column.is_virtual());
+        stored.and_then(|stored| stored.resolved()).is_some_and(|tree| tree.nodes.iter().any(is_affected))
+    };
+
+    // The statement may have waited for its lock on the object while another transaction built an index.
+    let (newest, known) = (ddl.node.manager.current(), ddl.host.locker().0.pin.committed().clone());
+    let is_indexed = |id: &u32| newest.table(*id).is_some_and(|table| table.columns.iter().any(is_stale));
+    if newest.changed_objects(&known).iter().any(is_indexed) {
+        return Err(concurrent_use());
+    }
+
     for table in Vec::from_iter(context.tables().cloned()) {
-        let uses_it = |column_id| {
-            let column = table.column_by_id(column_id).filter(|column| column.is_virtual());
-            column
-                .and_then(|column| column.generated.as_ref()?.resolved())
-                .is_some_and(|tree| tree.nodes.iter().any(is_affected))
-        };
+        let uses_it = |column_id| table.column_by_id(column_id).is_some_and(is_stale);
         if context.catalog.has_children(table.id) && table.partition_columns().any(|column| uses_it(column.id)) {
             let change = format!("changing text search rules that the partition key of \"{}\" uses", table.name);
             return Err(SqlError::unsupported(change).hint("Detach the partitions first."));

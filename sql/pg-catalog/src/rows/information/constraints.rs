@@ -20,7 +20,7 @@ fn foreign_keys<'c>(
     context: &'c Context,
     table: &'c Table,
 ) -> impl Iterator<Item = (&'c ForeignKeyDescriptor, &'c Table, &'c IndexDescriptor)> {
-    table.foreign_keys.iter().filter_map(|key| {
+    table.foreign_keys.iter().filter(|key| !table.is_provisional(key.id)).filter_map(|key| {
         let referenced = context.catalog.table(key.referenced_table)?;
         Some((key, &**referenced, referenced.all_indexes().find(|index| index.id == key.referenced_index)?))
     })
@@ -71,7 +71,7 @@ pub(super) fn table_constraints(table: &SystemTable, context: &Context, selectio
                 false => push(&index.name, "UNIQUE", index.deferrability, Some(!index.nulls_not_distinct)),
             }
         }
-        for key in &user.foreign_keys {
+        for key in user.foreign_keys.iter().filter(|key| !user.is_provisional(key.id)) {
             push(&key.name, "FOREIGN KEY", key.deferrability, None);
         }
         for check in &user.checks {
