@@ -28,6 +28,7 @@ mod procedure;
 mod row_limit;
 mod savepoint;
 mod schema_host;
+mod schema_jobs;
 mod settings;
 mod signals;
 mod statement_log;

@@ -3,6 +3,7 @@
 
 mod batched_writes;
 mod beneath;
+mod bulk_loads;
 mod case_folding;
 mod catalog_caches;
 mod collations;

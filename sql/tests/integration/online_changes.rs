@@ -12,6 +12,8 @@ use tokio::sync::{Mutex, Notify};
 
 use crate::support::{in_runtime, nodes_behind, run, run_until, session};
 
+mod equivalence;
+
 const TABLE: &str = "
     CREATE TABLE @ (id int PRIMARY KEY, u int, n int, s text);
     INSERT INTO @ SELECT i, i, i % 5, 'row ' || i FROM generate_series(1, 30) i;
@@ -113,6 +115,7 @@ fn writers_enforce_pending_constraints() {
             ("INSERT INTO t VALUES (51, 51, 0, NULL)", "23502"),
             ("INSERT INTO t VALUES (51, 51, 9, 'b')", "23503"),
             ("DELETE FROM p", "23503"),
+            ("SELECT 1 / (1 - count(*)) FROM pg_constraint WHERE contype = 'f'", ""),
             ("SELECT 't_u_key'::regclass", "42P01"),
             ("SET lock_timeout = '20ms'; TRUNCATE t", "55P03"),
         ];

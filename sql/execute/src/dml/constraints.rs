@@ -176,7 +176,10 @@ async fn process_batch(running: &Running, mut batch: ConstraintBatch, pending: &
                 let Some((at, error)) = found else { continue };
                 match subject.check {
                     // The other row has been committed since ON CONFLICT looked. The next attempt will find it.
-                    Check::Exclusion if are_arbitrated => return Err(error.retrying(sql_error::RetryScope::Statement)),
+                    Check::Exclusion if are_arbitrated => {
+                        let retry = error.retry_after_change();
+                        return Err(retry.unwrap_or_else(|| error.retrying(sql_error::RetryScope::Statement)));
+                    }
                     Check::Reference | Check::Removal => pending.keep_failed(subject, &events[at..]),
                     Check::Restriction | Check::Exclusion => first = Some((events[at].0, error)),
                 }
@@ -311,9 +314,8 @@ async fn first_violation(
     }
 
     let mut rules = Rules::bind(table, running.functions())?;
-    if table.indexes.iter().all(|index| index.id != subject.constraint)
-        && let Some(shadow) = rules.shadow.take()
-    {
+    let is_unfinished = table.indexes.iter().all(|index| index.id != subject.constraint);
+    if is_unfinished && let Some(shadow) = rules.shadow.take() {
         rules = *shadow;
     }
 
@@ -338,6 +340,7 @@ async fn first_violation(
             rows.push((key, decode_row(table, &value)?));
         }
         if let Some((at, error)) = exclusion.first_violation(running, rows).await? {
+            let error = if is_unfinished { error.of_unfinished_change(table.id) } else { error };
             return Ok(Some((positions[at], error)));
         }
     }

@@ -371,7 +371,8 @@ impl<'c> ForeignKey<'c> {
 
     fn error(&self, message: String) -> SqlError {
         let error = SqlError::new(code::FOREIGN_KEY_VIOLATION, message);
-        error.table_in(self.table.schema_id, &self.table.name).constraint(&self.descriptor.name)
+        let error = error.table_in(self.table.schema_id, &self.table.name).constraint(&self.descriptor.name);
+        if self.table.is_provisional(self.descriptor.id) { error.of_unfinished_change(self.table.id) } else { error }
     }
 }
 

@@ -167,6 +167,10 @@ impl InsertPlan {
                 }
                 changed.rows += rows.len() as u64;
                 changed.give(running, self.returning.as_ref(), rows, pending).await?;
+                if let Some(load) = load.as_mut().filter(|_| rejection.is_some()) {
+                    // A duplicate among the earlier rows takes precedence.
+                    Box::pin(load.flush(running, rules)).await?;
+                }
                 rejection.map_or(Ok(()), Err)?;
                 slice.give_way().await;
             }

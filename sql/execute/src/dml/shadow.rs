@@ -39,10 +39,11 @@ pub(super) async fn maintain(
         }
         (Some(state), Some(rules)) => {
             let writer = ShadowWriter { running, public: table, rules };
-            match state {
+            let written = match state {
                 ShadowState::WriteOnly => writer.write(writes, pending).await,
                 _ => writer.delete_only(writes).await,
-            }
+            };
+            written.map_err(|error| error.of_unfinished_change(table.id))
         }
         (Some(_), None) => Err(SqlError::internal("the rules of a table's shadow are not bound")),
         (None, _) => Ok(()),

@@ -104,7 +104,7 @@ impl OnConflict {
 
             exclusions.iter().for_each(|index| pending.note_arbitrated(index.id));
             pending.touch(&row_key(&self.table, &row)?)?;
-            Writer::new(running, rules, pending).insert(std::slice::from_ref(&row)).await?;
+            self.insert(running, rules, &row, pending).await?;
             return Ok(Some(with_flag(row, false)));
         };
         let Some(Update { conditions, values, change, policies }) = &self.update else { return Ok(None) };
@@ -136,6 +136,23 @@ impl OnConflict {
         }
         let Some(new) = applied.returned.pop() else { return Ok(None) };
         pending.touch(&row_key(&self.table, &new)?).map(|_| Some(with_flag(new, true)))
+    }
+
+    /// Inserts a row that conflicts in no public index. Whether it conflicts in another depends on how their job ends.
+    async fn insert(&self, running: &Running, rules: &Rules, row: &Row, pending: &mut Pending) -> Result<(), SqlError> {
+        if self.uses_all_indexes {
+            let is_public = |id: u32| self.table.indexes.iter().any(|index| index.id == id);
+            let exclusions =
+                self.table.shadow_indexes().filter(|index| index.exclusion.is_some() && !is_public(index.id));
+            exclusions.for_each(|index| pending.note_arbitrated(index.id));
+        }
+
+        match Writer::new(running, rules, pending).insert(std::slice::from_ref(row)).await {
+            Err(error) if self.uses_all_indexes && error.code == code::UNIQUE_VIOLATION => {
+                Err(error.retry_after_change().unwrap_or(error))
+            }
+            inserted => inserted,
+        }
     }
 
     /// Of the row that is there.

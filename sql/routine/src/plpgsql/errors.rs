@@ -34,6 +34,9 @@ impl<'a, H: Host> Interpreter<'a, H> {
 
         let is_still_open = self.host.state().transaction.is_some_and(|open| Arc::ptr_eq(open, &transaction));
         let Some(handler) = handler_for(block, &error)?.filter(|_| is_still_open) else { return Err(error) };
+        if let Some(retry) = error.retry_after_change() {
+            return Err(retry);
+        }
         if !nested.map_or(self.host.call_stack().writes == writes, |nested| nested.undo().is_ok()) {
             return Err(error);
         }

@@ -147,12 +147,14 @@ impl Session {
         let result = sql_schema::wait_for_jobs(&node, self.settings.base(), jobs, &options.cancel, &mut deadline).await;
         self.has_committed_writes = result.is_ok();
 
-        // A job evaluates expressions read-only. Side effects must be atomic with the change.
+        // CONCURRENTLY runs index functions read-only. Side effects must be atomic with the change.
         if result.as_ref().is_err_and(|error| error.code == code::READ_ONLY_SQL_TRANSACTION) {
             self.notice("the table is locked during this change, because it calls a function that writes");
             return self.attempt(prepared, Arc::from([]), options).await.map(drop);
         }
-        result
+        result?;
+        super::schema_jobs::adopt_sequences(self, jobs).await;
+        Ok(())
     }
 
     /// The end of a batch of statements: commits what is left of the implicit transaction.
@@ -295,6 +297,9 @@ impl Session {
             tracking::statement_retried(self, &error);
             if error.retry == RetryScope::Transaction {
                 Box::pin(self.restart_transaction(&error, attempt)).await;
+                if let Some(table) = error.unfinished_change {
+                    deadline.hold(&options.cancel, Box::pin(super::schema_jobs::wait_for_outcome(self, table))).await?;
+                }
             }
         }
     }
@@ -504,8 +509,12 @@ impl Session {
     }
 
     pub(super) fn running_plan(&self, planned: &Planned, params: &Arc<[Datum]>) -> Running {
+        // At READ COMMITTED a conflict in another table must retry the statement, and a load cannot be undone.
+        let may_be_retried =
+            || planned.tables.len() > 1 && self.modes().isolation.runs_as == txn::Isolation::ReadCommitted;
         Running {
             may_load: planned.only_inserts
+                && !may_be_retried()
                 && matches!(&planned.plan, Plan::Modify(insert) if self.may_load(insert.parts().0)),
             levels: planned.levels,
             steps: Vec::from_iter(planned.source.clone()),
