@@ -59,9 +59,18 @@ pub struct DifferentialArguments {
     /// Print the seed's program, and run nothing.
     #[arg(long, requires = "seed")]
     print: bool,
-    /// Use the Meridian test server at this loopback port instead of a fresh cluster.
-    #[arg(long, requires = "postgres_port")]
-    port: Option<u16>,
+    /// Run and shrink a program that an earlier run printed, instead of generating any.
+    #[arg(long, conflicts_with_all = ["seed", "only", "regional"])]
+    script: Option<PathBuf>,
+    /// Read the grammar of programs from this directory instead of jepsen/programs.
+    #[arg(long)]
+    grammar: Option<PathBuf>,
+    /// Random queries for each seed. [default: 1000, or 300 with --regional]
+    #[arg(long)]
+    queries: Option<u64>,
+    /// Use the nodes of a running `jepsen cluster` at these comma-separated loopback ports instead of a fresh cluster.
+    #[arg(long, requires = "postgres_port", value_delimiter = ',')]
+    port: Vec<u16>,
     /// Use the PostgreSQL test server at this loopback port instead of a fresh one.
     #[arg(long, requires = "port")]
     postgres_port: Option<u16>,
@@ -107,11 +116,11 @@ impl Mode {
 pub async fn run(arguments: &DifferentialArguments) -> Result<()> {
     let first = arguments.seed.unwrap_or_else(|| Random::from_entropy().range(0, 1 << 32));
     if arguments.print {
-        print!("{}", programs::script(first)?);
+        print!("{}", programs::script(arguments.grammar.as_deref(), first)?);
         return Ok(());
     }
-    if let Some((port, postgres_port)) = arguments.port.zip(arguments.postgres_port) {
-        return compare_seeds(arguments, first, &[port], postgres_port).await;
+    if let Some(postgres_port) = arguments.postgres_port {
+        return compare_seeds(arguments, first, &arguments.port, postgres_port).await;
     }
 
     on_own_cluster("differential", Cluster::start, async |cluster| {
@@ -128,8 +137,16 @@ async fn compare_seeds(
     postgres_port: u16,
 ) -> Result<()> {
     let includes = |kind| arguments.only.is_none_or(|only| only == kind);
-    let mut programs = Programs::new([gateways[0], postgres_port], arguments.shrink_replays)?;
-    programs.settings = arguments.force.map(Mode::settings).unwrap_or_default();
+    let mut programs = Programs::new(arguments.grammar.as_deref(), gateways, postgres_port, arguments.shrink_replays)?;
+    programs.set_defaults(arguments.force.map(Mode::settings).unwrap_or_default());
+    if let Some(path) = &arguments.script {
+        let script = std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
+        if let Some(report) = programs.compare_script(&script).await? {
+            bail!("\n{report}");
+        }
+        return programs.clean_up().await;
+    }
+
     let mut differing = Vec::new();
 
     let begun = Instant::now();
@@ -139,7 +156,9 @@ async fn compare_seeds(
             differing.push(seed);
         };
         if includes(Kind::Queries) {
-            match compare_random(gateways, postgres_port, seed, arguments.force, arguments.regional).await {
+            match compare_random(gateways, postgres_port, seed, arguments.queries, arguments.force, arguments.regional)
+                .await
+            {
                 Ok(summary) => println!("{summary}"),
                 Err(error) => record(format!("{error:#}")),
             }
@@ -177,7 +196,7 @@ async fn compare_seeds(
 /// Runs the programs of a few fixed seeds.
 pub(super) async fn check_programs(cluster: &mut Cluster) -> Result<String> {
     let postgres = start_postgres(cluster, "programs").await?;
-    let mut programs = Programs::new(port_numbers(cluster, &postgres), DEFAULT_SHRINK_REPLAYS)?;
+    let mut programs = Programs::new(None, &gateways(cluster), postgres.port(), DEFAULT_SHRINK_REPLAYS)?;
     for seed in SUITE_SEEDS {
         if let Some(report) = programs.compare(seed).await? {
             bail!("\n{report}");
@@ -192,7 +211,7 @@ pub(super) async fn check(cluster: &mut Cluster) -> Result<String> {
     let postgres = start_postgres(cluster, "differential").await?;
     let scripts = files_in("differential")?.into_iter().map(|path| path.to_string_lossy().into_owned());
     let said = drivers::run("differential.py", ports(cluster, &postgres).into_iter().chain(scripts), BOUND).await?;
-    Ok(format!("{said}; {}", compare_random(&gateways(cluster), postgres.port(), 1, None, false).await?))
+    Ok(format!("{said}; {}", compare_random(&gateways(cluster), postgres.port(), 1, None, None, false).await?))
 }
 
 /// Sessions that take turns, at each isolation level.
@@ -221,10 +240,11 @@ async fn compare_random(
     gateways: &[u16],
     postgres_port: u16,
     seed: u64,
+    count: Option<u64>,
     forced: Option<Mode>,
     is_regional: bool,
 ) -> Result<String> {
-    let count = if is_regional { REGIONAL_QUERIES_A_SEED } else { STATEMENTS_A_SEED };
+    let count = count.unwrap_or(if is_regional { REGIONAL_QUERIES_A_SEED } else { STATEMENTS_A_SEED });
     let mut arguments = driver_arguments(gateways, postgres_port, seed, count);
     arguments.extend(is_regional.then(|| "regional".to_owned()));
     arguments.extend(forced.map(|mode| mode.name().to_owned()));
@@ -232,17 +252,13 @@ async fn compare_random(
 }
 
 /// The SQL ports of all nodes. The founder, which starts with all leases, comes last.
-fn gateways(cluster: &Cluster) -> Vec<u16> {
+pub(super) fn gateways(cluster: &Cluster) -> Vec<u16> {
     (1..cluster.len()).chain([0]).map(|index| cluster.node(index).ports().sql).collect()
 }
 
 /// Those of the first node and of PostgreSQL.
 pub(super) fn ports(cluster: &Cluster, postgres: &Server) -> [String; 2] {
-    port_numbers(cluster, postgres).map(|port| port.to_string())
-}
-
-fn port_numbers(cluster: &Cluster, postgres: &Server) -> [u16; 2] {
-    [cluster.node(1).ports().sql, postgres.port()]
+    [cluster.node(1).ports().sql, postgres.port()].map(|port| port.to_string())
 }
 
 /// A fresh PostgreSQL, in a folder of this name beside the cluster's data.

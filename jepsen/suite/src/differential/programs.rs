@@ -1,12 +1,13 @@
 //! Random programs: SQL scripts that run step by step on Meridian and on PostgreSQL.
 //!
 //! ```text
-//! jepsen/programs/*.grammar ─▶ grammar ─▶ generate(seed) ─▶ steps ─▶ session on each server ─▶ outcome ─▶ shrink
+//! jepsen/programs/*.grammar ─▶ grammar ─▶ generate(seed) ─▶ steps ─▶ turns on each server ─▶ outcome ─▶ shrink
 //! ```
 //!
 //! The grammar decides which SQL is generated. It must produce only steps with a specified result, and that must stay
 //! true when the shrinker removes or simplifies steps.
 
+mod database;
 mod generate;
 mod grammar;
 mod outcome;
@@ -15,26 +16,27 @@ mod shrink;
 mod step;
 #[cfg(test)]
 mod tests;
+mod turn;
 
 use std::fmt;
+use std::path::Path;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 
+use self::database::Server;
 use self::generate::generate;
 use self::grammar::Grammar;
 use self::outcome::{Difference, RowOrder};
-use self::session::Session;
 use self::shrink::shrink;
 use self::step::Step;
+use self::turn::Dialect;
 
 /// Runs programs on a pair of servers.
 pub(super) struct Programs {
     grammar: Grammar,
-    meridian_port: u16,
-    postgres_port: u16,
+    meridian: Server,
+    postgres: Server,
     max_replays: usize,
-    /// Defaults for Meridian's sessions, each as `name = value`.
-    pub(super) settings: &'static [&'static str],
     pub(super) totals: Totals,
 }
 
@@ -47,29 +49,54 @@ pub(super) struct Totals {
     changed_tables: usize,
 }
 
-/// The program of a seed, as a script for psql.
-pub(super) fn script(seed: u64) -> Result<String> {
-    Ok(step::script(&generate(&load_grammar()?, seed, row_order(seed))?))
+/// The program of a seed, as a script. `grammar` is a directory that replaces `jepsen/programs`.
+pub(super) fn script(grammar: Option<&Path>, seed: u64) -> Result<String> {
+    Ok(step::script(&generate(&load_grammar(grammar)?, seed, row_order(seed))?))
 }
 
 impl Programs {
     /// `max_replays` bounds the effort of shrinking one difference.
-    pub(super) fn new([meridian_port, postgres_port]: [u16; 2], max_replays: usize) -> Result<Self> {
+    pub(super) fn new(
+        grammar: Option<&Path>,
+        gateways: &[u16],
+        postgres_port: u16,
+        max_replays: usize,
+    ) -> Result<Self> {
         Ok(Self {
-            grammar: load_grammar()?,
-            meridian_port,
-            postgres_port,
+            grammar: load_grammar(grammar)?,
+            meridian: Server { dialect: Dialect::Meridian, ports: gateways.to_vec(), settings: &[] },
+            postgres: Server { dialect: Dialect::Postgres, ports: vec![postgres_port], settings: &[] },
             max_replays,
-            settings: &[],
             totals: Totals::default(),
         })
+    }
+
+    /// Sets defaults for Meridian's sessions, each as `name = value`.
+    pub(super) fn set_defaults(&mut self, settings: &'static [&'static str]) {
+        self.meridian.settings = settings;
     }
 
     /// Runs the program of a seed. If the servers differ, returns a report with a shrunk script.
     pub(super) async fn compare(&mut self, seed: u64) -> Result<Option<String>> {
         let order = row_order(seed);
-        let mut steps = generate(&self.grammar, seed, order)?;
-        let Some((index, mut difference)) = self.first_difference(&steps, order).await? else { return Ok(None) };
+        let steps = generate(&self.grammar, seed, order)?;
+        self.compare_steps(&format!("program {seed}"), steps, order).await
+    }
+
+    /// The same for a script that an earlier run printed.
+    pub(super) async fn compare_script(&mut self, script: &str) -> Result<Option<String>> {
+        self.compare_steps("the script", step::parse_script(script), RowOrder::Specified).await
+    }
+
+    async fn compare_steps(&mut self, name: &str, mut steps: Vec<Step>, order: RowOrder) -> Result<Option<String>> {
+        let mut found = self.first_difference(&steps, order).await?;
+        // A lease that moves can abort any transaction, so a 40001 counts only if the program differs again.
+        if let Some((index, difference)) = found.as_ref().filter(|(_, found)| found.is_serialization_failure()) {
+            print!("-- {name} runs again after a serialization failure at step {}\n{difference}", index + 1);
+            found = self.first_difference(&steps, order).await?;
+        }
+
+        let Some((index, mut difference)) = found else { return Ok(None) };
         steps.truncate(index + 1);
 
         let mut note = String::new();
@@ -81,27 +108,27 @@ impl Programs {
         if let Err(error) = shrink(&mut steps, self.max_replays, still_differs).await {
             note = format!("-- shrinking stopped: {error:#}\n");
         }
-        Ok(Some(format!("-- program {seed} differs at step {}\n{note}{}{difference}", index + 1, step::script(&steps))))
+        Ok(Some(format!("-- {name} differs at step {}\n{note}{}{difference}", index + 1, step::script(&steps))))
     }
 
     /// Drops the database and the roles of the last program.
     pub(super) async fn clean_up(&self) -> Result<()> {
-        tokio::try_join!(session::clean_up(self.meridian_port), session::clean_up(self.postgres_port))?;
+        tokio::try_join!(self.meridian.clean_up(), self.postgres.clean_up())?;
         Ok(())
     }
 
     async fn first_difference(&mut self, steps: &[Step], order: RowOrder) -> Result<Option<(usize, Difference)>> {
-        let (meridian, postgres) =
-            tokio::try_join!(Session::open(self.meridian_port, self.settings), Session::open(self.postgres_port, &[]))?;
+        let (mut meridian, mut postgres) =
+            tokio::try_join!(self.meridian.create_database(), self.postgres.create_database())?;
         self.totals.programs += 1;
 
         let mut previous_rows = Vec::new();
         for (index, step) in steps.iter().enumerate() {
-            let (actual, expected) = tokio::join!(meridian.observe(&step.sql), postgres.observe(&step.sql));
-            expected.ensure_usable()?;
+            let (actual, expected) = tokio::join!(meridian.observe(step), postgres.observe(step));
+            expected.ensure_usable().with_context(|| format!("step {}: {}", index + 1, step.sql))?;
 
             self.totals.steps += 1;
-            self.totals.succeeded += usize::from(expected.result.is_ok());
+            self.totals.succeeded += usize::from(expected.states().is_empty());
             if let Ok(rows) = &expected.tables {
                 self.totals.changed_tables += usize::from(*rows != previous_rows);
                 previous_rows.clone_from(rows);
@@ -117,12 +144,12 @@ impl Programs {
     /// The difference after the last step, if it resembles `original`.
     async fn replay(&self, steps: &[Step], order: RowOrder, original: &Difference) -> Result<Option<Difference>> {
         // Most candidates lack an object that the last step needs, which one server is enough to show.
-        let expected = Session::open(self.postgres_port, &[]).await?.observe_last(steps).await?;
+        let expected = self.postgres.create_database().await?.observe_last(steps).await?;
         if expected.states() != original.expected.states() {
             return Ok(None);
         }
 
-        let actual = Session::open(self.meridian_port, self.settings).await?.observe_last(steps).await?;
+        let actual = self.meridian.create_database().await?.observe_last(steps).await?;
         Ok(Difference::between(expected, actual, order)
             .filter(|found| found.actual.states() == original.actual.states()))
     }
@@ -146,7 +173,8 @@ fn row_order(seed: u64) -> RowOrder {
     if seed.is_multiple_of(2) { RowOrder::Specified } else { RowOrder::Unspecified }
 }
 
-fn load_grammar() -> Result<Grammar> {
-    let files = super::files_in("programs")?.into_iter().map(std::fs::read_to_string);
+fn load_grammar(directory: Option<&Path>) -> Result<Grammar> {
+    let directory = directory.map_or_else(|| Ok(crate::data_path("programs")), std::path::absolute)?;
+    let files = super::files_in(&directory.to_string_lossy())?.into_iter().map(std::fs::read_to_string);
     Grammar::parse(&files.collect::<Result<Vec<_>, _>>()?.join("\n"))
 }

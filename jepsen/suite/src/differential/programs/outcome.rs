@@ -1,10 +1,12 @@
 //! The outcome of a step on one server, and the comparison of two outcomes.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use anyhow::{Result, bail};
 
 const IN_FAILED_TRANSACTION: &str = "25P02";
+const SERIALIZATION_FAILURE: &str = "40001";
 
 /// Prefixes of the SQLSTATEs that depend on a row: data errors, constraints, policies, check options and `RAISE`.
 const ROW_ERRORS: [&str; 6] = ["21", "22", "23", "42501", "44", "P0"];
@@ -22,6 +24,8 @@ pub(super) enum RowOrder {
 /// Column names, rows and row counts, as sorted lines.
 pub(super) type Answer = Result<Vec<String>, Failure>;
 
+#[derive(Debug, thiserror::Error)]
+#[error("{state} {message}")]
 pub(super) struct Failure {
     /// The SQLSTATE; empty if the server did not answer.
     pub state: String,
@@ -29,7 +33,8 @@ pub(super) struct Failure {
 }
 
 pub(super) struct Outcome {
-    pub result: Answer,
+    /// The answers of the step's statements, and whether its turns waited, each with a label.
+    pub results: Vec<(String, Answer)>,
     /// The contents of all tables after the step.
     pub tables: Answer,
 }
@@ -41,8 +46,21 @@ pub(super) struct Difference {
 
 impl Outcome {
     /// The SQLSTATEs of the step and of reading the tables.
-    pub fn states(&self) -> [Option<&str>; 2] {
-        [&self.result, &self.tables].map(|answer| answer.as_ref().err().map(|failure| failure.state.as_str()))
+    pub fn states(&self) -> BTreeSet<&str> {
+        self.parts().filter_map(|(_, answer)| Some(answer.as_ref().err()?.state.as_str())).collect()
+    }
+
+    fn parts(&self) -> impl Iterator<Item = (&str, &Answer)> {
+        self.results.iter().map(|(label, answer)| (label.as_str(), answer)).chain([("tables", &self.tables)])
+    }
+
+    /// Whether `other` has the same answer under each of this outcome's labels.
+    fn is_matched_by(&self, other: &Outcome, order: RowOrder) -> bool {
+        self.parts().all(|(label, answer)| other.part(label).is_some_and(|other| agree(answer, other, order)))
+    }
+
+    fn part(&self, label: &str) -> Option<&Answer> {
+        self.parts().find(|(other, _)| *other == label).map(|(_, answer)| answer)
     }
 
     /// Checks PostgreSQL's outcome, because a broken test that fails alike on both servers would pass.
@@ -58,24 +76,25 @@ impl Outcome {
 
 impl Difference {
     pub fn between(expected: Outcome, actual: Outcome, order: RowOrder) -> Option<Self> {
-        let is_equal = agree(&expected.result, &actual.result, order) && agree(&expected.tables, &actual.tables, order);
+        let is_equal = expected.is_matched_by(&actual, order) && actual.is_matched_by(&expected, order);
         (!is_equal).then_some(Self { expected, actual })
+    }
+
+    /// Whether only Meridian asked for a retry.
+    pub fn is_serialization_failure(&self) -> bool {
+        self.actual.states().contains(SERIALIZATION_FAILURE) && !self.expected.states().contains(SERIALIZATION_FAILURE)
     }
 }
 
 impl fmt::Display for Difference {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { expected, actual } = self;
-        for (part, expected, actual) in
-            [("result", &expected.result, &actual.result), ("tables", &expected.tables, &actual.tables)]
-        {
-            if agree(expected, actual, RowOrder::Specified) {
-                continue;
-            }
-            for (server, answer, other) in [("PostgreSQL", expected, actual), ("Meridian", actual, expected)] {
-                for line in surplus(answer, other).iter().take(MAX_LINES_SHOWN) {
-                    writeln!(formatter, "-- {part}, only on {server}: {line}")?;
-                }
+        for (server, outcome, other) in [("PostgreSQL", expected, actual), ("Meridian", actual, expected)] {
+            let lines = outcome.parts().flat_map(|(label, answer)| {
+                surplus(answer, other.part(label)).into_iter().map(move |line| (label, line))
+            });
+            for (label, line) in lines.take(MAX_LINES_SHOWN) {
+                writeln!(formatter, "-- {label}, only on {server}: {line}")?;
             }
         }
         Ok(())
@@ -95,11 +114,12 @@ fn agree(expected: &Answer, actual: &Answer, order: RowOrder) -> bool {
 }
 
 /// The lines that `answer` has more often than `other`.
-fn surplus(answer: &Answer, other: &Answer) -> Vec<String> {
+fn surplus(answer: &Answer, other: Option<&Answer>) -> Vec<String> {
     match (answer, other) {
+        (_, Some(other)) if agree(answer, other, RowOrder::Specified) => Vec::new(),
         (Err(Failure { state, message }), _) => vec![format!("error {state} {message}")],
-        (Ok(_), Err(_)) => vec!["success".to_owned()],
-        (Ok(lines), Ok(others)) => {
+        (Ok(_), None | Some(Err(_))) => vec!["success".to_owned()],
+        (Ok(lines), Some(Ok(others))) => {
             let mut lines = lines.clone();
             for other in others {
                 if let Ok(index) = lines.binary_search(other) {

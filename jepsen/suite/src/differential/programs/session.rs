@@ -1,91 +1,152 @@
-//! A program's connection to a fresh database on one server.
+//! One connection of a program. It uses protocol messages directly, because the driver ends every statement with a Sync
+//! and so cannot send a pipeline.
 
-use std::time::Duration;
+use anyhow::{Context, Result, anyhow, ensure};
+use bytes::BytesMut;
+use postgres_protocol::IsNull;
+use postgres_protocol::message::backend::{ErrorResponseBody, Message};
+use postgres_protocol::message::frontend;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio_postgres::fallible_iterator::FallibleIterator;
 
-use anyhow::{Context, Result};
-use jepsen_harness::cluster::{connect, connect_to_database};
-use tokio_postgres::{Client, SimpleQueryMessage};
-
-use super::outcome::{Answer, Failure, Outcome};
-use super::step::Step;
-
-const DATABASE: &str = "jepsen_program";
-
-/// The roles that the grammar may create.
-const ROLES: &str = r#"jepsen_ann, "jepsen.Bob", jepsen_staff"#;
-
-const STEP_TIMEOUT: Duration = Duration::from_secs(60);
+use super::outcome::{Answer, Failure};
+use super::turn::{Batch, Request};
 
 pub(super) struct Session {
-    client: Client,
-}
-
-/// Drops the database and the roles of the previous program.
-pub(super) async fn clean_up(port: u16) -> Result<()> {
-    let admin = connect(port).await?;
-    for sql in [format!("DROP DATABASE IF EXISTS {DATABASE} WITH (FORCE)"), format!("DROP ROLE IF EXISTS {ROLES}")] {
-        execute(&admin, &sql).await.with_context(|| format!("{sql} on port {port}"))?;
-    }
-    Ok(())
+    stream: TcpStream,
+    input: BytesMut,
+    /// Requests whose ReadyForQuery has not arrived.
+    unanswered: usize,
+    is_in_transaction: bool,
+    /// The lines of the running statement.
+    lines: Vec<String>,
+    /// One for each statement that has ended, until the caller takes them.
+    pub answers: Vec<Answer>,
+    pub pid: i32,
 }
 
 impl Session {
-    /// The settings become the database's defaults, so that they survive `RESET ALL`.
-    pub async fn open(port: u16, settings: &[&str]) -> Result<Self> {
-        clean_up(port).await?;
-        let admin = connect(port).await?;
-        execute(&admin, &format!("CREATE DATABASE {DATABASE}")).await?;
-        for setting in settings {
-            execute(&admin, &format!("ALTER DATABASE {DATABASE} SET {setting}")).await?;
+    pub async fn connect(port: u16, database: &str) -> Result<Self> {
+        let mut stream = TcpStream::connect(("127.0.0.1", port)).await?;
+        stream.set_nodelay(true)?;
+        let mut output = BytesMut::new();
+        frontend::startup_message([("user", "postgres"), ("database", database)], &mut output)?;
+        stream.write_all(&output).await?;
+
+        let mut session = Self {
+            stream,
+            input: BytesMut::new(),
+            unanswered: 1,
+            is_in_transaction: false,
+            lines: Vec::new(),
+            answers: Vec::new(),
+            pid: 0,
+        };
+        session.finish().await?;
+        Ok(session)
+    }
+
+    pub fn is_busy(&self) -> bool {
+        self.unanswered > 0
+    }
+
+    pub fn is_idle_in_transaction(&self) -> bool {
+        !self.is_busy() && self.is_in_transaction
+    }
+
+    /// Runs one statement. REQUIRES: the session is not busy.
+    pub async fn query(&mut self, sql: &str) -> Result<Answer> {
+        self.send(&Request::Query(sql)).await?;
+        self.finish().await?;
+        self.answers.pop().context("the statement has no answer")
+    }
+
+    /// Sends a request, which the server runs after any earlier ones.
+    pub async fn send(&mut self, request: &Request<'_>) -> Result<()> {
+        let mut output = BytesMut::new();
+        match request {
+            Request::Query(sql) => frontend::query(sql, &mut output)?,
+            Request::Pipeline(batches) => encode_pipeline(batches, &mut output)?,
         }
 
-        let client = connect_to_database(([127, 0, 0, 1], port).into(), DATABASE).await?;
-        execute(&client, include_str!("observer.sql")).await?;
-        Ok(Self { client })
+        self.unanswered += 1;
+        Ok(self.stream.write_all(&output).await?)
     }
 
-    /// Runs a step, then reads all tables.
-    pub async fn observe(&self, sql: &str) -> Outcome {
-        Outcome { result: self.query(sql).await, tables: self.query("SELECT * FROM observer.all_rows()").await }
-    }
-
-    /// Runs all steps, and observes only the last.
-    pub async fn observe_last(self, steps: &[Step]) -> Result<Outcome> {
-        let (last, earlier) = steps.split_last().context("the program is empty")?;
-        for step in earlier {
-            // Failing steps are part of a program.
-            let _ = self.query(&step.sql).await;
+    /// Reads the answers to all requests. It can be cancelled and called again.
+    pub async fn finish(&mut self) -> Result<()> {
+        while self.is_busy() {
+            if let Some(message) = Message::parse(&mut self.input)? {
+                self.receive(message)?;
+            } else {
+                let count = self.stream.read_buf(&mut self.input).await?;
+                ensure!(count > 0, "the server closed the connection after {:?}", self.answers.last());
+            }
         }
-        Ok(self.observe(&last.sql).await)
+        Ok(())
     }
 
-    async fn query(&self, sql: &str) -> Answer {
-        let unanswered = |message| Failure { state: String::new(), message };
-        let response = tokio::time::timeout(STEP_TIMEOUT, self.client.simple_query(sql)).await;
-        let response = response.map_err(|_| unanswered(format!("no answer within {STEP_TIMEOUT:?}")))?;
-        let messages = response.map_err(|error| match error.as_db_error() {
-            Some(error) => Failure { state: error.code().code().to_owned(), message: error.message().to_owned() },
-            None => unanswered(error.to_string()),
-        })?;
-
-        let mut lines: Vec<_> = messages.iter().filter_map(line).collect();
-        lines.sort();
-        Ok(lines)
+    fn receive(&mut self, message: Message) -> Result<()> {
+        match message {
+            Message::BackendKeyData(body) => self.pid = body.process_id(),
+            Message::RowDescription(body) => {
+                let names: Vec<String> = body.fields().map(|field| Ok(field.name().to_owned())).collect()?;
+                self.lines.push(format!("columns [{}]", names.join("|")));
+            }
+            Message::DataRow(body) => {
+                let text = |range: std::ops::Range<usize>| String::from_utf8_lossy(&body.buffer()[range]).into_owned();
+                let values: Vec<String> = body.ranges().map(|range| Ok(range.map_or("\\N".into(), text))).collect()?;
+                self.lines.push(format!("row [{}]", values.join("|")));
+            }
+            Message::CommandComplete(body) => {
+                let count = body.tag()?.rsplit(' ').next().and_then(|word| word.parse::<u64>().ok());
+                self.lines.extend(count.map(|count| format!("count {count}")));
+                self.lines.sort();
+                self.answers.push(Ok(std::mem::take(&mut self.lines)));
+            }
+            Message::EmptyQueryResponse => self.answers.push(Ok(Vec::new())),
+            Message::ErrorResponse(body) => {
+                self.lines.clear();
+                self.answers.push(Err(Failure { state: field(&body, b'C')?, message: field(&body, b'M')? }));
+            }
+            Message::ReadyForQuery(body) => {
+                self.unanswered -= 1;
+                self.is_in_transaction = body.status() != b'I';
+            }
+            _ => {}
+        }
+        Ok(())
     }
 }
 
-async fn execute(client: &Client, sql: &str) -> Result<()> {
-    Ok(tokio::time::timeout(STEP_TIMEOUT, client.batch_execute(sql)).await.context("the server did not answer")??)
+/// Prepares all statements first, so that their executions follow each other directly. The first one is unnamed.
+fn encode_pipeline(batches: &[Batch<'_>], output: &mut BytesMut) -> Result<()> {
+    let name = |index: usize| if index == 0 { String::new() } else { format!("pipelined_{index}") };
+    for (index, batch) in batches.iter().enumerate() {
+        frontend::close(b'S', &name(index), output)?;
+        let count = batch.executions.first().map_or(0, Vec::len);
+        frontend::parse(&name(index), batch.sql, vec![tokio_postgres::types::Type::INT4.oid(); count], output)?;
+    }
+
+    for (index, batch) in batches.iter().enumerate() {
+        for parameters in &batch.executions {
+            let write = |value: &&str, buffer: &mut BytesMut| {
+                buffer.extend_from_slice(value.as_bytes());
+                Ok(IsNull::No)
+            };
+            frontend::bind("", &name(index), [], parameters, write, [], output)
+                .map_err(|_| anyhow!("cannot encode the parameters {parameters:?}"))?;
+            frontend::describe(b'P', "", output)?;
+            frontend::execute("", 0, output)?;
+        }
+    }
+
+    frontend::sync(output);
+    Ok(())
 }
 
-fn line(message: &SimpleQueryMessage) -> Option<String> {
-    let (label, values): (_, Vec<_>) = match message {
-        SimpleQueryMessage::RowDescription(columns) => {
-            ("columns", columns.iter().map(|column| column.name()).collect())
-        }
-        SimpleQueryMessage::Row(row) => ("row", (0..row.len()).map(|index| row.get(index).unwrap_or("\\N")).collect()),
-        SimpleQueryMessage::CommandComplete(count) => return Some(format!("count {count}")),
-        _ => return None,
-    };
-    Some(format!("{label} [{}]", values.join("|")))
+fn field(error: &ErrorResponseBody, code: u8) -> Result<String> {
+    let field = error.fields().find(|field| Ok(field.type_() == code))?.context("an error lacks a required field")?;
+    Ok(String::from_utf8_lossy(field.value_bytes()).into_owned())
 }

@@ -2,7 +2,9 @@
 
 use std::ops::Range;
 
-/// SQL that is sent as one query message.
+use super::turn;
+
+/// The unit of comparison and shrinking: a query message, or the turns of several sessions.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Step {
     pub sql: String,
@@ -24,7 +26,15 @@ impl Step {
     }
 }
 
-/// The steps, one on each line.
+/// The steps, each ending with a semicolon, and with a line for each turn.
 pub(super) fn script(steps: &[Step]) -> String {
-    steps.iter().map(|step| format!("{};\n", step.sql.trim())).collect()
+    steps.iter().map(|step| format!("{};\n", turn::split(&step.sql).join("\n  "))).collect()
+}
+
+/// The steps of a printed script.
+pub(super) fn parse_script(script: &str) -> Vec<Step> {
+    let lines = script.lines().filter(|line| !line.starts_with("--"));
+    let text: String = lines.flat_map(|line| [line, "\n"]).collect();
+    let steps = text.split(";\n").filter(|sql| !sql.trim().is_empty());
+    steps.map(|sql| Step { sql: sql.to_owned(), simplifications: Vec::new() }).collect()
 }

@@ -1,6 +1,7 @@
 use futures::executor::block_on;
 
 use super::outcome::{Answer, Failure, Outcome};
+use super::turn::{Batch, Request, Turn, Waiting};
 use super::*;
 
 fn expand(grammar: &str) -> Result<Vec<Step>> {
@@ -21,13 +22,13 @@ fn failure(state: &str) -> Answer {
 
 #[test]
 fn a_seed_determines_its_program() {
-    assert_eq!(script(7).unwrap(), script(7).unwrap());
-    assert_ne!(script(7).unwrap(), script(9).unwrap());
+    assert_eq!(script(None, 7).unwrap(), script(None, 7).unwrap());
+    assert_ne!(script(None, 7).unwrap(), script(None, 9).unwrap());
 }
 
 #[test]
 fn the_grammar_reaches_every_feature() {
-    let grammar = load_grammar().unwrap();
+    let grammar = load_grammar(None).unwrap();
     let all: String = (0..100).map(|seed| step::script(&generate(&grammar, seed, row_order(seed)).unwrap())).collect();
 
     let features = "MERGE,ON CONFLICT,CREATE POLICY,SECURITY DEFINER,ON DELETE CASCADE,FOR EACH ROW,ROLLBACK TO,setval";
@@ -69,7 +70,7 @@ fn grammar_mistakes_are_reported() {
 
 #[test]
 fn row_errors_are_interchangeable_only_without_a_row_order() {
-    let outcome = |result| Outcome { result, tables: rows(&[]) };
+    let outcome = |result| Outcome { results: vec![(String::new(), result)], tables: rows(&[]) };
     let differs = |actual, order| Difference::between(outcome(failure("23505")), outcome(actual), order).is_some();
 
     assert!(!differs(failure("23514"), RowOrder::Unspecified));
@@ -80,15 +81,15 @@ fn row_errors_are_interchangeable_only_without_a_row_order() {
 
 #[test]
 fn a_duplicate_row_in_a_table_is_a_difference() {
-    let outcome = |lines: &[&str]| Outcome { result: rows(&[]), tables: rows(lines) };
+    let outcome = |lines: &[&str]| Outcome { results: Vec::new(), tables: rows(lines) };
     let difference = Difference::between(outcome(&["a", "b"]), outcome(&["a", "a", "b"]), RowOrder::Unspecified);
     assert_eq!(difference.unwrap().to_string(), "-- tables, only on Meridian: a\n");
 }
 
 #[test]
 fn unreadable_tables_do_not_pass() {
-    assert!(Outcome { result: rows(&[]), tables: failure("42501") }.ensure_usable().is_err());
-    assert!(Outcome { result: failure("23505"), tables: failure("25P02") }.ensure_usable().is_ok());
+    assert!(Outcome { results: Vec::new(), tables: failure("42501") }.ensure_usable().is_err());
+    assert!(Outcome { results: Vec::new(), tables: failure("25P02") }.ensure_usable().is_ok());
 }
 
 #[test]
@@ -114,4 +115,44 @@ fn shrinking_stops_at_its_budget() {
     };
     block_on(shrink(&mut steps, 5, still_differs)).unwrap();
     assert_eq!((replays, steps.len()), (5, 50));
+}
+
+#[test]
+fn a_step_splits_into_turns_and_pipelines() {
+    let turns: Vec<_> =
+        turn::split(r"a @> b @2& c @3? d \bind 1 2 \bind 3 4 \then e \bind").into_iter().map(Turn::parse).collect();
+    let batches = vec![
+        Batch { sql: "d", executions: vec![vec!["1", "2"], vec!["3", "4"]] },
+        Batch { sql: "e", executions: vec![vec![]] },
+    ];
+    let expected = [
+        Turn { session: 0, waiting: Waiting::Never, request: Request::Query("a @> b") },
+        Turn { session: 1, waiting: Waiting::Compared, request: Request::Query("c") },
+        Turn { session: 2, waiting: Waiting::Unspecified, request: Request::Pipeline(batches) },
+    ];
+    assert_eq!(turns, expected);
+}
+
+#[test]
+fn a_server_sees_only_its_own_clauses() {
+    let step = "a/*meridian b*//*postgresql c*/";
+    assert_eq!(Dialect::Meridian.apply(step), "a b/*postgresql c*/");
+    assert_eq!(Dialect::Postgres.apply(step), "a/*meridian b*/ c");
+}
+
+#[test]
+fn a_printed_script_can_be_read_again() {
+    let printed = text("program\n  1: a; b;; @2 c @3& d;; e");
+    let steps = step::parse_script(&format!("-- a heading\n{printed}-- a difference\n"));
+    assert_eq!((steps.len(), step::script(&steps)), (3, printed));
+}
+
+#[test]
+fn an_answer_that_one_server_lacks_is_a_difference() {
+    let outcome = |count: usize| Outcome {
+        results: (0..count).map(|index| (index.to_string(), rows(&[]))).collect(),
+        tables: rows(&[]),
+    };
+    assert!(Difference::between(outcome(1), outcome(2), RowOrder::Specified).is_some());
+    assert!(Difference::between(outcome(2), outcome(1), RowOrder::Specified).is_some());
 }

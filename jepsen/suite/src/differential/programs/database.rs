@@ -1,0 +1,191 @@
+//! A program's fresh database on one server, and the sessions that take turns in it.
+//!
+//! A turn begins when every session has either answered or, by the server's own account, waits for another one's lock.
+//! The interleaving therefore does not depend on the speed of the machine.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use jepsen_harness::cluster::connect;
+use tokio::time::timeout;
+use tokio_postgres::Client;
+
+use super::outcome::{Answer, Failure, Outcome};
+use super::session::Session;
+use super::step::Step;
+use super::turn::{self, Dialect, Turn, Waiting};
+
+const DATABASE: &str = "jepsen_program";
+
+/// The roles that the grammar may create.
+const ROLES: &str = r#"jepsen_ann, "jepsen.Bob", jepsen_staff"#;
+
+const STEP_TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+pub(super) struct Server {
+    pub dialect: Dialect,
+    /// Sessions connect to these in turn.
+    pub ports: Vec<u16>,
+    /// Each as `name = value`. They become the database's defaults, so that they survive `RESET ALL`.
+    pub settings: &'static [&'static str],
+}
+
+pub(super) struct Database<'a> {
+    server: &'a Server,
+    admin: Client,
+    /// Never empty. Further sessions connect at their first turn.
+    sessions: Vec<Session>,
+}
+
+impl Server {
+    /// Drops the database and the roles of the previous program.
+    pub async fn clean_up(&self) -> Result<()> {
+        let admin = connect(self.ports[0]).await?;
+        for sql in [format!("DROP DATABASE IF EXISTS {DATABASE} WITH (FORCE)"), format!("DROP ROLE IF EXISTS {ROLES}")]
+        {
+            execute(&admin, &sql).await.with_context(|| format!("{sql} on {:?}", self.dialect))?;
+        }
+        Ok(())
+    }
+
+    pub async fn create_database(&self) -> Result<Database<'_>> {
+        self.clean_up().await?;
+        let admin = connect(self.ports[0]).await?;
+        execute(&admin, &format!("CREATE DATABASE {DATABASE}")).await?;
+        for setting in self.settings {
+            execute(&admin, &format!("ALTER DATABASE {DATABASE} SET {setting}")).await?;
+        }
+
+        let open = async {
+            let mut first = Session::connect(self.ports[0], DATABASE).await?;
+            first.query(include_str!("observer.sql")).await??;
+            first.answers.clear();
+            anyhow::Ok(first)
+        };
+        Ok(Database { server: self, admin, sessions: vec![bounded(open).await?] })
+    }
+}
+
+impl Database<'_> {
+    /// Runs a step, then reads all tables in the first session.
+    pub async fn observe(&mut self, step: &Step) -> Outcome {
+        let observe = async {
+            let results = self.run(step).await?;
+            Ok(Outcome { results, tables: self.sessions[0].query("SELECT * FROM observer.all_rows()").await? })
+        };
+        bounded(observe).await.unwrap_or_else(|error| Outcome {
+            results: Vec::new(),
+            tables: Err(Failure { state: String::new(), message: format!("{error:#}") }),
+        })
+    }
+
+    /// Runs all steps, and observes only the last.
+    pub async fn observe_last(mut self, steps: &[Step]) -> Result<Outcome> {
+        let (last, earlier) = steps.split_last().context("the program is empty")?;
+        for step in earlier {
+            bounded(self.run(step)).await?;
+        }
+        Ok(self.observe(last).await)
+    }
+
+    async fn run(&mut self, step: &Step) -> Result<Vec<(String, Answer)>> {
+        if let Some(rest) = step.sql.trim().strip_prefix("\\check") {
+            return Ok(vec![("check".to_owned(), self.check_tables(rest.strip_prefix(" except ")).await?)]);
+        }
+
+        let mut results = Vec::new();
+        let text = self.server.dialect.apply(&step.sql);
+        for (index, turn) in turn::split(&text).into_iter().map(Turn::parse).enumerate() {
+            self.take_turn(&turn).await?;
+            if turn.waiting == Waiting::Compared {
+                let line = if self.sessions[turn.session].is_busy() { "waits" } else { "does not wait" };
+                results.push((format!("turn {}", index + 1), Ok(vec![line.to_owned()])));
+            }
+        }
+
+        for (number, session) in (1..).zip(&mut self.sessions) {
+            session.finish().await?;
+            let labels = (1..).map(|statement| format!("session {number}, statement {statement}"));
+            results.extend(labels.zip(session.answers.drain(..)));
+        }
+        Ok(results)
+    }
+
+    async fn take_turn(&mut self, turn: &Turn<'_>) -> Result<()> {
+        while self.sessions.len() <= turn.session {
+            let port = self.server.ports[self.sessions.len() % self.server.ports.len()];
+            self.sessions.push(Session::connect(port, DATABASE).await?);
+        }
+
+        let session = &mut self.sessions[turn.session];
+        session.send(&turn.request).await?;
+        if turn.waiting == Waiting::Never {
+            session.finish().await?;
+        }
+
+        while !self.is_settled().await? {}
+        Ok(())
+    }
+
+    /// Whether all busy sessions are blocked. One that finishes may release others, so that needs another look.
+    async fn is_settled(&mut self) -> Result<bool> {
+        for session in self.sessions.iter_mut().filter(|session| session.is_busy()) {
+            if let Ok(finished) = timeout(POLL_INTERVAL, session.finish()).await {
+                return finished.map(|()| false);
+            }
+        }
+
+        for session in self.sessions.iter().filter(|session| session.is_busy()) {
+            if !self.is_blocked(session.pid).await? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Whether a chain of waits, which may lead through a job, ends at a session that needs another turn. Other waits end
+    /// by themselves: deadlocks, and waits for the locks of a finished transaction.
+    async fn is_blocked(&self, pid: i32) -> Result<bool> {
+        let mut seen = BTreeSet::from([pid]);
+        let mut waiters = vec![pid];
+        while let Some(waiter) = waiters.pop() {
+            let blockers: Vec<i32> = self.admin.query_one("SELECT pg_blocking_pids($1)", &[&waiter]).await?.get(0);
+            if self.sessions.iter().any(|other| other.is_idle_in_transaction() && blockers.contains(&other.pid)) {
+                return Ok(true);
+            }
+            waiters.extend(blockers.into_iter().filter(|blocker| seen.insert(*blocker)));
+        }
+        Ok(false)
+    }
+
+    /// The problems that `CHECK TABLE` reports, apart from one kind. PostgreSQL lacks the statement, and reports none.
+    async fn check_tables(&mut self, except: Option<&str>) -> Result<Answer> {
+        let session = &mut self.sessions[0];
+        let tables = match session.query("SELECT * FROM observer.all_tables()").await? {
+            Ok(tables) if self.server.dialect == Dialect::Meridian => tables,
+            other => return Ok(other.map(|_| Vec::new())),
+        };
+
+        let mut problems = Vec::new();
+        for table in rows(&tables) {
+            let lines = session.query(&format!("CHECK TABLE {table}")).await?.with_context(|| table.to_owned())?;
+            let unexpected = rows(&lines).filter(|row| row.split('|').next() != except);
+            problems.extend(unexpected.map(|row| format!("{table}: {row}")));
+        }
+        Ok(Ok(problems))
+    }
+}
+
+fn rows(lines: &[String]) -> impl Iterator<Item = &str> {
+    lines.iter().filter_map(|line| line.strip_prefix("row [")?.strip_suffix(']'))
+}
+
+async fn execute(client: &Client, sql: &str) -> Result<()> {
+    bounded(async { Ok(client.batch_execute(sql).await?) }).await
+}
+
+async fn bounded<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
+    timeout(STEP_TIMEOUT, work).await.with_context(|| format!("no answer within {STEP_TIMEOUT:?}"))?
+}
