@@ -40,6 +40,8 @@ enum Command {
     Corpus(jepsen_suite::corpus::CorpusArguments),
     /// Run random statements and programs on a fresh cluster and on PostgreSQL, and print the shortest whose answers differ.
     Differential(jepsen_suite::differential::DifferentialArguments),
+    /// Run random programs, the corpus and the simulator with shortcuts off, forced and mixed.
+    Mixtures(jepsen_suite::mixtures::MixtureArguments),
     /// Run PostgreSQL's regression scripts on a fresh cluster and on PostgreSQL, and print how many statements end alike.
     Regress(jepsen_suite::regress::RegressArguments),
     /// Send mutated input to the parsers of a fresh node, and report panics, hangs and excess memory.
@@ -145,6 +147,9 @@ async fn obey(command: Command) -> Result<()> {
         Command::Suite(arguments) => jepsen_suite::run(&arguments).await,
         Command::Corpus(arguments) => jepsen_suite::corpus::run_files(&arguments).await,
         Command::Differential(arguments) => jepsen_suite::differential::run(&arguments).await,
+        Command::Mixtures(arguments) => {
+            jepsen_suite::mixtures::run(&arguments, &jepsen_sim::mutants::shortcut_mutants()).await
+        }
         Command::Regress(arguments) => jepsen_suite::regress::run(&arguments).await,
         Command::Control(arguments) => control::run(&arguments).await,
         Command::Fuzz(arguments) => jepsen_fuzz::fuzz(&arguments).await,

@@ -9,7 +9,6 @@ use anyhow::{Context, Result, bail};
 use clap::Args;
 use clock::Random;
 use jepsen_workloads::workload;
-use pgwire_server::mutants::names;
 
 use super::parallel_runner::{self, RunnerOptions};
 use super::plan::grey::GreyFault;
@@ -17,6 +16,8 @@ use super::run::{RunOptions, workload_name};
 
 /// The bounds, as kept in the repository.
 const BOUNDS: &str = include_str!("../../mutants");
+
+const SHORTCUT_PREFIX: &str = "shortcut-";
 
 /// `jepsen mutants`.
 #[derive(Clone, Debug, Args)]
@@ -43,6 +44,16 @@ pub struct Bound {
     pub workload: Option<String>,
     /// The grey failure that it needs, if any.
     pub grey: Option<GreyFault>,
+}
+
+/// The mutants that `jepsen mixtures --mutants` hunts instead of the simulator.
+pub fn shortcut_mutants() -> Vec<&'static str> {
+    pgwire_server::mutants::names().into_iter().filter(|name| name.starts_with(SHORTCUT_PREFIX)).collect()
+}
+
+/// The mutants that the simulator must catch.
+fn names() -> Vec<&'static str> {
+    pgwire_server::mutants::names().into_iter().filter(|name| !name.starts_with(SHORTCUT_PREFIX)).collect()
 }
 
 /// The bounds kept in the repository.

@@ -56,6 +56,9 @@ pub struct DifferentialArguments {
     /// The most replays spent on shrinking one program.
     #[arg(long, default_value_t = DEFAULT_SHRINK_REPLAYS)]
     shrink_replays: usize,
+    /// Compare all tables at this interval of a program's steps, and at its end. Reading them takes most of the time.
+    #[arg(long, default_value_t = 1)]
+    tables_every: usize,
     /// Print the seed's program, and run nothing.
     #[arg(long, requires = "seed")]
     print: bool,
@@ -139,6 +142,7 @@ async fn compare_seeds(
     let includes = |kind| arguments.only.is_none_or(|only| only == kind);
     let mut programs = Programs::new(arguments.grammar.as_deref(), gateways, postgres_port, arguments.shrink_replays)?;
     programs.set_defaults(arguments.force.map(Mode::settings).unwrap_or_default());
+    programs.tables_every = arguments.tables_every;
     if let Some(path) = &arguments.script {
         let script = std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
         if let Some(report) = programs.compare_script(&script).await? {

@@ -24,6 +24,7 @@ mod load;
 mod locks;
 mod losses;
 mod memory;
+pub mod mixtures;
 mod notifications;
 mod rebalance;
 mod recovery;

@@ -37,6 +37,8 @@ pub(super) struct Programs {
     meridian: Server,
     postgres: Server,
     max_replays: usize,
+    /// Steps between two comparisons of all tables.
+    pub(super) tables_every: usize,
     pub(super) totals: Totals,
 }
 
@@ -67,6 +69,7 @@ impl Programs {
             meridian: Server { dialect: Dialect::Meridian, ports: gateways.to_vec(), settings: &[] },
             postgres: Server { dialect: Dialect::Postgres, ports: vec![postgres_port], settings: &[] },
             max_replays,
+            tables_every: 1,
             totals: Totals::default(),
         })
     }
@@ -124,12 +127,14 @@ impl Programs {
 
         let mut previous_rows = Vec::new();
         for (index, step) in steps.iter().enumerate() {
-            let (actual, expected) = tokio::join!(meridian.observe(step), postgres.observe(step));
+            let reads_tables = (steps.len() - 1 - index).is_multiple_of(self.tables_every);
+            let (actual, expected) =
+                tokio::join!(meridian.observe(step, reads_tables), postgres.observe(step, reads_tables));
             expected.ensure_usable().with_context(|| format!("step {}: {}", index + 1, step.sql))?;
 
             self.totals.steps += 1;
             self.totals.succeeded += usize::from(expected.states().is_empty());
-            if let Ok(rows) = &expected.tables {
+            if reads_tables && let Ok(rows) = &expected.tables {
                 self.totals.changed_tables += usize::from(*rows != previous_rows);
                 previous_rows.clone_from(rows);
             }

@@ -69,10 +69,13 @@ impl Server {
 }
 
 impl Database<'_> {
-    /// Runs a step, then reads all tables in the first session.
-    pub async fn observe(&mut self, step: &Step) -> Outcome {
+    /// Runs a step, and then, if asked to, reads all tables in the first session.
+    pub async fn observe(&mut self, step: &Step, reads_tables: bool) -> Outcome {
         let observe = async {
             let results = self.run(step).await?;
+            if !reads_tables {
+                return Ok(Outcome { results, tables: Ok(Vec::new()) });
+            }
             Ok(Outcome { results, tables: self.sessions[0].query("SELECT * FROM observer.all_rows()").await? })
         };
         bounded(observe).await.unwrap_or_else(|error| Outcome {
@@ -87,7 +90,7 @@ impl Database<'_> {
         for step in earlier {
             bounded(self.run(step)).await?;
         }
-        Ok(self.observe(last).await)
+        Ok(self.observe(last, true).await)
     }
 
     async fn run(&mut self, step: &Step) -> Result<Vec<(String, Answer)>> {
