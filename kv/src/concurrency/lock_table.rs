@@ -176,6 +176,25 @@ impl LockTable {
         holder.is_some_and(|holder| holder.holding.unreplicated >= strength && holder.locked_at <= sequence)
     }
 
+    /// Whether another holder conflicts with such a lock. REQUIRES: [`LockTable::check`] has covered the key.
+    pub fn is_contested(&self, key: &[u8], txn: Option<TxnId>, strength: LockStrength) -> bool {
+        let is_in_way = |holder: &LockHolder| holder.is_in_way_of(txn, LockAccess::Lock(strength));
+        self.inner.lock().locks.get(key).is_some_and(|state| state.holders.iter().any(is_in_way))
+    }
+
+    /// Up to `max` keys in `[start, end)` that other transactions hold.
+    pub fn held_by_others(&self, start: &Bytes, end: &Bytes, txn: Option<TxnId>, max: usize) -> Vec<Bytes> {
+        if start >= end {
+            return Vec::new();
+        }
+        let mut inner = self.inner.lock();
+        inner.expand(start, end, |run| Some(run.txn.id) != txn);
+
+        let inside = inner.locks.range(start.clone()..end.clone());
+        let held = inside.filter(|(_, state)| state.holders.iter().any(|holder| Some(holder.txn.id) != txn));
+        held.map(|(key, _)| key.clone()).take(max).collect()
+    }
+
     /// The transaction has an intent on the key now. The table of a large one stays as small as its write buffer so.
     pub fn note_intent(&self, key: &[u8], txn: TxnId) {
         let mut inner = self.inner.lock();

@@ -388,7 +388,7 @@ fn push_target(request: &LockRequest, holder: &LockHolder) -> Timestamp {
     let reads = request.spans.iter().map(|span| match span.access {
         LockAccess::Read { read, uncertainty_limit } if holder.txn.relaxed => Some(read.max(uncertainty_limit)),
         LockAccess::Read { read, .. } => Some(read),
-        LockAccess::Lock(_) => None,
+        LockAccess::Lock(_) | LockAccess::Claim(_) => None,
     });
     reads.collect::<Option<Vec<_>>>().and_then(|reads| reads.into_iter().max()).unwrap_or(Timestamp::MIN)
 }

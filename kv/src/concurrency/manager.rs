@@ -52,6 +52,8 @@ pub struct QueuedRequest<'a> {
     pub(super) resolved: Mutex<BTreeSet<TxnId>>,
     /// Of a non-blocking read: the keys whose intents its last evaluation met.
     met: Vec<Bytes>,
+    /// See [`QueuedRequest::contest`].
+    contested: Vec<Bytes>,
     /// Of any read without locks: the writers that it does not wait for.
     known: Vec<Resolution>,
 }
@@ -122,6 +124,7 @@ impl ConcurrencyManager {
             abandoned_at: &self.abandoned_at,
             resolved: Mutex::default(),
             met: Vec::new(),
+            contested: Vec::new(),
             known: Vec::new(),
         }
     }
@@ -239,7 +242,19 @@ impl QueuedRequest<'_> {
     /// Looks for a lock in the way of these spans; the request then stands in that lock's queue. REQUIRES: latches on them.
     pub fn check(&mut self, spans: Vec<LockSpan>) -> Option<Blocked> {
         self.request.spans = spans;
+        for span in &mut self.request.spans {
+            if let LockAccess::Claim(strength) = span.access
+                && self.contested.contains(&span.start)
+            {
+                span.access = LockAccess::Lock(strength);
+            }
+        }
         self.locks.check(&mut self.request)
+    }
+
+    /// Makes its claim of an absent key wait for replicated locks too.
+    pub fn contest(&mut self, key: Bytes) {
+        self.contested.push(key);
     }
 
     /// The same of a non-blocking read, which looks only where it has met an intent: the table has those of pushed writers, too.

@@ -138,9 +138,9 @@ pub(crate) fn declare(
     let reading = LockAccess::Read { read, uncertainty_limit };
     for kind in batch.requests.iter().filter_map(|request| request.kind.as_ref()) {
         match kind {
-            RequestKind::Get(get) => {
-                out.read(get.key.clone(), None, get.lock(), read, reading);
-            }
+            RequestKind::Get(get) if batch.header.claims && get.lock() != LockStrength::None => out.claim(get),
+            RequestKind::Get(get) => out.read(get.key.clone(), None, get.lock(), read, reading),
+            RequestKind::Scan(scan) if batch.header.lists_locks => out.exclude_lockers(&scan.start, Some(&scan.end)),
             RequestKind::Scan(scan) => {
                 out.read(scan.start.clone(), Some(scan.end.clone()), scan.lock(), read, reading);
             }
@@ -221,11 +221,20 @@ impl Declared {
             self.latches.push(LatchSpan { start: start.clone(), end: end.clone(), access: LatchAccess::Read(read) });
             self.locks.push(LockSpan { start, end, access: reading });
         } else {
-            // Locking excludes writers and other lockers, but no reader.
-            let access = LatchAccess::Write(Timestamp::MAX);
-            self.latches.push(LatchSpan { start: start.clone(), end: end.clone(), access });
+            self.exclude_lockers(&start, end.as_ref());
             self.locks.push(LockSpan { start, end, access: LockAccess::Lock(lock) });
         }
+    }
+
+    fn claim(&mut self, get: &Get) {
+        self.exclude_lockers(&get.key, None);
+        self.locks.push(LockSpan { start: get.key.clone(), end: None, access: LockAccess::Claim(get.lock()) });
+    }
+
+    /// Latches against writers and other lockers, but not against readers.
+    fn exclude_lockers(&mut self, start: &Bytes, end: Option<&Bytes>) {
+        let access = LatchAccess::Write(Timestamp::MAX);
+        self.latches.push(LatchSpan { start: start.clone(), end: end.cloned(), access });
     }
 
     fn write(&mut self, key: &Bytes, write: Timestamp, lock: LockStrength) {

@@ -17,6 +17,9 @@ use crate::concurrency::lock_table::Holding;
 use crate::mutation::{self, Mutant};
 use crate::mvcc::{self, Changes, RefreshOutcome, Resolution};
 
+/// The most keys that one scan lists.
+const LISTED_LOCKS_MAX: usize = 4_096;
+
 impl Evaluation<'_> {
     /// Takes an unreplicated lock on a key that was read.
     pub(super) fn lock(&mut self, key: &Bytes, strength: LockStrength) -> Result<(), Refusal> {
@@ -26,7 +29,35 @@ impl Evaluation<'_> {
         self.grant(key, Holding { unreplicated: strength, ..Holding::default() })
     }
 
-    /// The same for the rows of a scan. They are read again only if they may have intents or versions above the snapshot.
+    /// See [`BatchHeader::claims`]. A key that `was_found` at the snapshot is too old only if it has been deleted since.
+    pub(super) fn claim(&mut self, key: &Bytes, strength: LockStrength, was_found: bool) -> Result<(), Refusal> {
+        self.heed_intent(key)?;
+        let minded = if was_found { LockStrength::KeyShare } else { LockStrength::NoKeyUpdate };
+        let exists = match self.note_too_old(key, minded)? {
+            true => mvcc::get(&self.overlay, key, &mvcc::ReadAt::timestamp(Timestamp::MAX))?.value.is_some(),
+            false => was_found,
+        };
+        if exists || strength == LockStrength::KeyShare || mutation::is(Mutant::LocksNotTaken) {
+            return Ok(());
+        }
+
+        self.heed_locks(key, strength)?;
+        if self.input.locks.is_contested(key, self.txn_id(), strength) {
+            // The lock table still lists a replicated lock that the engine has resolved.
+            return Err(Refusal::Locks(key.clone(), Vec::new()));
+        }
+        self.out.locks.push((key.clone(), Holding { unreplicated: strength, ..Holding::default() }));
+        Ok(())
+    }
+
+    /// See [`BatchHeader::lists_locks`].
+    pub(super) fn list_locks(&self, scan: &Scan) -> ResponseKind {
+        let keys = self.input.locks.held_by_others(&scan.start, &scan.end, self.txn_id(), LISTED_LOCKS_MAX);
+        let rows = keys.into_iter().map(|key| KeyValue { key, value: Bytes::new() }).collect();
+        ResponseKind::Rows(Rows { rows, ..Rows::default() })
+    }
+
+    /// Locks the rows of a scan. They are read again only if they may have intents or versions above the snapshot.
     pub(super) fn lock_rows(
         &mut self,
         rows: &[KeyValue],
@@ -78,19 +109,30 @@ impl Evaluation<'_> {
 
     fn grant(&mut self, key: &Bytes, holding: Holding) -> Result<(), Refusal> {
         let strength = holding.replicated.max(holding.unreplicated);
-        let intent = mvcc::find_intent(&self.overlay, key)?;
-        if let Some(intent) = intent.filter(|intent| Some(intent.txn.id) != self.txn_id()) {
-            return Err(Refusal::Intents(vec![mvcc::FoundIntent { key: key.clone(), txn: intent.txn }]));
-        }
+        self.heed_intent(key)?;
         self.heed_locks(key, strength)?;
-        // Above it, not at it: what is read under a lock is mostly written next.
-        if let Some(actual) = self.changed_after(key, self.stand.read, strength)?.map(Timestamp::next)
-            && self.out.too_old.as_ref().is_none_or(|known| known.actual < actual)
-        {
-            self.out.too_old = Some(error_detail::Conflict { key: key.clone(), actual, other: None });
-        }
+        self.note_too_old(key, strength)?;
         self.out.locks.push((key.clone(), holding));
         Ok(())
+    }
+
+    fn heed_intent(&self, key: &Bytes) -> Result<(), Refusal> {
+        match mvcc::find_intent(&self.overlay, key)?.filter(|intent| Some(intent.txn.id) != self.txn_id()) {
+            Some(intent) => Err(Refusal::Intents(vec![mvcc::FoundIntent { key: key.clone(), txn: intent.txn }])),
+            None => Ok(()),
+        }
+    }
+
+    /// Makes the batch too old if such a lock would have prevented a write since its snapshot. Returns whether it did.
+    fn note_too_old(&mut self, key: &Bytes, strength: LockStrength) -> Result<bool, Refusal> {
+        let Some(newest) = self.changed_after(key, self.stand.read, strength)? else { return Ok(false) };
+
+        // Above it, not at it: what is read under a lock is mostly written next.
+        let actual = newest.next();
+        if self.out.too_old.as_ref().is_none_or(|known| known.actual < actual) {
+            self.out.too_old = Some(error_detail::Conflict { key: key.clone(), actual, other: None });
+        }
+        Ok(true)
     }
 
     /// Refuses a request whose transaction locked the key at sequence number `locked_at`, and has not held it ever since
@@ -129,10 +171,8 @@ impl Evaluation<'_> {
     ) -> Result<Option<Timestamp>, Refusal> {
         let newest = mvcc::newest_version(&self.overlay, key)?.filter(|newest| *newest > after);
         let Some(to) = newest.filter(|_| lock == LockStrength::KeyShare) else { return Ok(newest) };
-        if to > self.input.now {
-            // Its writer may have held a conflicting lock, to delete the key and insert it again.
-            self.observe(to, false);
-        }
+        // Its writer may have held a conflicting lock, to change a unique key of the row. Only the gateway can tell.
+        self.observe(to, to <= self.input.now);
         let found = mvcc::refresh(
             &self.overlay,
             key,

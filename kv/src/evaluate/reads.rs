@@ -44,7 +44,11 @@ impl Evaluation<'_> {
         if let Some(at) = found.uncertain {
             return Err(Refusal::Later { key: get.key.clone(), at, cause: LaterCause::Uncertain });
         }
-        self.lock(&get.key, get.lock())?;
+        if self.input.batch.header.claims && get.lock() != LockStrength::None {
+            self.claim(&get.key, get.lock(), found.value.is_some())?;
+        } else {
+            self.lock(&get.key, get.lock())?;
+        }
         self.observe(found.observed, found.is_relaxed);
         self.rows += u64::from(found.value.is_some());
         self.bytes += found.value.as_ref().map_or(0, |value| (get.key.len() + value.len()) as u64);
@@ -60,6 +64,9 @@ impl Evaluation<'_> {
             return Ok(ResponseKind::NotBegun(NotBegun {}));
         }
         let Input { batch: BatchRequest { header, requests }, history, applied_index, .. } = self.input;
+        if header.lists_locks {
+            return Ok(self.list_locks(scan));
+        }
         let may_be_kept = requests.len() == 1 && !scan.reverse && scan.lock() == LockStrength::None;
         if let Some(cached) = scan.cached.as_deref().filter(|_| may_be_kept)
             && history.holds(cached, &scan.start, &scan.end, self.stand.read)

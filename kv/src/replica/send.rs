@@ -310,7 +310,12 @@ impl Replica {
                 }
                 self.take_in(Refusal::Intents(intents)).map(|()| Round::Again)
             }
-            Err(refusal) => self.take_in(refusal).map(|()| Round::Again),
+            Err(refusal) => {
+                if let Refusal::Locks(key, _) = &refusal {
+                    queued.contest(key.clone());
+                }
+                self.take_in(refusal).map(|()| Round::Again)
+            }
         }
     }
 

@@ -21,6 +21,8 @@ pub enum LockAccess {
     },
     /// To lock it so, or to write as needs such a lock.
     Lock(LockStrength),
+    /// To wait for its writers, and to lock it so if it is absent. Replicated locks are not in the way.
+    Claim(LockStrength),
 }
 
 impl LockAccess {
@@ -28,6 +30,8 @@ impl LockAccess {
         match self {
             LockAccess::Read { .. } => LockStrength::None,
             LockAccess::Lock(strength) => strength,
+            // It queues like a writer, or the writers of a hot key would starve it.
+            LockAccess::Claim(_) => LockStrength::NoKeyUpdate,
         }
     }
 }
@@ -74,10 +78,13 @@ pub struct LockHolder {
 }
 
 impl LockHolder {
-    fn is_in_way_of(&self, txn: Option<TxnId>, access: LockAccess) -> bool {
+    pub(super) fn is_in_way_of(&self, txn: Option<TxnId>, access: LockAccess) -> bool {
         Some(self.txn.id) != txn
             && match access {
                 LockAccess::Lock(strength) => self.holding.strength().conflicts_with(strength),
+                LockAccess::Claim(strength) => {
+                    self.holding.intent || self.holding.unreplicated.conflicts_with(strength.max(LockStrength::Share))
+                }
                 LockAccess::Read { read, uncertainty_limit } => {
                     let until = if self.txn.relaxed { read.max(uncertainty_limit) } else { read };
                     self.holding.intent && self.txn.write_timestamp <= until
