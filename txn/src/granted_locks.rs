@@ -22,6 +22,8 @@ struct Grant {
     strength: LockStrength,
     /// The transaction's sequence number when it first took the lock.
     locked_at: u32,
+    /// A foreign key check relies on it.
+    is_referenced: bool,
 }
 
 /// Granted locks by key.
@@ -32,6 +34,12 @@ pub(crate) struct GrantedLocks {
     untracked_at: Option<u32>,
     /// See [`crate::Transaction::set_single_statement`].
     pub is_single_statement: bool,
+    /// How many keys foreign key checks have asked to lock, counting repetitions.
+    pub references: usize,
+    /// How many announcements have been made and not retracted.
+    pub announcements: usize,
+    /// The transaction's anchor when a check first locked a key that it does not write.
+    pub check_anchor: Option<Bytes>,
 }
 
 impl GrantedLocks {
@@ -45,9 +53,13 @@ impl GrantedLocks {
             }
 
             // Copied, because a key of a response would keep the whole response alive.
-            let grant =
-                self.grants.entry(Bytes::copy_from_slice(key)).or_insert(Grant { strength, locked_at: sequence });
+            let grant = self.grants.entry(Bytes::copy_from_slice(key)).or_insert(Grant {
+                strength,
+                locked_at: sequence,
+                is_referenced: false,
+            });
             grant.strength = grant.strength.max(strength);
+            grant.is_referenced |= strength == LockStrength::KeyShare;
         }
     }
 
@@ -64,6 +76,16 @@ impl GrantedLocks {
     /// Whether the key is locked, but less strongly than this.
     pub fn is_weaker_than(&self, key: &[u8], strength: LockStrength) -> bool {
         self.grants.get(key).is_some_and(|grant| grant.strength < strength)
+    }
+
+    /// Whether the key is known to be locked at least so strongly.
+    pub fn has(&self, key: &[u8], strength: LockStrength) -> bool {
+        self.grants.get(key).is_some_and(|grant| grant.strength >= strength)
+    }
+
+    /// Whether the key was first locked at or after a sequence number, and not by a foreign key check.
+    pub fn is_only_for_update_since(&self, key: &[u8], sequence: u32) -> bool {
+        self.grants.get(key).is_some_and(|grant| grant.locked_at >= sequence && !grant.is_referenced)
     }
 
     /// Makes each write conditional on the lock that was granted for it, if any.

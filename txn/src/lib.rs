@@ -41,6 +41,7 @@ mod tests;
 
 pub use assumptions::{AssumptionId, Refuted, Rival};
 pub use bulk_batch::BulkBatch;
+pub use checks::{Relevance, Watch};
 pub use counts::{Counts, SharedCounts};
 pub use database::Database;
 pub use error::{Conflict, Error};
@@ -48,9 +49,9 @@ pub use local_tables::LocalTables;
 pub use prepared::PreparedState;
 pub use settings::Settings;
 pub use transaction::{
-    COMMIT_WINDOW, CommitOutcome, ConcurrentStatements, Expiration, GetOptions, HeldLocks, LeafInput, LeafOutput,
-    LeasedReads, NestedStatement, OwnWrites, Page, PreparedTxn, ReadKind, ReadOn, Revalidated, Savepoint, ScanRequest,
-    StatementMark, StatementView, StillHeld, Transaction, TxnOptions, WaitPolicy,
+    Announcement, COMMIT_WINDOW, CheckMark, CommitOutcome, ConcurrentStatements, Expiration, GetOptions, HeldLocks,
+    LeafInput, LeafOutput, LeasedReads, NestedStatement, OwnWrites, Page, PreparedTxn, ReadKind, ReadOn, Revalidated,
+    RowKeys, Savepoint, ScanRequest, StatementMark, StatementView, StillHeld, Transaction, TxnOptions, WaitPolicy,
 };
 
 // Of the crates below, only what this one's own signatures name.

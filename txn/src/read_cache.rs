@@ -17,6 +17,8 @@ pub(crate) struct CachedRead {
     pub value: Option<Bytes>,
     pub lock: LockStrength,
     pub read_at: Timestamp,
+    /// The read has waited for the writers of the key.
+    pub is_claimed: bool,
     /// [`crate::Transaction::find_rivals`] has since found the key absent.
     pub is_probed: bool,
 }
@@ -46,6 +48,13 @@ impl ReadCache {
 
         self.current_bytes += bytes;
         self.current.insert(key, read);
+    }
+
+    /// Records a stronger lock on a key, if that is cached.
+    pub fn note_lock(&mut self, key: &[u8], lock: LockStrength) {
+        if let Some(read) = self.current.get_mut(key) {
+            read.lock = lock;
+        }
     }
 
     pub fn forget(&mut self, key: &[u8]) {

@@ -28,6 +28,7 @@ mod bulk;
 mod cached;
 mod commit;
 mod concurrent;
+mod constraints;
 mod fence;
 mod global;
 mod insert;
@@ -43,7 +44,6 @@ mod refresh;
 mod rivals;
 mod rollback;
 mod savepoint;
-mod scan_many;
 mod trace;
 mod write;
 
@@ -62,6 +62,7 @@ use parking_lot::Mutex;
 
 pub use commit::{CommitOutcome, PreparedTxn};
 pub use concurrent::ConcurrentStatements;
+pub use constraints::{Announcement, CheckMark, RowKeys};
 pub use leaf::{LeafInput, LeafOutput};
 pub use leased::{COMMIT_WINDOW, Expiration, LeasedReads};
 pub use lock::{HeldLocks, WaitPolicy};
@@ -149,6 +150,7 @@ struct State {
     statement_reads: SpanSet,
     /// What the checks of constraints have read, below SERIALIZABLE.
     checks: Checks,
+    row_keys: Option<Arc<dyn RowKeys>>,
     /// See [`Transaction::set_companion`].
     companion: Option<Box<TxnMeta>>,
     /// See [`Transaction::fence_by`].
@@ -179,7 +181,7 @@ struct State {
     locks: LockSpans,
     replicated_locks: LockSpans,
     granted: GrantedLocks,
-    /// The keys among `locks` that a search for [rivals] has found absent.
+    /// The keys among `locks` that claims have not locked, or a search for [rivals] has found absent.
     vacant_locks: BTreeSet<Bytes>,
     /// The ranges that answered locking reads, in order.
     lock_ranges: Vec<u64>,
@@ -256,6 +258,7 @@ impl Transaction {
             reads: SpanSet::default(),
             statement_reads: SpanSet::default(),
             checks: Checks::default(),
+            row_keys: None,
             companion: None,
             fence: None,
             heard: Timestamp::MIN,

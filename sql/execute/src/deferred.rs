@@ -27,7 +27,7 @@ pub(crate) struct Subject {
 /// Why it may be. Each is judged by the rows as they are then.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Check {
-    /// A row was written that refers to this key, which was not there.
+    /// A row was written that refers to this key, which was not there or not looked up.
     Reference,
     /// This key went.
     Removal,
@@ -69,6 +69,8 @@ pub struct DeferredChecks {
 struct State {
     modes: ConstraintModes,
     checks: Vec<Arc<Deferred>>,
+    /// How many of the first batches SET CONSTRAINTS has checked.
+    passed: usize,
     triggers: Vec<DeferredTrigger>,
     /// The positions of the triggers that have fired, in the order in which they did.
     fired: Vec<usize>,
@@ -87,6 +89,7 @@ struct DeferredTrigger {
 pub struct DeferredMark {
     modes: ConstraintModes,
     checks: usize,
+    passed: usize,
     triggers: usize,
     fired: usize,
     row_changes: u64,
@@ -96,6 +99,8 @@ pub struct DeferredMark {
 #[derive(Debug)]
 pub(crate) struct Deferred {
     pub checks: Vec<(Subject, KeyedEvents)>,
+    /// The number of keys in this batch and all earlier ones.
+    total: usize,
     _held: Hold,
 }
 
@@ -145,6 +150,7 @@ impl DeferredChecks {
         DeferredMark {
             modes: state.modes.clone(),
             checks: state.checks.len(),
+            passed: state.passed,
             triggers: state.triggers.len(),
             fired: state.fired.len(),
             row_changes: self.row_watches.mark(),
@@ -153,9 +159,10 @@ impl DeferredChecks {
 
     /// Goes back to a mark. A trigger that has fired since must fire again, because its effects are undone.
     pub fn restore(&self, mark: &DeferredMark) {
-        let State { modes, checks, triggers, fired } = &mut *self.state.lock();
+        let State { modes, checks, passed, triggers, fired } = &mut *self.state.lock();
         modes.clone_from(&mark.modes);
         checks.truncate(mark.checks);
+        *passed = mark.passed.min(*passed);
         for position in fired.drain(mark.fired.min(fired.len())..) {
             triggers[position].has_fired = false;
         }
@@ -201,12 +208,25 @@ impl DeferredChecks {
     pub(crate) fn add(&self, checks: Checks, memory: &ClientMemory) -> Result<(), SqlError> {
         let bytes: usize = checks.values().flatten().map(|(_, key)| size_of::<EventOrder>() + row_bytes(key)).sum();
         let held = memory.hold(size_of::<Deferred>() + bytes)?;
-        self.state.lock().checks.push(Arc::new(Deferred { checks: Vec::from_iter(checks), _held: held }));
+        let total = self.key_count() + checks.values().map(Vec::len).sum::<usize>();
+        self.state.lock().checks.push(Arc::new(Deferred { checks: Vec::from_iter(checks), total, _held: held }));
         Ok(())
     }
 
-    pub(crate) fn all(&self) -> Vec<Arc<Deferred>> {
-        self.state.lock().checks.clone()
+    /// The number of keys that it holds.
+    pub(crate) fn key_count(&self) -> usize {
+        self.state.lock().checks.last().map_or(0, |last| last.total)
+    }
+
+    /// The first `count` of [`DeferredChecks::unchecked`] have passed.
+    pub(crate) fn note_passed(&self, count: usize) {
+        self.state.lock().passed += count;
+    }
+
+    /// The batches to check. The commit repeats those that have passed.
+    pub(crate) fn unchecked(&self, is_commit: bool) -> Vec<Arc<Deferred>> {
+        let state = self.state.lock();
+        state.checks.get(if is_commit { 0 } else { state.passed }..).unwrap_or_default().to_vec()
     }
 }
 

@@ -12,8 +12,7 @@
 //! ```
 //!
 //! Invariants: a row and its entries are written in one transaction (`index_agrees`); a unique key is read before it is
-//! written, so that two writers of it conflict. What a constraint between rows relies on is read too, without a lock: that is enough
-//! because every transaction is serializable.
+//! written, so that two writers of it conflict. The commit verifies what a constraint between rows relies on.
 //!
 //! Knows nothing of how statements are retried: the session rewinds a statement's writes and executes it again.
 
@@ -27,6 +26,7 @@ pub mod constraints;
 pub mod error_detail;
 pub mod exclusion;
 pub mod foreign_key;
+mod held_rows;
 pub mod insert;
 mod member;
 pub mod merge;

@@ -225,11 +225,7 @@ impl<'p> Execution<'p> {
     }
 
     fn spill_space(&self) -> &SpillSpace {
-        self.spill_space.get_or_init(|| {
-            let limit_kib = self.running.view.settings.integer("temp_file_limit");
-            let space = self.running.resources.engine.spill_space.limited(limit_kib.map(|kib| (kib as u64) << 10));
-            space.counted(&self.running.resources.stats, &self.running.view)
-        })
+        self.spill_space.get_or_init(|| self.running.spill_space())
     }
 
     /// Where to spill a data structure of this size, if it is too large for memory.

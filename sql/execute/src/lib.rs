@@ -35,6 +35,7 @@ mod referrers;
 pub mod regional;
 pub mod report;
 pub mod routines;
+mod row_lock;
 mod rows;
 mod running;
 mod sequences;

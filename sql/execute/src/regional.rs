@@ -16,4 +16,4 @@ mod keys;
 pub(crate) use duplicates::Duplicates;
 pub use duplicates::first_duplicate;
 pub use keys::rivals_of;
-pub(crate) use keys::{home, is_unique_over_regions, region_of, scan_all, split_stored};
+pub(crate) use keys::{home, is_unique_over_regions, region_of, split_stored};

@@ -153,6 +153,13 @@ impl Running {
         self.changed_view().map_or(Cow::Borrowed(self), |view| Cow::Owned(Running { view, ..self.clone() }))
     }
 
+    /// Room for temporary files, within the session's limit.
+    pub(crate) fn spill_space(&self) -> SpillSpace {
+        let limit_kib = self.view.settings.integer("temp_file_limit");
+        let space = self.resources.engine.spill_space.limited(limit_kib.map(|kib| (kib as u64) << 10));
+        space.counted(&self.resources.stats, &self.view)
+    }
+
     /// What functions know of where they are called.
     pub fn functions(&self) -> FunctionContext<'_> {
         FunctionContext { catalog: &self.catalog, session: &self.view }

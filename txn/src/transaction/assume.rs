@@ -169,7 +169,7 @@ impl Transaction {
             self.flush_bulk_before_reading(key, None).await?;
         }
 
-        let options = self.state.lock().with_implied_lock(GetOptions { lock, kind, ..GetOptions::default() });
+        let options = self.state.lock().with_implied_lock(GetOptions { kind, ..GetOptions::claim(lock) });
         let (mut found, mut oldest) = (Vec::with_capacity(keys.len()), Timestamp::MAX);
         let mut batch_keys = keys.len();
         while found.len() < keys.len() {
@@ -178,6 +178,12 @@ impl Transaction {
                 Err(Error::TooLarge { .. }) if batch.len() > 1 => batch_keys = batch.len() / 2,
                 answer => {
                     let (values, read_at) = answer?;
+                    let taken = batch.iter().zip(&values).find_map(|(key, value)| Some((*key, value.as_ref()?)));
+                    if let Some(taken) = taken.filter(|_| kind != ReadKind::Existence)
+                        && Box::pin(self.is_given_up(taken, options, read_at)).await?
+                    {
+                        continue;
+                    }
                     found.extend(values.iter().map(Option::is_some));
                     oldest = oldest.min(read_at);
                 }
@@ -188,9 +194,10 @@ impl Transaction {
 }
 
 impl State {
-    /// Drops the assumptions of the current statement, which is being undone.
+    /// Drops the assumptions and checks of the current statement, which is being undone.
     pub(super) fn drop_statement_assumptions(&mut self) {
         self.assumptions.drop_above(self.statement_sequence);
+        self.drop_checks_above(self.statement_sequence);
     }
 
     /// Has the writes of an assumption fail if their keys are written after the read that verified it, and only then.

@@ -24,8 +24,8 @@ impl Transaction {
     ///
     /// # Errors
     /// As [`Transaction::get`].
-    pub async fn prefetch(&self, keys: &[Bytes], lock: LockStrength) -> Result<Vec<Option<Bytes>>, Error> {
-        self.get_keys(keys, GetOptions { lock, ..GetOptions::default() }, PREFETCH_BYTES, true).await
+    pub async fn prefetch(&self, keys: &[Bytes], how: impl Into<GetOptions>) -> Result<Vec<Option<Bytes>>, Error> {
+        self.get_keys(keys, how.into(), PREFETCH_BYTES, true).await
     }
 }
 
@@ -46,22 +46,28 @@ impl State {
 
     /// Serves a read from the cache, if the ranges would answer the same and add no lock.
     pub(super) fn read_cached(&mut self, key: &Bytes, options: GetOptions, cap_bytes: usize) -> Option<Option<Bytes>> {
-        let CachedRead { value, lock, read_at, .. } =
+        let CachedRead { value, lock, read_at, is_claimed, .. } =
             self.cache.get(key).filter(|_| Shortcut::ReadCache.is_taken())?.clone();
-        if lock < options.lock || !self.sees_all_intents(options) || self.check_active().is_err() {
+        let must_wait = options.is_claim && !is_claimed && lock < LockStrength::NoKeyUpdate;
+        if must_wait
+            || lock < options.lock_on(value.is_some())
+            || !self.sees_all_intents(options)
+            || self.check_active().is_err()
+        {
             return None;
         }
 
         let is_at_snapshot = read_at == self.meta.read_timestamp;
+        let checked = self.checked_at(read_at);
         match options.kind {
             // The cached read is among the statement's spans.
             _ if self.is_serializable() => return is_at_snapshot.then_some(value),
             ReadKind::Unverified if is_at_snapshot => {}
             ReadKind::Snapshot if is_at_snapshot => self.statement_reads.insert(point(key.clone()), cap_bytes),
             // The lock has kept these current.
-            ReadKind::Existence if value.is_some() => self.checks.insert(point(key.clone()), read_at, true, cap_bytes),
+            ReadKind::Existence if value.is_some() => self.checks.insert(point(key.clone()), checked, true, cap_bytes),
             ReadKind::Constraint if lock >= LockStrength::NoKeyUpdate => {
-                self.checks.insert(point(key.clone()), read_at, false, cap_bytes);
+                self.checks.insert(point(key.clone()), checked, false, cap_bytes);
             }
             _ => return None,
         }

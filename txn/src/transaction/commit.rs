@@ -419,8 +419,11 @@ impl Transaction {
         self.gateway.heartbeats.remove(leftovers.meta.id);
         if phase != Phase::Unknown {
             self.release_vacant_locks(&mut leftovers);
+            let leads_to_commit = matches!(ending, Ending::Committed(_))
+                && leftovers.replicated_locks.is_empty()
+                && self.state.lock().granted.check_anchor.as_ref() == Some(&leftovers.meta.anchor);
             let release = cleanup::start(&self.gateway, leftovers, ending);
-            self.state.lock().release = release;
+            self.state.lock().release = release.filter(|_| !leads_to_commit);
         }
     }
 

@@ -12,11 +12,10 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use clock::Timestamp;
-use kv_types::api::{GlobalRange, LEAD_MAX, LockStrength};
+use kv_types::api::{GlobalRange, LEAD_MAX};
 
-use super::{GetOptions, Phase, State, Transaction};
+use super::{Phase, State, Transaction};
 use crate::Error;
 use crate::mutation::{self, Mutant};
 
@@ -92,33 +91,6 @@ impl Transaction {
             Box::pin(self.gateway.hlc.reserve(timestamp, &self.gateway.tasks)).await?;
         }
         Ok(())
-    }
-
-    /// Checks that keys exist, locking only those outside GLOBAL ranges. A lock would need the leaseholder, and only
-    /// spares a retry: the commit verifies each check.
-    pub(super) async fn get_referenced(
-        &self,
-        keys: &[&Bytes],
-        options: GetOptions,
-    ) -> Result<(Vec<Option<Bytes>>, Timestamp), Error> {
-        let are_global = Vec::from_iter(keys.iter().map(|key| self.is_global(key)));
-        let part = |wanted: bool| {
-            let chosen = keys.iter().zip(&are_global).filter(|(_, is_global)| **is_global == wanted);
-            Vec::from_iter(chosen.map(|(key, _)| *key))
-        };
-        let (regional, global) = (part(false), part(true));
-
-        let (regional, global) = futures::try_join!(
-            self.get_part(&regional, options),
-            self.get_part(&global, GetOptions { lock: LockStrength::None, ..options }),
-        )?;
-        let mut values = [regional.0.into_iter(), global.0.into_iter()];
-        let values = are_global.iter().map(|is_global| values[usize::from(*is_global)].next().flatten()).collect();
-        Ok((values, regional.1.min(global.1)))
-    }
-
-    async fn get_part(&self, keys: &[&Bytes], options: GetOptions) -> Result<(Vec<Option<Bytes>>, Timestamp), Error> {
-        if keys.is_empty() { Ok((Vec::new(), Timestamp::MAX)) } else { self.get_batch(keys, options, false).await }
     }
 }
 

@@ -15,7 +15,7 @@
 
 use bytes::Bytes;
 use clock::Timestamp;
-use kv_types::api::Ingest;
+use kv_types::api::{Ingest, Isolation};
 use shortcuts::Shortcut;
 
 use super::bulk::in_index_of;
@@ -48,8 +48,11 @@ impl Transaction {
                 Way::Conditional if !self.borrows_for(&unique, &others) => {
                     return Box::pin(self.put_conditionally(unique, others)).await;
                 }
-                Way::ReadSpans => _ = Box::pin(self.check_absent(&unique, ReadKind::Snapshot)).await?,
-                Way::ReadAt | Way::Conditional => {
+                // READ COMMITTED needs no read span, which would restart the statement when a taken key is given up.
+                Way::ReadSpans if self.isolation() != Isolation::ReadCommitted => {
+                    _ = Box::pin(self.check_absent(&unique, ReadKind::Snapshot)).await?
+                }
+                Way::ReadSpans | Way::ReadAt | Way::Conditional => {
                     condition.read_at = Some(Box::pin(self.check_absent(&unique, ReadKind::Unverified)).await?)
                 }
             }
@@ -71,10 +74,16 @@ impl Transaction {
     /// Answers a snapshot at which all of them were absent.
     async fn check_absent(&self, unique: &[(Bytes, Bytes)], kind: ReadKind) -> Result<Timestamp, Error> {
         let mut keys = Vec::from_iter(unique.iter().map(|(key, _)| key.clone()));
-        let options = GetOptions { lock: self.lock_for_insert(), kind, ..GetOptions::default() };
+        let options = GetOptions { kind, ..GetOptions::claim(self.lock_for_insert()) };
         loop {
             let snapshot = self.read_timestamp();
-            if let Some(at) = self.get_within(&keys, options, usize::MAX).await?.iter().position(Option::is_some) {
+            let values = self.get_within(&keys, options, usize::MAX).await?;
+            let taken = values.into_iter().enumerate().find_map(|(at, value)| Some((at, value?)));
+            if let Some((at, value)) = taken {
+                let is_own = self.state.lock().buffer.contains(&keys[at]);
+                if !is_own && Box::pin(self.is_given_up((&keys[at], &value), options, snapshot)).await? {
+                    continue;
+                }
                 return Err(Error::KeyExists(keys.swap_remove(at)));
             }
             if kind == ReadKind::Snapshot || snapshot == self.read_timestamp() {

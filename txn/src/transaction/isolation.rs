@@ -13,15 +13,10 @@
 //! Source: CockroachDB's READ COMMITTED, save that there a write is an intent at once, and constraints rely on replicated locks.
 
 use clock::Timestamp;
-use kv_types::api::{Isolation, KvError, LockStrength, RetryReason};
-use shortcuts::Shortcut;
+use kv_types::api::{Isolation, LockStrength};
 
 use super::{State, Transaction};
-use crate::mutation::{self, Mutant};
-use crate::{Conflict, Error};
-
-/// The most checks that one request verifies.
-const CHECKS_A_REQUEST: usize = 8_192;
+use crate::Error;
 
 impl Transaction {
     /// Its level now.
@@ -50,14 +45,9 @@ impl Transaction {
     }
 
     /// The lock that is worth taking on a key before it is written for the first time, so that two who insert it take turns. A
-    /// serializable transaction is tried again instead, and a large one would fill the lock tables.
+    /// serializable transaction is tried again instead.
     pub fn lock_for_insert(&self) -> LockStrength {
-        let state = self.state.lock();
-        if state.is_serializable() || !state.intents.is_empty() {
-            LockStrength::None
-        } else {
-            LockStrength::NoKeyUpdate
-        }
+        if self.state.lock().is_serializable() { LockStrength::None } else { LockStrength::NoKeyUpdate }
     }
 
     /// Takes a new snapshot if nothing has come of the one there is, and answers whether it did: whoever has waited for a lock wants
@@ -96,39 +86,6 @@ impl Transaction {
             Err(error) => _ = state.failure.get_or_insert(error.into()),
         }
         true
-    }
-
-    /// Shows that the checks hold at the snapshot, which is where the commit is to be.
-    pub(super) async fn verify_checks(&self) -> Result<(), Error> {
-        let (meta, refreshes) = {
-            let state = self.state.lock();
-            if state.checks.is_empty() || mutation::is(Mutant::ChecksNotVerified) {
-                return Ok(());
-            }
-            let mut refreshes = state.checks.refreshes(state.meta.read_timestamp);
-            state.granted.mark_checks(&mut refreshes);
-            (state.meta.clone(), refreshes)
-        };
-        let verified = async {
-            for batch in refreshes.chunks(Shortcut::CheckBatches.batch_rows(CHECKS_A_REQUEST)) {
-                self.send_refreshes(&meta, batch.to_vec()).await?;
-            }
-            Ok::<(), KvError>(())
-        };
-        match Box::pin(verified).await {
-            Ok(()) => {
-                self.state.lock().checks.hold_at(meta.read_timestamp);
-                Ok(())
-            }
-            Err(KvError::RefreshFailed(found)) => {
-                let changed = Some(found.key.clone());
-                Err(self.fail(Error::Retry(Box::new(Conflict {
-                    changed,
-                    ..Conflict::new(RetryReason::CheckOutdated, found)
-                }))))
-            }
-            Err(other) => Err(self.fail(other.into())),
-        }
     }
 }
 

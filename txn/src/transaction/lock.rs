@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use clock::Timestamp;
-use kv_types::api::{AcquireLock, KvError, LockStrength, ReleaseLocks, Request, RequestKind, SequenceSpan};
+use kv_types::api::{AcquireLock, Get, KvError, LockStrength, ReleaseLocks, Request, RequestKind, SequenceSpan};
 
 use super::refresh::Attempts;
 use super::{State, Transaction};
@@ -97,6 +97,60 @@ impl Transaction {
         }
     }
 
+    /// Makes the unreplicated locks of rows exclusive, unless that means waiting. Returns whether it did.
+    ///
+    /// # Errors
+    /// As [`Transaction::get`].
+    pub async fn try_upgrade_locks(&self, keys: &[Bytes]) -> Result<bool, Error> {
+        let lock = LockStrength::Exclusive;
+        let mut keys = keys.to_vec();
+        keys.retain(|key| self.local_table_of(key).is_none() && !self.state.lock().is_exclusive(key));
+        if keys.is_empty() {
+            return Ok(true);
+        }
+
+        let (mut header, _) = self.open(lock, || keys.iter().cloned().map(point).collect())?;
+        header.no_wait = true;
+        let gets =
+            keys.iter().map(|key| RequestKind::Get(Get { key: key.clone(), lock: lock as i32 }).into()).collect();
+        self.state.lock().lock_requests_open += 1;
+        let Ok(response) = self.send(header, gets).await else { return Ok(false) };
+
+        // The last holder may have committed in the future.
+        self.wait_to_read_at(response.observed_timestamp).await?;
+        let mut state = self.state.lock();
+        state.lock_requests_open -= 1;
+        state.absorb(&response);
+        super::merge_ranges(&mut state.lock_ranges, &response.ranges);
+        state.note_granted(lock, &keys);
+        keys.iter().for_each(|key| state.cache.note_lock(key, lock));
+        Ok(true)
+    }
+
+    /// Makes the locks of rows exclusive. Restarts the statement if one has changed since the snapshot.
+    ///
+    /// Before it waits, it releases the locks that the statement has taken on the rows, and on the keys that they have
+    /// `claimed`. Otherwise the holder of a key share lock would deadlock by updating its row.
+    ///
+    /// # Errors
+    /// As [`Transaction::get`].
+    pub async fn upgrade_locks(&self, keys: Vec<Bytes>, claimed: &[Bytes]) -> Result<(), Error> {
+        if self.try_upgrade_locks(&keys).await? {
+            return Ok(());
+        }
+        self.require_sequential()?;
+
+        let unused = {
+            let mut state = self.state.lock();
+            let cap_bytes = self.gateway.settings.read_span_bytes;
+            keys.iter().for_each(|key| state.statement_reads.insert(point(key.clone()), cap_bytes));
+            let is_unused = |key: &&Bytes| state.granted.is_only_for_update_since(key, state.statement_sequence);
+            Vec::from_iter(keys.iter().chain(claimed).filter(is_unused).cloned())
+        };
+        self.release_unwritten(unused).await;
+        self.get_many(keys, LockStrength::Exclusive).await.map(drop)
+    }
+
     /// Releases a lock before the end. REQUIRES: no other call has left a lock of the same strength on the key.
     ///
     /// # Errors
@@ -138,6 +192,21 @@ impl Transaction {
 }
 
 impl State {
+    pub(super) fn note_granted<'a>(&mut self, lock: LockStrength, keys: impl IntoIterator<Item = &'a Bytes>) {
+        for key in keys.into_iter().take_while(|_| lock != LockStrength::None) {
+            self.vacant_locks.remove(key);
+            self.granted.extend([key], lock, self.meta.sequence);
+        }
+    }
+
+    /// Whether a key is locked exclusively, or was inserted without a lock.
+    fn is_exclusive(&self, key: &[u8]) -> bool {
+        let lock = LockStrength::Exclusive;
+        self.granted.has(key, lock)
+            || self.cache.get(key).is_some_and(|read| read.lock == lock)
+            || (self.buffer.contains(key) && !self.granted.is_weaker_than(key, lock))
+    }
+
     /// One number does not count.
     fn ignore(&mut self, sequence: u32) {
         let ignored = &mut self.meta.ignored;

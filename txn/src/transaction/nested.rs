@@ -29,6 +29,7 @@ use kv_types::api::Isolation;
 use super::{State, Transaction};
 use crate::Error;
 use crate::buffer::WriteBuffer;
+use crate::checks::Checked;
 use crate::mutation::{self, Mutant};
 use crate::spans::SpanSet;
 
@@ -208,7 +209,7 @@ impl State {
         // A cursor is still reading at the newer snapshot, so it cannot go back. The statement continues at the newer one, and
         // the commit verifies that its earlier reads are valid there too.
         for span in snapshot.reads.to_sorted() {
-            self.checks.insert(span, snapshot.read_timestamp, false, snapshot.cap_bytes);
+            self.checks.insert(span, Checked { at: snapshot.read_timestamp, sequence: 0 }, false, snapshot.cap_bytes);
         }
     }
 }

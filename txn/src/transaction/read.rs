@@ -43,8 +43,7 @@ pub enum ReadKind {
     /// It looks for what would break a constraint. It holds at the commit whatever the level; below SERIALIZABLE it sees the newest
     /// data for that, not the snapshot.
     Constraint,
-    /// Likewise, of keys that are to exist until the commit. Below SERIALIZABLE they are locked against deletion, and their values may
-    /// change.
+    /// Likewise, of keys that are to exist until the commit. Their rows get key share locks.
     Existence,
     /// It sees what [`ReadKind::Constraint`] sees, and is not refreshed. REQUIRES: as [`ReadKind::Unverified`].
     Newest,
@@ -61,6 +60,8 @@ impl ReadKind {
 pub struct GetOptions {
     /// The unreplicated lock to take on each.
     pub lock: LockStrength,
+    /// See [`GetOptions::claim`].
+    pub is_claim: bool,
     /// Which own writes show.
     pub own_writes: OwnWrites,
     /// What for.
@@ -187,11 +188,11 @@ impl Transaction {
         let mut upgraded = BTreeMap::new();
         {
             let mut state = self.state.lock();
-            options = state.with_implied_lock(options);
+            options = state.with_implied_lock(state.supported(options));
             for (index, key) in keys.iter().enumerate() {
                 match state.visible_buffer(before_statement).get_as_seen(key, before_statement) {
                     // A row that was updated and is now deleted needs a stronger lock.
-                    Some(own) if state.granted.is_weaker_than(key, options.lock) => {
+                    Some(own) if !options.is_claim && state.granted.is_weaker_than(key, options.lock) => {
                         upgraded.insert(index, own);
                         wanted.push(index);
                     }
@@ -244,7 +245,7 @@ impl Transaction {
         };
 
         self.read((strongest, ReadKind::Unverified), spans, build, |_| (), |_| None).await?;
-        locks.iter().for_each(|(key, lock)| self.note_granted(*lock, [key]));
+        locks.iter().for_each(|(key, lock)| self.state.lock().note_granted(*lock, [key]));
         Ok(())
     }
 
@@ -312,7 +313,7 @@ impl Transaction {
             else {
                 return Err(missing());
             };
-            self.note_granted(request.lock, rows.rows.iter().map(|row| &row.key));
+            self.state.lock().note_granted(request.lock, rows.rows.iter().map(|row| &row.key));
             let state = self.state.lock();
             if state.spills != spills {
                 // What was buffered when it was asked for is not any more, and may not have been an intent yet when it was answered.
@@ -341,9 +342,8 @@ impl Transaction {
         options: GetOptions,
         is_prefetch: bool,
     ) -> Result<(Vec<Option<Bytes>>, Timestamp), Error> {
-        let locks_references = options.kind == ReadKind::Existence && options.lock == LockStrength::KeyShare;
-        if locks_references && keys.iter().any(|key| self.is_global(key)) {
-            return Box::pin(self.get_referenced(keys, options)).await;
+        if options.kind == ReadKind::Existence && options.lock == LockStrength::KeyShare {
+            return Box::pin(self.get_parents(keys, options)).await;
         }
         self.get_batch(keys, options, is_prefetch).await
     }
@@ -354,7 +354,11 @@ impl Transaction {
         options: GetOptions,
         is_prefetch: bool,
     ) -> Result<(Vec<Option<Bytes>>, Timestamp), Error> {
-        let GetOptions { lock, own_writes, kind } = options;
+        if keys.is_empty() {
+            return Ok((Vec::new(), Timestamp::MAX));
+        }
+        let options = self.state.lock().supported(options);
+        let GetOptions { lock, is_claim, own_writes, kind } = options;
         let (sequence, spills, caches) = {
             let state = self.state.lock();
             let caches = (is_prefetch || state.caches_reads_of(keys.len())) && state.may_cache(options);
@@ -366,35 +370,36 @@ impl Transaction {
             keys.iter().map(|key| RequestKind::Get(Get { key: Bytes::clone(key), lock: lock as i32 }).into()).collect()
         };
         // That a key is missing, of those that are to exist, leads to a check of another kind.
+        let is_kept = kind != ReadKind::Existence || lock == LockStrength::None || self.state.lock().is_serializable();
         let covered = |response: &BatchResponse| {
-            let is_kept = kind != ReadKind::Existence || lock == LockStrength::None;
             let answers = keys.iter().zip(&response.responses).filter(|(_, answer)| is_kept || is_found(answer));
             Vec::from_iter(answers.map(|(key, _)| point(Bytes::clone(key))))
         };
-        let as_seen = |header: &mut BatchHeader| see_through(header, sequence);
+        let as_seen = |header: &mut BatchHeader| {
+            header.claims = is_claim;
+            see_through(header, sequence);
+        };
         let response = self.read((lock, kind), spans, build, as_seen, covered).await?;
         if response.responses.len() != keys.len() {
             return Err(missing());
         }
-        self.note_granted(lock, keys.iter().copied());
 
         let read_at = response.read_timestamp;
         let values: Vec<_> = response.responses.into_iter().map(into_value).collect::<Result<_, _>>()?;
-        if let Some(mut state) = caches.then(|| self.state.lock()).filter(|state| state.spills == spills) {
-            for (key, value) in keys.iter().zip(&values) {
-                state
-                    .cache
-                    .insert(Bytes::clone(key), CachedRead { value: value.clone(), lock, read_at, is_probed: false });
+        let mut state = self.state.lock();
+        for (key, value) in keys.iter().zip(&values) {
+            let lock = options.lock_on(value.is_some());
+            if lock != LockStrength::None {
+                state.note_granted(lock, [*key]);
+            } else if is_claim && !state.granted.has(key, LockStrength::KeyShare) {
+                state.note_vacant_lock(key);
+            }
+            if caches && state.spills == spills {
+                let read = CachedRead { value: value.clone(), lock, read_at, is_claimed: is_claim, is_probed: false };
+                state.cache.insert(Bytes::clone(key), read);
             }
         }
         Ok((values, read_at))
-    }
-
-    fn note_granted<'a>(&self, lock: LockStrength, keys: impl IntoIterator<Item = &'a Bytes>) {
-        if lock != LockStrength::None {
-            let state = &mut *self.state.lock();
-            state.granted.extend(keys, lock, state.meta.sequence);
-        }
     }
 
     /// Sends a read until it is answered at the snapshot that is current when the answer arrives, and remembers what it covered.
@@ -439,7 +444,8 @@ impl Transaction {
                         for span in covered(&response) {
                             match &check {
                                 Some(check) => {
-                                    state.checks.insert(span, check.at, kind == ReadKind::Existence, cap_bytes)
+                                    let checked = state.checked_at(check.at);
+                                    state.checks.insert(span, checked, kind == ReadKind::Existence, cap_bytes);
                                 }
                                 None => state.statement_reads.insert(span, cap_bytes),
                             }
@@ -481,14 +487,6 @@ impl Transaction {
 }
 
 impl State {
-    /// Adds the lock that the kind of a read needs at this isolation level.
-    pub(super) fn with_implied_lock(&self, mut options: GetOptions) -> GetOptions {
-        if options.kind == ReadKind::Existence && !self.is_serializable() {
-            options.lock = options.lock.max(LockStrength::KeyShare);
-        }
-        options
-    }
-
     /// Lays the buffered writes over a page of stored rows.
     pub(super) fn with_own_writes(&self, Page { rows, resume }: Page, request: &ScanRequest) -> Page {
         let read: (&[u8], &[u8]) = match &resume {
@@ -519,7 +517,7 @@ pub(super) fn is_found(answer: &Response) -> bool {
 }
 
 /// Has the ranges show the transaction's own intents as of one of its writes, where there is one given.
-pub(super) fn see_through(header: &mut BatchHeader, sequence: Option<u32>) {
+fn see_through(header: &mut BatchHeader, sequence: Option<u32>) {
     if let (Some(txn), Some(sequence)) = (&mut header.txn, sequence) {
         txn.sequence = sequence;
     }

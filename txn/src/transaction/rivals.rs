@@ -1,7 +1,7 @@
 //! Rival keys: a set of keys of which at most one may exist, such as those of one unique value in each region.
 //!
 //! An inserter writes one of them and reads the others as [`ReadKind::Constraint`], which holds at the commit at every
-//! isolation level. That alone keeps `unique_over_regions`. Below SERIALIZABLE, locks also make inserters take turns, so
+//! isolation level. That alone keeps `unique_over_regions`. Locks also make inserters take turns, so
 //! that the later one finds the duplicate instead of failing to commit:
 //!
 //! ```text
@@ -76,7 +76,7 @@ impl Transaction {
     }
 
     async fn probe(&self, rivals: &[&Rival]) -> Result<Vec<bool>, Error> {
-        let takes_turns = self.lock_for_insert() != LockStrength::None;
+        let takes_turns = self.state.lock().begin_probe(rivals.len());
         let strength = |precedes: bool| if takes_turns && precedes { LockStrength::Share } else { LockStrength::None };
         let how = (strength(rivals.iter().any(|rival| rival.precedes)), ReadKind::Constraint);
 
@@ -100,7 +100,8 @@ impl Transaction {
         };
 
         let spills = self.state.lock().spills;
-        let response = self.read(how, locked, build, |_| (), covered).await?;
+        let response =
+            self.read(how, locked, build, |header| header.claims = self.state.lock().has_claims(), covered).await?;
         if response.responses.len() != rivals.len() {
             return Err(missing());
         }
@@ -109,11 +110,8 @@ impl Transaction {
         let mut state = self.state.lock();
         for (rival, _) in rivals.iter().zip(&found).filter(|(_, exists)| !**exists) {
             if !is_read_span(false) {
-                state.checks.insert_rival(
-                    point(rival.key.clone()),
-                    response.read_timestamp,
-                    self.gateway.settings.read_span_bytes,
-                );
+                let checked = state.checked_at(response.read_timestamp);
+                state.checks.insert(point(rival.key.clone()), checked, false, self.gateway.settings.read_span_bytes);
             }
             if takes_turns && rival.precedes {
                 state.note_vacant_lock(&rival.key);
@@ -159,16 +157,11 @@ impl Transaction {
 
         // Unlike a get, a scan locks only what it finds.
         self.state.lock().note_vacant_lock(&key);
-        let found =
-            self.scan(&ScanRequest { lock, ..ScanRequest::over(key.clone(), successor(&key)) }).await?.rows.pop();
-        if found.is_some() {
-            self.state.lock().vacant_locks.remove(&key);
-        }
-        Ok(found)
+        Ok(self.scan(&ScanRequest { lock, ..ScanRequest::over(key.clone(), successor(&key)) }).await?.rows.pop())
     }
 
-    /// Releases the unreplicated locks of an insert that is given up. REQUIRES: the keys are absent at the snapshot.
-    pub async fn abandon_insert(&self, keys: Vec<Bytes>) {
+    /// Releases the unreplicated locks on those of the keys that are not written. REQUIRES: nothing relies on them.
+    pub async fn release_unwritten(&self, keys: Vec<Bytes>) {
         let mut releases = Vec::new();
         for key in keys {
             let mut state = self.state.lock();
@@ -212,7 +205,15 @@ impl State {
         })
     }
 
-    fn note_vacant_lock(&mut self, key: &Bytes) {
+    /// Returns whether so many rivals are locked. Those of a bulk load would fill the lock tables.
+    fn begin_probe(&mut self, rivals: usize) -> bool {
+        // With a number of their own, the checks are undone even with a statement that has not written yet.
+        self.next_sequence();
+        self.anchor_for_check();
+        (!self.is_serializable() && self.intents.is_empty()) || self.vacant_locks.len() + rivals <= VACANT_LOCKS_MAX
+    }
+
+    pub(super) fn note_vacant_lock(&mut self, key: &Bytes) {
         if self.vacant_locks.len() < VACANT_LOCKS_MAX {
             self.vacant_locks.insert(key.clone());
         }

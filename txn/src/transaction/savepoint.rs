@@ -91,6 +91,7 @@ impl Transaction {
         state.check_active()?;
         state.buffer.roll_back_to(savepoint.depth);
         state.assumptions.drop_above(savepoint.sequence);
+        state.drop_checks_above(savepoint.sequence);
         // Every request carries the ignored numbers, so those that never left the gateway are not listed.
         if state.spilled_through > savepoint.sequence || !state.replicated_locks.is_empty() {
             state.ignore_above(savepoint.sequence);

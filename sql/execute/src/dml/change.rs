@@ -20,6 +20,7 @@ use sql_plan::QueryPlan;
 use sql_types::row_bytes;
 use txn::{Isolation, KeyValue, LockStrength};
 
+use super::held_rows::HeldRows;
 use super::pending::Pending;
 use super::returning::Changed;
 use super::row_change::{BATCH_ROWS, Found, RowChange};
@@ -68,16 +69,21 @@ impl ChangePlan {
                 running
             }
         };
-        match &self.direct {
-            Some(new_values) if let Some(point) = PointRead::of(&self.source) => {
+        let point = self.direct.as_ref().and_then(|_| PointRead::of(&self.source));
+        let mut held = HeldRows::new(point.is_none());
+        let outcome = match (&self.direct, point) {
+            (Some(new_values), Some(point)) => {
                 let stored = point.get(self.change.strength(), running).await?;
                 let mut found = Vec::from_iter(stored.map_or(Ok(None), |stored| self.select(stored, running))?);
                 self.assign(running, new_values, &mut found).await?;
-                self.change(running, found, &mut changed, pending).await?;
+                self.change(running, found, &mut changed, &mut held, pending).await
             }
-            Some(new_values) => Box::pin(self.execute_directly(running, new_values, &mut changed, pending)).await?,
-            None => Box::pin(self.execute_by_query(running, &mut changed, pending)).await?,
-        }
+            (Some(new_values), None) => {
+                Box::pin(self.execute_directly(running, new_values, &mut changed, &mut held, pending)).await
+            }
+            (None, _) => Box::pin(self.execute_by_query(running, &mut changed, &mut held, pending)).await,
+        };
+        held.finish(running, outcome, pending).await?;
         self.change.rules.end(running, pending).await?;
         Ok(changed)
     }
@@ -87,16 +93,20 @@ impl ChangePlan {
         running: &Running,
         new_values: &Projection,
         changed: &mut Changed,
+        held: &mut HeldRows,
         pending: &mut Pending,
     ) -> Result<(), SqlError> {
         let (conditions, rel) = self.source.rel.unfiltered();
         let Node::Scan(scan) = &rel.node else { return Err(SqlError::internal("one table is not read by a scan")) };
         let locks_last = searches_regions_for_keys(scan);
         // Below SERIALIZABLE nobody expects to wait for a row that the conditions leave alone, or to keep others from it.
+        // Nor should such a row's new children wait, at any level.
+        let blocks_children = self.change.strength() == LockStrength::Exclusive
+            && running.catalog.references_to(self.table.id).next().is_some();
         let locks_all = !locks_last
             && (scan.access.is_point(&self.table)
                 || conditions.is_empty()
-                || running.transaction.isolation() == Isolation::Serializable);
+                || (running.transaction.isolation() == Isolation::Serializable && !blocks_children));
         let lock = if locks_all { self.change.strength() } else { LockStrength::None };
         let mut reader = Reader::new(scan, lock, &mut Execution::new(running, &self.source)).await?;
         let key = &self.table.primary_positions;
@@ -106,14 +116,14 @@ impl ChangePlan {
             && self.change.assignments.as_ref().is_none_or(|set| {
                 !set.touches(key) && key.iter().all(|position| self.table.columns[*position].generated.is_none())
             });
-        let (mut found, mut held) = (Vec::new(), running.memory.nothing());
+        let (mut found, mut memory) = (Vec::new(), running.memory.nothing());
         let mut count = crate::counting::ScanCount::new(running, scan);
         while !reader.is_done() {
             for stored in reader.next().await? {
                 count.rows += 1;
                 let Some(row) = self.select(stored, running)? else { continue };
                 if !stays_put {
-                    held.grow(COPIES * (row.key.len() + row_bytes(&row.old)))?;
+                    memory.grow(COPIES * (row.key.len() + row_bytes(&row.old)))?;
                 }
                 found.push(row);
             }
@@ -122,7 +132,7 @@ impl ChangePlan {
                     self.lock(running, &found).await?;
                 }
                 self.assign(running, new_values, &mut found).await?;
-                self.change(running, std::mem::take(&mut found), changed, pending).await?;
+                self.change(running, std::mem::take(&mut found), changed, held, pending).await?;
             }
         }
         Ok(())
@@ -164,15 +174,16 @@ impl ChangePlan {
         &self,
         running: &Running,
         changed: &mut Changed,
+        held: &mut HeldRows,
         pending: &mut Pending,
     ) -> Result<(), SqlError> {
         let mut stream = execute(&self.source, running).await?;
         if !self.source.traits.has(Traits::SEES_WRITES) && !running.interleaves_steps() {
-            let (mut rows, _held) = stream.keep(&running.memory).await?.into_parts();
-            return self.change_by_key(running, &mut rows, changed, pending).await;
+            let (mut rows, _memory) = stream.keep(&running.memory).await?.into_parts();
+            return self.change_by_key(running, &mut rows, changed, held, pending).await;
         }
         while let Some(mut rows) = stream.next().await? {
-            self.change_by_key(running, &mut rows, changed, pending).await?;
+            self.change_by_key(running, &mut rows, changed, held, pending).await?;
         }
         Ok(())
     }
@@ -182,6 +193,7 @@ impl ChangePlan {
         running: &Running,
         rows: &mut [Row],
         changed: &mut Changed,
+        held: &mut HeldRows,
         pending: &mut Pending,
     ) -> Result<(), SqlError> {
         for rows in rows.chunks_mut(Shortcut::WriteBatches.batch_rows(BATCH_ROWS)) {
@@ -189,7 +201,7 @@ impl ChangePlan {
                 let width = BoundChange::identifying_positions(&self.table).len();
                 let found =
                     |row: &mut Row| Found { key: Bytes::new(), values: row.split_off(width), old: std::mem::take(row) };
-                self.change(running, rows.iter_mut().map(found).collect(), changed, pending).await?;
+                self.change(running, rows.iter_mut().map(found).collect(), changed, held, pending).await?;
                 continue;
             }
             let mut wanted = Vec::new();
@@ -197,7 +209,7 @@ impl ChangePlan {
                 let key = self.change.key_of(row.drain(..self.change.identity_width()))?;
                 wanted.extend(pending.touch(&key)?.then(|| (key, std::mem::take(row))));
             }
-            self.change(running, self.change.lock_found(running, wanted).await?, changed, pending).await?;
+            self.change(running, self.change.lock_found(running, wanted).await?, changed, held, pending).await?;
         }
         Ok(())
     }
@@ -207,17 +219,22 @@ impl ChangePlan {
         running: &Running,
         found: Vec<Found>,
         changed: &mut Changed,
+        held: &mut HeldRows,
         pending: &mut Pending,
     ) -> Result<(), SqlError> {
         let batch_rows = if self.is_row_by_row { 1 } else { found.len() };
+        let count = found.len();
         let mut found = found.into_iter();
         let mut prefetched = 0;
         while !found.as_slice().is_empty() {
             if self.is_row_by_row {
+                if (count - found.len()).is_multiple_of(BATCH_ROWS) {
+                    Box::pin(self.change.read_ahead(running, &found.as_slice()[..found.len().min(BATCH_ROWS)])).await?;
+                }
                 self.change.prepare_reread(running, found.as_slice(), &mut prefetched).await?;
             }
             let batch = found.by_ref().take(batch_rows).collect();
-            let (count, returned) = self.change.apply(running, batch, self.returning.is_some(), pending).await?;
+            let (count, returned) = self.change.apply(running, batch, self.returning.is_some(), held, pending).await?;
             changed.rows += count;
             changed.give(running, self.returning.as_ref(), returned, pending).await?;
         }

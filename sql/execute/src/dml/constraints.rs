@@ -15,7 +15,7 @@ use txn::{LockStrength, WaitPolicy};
 use super::exclusion::ExclusionCheck;
 use super::foreign_key::ForeignKey;
 use super::pending::{ConstraintBatch, Event, Pending, Removal};
-use super::references::{look_up, look_up_last};
+use super::references::{existing, look_up, look_up_last};
 use super::referential_action::act;
 use super::row_change::BATCH_ROWS;
 use super::rules::Rules;
@@ -270,15 +270,20 @@ pub async fn fire_deferred(running: &Running, is_commit: bool) -> Result<(), Sql
 /// # Errors
 /// 23503, 23505, 23P01; what reading meets.
 pub async fn check_deferred(running: &Running, is_commit: bool) -> Result<(), SqlError> {
-    let all = running.deferred.all();
+    let all = running.deferred.unchecked(is_commit);
+    let mut complete = if is_commit { 0 } else { all.len() };
     let mut due = BTreeMap::<Subject, Vec<_>>::new();
     for (batch, deferred) in all.iter().enumerate() {
         for (subject, events) in &deferred.checks {
             if is_commit || !is_deferred(running, *subject) {
                 due.entry(*subject).or_default().extend(events.iter().map(|(order, key)| ((batch, *order), key)));
+            } else {
+                complete = complete.min(batch);
             }
         }
     }
+
+    Box::pin(drop_found_references(running, &mut due)).await?;
 
     let mut first = None;
     for (subject, events) in due {
@@ -286,7 +291,33 @@ pub async fn check_deferred(running: &Running, is_commit: bool) -> Result<(), Sq
         let found = first_violation(running, subject, &keys).await?;
         first = found.map(|(at, error)| (events[at].0, error)).or(first);
     }
-    first.map_or(Ok(()), |(_, error)| Err(error))
+    first.map_or(Ok(()), |(_, error)| Err(error))?;
+    running.deferred.note_passed(complete);
+    Ok(())
+}
+
+/// Looks up the parents of all foreign keys together, and keeps only the references that are in doubt.
+async fn drop_found_references<O>(
+    running: &Running,
+    due: &mut BTreeMap<Subject, Vec<(O, &Row)>>,
+) -> Result<(), SqlError> {
+    let mut references = Vec::new();
+    for (subject, events) in due {
+        if subject.check == Check::Reference
+            && let Some(key) = ForeignKey::of(&running.catalog, subject.table, subject.constraint)
+        {
+            let parents: Result<Vec<_>, _> = events.iter().map(|(_, values)| key.stored_key(running, values)).collect();
+            references.push((events, parents?));
+        }
+    }
+
+    let wanted = references.iter().flat_map(|(_, parents)| parents).cloned().collect();
+    let found = existing(running, wanted).await?;
+    for (events, parents) in references {
+        let mut parents = parents.iter();
+        events.retain(|_| parents.next().is_none_or(|parent| !found.contains(parent)));
+    }
+    Ok(())
 }
 
 fn is_deferred(running: &Running, subject: Subject) -> bool {
@@ -339,7 +370,7 @@ async fn first_violation(
             positions.push(chunk * BATCH_ROWS + at);
             rows.push((key, decode_row(table, &value)?));
         }
-        if let Some((at, error)) = exclusion.first_violation(running, rows).await? {
+        if let Some((at, error)) = exclusion.enforce(running, rows).await? {
             let error = if is_unfinished { error.of_unfinished_change(table.id) } else { error };
             return Ok(Some((positions[at], error)));
         }

@@ -4,15 +4,22 @@
 //! overlap. An ordered index is searched by its leading `=` columns, and read whole if it has none. All operators are then
 //! tested on each row found.
 
+mod condition;
+mod turns;
+
+use std::sync::Arc;
+
 use bytes::Bytes;
 use sql_bind::Binder;
-use sql_bind::tree::{EvalContext, Expr, Op};
+use sql_bind::tree::{Expr, Op};
 use sql_catalog::{IndexDescriptor, Table};
 use sql_context::Row;
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use sql_types::{Datum, PgType};
+use txn::ReadKind;
 
+use self::condition::Condition;
 use super::error_detail;
 use super::rules::Rules;
 use super::search::{Search, first_found, values_at};
@@ -26,9 +33,21 @@ pub struct ExclusionCheck<'r> {
     positions: Vec<usize>,
     /// How many of its first columns are compared by `=`.
     equal: usize,
-    /// Over the values of one row, then those of another: whether they must not both be there.
-    conflict: Expr,
+    condition: Arc<Condition>,
 }
+
+/// A checked row that is in the index.
+struct Candidate {
+    /// Its position among the checked rows.
+    at: usize,
+    key: Bytes,
+    row: Row,
+    /// Its values in the index.
+    values: Row,
+}
+
+/// The position of a checked row, and its error.
+type Violation = (usize, SqlError);
 
 impl<'r> ExclusionCheck<'r> {
     /// That of an index of the table which these rules are of.
@@ -54,7 +73,15 @@ impl<'r> ExclusionCheck<'r> {
         };
         let conflict = Expr::connect(Op::And, positions.iter().enumerate().map(test).collect::<Result<_, SqlError>>()?);
         let equal = (0..positions.len()).take_while(|place| operator(*place) == "=").count();
-        Ok(ExclusionCheck { rules, index, positions, equal, conflict })
+        let condition = Arc::new(Condition {
+            table: rules.table.clone(),
+            index: index.clone(),
+            conflict,
+            virtual_columns: rules.virtual_columns_of(index),
+            catalog: context.catalog.clone(),
+            session: context.session.clone(),
+        });
+        Ok(ExclusionCheck { rules, index, positions, equal, condition })
     }
 
     /// The first of these rows, each with its key, that another one conflicts with: its place, and the error.
@@ -63,30 +90,99 @@ impl<'r> ExclusionCheck<'r> {
         running: &Running,
         rows: Vec<(Bytes, Row)>,
     ) -> Result<Option<(usize, SqlError)>, SqlError> {
-        let searches = rows.into_iter().enumerate().map(|(at, (key, row))| self.violation(running, at, key, row));
-        first_found(searches.collect::<Vec<_>>()).await
+        let candidates = self.candidates(running, rows).await?;
+        Ok(self.first_conflict(running, &candidates, false).await?.map(|(_, violation)| violation))
     }
 
-    async fn violation(
+    /// The same for rows that the transaction has written. Waits for conflicting writers, and holds until the commit.
+    pub(super) async fn enforce(
         &self,
         running: &Running,
-        at: usize,
-        key: Bytes,
-        mut row: Row,
-    ) -> Result<Option<(usize, SqlError)>, SqlError> {
-        let table = &self.rules.table;
-        self.rules.compute_virtual(running, &mut row).await?;
-        let own = values_at(&row, &self.positions);
-        if !is_indexed(table, self.index, &row) || (own.iter().any(Datum::is_null) && !self.index.nulls_not_distinct) {
-            return Ok(None);
-        }
+        rows: Vec<(Bytes, Row)>,
+    ) -> Result<Option<Violation>, SqlError> {
+        let candidates = self.candidates(running, rows).await?;
+        let values = Vec::from_iter(candidates.iter().map(|candidate| &candidate.values));
+        let announcement = Box::pin(turns::take_turn(running, &self.condition, &values)).await?;
 
-        let mut search = self.search(key, &row, &own)?;
-        while let Some((_, mut other)) = search.next(running).await? {
+        let violation = self.lasting_conflict(running, &candidates, true).await?;
+        if violation.is_some() {
+            running.transaction.retract(announcement).await;
+        }
+        Ok(violation)
+    }
+
+    /// Whether a row that ON CONFLICT proposes conflicts with a stored one.
+    pub(super) async fn rejects(&self, running: &Running, row: Row) -> Result<bool, SqlError> {
+        let candidates = self.candidates(running, vec![(Bytes::new(), row)]).await?;
+        Ok(self.lasting_conflict(running, &candidates, false).await?.is_some())
+    }
+
+    async fn candidates(&self, running: &Running, rows: Vec<(Bytes, Row)>) -> Result<Vec<Candidate>, SqlError> {
+        let mut candidates = Vec::new();
+        for (at, (key, mut row)) in rows.into_iter().enumerate() {
+            self.rules.compute_virtual(running, &mut row).await?;
+            let values = values_at(&row, &self.positions);
+            if is_indexed(&self.rules.table, self.index, &row)
+                && (self.index.nulls_not_distinct || !values.iter().any(Datum::is_null))
+            {
+                candidates.push(Candidate { at, key, row, values });
+            }
+        }
+        Ok(candidates)
+    }
+
+    /// The first conflict that is left once the other row's writer, if any, has ended.
+    async fn lasting_conflict(
+        &self,
+        running: &Running,
+        candidates: &[Candidate],
+        watches: bool,
+    ) -> Result<Option<Violation>, SqlError> {
+        let transaction = &running.transaction;
+        let mut awaited = None;
+        loop {
+            let mark = transaction.mark_checks();
+            let Some((other, violation)) = self.first_conflict(running, candidates, watches).await? else {
+                return Ok(None);
+            };
+            transaction.forget_checks(mark);
+            if awaited.replace(other.clone()) == Some(other.clone()) {
+                return Ok(Some(violation));
+            }
+
+            transaction.wait_for_writers(&[other], ReadKind::Newest).await?;
+            if !transaction.has_observed_after(transaction.read_timestamp()) {
+                return Ok(Some(violation));
+            }
+        }
+    }
+
+    /// The first violation, with the key of the other row.
+    async fn first_conflict(
+        &self,
+        running: &Running,
+        candidates: &[Candidate],
+        watches: bool,
+    ) -> Result<Option<(Bytes, Violation)>, SqlError> {
+        let searches = Vec::from_iter(candidates.iter().map(|candidate| self.conflict(running, candidate, watches)));
+        first_found(searches).await
+    }
+
+    async fn conflict(
+        &self,
+        running: &Running,
+        own: &Candidate,
+        watches: bool,
+    ) -> Result<Option<(Bytes, Violation)>, SqlError> {
+        let watch = watches.then(|| self.condition.clone().watch(own.values.clone()));
+        let mut search = self.search(own.key.clone(), &own.row, &own.values)?;
+        while let Some((key, mut other)) = search.next(running, watch.as_ref()).await? {
             self.rules.compute_virtual(running, &mut other).await?;
-            let both = [own.clone(), values_at(&other, &self.positions)].concat();
-            if self.conflict.eval(&EvalContext { row: &both, ..running.eval_context() })? == Datum::Bool(true) {
-                return Ok(Some((at, self.error(&row, &both, running.functions()))));
+            let values = values_at(&other, &self.positions);
+            // The row is read after its entry, and may have left a partial index since.
+            if is_indexed(&self.rules.table, self.index, &other) && self.condition.conflicts(&own.values, &values)? {
+                let error = self.error(&own.row, &[own.values.clone(), values].concat(), running.functions());
+                return Ok(Some((key, (own.at, error))));
             }
         }
         Ok(None)

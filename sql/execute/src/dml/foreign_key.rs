@@ -7,16 +7,14 @@
 //!
 //! A key that was found then and goes afterwards is met by the second line, so that a statement keeps only what is in doubt.
 
+mod children;
 mod conversion;
 mod partitions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
-use bytes::Bytes;
-use shortcuts::Shortcut;
-use sql_catalog::{Catalog, Command, ForeignKeyDescriptor, IndexDescriptor, KeySide, ReferentialAction, Table};
+use sql_catalog::{Catalog, Command, ForeignKeyDescriptor, KeySide, ReferentialAction, Table};
 use sql_context::Row;
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
@@ -29,13 +27,12 @@ use self::partitions::KeyRouter;
 use super::error_detail;
 use super::parent_key::{ParentKey, are_there};
 use super::pending::{Pending, Reference, Removal};
-use super::search::{PrefixSearch, search_among, values_at};
+use super::search::values_at;
 use crate::Running;
-use crate::codec::{decode_row, entry_prefix, is_possible, key_prefix, row_key, row_key_of_entry};
-use crate::counting::count_read;
+use crate::codec::{key_prefix, row_key};
 use crate::deferred::{Check, EventOrder, Subject, restricted_deferral};
-use crate::referrers::Referrers;
 use crate::regional::{home, rivals_of};
+use crate::row_lock::are_identical;
 
 /// A foreign key with the two tables that it joins. Its keys are values in the order of its columns, converted to the
 /// types in which they are compared.
@@ -104,7 +101,9 @@ impl<'c> ForeignKey<'c> {
         keys: &[&Row],
     ) -> Result<Option<usize>, SqlError> {
         // Looking for a removed key would wait for all regions, and is needless if nothing refers to it.
-        if why == Check::Removal && self.referenced.is_regional() && self.any_referenced(running, keys).await?.is_none()
+        if why == Check::Removal
+            && self.referenced.is_regional()
+            && self.any_referenced(running, why, keys).await?.is_none()
         {
             return Ok(None);
         }
@@ -117,166 +116,18 @@ impl<'c> ForeignKey<'c> {
         }
 
         let keys = Vec::from_iter(missing.iter().map(|at| keys[*at]));
-        let Some(mut first) = self.any_referenced(running, &keys).await? else { return Ok(None) };
+        let Some(mut first) = self.any_referenced(running, why, &keys).await? else { return Ok(None) };
 
         // A search goes in index order, so an earlier key may be referenced too. Bisection finds the earliest.
         let mut start = 0;
         while start < first {
             let middle = (start + first).div_ceil(2);
-            match self.any_referenced(running, &keys[start..middle]).await? {
+            match self.any_referenced(running, why, &keys[start..middle]).await? {
                 Some(at) => first = start + at,
                 None => start = middle,
             }
         }
         Ok(Some(missing[first]))
-    }
-
-    /// The position of any of these keys that a row refers to.
-    async fn any_referenced(&self, running: &Running, keys: &[&Row]) -> Result<Option<usize>, SqlError> {
-        let keys = self.by_key(keys);
-        self.referring_rows(running, &keys, |_, (at, _)| Ok(Some(at))).await
-    }
-
-    /// Goes through the rows that refer to one of these keys, by their own keys and with that one, until `visit` answers something.
-    pub(super) async fn referring_rows<'k, T>(
-        &self,
-        running: &Running,
-        keys: &Keys<'k>,
-        visit: impl Fn(Bytes, (usize, &'k [Datum])) -> Result<Option<T>, SqlError>,
-    ) -> Result<Option<T>, SqlError> {
-        for leaf in self.leaves(&running.catalog)? {
-            if let Some(found) = leaf.own_referring_rows(running, keys, &visit).await? {
-                return Ok(Some(found));
-            }
-        }
-        Ok(None)
-    }
-
-    /// [`Self::referring_rows`] in a table that is not partitioned.
-    async fn own_referring_rows<'k, T>(
-        &self,
-        running: &Running,
-        keys: &Keys<'k>,
-        visit: &impl Fn(Bytes, (usize, &'k [Datum])) -> Result<Option<T>, SqlError>,
-    ) -> Result<Option<T>, SqlError> {
-        let visit_row = |row_key, row: Row| match keys.get(&self.comparable(&self.referencing_values(running, &row)?)) {
-            Some(key) => visit(row_key, *key),
-            None => Ok(None),
-        };
-        let candidates =
-            running.deferred.referrers.of(self.descriptor.id).iter().find_map(|known| known.candidates(keys.keys()));
-        if let Some(candidates) = candidates {
-            return search_among(running, self.table, &candidates, &visit_row).await;
-        }
-
-        let (index, places) = self.best_index();
-        let mut prefixes = BTreeMap::new();
-        let regions = match lacks_region(self.table, &self.descriptor.columns) {
-            true => self.table.regions.iter().map(|region| Some(&region.value)).collect(),
-            false => vec![None],
-        };
-        for region in regions {
-            for key in keys.values() {
-                let Some(own) = self.conversion.searched(key.1, &running.view.types) else { continue };
-                let values = region.into_iter().chain(places.iter().map(|place| &own[*place]));
-                prefixes.insert(entry_prefix(self.table, index, values)?, *key);
-            }
-        }
-        // Then an entry proves that its row refers to the key.
-        let is_exact = self.is_indexed()
-            && !index.is_inverted()
-            && self.has_equal_types()
-            && prefixes.keys().all(|prefix| is_possible(prefix));
-        let is_primary = index.id == self.table.primary.id;
-
-        let counted_index = (!places.is_empty()).then_some(index.id);
-        let mut scans = if places.is_empty() { 1 } else { keys.len() as u64 };
-        let mut search = PrefixSearch::new(self.table.keys(index), prefixes);
-        while let Some(entries) = search.next(running).await? {
-            count_read(running, self.table, counted_index, std::mem::take(&mut scans), entries.len() as u64, is_exact);
-            let mut unread = Vec::new();
-            for (key, entry) in entries {
-                let row_key = if is_primary { entry.key } else { row_key_of_entry(self.table, &entry.value) };
-                let found = match (is_exact, is_primary) {
-                    (true, _) => visit(row_key, key)?,
-                    (false, true) => visit_row(row_key, decode_row(self.table, &entry.value)?)?,
-                    (false, false) => {
-                        unread.push(row_key);
-                        None
-                    }
-                };
-                if found.is_some() {
-                    return Ok(found);
-                }
-            }
-            if let Some(found) = search_among(running, self.table, &unread, &visit_row).await? {
-                return Ok(Some(found));
-            }
-        }
-        Ok(None)
-    }
-
-    /// Speeds up searches for these keys until the result is dropped. `None` if more than so many rows refer to them.
-    pub(super) async fn index_referrers(
-        &self,
-        running: &Running,
-        keys: &[&Row],
-        rows_max: usize,
-    ) -> Result<Option<Arc<Referrers>>, SqlError> {
-        if !Shortcut::ReferrerIndex.is_taken() {
-            return Ok(None);
-        }
-
-        let keys = self.by_key(keys);
-        let referrers = Referrers::new(keys.keys().cloned().collect(), &running.memory)?;
-
-        let rows = AtomicUsize::new(0);
-        let overflow = self
-            .referring_rows(running, &keys, |row, (_, key)| {
-                referrers.offer(&self.comparable(key), &row)?;
-                Ok((rows.fetch_add(1, Ordering::Relaxed) >= rows_max).then_some(()))
-            })
-            .await?;
-        Ok(overflow.is_none().then(|| running.deferred.referrers.register(self.descriptor.id, referrers)))
-    }
-
-    /// Whether an index of the referencing table begins with all of the key's columns.
-    pub(super) fn is_indexed(&self) -> bool {
-        let (_, places) = self.best_index();
-        (0..self.positions.len()).all(|place| places.contains(&place))
-    }
-
-    /// Whether a value has the same encoding in a key of either table.
-    fn has_equal_types(&self) -> bool {
-        let is_integer = |ty| matches!(ty, PgType::Int2 | PgType::Int4 | PgType::Int8);
-        self.positions.iter().zip(&self.referenced_positions).all(|(own, referenced)| {
-            let (own, referenced) = (self.table.columns[*own].ty, self.referenced.columns[*referenced].ty);
-            own == referenced || (is_integer(own) && is_integer(referenced))
-        })
-    }
-
-    /// The index of the referencing table that begins with the most of the key's columns, and their places in the key. Without any,
-    /// the whole table is read, once for all keys.
-    fn best_index(&self) -> (&'c IndexDescriptor, Vec<usize>) {
-        let skipped = usize::from(lacks_region(self.table, &self.descriptor.columns));
-        let with_places = |index: &'c IndexDescriptor| {
-            let place = |part: &sql_catalog::IndexColumn| {
-                let place = self.descriptor.columns.iter().position(|own| *own == part.column_id);
-                place.filter(|at| self.conversion.is_searchable(*at) && part.collation.equality() == self.collator(*at))
-            };
-            let usable = if index.is_inverted() { index.implicit_columns + 1 } else { index.columns.len() };
-            (index, index.columns[skipped..usable].iter().map_while(place).collect::<Vec<_>>())
-        };
-        let others = self
-            .table
-            .indexes
-            .iter()
-            .filter(|index| {
-                index.predicate.is_none() && (!index.is_inverted() || self.table.term_kind(index, 0).is_ordered())
-            })
-            .map(with_places);
-        let rank = |(index, places): &(&IndexDescriptor, Vec<usize>)| (places.len(), !index.is_inverted());
-        others.fold(with_places(&self.table.primary), |best, next| if rank(&next) > rank(&best) { next } else { best })
     }
 
     /// The key that a row refers to; none if it has NULLs.
@@ -303,7 +154,7 @@ impl<'c> ForeignKey<'c> {
     }
 
     /// Where the referenced table has something if it has a key.
-    fn stored_key(&self, running: &Running, key: &[Datum]) -> Result<ParentKey, SqlError> {
+    pub(super) fn stored_key(&self, running: &Running, key: &[Datum]) -> Result<ParentKey, SqlError> {
         let ForeignKeyDescriptor { referenced_index, referenced_columns, .. } = self.descriptor;
         let index = self.referenced.all_indexes().find(|index| index.id == *referenced_index);
         let index = index.ok_or_else(|| lost(self.descriptor))?;
@@ -450,26 +301,31 @@ impl<'c> KeyEvents<'c> {
 
     /// Notes the keys that go when a row is deleted, or becomes a `new` one.
     pub fn note_removal(&self, old: &[Datum], new: Option<&[Datum]>, pending: &mut Pending) -> Result<(), SqlError> {
-        self.note_removed_keys(old, |_| new, pending)
+        self.note_removed_keys(old, new, |_| true, pending)
     }
 
-    /// Notes the keys that go when an UPDATE of the table `named` moves a row out of this partition. For a foreign key to
-    /// the partition itself, the row is deleted.
-    pub fn note_move(&self, old: &[Datum], new: &[Datum], named: u32, pending: &mut Pending) -> Result<(), SqlError> {
+    /// Notes that an UPDATE of the table `named` moves a row out of this partition. For a foreign key to the partition
+    /// itself, the row is deleted.
+    pub fn note_departure(&self, old: &[Datum], named: u32, pending: &mut Pending) -> Result<(), SqlError> {
         self.incoming.iter().try_for_each(|(key, _)| key.check_movable(&self.running.catalog, named))?;
-        self.note_removed_keys(old, |key| key.referenced.is_partitioned().then_some(new), pending)
+        self.note_removed_keys(old, None, |key| !key.referenced.is_partitioned(), pending)
     }
 
-    fn note_removed_keys<'r>(
+    /// Notes what the triggers of its new partition have made of that row, for the other foreign keys.
+    pub fn note_arrival(&self, old: &[Datum], new: Option<&[Datum]>, pending: &mut Pending) -> Result<(), SqlError> {
+        self.note_removed_keys(old, new, |key| key.referenced.is_partitioned(), pending)
+    }
+
+    fn note_removed_keys(
         &self,
         old: &[Datum],
-        new_for: impl Fn(&ForeignKey<'_>) -> Option<&'r [Datum]>,
+        new: Option<&[Datum]>,
+        is_concerned: impl Fn(&ForeignKey<'_>) -> bool,
         pending: &mut Pending,
     ) -> Result<(), SqlError> {
         let number = pending.next_number();
-        for (foreign_key, positions) in &self.incoming {
+        for (foreign_key, positions) in self.incoming.iter().filter(|(key, _)| is_concerned(key)) {
             let ForeignKey { descriptor: key, table: referring, conversion, .. } = foreign_key;
-            let new = new_for(foreign_key);
             let is_update = new.is_some();
             let is_kept = |new: &[Datum]| positions.iter().all(|at| are_identical(&old[*at], &new[*at]));
             if positions.iter().any(|at| old[*at].is_null()) || new.is_some_and(is_kept) {
@@ -559,19 +415,6 @@ pub fn changed_along(catalog: &Catalog, tables: &[u32]) -> BTreeSet<u32> {
         }
     }
     changed
-}
-
-/// Stricter than equality: a referenced key that changes from 7.5 to 7.50 has changed.
-pub(super) fn are_identical(old: &Datum, new: &Datum) -> bool {
-    let all = |old: &[Datum], new: &[Datum]| old.iter().zip(new).all(|(old, new)| are_identical(old, new));
-    match (old, new) {
-        (Datum::Float4(old), Datum::Float4(new)) => old.to_bits() == new.to_bits(),
-        (Datum::Float8(old), Datum::Float8(new)) => old.to_bits() == new.to_bits(),
-        (Datum::Array(_), Datum::Array(_)) => compare(old, new).is_eq() && all(old.elements(), new.elements()),
-        (Datum::Record(old), Datum::Record(new)) => all(&old.values, &new.values),
-        (Datum::Enum(old), Datum::Enum(new)) => old.key == new.key,
-        _ => old == new,
-    }
 }
 
 fn lost(key: &ForeignKeyDescriptor) -> SqlError {

@@ -28,6 +28,13 @@ impl MemberLayout {
         Ok(Arc::new(MemberLayout { hierarchy: hierarchy.clone(), table, positions }))
     }
 
+    /// The visible columns of a row of the hierarchy, in the member's positions.
+    pub fn to_member(&self, row: &[Datum]) -> Row {
+        let mut converted = vec![Datum::Null; self.table.columns.len()];
+        self.positions.iter().for_each(|(root, own)| converted[*own] = row[*root].clone());
+        converted
+    }
+
     /// A member's row as a row of the hierarchy, with its locator. Values after the member's columns are kept at the end.
     pub fn to_root(&self, row: &[Datum]) -> Row {
         let mut converted = vec![Datum::Null; self.hierarchy.root.columns.len()];

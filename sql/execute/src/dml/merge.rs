@@ -19,12 +19,13 @@ use sql_error::{SqlError, code};
 use sql_plan::QueryPlan;
 use sql_types::Datum;
 
+use super::held_rows::HeldRows;
 use super::insert::NewRows;
 use super::pending::Pending;
 use super::returning::Changed;
 use super::row_change::{BATCH_ROWS, RowChange};
 use super::rules::Rules;
-use super::writer::Writer;
+use super::writer::{Entries, Writer};
 use crate::Running;
 use crate::executor::execute;
 
@@ -37,8 +38,8 @@ pub struct MergePlan {
 }
 
 pub(super) enum Action {
-    Change(RowChange),
-    Insert(NewRows),
+    Change(Box<RowChange>),
+    Insert(Box<NewRows>),
 }
 
 impl MergePlan {
@@ -53,23 +54,36 @@ impl MergePlan {
             action.rules().begin(running, pending).await?;
         }
 
-        let (mut stream, mut changed) = (execute(&self.source, running).await?, Changed::nothing(running));
-        if self.source.traits.has(Traits::SEES_WRITES) || running.interleaves_steps() {
-            while let Some(mut rows) = stream.next().await? {
-                changed.rows += self.write(running, &mut rows, pending).await?;
-            }
-        } else {
-            let (mut rows, _held) = stream.keep(&running.memory).await?.into_parts();
-            if !self.is_row_by_row && !self.has_triggers() {
-                self.group(&mut rows);
-            }
-            changed.rows = self.write(running, &mut rows, pending).await?;
-        }
+        let (mut changed, mut held) = (Changed::nothing(running), HeldRows::new(true));
+        let outcome = self.write_source(running, &mut held, pending).await;
+        changed.rows = held.finish(running, outcome, pending).await?;
 
         for action in actions.iter().rev() {
             action.rules().end(running, pending).await?;
         }
         Ok(changed)
+    }
+
+    async fn write_source(
+        &self,
+        running: &Running,
+        held: &mut HeldRows,
+        pending: &mut Pending,
+    ) -> Result<u64, SqlError> {
+        let mut stream = execute(&self.source, running).await?;
+        if self.source.traits.has(Traits::SEES_WRITES) || running.interleaves_steps() {
+            let mut count = 0;
+            while let Some(mut rows) = stream.next().await? {
+                count += self.write(running, &mut rows, held, pending).await?;
+            }
+            return Ok(count);
+        }
+
+        let (mut rows, _memory) = stream.keep(&running.memory).await?.into_parts();
+        if !self.is_row_by_row && !self.has_triggers() {
+            self.group(&mut rows);
+        }
+        self.write(running, &mut rows, held, pending).await
     }
 
     /// Puts deletions first and insertions last, so that no unique key is taken before it is given up. The rows of
@@ -92,32 +106,50 @@ impl MergePlan {
     }
 
     /// Applies each row's action, in the order of the rows. Returns how many rows were changed.
-    async fn write(&self, running: &Running, rows: &mut [Row], pending: &mut Pending) -> Result<u64, SqlError> {
+    async fn write(
+        &self,
+        running: &Running,
+        rows: &mut [Row],
+        held: &mut HeldRows,
+        pending: &mut Pending,
+    ) -> Result<u64, SqlError> {
         let mut count = 0;
         for rows in rows.chunks_mut(Shortcut::WriteBatches.batch_rows(BATCH_ROWS)) {
             if self.is_row_by_row || self.has_triggers() {
                 self.lock_targets(running, rows).await?;
             }
-            count += self.write_window(running, rows, pending).await?;
+            count += self.write_window(running, rows, held, pending).await?;
         }
         Ok(count)
     }
 
     /// Locks together the rows that will be changed a few at a time.
     async fn lock_targets(&self, running: &Running, rows: &[Row]) -> Result<(), SqlError> {
-        let mut targets = BTreeMap::<_, Vec<_>>::new();
+        let mut targets = BTreeMap::new();
         for row in rows {
-            if let (Action::Change(change), _) = self.action_of(row) {
-                targets.entry(change.strength()).or_default().push(change.key_of(row[1..].iter().cloned())?);
+            if let (Action::Change(change), places) = self.action_of(row) {
+                let (_, wanted) = targets.entry(row[0].as_i64()).or_insert((change, Vec::new()));
+                wanted.push((change.key_of(row[1..].iter().cloned())?, row[places.clone()].to_vec()));
             }
         }
-        for (lock, keys) in targets {
-            running.transaction.prefetch(&keys, lock).await?;
+
+        for (change, wanted) in targets.into_values() {
+            let keys = Vec::from_iter(wanted.iter().map(|(key, _)| key.clone()));
+            running.transaction.prefetch(&keys, change.strength()).await?;
+            if change.assignments.is_some() && change.may_change_unique_entries() {
+                change.read_ahead(running, &change.lock_found(running, wanted).await?).await?;
+            }
         }
         Ok(())
     }
 
-    async fn write_window(&self, running: &Running, rows: &mut [Row], pending: &mut Pending) -> Result<u64, SqlError> {
+    async fn write_window(
+        &self,
+        running: &Running,
+        rows: &mut [Row],
+        held: &mut HeldRows,
+        pending: &mut Pending,
+    ) -> Result<u64, SqlError> {
         let batch_rows = if self.is_row_by_row { 1 } else { BATCH_ROWS };
         let batches: Vec<_> =
             rows.chunk_by_mut(|one, next| one[0] == next[0]).flat_map(|rows| rows.chunks_mut(batch_rows)).collect();
@@ -130,12 +162,18 @@ impl MergePlan {
                 Action::Insert(new_rows) if let Some(router) = &new_rows.router => {
                     let rows = new_rows.complete(running, values).await?;
                     let (mut rows, rejection) = Box::pin(router.admit_all(running, &new_rows.rules, rows)).await?;
+                    held.write(running, pending).await?;
                     Box::pin(router.insert(running, &mut rows, pending)).await.0?;
                     rejection.map_or(Ok(()), Err)?;
                     count += rows.len() as u64;
                 }
                 Action::Insert(new_rows) => {
                     let (rows, rejection) = new_rows.admitted(running, values).await?;
+                    if !held.is_empty()
+                        && Entries::of_insert(running, &new_rows.rules, &rows)?.is_blocked(&running.transaction).await?
+                    {
+                        held.write(running, pending).await?;
+                    }
                     Writer::new(running, &new_rows.rules, pending).insert(&rows).await?;
                     rejection.map_or(Ok(()), Err)?;
                     count += rows.len() as u64;
@@ -144,7 +182,7 @@ impl MergePlan {
                     let keys =
                         rows.iter_mut().map(|row| Self::key_of(change, row, pending)).collect::<Result<Vec<_>, _>>()?;
                     let found = change.lock_found(running, keys.into_iter().zip(values).collect()).await?;
-                    count += change.apply(running, found, false, pending).await?.0;
+                    count += change.apply(running, found, false, held, pending).await?.0;
                 }
             }
         }
@@ -165,14 +203,16 @@ impl MergePlan {
 impl Action {
     pub fn new(bound: MergeAction) -> Self {
         match bound {
-            MergeAction::Insert(new_rows) => Action::Insert(NewRows::new(new_rows)),
-            MergeAction::Change(change) => Action::Change(RowChange::new(change)),
+            MergeAction::Insert(new_rows) => Action::Insert(Box::new(NewRows::new(new_rows))),
+            MergeAction::Change(change) => Action::Change(Box::new(RowChange::new(change))),
         }
     }
 
     fn rules(&self) -> &Rules {
-        let (Action::Insert(NewRows { rules, .. }) | Action::Change(RowChange { rules, .. })) = self;
-        rules
+        match self {
+            Action::Insert(new_rows) => &new_rows.rules,
+            Action::Change(change) => &change.rules,
+        }
     }
 
     /// BEFORE STATEMENT triggers fire for INSERT, UPDATE and DELETE in that order, AFTER triggers in reverse.

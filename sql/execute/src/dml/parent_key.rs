@@ -28,6 +28,7 @@ impl ParentKey {
 
 /// Whether each parent exists.
 pub(super) async fn are_there(running: &Running, parents: &[ParentKey], kind: ReadKind) -> Result<Vec<bool>, SqlError> {
+    crate::row_lock::share_row_keys(running);
     let options = GetOptions { kind, ..GetOptions::default() };
     let mut found = are_at_first_key(running, parents, options).await?;
 

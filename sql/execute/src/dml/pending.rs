@@ -46,6 +46,8 @@ struct Queue {
     arbitrated: BTreeMap<u32, usize>,
     /// The keys whose actions have not run yet.
     actions_left: usize,
+    /// See [`Pending::note_exchange`].
+    has_exchange: bool,
     /// Checks that failed, but that one of those actions may still satisfy.
     failed: Checks,
     /// The commands whose BEFORE STATEMENT triggers have fired, each with the number of its queued
@@ -117,6 +119,7 @@ impl Pending {
             exclusions: Checks::new(),
             arbitrated: BTreeMap::new(),
             actions_left: 0,
+            has_exchange: false,
             failed: Checks::new(),
             begun: BTreeMap::new(),
             rounds: BTreeMap::new(),
@@ -222,6 +225,12 @@ impl Pending {
         Ok(())
     }
 
+    /// Notes that a row has taken a key which a later one gave up. Run one by one, their actions would move the first
+    /// row's children twice.
+    pub(super) fn note_exchange(&mut self) {
+        self.queue.lock().has_exchange = true;
+    }
+
     /// Notes that the actions for so many keys have run. Returns whether any are left.
     pub(super) fn finish_actions(&mut self, count: usize) -> bool {
         let queue = &mut *self.queue.lock();
@@ -289,7 +298,10 @@ impl Pending {
 
     /// Takes the exclusion checks and the events queued so far, if there are any. REQUIRES: no reference is left.
     pub(super) fn take(&mut self) -> Option<(Checks, Vec<Event>)> {
-        let Queue { exclusions, events, .. } = &mut *self.queue.lock();
+        let Queue { exclusions, events, has_exchange, .. } = &mut *self.queue.lock();
+        if std::mem::take(has_exchange) {
+            gather_update_actions(events);
+        }
         (!exclusions.is_empty() || !events.is_empty()).then(|| (std::mem::take(exclusions), std::mem::take(events)))
     }
 
@@ -335,5 +347,28 @@ impl Queue {
         }
         let Some(Event::Batch(batch)) = self.events.last_mut() else { unreachable!("a batch was just added") };
         Ok(batch)
+    }
+}
+
+/// Moves all ON UPDATE actions of each foreign key into the first event that has one.
+fn gather_update_actions(events: &mut [Event]) {
+    let mut gathered = BTreeMap::<Removal, (usize, KeyedEvents)>::new();
+    for (position, event) in events.iter_mut().enumerate() {
+        if let Event::Action(removal @ Removal { is_update: true, .. }, key) = event {
+            let order = EventOrder { number: position, constraint: removal.constraint };
+            let actions = BTreeMap::from([(*removal, vec![(order, std::mem::take(key))])]);
+            *event = Event::Batch(ConstraintBatch { actions, checks: Checks::new() });
+        }
+        if let Event::Batch(batch) = event {
+            for (removal, keys) in batch.actions.extract_if(.., |removal, _| removal.is_update) {
+                gathered.entry(removal).or_insert((position, Vec::new())).1.extend(keys);
+            }
+        }
+    }
+
+    for (removal, (position, keys)) in gathered {
+        if let Event::Batch(batch) = &mut events[position] {
+            batch.actions.insert(removal, keys);
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! Looks up the keys that written rows refer to, many at a time however the rows were written.
 //!
 //! A key that is found needs nothing more. One that is missing is checked again in its row's turn at the end of the
-//! statement.
+//! statement. A deferred constraint looks its keys up, and locks their rows, only at the commit.
 
 use std::collections::BTreeSet;
 
@@ -17,40 +17,53 @@ use crate::Running;
 use crate::codec::is_possible;
 use crate::deferred::Check;
 
+/// Beyond so many deferred keys, a transaction looks parents up at once, so that it keeps only the missing ones.
+const DEFERRED_KEYS_MAX: usize = 16_384;
+
 /// Looks up references that were taken from `pending`.
 pub(super) async fn look_up(
     running: &Running,
     mut references: Vec<(usize, Reference)>,
     pending: &mut Pending,
 ) -> Result<(), SqlError> {
-    let mut keys = Vec::from_iter(references.iter().map(|(_, reference)| reference.stored.clone()));
-    keys.sort_unstable();
-    keys.dedup();
-    let found = are_there(running, &keys, ReadKind::Existence).await?;
+    let is_due = |reference: &&Reference| !waits_for_commit(running, reference);
+    let keys = references.iter().map(|(_, reference)| reference).filter(is_due).map(|due| due.stored.clone()).collect();
+    let found = existing(running, keys).await?;
 
-    let missing = Vec::from_iter(keys.into_iter().zip(found).filter_map(|(key, is_there)| (!is_there).then_some(key)));
     let mut seen = BTreeSet::new();
-    references.retain(|(_, one)| missing.binary_search(&one.stored).is_ok_and(|at| seen.insert((one.subject, at))));
+    references.retain(|(_, one)| !found.contains(&one.stored) && seen.insert((one.subject, one.stored.clone())));
     pending.check_in_turn(references)
 }
 
-/// The same at the end of a statement. A routine's statement [postpones](crate::postponed) it if a missing key can only
+/// Locks and returns those of these parents that exist.
+pub(super) async fn existing(running: &Running, keys: BTreeSet<ParentKey>) -> Result<BTreeSet<ParentKey>, SqlError> {
+    let keys = Vec::from_iter(keys);
+    let found = are_there(running, &keys, ReadKind::Existence).await?;
+    Ok(keys.into_iter().zip(found).filter_map(|(key, is_there)| is_there.then_some(key)).collect())
+}
+
+fn waits_for_commit(running: &Running, reference: &Reference) -> bool {
+    !is_immediate(running, reference) && running.deferred.key_count() + reference.order.number <= DEFERRED_KEYS_MAX
+}
+
+fn is_immediate(running: &Running, Reference { subject, .. }: &Reference) -> bool {
+    let mut keys = running.catalog.table(subject.table).into_iter().flat_map(|table| &table.foreign_keys);
+    keys.any(|key| key.id == subject.constraint && !running.deferred.is_deferred(key.id, key.deferrability))
+}
+
+/// [`look_up`] at the end of a statement. A routine's statement [postpones](crate::postponed) it if a missing key can only
 /// mean a violation.
 pub(super) async fn look_up_last(
     running: &Running,
     references: Vec<(usize, Reference)>,
     pending: &mut Pending,
 ) -> Result<(), SqlError> {
-    let is_immediate = |reference: &Reference| {
-        let key = ForeignKey::of(&running.catalog, reference.subject.table, reference.subject.constraint);
-        key.is_some_and(|key| !running.deferred.is_deferred(key.descriptor.id, key.descriptor.deferrability))
-    };
     let is_one_key = |parent: &ParentKey| parent.others.is_empty() && is_possible(&parent.first);
     let may_postpone = !running.is_outermost
         && running.routines.as_ref().is_none_or(|routines| !routines.has_written())
         && running.steps.is_empty()
         && !pending.has_events()
-        && references.iter().all(|(_, reference)| is_one_key(&reference.stored) && is_immediate(reference))
+        && references.iter().all(|(_, reference)| is_one_key(&reference.stored) && is_immediate(running, reference))
         && running.deferred.postponed.admits_next();
 
     let keys = || references.iter().map(|(_, reference)| reference.stored.first.clone()).collect();

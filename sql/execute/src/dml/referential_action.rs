@@ -4,8 +4,10 @@
 //! An action runs as the owner of the table that it changes, and so do that table's defaults, checks and BEFORE
 //! triggers. Its AFTER triggers join the statement's queue and run as the statement's user, as in PostgreSQL 15.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 use shortcuts::Shortcut;
 use sql_bind::Binder;
@@ -14,19 +16,30 @@ use sql_bind::tree::Expr;
 use sql_catalog::{Privileges, ReferentialAction, Table};
 use sql_context::Row;
 use sql_context::activity::Activity;
-use sql_error::SqlError;
+use sql_context::memory::Hold;
+use sql_error::{RetryScope, SqlError, code};
 use sql_types::{Datum, PgType};
+use txn::{GetOptions, LockStrength, ReadKind};
 
 use super::error_detail::redaction_for;
 use super::foreign_key::{ForeignKey, Keys, action_of};
+use super::held_rows::HeldRows;
 use super::pending::{Pending, Removal};
-use super::row_change::{BATCH_ROWS, RowChange};
+use super::row_change::{BATCH_ROWS, Found, RowChange};
 use crate::Running;
+use crate::codec::decode_row;
 use crate::deferred::Check;
 use crate::executor::Projection;
+use crate::row_lock::{key_positions, table_of};
 
 /// What a found row takes besides its key's bytes.
 const FOUND_BYTES: usize = 64;
+
+/// The most rows that are locked before the first is changed.
+const LOCKED_AHEAD_MAX: usize = 8 * BATCH_ROWS;
+
+/// The key of a referencing row, and its entry in [`Keys`].
+type Child<'k> = (Bytes, (usize, &'k [Datum]));
 
 /// Acts on keys that went, each with the one that it became behind it. What that changes may leave more to be done.
 pub(super) async fn act(
@@ -108,27 +121,20 @@ async fn change_referring_rows(
         false => owner.require_on_columns(table, &set, Privileges::UPDATE)?,
     }
 
-    let found = Mutex::new((Vec::new(), running.memory.nothing()));
-    let keep = |row_key: bytes::Bytes, key| {
-        let (rows, held) = &mut *found.lock();
-        // Copied: it may be a piece of a whole page.
-        rows.push((bytes::Bytes::copy_from_slice(&row_key), key));
-        held.grow(FOUND_BYTES + row_key.len()).map(|()| None::<()>)
-    };
-    foreign_key.referring_rows(running, keys, keep).await?;
-    let (mut found, _held) = found.into_inner();
+    let lock = LockStrength::of_write(deletes || key_positions(table).iter().any(|position| set.contains(position)));
+    let (found, _memory) = find_children(running, foreign_key, keys, lock).await?;
     // Statement triggers fire even if no row changes.
     if found.is_empty() && table.triggers.is_empty() {
         return Ok(());
     }
 
     let width = foreign_key.positions.len();
-    // A row may take the unique key that an earlier one gave up, so they follow the order of the referenced rows.
-    found.sort_by_key(|(_, (order, _))| *order);
     let new_values = new_values(running, foreign_key, action, &set)?;
     let assignments = (!deletes).then(|| Assignments::of_columns(&set));
-    let change = RowChange::new(BoundChange::bind(table, assignments, running.functions())?);
+    let change = RowChange::new(BoundChange::bind(table, assignments, running.functions())?).locking_assigned_keys();
+    let mut held = HeldRows::new(found.len() > 1);
     change.rules.begin(running, pending).await?;
+    let leaves = foreign_key.leaves(&running.catalog)?;
     let is_row_by_row = change.rules.go_row_by_row();
     for batch in found.chunks(Shortcut::WriteBatches.batch_rows(BATCH_ROWS)) {
         if is_row_by_row || change.rereads_rows(running) {
@@ -141,10 +147,79 @@ async fn change_referring_rows(
                 values = new_values.apply(running, values).await?;
             }
             let wanted = rows.iter().map(|(row_key, _)| row_key.clone()).zip(values).collect();
-            change.apply(running, change.lock_found(running, wanted).await?, false, pending).await?;
+            let mut locked = change.lock_found(running, wanted).await?;
+            drop_departed(running, &leaves, keys, rows, &mut locked).await?;
+            change.apply(running, locked, false, &mut held, pending).await?;
         }
     }
+    held.write(running, pending).await?;
     change.rules.end(running, pending).await
+}
+
+/// Finds the rows that refer to these keys, in the order of the keys, and locks the first of them.
+async fn find_children<'k>(
+    running: &Running,
+    foreign_key: &ForeignKey<'_>,
+    keys: &Keys<'k>,
+    lock: LockStrength,
+) -> Result<(Vec<Child<'k>>, Hold), SqlError> {
+    let transaction = &running.transaction;
+    loop {
+        let (mark, snapshot) = (transaction.mark_checks(), transaction.read_timestamp());
+        let found = Mutex::new((Vec::<Child<'k>>::new(), running.memory.nothing()));
+        let keep = |row_key: Bytes, key| {
+            let (rows, held) = &mut *found.lock();
+            // Copied: it may be a piece of a whole page.
+            rows.push((Bytes::copy_from_slice(&row_key), key));
+            held.grow(FOUND_BYTES + row_key.len()).map(|()| None::<()>)
+        };
+        foreign_key.referring_rows(running, keys, keep).await?;
+        let (mut found, held) = found.into_inner();
+        found.sort_by_key(|(_, (order, _))| *order);
+
+        let first = Vec::from_iter(found.iter().take(LOCKED_AHEAD_MAX).map(|(row_key, _)| row_key.clone()));
+        transaction.prefetch(&first, lock).await?;
+        if transaction.read_timestamp() == snapshot {
+            return Ok((found, held));
+        }
+        // A row has changed, and may have a new key.
+        transaction.forget_checks(mark);
+    }
+}
+
+/// Drops the rows that have left their parents between the search and the lock.
+async fn drop_departed(
+    running: &Running,
+    leaves: &[ForeignKey<'_>],
+    keys: &Keys<'_>,
+    found: &[Child<'_>],
+    locked: &mut Vec<Found>,
+) -> Result<(), SqlError> {
+    let leaf_of = |row_key: &Bytes| {
+        let leaf = leaves.iter().find(|leaf| leaf.table.id == table_of(row_key));
+        leaf.ok_or_else(|| SqlError::internal("a referencing row is in no table of its foreign key"))
+    };
+    let mut departed = BTreeMap::from_iter(found.iter().map(|(row_key, (parent, _))| (row_key, *parent)));
+    for row in std::mem::take(locked) {
+        let parent = keys.get(&leaf_of(&row.key)?.reference_of(&row.old, &running.view.types)?);
+        if parent.is_some_and(|(parent, _)| departed.get(&row.key) == Some(parent)) {
+            departed.remove(&row.key);
+            locked.push(row);
+        }
+    }
+
+    // The commit looks only for rows that the search has not found, so these need checks of their own.
+    let departed = Vec::from_iter(departed.into_keys().cloned());
+    let options = GetOptions { kind: ReadKind::Constraint, ..GetOptions::default() };
+    let values = Box::pin(running.transaction.get_within(&departed, options, usize::MAX)).await?;
+    for (row_key, value) in departed.iter().zip(values) {
+        let (leaf, Some(value)) = (leaf_of(row_key)?, value) else { continue };
+        if keys.contains_key(&leaf.reference_of(&decode_row(leaf.table, &value)?, &running.view.types)?) {
+            let message = "could not serialize access due to a concurrent update of a referencing row";
+            return Err(SqlError::new(code::SERIALIZATION_FAILURE, message).retrying(RetryScope::Statement));
+        }
+    }
+    Ok(())
 }
 
 /// Makes the values of the referencing columns at the positions in `set`, of the new key.

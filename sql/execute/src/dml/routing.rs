@@ -34,7 +34,7 @@ pub(crate) struct Router {
 /// A leaf partition that receives rows.
 pub(super) struct Partition {
     pub layout: Arc<MemberLayout>,
-    pub rules: Rules,
+    pub rules: Arc<Rules>,
     /// Orders the root's visible columns as the partition has them, and adds its hidden columns.
     completion: Option<Projection>,
 }
@@ -121,7 +121,7 @@ impl Router {
             rules.partition_constraint.clear();
         }
 
-        let rules = named.for_member(rules, &layout, !self.moves_rows);
+        let rules = Arc::new(named.for_member(rules, &layout, !self.moves_rows));
         Ok(Partition { layout, rules, completion: defaults.map(Projection::from) })
     }
 }

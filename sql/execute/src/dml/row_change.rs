@@ -2,30 +2,38 @@
 
 mod hierarchy;
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use futures::FutureExt;
 use sql_bind::dml::{Assignments, BoundChange};
 use sql_context::Row;
-use sql_error::{SqlError, code};
+use sql_error::SqlError;
 use sql_types::Datum;
 use txn::{GetOptions, LockStrength, OwnWrites};
 
 use super::batching::is_row_error;
+use super::held_rows::{HeldRows, check_unchanged};
 use super::pending::Pending;
 use super::rules::{Admission, Rules};
-use super::writer::{Replacement, Writer};
+use super::writer::{Entries, Replacement, Writer};
 use crate::Running;
-use crate::codec::{decode_row, located_key, row_value};
+use crate::codec::{decode_row, located_key};
+use crate::row_lock::{differ_in, key_positions};
 
 /// Rows that are locked and written at a time.
 pub(super) const BATCH_ROWS: usize = 1024;
 
 pub(super) struct RowChange {
-    pub rules: Rules,
+    pub rules: Arc<Rules>,
     /// None where rows are deleted.
     pub assignments: Option<Assignments>,
     /// Set if the rows are those of a hierarchy. Their keys tell in which tables they are.
     members: Option<Box<hierarchy::Members>>,
+    /// See [`key_positions`].
+    key_positions: Vec<usize>,
+    /// Assigning to a key locks the row exclusively, even if the value stays.
+    locks_assigned_keys: bool,
 }
 
 /// The result of changing rows of one table.
@@ -49,7 +57,22 @@ pub(super) struct Found {
 impl RowChange {
     pub fn new(BoundChange { assignments, rules }: BoundChange) -> Self {
         let members = rules.hierarchy.clone().map(|hierarchy| Box::new(hierarchy::Members::new(hierarchy)));
-        RowChange { rules: Rules::new(rules), assignments, members }
+        RowChange { members, ..Self::in_table(Rules::new(rules), assignments) }
+    }
+
+    fn in_table(rules: Rules, assignments: Option<Assignments>) -> Self {
+        RowChange {
+            key_positions: key_positions(&rules.table),
+            locks_assigned_keys: rules.triggers.as_ref().is_some_and(|triggers| triggers.has_before_row()),
+            rules: Arc::new(rules),
+            assignments,
+            members: None,
+        }
+    }
+
+    /// Chooses the first lock by the SET list, as PostgreSQL does for ON CONFLICT and before a BEFORE trigger.
+    pub fn locking_assigned_keys(self) -> Self {
+        RowChange { locks_assigned_keys: true, ..self }
     }
 
     /// The number of values by which a source identifies a stored row.
@@ -65,26 +88,62 @@ impl RowChange {
         located_key(&self.rules.table, self.rules.hierarchy.as_deref(), values)
     }
 
-    /// The lock that it needs on a row: as in PostgreSQL, the strongest where a key may go that others can refer to.
+    /// The lock under which a row is read. It becomes exclusive when a key of the row turns out to change.
     pub fn strength(&self) -> LockStrength {
-        let table = &self.rules.table;
-        let changes = |positions: &[usize]| positions.iter().any(|position| self.rules.changes(*position));
-        let mut unique = table.indexes.iter().filter(|index| index.unique);
-        LockStrength::of_write(
-            self.assignments.is_none()
-                || changes(&table.primary_positions)
-                || self.rules.changes_partition_key()
-                || unique.any(|index| changes(&table.index_positions(index))),
-        )
+        LockStrength::of_write(self.assignments.is_none() || (self.locks_assigned_keys && self.assigns_key()))
+    }
+
+    fn assigns_key(&self) -> bool {
+        self.key_positions.iter().any(|position| self.rules.changes(*position))
+    }
+
+    /// Those of these rows that need a stronger lock than they were read under.
+    fn upgraded(&self, changes: &[Replacement]) -> Vec<Bytes> {
+        let is_weak = self.strength() != LockStrength::Exclusive;
+        let changed = changes.iter().filter(|row| is_weak && differ_in(&self.key_positions, &row.old, &row.new));
+        changed.map(|row| row.key.clone()).collect()
     }
 
     /// Whether a row may give up or take a key of a unique index, counting partial and expression indexes.
     pub fn may_change_unique_entries(&self) -> bool {
         let table = &self.rules.table;
         let is_virtual = |id: u32| table.column_by_id(id).is_some_and(|column| column.is_virtual());
-        self.strength() == LockStrength::of_write(true)
+        self.assigns_key()
             || self.members.is_some()
             || table.indexes.iter().any(|index| index.unique && index.column_ids().any(is_virtual))
+    }
+
+    /// Takes the locks and reads the unique keys that rows will need, if their triggers leave their keys alone. They
+    /// can then be written one at a time without further requests.
+    pub async fn read_ahead(&self, running: &Running, found: &[Found]) -> Result<(), SqlError> {
+        let rules = &*self.rules;
+        let calls_routines = rules.table.names_routines && rules.has_virtual_columns();
+        let applies = found.len() > 1 && self.members.is_none() && !calls_routines && !rules.table.is_plain_view();
+        let Some(assignments) = self.assignments.as_ref().filter(|_| applies && self.may_change_unique_entries())
+        else {
+            return Ok(());
+        };
+
+        // Errors are left to the turns of their rows.
+        let mut changes = Vec::new();
+        for Found { key, old, values } in found {
+            let (mut old, mut new) = (old.clone(), assignments.apply(old.clone(), &mut values.clone().into_iter()));
+            if rules.compute_virtual(running, &mut old).await.is_ok()
+                && rules.compute_virtual(running, &mut new).await.is_ok()
+            {
+                changes.push(Replacement { key: key.clone(), old, new });
+            }
+        }
+        let Ok(entries) = Entries::of_update(running, rules, &changes) else { return Ok(()) };
+
+        running.transaction.prefetch(&self.upgraded(&changes), LockStrength::Exclusive).await?;
+
+        // The rows are read again once a trigger has written something.
+        let keys = Vec::from_iter(found.iter().filter(|_| entries.has_claims()).map(|row| row.key.clone()));
+        let rows = running.transaction.prefetch(&keys, LockStrength::None);
+        let (rows, claims) = futures::future::join(rows, entries.read_ahead(&running.transaction)).await;
+        rows?;
+        claims
     }
 
     /// Locks the rows of these keys, each of which is to get these values. Those that are gone are left out. Each is
@@ -114,11 +173,12 @@ impl RowChange {
         running: &Running,
         found: Vec<Found>,
         returns: bool,
+        held: &mut HeldRows,
         pending: &mut Pending,
     ) -> Result<(u64, Vec<Row>), SqlError> {
         let Applied { count, returned, leaving } = match &self.members {
-            Some(members) => members.apply(self, running, found, returns, pending).boxed().await?,
-            None => self.apply_in_table(running, found, returns, pending).await?,
+            Some(members) => members.apply(self, running, found, returns, held, pending).boxed().await?,
+            None => self.apply_in_table(running, found, returns, held, pending).await?,
         };
         leaving.first().map_or(Ok((count, returned)), |(row, _)| Err(self.rules.partition_violation(running, &row.new)))
     }
@@ -129,10 +189,10 @@ impl RowChange {
         running: &Running,
         found: Vec<Found>,
         returns: bool,
+        held: &mut HeldRows,
         pending: &mut Pending,
     ) -> Result<Applied, SqlError> {
-        let (mut writer, mut changes, mut returned) =
-            (Writer::new(running, &self.rules, pending), Vec::new(), Vec::new());
+        let (mut changes, mut returned) = (Vec::new(), Vec::new());
         let (mut count, is_stored) = (0, !self.rules.table.is_plain_view());
         let mut skipped = Vec::new();
         let mut deleted = Vec::new();
@@ -150,7 +210,7 @@ impl RowChange {
             let is_wanted = match (&mut new, &self.rules.triggers) {
                 (Some(new), _) => match self.rules.try_admit(running, Some(&old), new).await {
                     Err(error) if is_row_error(&error) => {
-                        return Box::pin(writer.update(&mut changes)).await.and(Err(error));
+                        return Box::pin(self.update(running, changes, held, pending)).await.and(Err(error));
                     }
                     Ok(Admission::OutsidePartition) => {
                         leaving.push((Replacement { key, old, new: std::mem::take(new) }, values.collect()));
@@ -177,12 +237,29 @@ impl RowChange {
             }
         }
         if !deleted.is_empty() {
-            Box::pin(writer.delete(&mut deleted)).await?;
+            Box::pin(Writer::new(running, &self.rules, pending).delete(&mut deleted)).await?;
         }
-        writer.update(&mut changes).await?;
+        self.update(running, changes, held, pending).await?;
 
         skipped.iter().try_for_each(|key: &Bytes| pending.skip(key, self.strength()))?;
         Ok(Applied { count, returned, leaving })
+    }
+
+    async fn update(
+        &self,
+        running: &Running,
+        mut changes: Vec<Replacement>,
+        held: &mut HeldRows,
+        pending: &mut Pending,
+    ) -> Result<(), SqlError> {
+        if changes.is_empty() {
+            return Ok(());
+        }
+        if self.rules.has_virtual_columns() {
+            let rows = Vec::from_iter(changes.iter_mut().map(|change| change.old.as_mut_slice()));
+            self.rules.recompute_old(running, rows).await?;
+        }
+        held.update(running, &self.rules, &changes, self.upgraded(&changes), pending).await
     }
 
     /// Called before each row with the rows that are left, so that [`Self::check_unchanged`] needs no request of its own.
@@ -208,18 +285,12 @@ impl RowChange {
 
     /// Refuses to overwrite what a routine of the statement has made of a row since that was found.
     async fn check_unchanged(&self, running: &Running, key: &Bytes, found: &Row) -> Result<(), SqlError> {
-        let (table, stored) = (&self.rules.table, running.transaction.get(key.clone(), LockStrength::None).await?);
-        if stored
-            .map(|stored| decode_row(table, &stored))
-            .transpose()?
-            .is_some_and(|now| row_value(table, &now) == row_value(table, found))
-        {
-            return Ok(());
-        }
-        let verb = if self.assignments.is_some() { "updated" } else { "deleted" };
-        let message =
-            format!("tuple to be {verb} was already modified by an operation triggered by the current command");
-        Err(SqlError::new(code::TRIGGERED_DATA_CHANGE_VIOLATION, message)
-            .hint("Consider using an AFTER trigger instead of a BEFORE trigger to propagate changes to other rows."))
+        let stored = running.transaction.get(key.clone(), LockStrength::None).await?;
+        check_unchanged(
+            &self.rules.table,
+            found,
+            stored,
+            if self.assignments.is_some() { "updated" } else { "deleted" },
+        )
     }
 }

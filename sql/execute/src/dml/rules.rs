@@ -5,7 +5,7 @@ mod hierarchy;
 use std::sync::Arc;
 
 use sql_bind::dml::BoundRules;
-use sql_bind::tree::{EvalContext, Expr};
+use sql_bind::tree::{EvalContext, Expr, Traits};
 use sql_catalog::{Hierarchy, IndexDescriptor, Table};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
@@ -135,6 +135,7 @@ impl Rules {
 
     /// The statement that they are for begins.
     pub(crate) async fn begin(&self, running: &Running, pending: &mut Pending) -> Result<(), SqlError> {
+        crate::row_lock::share_row_keys(running);
         match &self.triggers {
             Some(triggers) => Box::pin(triggers.begin(running, pending)).await,
             None => Ok(()),
@@ -242,6 +243,15 @@ impl Rules {
             }
         }
         Ok(())
+    }
+
+    /// The position and expression of an index's predicate, then of its expressions. `None` if one calls a routine.
+    pub(super) fn virtual_columns_of(&self, index: &IndexDescriptor) -> Option<Vec<(usize, Expr)>> {
+        let own = self.predicates.iter().chain(&self.index_expressions).filter(|column| self.is_part_of(column, index));
+        own.map(|Computed { position, value, .. }| {
+            (!value.traits.has(Traits::WAITS)).then(|| (*position, value.clone()))
+        })
+        .collect()
     }
 
     /// Whether an index has an expression or a predicate.

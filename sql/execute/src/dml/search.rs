@@ -2,6 +2,7 @@
 //! SERIALIZABLE that is the newest data, not the snapshot.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::try_join_all;
@@ -11,12 +12,10 @@ use sql_context::memory::PIECE_BYTES;
 use sql_error::SqlError;
 use sql_storage::TermRange;
 use sql_types::Datum;
-use txn::{GetOptions, KeyValue, OwnWrites, ReadKind, ScanRequest, Span};
+use txn::{KeyValue, Relevance, Span, Watch};
 
 use crate::Running;
 use crate::codec::{decode_row, key_prefix, possible_span, row_key_of_entry};
-use crate::index_scan::IndexScan;
-use crate::regional::{region_of, scan_all};
 
 /// How many searches are under way at a time.
 const SEARCHES_AT_ONCE: usize = 32;
@@ -25,21 +24,25 @@ const SEARCHES_AT_ONCE: usize = 32;
 const SPANS_A_REQUEST: usize = 1024;
 const REQUEST_BYTES: u64 = 128 << 10;
 
-/// The rows of a search's first page, of its largest, and by how much each is larger than the one before. Most want only one row.
-const FIRST_PAGE_ROWS: u64 = 2;
-const LARGEST_PAGE_ROWS: u64 = 1024;
-const GROWTH: u64 = 8;
+/// Tests a row or an index entry for a [`Watch`]. `matches` returns `None` if it cannot tell.
+pub(super) fn relevance(table: &Table, stored: &KeyValue, matches: impl FnOnce(Row) -> Option<bool>) -> Relevance {
+    if !stored.key.starts_with(&table.keys(&table.primary).prefix()) {
+        return Relevance::Row(row_key_of_entry(table, &stored.value));
+    }
+    match decode_row(table, &stored.value).ok().and_then(matches) {
+        Some(true) => Relevance::Matches,
+        Some(false) => Relevance::Unrelated,
+        None => Relevance::Unknown,
+    }
+}
 
 /// The rows that some entries of an index lead to.
 pub(super) struct Search<'a> {
     table: &'a Table,
     is_primary: bool,
-    scan: IndexScan,
-    /// Read instead of `scan` in an inverted index.
-    terms: PrefixSearch<()>,
+    entries: PrefixSearch<()>,
     /// The key of a row that is not wanted.
     skipped: Bytes,
-    page_rows: u64,
     /// The keys of rows that were found in a secondary index and are not fetched yet.
     keys: Vec<Bytes>,
     /// The keys and values of fetched rows.
@@ -49,21 +52,18 @@ pub(super) struct Search<'a> {
 impl<'a> Search<'a> {
     /// For the entries that begin with these values, after an implicit region.
     pub fn new(table: &'a Table, index: &IndexDescriptor, values: &[Datum], skipped: Bytes) -> Result<Self, SqlError> {
-        let any_region = table.regions.iter().take(index.implicit_columns).map(|region| &region.value);
-        let prefix = key_prefix(table, index, any_region.chain(values))?;
-        let scan = match region_of(table, &prefix).filter(|_| index.implicit_columns > 0) {
-            Some((_, columns)) => scan_all(table, index, columns, ReadKind::Constraint),
-            None => {
-                let end = kv_types::keys::prefix_end(&prefix).to_vec();
-                let (start, end) = possible_span(prefix, end);
-                let request = ScanRequest { kind: ReadKind::Constraint, ..ScanRequest::over(start.into(), end.into()) };
-                IndexScan::new(table.keys(index), request, false)
-            }
+        let regions = match index.implicit_columns {
+            0 => vec![None],
+            _ => table.regions.iter().map(|region| Some(&region.value)).collect(),
         };
+        let mut prefixes = BTreeMap::new();
+        for region in regions {
+            prefixes.insert(key_prefix(table, index, region.into_iter().chain(values))?, ());
+        }
 
         Ok(Search {
             is_primary: index.id == table.primary.id,
-            scan,
+            entries: PrefixSearch::new(table.keys(index), prefixes),
             ..Self::of_terms(table, index, Vec::new(), skipped)
         })
     }
@@ -90,17 +90,19 @@ impl<'a> Search<'a> {
         Search {
             table,
             is_primary: false,
-            scan: IndexScan::default(),
-            terms: PrefixSearch { unread },
+            entries: PrefixSearch { unread },
             skipped,
-            page_rows: FIRST_PAGE_ROWS,
             keys: Vec::new(),
             rows: VecDeque::new(),
         }
     }
 
     /// The next row, with its key.
-    pub async fn next(&mut self, running: &Running) -> Result<Option<(Bytes, Row)>, SqlError> {
+    pub async fn next(
+        &mut self,
+        running: &Running,
+        watch: Option<&Arc<Watch>>,
+    ) -> Result<Option<(Bytes, Row)>, SqlError> {
         loop {
             if let Some((key, value)) = self.rows.pop_front() {
                 return Ok(Some((key, decode_row(self.table, &value)?)));
@@ -108,28 +110,18 @@ impl<'a> Search<'a> {
 
             self.keys.retain(|key| *key != self.skipped);
             if !self.keys.is_empty() {
-                let options = GetOptions { kind: ReadKind::Constraint, ..GetOptions::default() };
-                let values = running.transaction.get_within(&self.keys, options, PIECE_BYTES).await?;
+                let values = read_rows(running, &self.keys, watch).await?;
                 self.rows
                     .extend(self.keys.drain(..values.len()).zip(values).filter_map(|(key, value)| Some((key, value?))));
                 continue;
             }
-            if let Some(entries) = self.terms.next(running).await? {
-                self.keys.extend(entries.iter().map(|((), entry)| row_key_of_entry(self.table, &entry.value)));
-                continue;
-            }
-            if self.scan.is_done() {
-                return Ok(None);
-            }
 
-            tokio::task::coop::consume_budget().await;
-            let page = self.scan.next(&running.transaction, self.page_rows, PIECE_BYTES as u64).await?;
-            self.page_rows = LARGEST_PAGE_ROWS.min(self.page_rows * GROWTH);
+            let Some(page) = self.entries.next(running, watch).await? else { return Ok(None) };
+            let page = page.into_iter().map(|((), entry)| entry);
             if self.is_primary {
-                self.rows
-                    .extend(page.into_iter().filter(|row| row.key != self.skipped).map(|row| (row.key, row.value)));
+                self.rows.extend(page.filter(|row| row.key != self.skipped).map(|row| (row.key, row.value)));
             } else {
-                self.keys.extend(page.iter().map(|entry| row_key_of_entry(self.table, &entry.value)));
+                self.keys.extend(page.map(|entry| row_key_of_entry(self.table, &entry.value)));
             }
         }
     }
@@ -157,15 +149,18 @@ impl<T: Copy> PrefixSearch<T> {
     }
 
     /// The entries that one request finds, perhaps none. `None` at the end.
-    pub async fn next(&mut self, running: &Running) -> Result<Option<Vec<(T, KeyValue)>>, SqlError> {
+    pub async fn next(
+        &mut self,
+        running: &Running,
+        watch: Option<&Arc<Watch>>,
+    ) -> Result<Option<Vec<(T, KeyValue)>>, SqlError> {
         if self.unread.is_empty() {
             return Ok(None);
         }
         tokio::task::coop::consume_budget().await;
 
         let (spans, tags): (Vec<_>, Vec<_>) = self.unread.drain(..self.unread.len().min(SPANS_A_REQUEST)).unzip();
-        let mut pages =
-            running.transaction.scan_many(&spans, OwnWrites::All, ReadKind::Constraint, REQUEST_BYTES).await?;
+        let mut pages = running.transaction.search_spans(&spans, watch, REQUEST_BYTES).await?;
         for (page, tag) in pages.iter_mut().zip(&tags).rev() {
             if let Some(rest) = page.resume.take() {
                 self.unread.push_front((rest, *tag));
@@ -182,13 +177,13 @@ pub(super) async fn search_among<T>(
     running: &Running,
     table: &Table,
     mut keys: &[Bytes],
+    watch: Option<&Arc<Watch>>,
     visit: impl Fn(Bytes, Row) -> Result<Option<T>, SqlError>,
 ) -> Result<Option<T>, SqlError> {
-    let options = GetOptions { kind: ReadKind::Constraint, ..GetOptions::default() };
     while !keys.is_empty() {
-        let page = &keys[..keys.len().min(LARGEST_PAGE_ROWS as usize)];
-        let values = running.transaction.get_within(page, options, PIECE_BYTES).await?;
-        keys = &keys[values.len()..];
+        let values = read_rows(running, keys, watch).await?;
+        let (page, rest) = keys.split_at(values.len());
+        keys = rest;
 
         for (key, value) in page.iter().zip(values) {
             let Some(value) = value else { continue };
@@ -198,6 +193,15 @@ pub(super) async fn search_among<T>(
         }
     }
     Ok(None)
+}
+
+/// The values of the first keys.
+async fn read_rows(
+    running: &Running,
+    keys: &[Bytes],
+    watch: Option<&Arc<Watch>>,
+) -> Result<Vec<Option<Bytes>>, SqlError> {
+    Ok(running.transaction.search_keys(&keys[..keys.len().min(SPANS_A_REQUEST)], watch, PIECE_BYTES).await?)
 }
 
 /// The answer of the first of these searches that has one; several are under way together.

@@ -64,6 +64,11 @@ impl Triggers {
         Triggers { table, event, assigned, firing, hidden: (!hidden.is_empty()).then(|| hidden.into()) }
     }
 
+    /// Whether one fires before each row.
+    pub(super) fn has_before_row(&self) -> bool {
+        self.of_kind(true, true).next().is_some()
+    }
+
     fn built_in(&self, place: usize) -> Option<BuiltInTrigger> {
         BuiltInTrigger::of_oid(self.table.triggers[place].function)
     }

@@ -11,9 +11,10 @@ use sql_catalog::{IndexDescriptor, Table};
 use sql_context::Row;
 use sql_error::{SqlError, code};
 use sql_types::Datum;
-use txn::{LockStrength, Transaction};
+use txn::{GetOptions, LockStrength, ReadKind, Transaction};
 
 use super::exclusion::ExclusionCheck;
+use super::held_rows::HeldRows;
 use super::member::PerTable;
 use super::pending::Pending;
 use super::policies::RowCheck;
@@ -51,7 +52,7 @@ impl OnConflict {
         let update = bound.update.map(|update| Update {
             conditions: update.conditions.into(),
             values: update.values.into(),
-            change: RowChange::new(update.change),
+            change: RowChange::new(update.change).locking_assigned_keys(),
             policies: update.policies.map(RowCheck::new),
         });
         OnConflict {
@@ -64,7 +65,7 @@ impl OnConflict {
     }
 
     pub fn rules_of_update(&self) -> Option<&Rules> {
-        self.update.as_ref().map(|update| &update.change.rules)
+        self.update.as_ref().map(|update| &*update.change.rules)
     }
 
     /// Inserts each row, or does what the clause says. Returns those that were written, each followed by whether it was
@@ -97,7 +98,7 @@ impl OnConflict {
             );
             for index in &exclusions {
                 let check = ExclusionCheck::bind(rules, index, running.functions())?;
-                if Box::pin(check.first_violation(running, vec![(Bytes::new(), row.clone())])).await?.is_some() {
+                if Box::pin(check.rejects(running, row.clone())).await? {
                     return Ok(None);
                 }
             }
@@ -129,7 +130,7 @@ impl OnConflict {
         let found = Found { key: old_key, old, values: values.apply(running, vec![both]).await?.concat() };
         // A WITH query that the expressions read may have changed the row meanwhile.
         refuse_second_change(&found.key, pending)?;
-        let mut applied = change.apply_in_table(running, vec![found], true, pending).await?;
+        let mut applied = change.apply_in_table(running, vec![found], true, &mut HeldRows::new(false), pending).await?;
         if !applied.leaving.is_empty() {
             return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "invalid ON UPDATE specification")
                 .detail("The updated row would belong in a different partition."));
@@ -155,15 +156,19 @@ impl OnConflict {
         }
     }
 
-    /// Of the row that is there.
-    fn lock(&self) -> LockStrength {
-        if self.update.is_some() { LockStrength::NoKeyUpdate } else { LockStrength::None }
+    /// How the row that is there is read.
+    fn row_read(&self) -> GetOptions {
+        self.update.as_ref().map_or_else(GetOptions::after_writers, |update| update.change.strength().into())
     }
 
-    /// The lock on an arbiter's key. Moving a row between regions locks it before its entries, so the opposite order would
-    /// deadlock. The row's lock keeps its entries as they are.
-    fn key_lock(&self, index: &IndexDescriptor) -> LockStrength {
-        if self.table.is_regional() && index.id != self.table.primary.id { LockStrength::None } else { self.lock() }
+    /// How an arbiter's key is read. The entries of a regional table are [searched](regions) without locks.
+    fn key_read(&self, index: &IndexDescriptor) -> GetOptions {
+        match &self.update {
+            _ if index.id == self.table.primary.id => self.row_read(),
+            _ if self.table.is_regional() => GetOptions::default(),
+            Some(_) => GetOptions::claim(LockStrength::NoKeyUpdate),
+            None => GetOptions::after_writers(),
+        }
     }
 
     /// The key that no other row may have in an index.
@@ -209,18 +214,25 @@ impl OnConflict {
             }
 
             let mut conflicting = Vec::new();
-            for (at, entry) in places.into_iter().zip(transaction.prefetch(&keys, self.key_lock(index)).await?) {
+            for (at, entry) in places.into_iter().zip(transaction.prefetch(&keys, self.key_read(index)).await?) {
                 is_new[at] = entry.is_none();
                 let secondary = entry.filter(|_| index.id != self.table.primary.id);
                 conflicting.extend(secondary.map(|entry| row_key_of_entry(&self.table, &entry)));
             }
-            transaction.prefetch(&conflicting, self.lock()).await?;
+            transaction.prefetch(&conflicting, self.row_read()).await?;
+            if self.update.is_none()
+                && !conflicting.is_empty()
+                && transaction.has_observed_after(transaction.read_timestamp())
+            {
+                // One of those rows may have given its key up.
+                Box::pin(transaction.wait_for_writers(&keys, ReadKind::Snapshot)).await?;
+            }
         }
 
         let mut claimed = Vec::new();
         for index in self.unique_indexes() {
             let is_arbiter = self.is_arbiter(index);
-            if is_arbiter && self.key_lock(index) >= transaction.lock_for_insert() {
+            if is_arbiter && self.key_read(index).lock >= transaction.lock_for_insert() {
                 continue;
             }
             // An update that assigns to a unique column mostly takes the proposed value.
@@ -228,7 +240,7 @@ impl OnConflict {
             let is_updated = rows.len() > 1 && !is_arbiter && self.rules_of_update().is_some_and(changes);
             claimed.extend((0..rows.len()).filter(|at| is_new[*at] || is_updated).filter_map(|at| key_in(index, at)));
         }
-        transaction.prefetch(&claimed, transaction.lock_for_insert()).await?;
+        transaction.prefetch(&claimed, GetOptions::claim(transaction.lock_for_insert())).await?;
 
         if let Some(regions) = &regions {
             if !has_searched && rows.len() > 1 {
@@ -253,10 +265,10 @@ impl OnConflict {
             if let Some(regions) = self.regions(&running.transaction, rules) {
                 key = Box::pin(regions.locate(index, key)).await?;
             }
-            let Some(mut value) = running.transaction.get(key.clone(), self.key_lock(index)).await? else { continue };
+            let Some(mut value) = get(running, &key, self.key_read(index)).await? else { continue };
             if index.id != self.table.primary.id {
                 key = row_key_of_entry(&self.table, &value);
-                value = running.transaction.get(key.clone(), self.lock()).await?.ok_or_else(|| {
+                value = get(running, &key, self.row_read()).await?.ok_or_else(|| {
                     SqlError::internal(format!("index \"{}\" has an entry without a row", index.name))
                 })?;
             }
@@ -264,6 +276,10 @@ impl OnConflict {
         }
         Ok(None)
     }
+}
+
+async fn get(running: &Running, key: &Bytes, options: GetOptions) -> Result<Option<Bytes>, SqlError> {
+    Ok(running.transaction.get_within(std::slice::from_ref(key), options, usize::MAX).await?.pop().flatten())
 }
 
 fn with_flag(mut row: Row, is_updated: bool) -> Row {

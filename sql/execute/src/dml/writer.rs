@@ -1,28 +1,29 @@
 //! Writes rows with their index entries. Every change of a public table passes through here.
 
-use std::collections::{BTreeMap, HashSet};
+mod entries;
 
 use bytes::Bytes;
 use clock::TimeSlice;
 use shortcuts::Shortcut;
-use sql_catalog::{Command, IndexDescriptor, Table};
+use sql_catalog::{Command, Table};
 use sql_context::Row;
 use sql_error::SqlError;
 use sql_functions::FunctionContext;
 use sql_stats::Counter;
 use sql_types::Datum;
-use txn::Rival;
 
+use self::entries::{Claim, changes_index, first_repeated, writes_of};
+pub(super) use self::entries::{Entries, Replacement};
 use super::bulk_load::BulkLoad;
 use super::exclusion::unique_violation;
-use super::foreign_key::{KeyEvents, are_identical, offer_to_referrers};
+use super::foreign_key::{KeyEvents, offer_to_referrers};
 use super::pending::Pending;
 use super::references::look_up;
 use super::rules::Rules;
 use super::shadow;
 use super::triggers::Turn;
 use crate::Running;
-use crate::codec::{Entry, check_indexable, index_entries, row_entry};
+use crate::codec::{index_entries, row_key};
 use crate::cursor_position::Departure;
 use crate::deferred::{Check, Subject};
 
@@ -39,36 +40,10 @@ pub struct Writer<'a> {
     duplicate_at: Option<usize>,
 }
 
-/// A row that is replaced.
-pub struct Replacement {
-    /// The old row's key.
-    pub key: Bytes,
-    /// The old row.
-    pub old: Row,
-    /// The new row.
-    pub new: Row,
-}
-
-/// A unique key that a new row takes.
-struct Claim<'r> {
-    key: Bytes,
-    value: Bytes,
-    index: &'r IndexDescriptor,
-    row: &'r [Datum],
-    /// The keys that the same value would have in other regions.
-    rivals: Vec<Rival>,
-}
-
-impl Claim<'_> {
-    /// All keys that must be absent.
-    fn keys(&self) -> impl Iterator<Item = &Bytes> {
-        std::iter::once(&self.key).chain(self.rivals.iter().map(|rival| &rival.key))
-    }
-}
-
 impl<'a> Writer<'a> {
     /// A writer for the table of `rules`. Work for the end of the statement is added to `pending`.
     pub fn new(running: &'a Running, rules: &'a Rules, pending: &'a mut Pending) -> Self {
+        crate::row_lock::share_row_keys(running);
         Writer { running, table: &rules.table, rules, pending, duplicate_at: None }
     }
 
@@ -79,25 +54,23 @@ impl<'a> Writer<'a> {
 
     /// Inserts rows. Fails with 23505 if one of their unique keys exists.
     pub async fn insert(&mut self, rows: &[Row]) -> Result<(), SqlError> {
-        let (mut claims, mut puts, mut slice) = (Vec::new(), Vec::with_capacity(rows.len()), TimeSlice::begin());
+        let (mut entries, mut slice) = (Entries::default(), TimeSlice::begin());
         for row in rows {
             slice.give_way().await;
-            self.add_row(row, None, &mut claims, &mut puts)?;
-            for index in &self.table.indexes {
-                index_entries(self.table, index, row)?
-                    .for_each(|entry| add_entry(entry, index, row, &mut claims, &mut puts));
-            }
+            entries.insert(self.running, self.rules, row)?;
+            self.queue_exclusions(None, row)?;
         }
-        self.add_rivals(&mut claims, &[])?;
 
+        let Entries { claims, puts, .. } = entries;
         if self.put_unchecked(&claims, &puts)? {
             self.running.transaction.limit_assumptions().await?;
-        } else if let Some(taken) = self.put(&claims, None, puts).await? {
+        } else if let Some(taken) = self.put(&claims, puts).await? {
             self.duplicate_at = rows.iter().position(|row| std::ptr::eq(&row[..], taken.row));
             return Err(self.violation(taken));
         }
 
         self.count(Counter::Inserted, rows.len());
+        self.maintain_shadow(rows.iter().map(|row| (None, Some(&row[..]))).collect()).await?;
         self.after_write(Command::Insert, rows.iter().map(|row| (None, row))).await
     }
 
@@ -114,70 +87,50 @@ impl<'a> Writer<'a> {
         }
 
         self.count(Counter::Inserted, rows.len());
+        self.maintain_shadow(rows.iter().map(|row| (None, Some(&row[..]))).collect()).await?;
         self.after_write(Command::Insert, rows.iter().map(|row| (None, row))).await
     }
 
-    /// Replaces rows. As in PostgreSQL, a row may take a unique key that an earlier row gave up, but not a later one.
-    ///
-    /// PostgreSQL's rows are not in primary key order. So a batch may also shift keys down, which works in the index's order.
-    pub async fn update(&mut self, changes: &mut [Replacement]) -> Result<(), SqlError> {
-        if changes.is_empty() {
-            return Ok(());
+    /// The first half of an update: deletes the entries that the rows give up.
+    pub(super) async fn vacate(&mut self, entries: &Entries<'_>) -> Result<(), SqlError> {
+        entries.moved.iter().try_for_each(|key| self.tell_cursors(key, Departure::Moved))?;
+        for key in &entries.stale {
+            self.running.transaction.delete(key.clone()).await?;
         }
-        let (mut claims, mut puts, mut stale) = (Vec::new(), Vec::with_capacity(changes.len()), Vec::new());
-        if self.rules.has_virtual_columns() {
-            let rows = Vec::from_iter(changes.iter_mut().map(|change| change.old.as_mut_slice()));
-            self.rules.recompute_old(self.running, rows).await?;
-        }
+        Ok(())
+    }
 
-        // The claims of the rows so far, by key, and the first of them whose key a later row still had.
-        let (mut claimed, mut premature) = (BTreeMap::<Bytes, usize>::new(), None);
-        for Replacement { key, old, new } in &*changes {
-            let (first_claim, first_stale) = (claims.len(), stale.len());
-            let has_moved = self.add_row(new, Some((key, old)), &mut claims, &mut puts)?;
+    /// The second half: writes the new rows. Fails with 23505 if one of their unique keys exists.
+    pub(super) async fn occupy(&mut self, changes: &[Replacement], entries: Entries<'_>) -> Result<(), SqlError> {
+        let Entries { mut claims, puts, has_exchange, is_shadow_vacated, .. } = entries;
+        if has_exchange {
+            self.pending.note_exchange();
+        }
+        for Replacement { key, old, new } in changes {
             self.running.deferred.row_watches.note(self.table.id, key)?;
-            if has_moved {
-                stale.push(key.clone());
-                self.tell_cursors(key, Departure::Moved)?;
-            }
-            let mut shifted_down = Vec::new();
-            for index in self.table.indexes.iter().filter(|index| has_moved || self.changes_index(index, old, new)) {
-                let mut before = index_entries(self.table, index, old)?.peekable();
-                for after in index_entries(self.table, index, new)? {
-                    stale.extend(
-                        std::iter::from_fn(|| before.next_if(|gone| gone.key < after.key)).map(|gone| gone.key),
-                    );
-                    match before.next_if(|kept| kept.key == after.key) {
-                        Some(kept) => puts.extend((kept.value != after.value).then_some((after.key, after.value))),
-                        None => add_entry(after, index, new, &mut claims, &mut puts),
-                    }
-                }
-                shifted_down.extend((index.unique && before.peek().is_some()).then_some(index.index_id));
-                stale.extend(before.map(|gone| gone.key));
-            }
-            self.add_rivals(&mut claims[first_claim..], &stale[first_stale..])?;
-
-            premature = stale[first_stale..].iter().filter_map(|key| claimed.get(key).copied()).chain(premature).min();
-            for (at, claim) in claims.iter().enumerate().skip(first_claim) {
-                if !shifted_down.contains(&claim.index.index_id) {
-                    claimed.entry(claim.key.clone()).or_insert(at);
-                }
-            }
+            self.queue_exclusions(Some((key, old)), new)?;
         }
 
-        for key in stale {
-            self.running.transaction.delete(key).await?;
-        }
-        if premature.is_none() && self.put_unchecked(&claims, &[])? {
+        if self.put_unchecked(&claims, &[])? {
             claims.clear();
             self.running.transaction.limit_assumptions().await?;
         }
-        if let Some(taken) = self.put(&claims, premature, puts).await? {
+        if let Some(taken) = self.put(&claims, puts).await? {
             return Err(self.violation(taken));
         }
 
         self.count(Counter::Updated, changes.len());
+        let writes = changes.iter().map(|row| (Some(&row.old[..]).filter(|_| !is_shadow_vacated), Some(&row.new[..])));
+        self.maintain_shadow(writes.collect()).await?;
         self.after_write(Command::Update, changes.iter().map(|change| (Some(&change.old), &change.new))).await
+    }
+
+    /// Applies writes to the indexes and constraints that a job is adding or dropping.
+    pub(super) async fn maintain_shadow(&mut self, writes: Vec<shadow::Write<'_>>) -> Result<(), SqlError> {
+        if self.table.shadow().is_none() {
+            return Ok(());
+        }
+        Box::pin(shadow::maintain(self.running, self.rules, &writes, self.pending)).await
     }
 
     /// Deletes rows, given with their keys.
@@ -195,16 +148,16 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Deletes rows that an UPDATE of the table `named` moves to other partitions. Foreign keys that refer to them see an update.
+    /// Deletes rows that an UPDATE of the table `named` moves to other partitions.
     pub(super) async fn move_out(&mut self, rows: &mut [Replacement], named: u32) -> Result<(), SqlError> {
         let old_rows = Vec::from_iter(rows.iter_mut().map(|row| row.old.as_mut_slice()));
         self.rules.recompute_old(self.running, old_rows).await?;
 
         let key_events = KeyEvents::new(self.running, self.table, Command::Update)?;
         self.count(Counter::Deleted, rows.len());
-        for Replacement { key, old, new } in &*rows {
+        for Replacement { key, old, .. } in &*rows {
             self.tell_cursors(key, Departure::Moved)?;
-            self.delete_row(key, old, Some((new, named)), &key_events).await?;
+            self.delete_row(key, old, Some(named), &key_events).await?;
         }
         Ok(())
     }
@@ -213,7 +166,7 @@ impl<'a> Writer<'a> {
         &mut self,
         key: &Bytes,
         row: &[Datum],
-        moved: Option<(&Row, u32)>,
+        moved_by: Option<u32>,
         key_events: &KeyEvents<'_>,
     ) -> Result<(), SqlError> {
         for index in &self.table.indexes {
@@ -230,15 +183,11 @@ impl<'a> Writer<'a> {
         self.running.transaction.delete(key.clone()).await?;
         self.queue_triggers(Turn::BeforeForeignKeys, Some(row), None).await?;
         self.rules.capture(Some(row), None, self.pending)?;
-        match moved {
-            Some((new, named)) => key_events.note_move(row, new, named, self.pending)?,
+        match moved_by {
+            Some(named) => key_events.note_departure(row, named, self.pending)?,
             None => key_events.note_removal(row, None, self.pending)?,
         }
         self.queue_triggers(Turn::AfterForeignKeys, Some(row), None).await
-    }
-
-    fn changes_index(&self, index: &IndexDescriptor, old: &[Datum], new: &[Datum]) -> bool {
-        index.column_ids().any(|id| self.table.position_of_id(id).is_none_or(|at| !are_identical(&old[at], &new[at])))
     }
 
     fn count(&self, kind: Counter, rows: usize) {
@@ -251,58 +200,26 @@ impl<'a> Writer<'a> {
         self.running.cursors.iter().try_for_each(|cursor| cursor.note(self.table, key, departure))
     }
 
-    /// Adds a row's entry in the primary index. Returns whether its key differs from that of the `former` row.
-    fn add_row<'r>(
-        &mut self,
-        row: &'r [Datum],
-        former: Option<(&Bytes, &Row)>,
-        claims: &mut Vec<Claim<'r>>,
-        puts: &mut Vec<(Bytes, Bytes)>,
-    ) -> Result<bool, SqlError>
-    where
-        'a: 'r,
-    {
-        let (table, mut entry) = (self.table, row_entry(self.table, row, self.running.jsonb_form(self.table))?);
-        let is_new = former.is_none_or(|(key, _)| *key != entry.key);
-        for index in table.all_indexes() {
-            if let Err(error) = check_indexable(table, index, row)
-                && former.is_none_or(|(_, old)| self.changes_index(index, old, row))
-            {
-                return Err(error);
-            }
-        }
+    /// Queues the checks of a row's new entries in the indexes that are checked afterwards.
+    fn queue_exclusions(&mut self, former: Option<(&Bytes, &Row)>, row: &[Datum]) -> Result<(), SqlError> {
+        let table = self.table;
         for index in table.indexes.iter().filter(|index| index.is_checked_afterwards()) {
-            // The check would wait for all regions, and an unchanged entry cannot fail it.
-            if table.is_regional() && !is_new && former.is_some_and(|(_, old)| !self.changes_index(index, old, row)) {
-                continue;
-            }
-            let subject = Subject { table: table.id, constraint: index.id, check: Check::Exclusion };
-            self.pending.check_later(subject, vec![Datum::Bytea(entry.key.to_vec())])?;
-        }
-        entry.is_exclusive &= is_new;
-        add_entry(entry, &table.primary, row, claims, puts);
-        Ok(is_new)
-    }
-
-    /// Gives claims their rivals. A value that its row has `given_up` in another region only moves, and needs no check.
-    fn add_rivals(&self, claims: &mut [Claim<'_>], given_up: &[Bytes]) -> Result<(), SqlError> {
-        for claim in claims.iter_mut().filter(|_| self.table.is_regional()) {
-            let rivals = self.rules.rivals(claim.index, &claim.key)?;
-            if !rivals.iter().any(|rival| given_up.contains(&rival.key)) {
-                claim.rivals = rivals;
+            let key = row_key(table, row)?;
+            if former.is_none_or(|(old_key, old)| *old_key != key || changes_index(table, index, old, row)) {
+                let subject = Subject { table: table.id, constraint: index.id, check: Check::Exclusion };
+                self.pending.check_later(subject, vec![Datum::Bytea(key.to_vec())])?;
             }
         }
         Ok(())
     }
 
-    /// Returns the first claim whose key exists, is claimed twice, or is `known_taken`; the statement must fail then.
+    /// Returns the first claim whose key exists or is claimed twice; the statement must fail then.
     async fn put<'c, 'r>(
         &mut self,
         claims: &'c [Claim<'r>],
-        known_taken: Option<usize>,
         mut puts: Vec<(Bytes, Bytes)>,
     ) -> Result<Option<&'c Claim<'r>>, SqlError> {
-        let first_taken = first_repeated(claims).into_iter().chain(known_taken).min();
+        let first_taken = first_repeated(claims);
         let (claims, rejected) = claims.split_at(first_taken.unwrap_or(claims.len()));
         if first_taken.is_some() {
             puts.clear();
@@ -353,18 +270,13 @@ impl<'a> Writer<'a> {
         unique_violation(self.table, taken.index, taken.row, self.running.functions())
     }
 
-    /// Maintains the shadow, verifies check options, and queues foreign key events and AFTER triggers.
+    /// Verifies check options, and queues foreign key events and AFTER triggers.
     async fn after_write<'r>(
         &mut self,
         command: Command,
         rows: impl Iterator<Item = (Option<&'r Row>, &'r Row)>,
     ) -> Result<(), SqlError> {
         let rows: Vec<_> = rows.collect();
-        if self.table.shadow().is_some() {
-            let writes = Vec::from_iter(rows.iter().map(|(old, new)| (old.map(Vec::as_slice), Some(new.as_slice()))));
-            Box::pin(shadow::maintain(self.running, self.rules, &writes, self.pending)).await?;
-        }
-
         offer_to_referrers(self.running, self.table, &rows)?;
         let key_events = KeyEvents::new(self.running, self.table, command)?;
         for (old, new) in rows {
@@ -397,31 +309,5 @@ impl<'a> Writer<'a> {
             Some(triggers) => Box::pin(triggers.after_row(self.running, turn, old, new, self.pending)).await,
             None => Ok(()),
         }
-    }
-}
-
-fn writes_of(claims: &[Claim<'_>]) -> Vec<(Bytes, Bytes)> {
-    claims.iter().map(|claim| (claim.key.clone(), claim.value.clone())).collect()
-}
-
-fn first_repeated(claims: &[Claim<'_>]) -> Option<usize> {
-    if claims.len() < 2 {
-        return None;
-    }
-    let mut seen = HashSet::with_capacity_and_hasher(claims.len(), foldhash::fast::RandomState::default());
-    claims.iter().position(|claim| !claim.keys().all(|key| seen.insert(key)))
-}
-
-fn add_entry<'r>(
-    Entry { key, value, is_exclusive }: Entry,
-    index: &'r IndexDescriptor,
-    row: &'r [Datum],
-    claims: &mut Vec<Claim<'r>>,
-    puts: &mut Vec<(Bytes, Bytes)>,
-) {
-    if is_exclusive {
-        claims.push(Claim { key, value, index, row, rivals: Vec::new() })
-    } else {
-        puts.push((key, value))
     }
 }

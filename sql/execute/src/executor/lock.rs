@@ -16,13 +16,15 @@ use sql_bind::tree::{ColumnId, Expr, LockPhase, LockWait, LockedTable, Node, Rel
 use sql_context::memory::PIECE_BYTES;
 use sql_error::{SqlError, code};
 use sql_types::Datum;
-use txn::{LockStrength, Timestamp, Transaction, WaitPolicy};
+use txn::{LockStrength, Timestamp, WaitPolicy};
 
 use super::buffer::RowBuffer;
 use super::cursor::{Cursor, Opened, Operator};
 use super::{Execution, Result, aside_async};
 use crate::ChangedRows;
+use crate::Running;
 use crate::codec::located_key;
+use crate::row_lock::with_changed_keys;
 
 /// Rows that are locked at a time, each time at the cost of a round of consensus.
 const BATCH_ROWS: usize = 256;
@@ -111,7 +113,7 @@ impl<'p> Operator<'p> for LockRows<'p> {
                         continue;
                     }
                     let key_of = |at: usize| &keys[at][column];
-                    let locking = lock(&run.running.transaction, table, self.snapshot, key_of, &mut places);
+                    let locking = lock(run.running, table, self.snapshot, key_of, &mut places);
                     aside_async(run.account.as_deref(), locking).await?;
                 }
                 self.locked = places.into_iter();
@@ -149,7 +151,7 @@ pub(super) fn row_keys<'r>(tables: &[LockedTable], value: impl Fn(ColumnId) -> &
 
 /// Locks one table's rows in these places of a batch, and takes out the places of those that are skipped.
 async fn lock<'k>(
-    transaction: &Transaction,
+    running: &Running,
     LockedTable { table, strength, wait, .. }: &LockedTable,
     snapshot: Timestamp,
     key_of: impl Fn(usize) -> &'k Bytes,
@@ -168,13 +170,23 @@ async fn lock<'k>(
     };
     loop {
         let keys: Vec<Bytes> = places.iter().map(|at| key_of(*at).clone()).collect();
-        match (transaction.lock(&keys, strength, policy).await, wait) {
+        match (running.transaction.lock(&keys, strength, policy).await, wait) {
             (Err(txn::Error::LockTimeout(held)), LockWait::SkipLocked) if keys.contains(&held.key) => {
                 places.retain(|at| *key_of(*at) != held.key);
             }
             (Err(txn::Error::LockTimeout(_)), LockWait::NoWait) => {
                 let message = format!("could not obtain lock on row in relation \"{}\"", table.name);
                 return Err(SqlError::new(code::LOCK_NOT_AVAILABLE, message));
+            }
+            (Ok(_), _) if strength == LockStrength::KeyShare => {
+                let changed = Box::pin(with_changed_keys(running, &keys, snapshot)).await?;
+                places.retain(|at| !changed.contains(key_of(*at)));
+                if !changed.is_empty() && *wait != LockWait::SkipLocked {
+                    // These reads are outdated, so the refresh restarts the statement or fails.
+                    running.transaction.get_many(changed, LockStrength::None).await?;
+                    Box::pin(running.transaction.refresh_to_now()).await?;
+                }
+                return Ok(());
             }
             (answer, _) => return Ok(answer.map(|_| ())?),
         }

@@ -133,12 +133,12 @@ impl<'p> Reader<'p> {
     }
 
     fn options(&self) -> GetOptions {
-        GetOptions { lock: self.lock, own_writes: OwnWrites::BeforeStatement, kind: self.kind }
+        GetOptions { lock: self.lock, own_writes: OwnWrites::BeforeStatement, kind: self.kind, is_claim: false }
     }
 
     fn request(&self, span: &Span) -> ScanRequest {
         let (start, end) = possible_span(span.start.clone(), span.end());
-        let (reverse, GetOptions { lock, own_writes, kind }) = (self.reverse, self.options());
+        let (reverse, GetOptions { lock, own_writes, kind, .. }) = (self.reverse, self.options());
         ScanRequest { lock, reverse, own_writes, kind, ..ScanRequest::over(start.into(), end.into()) }
     }
 

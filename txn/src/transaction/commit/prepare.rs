@@ -8,6 +8,7 @@ use kv_types::api::{Prepared, Refresh, TxnId};
 
 use super::{Phase, Transaction};
 use crate::Error;
+use crate::checks::Watched;
 use crate::spans::SpanSet;
 
 /// Locates the record of a transaction that is prepared, or is about to be.
@@ -76,6 +77,7 @@ impl Transaction {
             let state = self.state.lock();
             let spans = SpanSet::to_sorted_together([&state.reads, &state.statement_reads]);
             let mut reads = state.checks.refreshes(Timestamp::MAX);
+            reads.extend(Watched::refreshes(&state.checks.watched, Timestamp::MAX));
             reads.extend(spans.into_iter().map(|span| Refresh { span, ..Refresh::default() }));
             Box::new(Prepared { reads, unreplicated_locks: state.locks.to_sorted() })
         };

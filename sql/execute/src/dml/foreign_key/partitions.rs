@@ -53,7 +53,7 @@ impl<'c> ForeignKey<'c> {
             )?);
         }
 
-        let found = self.any_referenced(running, &Vec::from_iter(&keys)).await?;
+        let found = self.any_referenced(running, Check::Removal, &Vec::from_iter(&keys)).await?;
         Ok(found.map(|at| self.violation(running.functions(), Check::Removal, &keys[at])))
     }
 

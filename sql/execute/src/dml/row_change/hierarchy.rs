@@ -11,17 +11,20 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use sql_bind::dml::BoundChange;
-use sql_catalog::Hierarchy;
+use sql_catalog::{Command, Hierarchy};
 use sql_context::Row;
 use sql_error::SqlError;
 
 use super::{Applied, Found, RowChange};
 use crate::Running;
+use crate::dml::foreign_key::KeyEvents;
+use crate::dml::held_rows::HeldRows;
 use crate::dml::member::{MemberLayout, PerTable, batches_by_table, observes_order};
 use crate::dml::pending::Pending;
-use crate::dml::routing::Router;
+use crate::dml::routing::{RoutedRow, Router};
 use crate::dml::rules::Rules;
 use crate::dml::writer::{Replacement, Writer};
+use crate::row_lock::table_of;
 
 /// The changes of the members of a hierarchy. The methods take the change of the `named` table.
 pub(super) struct Members {
@@ -42,7 +45,9 @@ impl RowChange {
     ) -> Result<RowChange, SqlError> {
         let assignments = self.assignments.as_ref().map(|set| set.renumbered(|position| layout.positions[&position]));
         let BoundChange { assignments, rules } = BoundChange::bind(&layout.table, assignments, running.functions())?;
-        Ok(RowChange { rules: self.rules.for_member(rules, layout, true), assignments, members: None })
+        let mut change = RowChange::in_table(self.rules.for_member(rules, layout, true), assignments);
+        change.locks_assigned_keys |= self.locks_assigned_keys;
+        Ok(change)
     }
 }
 
@@ -79,6 +84,7 @@ impl Members {
         running: &Running,
         found: Vec<Found>,
         returns: bool,
+        held: &mut HeldRows,
         pending: &mut Pending,
     ) -> Result<Applied, SqlError> {
         let batches = batches_by_table(found.into_iter().map(|row| (table_of(&row.key), row)), self.keeps_order);
@@ -91,13 +97,13 @@ impl Members {
             while !found.as_slice().is_empty() {
                 let batch = found.by_ref().take(batch_rows).collect();
                 let Applied { count, returned, leaving } =
-                    change.apply_in_table(running, batch, returns, pending).await?;
+                    change.apply_in_table(running, batch, returns, held, pending).await?;
                 all.count += count;
                 all.returned.extend(returned.into_iter().map(|row| change.rules.to_named(row)));
 
                 if !leaving.is_empty() {
                     let departed = self.depart(named, &change, running, leaving, pending).await?;
-                    let moved = self.arrive(named, &change, running, departed, pending).await?;
+                    let moved = self.arrive(named, &change, running, departed, held, pending).await?;
                     all.count += moved.len() as u64;
                     all.returned.extend(moved.into_iter().filter(|_| returns));
                 }
@@ -125,12 +131,14 @@ impl Members {
             Ok(named.rules.for_member(own, &MemberLayout::new(&self.hierarchy, table.id)?, false))
         })?;
 
+        running.transaction.upgrade_locks(leaving.iter().map(|(row, _)| row.key.clone()).collect(), &[]).await?;
+
         let (mut rows, mut left_over) = (Vec::new(), Vec::new());
         for (row, values) in leaving {
             if let Some(triggers) = &rules.triggers
                 && !triggers.before_row(running, Some(&row.old), None).await?
             {
-                pending.skip(&row.key, source.strength())?;
+                pending.skip(&row.key, txn::LockStrength::Exclusive)?;
                 continue;
             }
             if source.rereads_rows(running) {
@@ -150,24 +158,29 @@ impl Members {
         source: &RowChange,
         running: &Running,
         departed: Vec<(Replacement, Row)>,
+        held: &mut HeldRows,
         pending: &mut Pending,
     ) -> Result<Vec<Row>, SqlError> {
-        let (mut arriving, mut returned) = (Vec::new(), Vec::new());
+        let layout = MemberLayout::new(&self.hierarchy, source.rules.table.id)?;
+        let (mut arriving, mut returned, mut moves) = (Vec::new(), Vec::new(), Vec::new());
         for (Replacement { old, new, .. }, values) in departed {
             let routed = self.router.admit(running, &named.rules, source.rules.to_named(new)).await?;
             let new = routed.as_ref().map(|routed| routed.to_root());
             if let Some(triggers) = &named.rules.triggers {
-                triggers.capture(Some(&source.rules.to_named(old)), new.as_deref(), pending)?;
+                triggers.capture(Some(&source.rules.to_named(old.clone())), new.as_deref(), pending)?;
             }
+            moves.push((old, new.as_deref().map(|new| layout.to_member(new))));
             returned.extend(new.map(|new| Row::from_iter(new.into_iter().chain(values))));
             arriving.extend(routed);
         }
-        self.router.insert(running, &mut arriving, pending).await.0.map(|()| returned)
-    }
-}
 
-/// The OID of the table that a row's key belongs to.
-fn table_of(key: &[u8]) -> u32 {
-    let (table, ..) = kv_types::keys::decode_index_prefix(key).expect("a row's key starts with its table and index");
-    table as u32
+        for (_, positions) in RoutedRow::batches(&arriving, self.keeps_order) {
+            let rows = Vec::from_iter(positions.iter().map(|at| std::mem::take(&mut arriving[*at].row)));
+            held.insert(running, &arriving[positions[0]].partition.rules, &rows, pending).await?;
+        }
+
+        let key_events = KeyEvents::new(running, &source.rules.table, Command::Update)?;
+        moves.iter().try_for_each(|(old, new)| key_events.note_arrival(old, new.as_deref(), pending))?;
+        Ok(returned)
+    }
 }

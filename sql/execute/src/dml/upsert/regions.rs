@@ -83,7 +83,7 @@ impl RegionalConflicts<'_> {
         let at_snapshot = self.transaction.get_many(locked.clone(), LockStrength::None).await?;
         let absent =
             locked.into_iter().zip(at_snapshot).filter_map(|(key, value)| value.is_none().then_some(key)).collect();
-        self.transaction.abandon_insert(absent).await;
+        self.transaction.release_unwritten(absent).await;
         Ok(self.transaction.refresh_to_now().await?)
     }
 
