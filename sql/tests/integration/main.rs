@@ -20,6 +20,7 @@ mod interrupts;
 mod inverted_search;
 mod jsonb;
 mod large;
+mod lock_pairs;
 mod locks;
 mod lookups;
 mod memory;

@@ -1,0 +1,156 @@
+//! Pairs of concurrent statements wait and end as in PostgreSQL 15, at READ COMMITTED.
+//!
+//! One transaction runs the first statement, and another the second. Then they commit, in that order. A line of a
+//! `.postgresql` file tells whether the second waited, its result, the results of both commits, and the rows that are left.
+//! `jepsen/drivers/lock_pairs.py` records those files.
+
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::time::Duration;
+
+use futures::future::maybe_done;
+use sql::Session;
+use sql::types::Datum;
+use tokio::time::timeout;
+
+use crate::support::{in_runtime, near_and_far, run, session};
+
+/// In simulated time, which passes only while every task waits.
+const PATIENCE: Duration = Duration::from_millis(200);
+
+#[test]
+fn statements_on_one_row() {
+    compare("rows");
+}
+
+#[test]
+fn parents_and_children() {
+    compare("children");
+}
+
+#[test]
+fn exclusion_constraints() {
+    compare("exclusions");
+}
+
+#[test]
+fn a_locked_parent_gains_no_child_at_any_level() {
+    with_sessions("rows", async |statements, mut one, mut other| {
+        for level in ["REPEATABLE READ", "SERIALIZABLE"] {
+            for (lock, child) in [("for-update-by-code", "child"), ("for-update", "child-by-code")] {
+                for (first, second) in [(lock, child), (child, lock)] {
+                    let result = race(statements, level, (&mut one, first), (&mut other, second)).await;
+                    assert!(result.starts_with("waits") && result.contains("; ok ok;"), "{level}, {first}: {result}");
+                }
+            }
+        }
+    });
+}
+
+#[test]
+fn an_update_that_waits_to_change_a_key_holds_no_lock() {
+    with_sessions("rows", async |statements, mut one, mut other| {
+        run(&mut one, statements["reset"]).await.expect("reset");
+        run(&mut one, &format!("BEGIN; {}", statements["child"])).await.expect("inserted");
+
+        let mut waiting = pin!(outcome(&mut other, statements["set-code"]));
+        timeout(PATIENCE, &mut waiting).await.expect_err("the child has locked the keys");
+        let save = format!("{}; COMMIT", statements["set-same-keys"]);
+        assert_eq!(tokio::join!(outcome(&mut one, &save), waiting), ("ok".into(), "ok".into()));
+        assert_eq!(outcome(&mut one, statements["final"]).await, "(1,) (1,11,1)");
+    });
+}
+
+/// A replica session locks no parents, like a transaction whose locks are lost or whose gateway is older.
+#[test]
+fn a_child_without_a_lock_fails_the_deletion_of_its_parent() {
+    with_sessions("children", async |statements, mut one, mut other| {
+        run(&mut other, "SET session_replication_role = replica").await.expect("set");
+        for index in ["SELECT", "CREATE INDEX ON owned (p)"] {
+            run(&mut one, index).await.expect("created");
+            for (parent, expected) in [(1, "40001"), (3, "ok")] {
+                run(&mut one, statements["reset"]).await.expect("reset");
+                run(&mut one, "BEGIN ISOLATION LEVEL READ COMMITTED; DELETE FROM p WHERE id = 1")
+                    .await
+                    .expect("deleted");
+                run(&mut other, &format!("INSERT INTO owned VALUES (9, {parent}, 0)")).await.expect("inserted");
+                assert_eq!(outcome(&mut one, "SELECT FROM p; COMMIT").await, expected, "{index}");
+            }
+        }
+    });
+}
+
+type Statements<'a> = BTreeMap<&'a str, &'a str>;
+
+fn compare(name: &str) {
+    let recorded = read(&format!("{name}.postgresql"));
+    assert!(!recorded.is_empty());
+
+    with_sessions(name, async |statements, mut one, mut other| {
+        let mut differences = Vec::new();
+        for line in recorded.lines() {
+            let (pair, expected) = line.split_once(": ").expect("a pair has an outcome");
+            let (first, second) = pair.split_once(", ").expect("a pair has two names");
+            let found = race(statements, "READ COMMITTED", (&mut one, first), (&mut other, second)).await;
+            differences.extend((found != expected).then(|| format!("{line}, but here: {found}")));
+        }
+        assert!(differences.is_empty(), "{differences:#?}");
+    });
+}
+
+fn with_sessions(name: &str, test: impl AsyncFnOnce(&Statements<'_>, Session, Session)) {
+    let text = read(&format!("{name}.statements"));
+    let statements = Statements::from_iter(text.lines().filter_map(|line| line.split_once(": ")));
+    in_runtime(async {
+        let [node, _far] = near_and_far().await;
+        let (mut one, other) = (session(&node).await, session(&node).await);
+        run(&mut one, statements["setup"]).await.expect("created");
+        test(&statements, one, other).await;
+    });
+}
+
+async fn race(
+    statements: &Statements<'_>,
+    level: &str,
+    (one, first): (&mut Session, &str),
+    (other, second): (&mut Session, &str),
+) -> String {
+    let begin = |name: &str| format!("BEGIN ISOLATION LEVEL {level}; {}", statements[name]);
+    run(one, statements["reset"]).await.expect("reset");
+    run(one, &begin(first)).await.expect(first);
+
+    let ends = {
+        let second = begin(second);
+        let mut running = Box::pin(maybe_done(outcome(other, &second)));
+        let verb = if timeout(PATIENCE, &mut running).await.is_ok() { "runs" } else { "waits" };
+
+        // A deferred check may in turn wait for the second transaction.
+        let mut committing = Box::pin(maybe_done(outcome(one, "COMMIT")));
+        let _ = tokio::join!(timeout(PATIENCE, &mut committing), &mut running);
+        let result = running.as_mut().take_output().expect("it has ended");
+        drop(running);
+
+        let ((), second_end) = tokio::join!(&mut committing, outcome(other, "COMMIT"));
+        format!("{verb} {result}; {} {second_end}", committing.as_mut().take_output().expect("it has ended"))
+    };
+    format!("{ends}; {}", outcome(one, statements["final"]).await)
+}
+
+/// The sorted rows, `ok` if there are none, or the SQLSTATE.
+async fn outcome(session: &mut Session, text: &str) -> String {
+    let mut rows = match Box::pin(run(session, text)).await {
+        Ok(rows) => Vec::from_iter(rows.iter().flatten().map(text_of)),
+        Err(error) => return error.code.to_owned(),
+    };
+    rows.sort();
+    if rows.is_empty() { "ok".to_owned() } else { rows.join(" ") }
+}
+
+fn text_of(value: &Datum) -> String {
+    let Datum::Text(text) = value else { panic!("{value:?} is not text") };
+    text.clone()
+}
+
+fn read(file: &str) -> String {
+    std::fs::read_to_string(format!("{}/tests/lock-pairs/{file}", env!("CARGO_MANIFEST_DIR"))).expect(file)
+}
