@@ -105,3 +105,11 @@ class Script:
             return Statement(line, text)
         self.at = end.end()
         return Statement(line, text, self.text[first : end.start()].encode())
+
+
+def is_ordered(text):
+    """Whether the order of a statement's rows is promised: that of a window, an aggregate or a subquery is not theirs."""
+    count = 1
+    while count:
+        text, count = re.subn(r"\([^()]*\)", " ", text)
+    return re.search(r"(?i)\border\s+by\b", text) is not None

@@ -18,20 +18,12 @@ from pathlib import Path
 
 from psycopg import OperationalError, pq
 
-from psql_script import Script
+from psql_script import Script, is_ordered
 
 TIMEOUT = "10s"
 FIRST_USER_OID = 16384
 DISCONNECTED = "the connection was ended"
 CREATES = re.compile(r'(?is)create\b.*?\b(?:table|view|type|domain|function|procedure|aggregate|schema|sequence|index)\s+(?:\w+\.)?"?(\w+)')
-
-
-def is_ordered(text):
-    """Whether the order of a statement's rows is promised: that of a window, an aggregate or a subquery is not theirs."""
-    count = 1
-    while count:
-        text, count = re.subn(r"\([^()]*\)", " ", text)
-    return re.search(r"(?i)\border\s+by\b", text) is not None
 
 
 class Server:

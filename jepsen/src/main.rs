@@ -44,6 +44,8 @@ enum Command {
     Mixtures(jepsen_suite::mixtures::MixtureArguments),
     /// Run PostgreSQL's regression scripts on a fresh cluster and on PostgreSQL, and print how many statements end alike.
     Regress(jepsen_suite::regress::RegressArguments),
+    /// Run PostgreSQL's isolation specs on three nodes and on PostgreSQL, and print how many permutations agree.
+    Specs(jepsen_suite::specs::SpecsArguments),
     /// Send mutated input to the parsers of a fresh node, and report panics, hangs and excess memory.
     Fuzz(jepsen_fuzz::FuzzArguments),
     /// Call every built-in function, operator, cast and aggregate with large arguments under a memory cap.
@@ -151,6 +153,7 @@ async fn obey(command: Command) -> Result<()> {
             jepsen_suite::mixtures::run(&arguments, &jepsen_sim::mutants::shortcut_mutants()).await
         }
         Command::Regress(arguments) => jepsen_suite::regress::run(&arguments).await,
+        Command::Specs(arguments) => jepsen_suite::specs::run(&arguments).await,
         Command::Control(arguments) => control::run(&arguments).await,
         Command::Fuzz(arguments) => jepsen_fuzz::fuzz(&arguments).await,
         Command::Sweep(arguments) => jepsen_fuzz::sweep(&arguments).await,

@@ -70,7 +70,7 @@ impl Server {
             &format!("port = {port}\nlisten_addresses = '127.0.0.1'\nunix_socket_directories = ''\n{more}"),
         )?;
         // A standby stops when its primary allows more than it does.
-        append(&data.join("postgresql.conf"), "max_connections = 1100\n")?;
+        append(&data.join("postgresql.conf"), "max_connections = 1100\nmax_prepared_transactions = 10\n")?;
         self.directories.push(data.into());
         self.run("pg_ctl", &["-D", &text(data), "-w", "start", "-l", &text(&data.join("log"))])
     }

@@ -33,6 +33,7 @@ mod rust_driver;
 mod secure;
 mod sequential_keys;
 mod snapshots;
+pub mod specs;
 mod splits;
 mod storm;
 mod tools;

@@ -44,7 +44,7 @@ pub async fn run(arguments: &RegressArguments) -> Result<()> {
 
     let scripts = match &arguments.scripts {
         Some(scripts) => scripts.clone(),
-        None => fetched_scripts().await?,
+        None => fetch_tests("regress").await.context("cannot fetch the scripts; use --scripts")?,
     };
     let status = on_own_cluster("regress", Cluster::start, async |cluster| {
         let (postgres, mut command) = (start_postgres(cluster, "postgresql").await?, drivers::command("regress.py"));
@@ -57,16 +57,18 @@ pub async fn run(arguments: &RegressArguments) -> Result<()> {
     Ok(())
 }
 
-async fn fetched_scripts() -> Result<PathBuf> {
-    let home = std::env::var_os("HOME").context("HOME is not set: say where the scripts are with --scripts")?;
-    let scripts = Path::new(&home).join(".cache/meridian/regress");
-    if !scripts.exists() {
+/// Returns `src/test/SUITE` of PostgreSQL's source, which is fetched on first use.
+pub(super) async fn fetch_tests(suite: &str) -> Result<PathBuf> {
+    let directory = cache_directory(suite)?;
+    if !directory.exists() {
         let mut fetch = child_command("bash");
-        let status = fetch.arg(drivers::path("regress_source.sh")).arg(&scripts).status().await?;
-        ensure!(
-            status.success(),
-            "Debian's source of PostgreSQL 15 cannot be had: say where its scripts are with --scripts"
-        );
+        let status = fetch.arg(drivers::path("postgres_tests.sh")).arg(suite).arg(&directory).status().await?;
+        ensure!(status.success(), "Debian's source package of PostgreSQL 15 is not available");
     }
-    Ok(scripts)
+    Ok(directory)
+}
+
+pub(super) fn cache_directory(name: &str) -> Result<PathBuf> {
+    let home = std::env::var_os("HOME").context("HOME is not set")?;
+    Ok(Path::new(&home).join(".cache/meridian").join(name))
 }

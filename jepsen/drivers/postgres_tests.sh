@@ -1,8 +1,11 @@
 #!/usr/bin/env bash
-# Unpacks PostgreSQL 15's regression scripts into the directory $1, from Debian's source package. It asks the repositories that this
-# machine has its own packages from, and leaves the machine's apt as it is.
+# Usage: postgres_tests.sh SUITE DIRECTORY
+#
+# Unpacks src/test/SUITE of PostgreSQL 15 from Debian's source package. Uses this machine's repositories, without changing
+# its apt configuration.
 set -euo pipefail
-into="$1"
+suite="$1"
+into="$2"
 work="$(mktemp -d)"
 trap 'rm -rf "$work"' EXIT
 cd "$work"
@@ -14,6 +17,6 @@ apt=(apt-get -qq -o "Dir::Etc::SourceList=$work/sources.list" -o "Dir::Etc::Sour
   -o "Dir::Cache=$work" -o "APT::Sandbox::User=$(id -un)")
 "${apt[@]}" update
 "${apt[@]}" source --download-only postgresql-15
-tar -xf postgresql-15_*.orig.tar.* --strip-components 3 --wildcards '*/src/test/regress'
+tar -xf postgresql-15_*.orig.tar.* --strip-components 3 --wildcards --no-wildcards-match-slash "*/src/test/$suite"
 mkdir -p "$(dirname "$into")"
-mv regress "$into"
+mv "$suite" "$into"
