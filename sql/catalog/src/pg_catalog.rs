@@ -13,6 +13,7 @@ mod functions;
 pub mod layout;
 pub mod row_builder;
 mod settings;
+mod statistics_function;
 
 pub use crate::operator_class::{OperatorClass, input_type};
 pub use acl_item::{acl_item_in, acl_text};
@@ -23,3 +24,4 @@ pub use function_entry::FunctionEntry;
 pub use functions::{Definition, PrintFunction, existing_relation, functions, oid_argument};
 pub use layout::{SystemColumn, SystemTable, table, table_by_oid, tables};
 pub use settings::pg_settings;
+pub use statistics_function::StatisticsFunction;

@@ -29,7 +29,7 @@ use sql_error::{SqlError, code};
 use sql_types::{TextStyle, TimeZone};
 
 pub use definition::{Definition, boolean, definition, definitions};
-pub use frequent::{Frequent, Track, Vectorize};
+pub use frequent::{Frequent, Track, TrackFunctions, Vectorize};
 pub use modes::{IsolationLevel, Modes, Priority};
 pub use tcp::TcpSettings;
 

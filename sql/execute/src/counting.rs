@@ -1,8 +1,11 @@
-//! Counts scans and writes for `pg_stat_user_tables`, `pg_stat_user_indexes` and `pg_stat_database`.
+//! Counts scans, writes and calls for the `pg_stat_user_*` views and `pg_stat_database`.
+
+use std::time::Duration;
 
 use sql_bind::tree::Scan;
 use sql_catalog::Table;
 use sql_context::SessionBase;
+use sql_context::activity::Activity;
 use sql_stats::{Counter, NodeStats, Recorder};
 
 use crate::Running;
@@ -10,6 +13,13 @@ use crate::Running;
 /// Where a session's work is counted, unless `track_counts` is off.
 pub fn recorder<'s>(stats: &'s NodeStats, session: &SessionBase) -> Option<Recorder<'s>> {
     session.settings.frequent.tracks_counts.then(|| stats.counters.recorder(session.activity.id, session.database_id))
+}
+
+/// Counts a routine's call, whatever `track_counts` says.
+pub fn count_call(stats: &NodeStats, session: &Activity, routine_id: u32, total: Duration, own: Duration) {
+    let [total, own] = [total, own].map(|time| time.as_micros() as u64);
+    let amounts = [(Counter::Calls, 1), (Counter::CallMicros, total), (Counter::OwnCallMicros, own)];
+    stats.counters.recorder(session.id, session.database_id).add_to_relation((routine_id, None), None, &amounts);
 }
 
 /// Counts starts of a scan, and rows that it read. If it combines several indexes, the rows go to the first.

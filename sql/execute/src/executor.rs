@@ -19,6 +19,7 @@
 mod aggregate;
 mod buffer;
 mod column_scan;
+mod counters;
 mod cursor;
 mod demand;
 mod explain;
@@ -133,6 +134,8 @@ pub struct Execution<'p> {
     skipping: Columns,
     /// The last sequence that was read like a table, with the column that has used its state.
     sequence_row: Option<(u32, sql_bind::tree::Effect, sql_catalog::sequence_counter::SequenceState)>,
+    /// The cumulative statistics, once a function has read them.
+    object_counts: Option<Box<sql_pg_catalog::ObjectCounts>>,
     /// In a flow: what its one scan is to read.
     assignment: Option<column_scan::Assignment>,
     /// Why distributed operators have run at the gateway instead. After one failure no others are tried.
@@ -170,6 +173,7 @@ impl<'p> Execution<'p> {
             spill_space: OnceLock::new(),
             skipping: Columns::new(),
             sequence_row: None,
+            object_counts: None,
             assignment: None,
             flow_failures: BTreeMap::new(),
             statistics: None,

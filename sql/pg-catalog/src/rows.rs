@@ -32,6 +32,7 @@ mod view_action;
 pub(crate) use attribute::default_id;
 use attribute::has_default;
 pub use cluster::{pg_prepared_xacts, pg_stat_activity, pg_stat_ssl};
+pub use counters::ObjectCounts;
 pub use jobs::{pg_jobs, pg_stat_progress_create_index};
 pub use locks::pg_locks;
 
@@ -104,6 +105,7 @@ pub fn statistics_view(table: &SystemTable, context: &Context) -> Option<(Reques
         "pg_stat_bgwriter" | "pg_stat_archiver" => view(Request::Databases, counters::absent_process),
         "pg_stat_user_tables" | "pg_stat_all_tables" => view(relations, counters::pg_stat_tables),
         "pg_stat_user_indexes" | "pg_stat_all_indexes" => view(relations, counters::pg_stat_indexes),
+        "pg_stat_user_functions" => view(relations, counters::pg_stat_functions),
         _ => None,
     }
 }

@@ -14,6 +14,7 @@ use sql_parser::Statement;
 
 use crate::body::Body;
 use crate::result::StatementResult;
+use crate::timing::CallTimers;
 
 /// Limit on nested routine calls.
 const DEPTH_MAX: usize = 128;
@@ -60,6 +61,7 @@ pub struct CallStack<P> {
     pub(crate) writes: u64,
     /// The number of calls and loop iterations so far.
     pub(crate) steps: u64,
+    pub(crate) timers: CallTimers,
     /// The text of the statement that was planned last, and the variables in its scope.
     variables: Option<(Arc<str>, Arc<Variables>)>,
     /// Keyed by the routine's OID and its use.
@@ -88,6 +90,7 @@ impl<P> CallStack<P> {
             transition: None,
             writes: 0,
             steps: 0,
+            timers: CallTimers::default(),
             variables: None,
             bodies,
         }
@@ -143,6 +146,7 @@ impl<P> CallStack<P> {
         self.is_rechecked = false;
         self.variables = None;
         self.transition = None;
+        self.timers = CallTimers::default();
         self.tables_in_use.clear();
         self.altered_tables.clear();
     }

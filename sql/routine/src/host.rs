@@ -18,6 +18,7 @@ use txn::Transaction;
 use crate::body::StatementPlan;
 use crate::call_stack::CallStack;
 use crate::result::{Fetch, StatementResult};
+use crate::timing::CallTime;
 
 /// Plans and executes the statements of routines, and owns the transaction and the settings.
 ///
@@ -53,6 +54,9 @@ pub trait Host: Send + Sync + 'static {
 
     /// Evaluates [`sql_bind::tree::Effect::CurrentPolicy`] for these arguments.
     fn passes_current_policy<'a>(&'a mut self, args: &'a [Datum]) -> BoxFuture<'a, Result<bool, SqlError>>;
+
+    /// Adds a call to a routine's statistics.
+    fn count_call(&mut self, routine_id: u32, time: CallTime) -> Result<(), SqlError>;
 
     /// Applies the pending calls of `set_config`. Fails as SET would.
     fn apply_set_config(&mut self) -> Result<(), SqlError>;

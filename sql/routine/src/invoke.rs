@@ -17,7 +17,7 @@ use crate::call_stack::Usage;
 use crate::host::{Host, Scope};
 use crate::local::LocalHost;
 use crate::validate::check_strings;
-use crate::{plpgsql, sql_function};
+use crate::{plpgsql, sql_function, timing};
 
 /// Runs a statement's `work` on `tables`, and executes the routines that it calls through `routines`.
 ///
@@ -189,10 +189,22 @@ fn invoke<H: Host>(host: &mut H, invocation: Invocation) -> BoxFuture<'_, Result
         host.call_stack().computes_index_entry |= usage == Usage::Index;
         let transition = if let Invocation::Trigger(call) = &invocation { call.transition.clone() } else { None };
         let outer_transition = std::mem::replace(&mut host.call_stack().transition, transition);
+        let is_tracked = timing::is_tracked(host.state().session, &routine);
+        if is_tracked {
+            host.call_stack().timers.start(routine.id);
+        }
+
         let values = run_body(host, &routine, &body, invocation).await;
         host.call_stack().transition = outer_transition;
         host.call_stack().computes_index_entry = was_for_index;
         host.call_stack().pop();
+
+        if is_tracked
+            && let Some(time) = host.call_stack().timers.stop()
+            && values.is_ok()
+        {
+            host.count_call(routine.id, time)?;
+        }
         values
     })))
 }

@@ -30,6 +30,7 @@ mod plpgsql;
 mod result;
 mod sql_function;
 mod statements;
+mod timing;
 mod validate;
 mod values;
 
@@ -38,4 +39,5 @@ pub use call_stack::CallStack;
 pub use host::{Host, HostState, Scope, TransactionEnd};
 pub use invoke::{run_do, serve, serve_alteration};
 pub use result::{Fetch, StatementResult};
+pub use timing::CallTime;
 pub use validate::{check_body, check_strings};

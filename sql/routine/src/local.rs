@@ -31,6 +31,7 @@ use crate::expression::{SimpleExpr, eval_context};
 use crate::frame::Frame;
 use crate::host::{Host, HostState, Scope, TransactionEnd};
 use crate::result::{Fetch, StatementResult};
+use crate::timing::CallTime;
 
 const REFUSAL: &str = "a routine needs its session";
 
@@ -198,6 +199,10 @@ impl<P: Send + Sync + 'static> Host for LocalHost<P> {
 
     fn context(&self) -> Context {
         self.context.clone()
+    }
+
+    fn count_call(&mut self, _: u32, _: CallTime) -> Result<(), SqlError> {
+        refuse()
     }
 
     fn follow_catalog(&mut self) -> Result<(), SqlError> {

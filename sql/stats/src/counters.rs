@@ -57,6 +57,12 @@ pub enum Counter {
     ActiveMicros = 20,
     /// The time that they were idle in transaction blocks.
     IdleInTransactionMicros = 21,
+    /// Calls of a routine that returned.
+    Calls = 22,
+    /// The duration of those.
+    CallMicros = 23,
+    /// The same without the routines that they called.
+    OwnCallMicros = 24,
 }
 
 /// A value for each [`Counter`].
@@ -86,7 +92,7 @@ impl Counts {
     }
 }
 
-/// A table's OID, and the OID of one of its indexes or `None` for the table itself.
+/// A table's OID, and the OID of one of its indexes or `None` for the table itself. A routine is keyed like a table.
 pub type RelationKey = (u32, Option<u32>);
 
 /// Some of the work in a database.

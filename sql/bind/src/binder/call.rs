@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sql_catalog::pg_catalog::SizeFunction;
+use sql_catalog::pg_catalog::{SizeFunction, StatisticsFunction};
 use sql_catalog::{Extension, pg_catalog};
 use sql_error::{SqlError, code};
 use sql_functions::{Resolved, no_function};
@@ -32,7 +32,7 @@ pub(super) struct CallSyntax<'s> {
 }
 
 /// The functions that the executor computes itself: name, arguments, result.
-const EFFECTS: [(&str, &[PgType], PgType, Effect); 28] = [
+const EFFECTS: [(&str, &[PgType], PgType, Effect); 29] = [
     ("setseed", &[PgType::Float8], PgType::Void, Effect::SetSeed),
     ("txid_current", &[], PgType::Int8, Effect::TransactionId),
     ("txid_current_if_assigned", &[], PgType::Int8, Effect::TransactionIdIfAssigned),
@@ -40,6 +40,7 @@ const EFFECTS: [(&str, &[PgType], PgType, Effect); 28] = [
     ("pg_current_xact_id_if_assigned", &[], PgType::Xid8, Effect::TransactionIdIfAssigned),
     ("pg_stat_reset", &[], PgType::Void, Effect::ResetCounters),
     ("pg_stat_reset_single_table_counters", &[PgType::Oid], PgType::Void, Effect::ResetCounters),
+    ("pg_stat_reset_single_function_counters", &[PgType::Oid], PgType::Void, Effect::ResetCounters),
     ("pg_statement_statistics_reset", &[], PgType::Void, Effect::ResetStatements),
     ("pg_stat_statements_reset", &[], PgType::Void, Effect::ResetStatements),
     ("pg_stat_statements_reset", &[PgType::Oid], PgType::Void, Effect::ResetStatements),
@@ -266,6 +267,7 @@ impl Binder<'_> {
                 self.coerce(args.remove(0), ty)
             }
             _ if let Some(function) = SizeFunction::named(name) => self.size_call(function, args),
+            (_, [_]) if let Some(function) = StatisticsFunction::named(name) => self.statistic(function, args),
             _ if let Some(advisory) = Advisory::named(name) => self.advisory(name, advisory, args),
             _ if EFFECTS.iter().any(|(known, ..)| *known == name) => self.effect(name, args),
             (_, [left, right])
@@ -358,6 +360,11 @@ impl Binder<'_> {
             args[0] = sequence;
         }
         Ok(Expr::new(Op::Effect(effect), self.coerce_all(args, wanted)?, result))
+    }
+
+    fn statistic(&mut self, function: StatisticsFunction, args: Vec<Expr>) -> Result<Expr> {
+        let args = self.coerce_all(args, &[PgType::Oid])?;
+        Ok(Expr::new(Op::Effect(Effect::Statistic(function)), args, function.result_type()))
     }
 
     /// The object is given by name or by OID.
@@ -461,7 +468,9 @@ pub fn is_built_in(name: &str) -> bool {
 
 /// Whether the registry or the executor computes a function of this name.
 pub(super) fn is_implemented(name: &str) -> bool {
-    EFFECTS.iter().any(|(known, ..)| *known == name) || sql_functions::exists(name)
+    EFFECTS.iter().any(|(known, ..)| *known == name)
+        || StatisticsFunction::named(name).is_some()
+        || sql_functions::exists(name)
 }
 
 pub(super) fn trim_function(side: Option<TrimWhereField>) -> &'static str {

@@ -213,7 +213,8 @@ impl BoundRules {
 
         let calls_session = std::mem::take(&mut binder.calls_routines) | std::mem::take(&mut binder.changes_settings);
         let mut reads_sizes = false;
-        condition.walk(&mut |part| reads_sizes |= matches!(part.op, Op::Effect(Effect::Size(_))));
+        condition
+            .walk(&mut |part| reads_sizes |= matches!(part.op, Op::Effect(Effect::Size(_) | Effect::Statistic(_))));
 
         if (calls_session || reads_sizes) && binder.params.is_empty() {
             let columns = (0..self.table.columns.len()).collect();

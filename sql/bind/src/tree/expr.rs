@@ -189,6 +189,8 @@ pub enum Effect {
     /// In a historical read, whether a row passes its table's policies at the present time too. The arguments are an
     /// ignored column, the OIDs of the table and of the role, and the row.
     CurrentPolicy,
+    /// `pg_stat_get_numscans` and the other functions that read a counter.
+    Statistic(sql_catalog::pg_catalog::StatisticsFunction),
     /// `pg_notify`.
     Notify,
     /// `pg_export_snapshot`.
@@ -203,7 +205,7 @@ pub enum Effect {
     ReloadConfig,
     /// `pg_stat_statements_reset`.
     ResetStatements,
-    /// `pg_stat_reset` and `pg_stat_reset_single_table_counters`.
+    /// `pg_stat_reset` and `pg_stat_reset_single_*_counters`.
     ResetCounters,
     /// `pg_advisory_lock` and its kin.
     Advisory(Advisory),
@@ -376,7 +378,7 @@ impl Op {
             }
             Op::Arithmetic(BinaryOperator::Power) => Traits::COSTLY,
             Op::Constrain(constraints) => constraints.traits,
-            Op::Effect(Effect::Size(_)) => Traits::VOLATILE | Traits::WAITS,
+            Op::Effect(Effect::Size(_) | Effect::Statistic(_)) => Traits::VOLATILE | Traits::WAITS,
             // Reading a sequence changes nothing, so the planner may skip it for unused columns and filtered rows.
             Op::Effect(Effect::SequenceValue | Effect::SequenceLastValue | Effect::SequenceIsCalled) => Traits::WAITS,
             Op::Effect(Effect::CurrentPolicy) => Traits::WAITS,

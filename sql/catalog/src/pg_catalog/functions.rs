@@ -157,7 +157,3 @@ pub fn existing_relation(context: &Context, arguments: &[Datum]) -> Result<Optio
         (found, _) => Ok(found),
     }
 }
-
-fn null(_: &Context, _: &[Datum]) -> Datum {
-    Datum::Null
-}

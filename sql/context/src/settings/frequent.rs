@@ -29,6 +29,19 @@ pub struct Frequent {
     pub tracks_utility: bool,
     /// `track_counts`.
     pub tracks_counts: bool,
+    /// `track_functions`.
+    pub track_functions: TrackFunctions,
+}
+
+/// Which routines `pg_stat_user_functions` counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TrackFunctions {
+    /// None.
+    None,
+    /// Those in PL/pgSQL.
+    Procedural,
+    /// Also those in SQL, unless they are inlined.
+    All,
 }
 
 /// Which statements `pg_stat_statements` counts.
@@ -68,6 +81,7 @@ impl Default for Frequent {
             track: Track::Top,
             tracks_utility: true,
             tracks_counts: true,
+            track_functions: TrackFunctions::None,
         }
     }
 }
@@ -88,6 +102,9 @@ impl Frequent {
             ("pg_stat_statements.track", _) => self.track = Track::Top,
             ("pg_stat_statements.track_utility", _) => self.tracks_utility = value == "on",
             ("track_counts", _) => self.tracks_counts = value == "on",
+            ("track_functions", "pl") => self.track_functions = TrackFunctions::Procedural,
+            ("track_functions", "all") => self.track_functions = TrackFunctions::All,
+            ("track_functions", _) => self.track_functions = TrackFunctions::None,
             ("vectorize", "off") => self.vectorize = Vectorize::Off,
             ("vectorize", "always") => self.vectorize = Vectorize::Always,
             ("vectorize", _) => self.vectorize = Vectorize::On,

@@ -62,6 +62,7 @@ fn the_frequent_ones_begin_at_their_defaults_and_follow_changes() {
         track: Track::Top,
         tracks_utility: true,
         tracks_counts: true,
+        track_functions: TrackFunctions::None,
         application_name: "app".to_owned(),
         default_modes,
         shown_modes,

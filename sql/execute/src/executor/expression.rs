@@ -223,6 +223,7 @@ impl<'p> Execution<'p> {
                 Op::Routine(call) => Ok(self.call_routine(call, &values).await?.pop().unwrap_or_default()),
                 Op::Effect(Effect::CurrentPolicy) => Box::pin(self.passes_current_policy(&values)).await,
                 Op::Effect(effect) if *effect != Effect::Notify && values.iter().any(Datum::is_null) => Ok(Datum::Null),
+                Op::Effect(Effect::Statistic(function)) => Ok(Box::pin(self.read_counter(*function, &values[0])).await),
                 Op::Effect(column @ (Effect::SequenceValue | Effect::SequenceIsCalled)) => {
                     Box::pin(self.sequence_column(*column, &values[0])).await
                 }
@@ -331,10 +332,8 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
     let number = |place: usize| args[place].as_i64().unwrap_or_default();
     let (sequences, sequence) = (&running.sequences, |function| running.sequence_to_move(number(0) as u32, function));
     if let Some(privileges) = needed_on_sequence(effect) {
-        running
-            .catalog
-            .enabled_in(&running.view)
-            .require(running.sequence(number(0) as u32)?.securable(), privileges)?;
+        let securable = running.sequence(number(0) as u32)?.securable();
+        running.catalog.enabled_in(&running.view).require(securable, privileges)?;
     }
     require_undoable(running, effect, args)?;
     if outlasts_rollback(effect) {
@@ -349,6 +348,7 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
         Effect::LastVal => sequences.last(&running.catalog, &running.catalog.enabled_in(&running.view))?,
         Effect::SequenceValue | Effect::SequenceIsCalled => unreachable!("the execution reads a sequence's row"),
         Effect::TransactionId | Effect::TransactionIdIfAssigned => unreachable!("the execution knows the result type"),
+        Effect::Statistic(_) => unreachable!("the execution caches the counters"),
         Effect::SetSeed => return set_seed(running, &args[0]),
         Effect::SequenceLastValue => {
             match Box::pin(sequences.node.state(&running.catalog, running.sequence(number(0) as u32)?)).await? {

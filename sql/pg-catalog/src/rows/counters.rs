@@ -1,12 +1,12 @@
-//! `pg_stat_database`, and the counters of tables and indexes.
+//! `pg_stat_database`, and the counters of tables, indexes and routines.
 
 use std::collections::BTreeMap;
 
 use sql_catalog::pg_catalog::context::shown_indexes;
-use sql_catalog::pg_catalog::{Context, SystemTable};
-use sql_catalog::{DatabaseDescriptor, Table};
+use sql_catalog::pg_catalog::{Context, StatisticsFunction, SystemTable};
+use sql_catalog::{Catalog, DatabaseDescriptor, Table};
 use sql_context::Row;
-use sql_stats::{Counter, Counts, RelationKey, Report};
+use sql_stats::{Counter, Counts, Report};
 use sql_types::Datum;
 
 use super::{int4, int8, oid, optional, statistics_row, text};
@@ -26,7 +26,7 @@ pub(super) fn absent_process(table: &SystemTable, _: &Context, report: Report) -
 }
 
 pub(super) fn pg_stat_tables(table: &SystemTable, context: &Context, report: Report) -> Vec<Row> {
-    let sums = Sums::new(context, report);
+    let sums = ObjectCounts::new(&context.catalog, report);
     context
         .tables()
         .filter(|user| user.kind().has_storage())
@@ -35,11 +35,11 @@ pub(super) fn pg_stat_tables(table: &SystemTable, context: &Context, report: Rep
 }
 
 pub(super) fn pg_stat_indexes(table: &SystemTable, context: &Context, report: Report) -> Vec<Row> {
-    let sums = Sums::new(context, report);
+    let sums = ObjectCounts::new(&context.catalog, report);
     let mut rows = Vec::new();
     for user in context.tables() {
         for index in shown_indexes(user) {
-            let count = |counter| Some(int8(sums.total((user.id, Some(index.id)), counter)));
+            let count = |counter| Some(int8(sums.total(index.id, counter)));
             rows.push(statistics_row(table, |column| match column {
                 "indexrelid" => Some(oid(index.id)),
                 "indexrelname" => Some(text(&*index.name)),
@@ -53,29 +53,86 @@ pub(super) fn pg_stat_indexes(table: &SystemTable, context: &Context, report: Re
     rows
 }
 
-/// The counts of all nodes, added up.
+pub(super) fn pg_stat_functions(table: &SystemTable, context: &Context, report: Report) -> Vec<Row> {
+    let sums = ObjectCounts::new(&context.catalog, report);
+    let mut rows = Vec::new();
+    for routine in sums.totals.keys().filter_map(|id| context.catalog.routine(*id)) {
+        let value = |function| Some(sums.value(&context.catalog, function, routine.id));
+        rows.push(statistics_row(table, |column| match column {
+            "funcid" => Some(oid(routine.id)),
+            "schemaname" => Some(optional(context.schema_name_of(routine.schema_id))),
+            "funcname" => Some(text(&*routine.name)),
+            "calls" => value(StatisticsFunction::FunctionCalls),
+            "total_time" => value(StatisticsFunction::FunctionTotalTime),
+            "self_time" => value(StatisticsFunction::FunctionSelfTime),
+            _ => None,
+        }));
+    }
+    rows
+}
+
+/// The counts of the existing tables, indexes and routines, added up over all nodes.
 #[derive(Default)]
-struct Sums {
-    totals: BTreeMap<RelationKey, Counts>,
+pub struct ObjectCounts {
+    /// By OID.
+    totals: BTreeMap<u32, Counts>,
     /// The writes to each table since its last ANALYZE.
     recent: BTreeMap<u32, Counts>,
 }
 
-impl Sums {
-    fn new(context: &Context, report: Report) -> Self {
-        let catalog = &context.catalog;
-        let mut sums = Sums::default();
-        for (key @ (table_id, _), part) in report.relations {
-            sums.totals.entry(key).or_default().merge(&part.counts);
-            if catalog.table(table_id).is_some_and(|table| catalog.statistics.generation(table) == part.generation) {
-                sums.recent.entry(table_id).or_default().merge(&part.recent);
+impl ObjectCounts {
+    /// Adds up the answers to [`sql_stats::Request::Relations`].
+    pub fn new(catalog: &Catalog, report: Report) -> Self {
+        let mut sums = ObjectCounts::default();
+        for ((id, index), part) in report.relations {
+            let table = catalog.table(id);
+            let has_index = |table: &Table| index.is_none_or(|index| table.all_indexes().any(|own| own.id == index));
+            if table.is_some_and(|table| has_index(table)) || catalog.routine(id).is_some() {
+                sums.totals.entry(index.unwrap_or(id)).or_default().merge(&part.counts);
+            }
+            if table.is_some_and(|table| catalog.statistics.generation(table) == part.generation) {
+                sums.recent.entry(id).or_default().merge(&part.recent);
             }
         }
         sums
     }
 
-    fn total(&self, key: RelationKey, counter: Counter) -> u64 {
-        self.totals.get(&key).map_or(0, |counts| counts.get(counter))
+    /// A function's result for an OID. Without counts, it is 0 for a relation and NULL for a routine.
+    pub fn value(&self, catalog: &Catalog, function: StatisticsFunction, id: u32) -> Datum {
+        let count = |counter| self.total(id, counter);
+        let milliseconds = |counter| Datum::Float8(count(counter) as f64 / 1e3);
+        let is_called = catalog.routine(id).is_some() && self.totals.contains_key(&id);
+        let if_called = |value| if is_called { value } else { Datum::Null };
+
+        match function {
+            // A table has only sequential scans, and an index has none.
+            StatisticsFunction::NumScans => int8(count(Counter::SeqScans) + count(Counter::IndexScans)),
+            StatisticsFunction::TuplesReturned => int8(count(Counter::SeqRows) + count(Counter::IndexRows)),
+            StatisticsFunction::TuplesFetched => int8(count(Counter::IndexFetches)),
+            StatisticsFunction::TuplesInserted => int8(count(Counter::Inserted)),
+            StatisticsFunction::TuplesUpdated => int8(count(Counter::Updated)),
+            StatisticsFunction::TuplesDeleted => int8(count(Counter::Deleted)),
+            StatisticsFunction::LiveTuples => int8(self.live_rows(catalog, id)),
+            // As in `pg_stat_user_tables`: no rows wait for VACUUM, which does nothing.
+            StatisticsFunction::DeadTuples | StatisticsFunction::VacuumCount => Datum::Int8(0),
+            StatisticsFunction::AnalyzeCount => int8(count(Counter::Analyzes)),
+            StatisticsFunction::FunctionCalls => if_called(int8(count(Counter::Calls))),
+            StatisticsFunction::FunctionTotalTime => if_called(milliseconds(Counter::CallMicros)),
+            StatisticsFunction::FunctionSelfTime => if_called(milliseconds(Counter::OwnCallMicros)),
+        }
+    }
+
+    fn total(&self, id: u32, counter: Counter) -> u64 {
+        self.totals.get(&id).map_or(0, |counts| counts.get(counter))
+    }
+
+    fn since_analyze(&self, id: u32, counter: Counter) -> u64 {
+        self.recent.get(&id).map_or(0, |counts| counts.get(counter))
+    }
+
+    fn live_rows(&self, catalog: &Catalog, id: u32) -> u64 {
+        let analyzed = catalog.table(id).and_then(|table| catalog.statistics.of(table)).map_or(0, |found| found.rows);
+        (analyzed + self.since_analyze(id, Counter::Inserted)).saturating_sub(self.since_analyze(id, Counter::Deleted))
     }
 }
 
@@ -119,15 +176,15 @@ fn database_row(table: &SystemTable, database: &DatabaseDescriptor, report: &Rep
     })
 }
 
-fn table_row(table: &SystemTable, context: &Context, user: &Table, sums: &Sums) -> Row {
-    let count = |counter| int8(sums.total((user.id, None), counter));
+fn table_row(table: &SystemTable, context: &Context, user: &Table, sums: &ObjectCounts) -> Row {
+    let count = |counter| int8(sums.total(user.id, counter));
     let of_indexes = |counter| {
-        let counts = shown_indexes(user).map(|index| sums.total((user.id, Some(index.id)), counter));
+        let counts = shown_indexes(user).map(|index| sums.total(index.id, counter));
         counts.reduce(|sum, more| sum + more).map_or(Datum::Null, int8)
     };
     let analyzed = context.catalog.statistics.of(user);
-    let [inserted, updated, deleted] = [Counter::Inserted, Counter::Updated, Counter::Deleted]
-        .map(|counter| sums.recent.get(&user.id).map_or(0, |counts| counts.get(counter)));
+    let [inserted, updated, deleted] =
+        [Counter::Inserted, Counter::Updated, Counter::Deleted].map(|counter| sums.since_analyze(user.id, counter));
 
     statistics_row(table, |column| {
         Some(match column {
@@ -138,7 +195,7 @@ fn table_row(table: &SystemTable, context: &Context, user: &Table, sums: &Sums) 
             "n_tup_ins" => count(Counter::Inserted),
             "n_tup_upd" => count(Counter::Updated),
             "n_tup_del" => count(Counter::Deleted),
-            "n_live_tup" => int8((analyzed.as_ref().map_or(0, |found| found.rows) + inserted).saturating_sub(deleted)),
+            "n_live_tup" => int8(sums.live_rows(&context.catalog, user.id)),
             "n_mod_since_analyze" => int8(inserted + updated + deleted),
             "last_analyze" => Datum::TimestampTz((analyzed.as_ref()?.taken_ns / 1_000).cast_signed()),
             "analyze_count" => count(Counter::Analyzes),

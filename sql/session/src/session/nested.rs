@@ -55,6 +55,12 @@ impl Host for Session {
         &mut self.calls
     }
 
+    fn count_call(&mut self, routine_id: u32, time: sql_routine::CallTime) -> Result<(), SqlError> {
+        let stats = &self.shared.resources.stats;
+        sql_execute::counting::count_call(stats, &self.activity, routine_id, time.total, time.own);
+        Ok(())
+    }
+
     fn state(&self) -> HostState<'_> {
         HostState {
             session: self.settings.base(),

@@ -48,7 +48,10 @@ impl Shared {
         let has_index = |table: &Table, id: u32| table.all_indexes().any(|index| index.id == id);
         self.resources.stats.counters.prune(
             |database| catalog.database_by_id(database).is_some(),
-            |(table, index)| catalog.table(table).is_some_and(|table| index.is_none_or(|id| has_index(table, id))),
+            |(object, index)| {
+                catalog.routine(object).is_some()
+                    || catalog.table(object).is_some_and(|table| index.is_none_or(|id| has_index(table, id)))
+            },
         );
     }
 

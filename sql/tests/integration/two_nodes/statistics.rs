@@ -108,3 +108,47 @@ fn the_extension_waits_for_finalization() {
         assert_eq!(run(&mut a, "TABLE pg_stat_statements").await.unwrap_err().code, "42P01");
     });
 }
+
+#[test]
+fn tracked_calls_are_counted_once_on_all_nodes() {
+    in_runtime(async {
+        let [one, two] = two_nodes().await;
+        let (mut a, mut b) = (session(&one).await, session(&two).await);
+        let functions = "CREATE FUNCTION leaf(n int) RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN 6 / n; END';
+            CREATE FUNCTION twice(n int) RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN leaf(n) + leaf(n); END';
+            CREATE FUNCTION wrap() RETURNS int LANGUAGE sql AS 'SELECT 0; SELECT leaf(1)'";
+        run(&mut a, functions).await.unwrap();
+
+        let calls = "SELECT calls FROM pg_stat_user_functions WHERE self_time <= total_time ORDER BY funcname";
+        run(&mut a, "SELECT twice(1)").await.unwrap();
+        assert!(numbers(&mut a, calls).await.is_empty());
+
+        run(&mut a, "SET track_functions = pl; SELECT wrap(), twice(n) FROM generate_series(1, 5) n").await.unwrap();
+        run(&mut b, "SET track_functions = 'all'; SELECT wrap()").await.unwrap();
+        run(&mut b, "SELECT leaf(0)").await.unwrap_err();
+        assert_eq!(numbers(&mut a, calls).await, [16, 5, 1]);
+
+        run(&mut a, "SELECT pg_stat_reset_single_function_counters('leaf'::regproc); DROP FUNCTION wrap")
+            .await
+            .unwrap();
+        assert_eq!(numbers(&mut b, calls).await, [0, 5]);
+
+        let by_oid = "SELECT pg_stat_get_function_calls('twice'::regproc), pg_stat_get_function_calls(1)";
+        assert_eq!(run(&mut b, by_oid).await.unwrap(), [[Datum::Int8(5), Datum::Null]]);
+    });
+}
+
+#[test]
+fn functions_read_the_counters_of_tables_and_indexes() {
+    in_runtime(async {
+        let [one, two] = two_nodes().await;
+        let (mut a, mut b) = (session(&one).await, session(&two).await);
+        run(&mut a, SETUP).await.unwrap();
+        run(&mut b, "TABLE t; TABLE t; DELETE FROM t WHERE k = 1").await.unwrap();
+
+        let counters =
+            "SELECT pg_stat_get_numscans(oid), pg_stat_get_tuples_returned(oid), pg_stat_get_live_tuples(oid)
+            FROM pg_class WHERE relname IN ('t', 't_pkey') ORDER BY relname";
+        assert_eq!(numbers(&mut a, counters).await, [2, 4, 1, 1, 1, 0]);
+    });
+}

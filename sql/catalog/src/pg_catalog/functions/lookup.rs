@@ -69,8 +69,6 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     fallible("to_regoperator", PgType::Regoperator, (1, 1), |context, arguments| {
         find_object(context, arguments, PgType::Regoperator)
     }),
-    // The count needs all nodes, so only `pg_stat_all_tables` and `pg_stat_all_indexes` have it.
-    strict("pg_stat_get_numscans", PgType::Int8, (1, 1), super::null),
     strict("getdatabaseencoding", PgType::Name, (0, 0), |_, _| Datum::from("UTF8")),
     strict("pg_get_userbyid", PgType::Name, (1, 1), |context, arguments| {
         Datum::Text(context.catalog.role_name(oid_argument(arguments, 0).unwrap_or(0)))

@@ -101,6 +101,7 @@ impl Printer<'_, '_> {
             Op::Routine(called) => call(&called.routine.name),
             Op::Effect(Effect::NextIdentity) => call("nextval"),
             Op::Effect(Effect::Size(function)) => call(function.name()),
+            Op::Effect(Effect::Statistic(function)) => call(function.name()),
             Op::Effect(Effect::Advisory(advisory)) => call(&advisory.name()),
             Op::Effect(effect) => call(&format!("{effect:?}").to_lowercase()),
             Op::Subquery(subquery) if subquery.kind == SubqueryKind::In => {
