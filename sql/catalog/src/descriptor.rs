@@ -230,6 +230,9 @@ pub struct TableDescriptor {
     /// The rows of its parent that it holds, if it is a partition.
     #[serde(rename = "partition_bound", default, skip_serializing_if = "Option::is_none")]
     pub partition_bound: Option<PartitionBound>,
+    /// Whether a concurrent detach has begun, which hides the partition from statements on its parent.
+    #[serde(rename = "is_detach_pending", default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_detach_pending: bool,
     /// Its partition key, if it is partitioned. Its own indexes are then always empty.
     #[serde(rename = "partition_key", default, skip_serializing_if = "Option::is_none")]
     pub partition_key: Option<PartitionKey>,

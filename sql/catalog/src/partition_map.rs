@@ -84,12 +84,16 @@ pub fn key_orders(catalog: &Catalog, table: &TableDescriptor) -> Result<Vec<Opti
 }
 
 impl PartitionMap {
-    /// The map of all partitions of a partitioned table.
+    /// The map of the partitions that statements on a partitioned table see.
     ///
     /// # Errors
     /// As [`Catalog::constant_value`].
     pub fn new(catalog: &Catalog, parent: &Table) -> Result<Self, SqlError> {
-        Self::of_some(catalog, parent, catalog.children(parent.id))
+        Self::of_some(
+            catalog,
+            parent,
+            catalog.children(parent.id).filter(|child| catalog.is_visible_in(child, parent.id)),
+        )
     }
 
     /// The map that the table would have with only these partitions.

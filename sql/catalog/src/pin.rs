@@ -40,6 +40,8 @@ pub struct Pin {
     at_snapshot: Arc<Catalog>,
     /// Tables whose secondary indexes are hidden unless `at_snapshot` has them.
     hidden: BTreeSet<u32>,
+    /// Partitions whose concurrent detach began while the transaction was using them. Its reads must stay repeatable.
+    retained_partitions: BTreeSet<u32>,
     /// `hidden` has grown since the last adoption.
     must_adopt: bool,
     /// Shared with each [`FrozenCatalog`].
@@ -76,6 +78,7 @@ impl Pin {
             committed,
             committed_at: pins.first_read_at,
             hidden: BTreeSet::new(),
+            retained_partitions: BTreeSet::new(),
             must_adopt: false,
             freezes: None,
             noted: Vec::new(),
@@ -113,7 +116,7 @@ impl Pin {
         }
 
         let pins = self.manager.pins.lock();
-        self.committed = self.manager.current();
+        let previous = std::mem::replace(&mut self.committed, self.manager.current());
         self.committed_at = pins.first_read_at;
         if pins.open.get(&self.id).is_none_or(|record| record.uses().next().is_none()) {
             self.read_at = pins.read_at;
@@ -122,7 +125,29 @@ impl Pin {
         drop(pins);
 
         self.must_adopt = false;
-        Some(self.without_hidden_indexes())
+        if transaction.isolation() != Isolation::ReadCommitted {
+            let used = self.noted.iter().map(|(id, _)| *id).filter(|id| !is_detach_pending(&previous, *id));
+            self.retained_partitions.extend(used.filter(|id| is_detach_pending(&self.committed, *id)));
+        }
+
+        let mut catalog = self.without_hidden_indexes();
+        for id in &self.retained_partitions {
+            let catalog = Arc::make_mut(&mut catalog);
+            catalog.retained_partitions.insert(*id);
+            // No cached plan fits it.
+            catalog.version = 0;
+        }
+        Some(catalog)
+    }
+
+    /// Checks that none of these tables has a retained partition. The catalog of a transaction with DDL retains none.
+    ///
+    /// # Errors
+    /// 40001.
+    pub fn check_none_retained(&self, tables: &[u32]) -> Result<(), SqlError> {
+        let partitions = self.retained_partitions.iter().filter_map(|id| self.committed.table(*id));
+        let mut parents = partitions.filter_map(|partition| self.committed.partition_parent(partition));
+        parents.find(|parent| tables.contains(&parent.id)).map_or(Ok(()), |parent| Err(table_changed(parent)))
     }
 
     /// Keeps the current catalog for a DDL statement and the routines that it calls.
@@ -212,9 +237,12 @@ impl Pin {
     /// takes over keys from the default one.
     fn keeps_partitions(&self, table: &Table) -> bool {
         let (old, new) = (&self.at_snapshot, &self.committed);
+        let is_lost =
+            |id| is_detach_pending(new, id) && !is_detach_pending(old, id) && !self.retained_partitions.contains(&id);
         !table.is_partitioned()
             || mutation::is(Mutant::SnapshotOutlivesBounds)
             || (old.children_are_in(new, table.id)
+                && !old.children(table.id).any(|child| is_lost(child.id))
                 && (old.default_partition(table.id).is_none() || new.children_are_in(old, table.id)))
     }
 
@@ -357,6 +385,10 @@ pub fn table_changed(table: &Table) -> SqlError {
 
 fn version_of(catalog: &Catalog, table: u32) -> Option<u64> {
     catalog.table(table).map(|table| table.version)
+}
+
+fn is_detach_pending(catalog: &Catalog, table: u32) -> bool {
+    catalog.table(table).is_some_and(|table| table.is_detach_pending)
 }
 
 fn can_read(table: &Table, index_id: u32) -> bool {

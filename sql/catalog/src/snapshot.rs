@@ -53,6 +53,8 @@ pub struct Catalog {
     pub(crate) uncommitted_sequences: OrdSet<u32>,
     /// In a session's own copy: its [private objects](crate::PrivateObjects).
     pub(crate) private: OrdSet<u32>,
+    /// In a transaction's own copy: the partitions that it still sees, although their detach is pending.
+    pub(crate) retained_partitions: OrdSet<u32>,
     databases: OrdMap<u32, Arc<DatabaseDescriptor>>,
     schemas: OrdMap<u32, Arc<SchemaDescriptor>>,
     /// The OIDs of `schemas`, by database and name.

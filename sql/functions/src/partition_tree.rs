@@ -38,11 +38,12 @@ fn find<'a>(catalog: &'a Catalog, relation: &Datum) -> Option<Member<'a>> {
     let Datum::Oid(id) = *relation else { return None };
     let of_index = || catalog.tables().find(|table| table.all_indexes().any(|index| index.id == id));
     let table = catalog.table(id).or_else(of_index)?;
-    (table.is_partitioned() || parent(catalog, (table, id)).is_some()).then_some((table, id))
+    (table.is_partitioned() || (table.is_partition() && table.id == id) || parent(catalog, (table, id)).is_some())
+        .then_some((table, id))
 }
 
 fn parent<'a>(catalog: &'a Catalog, (table, id): Member<'a>) -> Option<Member<'a>> {
-    let parent = catalog.partition_parent(table)?;
+    let parent = catalog.partition_parent(table).filter(|_| !table.is_detach_pending)?;
     Some((parent, if id == table.id { parent.id } else { table.all_indexes().find(|index| index.id == id)?.parent? }))
 }
 
@@ -53,7 +54,7 @@ fn ancestors<'a>(catalog: &'a Catalog, first: Option<Member<'a>>) -> Vec<Datum> 
 
 fn tree_rows<'a>(catalog: &'a Catalog, (top, id): Member<'a>) -> Vec<Vec<Datum>> {
     let members = match id == top.id {
-        true => catalog.table_tree(id).into_iter().map(|table| (table, table.id)).collect(),
+        true => catalog.visible_tree(id).into_iter().map(|table| (table, table.id)).collect(),
         false => catalog.part_tree(top.id, id),
     };
     let depth = |table: &Table| catalog.partition_ancestors(table).len() as i32;

@@ -3,6 +3,7 @@
 pub(crate) mod column;
 mod column_type;
 mod constraint;
+mod detach;
 mod identity;
 mod index_marks;
 mod link;

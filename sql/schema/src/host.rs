@@ -108,6 +108,9 @@ pub trait Host: Send + Sync {
     /// Makes the statement's result depend on a job.
     fn wait_after_commit(&mut self, job: SubmittedJob);
 
+    /// Runs the statement again in a new transaction, once this one has committed. REQUIRES: [`Host::may_run_jobs`].
+    fn repeat_after_commit(&mut self);
+
     /// Reports a warning.
     fn warning(&mut self, warning: SqlError);
 

@@ -103,6 +103,7 @@ impl Ddl<'_> {
         // Nobody else sees the tables that the transaction has created.
         let (mut locker, state) = self.host.locker();
         wanted.retain(|id| locker.pin.committed().table(*id).is_some());
+        locker.pin.check_none_retained(&wanted)?;
         if !wanted.is_empty() {
             let state = state.get_or_insert_with(|| DdlState::new(locker.pin.writer()));
             Box::pin(locker.lock_for_change(&mut state.writer, &wanted, mode)).await?;

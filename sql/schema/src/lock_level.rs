@@ -40,7 +40,7 @@ fn of_change(change: &TableChange) -> LockMode {
     match change {
         TableChange::Tune(_, TuningChange::Storage(_)) => LockMode::AccessExclusive,
         TableChange::Tune(..)
-        | TableChange::Link(LinkChange::Attach(..))
+        | TableChange::Link(LinkChange::Attach(..) | LinkChange::Detach(_, Some(_)))
         | TableChange::Needless(_)
         | TableChange::ClusterOn(_)
         | TableChange::ResetOptions(_)

@@ -79,7 +79,7 @@ fn with_bases(ddl: &Ddl<'_>, table: Arc<Table>, mode: LockMode) -> Result<Vec<Ar
 /// The IDs of a table and its descendants, which need no privilege of their own.
 fn with_descendants(ddl: &Ddl<'_>, table: &Table) -> Vec<u32> {
     let catalog = ddl.catalog();
-    let visible = catalog.table_tree(table.id).into_iter().filter(|member| !is_of_other_session(ddl, member));
+    let visible = catalog.visible_tree(table.id).into_iter().filter(|member| !is_of_other_session(ddl, member));
     visible.map(|member| member.id).collect()
 }
 

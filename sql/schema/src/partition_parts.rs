@@ -20,6 +20,7 @@ use sql_error::SqlError;
 use sql_parser::{ObjectStatement, RoutineStatement, Statement, StatementKind, TableChange, TableStatement};
 use sqlparser::ast::ObjectName;
 
+pub(crate) use foreign_key::validate_detached;
 pub(crate) use index::attach_index;
 
 use self::index::Cause;
@@ -144,7 +145,7 @@ async fn detach(ddl: &mut Ddl<'_>, parent: u32, partition: u32) -> Result<(), Sq
     table.foreign_keys.iter_mut().for_each(|key| key.parent = None);
     ddl.put_table(table).await?;
 
-    foreign_key::validate_detached(ddl, parent, &old).await
+    validate_detached(ddl, parent, &old).await
 }
 
 /// Gives the partitions of a table the indexes and foreign keys that it has gained.

@@ -29,7 +29,7 @@ pub(crate) async fn truncate(ddl: &mut Ddl<'_>, truncate: &ast::Truncate) -> Res
 
         // Descendants need no privilege of their own.
         for member in
-            ddl.catalog().table_tree(table.id).into_iter().filter(|member| !target.only || member.id == table.id)
+            ddl.catalog().visible_tree(table.id).into_iter().filter(|member| !target.only || member.id == table.id)
         {
             if !tables.contains(&member.id) && !is_of_other_session(ddl, member) {
                 tables.push(member.id);

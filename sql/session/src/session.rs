@@ -176,6 +176,8 @@ pub struct Session {
     is_in_implicit_block: bool,
     /// The jobs that the running statement has created; `None` if it may not create any.
     schema_jobs: Option<Vec<sql_schema::SubmittedJob>>,
+    /// Whether the running statement continues in another transaction.
+    repeats_statement: bool,
     /// The job of the current BACKUP or RESTORE.
     created_job: Option<utility::backup::CreatedJob>,
     /// The running statement, if its duration may have to be logged.
@@ -220,6 +222,7 @@ impl Session {
             has_committed_writes: false,
             is_in_implicit_block: false,
             schema_jobs: None,
+            repeats_statement: false,
             created_job: None,
             timed_statement: None,
             tracker: tracking::Tracker::default(),

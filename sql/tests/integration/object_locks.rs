@@ -1,5 +1,6 @@
 //! DDL beside other transactions, on two nodes and in virtual time: who waits, and what each sees afterwards.
 
+mod detach;
 mod queue;
 
 use std::time::Duration;

@@ -105,8 +105,11 @@ pub fn written(
 /// Makes the descendants of a statement's table targets too, unless it is named with ONLY.
 pub(super) fn include_descendants(written: &mut Written, is_only: bool, removes_keys: bool, binder: &mut Binder<'_>) {
     written.hierarchy = if is_only { None } else { binder.hierarchy_of(written.table()) };
-    for table in written.hierarchy.iter().flat_map(|hierarchy| hierarchy.tables()) {
-        binder.tables.extend(related_tables(binder.context.catalog, table, removes_keys));
+
+    let catalog = binder.context.catalog;
+    let tables = written.hierarchy.iter().flat_map(|hierarchy| hierarchy.tables());
+    for table in tables.filter(|table| catalog.is_visible_in(table, written.table().id)) {
+        binder.tables.extend(related_tables(catalog, table, removes_keys));
     }
 }
 
@@ -130,7 +133,10 @@ pub(super) fn written_table(
 pub fn related_tables(catalog: &Catalog, table: &Table, removes_keys: bool) -> BTreeSet<u32> {
     let (mut related, mut written, mut todo) = (BTreeSet::from([table.id]), BTreeSet::from([table.id]), vec![table]);
     while let Some(table) = todo.pop() {
-        related.extend(table.foreign_keys.iter().flat_map(|key| catalog.ids_with_partitions(key.referenced_table)));
+        for id in table.foreign_keys.iter().map(|key| key.referenced_table) {
+            let referenced = catalog.with_partitions(id).into_iter().filter(|table| catalog.is_visible_in(table, id));
+            related.extend(referenced.map(|table| table.id));
+        }
         for (referring, key) in catalog.references_to(table.id).filter(|_| removes_keys) {
             related.insert(referring.id);
             if (key.on_delete.writes() || key.on_update.writes()) && written.insert(referring.id) {

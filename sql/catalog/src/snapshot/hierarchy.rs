@@ -34,6 +34,20 @@ impl Catalog {
         tables
     }
 
+    /// [`Catalog::table_tree`] without the partitions that are being detached.
+    pub fn visible_tree(&self, id: u32) -> Vec<&Arc<Table>> {
+        let mut tables = self.table_tree(id);
+        tables.retain(|table| self.is_visible_in(table, id));
+        tables
+    }
+
+    /// Whether statements on the table `root` see this descendant: no pending detach separates them.
+    pub fn is_visible_in(&self, table: &Arc<Table>, root: u32) -> bool {
+        std::iter::successors(Some(table), |table| self.partition_parent(table))
+            .take_while(|table| table.id != root)
+            .all(|table| !table.is_detach_pending || self.retained_partitions.contains(&table.id))
+    }
+
     /// Whether `row` is the row type of a table that descends from the table of type `base`, or is a typed table of it.
     pub fn is_derived_row_type(&self, row: PgType, base: PgType) -> bool {
         let Some(table) = row.relation().and_then(|id| self.table(id)).filter(|_| row != base) else { return false };
@@ -58,7 +72,12 @@ impl Catalog {
 
     /// Whether a table has the same children with the same bounds in another catalog.
     pub fn has_same_children(&self, other: &Catalog, id: u32) -> bool {
-        self.children_are_in(other, id) && other.children_are_in(self, id)
+        self.children_are_in(other, id)
+            && other.children_are_in(self, id)
+            && self
+                .children(id)
+                .zip(other.children(id))
+                .all(|(own, same)| own.is_detach_pending == same.is_detach_pending)
     }
 
     /// Whether each child of a table is its child in `other` too, with the same bound.
@@ -77,6 +96,7 @@ impl Catalog {
         }
         table.parents.retain(|id| *id != parent);
         table.partition_bound = None;
+        table.is_detach_pending = false;
 
         let unlinked = table.clone();
         for column in &mut table.columns {

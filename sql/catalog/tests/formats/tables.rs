@@ -46,6 +46,7 @@ pub fn table(golden: &mut Golden, user_type: TypeDescriptor) -> TableDescriptor 
         pending: None,
         parents: Vec::new(),
         partition_bound: None,
+        is_detach_pending: false,
         partition_key: None,
         text_rules: TextRules::default(),
         of_type: None,
@@ -65,6 +66,17 @@ pub fn table(golden: &mut Golden, user_type: TypeDescriptor) -> TableDescriptor 
     golden.json("TableDescriptor, unlogged", TableDescriptor { is_unlogged: true, ..TableDescriptor::default() });
     golden
         .json("TableDescriptor, restored", TableDescriptor { row_id_floor_ns: Some(1), ..TableDescriptor::default() });
+    pending_change(golden);
+    golden.json_variants(variants!(TableLocality: PrimaryRegion, Region("eu".into()), ByRow(1), Global));
+    golden.json(
+        "TableDescriptor, global",
+        TableDescriptor { locality: TableLocality::Global, ..TableDescriptor::default() },
+    );
+    hierarchy(golden);
+    golden.json("TableDescriptor", table)
+}
+
+fn pending_change(golden: &mut Golden) {
     golden.json_variants(variants!(ShadowState: DeleteOnly, WriteOnly, Logged(1)));
     let shadow = Some(golden.json("Shadow", Shadow { table: Box::default(), state: ShadowState::WriteOnly }));
     let pending = Some(
@@ -75,13 +87,6 @@ pub fn table(golden: &mut Golden, user_type: TypeDescriptor) -> TableDescriptor 
         "PendingChange, with a foreign key",
         PendingChange { job: 1, uses: Vec::new(), shadow: None, provisional_keys: vec![3] },
     );
-    golden.json_variants(variants!(TableLocality: PrimaryRegion, Region("eu".into()), ByRow(1), Global));
-    golden.json(
-        "TableDescriptor, global",
-        TableDescriptor { locality: TableLocality::Global, ..TableDescriptor::default() },
-    );
-    hierarchy(golden);
-    golden.json("TableDescriptor", table)
 }
 
 fn hierarchy(golden: &mut Golden) {
@@ -108,7 +113,8 @@ fn hierarchy(golden: &mut Golden) {
         of_type: Some(3),
         ..TableDescriptor::default()
     };
-    golden.json("TableDescriptor, in a hierarchy", table);
+    let table = golden.json("TableDescriptor, in a hierarchy", table);
+    golden.json("TableDescriptor, being detached", TableDescriptor { is_detach_pending: true, ..table });
     text_rules(golden);
 }
 

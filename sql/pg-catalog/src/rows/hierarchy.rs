@@ -10,13 +10,13 @@ use super::{Rows, int2, int4, oid, optional, text};
 use crate::Printer;
 
 pub(super) fn pg_inherits(table: &SystemTable, context: &Context) -> Vec<Row> {
-    let mut rows = Rows::new(table, ["inhrelid", "inhparent", "inhseqno"]);
+    let mut rows = Rows::new(table, ["inhrelid", "inhparent", "inhseqno", "inhdetachpending"]);
     for child in context.tables() {
         for (position, parent) in child.parents.iter().enumerate() {
-            rows.push([oid(child.id), oid(*parent), int4(position + 1)]);
+            rows.push([oid(child.id), oid(*parent), int4(position + 1), Datum::Bool(child.is_detach_pending)]);
         }
         for (index, parent) in shown_indexes(child).filter_map(|index| Some((index.id, index.parent?))) {
-            rows.push([oid(index), oid(parent), int4(1)]);
+            rows.push([oid(index), oid(parent), int4(1), Datum::Bool(false)]);
         }
     }
     rows.finish()

@@ -34,7 +34,7 @@ visit_fields! {
             comments, partition_bound],
         plain: [version, name, next_column_id, has_primary_key, skips_foreign_keys, names_routines, on_commit,
             is_unlogged, replica_identity, options, zone, locality, row_id_floor_ns, pending, lock, partition_key,
-            text_rules]
+            text_rules, is_detach_pending]
     }
     // `missing` is a value, and is translated like those of rows.
     ColumnDescriptor {

@@ -7,7 +7,7 @@ use sql_catalog::mutation::{self, Mutant};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{CheckDescriptor, LockMode, Table};
 use sql_error::{SqlError, code};
-use sql_parser::{BoundClause, DetachMode, LinkChange, Statement};
+use sql_parser::{BoundClause, LinkChange, Statement};
 use sqlparser::ast::ObjectName;
 
 use crate::context::Ddl;
@@ -25,7 +25,13 @@ pub(super) async fn change_link(
 ) -> Result<Arc<Table>, SqlError> {
     match change {
         LinkChange::Attach(name, bound) => attach(ddl, statement, table, name, bound).await?,
-        LinkChange::Detach(name, mode) => detach(ddl, table, name, *mode).await?,
+        LinkChange::Detach(name, mode) => {
+            strategy_of(table)?;
+            let partition = find(ddl, name)?;
+            if Box::pin(super::detach::prepare(ddl, table, &partition, *mode)).await? {
+                unlink(ddl, table.id, &partition).await?;
+            }
+        }
         _ if table.is_partition() => return Err(wrong_kind("cannot change inheritance of a partition")),
         LinkChange::Inherit(name) => inherit(ddl, table, name).await?,
         LinkChange::NoInherit(name) => {
@@ -93,42 +99,6 @@ async fn attach(
     ddl.raise_version(parent.id).await?;
 
     partition_bound::verify_rows(ddl, &attached, &narrowed).await
-}
-
-async fn detach(
-    ddl: &mut Ddl<'_>,
-    parent: &Table,
-    name: &ObjectName,
-    mode: Option<DetachMode>,
-) -> Result<(), SqlError> {
-    strategy_of(parent)?;
-    let catalog = ddl.catalog();
-    let table = find(ddl, name)?;
-    if !table.parents.contains(&parent.id) {
-        let message = format!("relation \"{}\" is not a partition of relation \"{}\"", table.name, parent.name);
-        return Err(SqlError::new(code::UNDEFINED_TABLE, message));
-    }
-
-    match mode {
-        Some(DetachMode::Concurrently) if !ddl.host.may_run_jobs() => {
-            let message = "ALTER TABLE ... DETACH CONCURRENTLY cannot run inside a transaction block";
-            return Err(SqlError::new(code::ACTIVE_SQL_TRANSACTION, message));
-        }
-        Some(DetachMode::Concurrently) if catalog.default_partition(parent.id).is_some() => {
-            let message = "cannot detach partitions concurrently when a default partition exists";
-            return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
-        }
-        Some(DetachMode::Concurrently) => {
-            ddl.notice(format!("table \"{}\" is locked while the partition is detached", parent.name))
-        }
-        Some(DetachMode::Finalize) => {
-            let message = format!("cannot complete detaching partition \"{}\"", table.name);
-            return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
-                .detail("No concurrent detach is pending."));
-        }
-        None => {}
-    }
-    unlink(ddl, parent.id, &table).await
 }
 
 async fn inherit(ddl: &mut Ddl<'_>, table: &Table, name: &ObjectName) -> Result<(), SqlError> {

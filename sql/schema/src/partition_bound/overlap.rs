@@ -5,13 +5,18 @@ use std::cmp::Ordering;
 use sql_catalog::definition::Constant;
 use sql_catalog::partition_map::{PartitionMap, compare_key_values};
 use sql_catalog::{Catalog, PartitionBound, RangeDatum, Table};
-use sql_error::SqlError;
+use sql_error::{SqlError, code};
 
 use crate::inheritance::invalid_object;
 
 /// Refuses a bound that is empty, or that shares a key with an existing partition.
 pub(super) fn check(catalog: &Catalog, parent: &Table, name: &str, bound: &PartitionBound) -> Result<(), SqlError> {
     let overlapped = match bound {
+        PartitionBound::Default if let Some(other) = catalog.children(parent.id).find(|own| own.is_detach_pending) => {
+            let message = format!("cannot add a default partition while \"{}\" is being detached", other.name);
+            return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+                .hint("Use ALTER TABLE ... DETACH PARTITION ... FINALIZE first."));
+        }
         PartitionBound::Default => {
             let Some(other) = catalog.default_partition(parent.id) else { return Ok(()) };
             let message = format!("partition \"{name}\" conflicts with existing default partition \"{}\"", other.name);
@@ -31,7 +36,7 @@ pub(super) fn check(catalog: &Catalog, parent: &Table, name: &str, bound: &Parti
 }
 
 fn of_list(catalog: &Catalog, parent: &Table, values: &[Constant]) -> Result<Option<String>, SqlError> {
-    let map = PartitionMap::new(catalog, parent)?;
+    let map = PartitionMap::of_some(catalog, parent, catalog.children(parent.id))?;
     for value in values {
         let key: Result<Vec<_>, _> = parent
             .partition_columns()

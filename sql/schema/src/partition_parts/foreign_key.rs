@@ -99,7 +99,7 @@ pub(super) async fn copy_deferrability(ddl: &mut Ddl<'_>, table: &Table, name: &
 }
 
 /// Checks that no row refers to a detached partition through its former parent. `partition` is its version with clones.
-pub(super) async fn validate_detached(ddl: &mut Ddl<'_>, parent: u32, partition: &Table) -> Result<(), SqlError> {
+pub(crate) async fn validate_detached(ddl: &mut Ddl<'_>, parent: u32, partition: &Table) -> Result<(), SqlError> {
     let catalog = ddl.catalog();
     let incoming = Vec::from_iter(catalog.references_to(parent).filter(|(_, key)| key.parent.is_none()));
     for (table, key) in incoming {

@@ -122,10 +122,14 @@ impl Session {
         }
 
         self.schema_jobs = (options.end_of_implicit && !self.open.has_several_statements()).then(Vec::new);
-        let result = match explain::region_trace(&self.shared, &prepared.statement) {
+        let mut result = match explain::region_trace(&self.shared, &prepared.statement) {
             Some(trace) => trace.scope(Box::pin(self.attempt(prepared, params.into(), options))).await,
             None => self.attempt(prepared, params.into(), options).await,
         };
+        while std::mem::take(&mut self.repeats_statement) && result.is_ok() {
+            result = Box::pin(self.attempt(prepared, Arc::from([]), options)).await;
+        }
+
         let created_job = self.created_job.take().filter(|_| result.is_ok());
         match self.schema_jobs.take().filter(|jobs| !jobs.is_empty() && result.is_ok()) {
             Some(jobs) => Box::pin(self.wait_for_jobs(&jobs, prepared, options)).await.and(result),
@@ -247,6 +251,7 @@ impl Session {
         loop {
             assert!(self.procedure.ended == transactions_ended, "procedure_commits_once: retried after a commit");
             attempt += 1;
+            self.repeats_statement = false;
             if options.cancel.is_cancelled() {
                 return Err(SqlError::cancelled());
             }

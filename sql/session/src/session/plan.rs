@@ -212,7 +212,7 @@ fn changed_tables(plan: &Plan, with: &WithSteps, statement: &Statement, context:
 fn with_descendants(mut changed: Vec<u32>, binder: &Binder<'_>) -> Vec<u32> {
     let catalog = binder.context.catalog;
     let parents = changed.iter().filter(|id| catalog.has_children(**id));
-    let descendants = Vec::from_iter(parents.flat_map(|id| catalog.table_tree(*id).split_off(1)));
+    let descendants = Vec::from_iter(parents.flat_map(|id| catalog.visible_tree(*id).split_off(1)));
     changed.extend(
         descendants
             .iter()

@@ -129,6 +129,10 @@ impl Host for SchemaHost<'_> {
         self.session.schema_jobs.get_or_insert_default().push(job);
     }
 
+    fn repeat_after_commit(&mut self) {
+        self.session.repeats_statement = true;
+    }
+
     fn warning(&mut self, warning: SqlError) {
         self.session.warning(warning);
     }

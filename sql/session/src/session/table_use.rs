@@ -63,6 +63,9 @@ impl Session {
         locker.use_tables(tables, row_modes).await?;
 
         let Locker { transaction, pin, is_nested, .. } = locker;
+        if ddl.is_some() {
+            pin.check_none_retained(tables)?;
+        }
         if pin.needs_cover(transaction) {
             Box::pin(pin.cover_tables(transaction, tables, is_query && ddl.is_none())).await?;
         }

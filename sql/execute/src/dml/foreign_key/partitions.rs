@@ -31,7 +31,8 @@ impl KeyRouter {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(place) => place.insert(PartitionMap::new(catalog, table)?),
         };
-        Ok(map.find(key)?.map(|partition| partition.id))
+        // A transaction may still see a partition that is being detached, but must not refer to it.
+        Ok(map.find(key)?.filter(|partition| !partition.is_detach_pending).map(|partition| partition.id))
     }
 }
 
