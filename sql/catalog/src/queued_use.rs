@@ -115,6 +115,23 @@ impl Drop for QueuedUse {
 }
 
 impl CatalogManager {
+    /// Waits until a lock could be granted, and does not keep it.
+    ///
+    /// # Errors
+    /// 55P03 and 40P01.
+    pub async fn wait_for_turn(
+        self: &Arc<Self>,
+        session: &SessionBase,
+        pin: PinId,
+        wanted: TableUse,
+        lock_timeout: Option<Duration>,
+    ) -> Result<(), SqlError> {
+        if self.current().explicit_locks.iter().any(|entry| entry.conflicts_with(wanted)) {
+            Box::pin(QueuedUse::acquire(self, session, pin, wanted, lock_timeout)).await?;
+        }
+        Ok(())
+    }
+
     /// Takes a weak lock on a sequence until the transaction ends, unless a strong one conflicts. Sends nothing.
     pub fn try_lock_sequence(&self, pin: PinId, wanted: TableUse) -> bool {
         let mut pins = self.pins.lock();

@@ -2,6 +2,7 @@
 
 mod detach;
 mod queue;
+mod utility;
 
 use std::time::Duration;
 

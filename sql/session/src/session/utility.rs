@@ -64,12 +64,11 @@ impl Session {
             StatementKind::Empty => Ok(Outcome::Empty),
             StatementKind::Do { body } => sql_routine::run_do(self, body).await.and(done("DO")),
             StatementKind::SetTransactionTime => done("SET"),
-            StatementKind::Analyze { tag, tables, .. } => Box::pin(self.analyze(tables)).await.and(done(*tag)),
-            StatementKind::Maintenance { tag, why, objects, .. } => {
-                self.find_maintained(objects).await?;
-                self.check_maintainer(tag, objects)?;
-                self.notice(format!("{tag} does nothing: {why}"));
-                done(*tag)
+            StatementKind::Analyze { tag, tables, skips_locked } => {
+                Box::pin(self.analyze(tables, *skips_locked)).await.and(done(*tag))
+            }
+            StatementKind::Maintenance { tag, why, objects, skips_locked } => {
+                Box::pin(self.maintain(tag, why, objects, *skips_locked)).await.and(done(*tag))
             }
             StatementKind::SetConstraints { names, are_deferred } => self.set_constraints(names, *are_deferred).await,
             StatementKind::Table(_)
@@ -212,6 +211,9 @@ impl Session {
             .collect::<Result<Vec<_>, _>>()?;
 
         let planned = self.plan(&inner, &given).await?;
+        if self.open.explicit && self.open.as_of.is_none() {
+            self.locker().0.use_tables(&planned.tables, &planned.row_modes).await?;
+        }
         self.store_prepared(&normalize(name), Arc::new(Prepared::new(inner, planned)))?;
         done("PREPARE")
     }

@@ -1,8 +1,13 @@
 //! ANALYZE. VACUUM and its like do nothing, but what they name must exist.
+//!
+//! All of them wait for the table locks that conflict with SHARE UPDATE EXCLUSIVE, and hold none themselves.
+
+use std::sync::Arc;
+use std::time::Duration;
 
 use sql_bind::dml::find_column;
 use sql_bind::{find_table, name_parts, normalize};
-use sql_catalog::{Catalog, DATABASE_OWNER_OID, pg_catalog};
+use sql_catalog::{Catalog, DATABASE_OWNER_OID, LockMode, Pin, Table, pg_catalog};
 use sql_context::SessionView;
 use sql_error::{SqlError, code};
 use sql_parser::Maintained;
@@ -11,24 +16,16 @@ use crate::session::Session;
 
 impl Session {
     /// Analyzes what is committed of all columns of these tables, or of all tables in the database, outside of the open transaction.
-    pub(super) async fn analyze(&mut self, named: &[Maintained]) -> Result<(), SqlError> {
+    pub(super) async fn analyze(&mut self, named: &[Maintained], skips_locked: bool) -> Result<(), SqlError> {
         self.shared.manager.refresh().await?;
         self.find_maintained(named).await?;
+        let skipped = wait_for_tables(self, named, skips_locked).await?;
+
         let (committed, view) = (self.with_private(self.shared.manager.current()), self.view());
         let own = self.open.handle.as_ref().filter(|open| open.ddl.is_some()).map(|open| open.catalog().clone());
         let catalog = own.unwrap_or_else(|| committed.clone());
-        let is_here =
-            |schema| catalog.schema_by_id(schema).is_some_and(|schema| schema.database_id == view.database_id);
-        let table_of = |object: &Maintained| match object {
-            Maintained::Relation(name, _) => find_table(&catalog, &view, &name_parts(name).ok()?).ok(),
-            _ => None,
-        };
-        let tables: Vec<_> = match named {
-            [] => catalog.tables().filter(|table| is_here(table.schema_id)).cloned().collect(),
-            _ => {
-                named.iter().filter_map(table_of).flat_map(|table| catalog.with_partitions(table.id)).cloned().collect()
-            }
-        };
+        let mut tables = tables_of(named, &catalog, &view);
+        tables.retain(|table| !skipped.contains(&table.id));
         let roles = catalog.enabled_in(&view);
         let target = view.settings.integer("default_statistics_target");
         for table in tables.into_iter().filter(|table| table.kind().has_storage()) {
@@ -57,8 +54,26 @@ impl Session {
         Ok(())
     }
 
+    /// Executes a statement that has nothing to do, for the reason `why`.
+    pub(super) async fn maintain(
+        &mut self,
+        tag: &str,
+        why: &str,
+        objects: &[Maintained],
+        skips_locked: bool,
+    ) -> Result<(), SqlError> {
+        self.find_maintained(objects).await?;
+        self.check_maintainer(tag, objects)?;
+        if !objects.is_empty() {
+            wait_for_tables(self, objects, skips_locked).await?;
+        }
+
+        self.notice(format!("{tag} does nothing: {why}"));
+        Ok(())
+    }
+
     /// Applies PostgreSQL's privileges to the maintenance statement with this command tag.
-    pub(super) fn check_maintainer(&mut self, tag: &str, objects: &[Maintained]) -> Result<(), SqlError> {
+    fn check_maintainer(&mut self, tag: &str, objects: &[Maintained]) -> Result<(), SqlError> {
         let (catalog, view, roles) = (self.catalog(), self.view(), self.roles());
         if tag == "CHECKPOINT" {
             return roles.require_superuser("do CHECKPOINT");
@@ -84,7 +99,7 @@ impl Session {
         Ok(())
     }
 
-    pub(super) async fn find_maintained(&mut self, objects: &[Maintained]) -> Result<(), SqlError> {
+    async fn find_maintained(&mut self, objects: &[Maintained]) -> Result<(), SqlError> {
         let find_all = |catalog: &Catalog| objects.iter().try_for_each(|object| find(object, catalog, &self.view()));
         let manager = &self.shared.manager;
         let found =
@@ -96,6 +111,53 @@ impl Session {
         manager.refresh().await?;
         find_all(&self.with_private(manager.current()))
     }
+}
+
+/// The named tables that still exist, with their partitions. Without names, all tables of the database.
+fn tables_of(named: &[Maintained], catalog: &Catalog, view: &SessionView) -> Vec<Arc<Table>> {
+    if named.is_empty() {
+        let is_here = |id| catalog.schema_by_id(id).is_some_and(|schema| schema.database_id == view.database_id);
+        return catalog.tables().filter(|table| is_here(table.schema_id)).cloned().collect();
+    }
+
+    let table_of = |object: &Maintained| match object {
+        Maintained::Relation(name, _) | Maintained::Index(name, _) => {
+            find_table(catalog, view, &name_parts(name).ok()?).ok()
+        }
+        Maintained::Database(_) => None,
+    };
+    named.iter().filter_map(table_of).flat_map(|table| catalog.with_partitions(table.id)).cloned().collect()
+}
+
+/// Waits for each table that the role may maintain. With SKIP_LOCKED, returns the IDs of the locked ones instead.
+async fn wait_for_tables(
+    session: &mut Session,
+    named: &[Maintained],
+    skips_locked: bool,
+) -> Result<Vec<u32>, SqlError> {
+    let roles = session.roles();
+    let mut tables = tables_of(named, &session.catalog(), &session.view());
+    tables.retain(|table| roles.has(table.owner) || roles.has(DATABASE_OWNER_OID));
+
+    // These statements begin no transaction, but a place in a queue needs a pin.
+    let manager = session.shared.manager.clone();
+    let spare_pin = Pin::new(&manager, &session.activity);
+    let pin = session.open.handle.as_ref().map_or(&spare_pin, |handle| &handle.pin).id;
+    let lock_timeout = if skips_locked { Some(Duration::ZERO) } else { session.settings.timeouts().lock };
+
+    let mut skipped = Vec::new();
+    for table in tables {
+        let wanted = (table.id, LockMode::ShareUpdateExclusive);
+        match manager.wait_for_turn(session.settings.base(), pin, wanted, lock_timeout).await {
+            Err(error) if skips_locked && error.code == code::LOCK_NOT_AVAILABLE => {
+                let message = format!("skipping \"{}\" --- lock not available", table.name);
+                session.warning(SqlError::new(code::LOCK_NOT_AVAILABLE, message));
+                skipped.push(table.id);
+            }
+            waited => waited?,
+        }
+    }
+    Ok(skipped)
 }
 
 fn find(object: &Maintained, catalog: &Catalog, view: &SessionView) -> Result<(), SqlError> {

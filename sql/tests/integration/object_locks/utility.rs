@@ -1,0 +1,34 @@
+//! The table locks that utility statements take or wait for.
+
+use super::{behind, cluster, count, ok};
+
+#[tokio::test(start_paused = true)]
+async fn maintenance_waits_for_table_locks() {
+    let (_nodes, mut a, mut b, _) = cluster().await;
+    for statement in ["VACUUM t", "CLUSTER t USING t_pkey", "ANALYZE"] {
+        ok(&mut a, "BEGIN; LOCK t IN SHARE MODE; DELETE FROM t WHERE id = (SELECT max(id) FROM t)").await;
+        assert_eq!(behind(&mut a, &mut b, statement).await, "ok");
+    }
+    assert_eq!(count(&mut b, "pg_class WHERE relname = 't' AND reltuples = 47").await, 1);
+
+    ok(&mut a, "BEGIN; DROP TABLE other").await;
+    assert_eq!(behind(&mut a, &mut b, "ANALYZE other, t").await, "ok");
+}
+
+#[tokio::test(start_paused = true)]
+async fn maintenance_does_not_wait_for_tables_that_it_skips_or_holds() {
+    let (_nodes, mut a, mut b, _) = cluster().await;
+    ok(&mut a, "BEGIN; LOCK t").await;
+    ok(&mut b, "ANALYZE (SKIP_LOCKED) t, other; SET ROLE ann; ANALYZE t").await;
+    assert_eq!(count(&mut b, "pg_stat_user_tables WHERE analyze_count = 1").await, 1);
+
+    ok(&mut a, "ANALYZE t").await;
+    assert_eq!(count(&mut b, "pg_stat_user_tables WHERE analyze_count = 1").await, 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn prepare_locks_its_tables_until_the_block_ends() {
+    let (_nodes, mut a, mut b, _) = cluster().await;
+    ok(&mut a, "BEGIN; PREPARE q AS SELECT b FROM t").await;
+    assert_eq!(behind(&mut a, &mut b, "ALTER TABLE t DROP b").await, "ok");
+}
