@@ -138,36 +138,36 @@ fn covers(figure: &Figure, point: Point) -> bool {
         Figure::Line([a, b, c]) => is_near(a * point.x + b * point.y + c, 0.0),
         Figure::Box([high, low]) => (low.x..=high.x).contains(&point.x) && (low.y..=high.y).contains(&point.y),
         Figure::Circle(center, radius) => center.distance(point) <= radius,
+        Figure::Polygon(_) | Figure::Path(_, true) if has_nan(point) => covers_nan(figure, point),
         Figure::Polygon(_) | Figure::Path(_, true) => {
-            let relative = |corner: Point| Point { x: corner.x - point.x, y: corner.y - point.y };
-            edges(figure).into_iter().map(|edge| half_turns(edge.map(relative))).sum::<Option<i64>>() != Some(0)
+            let edges = edges(figure);
+            let side = |[from, to]: &Edge| (to.x - from.x) * (point.y - from.y) - (point.x - from.x) * (to.y - from.y);
+            let turn = |edge @ [from, to]: &Edge| match (from.y <= point.y, to.y <= point.y) {
+                (true, false) if side(edge) > 0.0 => 1,
+                (false, true) if side(edge) < 0.0 => -1,
+                _ => 0,
+            };
+            edges.iter().any(|edge| is_near(side(edge), 0.0) && is_on(*edge, point))
+                || edges.iter().map(turn).sum::<i64>() != 0
         }
         _ => edges(figure).into_iter().any(|edge| is_on(edge, point)),
     }
 }
 
-/// An edge's share of twice the winding number around the origin: ±2 if it crosses the positive x axis, and ±1 if it starts or
-/// ends there. `None` if the origin is on it. For NaN, each comparison is false, which gives PostgreSQL's results.
-fn half_turns([from, to]: Edge) -> Option<i64> {
-    let is_positive = |value: f64| value > EPSILON;
-    let is_negative = |value: f64| value + EPSILON < 0.0;
-    let rises = is_positive(to.y);
-    let direction = if rises { 1 } else { -1 };
+fn has_nan(point: Point) -> bool {
+    point.x.is_nan() || point.y.is_nan()
+}
 
-    match (is_near(from.y, 0.0), is_near(to.y, 0.0)) {
-        (_, true) if is_near(to.x, 0.0) => None,
-        (true, true) => if is_positive(to.x) { is_positive(from.x) } else { is_negative(from.x) }.then_some(0),
-        (false, true) => Some(i64::from(is_positive(to.x)) * if is_negative(from.y) { 1 } else { -1 }),
-        (true, false) => Some(if is_negative(from.x) { 0 } else { direction }),
-        _ if (rises && is_positive(from.y)) || (!rises && is_negative(from.y)) => Some(0),
-        _ if is_at_most(0.0, to.x) && is_positive(from.x) => Some(2 * direction),
-        _ if is_negative(to.x) && is_at_most(from.x, 0.0) => Some(0),
-        _ => {
-            let side = (to.x - from.x) * to.y - (to.y - from.y) * to.x;
-            let passes_left = if rises { is_positive(side) } else { is_negative(side) };
-            (!is_near(side, 0.0)).then_some(if passes_left { 0 } else { 2 * direction })
-        }
+/// PostgreSQL's results for a point with a NaN coordinate. Without a height, it is inside unless the whole outline is to its left.
+/// With one, it is inside if an edge lies at that height, or unequal numbers of edges end there from above and from below.
+fn covers_nan(outline: &Figure, point: Point) -> bool {
+    if point.y.is_nan() {
+        return !outline.points().iter().all(|corner| corner.x + EPSILON < point.x);
     }
+
+    let ending = edges(outline).into_iter().filter(|[_, to]| is_near(to.y, point.y));
+    let drops = Vec::from_iter(ending.map(|[from, _]| from.y - point.y));
+    drops.iter().any(|drop| is_near(*drop, 0.0)) || 2 * drops.iter().filter(|drop| **drop > 0.0).count() != drops.len()
 }
 
 pub fn contains(outer: &Figure, inner: &Figure) -> Result<bool> {
@@ -180,17 +180,13 @@ pub fn contains(outer: &Figure, inner: &Figure) -> Result<bool> {
             .all(|(less, more)| is_at_most(less.x, more.x) && is_at_most(less.y, more.y)),
         // Where the outline crosses it, an edge falls into pieces, each of which is within or without.
         (Figure::Polygon(_), Figure::Polygon(_)) => {
-            if !contains(&Figure::Box(bounds(outer)), &Figure::Box(bounds(inner)))? {
-                return Ok(false);
-            }
-
             let outline = edges(outer);
             for edge @ [from, _] in edges(inner) {
                 let mut cuts: Vec<Point> =
                     outline.iter().filter_map(|other| crossing_of_edges(edge, *other)).chain(edge).collect();
                 cuts.sort_by(|one, other| one.distance(from).total_cmp(&other.distance(from)));
                 for point in cuts.windows(2).map(|ends| Figure::Segment([ends[0], ends[1]]).center()).chain([from]) {
-                    if interrupt::check().map(|()| !covers(outer, point))? {
+                    if interrupt::check().map(|()| has_nan(point) || !covers(outer, point))? {
                         return Ok(false);
                     }
                 }
@@ -248,9 +244,8 @@ pub fn distance(one: &Figure, other: &Figure) -> Result<Option<f64>> {
     let from = |point: Point, to: &Figure| closest(point, to).map_or(f64::NAN, |found| point.distance(found));
     Ok(Some(match (one, other) {
         (Figure::Path(points, false), _) | (_, Figure::Path(points, false)) if points.len() == 1 => return Ok(None),
-        (Figure::Point(point) | Figure::Circle(point, _), polygon @ Figure::Polygon(_))
-        | (polygon @ Figure::Polygon(_), Figure::Point(point) | Figure::Circle(point, _))
-            if covers(polygon, *point) && !(radius(one) + radius(other)).is_nan() =>
+        (Figure::Point(point), polygon @ Figure::Polygon(_)) | (polygon @ Figure::Polygon(_), Figure::Point(point))
+            if covers(polygon, *point) =>
         {
             0.0
         }
