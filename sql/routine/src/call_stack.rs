@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 use shortcuts::Shortcut;
 use sql_bind::Variables;
 use sql_catalog::{RoutineDescriptor, Table};
+use sql_context::SessionBase;
 use sql_context::memory::ClientMemory;
 use sql_error::{SqlError, code};
 use sql_execute::TransitionRows;
@@ -55,6 +56,8 @@ pub struct CallStack<P> {
     pub(crate) computes_index_entry: bool,
     /// Whether one of them is part of a policy that a historical read tests at the present time too.
     pub is_rechecked: bool,
+    /// The innermost relation whose definition calls one of them, and the roles and settings outside that call.
+    pub definition_of: Option<(u32, Arc<SessionBase>)>,
     /// The transition tables of the innermost routine.
     pub transition: Option<Arc<TransitionRows>>,
     /// The number of writing statements that routines have executed.
@@ -87,6 +90,7 @@ impl<P> CallStack<P> {
             altered_tables: Vec::new(),
             computes_index_entry: false,
             is_rechecked: false,
+            definition_of: None,
             transition: None,
             writes: 0,
             steps: 0,
@@ -144,6 +148,7 @@ impl<P> CallStack<P> {
         self.non_atomic_depth = 0;
         self.computes_index_entry = false;
         self.is_rechecked = false;
+        self.definition_of = None;
         self.variables = None;
         self.transition = None;
         self.timers = CallTimers::default();

@@ -66,12 +66,19 @@ async fn serve_calls<H: Host, T>(
         let outer_tables = host.call_stack().tables_in_use.len();
 
         let was_rechecked = host.call_stack().is_rechecked;
-        host.call_stack().is_rechecked |=
-            matches!(&invocation, Invocation::Routine(call, _) | Invocation::NextRows(call, ..) if call.is_rechecked);
+        let outer_definition = host.call_stack().definition_of.clone();
+        if let Invocation::Routine(call, _) | Invocation::NextRows(call, ..) = &invocation {
+            host.call_stack().is_rechecked |= call.is_rechecked;
+            if let Some(id) = call.definition_of {
+                let settings = host.context().session.base.clone();
+                host.call_stack().definition_of = Some((id, settings));
+            }
+        }
         host.call_stack().tables_in_use.extend(tables);
         let values = invoke_as(host, invocation, owner).await;
         host.call_stack().tables_in_use.truncate(outer_tables);
         host.call_stack().is_rechecked = was_rechecked;
+        host.call_stack().definition_of = outer_definition;
 
         if host.call_stack().writes != writes {
             routines.note_writes();

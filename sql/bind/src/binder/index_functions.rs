@@ -171,6 +171,7 @@ pub(super) fn attach_settings(expr: &mut Expr, column: &ColumnDescriptor, owner:
                 result: call.result.clone(),
                 index_owner: Some(owner),
                 is_rechecked: false,
+                definition_of: None,
                 is_in_select_list: false,
             });
         }

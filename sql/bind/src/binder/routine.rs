@@ -308,6 +308,10 @@ impl Binder<'_> {
 
         let mut call = RoutineCall::new(self.context, routine, Some(&polymorphism))?;
         call.is_rechecked = self.rights.is_rechecked;
+        // Immutable calls must stay equal to those in index expressions.
+        if call.routine.volatility != sql_catalog::RoutineVolatility::Immutable {
+            call.definition_of = self.innermost_definition();
+        }
         // The collations in a standard body were fixed when it was created.
         for ty in call.types.iter_mut().filter(|_| call.routine.standard_body.is_none()) {
             ty.collation = ty.clone().collated_like(args.iter().map(|(_, value)| &value.ty)).collation;
@@ -450,7 +454,15 @@ impl RoutineCall {
             .collect();
         let is_row = fields.len() > usize::from(!routine.is_procedure);
         let result = if is_row { Type::record(fields.into()) } else { resolved(routine.result)? };
-        Ok(RoutineCall { routine, types, result, index_owner: None, is_rechecked: false, is_in_select_list: false })
+        Ok(RoutineCall {
+            routine,
+            types,
+            result,
+            index_owner: None,
+            is_rechecked: false,
+            definition_of: None,
+            is_in_select_list: false,
+        })
     }
 }
 

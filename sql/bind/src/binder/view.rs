@@ -241,6 +241,11 @@ impl Binder<'_> {
         self.view_levels = self.view_levels.max(inner.view_levels);
     }
 
+    /// The OID of the relation whose query or condition is being bound.
+    pub(super) fn innermost_definition(&self) -> Option<u32> {
+        self.views.open.last().copied()
+    }
+
     /// Within how many definitions of the relation of this OID this stands.
     pub(super) fn times_within(&self, id: u32) -> usize {
         self.views.open.iter().filter(|open| **open == id).count()

@@ -143,6 +143,8 @@ pub struct RoutineCall {
     pub index_owner: Option<u32>,
     /// Whether it is part of a policy that [`Effect::CurrentPolicy`] tests again.
     pub is_rechecked: bool,
+    /// The relation whose definition has the call, unless the routine is immutable.
+    pub definition_of: Option<u32>,
     /// It returns a set in a select list, where rows may be computed as they are needed. In FROM, all are computed first.
     pub is_in_select_list: bool,
 }

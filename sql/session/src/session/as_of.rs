@@ -21,6 +21,7 @@ use std::sync::Arc;
 use sql_bind::Binder;
 use sql_bind::tree::{EvalContext, Expr};
 use sql_catalog::CutOff;
+use sql_context::SessionBase;
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use sql_parser::Statement;
@@ -188,12 +189,16 @@ impl Session {
         Ok(())
     }
 
-    /// Opens a read-only session with the roles and settings of this one, at a time or else at the present.
-    pub(super) async fn open_reader(&mut self, time: Option<Timestamp>) -> Result<Box<Session>, SqlError> {
+    /// Opens a read-only session with these roles and settings, at a time or else at the present.
+    pub(super) async fn open_reader(
+        &mut self,
+        settings: Arc<SessionBase>,
+        time: Option<Timestamp>,
+    ) -> Result<Box<Session>, SqlError> {
         let catalog = self.catalog();
         let database = catalog.database_by_id(self.activity.database_id).ok_or_else(SqlError::terminated)?;
         let mut reader = Box::new(Session::new(self.shared.clone(), self.activity.user.clone(), database)?);
-        reader.settings.inherit(&self.settings);
+        reader.settings.inherit(settings);
         reader.memory = self.memory.clone();
         reader.open.as_of = time.map(AsOf::of_source);
         reader.force_read_only(true);

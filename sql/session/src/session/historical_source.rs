@@ -45,7 +45,7 @@ pub(super) async fn parameter_types(
         return Ok(given.to_vec());
     }
 
-    let reader = session.open_reader(session.source_time).await?;
+    let reader = session.open_reader(session.settings.base().clone(), session.source_time).await?;
     bind(&reader, statement, given, |binder| binder.query(query).map(|_| binder.params.so_far()))
 }
 
@@ -65,7 +65,7 @@ pub(super) fn run<'a>(
         let given = Vec::from_iter(described.params.iter().copied().map(Some));
         let is_insert = matches!(**statement.kind, StatementKind::Dml(_));
 
-        let mut reader = session.open_reader(session.source_time).await?;
+        let mut reader = session.open_reader(session.settings.base().clone(), session.source_time).await?;
         let read = reader.plan_to_run(&source, &given).await?;
         reader.use_planned(&read).await?;
         refuse_temporary_names(session, &reader, &read)?;

@@ -133,8 +133,8 @@ impl Settings {
     }
 
     /// Takes over the settings and roles of another session.
-    pub fn inherit(&mut self, other: &Settings) {
-        self.base = other.base.clone();
+    pub fn inherit(&mut self, base: Arc<SessionBase>) {
+        self.base = base;
         self.next_version();
     }
 

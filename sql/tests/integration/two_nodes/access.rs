@@ -180,7 +180,8 @@ const TEAMS: &str = "CREATE TABLE teams (name text, team int); INSERT INTO teams
     CREATE FUNCTION own_teams() RETURNS SETOF int LANGUAGE sql AS 'SELECT team FROM teams WHERE name = current_user';
     CREATE FUNCTION all_notes() RETURNS SETOF int LANGUAGE plpgsql AS 'BEGIN RETURN QUERY TABLE notes; END';
     CREATE VIEW own_notes AS SELECT team FROM notes JOIN teams USING (team) WHERE name = current_user;
-    GRANT SELECT ON teams, notes, own_notes TO reader";
+    CREATE VIEW tested_notes AS SELECT team FROM notes WHERE is_in(current_user::text, team);
+    GRANT SELECT ON teams, notes, own_notes, tested_notes TO reader";
 
 async fn numbers(session: &mut Session, query: &str) -> Result<Vec<i64>, &'static str> {
     let rows = run(session, query).await.map_err(|error| error.code)?;
@@ -229,14 +230,17 @@ fn a_historical_read_of_a_view_or_a_routine_ends_with_the_membership() {
         let grant = format!("{TEAMS}; CREATE POLICY p ON notes USING (is_in(current_user::text, team))");
         let (mut admin, mut reader) = admin_and_reader(&nodes, &grant).await;
         let of_view = as_of_now(&mut admin, "own_notes").await;
+        let of_function = as_of_now(&mut admin, "tested_notes").await;
         let beside_policy = as_of_now(&mut admin, "notes, is_in('bob', team)").await;
 
         run(&mut admin, "UPDATE teams SET name = 'reader'").await.expect("joined");
         assert_eq!(numbers(&mut reader, &of_view).await, Ok(vec![1, 2]));
+        assert_eq!(numbers(&mut reader, &of_function).await, Ok(vec![1, 2]));
         assert_eq!(numbers(&mut reader, &beside_policy).await, Err("42501"));
 
         run(&mut admin, "DELETE FROM teams WHERE team = 1").await.expect("left");
         assert_eq!(numbers(&mut reader, &of_view).await, Err("42501"));
+        assert_eq!(numbers(&mut reader, &of_function).await, Err("42501"));
     });
 }
 

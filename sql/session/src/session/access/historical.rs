@@ -31,6 +31,8 @@ pub(in crate::session) struct HistoricalAccess {
     compared: BTreeMap<u32, bool>,
     /// The outermost statement decides access by routines, so all that they read is a guard.
     routines_are_guards: bool,
+    /// The views that the outermost statement has found to still show their old rows, and under which settings.
+    pub(super) verified_views: BTreeMap<u32, Arc<SessionBase>>,
     /// A policy has read a table that has changed since. This outlasts the statement, as its cursor may.
     pub(super) has_outdated_policies: bool,
     /// Tests policies at the present time, for the outermost statement.
@@ -43,7 +45,9 @@ pub(in crate::session) struct HistoricalAccess {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Caller {
     Client,
-    Routine,
+    Routine {
+        definition_of: Option<u32>,
+    },
     /// A routine of a policy that is tested at the present time too.
     RecheckedPolicy,
 }
@@ -58,6 +62,7 @@ impl HistoricalAccess {
             reader: None,
             compared: BTreeMap::new(),
             routines_are_guards: false,
+            verified_views: BTreeMap::new(),
             has_outdated_policies: false,
             tester: None,
             is_unchecked: false,
@@ -68,6 +73,7 @@ impl HistoricalAccess {
     pub fn follow(&mut self, current: Arc<Catalog>, session: &SessionBase, is_outermost: bool) -> Option<Catalog> {
         if is_outermost {
             self.compared.clear();
+            self.verified_views.clear();
             self.tester = None;
             self.routines_are_guards = false;
         }
@@ -114,10 +120,17 @@ impl HistoricalAccess {
             false => required = policies.relations,
         }
 
+        let mut views = Vec::new();
         let is_elevated = session.users.definer.as_ref().is_some_and(|definer| !reader.has(definer.id));
         if caller == Caller::RecheckedPolicy {
             rechecked.extend(used);
-        } else if is_elevated || (caller == Caller::Routine && self.routines_are_guards) {
+        } else if let Caller::Routine { definition_of: Some(id) } = caller
+            && let Some(view) =
+                catalog.table(id).filter(|view| Guards::of_view(catalog, &reader, view, used).calls_routines)
+        {
+            let read = BTreeSet::from_iter(used.iter().copied());
+            views.extend(self.first_changed(shared, transaction, &read).await?.map(|_| view.clone()));
+        } else if is_elevated || (caller != Caller::Client && self.routines_are_guards) {
             required.extend(used);
         }
         self.routines_are_guards |= policies.calls_routines && !catalog.rechecks_policies;
@@ -129,7 +142,6 @@ impl HistoricalAccess {
             self.has_outdated_policies = self.first_changed(shared, transaction, &rechecked).await?.is_some();
         }
 
-        let mut views = Vec::new();
         for table in used.iter().filter_map(|id| catalog.table(*id)) {
             let guards = Guards::of_view(catalog, &reader, table, used);
             self.routines_are_guards |= guards.calls_routines;

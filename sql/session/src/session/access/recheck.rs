@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use sql_catalog::Catalog;
+use sql_context::SessionBase;
 use sql_error::SqlError;
 use sql_types::Datum;
 use txn::Timestamp;
@@ -55,7 +56,7 @@ impl Session {
         let Some(access) = &mut handle.access else { return Ok(()) };
         let caller = match self.calls.is_within() {
             true if self.calls.is_rechecked => Caller::RecheckedPolicy,
-            true => Caller::Routine,
+            true => Caller::Routine { definition_of: self.calls.definition_of.as_ref().map(|(id, _)| *id) },
             false => Caller::Client,
         };
 
@@ -63,14 +64,25 @@ impl Session {
         let session = self.settings.base();
         let views = access.check(&self.shared, &handle.transaction, &handle.catalog, session, used, caller).await?;
         for view in views {
-            let mut past = self.unchecked_reader(then).await?;
-            let mut present = self.unchecked_reader(self.shared.database.now()?).await?;
+            // A routine of the view may run as another role than the one that reads the view.
+            let settings = match &self.calls.definition_of {
+                Some((id, outside)) if *id == view.id => outside.clone(),
+                _ => self.settings.base().clone(),
+            };
+            if self.historical_access()?.verified_views.get(&view.id).is_some_and(|known| Arc::ptr_eq(known, &settings))
+            {
+                continue;
+            }
+
+            let mut past = self.unchecked_reader(settings.clone(), then).await?;
+            let mut present = self.unchecked_reader(settings.clone(), self.shared.database.now()?).await?;
             if !still_has_rows(&mut past, &mut present, &view).await? {
                 return Err(denied(
                     &view,
                     "It decides access, and no longer shows some of the rows that it showed then.",
                 ));
             }
+            self.historical_access()?.verified_views.insert(view.id, settings);
         }
         Ok(())
     }
@@ -87,7 +99,7 @@ impl Session {
         let mut tester = match kept.filter(|tester| tester.settings_version == settings_version) {
             Some(tester) => tester,
             None => {
-                let present = self.unchecked_reader(self.shared.database.now()?).await?;
+                let present = self.unchecked_reader(self.settings.base().clone(), self.shared.database.now()?).await?;
                 Box::new(PolicyTester::new(present, settings_version))
             }
         };
@@ -99,8 +111,12 @@ impl Session {
     }
 
     /// A session that takes no table locks, since those could queue behind DDL that waits for this session.
-    async fn unchecked_reader(&mut self, time: Timestamp) -> Result<Box<Session>, SqlError> {
-        let mut reader = Box::pin(self.open_reader(Some(time))).await?;
+    async fn unchecked_reader(
+        &mut self,
+        settings: Arc<SessionBase>,
+        time: Timestamp,
+    ) -> Result<Box<Session>, SqlError> {
+        let mut reader = Box::pin(self.open_reader(settings, Some(time))).await?;
         reader.historical_access()?.is_unchecked = true;
         Ok(reader)
     }
