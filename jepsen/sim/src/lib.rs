@@ -14,6 +14,9 @@
 //! run has a *founding*, disturbed in some runs; a *safety* phase, with faults; and a *liveness* phase: everything is healed, and
 //! must answer, be whole and have shrunk within a bound. The [`monitor`] folds every message and every answer into the trace, whose
 //! hash is the same for every run of a seed, and checks the [`invariants`] while the run goes on.
+
+// Proving that a statement's future is Send descends through every layer.
+#![recursion_limit = "256"]
 #![allow(clippy::disallowed_methods, reason = "tests of real processes use the real world")]
 
 pub mod allocator;

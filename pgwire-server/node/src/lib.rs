@@ -7,6 +7,9 @@
 //!
 //! [`node`] assembles a node from all the crates; [`connection`] serves one client; [`wire`] is the protocol; [`access`] says who comes in.
 
+// Proving that a statement's future is Send descends through every layer.
+#![recursion_limit = "256"]
+
 pub mod access;
 pub mod admission;
 pub mod allocator;

@@ -167,7 +167,7 @@ async fn insert_rows_of_query(ddl: &mut Ddl<'_>, table: Arc<Table>) -> Result<u6
     running.may_load = !is_eager && ddl.host.may_load(&table);
     let insert = Modification::Insert(InsertPlan::of_query(table, source, running.functions())?);
     let (routines, with) = (running.routines.clone(), WithSteps::default());
-    Ok(ddl.serve(routines, &used, Box::pin(with.modify(running, &insert))).await?.rows)
+    Ok(ddl.serve(routines, &used, with.modify(running, &insert)).await?.rows)
 }
 
 /// Adds a query and its columns to a blank descriptor.

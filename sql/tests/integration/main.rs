@@ -1,6 +1,9 @@
 //! Integration tests of the SQL layer. They share one binary, because each binary links DataFusion. Only `growth` and
 //! `panics` stand apart: they install a process-wide allocator and memory meter.
 
+// Proving that a statement's future is Send descends through every layer.
+#![recursion_limit = "256"]
+
 mod batched_writes;
 mod beneath;
 mod bulk_loads;

@@ -249,7 +249,16 @@ impl WithSteps {
     }
 
     /// Executes them with a statement that changes rows. After an error the caller takes back what was written.
-    pub async fn modify(&self, mut running: Running, modification: &Modification) -> Result<Changed, SqlError> {
+    pub fn modify<'a>(
+        &'a self,
+        running: Running,
+        modification: &'a Modification,
+    ) -> BoxFuture<'a, Result<Changed, SqlError>> {
+        // With its type erased, the write path is checked and compiled once, instead of in each calling crate.
+        self.modify_rows(running, modification).boxed()
+    }
+
+    async fn modify_rows(&self, mut running: Running, modification: &Modification) -> Result<Changed, SqlError> {
         let mut pending = Pending::new(&running.memory);
         if !self.is_empty() {
             if self.must_interleave(&running, modification.is_order_sensitive(), modification.has_triggers()) {

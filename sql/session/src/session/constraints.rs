@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use sql_bind::name_parts;
 use sql_context::CancelToken;
 use sql_context::names::unaliased_schema;
@@ -70,7 +71,11 @@ impl Session {
     }
 
     /// What is left to do before the open transaction commits, as one more statement of it.
-    pub(super) async fn before_commit(&mut self) -> Result<(), SqlError> {
+    pub(super) fn before_commit(&mut self) -> BoxFuture<'_, Result<(), SqlError>> {
+        Box::pin(self.finish_deferred_work())
+    }
+
+    async fn finish_deferred_work(&mut self) -> Result<(), SqlError> {
         self.advisory_locks.check_still_held()?;
         let running = self.running(Arc::from([]));
         if self.may_have_lost_table_locks() {

@@ -458,7 +458,7 @@ impl Session {
                 super::historical_source::run(self, statement, planned, params).await
             }
             Plan::Empty => Ok(Outcome::Empty),
-            Plan::Utility => Box::pin(self.run_utility(statement, &planned.params, params)).await,
+            Plan::Utility => self.run_utility(statement, &planned.params, params).await,
             Plan::Cursor(cursor) => {
                 Box::pin(self.declare(
                     &cursor.name,
@@ -549,11 +549,7 @@ pub(super) async fn read_or_write(
     let source = match &planned.plan {
         Plan::Rows(source) => source,
         Plan::Modify(modification) => {
-            return Ok(written(
-                Box::pin(planned.with.modify(running, modification)).await?,
-                planned,
-                modification.tag(),
-            ));
+            return Ok(written(planned.with.modify(running, modification).await?, planned, modification.tag()));
         }
         _ => return Err(SqlError::internal("a plan neither reads nor writes")),
     };

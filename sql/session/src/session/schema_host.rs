@@ -207,7 +207,7 @@ impl Host for SchemaHost<'_> {
             let tables = [&planned.tables[..], &[table.id]].concat();
             let insert = Modification::Insert(InsertPlan::of_query(table, source.clone(), running.functions())?);
             let routines = running.routines.clone();
-            let inserted = Box::pin(planned.with.modify(running, &insert));
+            let inserted = planned.with.modify(running, &insert);
             Ok(sql_routine::serve(self.session, routines, &tables, inserted).await?.rows)
         })
     }

@@ -232,10 +232,8 @@ impl Session {
                 || !self.deferred.is_empty()
                 || !self.advisory_locks.is_empty()
                 || self.may_have_lost_table_locks())
-            && let Err(error) = self
-                .untimed()
-                .hold(&self.commit_cancel_token(), contained_async(0, Box::pin(self.before_commit())))
-                .await
+            && let Err(error) =
+                self.untimed().hold(&self.commit_cancel_token(), contained_async(0, self.before_commit())).await
         {
             Box::pin(self.roll_back()).await;
             return Err(error);

@@ -76,7 +76,7 @@ async fn register(session: &mut Session, gid: &str) -> Result<(Entry, Option<Arc
     let transaction = session.handle().await?.transaction.clone();
     check_preparable(session)?;
     session.open.cursors.clear();
-    Box::pin(session.before_commit()).await?;
+    session.before_commit().await?;
     // Deferred triggers may have done anything.
     check_preparable(session)?;
 

@@ -15,6 +15,7 @@ mod unavailable;
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use sql_bind::tree::Traits;
 use sql_bind::{Binder, find_type, normalize};
 use sql_context::Column;
@@ -47,7 +48,17 @@ pub(super) fn columns(statement: &Statement) -> Option<Arc<[Column]>> {
 
 impl Session {
     /// Executes a statement that has no plan.
-    pub(super) async fn run_utility(
+    pub(super) fn run_utility<'a>(
+        &'a mut self,
+        statement: &'a Statement,
+        types: &'a [PgType],
+        params: &'a Arc<[Datum]>,
+    ) -> BoxFuture<'a, Result<Outcome, SqlError>> {
+        // With its type erased, DDL is checked and compiled once, instead of in each calling crate.
+        Box::pin(self.dispatch_utility(statement, types, params))
+    }
+
+    async fn dispatch_utility(
         &mut self,
         statement: &Statement,
         types: &[PgType],

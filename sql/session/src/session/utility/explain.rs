@@ -140,7 +140,7 @@ impl Session {
                 // The statement's own writes would change the choice of modes.
                 let source = guarded(|| Ok(modification.explain_source(&running, Constants::Shown)))?;
                 if options.analyze {
-                    let changed = Box::pin(planned.with.modify(running.clone(), modification));
+                    let changed = planned.with.modify(running.clone(), modification);
                     let changed = sql_routine::serve(self, running.routines.clone(), &planned.tables, changed).await?;
                     done = Some((self.since(begun), changed.rows));
                 }
