@@ -35,6 +35,11 @@ impl LockSpans {
         self.layers.len() - 1
     }
 
+    /// All that was asked for since a savepoint, even if it was before too.
+    pub fn since(&self, savepoint: usize) -> Vec<Span> {
+        SpanSet::to_sorted_together(&self.layers[savepoint..])
+    }
+
     /// A savepoint is rolled back to, which stays: what was asked for since, and not before.
     pub fn roll_back_to(&mut self, savepoint: usize, cap_bytes: usize) -> Vec<Span> {
         let mut since = self.layers.split_off(savepoint);

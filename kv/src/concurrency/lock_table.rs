@@ -11,10 +11,10 @@
 //! later one does not slip in when the lock is free and the head is still waking up.
 //!
 //! T4 above could share the key with its holders, and waits all the same: sharers that come and go would otherwise keep T3 out for
-//! ever. Only those are woken who can go on, or have to push from then on.
+//! ever. On a row it passes T3, as in PostgreSQL. Only those are woken who can go on, or have to push from then on.
 //!
 //! Invariants: `lock_exclusive` (the locks that are granted on a key do not conflict), `lock_fifo` (a locking request goes before one
-//! that it conflicts with only if it arrived earlier, or its transaction holds the key). Reads that do not lock heed intents only, and
+//! that it conflicts with only if it arrived earlier, its transaction holds the key, or it joins the holders of a row). Reads that do not lock heed intents only, and
 //! are in nobody's way. The module knows nothing of latches, timeouts or pushes.
 
 mod carry;
@@ -393,6 +393,7 @@ impl Inner {
     fn hold(&mut self, key: &Bytes, txn: &TxnMeta, more: Holding, now: Timestamp) -> &LockState {
         self.expand(key, key, |_| true);
         let state = self.locks.entry(key.clone()).or_default();
+        state.is_row = key.starts_with(&[kv_types::keys::TABLE]);
         match state.holders.iter_mut().find(|holder| holder.txn.id == txn.id) {
             Some(LockHolder { txn: known, holding, locked_at, .. }) => {
                 if holding.unreplicated == LockStrength::None {

@@ -61,6 +61,22 @@ fn an_update_that_waits_to_change_a_key_holds_no_lock() {
     });
 }
 
+#[test]
+fn a_lock_that_conflicts_with_no_holder_passes_the_waiters() {
+    in_runtime(async {
+        let [node, _far] = near_and_far().await;
+        let (mut holder, mut deleter, mut updater) = (session(&node).await, session(&node).await, session(&node).await);
+        run(&mut holder, "CREATE TABLE t AS SELECT 1 AS n").await.expect("created");
+        let weakened = "BEGIN; SELECT FROM t FOR KEY SHARE; SAVEPOINT s; SELECT FROM t FOR UPDATE; ROLLBACK TO s";
+        run(&mut holder, weakened).await.expect("locked");
+
+        let mut waiting = pin!(outcome(&mut deleter, "DELETE FROM t RETURNING n::text"));
+        timeout(PATIENCE, &mut waiting).await.expect_err("the key share lock stays");
+        assert_eq!(timeout(PATIENCE, outcome(&mut updater, "UPDATE t SET n = 2")).await.expect("it passes"), "ok");
+        assert_eq!(tokio::join!(outcome(&mut holder, "COMMIT"), waiting), ("ok".into(), "2".into()));
+    });
+}
+
 /// A replica session locks no parents, like a transaction whose locks are lost or whose gateway is older.
 #[test]
 fn a_child_without_a_lock_fails_the_deletion_of_its_parent() {

@@ -100,7 +100,9 @@ impl Transaction {
         let cap_bytes = self.gateway.settings.intent_span_bytes;
         let locked = state.locks.roll_back_to(savepoint.depth, cap_bytes);
         let mut written = state.intents.roll_back_to(savepoint.depth, cap_bytes);
-        written.extend(state.replicated_locks.roll_back_to(savepoint.depth, cap_bytes));
+        // A key that was also locked before goes back to its former strength.
+        written.extend(state.replicated_locks.since(savepoint.depth));
+        state.replicated_locks.roll_back_to(savepoint.depth, cap_bytes);
         locked.iter().for_each(|span| state.granted.forget_span(span));
         state.all_written &= written.is_empty();
         let meta = &state.meta;

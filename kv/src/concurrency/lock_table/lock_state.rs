@@ -149,6 +149,8 @@ pub(super) struct LockState {
     pub holders: Vec<LockHolder>,
     /// Ordered by `sequence`.
     pub queue: Vec<Waiter>,
+    /// The key is in a table. A request that can join its holders then passes those who wait for them, as in PostgreSQL.
+    pub is_row: bool,
 }
 
 impl LockState {
@@ -161,13 +163,18 @@ impl LockState {
     /// `ahead` is the most that earlier requests want. A transaction that holds the key, or is the next to, does not queue: those
     /// before it may be waiting for it.
     fn turn_behind(&self, ahead: LockStrength, txn: Option<TxnId>, access: LockAccess) -> Turn {
+        let is_held_against = |txn, access| self.holders.iter().any(|holder| holder.is_in_way_of(txn, access));
         let is_privileged = || {
             let head = self.queue.iter().find(|waiter| waiter.access.strength() != LockStrength::None);
-            txn.is_some_and(|txn| self.holder(txn).is_some() || head.and_then(Waiter::txn_id) == Some(txn))
+            let joins_holders = self.is_row
+                && !is_held_against(txn, access)
+                && head.is_some_and(|head| is_held_against(head.txn_id(), head.access));
+            joins_holders
+                || txn.is_some_and(|txn| self.holder(txn).is_some() || head.and_then(Waiter::txn_id) == Some(txn))
         };
         if ahead.conflicts_with(access.strength()) && !is_privileged() {
             Turn::Follow
-        } else if self.holders.iter().any(|holder| holder.is_in_way_of(txn, access)) {
+        } else if is_held_against(txn, access) {
             Turn::Push
         } else {
             Turn::Go
