@@ -81,6 +81,9 @@ pub struct SyncRequest {
     /// How long to wait for blocking transactions before answering.
     #[serde(rename = "wait_ms")]
     pub wait_ms: u64,
+    /// Whether to read new table statistics too. A node that ignores this finds them at its next poll.
+    #[serde(rename = "has_statistics", default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_statistics: bool,
 }
 
 /// The changes of one catalog version.

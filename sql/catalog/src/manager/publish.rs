@@ -141,6 +141,9 @@ impl CatalogManager {
         if self.version() < request.version && self.reload().await.ok()? < request.version {
             return None;
         }
+        if request.has_statistics {
+            Box::pin(self.poll_statistics()).await.ok()?;
+        }
 
         let is_blocked = || {
             let older = self.pins.lock().older_than(request.version, except);

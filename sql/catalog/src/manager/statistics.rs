@@ -4,6 +4,7 @@ use sql_error::SqlError;
 use txn::{LockStrength, TxnOptions};
 
 use super::CatalogManager;
+use crate::peer_message::SyncRequest;
 use crate::{TableStatistics, keys, store};
 
 impl CatalogManager {
@@ -24,6 +25,11 @@ impl CatalogManager {
             store::write_counter(&transaction, keys::analyzed_key(table), taken_ns).await
         });
         written.await.map(|()| self.current().statistics.install(table, statistics))
+    }
+
+    /// Asks the live nodes to poll now, and waits briefly for them.
+    pub async fn announce_statistics(&self) {
+        self.broadcast(SyncRequest { version: self.version(), has_statistics: true, ..SyncRequest::default() }).await;
     }
 
     /// Reads the statistics that are new to this node, and removes those of tables that were dropped.

@@ -15,7 +15,9 @@ fn peer_messages() {
     let update = CatalogUpdate { committed_at: (5, 1), objects: vec![(16_385, None)], locks: Vec::new() };
     let update = Some(golden.json("CatalogUpdate", update));
     let wanted = vec![(16_386, LockMode::Share)];
-    let sync = golden.json("SyncRequest", SyncRequest { version: 9, update, wanted, wait_ms: 250 });
+    let sync =
+        golden.json("SyncRequest", SyncRequest { version: 9, update, wanted, wait_ms: 250, has_statistics: false });
+    golden.json("SyncRequest, after ANALYZE", SyncRequest { has_statistics: true, ..SyncRequest::default() });
     let synced = golden.json("Synced", Synced { incarnation: 2, is_blocked: true, has_prepared: false });
     golden.json("Synced, after PREPARE", Synced { has_prepared: true, ..synced });
 

@@ -32,3 +32,10 @@ async fn prepare_locks_its_tables_until_the_block_ends() {
     ok(&mut a, "BEGIN; PREPARE q AS SELECT b FROM t").await;
     assert_eq!(behind(&mut a, &mut b, "ALTER TABLE t DROP b").await, "ok");
 }
+
+#[tokio::test(start_paused = true)]
+async fn other_nodes_have_the_statistics_when_analyze_returns() {
+    let (_nodes, mut a, mut b, _) = cluster().await;
+    ok(&mut a, "ANALYZE other").await;
+    assert_eq!(count(&mut b, "pg_class WHERE relname = 'other' AND reltuples = 1").await, 1);
+}

@@ -28,6 +28,7 @@ impl Session {
         tables.retain(|table| !skipped.contains(&table.id));
         let roles = catalog.enabled_in(&view);
         let target = view.settings.integer("default_statistics_target");
+        let mut has_published = false;
         for table in tables.into_iter().filter(|table| table.kind().has_storage()) {
             let name = &table.name;
             if roles.require_ownership(table.securable()).is_err() && !roles.has(DATABASE_OWNER_OID) {
@@ -46,10 +47,15 @@ impl Session {
                     catalog.statistics.reset_modified(table.id);
                 }
                 self.shared.analyze(table.clone(), self.shared.database.now()?, target).await?;
+                has_published = true;
                 if let Some(recorder) = sql_execute::counting::recorder(&self.shared.resources.stats, &view) {
                     recorder.add_to_relation((table.id, None), None, &[(sql_stats::Counter::Analyzes, 1)]);
                 }
             }
+        }
+
+        if has_published {
+            Box::pin(self.shared.manager.announce_statistics()).await;
         }
         Ok(())
     }
