@@ -99,6 +99,8 @@ pub(crate) struct BatchBuilder {
     columns: Vec<ColumnBuilder>,
     rows: usize,
     bytes: usize,
+    /// Counts the rows of all batches, with which forced batches grow.
+    total_rows: usize,
 }
 
 impl BatchBuilder {
@@ -107,7 +109,7 @@ impl BatchBuilder {
         let fields = columns.map(|(name, ty)| Field::new(name, data_type(&ty.into()), true));
         let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
         let columns = schema.fields().iter().map(|field| ColumnBuilder::new(field.data_type())).collect();
-        BatchBuilder { schema, columns, rows: 0, bytes: 0 }
+        BatchBuilder { schema, columns, rows: 0, bytes: 0, total_rows: 0 }
     }
 
     pub fn schema(&self) -> SchemaRef {
@@ -115,7 +117,7 @@ impl BatchBuilder {
     }
 
     pub fn is_full(&self) -> bool {
-        self.rows >= Shortcut::RecordBatches.limit(BATCH_ROWS, 2) || self.bytes >= BATCH_BYTES
+        self.rows >= Shortcut::RecordBatches.limit(BATCH_ROWS, 2 + self.total_rows / 8) || self.bytes >= BATCH_BYTES
     }
 
     pub fn push<'v>(&mut self, values: impl Iterator<Item = &'v Datum>) {
@@ -124,11 +126,13 @@ impl BatchBuilder {
             column.push(value);
         }
         self.rows += 1;
+        self.total_rows += 1;
     }
 
     /// Adds a stored row. `column_of` tells for each place in the row which column of the batch it is.
     pub fn push_stored(&mut self, codec: &RowCodec, row: &[u8], column_of: &[usize]) -> Result<()> {
         self.rows += 1;
+        self.total_rows += 1;
         codec.read(row, |place, value| {
             self.columns[column_of[place]].push_stored(value).map(|bytes| self.bytes += bytes)
         })

@@ -236,8 +236,9 @@ impl<'p> Execution<'p> {
     #[inline]
     fn overflow(&self, bytes: usize) -> Option<&SpillSpace> {
         let is_large = bytes > UNSPILLED_BYTES && bytes > self.spill_space().threshold_bytes();
-        // A forced spill still leaves room for a row or two.
-        (bytes > 200 && Shortcut::OperatorSpill.is_taken_if(is_large)).then(|| self.spill_space())
+        // Forced spills start at a row or two, and grow with the query's work so that a sort has few runs.
+        let is_forceable = bytes > 200 + self.steps / 4;
+        ((is_large || is_forceable) && Shortcut::OperatorSpill.is_taken_if(is_large)).then(|| self.spill_space())
     }
 }
 

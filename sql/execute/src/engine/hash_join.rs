@@ -70,10 +70,12 @@ async fn start(join: Arc<HashJoinExec>, context: Arc<TaskContext>) -> Result<Vec
     let mut batches = Vec::new();
     while let Some(batch) = input.try_next().await? {
         let bytes = batch_bytes(&batch) + ENTRY_BYTES * batch.num_rows();
+        let has_several_rows = batch.num_rows() > 1 || !batches.is_empty();
         batches.push(batch);
-        if reservation.try_grow(bytes).is_err()
-            || Shortcut::HashJoinSpill.is_taken_if(reservation.size() > UNSPILLED_BYTES.max(space.free_bytes() / 2))
-        {
+
+        let is_refused = reservation.try_grow(bytes).is_err();
+        let is_large = reservation.size() > UNSPILLED_BYTES.max(space.free_bytes() / 2);
+        if is_refused || ((is_large || has_several_rows) && Shortcut::HashJoinSpill.is_taken_if(is_large)) {
             drop(reservation);
             let build = stream::iter(batches).map(Ok).chain(input).boxed();
             return Ok(vec![Some(partitioned::join(join, build, &space, context).await?)]);

@@ -54,6 +54,8 @@ pub(super) struct Source {
     /// The columns of a page, and their keys in the cache.
     pub columns: Vec<StoredColumn>,
     pub keys: Vec<ColumnKey>,
+    /// The number of pages so far, with which forced pages grow.
+    pub pages: u64,
 }
 
 impl Source {
@@ -68,7 +70,8 @@ impl Source {
             Found::Page(page) => (Some(page.clone()), page.span.end.clone()),
             Found::Gap(next) => (None, next.unwrap_or_else(|| end.clone())),
         };
-        let page_rows = Shortcut::ColumnPages.limit(PAGE_ROWS, 2);
+        let page_rows = Shortcut::ColumnPages.limit(PAGE_ROWS, 2 + self.pages.pow(2) / 4);
+        self.pages += 1;
         let growth = if former.is_some() { 2 } else { 1 };
         let (end, max_rows, max_bytes) = (stop.min(end.clone()), growth * page_rows, growth * PAGE_BYTES);
         let request = ScanRequest { end, max_rows, max_bytes, ..self.rest.clone() };
