@@ -50,6 +50,7 @@ mod size_limits;
 pub mod state;
 mod sweep;
 mod touched;
+mod vacant_locks;
 
 use std::sync::{Arc, OnceLock, Weak};
 

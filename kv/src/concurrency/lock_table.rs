@@ -66,6 +66,8 @@ pub struct LockRequest {
     pub txn: Option<TxnMeta>,
     /// What it wants.
     pub spans: Vec<LockSpan>,
+    /// The keys within those spans that it will not lock.
+    pub passed: BTreeSet<Bytes>,
     /// How long earlier requests have waited for the lock that the last check found in its way.
     pub waited: Duration,
     changed: Arc<Notify>,
@@ -96,6 +98,7 @@ impl LockTable {
             sequence: inner.last_sequence,
             txn,
             spans,
+            passed: BTreeSet::new(),
             waited: Duration::ZERO,
             changed: Arc::new(Notify::new()),
             places: BTreeSet::new(),
@@ -372,7 +375,7 @@ impl Inner {
         }
         let upper = if end.is_empty() { Bound::Unbounded } else { Bound::Excluded(end.clone()) };
         let mut inside = self.locks.range((Bound::Included(span.start.clone()), upper));
-        inside.find(|(_, state)| is_blocked(state)).map(|(key, _)| key.clone())
+        inside.find(|(key, state)| is_blocked(state) && !request.passed.contains(*key)).map(|(key, _)| key.clone())
     }
 
     fn count_held(&self, txn: TxnId) -> usize {

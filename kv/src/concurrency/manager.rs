@@ -252,6 +252,11 @@ impl QueuedRequest<'_> {
         self.locks.check(&mut self.request)
     }
 
+    /// Makes the next check of a span ignore these keys.
+    pub fn pass(&mut self, keys: BTreeSet<Bytes>) {
+        self.request.passed = keys;
+    }
+
     /// Makes its claim of an absent key wait for replicated locks too.
     pub fn contest(&mut self, key: Bytes) {
         self.contested.push(key);

@@ -22,7 +22,7 @@ use super::{Replica, merge, resolve, size_limits};
 use crate::api::*;
 use crate::concurrency::heartbeats::plain_heartbeat;
 use crate::concurrency::latches::LatchGuard;
-use crate::concurrency::lock_table::{Blocked, Holding, LockAccess};
+use crate::concurrency::lock_table::{Blocked, Holding, LockAccess, LockSpan};
 use crate::concurrency::{LockUpdate, LockWaiter, QueuedRequest};
 use crate::engine::EngineError;
 use crate::evaluate::{self, Declared, Evaluated, Input, Refusal};
@@ -258,8 +258,8 @@ impl Replica {
         if !evaluate::is_within(batch, &view.descriptor) {
             return Err(self.mismatch());
         }
-        let Declared { latches, locks, writes } =
-            evaluate::declare(batch, &view.descriptor, times.read, times.write, times.uncertainty_limit);
+        let (read, limit) = (times.read, times.uncertainty_limit);
+        let Declared { latches, locks, writes } = evaluate::declare(batch, &view.descriptor, read, times.write, limit);
         if writes {
             if attempt.trusted_lease().is_none() {
                 Box::pin(self.lease_to_write(at)).await?;
@@ -281,10 +281,9 @@ impl Replica {
         let Some(held) = held.filter(|_| self.view.read().rewrites == view.rewrites) else { return Ok(Round::Again) };
         attempt.held = Some(held);
         let queued = attempt.queued.get_or_insert_with(|| self.concurrency.arrive(batch.header.txn.clone()));
-        let (read, uncertainty_limit) = (times.read, times.uncertainty_limit);
         let blocked = match batch.header.non_blocking {
-            true => queued.check_met(LockAccess::Read { read, uncertainty_limit }),
-            false => queued.check(locks),
+            true => queued.check_met(LockAccess::Read { read, uncertainty_limit: limit }),
+            false => self.check_locks(queued, locks, batch)?,
         };
         if let Some(blocked) = blocked {
             self.check_outcome(batch)?;
@@ -296,13 +295,12 @@ impl Replica {
         match self.evaluate_fairly(batch, times, queued.known()).await {
             Ok(evaluated) if evaluated.reads.iter().any(|read| read.mark.timestamp > times.read) => {
                 // The reads moved up, past where their latches reach: a write on its way there would have been missed.
-                let moved = evaluated.response.read_timestamp;
-                attempt.floor = moved;
+                attempt.floor = evaluated.response.read_timestamp;
                 Ok(Round::Again)
             }
             Ok(evaluated) => self.conclude(batch, evaluated, held, guard, phase, &mut attempt.cost).await,
             Err(Refusal::Intents(mut intents)) => {
-                queued.meet(&mut intents, batch, read, uncertainty_limit);
+                queued.meet(&mut intents, batch, read, limit);
                 // It may come to wait for the latches of their resolution instead of for them.
                 if let Some(FoundIntent { key, txn }) = intents.first() {
                     let (key, actual, other) = (key.clone(), txn.write_timestamp, Some(txn.id));
@@ -317,6 +315,17 @@ impl Replica {
                 self.take_in(refusal).map(|()| Round::Again)
             }
         }
+    }
+
+    fn check_locks(
+        &self,
+        queued: &mut QueuedRequest<'_>,
+        spans: Vec<LockSpan>,
+        batch: &BatchRequest,
+    ) -> Result<Option<Blocked>, KvError> {
+        let passed = super::vacant_locks::passed_by(batch, self.concurrency.lock_table(), &*self.engine);
+        queued.pass(passed.map_err(|error| self.engine_failed(&error))?);
+        Ok(queued.check(spans))
     }
 
     /// Enters the holders that evaluation has met in the lock table; any other refusal is the request's error.
