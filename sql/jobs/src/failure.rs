@@ -43,6 +43,8 @@ pub(crate) struct StoredError {
     constraint: Option<String>,
     #[serde(rename = "schema_id")]
     schema_id: Option<u32>,
+    #[serde(rename = "data_type", default, skip_serializing_if = "Option::is_none")]
+    data_type: Option<String>,
 }
 
 impl From<&SqlError> for StoredError {
@@ -59,6 +61,7 @@ impl From<&SqlError> for StoredError {
             column: error.column.clone(),
             constraint: error.constraint.clone(),
             schema_id: error.schema_id,
+            data_type: error.data_type.clone().filter(|name| !name.is_empty()),
         }
     }
 }
@@ -73,7 +76,7 @@ impl From<StoredError> for SqlError {
             error = error.table_in(schema_id, table);
         }
 
-        let fields: [(Option<String>, fn(SqlError, String) -> SqlError); 7] = [
+        let fields: [(Option<String>, fn(SqlError, String) -> SqlError); 8] = [
             (stored.detail, SqlError::detail),
             (stored.hint, SqlError::hint),
             (stored.context, SqlError::context),
@@ -81,6 +84,7 @@ impl From<StoredError> for SqlError {
             (stored.table, SqlError::table),
             (stored.column, SqlError::column),
             (stored.constraint, SqlError::constraint),
+            (stored.data_type, SqlError::data_type),
         ];
         for (value, set) in fields {
             if let Some(value) = value {

@@ -22,6 +22,8 @@ fn jobs() {
     });
     golden.json("IndexBuild", IndexBuild { database: 5, table: 6, index: 7, command: "REINDEX".into(), pid: 8 });
     golden.json("StoredError", StoredError::from(&SqlError::new(code::CHECK_VIOLATION, "m").table_in(1, "t")));
+    golden
+        .json("StoredError, of a domain", StoredError::from(&SqlError::new(code::CHECK_VIOLATION, "m").data_type("d")));
 
     let mut spans = SpanSet::default();
     spans.insert(&Span { start: "a".into(), end: "b".into() });

@@ -35,6 +35,7 @@ mod wait;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use kv_types::version::Feature;
 use sql_context::activity::Sessions;
 use sql_error::SqlError;
 use sql_execute::detached::DetachedSessions;
@@ -49,6 +50,8 @@ use crate::context::Node;
 
 /// The `job_type` in SHOW JOBS.
 pub(crate) const JOB_KIND: &str = "SCHEMA CHANGE";
+
+const TYPES_IN_ERRORS: Feature = Feature::v6("the data type in a job's error");
 
 /// The number of jobs that scan tables on one node at a time.
 const CONCURRENT_SCANS: usize = 4;
@@ -72,7 +75,11 @@ struct SchemaChange(Services);
 #[async_trait]
 impl JobKind for SchemaChange {
     async fn resume(&self, job: &Job) -> Result<(), SqlError> {
-        stages::run(&JobContext::load(&self.0, job).await?).await
+        let result = stages::run(&JobContext::load(&self.0, job).await?).await;
+
+        // An empty name is not stored.
+        result
+            .map_err(|error| if self.0.cluster.require(TYPES_IN_ERRORS).is_ok() { error } else { error.data_type("") })
     }
 
     async fn revert(&self, job: &Job) -> Result<(), SqlError> {

@@ -11,7 +11,7 @@ use txn::Timestamp;
 use super::context::JobContext;
 use super::payload::{Checkpoint, Stage};
 use super::publisher::{Publisher, Transition};
-use super::validation::validate;
+use super::validation::{validate, validate_rows};
 use super::{backfill, replay};
 
 /// The number of attempts to lock the tables that give way to clients. The next one waits for as long as it takes.
@@ -110,8 +110,14 @@ async fn fill(context: &JobContext<'_>, publisher: &mut Publisher<'_>, checkpoin
         return context.job.checkpoint(|progress| checkpoint.at(Stage::Backfilling).store(progress)).await;
     }
 
+    let built = backfill::build_indexes(context, read_timestamp).await;
+    if built.as_ref().is_err_and(|error| matches!(&error.code[..2], "22" | "54")) {
+        // A blocking change reports a violated check before a row that cannot be indexed.
+        Box::pin(validate_rows(context, None)).await?;
+    }
+    built?;
+
     // An open transaction may have checked a unique key before it was backfilled, so the validation waits for it.
-    backfill::build_indexes(context, read_timestamp).await?;
     publisher.commit(Transition::NewVersion, checkpoint.at(Stage::Validating)).await
 }
 

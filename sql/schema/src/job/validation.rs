@@ -28,13 +28,20 @@ pub(super) async fn validate(context: &JobContext<'_>) -> Result<(), SqlError> {
     if context.base_timestamp().await?.is_some() { Ok(()) } else { context.job.unprotect().await }
 }
 
-async fn scan(context: &JobContext<'_>, scanned: &AtomicU64) -> Result<(), SqlError> {
-    let table = &context.additions;
-    let (mut session, running) = context.snapshot(context.job.owner()).await?;
-    if context.payload.plan.validates_rows() {
-        session.serve(table.id, Box::pin(verify_rows(&running, table, Some(scanned)))).await?;
+/// Validates the new NOT NULL and CHECK constraints.
+pub(super) async fn validate_rows(context: &JobContext<'_>, scanned: Option<&AtomicU64>) -> Result<(), SqlError> {
+    if !context.payload.plan.validates_rows() {
+        return Ok(());
     }
 
+    let (mut session, running) = context.snapshot(context.job.owner()).await?;
+    session.serve(context.additions.id, Box::pin(verify_rows(&running, &context.additions, scanned))).await
+}
+
+async fn scan(context: &JobContext<'_>, scanned: &AtomicU64) -> Result<(), SqlError> {
+    validate_rows(context, Some(scanned)).await?;
+
+    let table = &context.additions;
     let (mut session, running) = context.snapshot(context.source.owner).await?;
     session.serve(table.id, Box::pin(checksum::verify_indexes(context, &running, scanned))).await?;
     session.serve(table.id, Box::pin(verify_exclusions(&running, table, Some(scanned)))).await?;

@@ -18,7 +18,7 @@ pub(super) async fn adopt_sequences(session: &mut Session, jobs: &[SubmittedJob]
     }
 }
 
-/// Waits until the job that is changing a table has succeeded or failed. REQUIRES: the session uses no table.
+/// Waits until the job that is changing a table has succeeded or failed. REQUIRES: the transaction was restarted.
 pub(super) async fn wait_for_outcome(session: &mut Session, table_id: u32) -> Result<(), SqlError> {
     let shared = session.shared.clone();
     let job = shared.manager.current().table(table_id).and_then(|table| Some(JobId(table.pending.as_ref()?.job)));

@@ -70,6 +70,25 @@ fn only_changes_that_a_job_can_reproduce_run_online() {
 }
 
 #[test]
+fn a_job_fails_like_a_blocking_change() {
+    in_runtime(async {
+        let mut cluster = Cluster::start().await;
+        cluster.ok("CREATE DOMAIN small AS int CHECK (VALUE < 2)").await;
+
+        for change in [
+            "ALTER TABLE t ALTER n TYPE small",
+            "ALTER TABLE t ADD EXCLUDE ((1 / n) WITH =), ADD CHECK (n > 0)",
+            "ALTER TABLE t ADD UNIQUE (n), ADD FOREIGN KEY (n) REFERENCES t",
+        ] {
+            let blocking = run(&mut cluster.client, change).await.expect_err(change);
+            let online = run(&mut cluster.ddl, change).await.expect_err(change);
+            assert_eq!((&online.message, &online.data_type), (&blocking.message, &blocking.data_type));
+        }
+        assert_eq!(cluster.ok("SHOW JOBS").await.len(), 3);
+    });
+}
+
+#[test]
 fn a_write_is_skipped_only_for_a_constraint_that_takes_effect() {
     const HANDLED: &str = "DO 'BEGIN INSERT INTO t VALUES (51, 50, 9); EXCEPTION WHEN OTHERS THEN NULL; END'";
     const IGNORED: &str = "INSERT INTO t VALUES (51, 50, 9) ON CONFLICT DO NOTHING";
