@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use sql_catalog::definition::{Definition, RangeId, RangeKind, Root};
-use sql_catalog::{RoutineDescriptor, Table, WritePath};
-use sql_error::SqlError;
+use sql_catalog::{RoutineDescriptor, Table, WritePath, pg_catalog};
 use sql_error::stack::{Deep, with_room};
+use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use sql_parser::plpgsql::NameConflict;
 use sql_parser::{Statement, StatementKind};
@@ -103,7 +103,15 @@ impl Binder<'_> {
                 Ok(table.clone())
             }
             Some(_) => Err(super::names::undefined_table(&parts[0])),
-            None => find_relation(self.context.catalog, self.context.session, &parts),
+            None => find_relation(self.context.catalog, self.context.session, &parts).map_err(|error| {
+                let schema = parts.iter().nth_back(1).map_or("pg_catalog", String::as_str);
+                match parts.last().and_then(|last| pg_catalog::table(schema, last)) {
+                    Some(table) if error.code == code::UNDEFINED_TABLE && !table.is_searched_last() => {
+                        SqlError::unsupported(format!("writing to the system catalog \"{}\"", table.name))
+                    }
+                    _ => error,
+                }
+            }),
         }
     }
 
