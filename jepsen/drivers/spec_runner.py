@@ -22,7 +22,9 @@ CONFIRM_WAIT = 0.1
 # or after this many if the step is expected to finish.
 CONFIRM_UNEXPECTED_WAIT = 3.0
 # A step that neither finishes nor is reported as blocked for this many seconds ends its permutation.
-HANG = 60.0
+HANG = 120.0
+# The limit for a setup, which may load a million rows into a debug build.
+SETUP_HANG = 1200.0
 
 DISCONNECTED = "ERROR disconnected"
 # Separates a result from its error message, which is not compared.
@@ -144,14 +146,15 @@ class Runner:
             needed = list(sessions.values()) if is_last else [sessions[script[index + 1].session]]
             due = {session.step.name for session in needed if session.step}.union(*expected[index : index + 1])
 
-            finished, hangs = self.settle(list(sessions.values()), due)
+            limit = SETUP_HANG if index < len(self.spec.setup) else HANG
+            finished, hangs = self.settle(list(sessions.values()), due, limit)
             trace.append(finished)
             has_failed = step.session == CONTROL and "ERROR" in finished.get(step.name, "")
             if hangs or has_failed or any(session.step for session in needed):
                 break
         return trace
 
-    def settle(self, sessions: list[Session], due: set[str]) -> tuple[dict[str, str], bool]:
+    def settle(self, sessions: list[Session], due: set[str], limit: float) -> tuple[dict[str, str], bool]:
         """Waits until each session is idle or blocked. Returns the finished steps, and whether one hangs."""
         finished: dict[str, str] = {}
         started = time.monotonic()
@@ -168,7 +171,7 @@ class Runner:
                 return finished, False
 
             now = time.monotonic()
-            if now - started > HANG:
+            if now - started > limit:
                 return finished | dict.fromkeys(running, "hangs"), True
             if not is_quiet or not self.are_blocked([session.pid for session in running.values()]):
                 blocked_since = None

@@ -32,6 +32,8 @@ class Tally:
 
     total: Counter[str] = field(default_factory=Counter)
     agreeing: Counter[str] = field(default_factory=Counter)
+    # No reason excuses these.
+    internal_errors: Counter[str] = field(default_factory=Counter)
 
 
 def database_of(name: str) -> str:
@@ -94,6 +96,7 @@ def compare(path: Path, arguments: argparse.Namespace) -> Tally:
             if without_messages(ours) == without_messages(theirs):
                 tally.agreeing[group] += 1
             else:
+                tally.internal_errors[group] += any("ERROR XX" in result for each in ours for result in each.values())
                 description = describe_difference(spec.script(permutation), ours, theirs)
                 differences.append(f"permutation {title(permutation)}\n{description}\n")
 
@@ -113,7 +116,7 @@ def report(group: str, tallies: dict[str, Tally], arguments: argparse.Namespace)
         return []
     print(f"\n{group}: {agreeing} of {total} permutations agree: {agreeing / total:.1%}")
 
-    failures = []
+    failures = [f"{name} met an internal error" for name, tally in tallies.items() if tally.internal_errors[group]]
     reasons = tomllib.loads(REASONS.read_text())[group]
     differing = Counter({name: tally.total[group] - tally.agreeing[group] for name, tally in tallies.items()})
     for name, count in differing.most_common():

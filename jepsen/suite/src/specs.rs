@@ -8,14 +8,14 @@ use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use jepsen_harness::cluster::Cluster;
+use jepsen_harness::cluster::{Cluster, ClusterConfig};
 
 use super::differential::start_postgres;
 use super::regress::{cache_directory, fetch_tests};
 use super::{drivers, on_own_cluster};
 
 /// The percentage of the permutations below SERIALIZABLE that must agree. Raise it as compatibility grows.
-const FLOOR_PERCENT: f64 = 70.0;
+const FLOOR_PERCENT: f64 = 79.0;
 
 /// `jepsen specs`
 #[derive(Clone, Debug, Args)]
@@ -42,6 +42,12 @@ pub struct SpecsArguments {
     /// them has a floor.
     #[arg(long)]
     floor: Option<f64>,
+    /// SQL port of the first node; a free one if it is not given.
+    #[arg(long)]
+    sql_port: Option<u16>,
+    /// Use the PostgreSQL test server at this loopback port instead of a fresh one. It must allow prepared transactions.
+    #[arg(long)]
+    postgres_port: Option<u16>,
 }
 
 /// Prints the share of the permutations that agree, and the reason for each spec that differs.
@@ -66,9 +72,16 @@ pub async fn run(arguments: &SpecsArguments) -> Result<()> {
     command.args(arguments.skip_serializable.then_some("--skip-serializable"));
     command.args(arguments.output.iter().flat_map(|output| [Path::new("--output"), output]));
 
-    let status = on_own_cluster("specs", Cluster::start, async |cluster| {
-        let postgres = start_postgres(cluster, "postgresql").await?;
-        command.arg(format!("--postgres={}", postgres.port()));
+    let start = async |mut config: ClusterConfig| {
+        config.first_sql_port = arguments.sql_port;
+        Cluster::start(config).await
+    };
+    let status = on_own_cluster("specs", start, async |cluster| {
+        let (postgres_port, _postgres) = match arguments.postgres_port {
+            Some(port) => (port, None),
+            None => start_postgres(cluster, "postgresql").await.map(|server| (server.port(), Some(server)))?,
+        };
+        command.arg(format!("--postgres={postgres_port}"));
         command.args((0..cluster.len()).map(|node| format!("--meridian={}", cluster.node(node).ports().sql)));
         command.stdout(Stdio::inherit()).stderr(Stdio::inherit()).status().await.with_context(drivers::cannot_run)
     });
