@@ -67,6 +67,14 @@ impl Session {
         let mut output = BytesMut::new();
         match request {
             Request::Query(sql) => frontend::query(sql, &mut output)?,
+            // A server that refuses the statement ignores the data.
+            Request::Copy { sql, lines } => {
+                frontend::query(sql, &mut output)?;
+                for line in lines {
+                    frontend::CopyData::new(format!("{line}\n").as_bytes())?.write(&mut output);
+                }
+                frontend::copy_done(&mut output);
+            }
             Request::Pipeline(batches) => encode_pipeline(batches, &mut output)?,
         }
 

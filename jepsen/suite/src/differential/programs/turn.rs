@@ -31,6 +31,8 @@ pub(super) enum Waiting {
 pub(super) enum Request<'a> {
     /// One message of the simple protocol.
     Query(&'a str),
+    /// `COPY FROM STDIN`, and its lines.
+    Copy { sql: &'a str, lines: Vec<&'a str> },
     /// Messages of the extended protocol, followed by one Sync.
     Pipeline(Vec<Batch<'a>>),
 }
@@ -80,6 +82,8 @@ impl<'a> Turn<'a> {
 
         let request = if text.contains("\\bind") {
             Request::Pipeline(text.split("\\then").map(Batch::parse).collect())
+        } else if let Some((sql, data)) = text.split_once("\\data") {
+            Request::Copy { sql: sql.trim(), lines: data.split_whitespace().collect() }
         } else {
             Request::Query(text.trim())
         };
