@@ -121,7 +121,10 @@ impl LockReport {
         match (&own.request, other.place()) {
             (Some(request), Some(theirs)) => theirs.behind.contains(request),
             (Some(_), None) => !other.is_job,
-            (None, Some(theirs)) => theirs.request.is_some() && own.version < theirs.version,
+            (None, Some(theirs)) => {
+                theirs.request.as_ref().is_some_and(|request| !own.behind.contains(request))
+                    && own.version < theirs.version
+            }
             // A job waits for the older uses, even those that are still queued.
             (None, None) => other.is_job,
         }

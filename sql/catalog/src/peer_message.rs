@@ -11,7 +11,7 @@ use sql_context::activity::{Activity, State};
 use txn::TxnId;
 
 use crate::locks::NodeLocks;
-use crate::{Descriptor, ExplicitLock, TableUse};
+use crate::{Descriptor, ExplicitLock, TableLock, TableUse};
 
 /// What a node is asked.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -81,6 +81,9 @@ pub struct SyncRequest {
     /// How long to wait for blocking transactions before answering.
     #[serde(rename = "wait_ms")]
     pub wait_ms: u64,
+    /// The stored request that wants the locks. Uses that are queued behind it do not block it.
+    #[serde(rename = "request", default, skip_serializing_if = "Option::is_none")]
+    pub request: Option<TableLock>,
     /// Whether to read new table statistics too. A node that ignores this finds them at its next poll.
     #[serde(rename = "has_statistics", default, skip_serializing_if = "std::ops::Not::not")]
     pub has_statistics: bool,

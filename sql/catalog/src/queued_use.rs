@@ -7,7 +7,7 @@
 //!   version 5: A holds t ─▶ reader R registers at 5, behind A ─▶ version 6: B asks for t, and waits for A and R
 //! ```
 //!
-//! It lets a later request pass by registering again at a newer version.
+//! It also waits for a holder's later request, which then ignores it. To end a deadlock, it registers again.
 //!
 //! Sequences are locked the same way, when a statement first calls for them (`sequence_change_excludes_use`).
 
@@ -72,6 +72,7 @@ impl QueuedUse {
     /// Brings the place up to date with the current catalog. Returns it, unless the lock is granted.
     fn advance(&self, holdings: &Holdings, must_yield: bool) -> Option<QueuePlace> {
         let wanted = self.wanted;
+        let has_queue = self.manager.peers().is_some_and(|peers| peers.has_lock_queue());
 
         // No catalog is installed while the pins are locked.
         let mut pins = self.manager.pins.lock();
@@ -94,13 +95,18 @@ impl QueuedUse {
             return None;
         }
 
-        let is_passed = blockers.iter().any(|entry| !entry.is_fair && !waiting.behind.contains(&entry.holder));
-        if !(must_yield || is_passed || is_altered) {
-            return Some(waiting.clone());
+        let (version, count) = (waiting.version, waiting.behind.len());
+        waiting.behind.extend(blockers.iter().filter(|entry| !entry.is_fair).map(|entry| entry.holder.clone()));
+        let is_passed = waiting.behind.len() > count;
+
+        // Nodes of cluster version 5 do not name their requests, and wait for every older use.
+        let goes_last = must_yield || is_altered || (is_passed && !has_queue);
+        if goes_last {
+            *waiting = last;
         }
-        let former = std::mem::replace(waiting, last.clone());
-        self.manager.uses_ended(&pins, [former.version]);
-        Some(last)
+        let place = waiting.clone();
+        self.manager.uses_ended(&pins, (is_passed || goes_last).then_some(version));
+        Some(place)
     }
 }
 

@@ -203,7 +203,7 @@ impl Waiter<'_> {
 
         // Weak waiters may be waiting for it, directly or behind a request that it passes.
         let is_fair = self.has_queue
-            && !tables.iter().any(|table| self.holdings.locks.has_table(*table))
+            && (self.holdings.requests.is_empty() || !tables.iter().any(|table| self.holdings.locks.has_table(*table)))
             && !self.holdings.is_awaited(&manager.current().explicit_locks);
         let holder = manager.new_holder();
         let locks =
@@ -252,6 +252,7 @@ impl Waiter<'_> {
         if is_behind(&manager.current()) {
             manager.broadcast(news.clone()).await;
         }
+        news.request = Some(own.clone());
         news.wanted.extend(self.wanted.0.iter().copied());
         loop {
             let begun = Instant::now();

@@ -146,7 +146,7 @@ impl CatalogManager {
         }
 
         let is_blocked = || {
-            let older = self.pins.lock().older_than(request.version, except);
+            let older = self.pins.lock().older_than(request.version, except, request.request.as_ref());
             older.iter().any(|used| used.blocks(request.version, &request.wanted))
         };
         let unblocked = async {

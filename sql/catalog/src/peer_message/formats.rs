@@ -15,8 +15,10 @@ fn peer_messages() {
     let update = CatalogUpdate { committed_at: (5, 1), objects: vec![(16_385, None)], locks: Vec::new() };
     let update = Some(golden.json("CatalogUpdate", update));
     let wanted = vec![(16_386, LockMode::Share)];
-    let sync =
-        golden.json("SyncRequest", SyncRequest { version: 9, update, wanted, wait_ms: 250, has_statistics: false });
+    let sync = golden.json(
+        "SyncRequest",
+        SyncRequest { version: 9, update, wanted, wait_ms: 250, request: None, has_statistics: false },
+    );
     golden.json("SyncRequest, after ANALYZE", SyncRequest { has_statistics: true, ..SyncRequest::default() });
     let synced = golden.json("Synced", Synced { incarnation: 2, is_blocked: true, has_prepared: false });
     golden.json("Synced, after PREPARE", Synced { has_prepared: true, ..synced });
@@ -59,6 +61,7 @@ fn peer_messages() {
         wait: None,
     };
     let request = TableLock { node: 1, incarnation: 2, number: 3 };
+    golden.json("SyncRequest, queued", SyncRequest { request: Some(request.clone()), ..SyncRequest::default() });
     let place = QueuePlace { version: 9, request: Some(request.clone()), behind: [request].into() };
     let place = Some(golden.json("QueuePlace", place));
     let wait = Some(golden.json("TableWait", TableWait { since_micros: 100, check_micros: 200, place }));
