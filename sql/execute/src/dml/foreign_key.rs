@@ -202,7 +202,7 @@ impl<'c> ForeignKey<'c> {
     }
 
     /// Bytes that are equal for lists that begin with equal keys.
-    fn comparable(&self, values: &[Datum]) -> Vec<u8> {
+    pub(super) fn comparable(&self, values: &[Datum]) -> Vec<u8> {
         let mut key = Vec::new();
         for (at, value) in values.iter().enumerate().take(self.positions.len()) {
             let sort_key = self.collator(at).map(|collator| collator.key(value));

@@ -48,6 +48,8 @@ struct Queue {
     actions_left: usize,
     /// See [`Pending::note_exchange`].
     has_exchange: bool,
+    /// The foreign key whose action has set a column, by row key and position. Only for columns that several share.
+    cascaded: BTreeMap<(Bytes, usize), u32>,
     /// Checks that failed, but that one of those actions may still satisfy.
     failed: Checks,
     /// The commands whose BEFORE STATEMENT triggers have fired, each with the number of its queued
@@ -120,6 +122,7 @@ impl Pending {
             arbitrated: BTreeMap::new(),
             actions_left: 0,
             has_exchange: false,
+            cascaded: BTreeMap::new(),
             failed: Checks::new(),
             begun: BTreeMap::new(),
             rounds: BTreeMap::new(),
@@ -229,6 +232,19 @@ impl Pending {
     /// row's children twice.
     pub(super) fn note_exchange(&mut self) {
         self.queue.lock().has_exchange = true;
+    }
+
+    /// Notes that a foreign key's action has set these columns of a row.
+    pub(super) fn note_cascade(&mut self, row: &Bytes, positions: &[usize], constraint: u32) -> Result<(), SqlError> {
+        let queue = &mut *self.queue.lock();
+        queue.cascaded.extend(positions.iter().map(|position| ((row.clone(), *position), constraint)));
+        queue.held.grow(positions.len() * KEY_OVERHEAD_BYTES + row.len())
+    }
+
+    /// Whether the action of another foreign key has set one of these columns of a row.
+    pub(super) fn has_other_cascade(&self, row: &Bytes, positions: &[usize], constraint: u32) -> bool {
+        let queue = self.queue.lock();
+        positions.iter().any(|at| queue.cascaded.get(&(row.clone(), *at)).is_some_and(|other| *other != constraint))
     }
 
     /// Notes that the actions for so many keys have run. Returns whether any are left.

@@ -4,7 +4,7 @@
 //! An action runs as the owner of the table that it changes, and so do that table's defaults, checks and BEFORE
 //! triggers. Its AFTER triggers join the statement's queue and run as the statement's user, as in PostgreSQL 15.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -27,10 +27,10 @@ use super::held_rows::HeldRows;
 use super::pending::{Pending, Removal};
 use super::row_change::{BATCH_ROWS, Found, RowChange};
 use crate::Running;
-use crate::codec::decode_row;
-use crate::deferred::Check;
+use crate::codec::{decode_row, row_key};
+use crate::deferred::{Check, Subject};
 use crate::executor::Projection;
-use crate::row_lock::{key_positions, table_of};
+use crate::row_lock::{are_identical, key_positions, table_of};
 
 /// What a found row takes besides its key's bytes.
 const FOUND_BYTES: usize = 64;
@@ -122,7 +122,11 @@ async fn change_referring_rows(
     }
 
     let lock = LockStrength::of_write(deletes || key_positions(table).iter().any(|position| set.contains(position)));
-    let (found, _memory) = find_children(running, foreign_key, keys, lock).await?;
+    let (mut found, _memory) = find_children(running, foreign_key, keys, lock).await?;
+    let shared = if is_update { shared_columns(foreign_key, keys) } else { Vec::new() };
+    if !shared.is_empty() {
+        drop_already_moved(foreign_key, keys, &shared, &mut found, pending)?;
+    }
     // Statement triggers fire even if no row changes.
     if found.is_empty() && table.triggers.is_empty() {
         return Ok(());
@@ -149,11 +153,51 @@ async fn change_referring_rows(
             let wanted = rows.iter().map(|(row_key, _)| row_key.clone()).zip(values).collect();
             let mut locked = change.lock_found(running, wanted).await?;
             drop_departed(running, &leaves, keys, rows, &mut locked).await?;
-            change.apply(running, locked, false, &mut held, pending).await?;
+            let (_, changed) = change.apply(running, locked, !shared.is_empty(), &mut held, pending).await?;
+            for row in changed {
+                let key = match change.rules.hierarchy {
+                    Some(_) => change.key_of(row.into_iter().skip(table.columns.len()))?,
+                    None => row_key(table, &row)?,
+                };
+                pending.note_cascade(&key, &shared, foreign_key.descriptor.id)?;
+            }
         }
     }
     held.write(running, pending).await?;
     change.rules.end(running, pending).await
+}
+
+/// The positions of the columns that these updated keys change, and that another foreign key's action sets too.
+fn shared_columns(foreign_key: &ForeignKey<'_>, keys: &Keys<'_>) -> Vec<usize> {
+    let (own, width) = (foreign_key.descriptor, foreign_key.positions.len());
+    let is_shared = |place: &usize| {
+        let mut others = foreign_key.table.foreign_keys.iter().filter(|other| other.id != own.id);
+        others.any(|other| other.on_update.writes() && other.columns.contains(&own.columns[*place]))
+            && keys.values().any(|(_, key)| !are_identical(&key[*place], &key[width + *place]))
+    };
+    (0..width).filter(is_shared).map(|place| foreign_key.positions[place]).collect()
+}
+
+/// When keys are swapped or shifted, a row that another foreign key has already moved refers to its key's new owner.
+fn drop_already_moved(
+    foreign_key: &ForeignKey<'_>,
+    keys: &Keys<'_>,
+    shared: &[usize],
+    found: &mut Vec<Child<'_>>,
+    pending: &mut Pending,
+) -> Result<(), SqlError> {
+    let (constraint, width) = (foreign_key.descriptor.id, foreign_key.positions.len());
+    let taken = BTreeSet::from_iter(keys.values().map(|(_, key)| foreign_key.comparable(&key[width..])));
+
+    for (row, (order, key)) in std::mem::take(found) {
+        if taken.contains(&foreign_key.comparable(key)) && pending.has_other_cascade(&row, shared, constraint) {
+            let subject = Subject { table: foreign_key.table.id, constraint, check: Check::Removal };
+            pending.check_later(subject, key[..width].to_vec())?;
+        } else {
+            found.push((row, (order, key)));
+        }
+    }
+    Ok(())
 }
 
 /// Finds the rows that refer to these keys, in the order of the keys, and locks the first of them.
