@@ -243,10 +243,11 @@ impl Evaluation<'_> {
         if push.force || silent || (outranked && wants_end && is_serializable) {
             return Ok(self.abort_pushee(pushee, found));
         }
-        let yields = push.non_blocking && !found.as_ref().is_some_and(|record| record.committing);
+        // A commit verifies its checks again after each push, at every level, and might never catch up.
+        let yields = (push.non_blocking || !is_serializable) && !found.as_ref().is_some_and(|record| record.committing);
         // Not to ahead of the clock, where the end of a reader's uncertainty may lie: the next lease would begin below, and nobody may
         // commit there yet. The pusher comes again.
-        if !wants_end && (outranked || yields || !is_serializable) && push.push_to <= self.stand.write {
+        if !wants_end && (outranked || yields) && push.push_to <= self.stand.write {
             return Ok(self.move_pushee(pushee, found, push.push_to));
         }
         let exists = found.is_some();
