@@ -11,6 +11,7 @@ use async_trait::async_trait;
 use clap::Args;
 use jepsen_harness::cluster::{Cluster, connect, connect_to_database};
 use jepsen_workloads::client::STORED_TABLES;
+use shortcuts::Shortcut;
 use sqllogictest::{AsyncDB, Condition, DBOutput, DefaultColumnType, Record, Runner};
 use tokio_postgres::{Client, SimpleQueryMessage, SimpleQueryRow};
 
@@ -95,6 +96,11 @@ async fn run_file(
     let mut connection = Some(Connection(client.clone()));
     let mut runner = Runner::new(|| std::future::ready(Ok(connection.take().expect("a file uses one connection"))));
     runner.add_label(server);
+    // A record that asserts a shortcut's saving is marked `skipif NAME=off`.
+    for shortcut in Shortcut::ALL.iter().filter(|shortcut| !shortcut.is_enabled()) {
+        runner.add_label(&format!("{}=off", shortcut.name()));
+    }
+
     let mut count = 0;
     for record in sqllogictest::parse_file(file)? {
         if let Record::Statement { conditions, .. } | Record::Query { conditions, .. } = &record {
