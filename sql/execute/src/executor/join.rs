@@ -194,12 +194,10 @@ impl<'p> ProbeState<'p> {
     /// The work on a hash table that the lookups so far justify.
     fn earned_steps(&mut self, rel: &Rel, probe: &Probe, run: &Execution<'_>) -> usize {
         if !probe.is_indexed {
-            // The first time may be the only one.
-            return if rel.inputs.len() == 2 && self.asked == 1 && !has_groups(&rel.inputs[1]) {
-                0
-            } else {
-                usize::MAX
-            };
+            // The first time may be the only one. Groups and system tables are computed whole either way.
+            let is_first = rel.inputs.len() == 2 && self.asked == 1;
+            let is_whole = || has_groups(&rel.inputs[1]) || matches!(source_of(&rel.inputs[0]).node, Node::System(..));
+            return if is_first && !is_whole() { 0 } else { usize::MAX };
         }
 
         let source = source_of(&rel.inputs[0]);
