@@ -9,6 +9,7 @@ use sql_catalog::definition::{Definition, Reference, StoredDefinition};
 use sql_catalog::dependency::{DependencyKind, ObjectAddress, Part};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{Acl, Catalog, ColumnDescriptor, Descriptor, Table, TableDescriptor, TablePart, TypeDescriptor};
+use sql_context::ObjectClass;
 use sql_error::SqlError;
 use sql_error::stack::{KEPT_LEVELS_MAX, with_room};
 use sql_execute::dml::rules::Rules;
@@ -161,4 +162,13 @@ pub(crate) fn verify(context: &Context, id: u32) -> Result<(), SqlError> {
     }
 
     Rules::bind(table, functions(context)).map(drop)
+}
+
+/// The OIDs of the user-defined text search objects in a schema's database.
+pub(crate) fn text_search_objects(catalog: &Catalog, schema_id: u32) -> Vec<u32> {
+    let database_of = |schema_id| catalog.schema_by_id(schema_id).map(|schema| schema.database_id);
+    let objects = catalog.user_objects().filter(|object| {
+        object.class() != ObjectClass::Collation && database_of(object.schema_id) == database_of(schema_id)
+    });
+    objects.map(|object| object.id).collect()
 }

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use kv_types::version::Feature;
 use sql_bind::index_functions::{Reachable, settings_to_store};
-use sql_catalog::{Catalog, Descriptor, IndexDescriptor, IndexKeys, Table, TableDescriptor};
-use sql_context::ObjectClass;
+use sql_catalog::{Descriptor, IndexDescriptor, IndexKeys, Table, TableDescriptor};
 use sql_error::SqlError;
 use sql_types::PgType;
 
 use crate::context::Ddl;
+use crate::definitions::text_search_objects;
 use crate::{array_dimensions, collation, definitions, grant, ownership, row_type};
 
 const NEW_BASE_TYPES: Feature = Feature::catalog_v5("a stored object that uses this data type");
@@ -243,13 +243,4 @@ async fn lock_text_search_objects(ddl: &mut Ddl<'_>, table: &TableDescriptor) ->
     let objects = text_search_objects(&catalog, table.schema_id);
     let transaction = ddl.host.transaction();
     Box::pin(ddl.state()?.writer.keep_unchanged(&transaction, &objects)).await
-}
-
-/// The OIDs of the user-defined text search objects in a schema's database.
-pub(crate) fn text_search_objects(catalog: &Catalog, schema_id: u32) -> Vec<u32> {
-    let database_of = |schema_id| catalog.schema_by_id(schema_id).map(|schema| schema.database_id);
-    let objects = catalog.user_objects().filter(|object| {
-        object.class() != ObjectClass::Collation && database_of(object.schema_id) == database_of(schema_id)
-    });
-    objects.map(|object| object.id).collect()
 }
