@@ -18,6 +18,12 @@ pub(super) fn rewrite(query: &mut Query<'_>) {
     prefer_bulk(&mut query.rel, false, query.context);
 }
 
+/// Whether a probe's hash table may fail on a row that its lookups skip. Lookups also compute an only key for every row.
+fn may_fail_on_unselected_rows(rel: &Rel) -> bool {
+    let (Node::Probe(probe), [hashed, _]) = (&rel.node, &rel.inputs[..]) else { return false };
+    any_expr(hashed, may_fail) || (probe.keys.len() > 1 && probe.keys.iter().any(may_fail))
+}
+
 /// `is_unordered`: nothing above relies on the order of the operator's rows, or stops before their end.
 fn prefer_bulk(rel: &mut Rel, is_unordered: bool, context: &Context) {
     if is_unordered && let Some(right) = take_membership_test(rel, context) {
@@ -37,8 +43,7 @@ fn prefer_bulk(rel: &mut Rel, is_unordered: bool, context: &Context) {
         }
         Node::Join(JoinKind::Semi | JoinKind::Anti, _) if is_unordered => {
             // Only the row executor can fall back to lookups when the hash table meets an error.
-            let probe = rel.inputs[1].unfiltered().1;
-            let may_fall_back = probe.inputs.len() == 2 && any_expr(&rel.inputs[1], may_fail);
+            let may_fall_back = may_fail_on_unselected_rows(rel.inputs[1].unfiltered().1);
             rel.is_vectorized = !may_fall_back && indexes::is_hashed(&rel.inputs[0], &rel.inputs[1]) == Some(true);
             true
         }
