@@ -15,6 +15,18 @@ async fn after(seconds: u64, session: &mut Session, sql: &str) -> &'static str {
 
 #[tokio::test(start_paused = true)]
 async fn waiters_are_served_in_arrival_order() {
+    assert_eq!(Box::pin(order_of_waiters("COMMIT")).await, [0, 1, 2, 3, 4, 5, 6]);
+}
+
+/// The holder waits for the second waiter, which waits for the first, which waits for the holder.
+#[tokio::test(start_paused = true)]
+async fn a_cycle_through_the_queue_moves_one_waiter_back() {
+    let ending = "LOCK t IN SHARE ROW EXCLUSIVE MODE; DELETE FROM t; COMMIT";
+    assert_eq!(Box::pin(order_of_waiters(ending)).await, [1, 2, 3, 4, 5, 6, 0]);
+}
+
+/// The order in which seven waiters get a table whose holder ends with these statements.
+async fn order_of_waiters(ending: &str) -> Vec<usize> {
     let (nodes, mut a, ..) = cluster().await;
     ok(&mut a, "BEGIN; LOCK t IN SHARE MODE").await;
 
@@ -31,14 +43,13 @@ async fn waiters_are_served_in_arrival_order() {
         "TRUNCATE t",
         "TABLE t",
         "LOCK t",
-        "COMMENT ON TABLE t IS ''",
+        "LOCK t IN SHARE UPDATE EXCLUSIVE MODE",
         "LOCK t",
     ];
 
-    // The holder passes them all.
-    let holder = after(10, &mut a, "LOCK t IN SHARE ROW EXCLUSIVE MODE; DELETE FROM t; COMMIT");
+    let holder = after(10, &mut a, ending);
     assert_eq!(tokio::join!(holder, join_all(statements.into_iter().enumerate().map(wait))).0, "ok");
-    assert_eq!(order.take(), [0, 1, 2, 3, 4, 5, 6]);
+    order.take()
 }
 
 #[tokio::test(start_paused = true)]
