@@ -103,27 +103,65 @@ const COMPATIBILITY_GROUPS: [[&str; 3]; 3] = [
     ],
 ];
 
+/// Settings that PostgreSQL's manual describes, so the page only names them.
+const STANDARD: &[&str] = &[
+    "application_name",
+    "bytea_output",
+    "check_function_bodies",
+    "client_min_messages",
+    "DateStyle",
+    "default_text_search_config",
+    "default_transaction_read_only",
+    "extra_float_digits",
+    "idle_in_transaction_session_timeout",
+    "idle_session_timeout",
+    "IntervalStyle",
+    "lock_timeout",
+    "log_duration",
+    "log_min_duration_statement",
+    "log_statement",
+    "pg_stat_statements.track",
+    "pg_stat_statements.track_utility",
+    "plpgsql.check_asserts",
+    "plpgsql.extra_errors",
+    "plpgsql.extra_warnings",
+    "plpgsql.print_strict_params",
+    "plpgsql.variable_conflict",
+    "restrict_nonsystem_relation_kind",
+    "row_security",
+    "search_path",
+    "session_replication_role",
+    "statement_timeout",
+    "track_counts",
+    "track_functions",
+    "transaction_isolation",
+    "transaction_read_only",
+    "xmloption",
+];
+
 fn session_settings(page: &mut Page) -> Result<()> {
     let is_grouped =
         |setting: &Definition| COMPATIBILITY_GROUPS.iter().any(|[text, ..]| *text == setting.description());
     let (changeable, read_only): (Vec<_>, Vec<_>) = definitions()
         .filter(|setting| !is_grouped(setting))
         .partition(|setting| !matches!(setting.context, "internal" | "postmaster" | "sighup"));
+    let (standard, own): (Vec<_>, Vec<_>) =
+        changeable.into_iter().partition(|setting| STANDARD.contains(&setting.name));
 
     page.block("## Session settings");
-    page.block("Use `SET`, `SET LOCAL`, `RESET`, `SHOW` and `pg_settings` as in PostgreSQL.");
+    page.block(
+        "`pg_settings` describes every setting, with its value and bounds. These have their PostgreSQL meaning:",
+    );
+    page.block(code_list(standard.iter().map(|setting| setting.name)));
+    page.block("These are Meridian's own, or differ from PostgreSQL's:");
     page.table(
         ["Setting", "Values", "Default", "Description"],
-        changeable
-            .iter()
-            .map(|setting| [code(setting.name), values(setting), code(setting.default), description(setting)]),
+        own.iter().map(|setting| [code(setting.name), values(setting), code(setting.default), description(setting)]),
     );
 
     page.block("### Read-only settings");
-    page.table(
-        ["Setting", "Default", "Description"],
-        read_only.iter().map(|setting| [code(setting.name), code(setting.default), description(setting)]),
-    );
+    page.block("These describe the node or the database. `SHOW ALL` explains each.");
+    page.block(code_list(read_only.iter().map(|setting| setting.name)));
 
     for [text, heading, introduction] in COMPATIBILITY_GROUPS {
         let members: Vec<_> = definitions().filter(|setting| setting.description() == text).collect();
@@ -131,7 +169,7 @@ fn session_settings(page: &mut Page) -> Result<()> {
 
         page.block(heading);
         page.block(introduction);
-        page.table(["Setting", "Default"], members.iter().map(|setting| [code(setting.name), code(setting.default)]));
+        page.block(code_list(members.iter().map(|setting| setting.name)));
     }
     Ok(())
 }
