@@ -1,7 +1,7 @@
 //! pgcrypto: hashes, HMAC and random bytes. The functions that need a cipher are refused by name.
-//!
-//! Source: RFC 2104 for HMAC.
 
+use hmac::digest::block_api::BlockSizeUser;
+use hmac::{KeyInit, Mac, SimpleHmac};
 use md5::Md5;
 use ring::rand::{SecureRandom, SystemRandom};
 use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
@@ -30,7 +30,32 @@ const FUNCTIONS: &[Function] = &[
     function("gen_random_bytes", &[Int4], Bytea, random_bytes).volatile(),
 ];
 
-type Hash = fn(&[u8]) -> Vec<u8>;
+/// A hash function and its HMAC.
+struct Algorithm {
+    digest: fn(data: &[u8]) -> Vec<u8>,
+    hmac: fn(data: &[u8], key: &[u8]) -> Vec<u8>,
+}
+
+impl Algorithm {
+    const SHA1: Algorithm = Algorithm {
+        digest: |data| ring::digest::digest(&ring::digest::SHA1_FOR_LEGACY_USE_ONLY, data).as_ref().to_vec(),
+        hmac: |data, key| {
+            let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, key);
+            ring::hmac::sign(&key, data).as_ref().to_vec()
+        },
+    };
+
+    fn of<D: Digest + BlockSizeUser>() -> Algorithm {
+        Algorithm {
+            digest: |data| D::digest(data).to_vec(),
+            hmac: |data, key| {
+                let mut mac = <SimpleHmac<D> as KeyInit>::new_from_slice(key).expect("HMAC takes keys of any length");
+                Mac::update(&mut mac, data);
+                Mac::finalize(mac).into_bytes().to_vec()
+            },
+        }
+    }
+}
 
 /// The most bytes that `gen_random_bytes` gives, as in PostgreSQL.
 const RANDOM_BYTES_MAX: i64 = 1024;
@@ -39,19 +64,14 @@ fn bytes(value: &Datum) -> &[u8] {
     if let Datum::Bytea(bytes) = value { bytes } else { text(value).as_bytes() }
 }
 
-fn digest<D: Digest>(bytes: &[u8]) -> Vec<u8> {
-    D::digest(bytes).to_vec()
-}
-
-/// The hash function of this name, and how many bytes its blocks have.
-fn algorithm(name: &Datum) -> Result<(Hash, usize)> {
+fn algorithm(name: &Datum) -> Result<Algorithm> {
     Ok(match &*text(name).to_ascii_lowercase() {
-        "md5" => (digest::<Md5>, 64),
-        "sha1" => (|bytes| ring::digest::digest(&ring::digest::SHA1_FOR_LEGACY_USE_ONLY, bytes).as_ref().to_vec(), 64),
-        "sha224" => (digest::<Sha224>, 64),
-        "sha256" => (digest::<Sha256>, 64),
-        "sha384" => (digest::<Sha384>, 128),
-        "sha512" => (digest::<Sha512>, 128),
+        "md5" => Algorithm::of::<Md5>(),
+        "sha1" => Algorithm::SHA1,
+        "sha224" => Algorithm::of::<Sha224>(),
+        "sha256" => Algorithm::of::<Sha256>(),
+        "sha384" => Algorithm::of::<Sha384>(),
+        "sha512" => Algorithm::of::<Sha512>(),
         other => {
             return Err(SqlError::new(
                 code::INVALID_PARAMETER_VALUE,
@@ -61,20 +81,12 @@ fn algorithm(name: &Datum) -> Result<(Hash, usize)> {
     })
 }
 
-fn hmac(data: &[u8], key: &[u8], (hash, block): (Hash, usize)) -> Vec<u8> {
-    let mut key = if key.len() > block { hash(key) } else { key.to_vec() };
-    key.resize(block, 0);
-    let keyed =
-        |pad: u8, rest: &[u8]| hash(&key.iter().map(|byte| byte ^ pad).chain(rest.iter().copied()).collect::<Vec<_>>());
-    keyed(0x5c, &keyed(0x36, data))
-}
-
 fn hash(_: &Call<'_>, a: &[Datum]) -> Result {
-    Ok(Datum::Bytea(algorithm(&a[1])?.0(bytes(&a[0]))))
+    Ok(Datum::Bytea((algorithm(&a[1])?.digest)(bytes(&a[0]))))
 }
 
 fn keyed_hash(_: &Call<'_>, a: &[Datum]) -> Result {
-    Ok(Datum::Bytea(hmac(bytes(&a[0]), bytes(&a[1]), algorithm(&a[2])?)))
+    Ok(Datum::Bytea((algorithm(&a[2])?.hmac)(bytes(&a[0]), bytes(&a[1]))))
 }
 
 fn random_bytes(_: &Call<'_>, a: &[Datum]) -> Result {

@@ -1,6 +1,8 @@
 //! String and binary functions.
 
 use PgType::{Bytea, Int4, Int8, Name, Text};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
 use sql_context::interrupt;
 use sql_error::{SqlError, checkpoint};
 use sql_types::{Datum, PgType};
@@ -348,13 +350,13 @@ fn codes(r: &mut Registry) {
     r.strict("to_hex", &[Int8], Text, |_, a| string(format!("{:x}", int(&a[0]))));
     r.strict("encode", &[Bytea, Text], Text, |_, a| match text(&a[1]).to_ascii_lowercase().as_str() {
         "hex" => string(checkpoint::each(bytes(&a[0]).iter()).map(|byte| format!("{byte:02x}")).collect::<String>()),
-        "base64" => string(base64(bytes(&a[0]))),
+        "base64" => string(encode_base64(bytes(&a[0]))),
         "escape" => string(escaped(bytes(&a[0]))),
         other => Err(SqlError::new("22023", format!("unrecognized encoding: \"{other}\""))),
     });
     r.strict("decode", &[Text, Text], Bytea, |call, a| match text(&a[1]).to_ascii_lowercase().as_str() {
         "hex" => sql_types::parse_text(&format!("\\x{}", text(&a[0])), Bytea, -1, call.settings()),
-        "base64" => unbase64(text(&a[0])).map(Datum::Bytea),
+        "base64" => decode_base64(text(&a[0])).map(Datum::Bytea),
         "escape" => unescaped(text(&a[0])).map(Datum::Bytea),
         other => Err(SqlError::new("22023", format!("unrecognized encoding: \"{other}\""))),
     });
@@ -395,44 +397,45 @@ fn unescaped(value: &str) -> Result<Vec<u8>, SqlError> {
     Ok(out)
 }
 
-const BASE64: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+/// Encodes in lines of 76 characters, as PostgreSQL does.
+fn encode_base64(bytes: &[u8]) -> String {
+    const LINE_BYTES: usize = 57;
 
-/// In lines of 76 characters, as PostgreSQL writes it.
-fn base64(bytes: &[u8]) -> String {
     let mut out = String::new();
-    for (index, chunk) in checkpoint::each(bytes.chunks(3)).enumerate() {
-        let word = chunk.iter().fold(0u32, |word, byte| word << 8 | u32::from(*byte)) << (8 * (3 - chunk.len()));
-        for place in 0..4 {
-            let digit = BASE64[(word >> (18 - 6 * place) & 63) as usize];
-            out.push(if place <= chunk.len() { char::from(digit) } else { '=' });
-        }
-        if index % 19 == 18 && chunk.len() == 3 {
+    for line in checkpoint::each(bytes.chunks(LINE_BYTES)) {
+        BASE64.encode_string(line, &mut out);
+        if line.len() == LINE_BYTES {
             out.push('\n');
         }
     }
     out
 }
 
-fn unbase64(value: &str) -> Result<Vec<u8>, SqlError> {
+/// Decodes group by group, because PostgreSQL accepts data after padding: every later group is cut to the length of
+/// the first padded one.
+fn decode_base64(value: &str) -> Result<Vec<u8>, SqlError> {
     let invalid = |message: &str| SqlError::new("22023", message);
-    // Once padding was seen, each group of four gives only so many bytes.
-    let (mut out, mut word, mut count, mut length) = (Vec::new(), 0u32, 0, 3);
+    let mut out = Vec::new();
+    let (mut group, mut count) = ([0u8; 4], 0);
+    let mut padding = 0;
+
     for c in value.chars().filter(|c| !matches!(c, ' ' | '\t' | '\n' | '\r')) {
         checkpoint::step();
-        let digit = match BASE64.iter().position(|digit| char::from(*digit) == c) {
-            Some(digit) => digit as u32,
-            None if c != '=' => {
-                return Err(invalid(&format!("invalid symbol \"{c}\" found while decoding base64 sequence")));
+        group[count] = match c {
+            '=' if padding > 0 => b'A',
+            '=' if count < 2 => return Err(invalid("unexpected \"=\" while decoding base64 sequence")),
+            '=' => {
+                padding = group.len() - count;
+                b'A'
             }
-            None if length == 3 && count < 2 => return Err(invalid("unexpected \"=\" while decoding base64 sequence")),
-            None => {
-                length = if length == 3 { count - 1 } else { length };
-                0
-            }
+            'A'..='Z' | 'a'..='z' | '0'..='9' | '+' | '/' => c as u8,
+            _ => return Err(invalid(&format!("invalid symbol \"{c}\" found while decoding base64 sequence"))),
         };
-        (word, count) = (word << 6 | digit, (count + 1) % 4);
+
+        count = (count + 1) % group.len();
         if count == 0 {
-            out.extend(&word.to_be_bytes()[1..=length]);
+            BASE64.decode_vec(group, &mut out).expect("the group has four symbols of the alphabet");
+            out.truncate(out.len() - padding);
         }
     }
     if count == 0 { Ok(out) } else { Err(invalid("invalid base64 end sequence")) }
