@@ -13,4 +13,5 @@ pub mod checker;
 pub mod client;
 pub mod history;
 pub mod report;
+pub mod shapes;
 pub mod workload;

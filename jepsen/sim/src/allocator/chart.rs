@@ -1,6 +1,8 @@
 //! What nodes carry over time, as SVG: the band from the least to the most, and the mean.
 
-use std::fmt::Write as _;
+use jepsen_workloads::shapes::{label, picture, rule, vertex};
+use svg::Node;
+use svg::node::element::{Polygon, Polyline};
 
 use super::model::{Sample, Spread};
 
@@ -27,36 +29,24 @@ pub(super) fn draw(plot: &Plot, samples: &[Sample]) -> String {
     let most = samples.iter().map(|sample| (plot.of)(sample).most).fold(0.0, f64::max).max(1.0);
     let x = |at: u64| LEFT + at as f64 / seconds * (WIDTH - LEFT - RIGHT);
     let y = |value: f64| HEIGHT - BOTTOM - value / most * (HEIGHT - TOP - BOTTOM);
-    let mut out = format!("<svg viewBox=\"0 0 {WIDTH} {HEIGHT}\" role=\"img\" aria-label=\"{} over time\">", plot.name);
+
+    let mut out = picture(WIDTH, HEIGHT, &format!("{} over time", plot.name));
     for part in [0.0, 0.5, 1.0] {
         let at = y(most * part);
-        let _ = write!(
-            out,
-            "<line class=\"grid\" x1=\"{LEFT}\" x2=\"{:.1}\" y1=\"{at:.1}\" y2=\"{at:.1}\"/><text class=\"axis\" x=\"{:.1}\" y=\"{:.1}\" text-anchor=\"end\">{:.0}</text>",
-            WIDTH - RIGHT,
-            LEFT - 8.0,
-            at + 4.0,
-            most * part / plot.unit
-        );
+        let value = format!("{:.0}", most * part / plot.unit);
+        out.append(rule("grid", LEFT, WIDTH - RIGHT, at));
+        out.append(label("axis", (LEFT - 8.0, at + 4.0), &value).set("text-anchor", "end"));
     }
     for part in 0..=5 {
         let at = (seconds * f64::from(part) / 5.0) as u64;
         let anchor = if part == 5 { "end" } else { "middle" };
-        let _ = write!(
-            out,
-            "<text class=\"axis\" x=\"{:.1}\" y=\"{:.1}\" text-anchor=\"{anchor}\">{at} s</text>",
-            x(at),
-            HEIGHT - 8.0
-        );
+        out.append(label("axis", (x(at), HEIGHT - 8.0), &format!("{at} s")).set("text-anchor", anchor));
     }
-    let above = samples.iter().map(|sample| (x(sample.at), y((plot.of)(sample).most)));
-    let below = samples.iter().rev().map(|sample| (x(sample.at), y((plot.of)(sample).least)));
-    let points = |points: &mut dyn Iterator<Item = (f64, f64)>| -> String {
-        points.map(|(x, y)| format!("{x:.1},{y:.1}")).collect::<Vec<_>>().join(" ")
-    };
-    let band = points(&mut above.chain(below));
-    let mean = points(&mut samples.iter().map(|sample| (x(sample.at), y((plot.of)(sample).mean))));
-    let _ =
-        write!(out, "<polygon class=\"band\" points=\"{band}\"/><polyline class=\"mean\" points=\"{mean}\"/></svg>");
-    out
+
+    let above = samples.iter().map(|sample| vertex(x(sample.at), y((plot.of)(sample).most)));
+    let below = samples.iter().rev().map(|sample| vertex(x(sample.at), y((plot.of)(sample).least)));
+    let mean = samples.iter().map(|sample| vertex(x(sample.at), y((plot.of)(sample).mean)));
+    out.append(Polygon::new().set("class", "band").set("points", above.chain(below).collect::<Vec<_>>()));
+    out.append(Polyline::new().set("class", "mean").set("points", mean.collect::<Vec<_>>()));
+    out.to_string()
 }

@@ -1,10 +1,12 @@
 //! Throughput and latency over time, as SVG.
 
-use std::fmt::Write as _;
+use svg::node::element::path::Data;
+use svg::node::element::{Path, Title};
+use svg::{Document, Node};
 
 use super::timeline::{Point, Timeline};
-use crate::checker::dependency::escape;
 use crate::history::Kind;
+use crate::shapes::{label, picture, rectangle, rule, vertex};
 
 const WIDTH: f64 = 1000.0;
 const LEFT: f64 = 56.0;
@@ -26,13 +28,12 @@ fn class(outcome: Kind) -> &'static str {
 struct Frame<'a> {
     timeline: &'a Timeline,
     height: f64,
-    out: String,
+    out: Document,
 }
 
 impl<'a> Frame<'a> {
-    fn new(timeline: &'a Timeline, height: f64, label: &str) -> Self {
-        let out = format!("<svg viewBox=\"0 0 {WIDTH} {height}\" role=\"img\" aria-label=\"{}\">", escape(label));
-        let mut frame = Frame { timeline, height, out };
+    fn new(timeline: &'a Timeline, height: f64, description: &str) -> Self {
+        let mut frame = Frame { timeline, height, out: picture(WIDTH, height, description) };
         frame.faults();
         frame.seconds();
         frame
@@ -54,17 +55,10 @@ impl<'a> Frame<'a> {
             let (left, right) = (self.x(*from), self.x(*to));
             let height = self.height - TOP - BOTTOM;
             let width = (right - left).max(1.0);
-            let title = escape(name);
-            let _ = write!(
-                self.out,
-                "<rect class=\"fault\" x=\"{left:.1}\" y=\"{TOP}\" width=\"{width:.1}\" height=\"{height:.1}\"><title>{title}, {from:.1} s to {to:.1} s</title></rect>"
-            );
+            let title = Title::new(format!("{name}, {from:.1} s to {to:.1} s"));
+            self.out.append(rectangle("fault", (left, TOP), width, height).add(title));
             if left >= free {
-                let _ = write!(
-                    self.out,
-                    "<text class=\"fault-name\" x=\"{left:.1}\" y=\"{:.1}\">{title}</text>",
-                    TOP - 6.0
-                );
+                self.out.append(label("fault-name", (left, TOP - 6.0), name).set("text-anchor", "start"));
                 free = left + 7.0 * name.len() as f64 + 8.0;
             }
         }
@@ -75,28 +69,14 @@ impl<'a> Frame<'a> {
         for tick in 0..=(self.timeline.seconds / step) as u64 {
             let at = tick as f64 * step;
             let (x, y) = (self.x(at), self.height - BOTTOM + 16.0);
-            let _ = write!(
-                self.out,
-                "<text class=\"axis\" x=\"{x:.1}\" y=\"{y:.1}\" text-anchor=\"middle\">{} s</text>",
-                shown(at)
-            );
+            self.out.append(label("axis", (x, y), &format!("{} s", shown(at))));
         }
     }
 
     fn level(&mut self, part: f64, name: &str) {
         let y = self.y(part);
-        let _ = write!(
-            self.out,
-            "<line class=\"grid\" x1=\"{LEFT}\" x2=\"{:.1}\" y1=\"{y:.1}\" y2=\"{y:.1}\"/><text class=\"axis\" x=\"{:.1}\" y=\"{:.1}\" text-anchor=\"end\">{name}</text>",
-            WIDTH - RIGHT,
-            LEFT - 8.0,
-            y + 4.0
-        );
-    }
-
-    fn finish(mut self) -> String {
-        self.out.push_str("</svg>");
-        self.out
+        self.out.append(rule("grid", LEFT, WIDTH - RIGHT, y));
+        self.out.append(label("axis", (LEFT - 8.0, y + 4.0), name).set("text-anchor", "end"));
     }
 }
 
@@ -141,27 +121,18 @@ pub(super) fn throughput(timeline: &Timeline) -> String {
         {
             let part = *count as f64 / bucket / top;
             let (y, height) = (frame.y(below + part), frame.y(below) - frame.y(below + part));
-            let _ = write!(
-                frame.out,
-                "<rect class=\"bar {}\" x=\"{left:.1}\" y=\"{y:.1}\" width=\"{:.1}\" height=\"{height:.2}\"/>",
-                class(kind),
-                (right - left - 0.8).max(0.4)
-            );
+            let width = (right - left - 0.8).max(0.4);
+            frame.out.append(rectangle(&format!("bar {}", class(kind)), (left, y), width, height));
             below += part;
         }
     }
     let floor = frame.y(0.0) + 3.0;
     for (from, to) in &timeline.gaps {
         let (left, right) = (frame.x(*from), frame.x(*to));
-        let _ = write!(
-            frame.out,
-            "<line class=\"gap\" x1=\"{left:.1}\" x2=\"{right:.1}\" y1=\"{floor}\" y2=\"{floor}\"/><text class=\"gap-name\" x=\"{:.1}\" y=\"{:.1}\" text-anchor=\"middle\">{:.1} s</text>",
-            (left + right) / 2.0,
-            floor - 6.0,
-            to - from
-        );
+        frame.out.append(rule("gap", left, right, floor));
+        frame.out.append(label("gap-name", ((left + right) / 2.0, floor - 6.0), &format!("{:.1} s", to - from)));
     }
-    frame.finish()
+    frame.out.to_string()
 }
 
 /// How long each operation took, on a logarithmic scale.
@@ -182,14 +153,14 @@ pub(super) fn latency(timeline: &Timeline) -> String {
         if dots.is_empty() {
             continue;
         }
-        let mut path = String::new();
+        let mut path = Data::new();
         for point in dots {
             let part = (floor(point.took).log10() - least) / (most - least);
-            let _ = write!(path, "M{:.1} {:.1}h0", frame.x(point.at), frame.y(part));
+            path = path.move_to(vertex(frame.x(point.at), frame.y(part))).horizontal_line_by(0);
         }
-        let _ = write!(frame.out, "<path class=\"dot {}\" d=\"{path}\"/>", class(outcome));
+        frame.out.append(Path::new().set("class", format!("dot {}", class(outcome))).set("d", path));
     }
-    frame.finish()
+    frame.out.to_string()
 }
 
 /// Enough of the points: the slowest, and every so many of the rest.

@@ -10,7 +10,12 @@
 use std::f64::consts::TAU;
 use std::fmt::Write as _;
 
+use svg::Node;
+use svg::node::element::path::Data;
+use svg::node::element::{Group, Path, Polygon, Title};
+
 use crate::checker::Cycle;
+use crate::shapes::{label, picture, rectangle, vertex};
 
 /// A cycle in lines of text.
 pub fn text(cycle: &Cycle) -> String {
@@ -43,33 +48,26 @@ pub fn svg(cycle: &Cycle) -> String {
         let angle = TAU * place as f64 / count as f64 - TAU / 4.0;
         (width / 2.0 + 1.5 * radius * angle.cos(), (height + lift) / 2.0 + radius * angle.sin())
     };
-    let mut out = format!(
-        "<svg class=\"cycle\" xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width:.0} {height:.0}\" width=\"{width:.0}\" role=\"img\">"
-    );
+
+    let mut out = picture(width, height, "a dependency cycle").set("class", "cycle").set("width", width);
     for (place, edge) in cycle.edges.iter().enumerate() {
-        arrow(center(place), center((place + 1) % count), &edge.kind, &edge.why, &mut out);
+        out.append(arrow(center(place), center((place + 1) % count), &edge.kind, &edge.why));
     }
     for (place, member) in cycle.transactions.iter().enumerate() {
         let (x, y) = center(place);
-        let (left, top) = (x - BOX_WIDTH / 2.0, y - BOX_HEIGHT / 2.0);
-        let _ = write!(
-            out,
-            "<g><title>{}</title><rect class=\"box\" x=\"{left:.1}\" y=\"{top:.1}\" width=\"{BOX_WIDTH}\" height=\"{BOX_HEIGHT}\" rx=\"6\"/>\
-             <text class=\"name\" x=\"{x:.1}\" y=\"{:.1}\" text-anchor=\"middle\">{}</text>\
-             <text class=\"does\" x=\"{x:.1}\" y=\"{:.1}\" text-anchor=\"middle\">{}</text></g>",
-            escape(&member.shown),
-            y - 5.0,
-            escape(&member.name),
-            y + 13.0,
-            escape(&shorten(&member.shown))
-        );
+        let corner = (x - BOX_WIDTH / 2.0, y - BOX_HEIGHT / 2.0);
+        let transaction = Group::new()
+            .add(Title::new(member.shown.as_str()))
+            .add(rectangle("box", corner, BOX_WIDTH, BOX_HEIGHT).set("rx", 6))
+            .add(label("name", (x, y - 5.0), &member.name))
+            .add(label("does", (x, y + 13.0), &shorten(&member.shown)));
+        out.append(transaction);
     }
-    out.push_str("</svg>");
-    out
+    out.to_string()
 }
 
 /// An arrow from the edge of one box to that of another, bent to the left, so that two of them between the same boxes are apart.
-fn arrow(from: (f64, f64), to: (f64, f64), kind: &str, why: &str, out: &mut String) {
+fn arrow(from: (f64, f64), to: (f64, f64), kind: &str, why: &str) -> Group {
     let (dx, dy) = (to.0 - from.0, to.1 - from.1);
     let length = dx.hypot(dy).max(1.0);
     let bend = 0.18 * length;
@@ -78,26 +76,15 @@ fn arrow(from: (f64, f64), to: (f64, f64), kind: &str, why: &str, out: &mut Stri
     let (ex, ey) = (end.0 - middle.0, end.1 - middle.1);
     let reach = ex.hypot(ey).max(1.0);
     let (ux, uy) = (ex / reach, ey / reach);
-    let tip = |along: f64, aside: f64| {
-        format!("{:.1},{:.1}", end.0 - along * ux - aside * uy, end.1 - along * uy + aside * ux)
-    };
-    let _ = write!(
-        out,
-        "<g class=\"edge {kind}\"><title>{}</title><path d=\"M{:.1} {:.1}Q{:.1} {:.1} {:.1} {:.1}\" fill=\"none\"/>\
-         <polygon points=\"{} {} {}\"/><text class=\"kind\" x=\"{:.1}\" y=\"{:.1}\" text-anchor=\"middle\">{kind}</text></g>",
-        escape(why),
-        start.0,
-        start.1,
-        middle.0,
-        middle.1,
-        end.0,
-        end.1,
-        tip(0.0, 0.0),
-        tip(11.0, 5.0),
-        tip(11.0, -5.0),
-        (from.0 + to.0) / 4.0 + middle.0 / 2.0,
-        (from.1 + to.1) / 4.0 + middle.1 / 2.0 - 4.0,
-    );
+    let tip = |along: f64, aside: f64| vertex(end.0 - along * ux - aside * uy, end.1 - along * uy + aside * ux);
+    let apex = ((from.0 + to.0) / 4.0 + middle.0 / 2.0, (from.1 + to.1) / 4.0 + middle.1 / 2.0 - 4.0);
+
+    Group::new()
+        .set("class", format!("edge {kind}"))
+        .add(Title::new(why))
+        .add(Path::new().set("d", Data::new().move_to(start).quadratic_curve_to((middle, end))).set("fill", "none"))
+        .add(Polygon::new().set("points", vec![tip(0.0, 0.0), tip(11.0, 5.0), tip(11.0, -5.0)]))
+        .add(label("kind", apex, kind))
 }
 
 /// Where the line from the middle of a box to a point leaves the box.
