@@ -86,7 +86,12 @@ fn invariants() -> BTreeSet<String> {
 /// a violation, by `report("name", …)` or as an invariant's `name()`.
 fn asserted_names(source: &Source) -> Vec<&str> {
     let is_name = |name: &&str| name.chars().all(|character| character.is_ascii_lowercase() || character == '_');
-    let (reported, named) = (tokenize("report("), tokenize("fn name(&self) -> &'static str {"));
+    let unclosed = |source: &str| {
+        let mut tokens = tokenize(source);
+        tokens.pop();
+        tokens
+    };
+    let (reported, named) = (unclosed("report()"), unclosed("fn name(&self) -> &'static str {}"));
     let is_simulator = source.path.starts_with("jepsen/sim/src/");
     let name_at = |at: usize| {
         let (text, before) = (source.tokens[at].text()?, &source.tokens[..at]);

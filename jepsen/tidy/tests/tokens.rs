@@ -1,5 +1,7 @@
 //! Rust as words, texts and marks, without its comments: as much of the language as the rules need.
 
+use proc_macro2::{Delimiter, Spacing, TokenStream, TokenTree};
+
 /// A piece of source.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Token {
@@ -26,46 +28,54 @@ impl Token {
     }
 }
 
+/// The source's tokens in a flat list, without comments and character literals. Its brackets must be balanced.
 pub fn tokenize(source: &str) -> Vec<Token> {
     let mut tokens = Vec::new();
-    let mut rest = source.trim_start();
-    while !rest.is_empty() {
-        let (token, length) = first_token(rest);
-        tokens.extend(token);
-        rest = rest[length..].trim_start();
-    }
+    flatten(source.parse().unwrap_or_else(|error| panic!("{error}:\n{source}")), &mut tokens);
     tokens
 }
 
-/// The token that the source begins with, and its length in bytes. Comments and characters in quotes are no tokens.
-fn first_token(source: &str) -> (Option<Token>, usize) {
-    let through = |end: &str, from: usize| source[from..].find(end).map_or(source.len(), |at| from + at + end.len());
-    let raw = source.strip_prefix('r').or(source.strip_prefix("br"));
-    let mut characters = source.chars();
-    match (characters.next().expect("the source is not empty"), characters.next(), characters.next()) {
-        ('/', Some('/'), _) => (None, through("\n", 0)),
-        ('/', Some('*'), _) => (None, through("*/", 2)),
-        ('\'', Some('\\'), _) => (None, through("'", 3)),
-        ('\'', Some(character), Some('\'')) => (None, character.len_utf8() + 2),
-        (':', Some(':'), _) => (Some(Token::Mark("::".to_owned())), 2),
-        ('"', ..) => {
-            let mut end = 1;
-            while source.as_bytes()[end] != b'"' {
-                end += if source.as_bytes()[end] == b'\\' { 2 } else { 1 };
+fn flatten(stream: TokenStream, tokens: &mut Vec<Token>) {
+    let is_colon = |tree: &TokenTree| matches!(tree, TokenTree::Punct(mark) if mark.as_char() == ':');
+    let mut trees = stream.into_iter().peekable();
+
+    while let Some(tree) = trees.next() {
+        match &tree {
+            TokenTree::Ident(word) => tokens.push(Token::Word(word.to_string())),
+            TokenTree::Literal(value) => tokens.extend(literal(value.to_string())),
+            TokenTree::Punct(mark) => {
+                let is_path = is_colon(&tree) && mark.spacing() == Spacing::Joint && trees.next_if(is_colon).is_some();
+                tokens.push(Token::Mark(if is_path { "::".to_owned() } else { mark.to_string() }));
             }
-            (Some(Token::Text(source[1..end].to_owned())), end + 1)
+            TokenTree::Group(group) => {
+                let (open, close) = match group.delimiter() {
+                    Delimiter::Brace => ("{", "}"),
+                    Delimiter::Bracket => ("[", "]"),
+                    Delimiter::Parenthesis | Delimiter::None => ("(", ")"),
+                };
+                tokens.push(Token::Mark(open.to_owned()));
+                flatten(group.stream(), tokens);
+                tokens.push(Token::Mark(close.to_owned()));
+                remove_doc_comment(tokens);
+            }
         }
-        _ if raw.is_some_and(|raw| raw.trim_start_matches('#').starts_with('"')) => {
-            let start = through("\"", 0);
-            let closing = format!("\"{}", "#".repeat(source[..start].matches('#').count()));
-            let end = through(&closing, start);
-            (Some(Token::Text(source[start..end - closing.len()].to_owned())), end)
-        }
-        (first, ..) if is_of_word(first) => {
-            let end = source.find(|character| !is_of_word(character)).unwrap_or(source.len());
-            (Some(Token::Word(source[..end].to_owned())), end)
-        }
-        (first, ..) => (Some(Token::Mark(first.to_string())), first.len_utf8()),
+    }
+}
+
+fn literal(source: String) -> Option<Token> {
+    if source.starts_with(|first: char| first.is_ascii_digit()) {
+        return Some(Token::Word(source));
+    }
+    let (text, _) = source.split_once('"')?.1.rsplit_once('"')?;
+    Some(Token::Text(text.to_owned()))
+}
+
+/// Removes a trailing `#[doc = "…"]` or `#![doc = "…"]`, which is how the lexer reports a doc comment.
+fn remove_doc_comment(tokens: &mut Vec<Token>) {
+    if matches!(tokens.as_slice(), [.., open, name, equals, Token::Text(_), _] if open.is("[") && name.is("doc") && equals.is("="))
+    {
+        let start = tokens.iter().rposition(|token| token.is("#")).expect("an attribute starts with #");
+        tokens.truncate(start);
     }
 }
 
@@ -154,6 +164,11 @@ fn comments_and_quotes_hide_what_they_hold() {
     let words: Vec<&str> = tokens.iter().filter_map(Token::word).collect();
     let texts: Vec<&str> = tokens.iter().filter_map(Token::text).collect();
     assert_eq!((words, texts), (vec!["a", "c"], vec!["d\\\"", "e\"f"]));
+}
+
+#[test]
+fn doc_comments_are_not_tokens() {
+    assert_eq!(tokenize("//! a\n/// b\n#[test] fn c() { /** d */ }"), tokenize("#[test] fn c() {}"));
 }
 
 #[test]
