@@ -1,4 +1,4 @@
-//! The optimizer rules that DataFusion lacks. They run after its own; docs/internals/optimizer.md describes each.
+//! The optimizer rules that DataFusion lacks. They run after its own; each has a module below.
 //!
 //! They need PostgreSQL's types and the tables' indexes, so each reads the logical plan as bound operators, and returns its
 //! result as extension nodes.
