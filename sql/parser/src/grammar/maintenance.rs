@@ -1,6 +1,6 @@
-//! VACUUM, ANALYZE, REINDEX, CLUSTER and CHECKPOINT. Their options are validated even where they have no effect.
+//! VACUUM, ANALYZE, REINDEX, CLUSTER and CHECKPOINT. An option with any value but false is on.
 
-use sql_error::{SqlError, code};
+use sql_error::SqlError;
 use sqlparser::ast::ObjectType;
 
 use super::{Grammar, Result};
@@ -65,7 +65,7 @@ impl Grammar<'_, '_> {
                 grammar.utility_option()?.arg.map(|value| value.to_string().replace(['\'', '"'], "").to_lowercase());
             let option = name.replace("analyse", "analyze");
             if known.contains(&option.as_str()) {
-                return Ok(is_enabled(&option, value.as_deref())?.then_some(option));
+                return Ok((!matches!(value.as_deref(), Some("false" | "off" | "0"))).then_some(option));
             }
             Err(grammar.at_token(SqlError::syntax(format!("unrecognized {tag} option \"{name}\"")), token))
         })?;
@@ -122,21 +122,5 @@ impl Grammar<'_, '_> {
             Some(index) => Maintained::Index(table, index),
             None => Maintained::Relation(table, Vec::new()),
         }])
-    }
-}
-
-/// Validates the value of an option. Returns false if that switches it off.
-fn is_enabled(option: &str, value: Option<&str>) -> Result<bool> {
-    match (option, value) {
-        ("parallel", Some(workers)) if workers.parse::<u16>().is_ok_and(|workers| workers <= 1024) => Ok(true),
-        ("parallel", _) => Err(SqlError::syntax("parallel option requires a value between 0 and 1024")),
-        ("tablespace", Some("pg_default")) | ("index_cleanup", Some("auto")) => Ok(true),
-        ("tablespace", Some(name)) => {
-            Err(SqlError::new(code::UNDEFINED_OBJECT, format!("tablespace \"{name}\" does not exist")))
-        }
-        ("tablespace", None) => Err(SqlError::syntax("tablespace requires a parameter")),
-        (_, None | Some("true" | "on" | "1")) => Ok(true),
-        (_, Some("false" | "off" | "0")) => Ok(false),
-        _ => Err(SqlError::syntax(format!("{option} requires a Boolean value"))),
     }
 }

@@ -106,9 +106,7 @@ impl Grammar<'_, '_> {
                 break;
             }
             self.refuse_any("a routine with ", &["support", "transform", "window", "depends on"])?;
-            if self.take("external") && !self.at("security") {
-                return self.unexpected();
-            }
+            self.take("external");
             let plain = self.choose([
                 ("immutable", RoutineOption::Volatility("immutable")),
                 ("stable", RoutineOption::Volatility("stable")),
@@ -199,10 +197,9 @@ impl Grammar<'_, '_> {
         self.take("with");
         while !self.at_end() {
             match self.one_of(["schema", "version", "cascade"].map(|word| (word, word)))? {
-                "schema" if schema.is_none() => schema = Some(self.name()?),
-                "version" if version.is_none() => version = Some(self.option_text()?),
-                "cascade" => cascade = true,
-                _ => return Err(SqlError::syntax("conflicting or redundant options")),
+                "schema" => schema = Some(self.name()?),
+                "version" => version = Some(self.option_text()?),
+                _ => cascade = true,
             }
         }
         Ok(RoutineStatement::CreateExtension { name, if_not_exists, schema, version, cascade })
