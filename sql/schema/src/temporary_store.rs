@@ -13,7 +13,7 @@ use sql_error::SqlError;
 use sql_execute::NodeSequences;
 use txn::{LocalTables, Timestamp, Transaction};
 
-/// The memory limit for a session's local rows.
+/// The memory limit for a session's local rows. Their history takes the rest of it.
 const LOCAL_BYTES_MAX: usize = 4 << 20;
 
 /// See the module.
@@ -81,7 +81,7 @@ impl TemporaryStore {
         catalog: &Catalog,
     ) -> Result<(), SqlError> {
         for &id in &self.objects {
-            if !catalog.is_private(id) && catalog.table(id).is_some() && self.rows.changed_at(id).is_some() {
+            if !catalog.is_private(id) && catalog.table(id).is_some() && self.rows.history_start(id).is_some() {
                 self.changed.insert(id);
                 transaction.replicate(id).await?;
             }
@@ -106,6 +106,7 @@ impl TemporaryStore {
             self.private = PrivateObjects::of(catalog);
         }
         if self.changed.is_empty() {
+            self.fit_history();
             return false;
         }
 
@@ -124,9 +125,19 @@ impl TemporaryStore {
             }
         }
 
-        // The commit has reserved at least this much.
-        let _ = self.memory.resize(self.rows.bytes());
+        self.fit_history();
         true
+    }
+
+    /// Reserves memory for the rows, and for as much of their history as fits.
+    fn fit_history(&mut self) {
+        let bytes = self.rows.bytes();
+        let history_bytes = self.rows.trim_history(LOCAL_BYTES_MAX.saturating_sub(bytes));
+        if self.memory.resize(bytes + history_bytes).is_err() {
+            self.rows.trim_history(0);
+            // The commit has reserved at least this much.
+            let _ = self.memory.resize(bytes);
+        }
     }
 }
 

@@ -122,7 +122,7 @@ impl Transaction {
         }
         match self.try_commit().await {
             Ok(mut outcome) => {
-                outcome.wrote |= self.commit_local();
+                outcome.wrote |= self.commit_local(outcome.commit_timestamp);
                 self.wait_for_release().await;
                 let unknown = |fenced| Error::Ambiguous(format!("it cannot be said yet that it did: {fenced}"));
                 let commit_wait = self.wait_for_effect().await.map_err(unknown)?;

@@ -19,6 +19,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use clock::Timestamp;
 use kv_types::api::{Put, Request, RequestKind, Span};
 use parking_lot::Mutex;
 
@@ -32,6 +33,8 @@ use crate::spans::{point, successor};
 /// A transaction's use of its client's local tables.
 pub(super) struct Local {
     tables: Arc<LocalTables>,
+    /// The time to read at: the end of time, unless the transaction is historical.
+    time: Timestamp,
     /// Locked after the transaction's `state`.
     changes: Mutex<Changes>,
 }
@@ -49,13 +52,14 @@ struct Changes {
 impl Transaction {
     /// Keeps the rows of these tables at the gateway. Only the first call counts.
     pub fn use_local(&self, tables: &Arc<LocalTables>) {
-        self.local.get_or_init(|| Local { tables: tables.clone(), changes: Mutex::default() });
+        let time = if self.historical { self.read_timestamp() } else { Timestamp::MAX };
+        self.local.get_or_init(|| Local { tables: tables.clone(), time, changes: Mutex::default() });
     }
 
     /// Whether a table's rows are read at the gateway.
     pub fn is_local(&self, table: u32) -> bool {
         self.local.get().is_some_and(|local| {
-            local.tables.changed_at(table).is_some() && !local.changes.lock().moved.contains(&table)
+            local.tables.history_start(table).is_some() && !local.changes.lock().moved.contains(&table)
         })
     }
 
@@ -88,7 +92,7 @@ impl Transaction {
         local.changes.lock().moving.insert(table);
 
         let settings = &self.gateway.settings;
-        let mut rows = local.tables.scan(table, .., false, |_| true).into_iter().peekable();
+        let mut rows = local.tables.scan(table, .., false, local.time, |_| true).into_iter().peekable();
         while rows.peek().is_some() {
             let mut requests: Vec<Request> = Vec::new();
             {
@@ -134,14 +138,13 @@ impl Transaction {
     }
 
     /// Applies the sealed writes. REQUIRES: the transaction has committed. Returns whether there were any.
-    pub(super) fn commit_local(&self) -> bool {
+    pub(super) fn commit_local(&self, commit_timestamp: Timestamp) -> bool {
         let Some(local) = self.local.get() else { return false };
         let Changes { moving, moved, sealed } = std::mem::take(&mut *local.changes.lock());
         assert!(moving == moved, "local_or_replicated: a part of a local table was committed to the ranges");
 
         let wrote = !sealed.is_empty();
-        let now = self.gateway.hlc.now().unwrap_or_else(|_| self.read_timestamp());
-        local.tables.apply(sealed, now);
+        local.tables.apply(sealed, commit_timestamp);
         moved.into_iter().for_each(|table| local.tables.remove(table));
         wrote
     }
@@ -155,7 +158,7 @@ impl Transaction {
     /// The committed value of a key; `None` if the key is not local.
     pub(super) fn get_local(&self, key: &[u8]) -> Option<Option<Bytes>> {
         let table = self.local_table_of(key)?;
-        Some(self.local.get()?.tables.get(table, key))
+        self.local.get().map(|local| local.tables.get(table, key, local.time))
     }
 
     /// A page of committed rows; `None` if the span is not local.
@@ -165,7 +168,8 @@ impl Transaction {
         let (mut count, mut bytes, mut first_left) = (0, 0, None);
 
         let span = request.start.clone()..request.end.clone();
-        let rows = self.local.get()?.tables.scan(table, span, request.reverse, |row| {
+        let local = self.local.get()?;
+        let rows = local.tables.scan(table, span, request.reverse, local.time, |row| {
             if reached(count, request.max_rows) || reached(bytes, request.max_bytes) {
                 first_left = Some(row.key.clone());
             }

@@ -71,7 +71,7 @@ impl Session {
                 if let Outcome::CopyIn(copy) = &mut outcome
                     && is_alone
                     && sql_schema::may_stage(copy.table())
-                    && self.local_change_time(copy.table().id).is_none()
+                    && self.local_history_start(copy.table().id).is_none()
                     && Shortcut::StagedCopy.is_enabled()
                 {
                     copy.hold_back();

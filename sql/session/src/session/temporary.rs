@@ -18,20 +18,19 @@ impl Session {
         }
     }
 
-    /// When a table with local rows last changed; `None` for any other table.
-    pub(super) fn local_change_time(&self, table: u32) -> Option<Timestamp> {
-        self.temporary.as_ref()?.rows.changed_at(table)
+    /// The earliest time at which a table with local rows can be read; `None` for any other table.
+    pub(super) fn local_history_start(&self, table: u32) -> Option<Timestamp> {
+        self.temporary.as_ref()?.rows.history_start(table)
     }
 
-    /// The tables of a historical read that are not local. Fails if a local one has changed since the read's time.
+    /// The tables of a historical read that are not local. Fails if a local one has no history of the read's time.
     pub(super) fn without_local_tables(&self, tables: &[u32], as_of: Timestamp) -> Result<Vec<u32>, SqlError> {
-        let changed = tables.iter().find(|id| self.local_change_time(**id) > Some(as_of));
-        if let Some(table) = changed.and_then(|id| self.catalog().table(*id).cloned()) {
-            let message =
-                format!("temporary table \"{}\" has changed since that time, and keeps no history", table.name);
+        let too_new = tables.iter().find(|id| self.local_history_start(**id) > Some(as_of));
+        if let Some(table) = too_new.and_then(|id| self.catalog().table(*id).cloned()) {
+            let message = format!("temporary table \"{}\" has no history of that time", table.name);
             return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
         }
-        Ok(tables.iter().copied().filter(|id| self.local_change_time(*id).is_none()).collect())
+        Ok(tables.iter().copied().filter(|id| self.local_history_start(*id).is_none()).collect())
     }
 
     /// See [`sql_schema::TemporaryStore::end_transaction`].

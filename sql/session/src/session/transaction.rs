@@ -356,7 +356,7 @@ impl Session {
 
     /// Removes the contents of indexes that nobody has ever seen, and lets their ranges be merged, in the background.
     pub(super) fn clear(&self, mut indexes: BTreeSet<(u32, u32)>) {
-        indexes.retain(|(table, _)| self.local_change_time(*table).is_none());
+        indexes.retain(|(table, _)| self.local_history_start(*table).is_none());
         if indexes.is_empty() {
             return;
         }
