@@ -9,6 +9,7 @@ use sql_context::Row;
 use sql_context::memory::{ClientMemory, Hold};
 use sql_error::SqlError;
 use sql_types::row_bytes;
+use txn::ConcurrentStatements;
 
 use crate::changed_rows::RowWatches;
 use crate::postponed::PostponedChecks;
@@ -69,6 +70,8 @@ pub struct DeferredChecks {
 struct State {
     modes: ConstraintModes,
     checks: Vec<Arc<Deferred>>,
+    /// The number of keys in `checks`.
+    key_count: usize,
     /// How many of the first batches SET CONSTRAINTS has checked.
     passed: usize,
     triggers: Vec<DeferredTrigger>,
@@ -99,8 +102,9 @@ pub struct DeferredMark {
 #[derive(Debug)]
 pub(crate) struct Deferred {
     pub checks: Vec<(Subject, KeyedEvents)>,
-    /// The number of keys in this batch and all earlier ones.
-    total: usize,
+    key_count: usize,
+    /// The position of its statement in a group of pipelined statements.
+    position: usize,
     _held: Hold,
 }
 
@@ -159,8 +163,9 @@ impl DeferredChecks {
 
     /// Goes back to a mark. A trigger that has fired since must fire again, because its effects are undone.
     pub fn restore(&self, mark: &DeferredMark) {
-        let State { modes, checks, passed, triggers, fired } = &mut *self.state.lock();
+        let State { modes, checks, key_count, passed, triggers, fired } = &mut *self.state.lock();
         modes.clone_from(&mark.modes);
+        *key_count -= checks.iter().skip(mark.checks).map(|batch| batch.key_count).sum::<usize>();
         checks.truncate(mark.checks);
         *passed = mark.passed.min(*passed);
         for position in fired.drain(mark.fired.min(fired.len())..) {
@@ -168,6 +173,13 @@ impl DeferredChecks {
         }
         triggers.truncate(mark.triggers);
         self.row_watches.restore(mark.row_changes);
+    }
+
+    /// Sorts the checks that concurrent statements have queued after a mark, since the first violation is reported.
+    pub fn sort_by_statement(&self, since: &DeferredMark) {
+        if let Some(batches) = self.state.lock().checks.get_mut(since.checks..) {
+            batches.sort_by_key(|batch| batch.position);
+        }
     }
 
     /// Whether a trigger event was queued after a mark.
@@ -208,14 +220,18 @@ impl DeferredChecks {
     pub(crate) fn add(&self, checks: Checks, memory: &ClientMemory) -> Result<(), SqlError> {
         let bytes: usize = checks.values().flatten().map(|(_, key)| size_of::<EventOrder>() + row_bytes(key)).sum();
         let held = memory.hold(size_of::<Deferred>() + bytes)?;
-        let total = self.key_count() + checks.values().map(Vec::len).sum::<usize>();
-        self.state.lock().checks.push(Arc::new(Deferred { checks: Vec::from_iter(checks), total, _held: held }));
+        let key_count: usize = checks.values().map(Vec::len).sum();
+        let position = ConcurrentStatements::current_position();
+
+        let mut state = self.state.lock();
+        state.key_count += key_count;
+        state.checks.push(Arc::new(Deferred { checks: Vec::from_iter(checks), key_count, position, _held: held }));
         Ok(())
     }
 
     /// The number of keys that it holds.
     pub(crate) fn key_count(&self) -> usize {
-        self.state.lock().checks.last().map_or(0, |last| last.total)
+        self.state.lock().key_count
     }
 
     /// The first `count` of [`DeferredChecks::unchecked`] have passed.

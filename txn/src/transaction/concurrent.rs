@@ -55,7 +55,7 @@ impl Transaction {
     pub fn require_sequential(&self) -> Result<(), Error> {
         let mut footprints = self.footprints.lock();
         let Some(footprints) = footprints.as_mut() else { return Ok(()) };
-        footprints.reject(POSITION.try_with(|position| *position).unwrap_or(0));
+        footprints.reject(ConcurrentStatements::current_position());
         Err(Error::Internal("the statement cannot run concurrently with others".into()))
     }
 
@@ -76,6 +76,11 @@ impl ConcurrentStatements {
     /// Attributes the reads and writes of `work` to the statement at a position, from 0.
     pub fn statement<F: Future>(position: usize, work: F) -> impl Future<Output = F::Output> {
         POSITION.scope(position, work)
+    }
+
+    /// The position of the statement that is being polled; 0 if it runs alone.
+    pub fn current_position() -> usize {
+        POSITION.try_with(|position| *position).unwrap_or(0)
     }
 
     /// The position of the first statement that must run after those before it. If there is one, all must be undone.

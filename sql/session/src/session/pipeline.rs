@@ -148,6 +148,7 @@ impl Session {
         transaction.set_non_blocking(false);
 
         let mark = AttemptMark::of(self);
+        let deferred_mark = self.deferred.mark();
         let settings_version = self.settings.version();
         let sequences = Vec::from_iter(group.iter().map(|_| self.sequences.fork()));
 
@@ -175,6 +176,7 @@ impl Session {
 
         if is_kept {
             drop(concurrent);
+            self.deferred.sort_by_statement(&deferred_mark);
             self.sequences.keep(&sequences);
             self.untimed().hold(&options.cancel, Box::pin(self.hold_writes())).await?;
             return Ok(Attempt::Done(results.into_iter().flatten().collect()));

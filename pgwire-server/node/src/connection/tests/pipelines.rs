@@ -172,3 +172,33 @@ fn a_raised_notice_has_its_context_and_source() {
         }
     });
 }
+
+/// A distant client with three statements that insert their parameter under a deferred foreign key. The second needs
+/// more round trips than the first, and the third returns a row.
+async fn client_with_deferred_key() -> (Client, [usize; 3]) {
+    let [_near, mut far] = clients().await;
+    far.ask("CREATE TABLE late (item int PRIMARY KEY REFERENCES item INITIALLY DEFERRED)").await;
+
+    let texts = [
+        "INSERT INTO late VALUES ($1)",
+        "INSERT INTO late SELECT $1 + v FROM item WHERE id = 1",
+        "INSERT INTO late VALUES ($1) RETURNING item",
+    ];
+    let names = [100, 101, 102];
+    for (name, text) in names.iter().zip(texts) {
+        far.send(b'P', &parse(&name.to_string(), text)).await;
+    }
+    far.ask("").await;
+    (far, names)
+}
+
+#[test]
+fn the_earliest_deferred_violation_of_a_group_is_reported() {
+    in_runtime(async {
+        let (mut far, [fast, slow, _]) = client_with_deferred_key().await;
+        send(&mut far, &[(slow, 1), (slow, 501), (fast, 502), (fast, 503), (fast, 504)]).await;
+
+        let (kind, error) = answers(&mut far).await.pop().expect("the pipeline is answered");
+        assert!(kind == b'E' && String::from_utf8_lossy(&error).contains("(item)=(501)"), "{error:?}");
+    });
+}
