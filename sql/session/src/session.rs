@@ -101,6 +101,9 @@ pub struct ExecuteOptions {
     /// Nothing follows in the implicit transaction: commit it with the statement, before its rows are handed out
     /// where they are all there.
     pub end_of_implicit: bool,
+    /// [`Session::sync`] is called next. As in PostgreSQL, that reports the error of a deferred check or trigger, after
+    /// the statement's result.
+    pub precedes_sync: bool,
     /// It is one of several statements in a simple query, which form an implicit transaction block.
     pub is_in_implicit_block: bool,
     /// Stops the statement.
@@ -172,6 +175,8 @@ pub struct Session {
     report: Option<sql_execute::report::Report>,
     /// Whether the latest statement has committed changes, so that no later error may suggest a rollback.
     has_committed_writes: bool,
+    /// Why the latest statement's commit failed, if [`Session::sync`] is to report that.
+    commit_error: Option<SqlError>,
     /// [`ExecuteOptions::is_in_implicit_block`] of the latest statement.
     is_in_implicit_block: bool,
     /// The jobs that the running statement has created; `None` if it may not create any.
@@ -220,6 +225,7 @@ impl Session {
             notices: Vec::new(),
             report: None,
             has_committed_writes: false,
+            commit_error: None,
             is_in_implicit_block: false,
             schema_jobs: None,
             repeats_statement: false,
@@ -397,9 +403,9 @@ impl Session {
         self.settings.timeless_view(&self.catalog())
     }
 
-    /// Whether [`Session::sync`] has anything to commit or to roll back.
-    pub fn has_implicit_transaction(&self) -> bool {
-        !self.open.explicit && self.open.handle.is_some()
+    /// Whether an implicit transaction is open that has no deferred checks or triggers.
+    pub fn may_commit_before_sync(&self) -> bool {
+        !self.open.explicit && self.open.handle.is_some() && self.deferred.is_empty()
     }
 
     /// The catalog as the open transaction sees it, or else the one in force.

@@ -249,7 +249,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         // A statement that is directly followed by Sync may commit with its own work, in one round.
         let end_of_implicit = self.framed.peek_kind() == Some(b'S');
         let row_limit = (max_rows > 0).then_some(max_rows as usize);
-        let options = sql::ExecuteOptions { row_limit, ..self.options(end_of_implicit, cancel) };
+        let options =
+            sql::ExecuteOptions { row_limit, precedes_sync: end_of_implicit, ..self.options(end_of_implicit, cancel) };
         if let Progress::Running(Running { rows, .. }) = &mut portal.progress
             && rows.suspended.is_some()
         {
@@ -328,7 +329,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let tag = running.tag.render(count);
         running.rows = RowStream::empty();
         running.is_exhausted = true;
-        if end_of_implicit && self.session.has_implicit_transaction() {
+        if end_of_implicit && self.session.may_commit_before_sync() {
             self.session.sync().await?;
         }
         self.complete(tag);

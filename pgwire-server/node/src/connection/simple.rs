@@ -81,6 +81,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     pub(super) fn options(&self, end_of_implicit: bool, cancel: &sql::CancelToken) -> ExecuteOptions {
         ExecuteOptions {
             end_of_implicit,
+            precedes_sync: false,
             is_in_implicit_block: false,
             cancel: cancel.clone(),
             begun: Some(self.begun),

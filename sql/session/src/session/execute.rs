@@ -126,12 +126,13 @@ impl Session {
             Some(trace) => trace.scope(Box::pin(self.attempt(prepared, params.into(), options))).await,
             None => self.attempt(prepared, params.into(), options).await,
         };
-        while std::mem::take(&mut self.repeats_statement) && result.is_ok() {
+        while std::mem::take(&mut self.repeats_statement) && result.is_ok() && self.commit_error.is_none() {
             result = Box::pin(self.attempt(prepared, Arc::from([]), options)).await;
         }
 
-        let created_job = self.created_job.take().filter(|_| result.is_ok());
-        match self.schema_jobs.take().filter(|jobs| !jobs.is_empty() && result.is_ok()) {
+        let has_succeeded = result.is_ok() && self.commit_error.is_none();
+        let created_job = self.created_job.take().filter(|_| has_succeeded);
+        match self.schema_jobs.take().filter(|jobs| !jobs.is_empty() && has_succeeded) {
             Some(jobs) => Box::pin(self.wait_for_jobs(&jobs, prepared, options)).await.and(result),
             None if let Some(job) = created_job => {
                 Box::pin(job.finish(self.shared.jobs.clone(), &options.cancel, self.deadline(options))).await
@@ -174,6 +175,7 @@ impl Session {
         self.sequences.release_uncached();
         let committed = match &self.open {
             Open { explicit: true, .. } => Ok(None),
+            _ if let Some(error) = self.commit_error.take() => Err(error),
             // Mostly the last statement has committed by itself.
             Open { handle: None, cursors, .. } if cursors.is_empty() && self.advisory_locks.is_empty() => {
                 self.end_open();
@@ -196,6 +198,7 @@ impl Session {
         tracking::statement_failed(self);
         self.abandon_routines();
         self.open.executed_ahead.clear();
+        self.commit_error = None;
         self.sequences.release_uncached();
         if self.open.explicit {
             if self.open.savepoints.is_empty() {
@@ -270,6 +273,7 @@ impl Session {
                     let attempts = self.open.attempts;
                     let report =
                         report.map(|report| self.shared.database.now().map(|now| (report, now))).transpose()?;
+                    let fails_at_sync = options.precedes_sync && !self.deferred.is_empty();
                     match self.commit().await {
                         Ok(committed) => {
                             // It has committed, whether or not that can be told.
@@ -277,6 +281,10 @@ impl Session {
                                 explain::with_commit(report, &committed, self.since(begun))
                             });
                             return Ok(told.and_then(Result::ok).unwrap_or(outcome));
+                        }
+                        Err(error) if fails_at_sync && error.retry == RetryScope::None => {
+                            self.commit_error = Some(error);
+                            return Ok(outcome);
                         }
                         Err(error) => {
                             self.open.attempts = attempts;

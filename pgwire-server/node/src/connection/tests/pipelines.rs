@@ -173,10 +173,9 @@ fn a_raised_notice_has_its_context_and_source() {
     });
 }
 
-/// A distant client with three statements that insert their parameter under a deferred foreign key. The second needs
-/// more round trips than the first, and the third returns a row.
-async fn client_with_deferred_key() -> (Client, [usize; 3]) {
-    let [_near, mut far] = clients().await;
+/// Prepares three statements that insert their parameter under a deferred foreign key. The second needs more round
+/// trips than the first, and the third returns a row.
+async fn prepare_deferred_inserts(far: &mut Client) -> [usize; 3] {
     far.ask("CREATE TABLE late (item int PRIMARY KEY REFERENCES item INITIALLY DEFERRED)").await;
 
     let texts = [
@@ -189,16 +188,35 @@ async fn client_with_deferred_key() -> (Client, [usize; 3]) {
         far.send(b'P', &parse(&name.to_string(), text)).await;
     }
     far.ask("").await;
-    (far, names)
+    names
 }
 
 #[test]
 fn the_earliest_deferred_violation_of_a_group_is_reported() {
     in_runtime(async {
-        let (mut far, [fast, slow, _]) = client_with_deferred_key().await;
+        let [_near, mut far] = clients().await;
+        let [fast, slow, _] = prepare_deferred_inserts(&mut far).await;
         send(&mut far, &[(slow, 1), (slow, 501), (fast, 502), (fast, 503), (fast, 504)]).await;
 
         let (kind, error) = answers(&mut far).await.pop().expect("the pipeline is answered");
         assert!(kind == b'E' && String::from_utf8_lossy(&error).contains("(item)=(501)"), "{error:?}");
+    });
+}
+
+#[test]
+fn a_deferred_violation_follows_the_last_result() {
+    in_runtime(async {
+        let [_near, mut far] = clients().await;
+        let [plain, _, returning] = prepare_deferred_inserts(&mut far).await;
+        for (statement, result) in [(plain, "2C"), (returning, "2DC")] {
+            for count in [1, 2, 6] {
+                send(&mut far, &Vec::from_iter((501..).take(count).map(|key| (statement, key)))).await;
+                let kinds = String::from_iter(answers(&mut far).await.iter().map(|(kind, _)| char::from(*kind)));
+                assert_eq!(kinds, result.repeat(count) + "E");
+            }
+        }
+
+        far.query("SELECT count(*) FROM late").await;
+        assert_eq!(far.values().await, ["0"]);
     });
 }
