@@ -139,9 +139,17 @@ impl Programs {
                 previous_rows.clone_from(rows);
             }
 
-            if let Some(difference) = Difference::between(expected, actual, order) {
-                return Ok(Some((index, difference)));
+            let Some(difference) = Difference::between(expected, actual, order) else { continue };
+
+            // PostgreSQL checks an unchanged key again when a transaction updates a row twice. Only an orphan fails
+            // that check, and the grammar cannot know which rows are orphans.
+            if let Some(failure) = difference.first_expected_failure(order)
+                && postgres.rejects_orphan(failure).await?
+            {
+                println!("-- the program ends at step {}, where PostgreSQL rejects an orphan: {failure}", index + 1);
+                return Ok(None);
             }
+            return Ok(Some((index, difference)));
         }
         Ok(None)
     }

@@ -60,7 +60,10 @@ impl Server {
 
         let open = async {
             let mut first = Session::connect(self.ports[0], DATABASE).await?;
-            first.query(include_str!("observer.sql")).await??;
+            first.query(&self.dialect.apply(include_str!("observer.sql"))).await??;
+            if self.dialect == Dialect::Postgres {
+                first.query(include_str!("orphans.sql")).await??;
+            }
             first.answers.clear();
             anyhow::Ok(first)
         };
@@ -76,7 +79,8 @@ impl Database<'_> {
             if !reads_tables {
                 return Ok(Outcome { results, tables: Ok(Vec::new()) });
             }
-            Ok(Outcome { results, tables: self.sessions[0].query("SELECT * FROM observer.all_rows()").await? })
+            let tables = self.sessions[0].query("SELECT observer.all_rows()").await?;
+            Ok(Outcome { results, tables: tables.map(|lines| sorted(rows(&lines).flat_map(str::lines))) })
         };
         bounded(observe).await.unwrap_or_else(|error| Outcome {
             results: Vec::new(),
@@ -93,9 +97,16 @@ impl Database<'_> {
         Ok(self.observe(last, true).await)
     }
 
+    /// Whether an error of PostgreSQL rejects the key of a committed orphan. This ends the first session's transaction.
+    pub async fn rejects_orphan(&mut self, failure: &Failure) -> Result<bool> {
+        let sql = format!("ROLLBACK; SELECT observer.rejects_orphan('{}')", failure.message.replace('\'', "''"));
+        let lines = bounded(self.sessions[0].query(&sql)).await??;
+        Ok(rows(&lines).eq(["t"]))
+    }
+
     async fn run(&mut self, step: &Step) -> Result<Vec<(String, Answer)>> {
-        if let Some(rest) = step.sql.trim().strip_prefix("\\check") {
-            return Ok(vec![("check".to_owned(), self.check_tables(rest.strip_prefix(" except ")).await?)]);
+        if step.sql.trim() == "\\check" {
+            return Ok(vec![("check".to_owned(), self.check_tables().await?)]);
         }
 
         let mut results = Vec::new();
@@ -163,22 +174,42 @@ impl Database<'_> {
         Ok(false)
     }
 
-    /// The problems that `CHECK TABLE` reports, apart from one kind. PostgreSQL lacks the statement, and reports none.
-    async fn check_tables(&mut self, except: Option<&str>) -> Result<Answer> {
+    /// The problems that `CHECK TABLE` reports. PostgreSQL lacks the statement, and reports only its orphans.
+    async fn check_tables(&mut self) -> Result<Answer> {
         let session = &mut self.sessions[0];
-        let tables = match session.query("SELECT * FROM observer.all_tables()").await? {
-            Ok(tables) if self.server.dialect == Dialect::Meridian => tables,
-            other => return Ok(other.map(|_| Vec::new())),
-        };
+        if self.server.dialect == Dialect::Postgres {
+            let sql = "SELECT relation || ': orphan ' || key FROM observer.orphans() WHERE is_validated";
+            return Ok(session.query(sql).await?.map(|lines| sorted(rows(&lines))));
+        }
 
+        let tables = match session.query("SELECT * FROM observer.all_tables()").await? {
+            Ok(tables) => tables,
+            failure => return Ok(failure),
+        };
         let mut problems = Vec::new();
         for table in rows(&tables) {
             let lines = session.query(&format!("CHECK TABLE {table}")).await?.with_context(|| table.to_owned())?;
-            let unexpected = rows(&lines).filter(|row| row.split('|').next() != except);
-            problems.extend(unexpected.map(|row| format!("{table}: {row}")));
+            problems.extend(rows(&lines).map(|row| match orphan_key(row) {
+                Some(key) => format!("{table}: orphan {key}"),
+                None => format!("{table}: {row}"),
+            }));
         }
+
+        problems.sort();
         Ok(Ok(problems))
     }
+}
+
+/// The `Key (column)=(value)` in a row of `CHECK TABLE` that reports an orphan.
+fn orphan_key(problem: &str) -> Option<&str> {
+    let rest = problem.strip_prefix("foreign_key_violation|")?;
+    rest.get(rest.find("Key (")?..rest.find(" is not present")?)
+}
+
+fn sorted<'a>(lines: impl Iterator<Item = &'a str>) -> Vec<String> {
+    let mut lines = Vec::from_iter(lines.map(str::to_owned));
+    lines.sort();
+    lines
 }
 
 fn rows(lines: &[String]) -> impl Iterator<Item = &str> {

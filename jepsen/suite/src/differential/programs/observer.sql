@@ -9,13 +9,19 @@ CREATE FUNCTION observer.all_tables() RETURNS SETOF text LANGUAGE sql STABLE AS 
     WHERE relkind IN ('r', 'm') AND relispopulated AND nspname NOT IN ('pg_catalog', 'information_schema')
 $$;
 
-CREATE FUNCTION observer.all_rows() RETURNS SETOF text LANGUAGE plpgsql STABLE SECURITY DEFINER AS $$
+-- One line for each row. Forced shortcuts would make many result rows, or a distributed plan, cost more than the steps.
+CREATE FUNCTION observer.all_rows() RETURNS text LANGUAGE plpgsql STABLE SECURITY DEFINER
+/*meridian SET vectorize = off SET distsql = off*/ AS $$
 DECLARE
     relation text;
+    contents text;
+    lines text := '';
 BEGIN
     FOR relation IN SELECT * FROM observer.all_tables() LOOP
-        RETURN NEXT relation;
-        RETURN QUERY EXECUTE format('SELECT %L || whole_row::text FROM %s whole_row', relation || ' ', relation);
+        EXECUTE format('SELECT string_agg($1 || whole_row::text, $2) FROM %s whole_row', relation)
+            INTO contents USING relation || ' ', E'\n';
+        lines := concat(lines, relation, E'\n', contents || E'\n');
     END LOOP;
+    RETURN lines;
 END
 $$;

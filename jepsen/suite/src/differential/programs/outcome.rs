@@ -80,6 +80,14 @@ impl Difference {
         (!is_equal).then_some(Self { expected, actual })
     }
 
+    /// PostgreSQL's error, if that is the first answer that differs.
+    pub fn first_expected_failure(&self, order: RowOrder) -> Option<&Failure> {
+        let mut parts = self.expected.parts();
+        let (_, answer) =
+            parts.find(|(label, answer)| self.actual.part(label).is_none_or(|other| !agree(answer, other, order)))?;
+        answer.as_ref().err()
+    }
+
     /// Whether only Meridian asked for a retry.
     pub fn is_serialization_failure(&self) -> bool {
         self.actual.states().contains(SERIALIZATION_FAILURE) && !self.expected.states().contains(SERIALIZATION_FAILURE)

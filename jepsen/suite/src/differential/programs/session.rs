@@ -116,7 +116,9 @@ impl Session {
             Message::EmptyQueryResponse => self.answers.push(Ok(Vec::new())),
             Message::ErrorResponse(body) => {
                 self.lines.clear();
-                self.answers.push(Err(Failure { state: field(&body, b'C')?, message: field(&body, b'M')? }));
+                let detail = field(&body, b'D').map(|detail| format!(": {}", detail.replace('\n', " ")));
+                let message = field(&body, b'M')? + detail.as_deref().unwrap_or_default();
+                self.answers.push(Err(Failure { state: field(&body, b'C')?, message }));
             }
             Message::ReadyForQuery(body) => {
                 self.unanswered -= 1;

@@ -1,0 +1,31 @@
+-- For PostgreSQL, which has no CHECK TABLE: the rows that violate a foreign key. A trigger that skips a cascade, the
+-- replica role and NOT VALID all leave some. The foreign keys of programs have one column.
+CREATE FUNCTION observer.orphans() RETURNS TABLE (relation text, table_name name, is_validated bool, key text)
+LANGUAGE plpgsql STABLE SECURITY DEFINER AS $$
+DECLARE
+    query text;
+BEGIN
+    FOR relation, table_name, is_validated, query IN
+        SELECT format('%s.%I', relnamespace::regnamespace, relname), relname, convalidated,
+            format($q$SELECT format('Key (%%s)=(%%s)', %1$L, c.%1$I) FROM %2$s c
+                WHERE c.%1$I IS NOT NULL AND NOT EXISTS (SELECT FROM %3$s p WHERE p.%4$I = c.%1$I)$q$,
+                child.attname, conrelid::regclass, confrelid::regclass, parent.attname)
+        FROM pg_constraint
+        JOIN pg_class ON pg_class.oid = conrelid
+        JOIN pg_attribute child ON child.attrelid = conrelid AND child.attnum = conkey[1]
+        JOIN pg_attribute parent ON parent.attrelid = confrelid AND parent.attnum = confkey[1]
+        -- Each referenced partition has a copy of the constraint.
+        WHERE contype = 'f' AND relkind = 'r' AND confrelid NOT IN (SELECT inhrelid FROM pg_inherits)
+    LOOP
+        FOR key IN EXECUTE query LOOP
+            RETURN NEXT;
+        END LOOP;
+    END LOOP;
+END
+$$;
+
+-- Whether an error rejects a key that an orphan of the same table has.
+CREATE FUNCTION observer.rejects_orphan(error text) RETURNS bool LANGUAGE sql STABLE AS $$
+    SELECT count(*) > 0 FROM observer.orphans()
+    WHERE starts_with(error, format('insert or update on table "%s"', table_name)) AND strpos(error, key) > 0
+$$;
