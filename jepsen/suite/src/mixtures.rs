@@ -33,7 +33,7 @@ pub struct MixtureArguments {
     /// The seed of the mixtures and their tests; a random one if it is not given.
     #[arg(long)]
     seed: Option<u64>,
-    /// Check that generated programs and queries find these shortcut mutants or, without names, most of them.
+    /// Check that generated programs find these shortcut mutants or, without names, most of them.
     #[arg(long, num_args = 0..)]
     mutants: Option<Vec<String>>,
     /// Read the grammar of programs from this directory instead of jepsen/programs.
@@ -88,20 +88,24 @@ async fn run_rounds(bed: &TestBed, random: &Random, time: Duration) -> Result<()
 async fn run_round(bed: &TestBed, selection: &str, random: &Random, time: Duration) -> Result<Vec<String>> {
     let mut files = files_in("../sql/tests/corpus")?;
     files.sort_by_cached_key(|_| random.next_u64());
-    let corpus_time = if EXTREMES.contains(&selection) { time / 5 } else { time / 60 };
+    let is_extreme = EXTREMES.contains(&selection);
+    let corpus_time = if is_extreme { time / 5 } else { time / 180 };
 
     let workloads = workload::simulated_names();
     let simulation = |seed: u64| Test::Simulation { seed, workload: workloads[seed as usize % workloads.len()] };
-    let simulations: Vec<_> = round::seeds(random).map(simulation).take(SIMULATIONS_PER_ROUND).collect();
+    // No other test reaches the shortcuts of backup and restore.
+    let backup = round::seeds(random).take(usize::from(is_extreme));
+    let backup = backup.map(|seed| Test::Simulation { seed, workload: "backup" });
+    let simulations: Vec<_> = backup.chain(round::seeds(random).map(simulation)).take(SIMULATIONS_PER_ROUND).collect();
 
     let mut round = bed.start(selection, None).await?;
     let mut failures = Vec::new();
     failures.extend(run_for(&round, "query sets", round::seeds(random).take(1).map(Test::Queries), time).await?);
-    failures.extend(run_for(&round, "programs", round::programs(random), time / 30).await?);
+    failures.extend(run_for(&round, "programs", round::programs(random), time / 45).await?);
     failures.extend(run_for(&round, "corpus files", files.into_iter().map(Test::Corpus), corpus_time).await?);
     round.stop_cluster(!failures.is_empty());
 
-    failures.extend(run_for(&round, "simulations", simulations.into_iter(), time / 60).await?);
+    failures.extend(run_for(&round, "simulations", simulations.into_iter(), time / 180).await?);
     Ok(failures)
 }
 

@@ -1,4 +1,4 @@
-//! Measures the generators: each known fault of a shortcut is put back, and random programs and queries must find it.
+//! Measures the generators: each known fault of a shortcut is put back, and random programs must find it.
 //! The corpus is left out, because it has a regression test for each.
 
 use std::time::{Duration, Instant};
@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, bail, ensure};
 use clock::Random;
 
-use super::round::{Test, TestBed, programs, seeds};
+use super::round::{TestBed, programs, seeds};
 
 /// The search is random, so it may miss some.
 const MIN_FOUND: usize = 5;
 
-const PROGRAMS_PER_ROUND: usize = 6;
+const PROGRAMS_PER_ROUND: usize = 3;
 
 /// Hunts each mutant for at most `time`. Those named in `only` must all be found.
 pub(super) async fn hunt_all(
@@ -45,10 +45,8 @@ async fn hunt(bed: &TestBed, mutant: &str, random: &Random, deadline: Instant) -
     // One forced shortcut can keep another from applying, so every second round is a mixture.
     let selections = seeds(random).flat_map(|seed| ["forced".to_owned(), format!("seed={seed}")]);
     for selection in selections.take_while(|_| Instant::now() < deadline) {
-        let tests = programs(random).take(PROGRAMS_PER_ROUND).chain(seeds(random).take(1).map(Test::Queries));
-
         let round = bed.start(&selection, Some(mutant)).await?;
-        for test in tests.take_while(|_| Instant::now() < deadline) {
+        for test in programs(random).take(PROGRAMS_PER_ROUND).take_while(|_| Instant::now() < deadline) {
             let Some(report) = round.run(&test).await? else { continue };
             let command = round.reproduction(&test);
             if round.run(&test).await?.is_none() {

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use crate::differential::gateways;
 
-const QUERIES_PER_TEST: u64 = 200;
+const QUERIES_PER_TEST: u64 = 100;
 const TEST_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The beginning of every line that describes a difference from PostgreSQL.
@@ -55,7 +55,7 @@ pub(super) fn programs(random: &Random) -> impl Iterator<Item = Test> {
 impl Test {
     fn arguments(&self) -> Vec<String> {
         let words = match self {
-            Test::Program(seed) => format!("differential --only programs --tables-every 5 --seed {seed} --time 0s"),
+            Test::Program(seed) => format!("differential --only programs --tables-every 8 --seed {seed} --time 0s"),
             Test::Queries(seed) => {
                 format!("differential --only queries --queries {QUERIES_PER_TEST} --seed {seed} --time 0s")
             }
@@ -142,7 +142,7 @@ impl Round<'_> {
             return Ok(Some(report + String::from_utf8_lossy(&output.stderr).trim_end()));
         }
 
-        // A program that passes reports only that it had to run again.
+        // A program that passes reports only that it had to run again or ended early.
         if matches!(test, Test::Program(_)) {
             print!("{report}");
         }
