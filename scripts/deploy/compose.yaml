@@ -1,4 +1,4 @@
-# A secure three-node cluster on one machine. See docs/operations/deployment-files.md.
+# A secure three-node cluster on one machine. See docs/operations/deploy.md.
 name: meridian
 
 x-node: &node

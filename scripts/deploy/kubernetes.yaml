@@ -1,4 +1,4 @@
-# A secure three-node cluster. See docs/operations/deployment-files.md.
+# A secure three-node cluster. See docs/operations/deploy.md.
 apiVersion: v1
 kind: Service
 metadata:
