@@ -114,6 +114,8 @@ clock::mutants! {
     ClosedBeforeApplied = "closed-before-applied",
     /// The victim of a deadlock depends on where the walk along its cycle began.
     VictimByWalk = "victim-by-walk",
+    /// A cycle gets a victim although a waiter could end it by passing its queue.
+    QueueCycleFails = "queue-cycle-fails",
     /// A dead voter is replaced outside the zone's constraints.
     RepairLeavesDomicile = "repair-leaves-domicile",
     /// A store is used although it has lost votes and entries that it had synced.

@@ -376,6 +376,11 @@ impl Replica {
         self.concurrency.list_locks(Timestamp::new(self.hlc.interval().latest_ns, 0), max)
     }
 
+    /// Lets a transaction pass the earlier waiters for a key. Returns whether it was behind any.
+    pub fn let_pass(&self, key: &[u8], txn: crate::api::TxnId) -> bool {
+        self.concurrency.lock_table().let_pass(key, txn)
+    }
+
     /// A consistent view of the data with the state that belongs to it: for checksums.
     ///
     /// # Errors

@@ -14,8 +14,9 @@
 //! ever. On a row it passes T3, as in PostgreSQL. Only those are woken who can go on, or have to push from then on.
 //!
 //! Invariants: `lock_exclusive` (the locks that are granted on a key do not conflict), `lock_fifo` (a locking request goes before one
-//! that it conflicts with only if it arrived earlier, its transaction holds the key, or it joins the holders of a row). Reads that do not lock heed intents only, and
-//! are in nobody's way. The module knows nothing of latches, timeouts or pushes.
+//! that it conflicts with only if it arrived earlier, its transaction holds the key, it joins the holders of a row, or its place closes
+//! a cycle). Reads that do not lock heed intents only, and are in nobody's way.
+//! The module knows nothing of latches, timeouts or pushes.
 
 mod carry;
 mod lock_state;
@@ -128,7 +129,7 @@ impl LockTable {
         let state = inner.locks.get_mut(&key).expect("a key in the way is in the table");
         request.places.insert(key.clone());
         let (sequence, txn, changed) = (request.sequence, request.txn.clone(), request.changed.clone());
-        state.enqueue(Waiter { sequence, txn, access, turn: Turn::Follow, since, changed });
+        state.enqueue(Waiter { sequence, txn, access, turn: Turn::Follow, passes: false, since, changed });
         state.blocked(sequence, &key)
     }
 
@@ -208,6 +209,11 @@ impl LockTable {
         if inner.locks.get(key).is_some_and(|state| state.queue.is_empty()) {
             inner.change(key, txn, |holder| holder.holding.unreplicated = LockStrength::None);
         }
+    }
+
+    /// Lets a transaction's request pass the earlier waiters for a key. Returns whether it was behind any.
+    pub fn let_pass(&self, key: &[u8], txn: TxnId) -> bool {
+        self.inner.lock().locks.get_mut(key).is_some_and(|state| state.let_pass(txn))
     }
 
     /// Takes a request out of a queue for good: the transaction's next request starts a new wait.

@@ -6,7 +6,7 @@
 //!                                       ├ moved above the read ─▶ move its intent, or pass over it, go on
 //!                                       └ alive ─▶ wait on, twice as long up to a quarter of a second
 //!                                     transactions that hold something: note whom they wait for, walk the edges
-//!                                       └ a cycle, twice the same, and we are its victim ─▶ Deadlock
+//!                                       └ a cycle, twice the same, and ours to end ─▶ pass the queue, or Deadlock
 //! ```
 //!
 //! Nobody waits for a lock that it was granted before. A leaseholder that fails loses the locks that are not in the log; whoever queued for
@@ -23,7 +23,7 @@ use bytes::Bytes;
 use clock::{Random, Tasks, Timestamp};
 
 use super::lock_table::{Blocked, LockAccess, LockHolder, LockRequest};
-use super::wait_for_graph::{self, Cycle, Walk};
+use super::wait_for_graph::{Cycle, Walk};
 use super::{QueuedRequest, leftovers};
 use crate::api::*;
 use crate::mutation::{self, Mutant};
@@ -154,6 +154,10 @@ impl LockWaiter<'_> {
             }
             if let Some(cycle) = next {
                 if seen_cycle.as_ref() == Some(&cycle.wait_ids) {
+                    if let Some(txn) = self.queued.request.txn.as_ref().filter(|_| !cycle.queued.is_empty()) {
+                        self.queued.locks.let_pass(&blocked.key, txn.id);
+                        return Ok(());
+                    }
                     return Err(KvError::Deadlock(error_detail::Deadlock { cycle: cycle.waits }));
                 }
                 seen_cycle = Some(cycle.wait_ids);
@@ -303,7 +307,7 @@ impl LockWaiter<'_> {
         }
     }
 
-    /// Notes whom a transaction waits for by this request, and walks the edges; answers a cycle whose victim it is.
+    /// Notes whom a transaction waits for by this request, and walks the edges; answers a cycle that it must end.
     async fn look_for_deadlock(
         &self,
         waiter: &TxnMeta,
@@ -316,21 +320,26 @@ impl LockWaiter<'_> {
             return Ok(None);
         };
         edge.noted_at.insert(waiter.id, waiter.anchor.clone());
-        let noted = WaitEdge { wait: edge.wait, blockers, key: blocked.key.clone() };
-        let Some(own) = self.ask_waits(waiter, Some(noted)).await else { return Ok(None) };
+        let is_soft = blocked.holders.is_empty() && !mutation::is(Mutant::QueueCycleFails);
+        let noted = WaitEdge { wait: edge.wait, blockers, key: blocked.key.clone(), is_soft };
+        let Some(own) = self.ask_waits(waiter, Some(noted.clone())).await else { return Ok(None) };
         let is_sender = self.queued.request.txn.as_ref().is_some_and(|txn| txn.id == waiter.id);
         if is_sender && own.status() == TxnStatus::Aborted {
             let message = "another transaction ended it while it waited for a lock".to_owned();
             let ended = error_detail::Ended { message, other: Some(other) };
             return Err(if own.is_certain() { KvError::TxnAborted(ended) } else { KvError::Forgotten(ended) });
         }
+
+        // A soft wait looks for any cycle through itself. A hard one looks for a cycle of hard waits.
+        let counted = |waits: Vec<WaitEdge>| Vec::from_iter(waits.into_iter().filter(|wait| is_soft || !wait.is_soft));
+        let first = if is_soft { vec![noted] } else { counted(own.waits) };
         let mut walk = Walk::from(waiter);
-        let mut frontier = walk.follow(waiter.id, &own.waits);
+        let mut frontier = walk.follow(waiter.id, &first);
         let mut visited = 0;
         while let Some(next) = frontier.pop() {
             if next.id == waiter.id {
                 let Some(cycle) = walk.cycle(waiter.id) else { break };
-                return Ok((wait_for_graph::victim(&cycle.members) == waiter.id).then_some(cycle));
+                return Ok((cycle.ended_by() == waiter.id).then_some(cycle));
             }
             visited += 1;
             if visited > LONGEST_WALK || next.anchor.is_empty() {
@@ -339,7 +348,7 @@ impl LockWaiter<'_> {
             if let Some(answer) = self.ask_waits(&next, None).await
                 && matches!(answer.status(), TxnStatus::Pending | TxnStatus::Staging)
             {
-                frontier.extend(walk.follow(next.id, &answer.waits));
+                frontier.extend(walk.follow(next.id, &counted(answer.waits)));
             }
         }
         Ok(None)

@@ -11,11 +11,13 @@
 //! when a second walk finds the same waits, so that an edge that was just removed breaks nothing. A
 //! transaction without an anchor holds nothing, and is in no cycle.
 //!
+//! A wait behind another waiter is *soft*. A cycle with such waits needs no victim: the oldest of their transactions
+//! passes its queue.
+//!
 //! Invariant: `deterministic_victim`. The module knows nothing of requests or of sending them.
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
 use clock::Timestamp;
 use parking_lot::Mutex;
 
@@ -82,17 +84,27 @@ pub fn victim(cycle: &[TxnMeta]) -> TxnId {
 pub struct Cycle {
     /// In no order.
     pub members: Vec<TxnMeta>,
+    /// The members whose waits are soft.
+    pub queued: Vec<TxnMeta>,
     /// The identities of their waits, sorted: the same for as long as the cycle is.
     pub wait_ids: Vec<u64>,
     /// From where the walk began, and back to there.
     pub waits: Vec<Wait>,
 }
 
+impl Cycle {
+    /// The member that ends it: by passing a queue if any can, otherwise as the victim.
+    pub fn ended_by(&self) -> TxnId {
+        let oldest = self.queued.iter().min_by_key(|txn| (txn.begin_timestamp, txn.id));
+        oldest.map_or_else(|| victim(&self.members), |txn| txn.id)
+    }
+}
+
 /// A walk along the edges, from a waiter back to itself.
 #[derive(Debug, Default)]
 pub struct Walk {
-    /// Where the walk has been: who led there, by which wait, and for which key.
-    came_from: BTreeMap<TxnId, (TxnId, u64, Bytes)>,
+    /// Where the walk has been: who led there, and by which wait, without its blockers.
+    came_from: BTreeMap<TxnId, (TxnId, WaitEdge)>,
     metas: BTreeMap<TxnId, TxnMeta>,
 }
 
@@ -109,7 +121,8 @@ impl Walk {
         for edge in waits {
             for blocker in &edge.blockers {
                 if blocker.id != at && !self.came_from.contains_key(&blocker.id) {
-                    self.came_from.insert(blocker.id, (at, edge.wait, edge.key.clone()));
+                    let step = WaitEdge { blockers: Vec::new(), key: edge.key.clone(), ..*edge };
+                    self.came_from.insert(blocker.id, (at, step));
                     self.metas.entry(blocker.id).or_insert_with(|| blocker.clone());
                     next.push(blocker.clone());
                 }
@@ -123,10 +136,12 @@ impl Walk {
         let mut cycle = Cycle::default();
         let mut at = start;
         loop {
-            let (from, wait_id, key) = self.came_from.get(&at)?;
-            cycle.members.push(self.metas.get(from)?.clone());
-            cycle.wait_ids.push(*wait_id);
-            cycle.waits.push(Wait { key: key.clone(), blocker: at });
+            let (from, edge) = self.came_from.get(&at)?;
+            let member = self.metas.get(from)?;
+            cycle.members.push(member.clone());
+            cycle.queued.extend(edge.is_soft.then(|| member.clone()));
+            cycle.wait_ids.push(edge.wait);
+            cycle.waits.push(Wait { key: edge.key.clone(), blocker: at });
             at = *from;
             if at == start {
                 cycle.wait_ids.sort_unstable();

@@ -19,7 +19,9 @@ use super::explain::DecisionInfo;
 use super::peers::PeerHandler;
 use super::range_info::RangeInfo;
 use super::upgrade::{PRESERVE_DOWNGRADE, Upgrade, UpgradeError, VERSION};
-use crate::api::{KvError, LockInfo, Put, RequestKind, ResponseKind, Span, SplitRange, TransferLease, UnsplitRange};
+use crate::api::{
+    KvError, LockInfo, Put, RequestKind, ResponseKind, Span, SplitRange, TransferLease, TxnId, UnsplitRange,
+};
 use crate::descriptor::RangeDescriptor;
 use crate::directory;
 use crate::keys;
@@ -152,6 +154,9 @@ pub trait Admin: Send + Sync + 'static {
     /// The locks at this node's leaseholders, each key's holders before those who wait, in order: all at the keys where somebody
     /// waits, and of the rest up to [`super::LISTED_LOCKS_MAX`].
     fn locks(&self) -> Vec<LockInfo>;
+
+    /// Lets a transaction pass the earlier waiters for a key, to end a cycle. Returns whether it was behind any here.
+    fn let_pass(&self, key: &[u8], txn: TxnId) -> bool;
 
     /// See [`crate::router::Router::believed_leaseholder`]. It asks nobody.
     fn believed_leaseholder(&self, key: &[u8]) -> Option<(u64, Bytes)>;
@@ -375,6 +380,10 @@ impl Admin for Shared {
 
     fn locks(&self) -> Vec<LockInfo> {
         self.list_locks()
+    }
+
+    fn let_pass(&self, key: &[u8], txn: TxnId) -> bool {
+        self.store.awake().into_iter().any(|(_, held)| held.replica.let_pass(key, txn))
     }
 
     fn believed_leaseholder(&self, key: &[u8]) -> Option<(u64, Bytes)> {

@@ -49,7 +49,7 @@ fn requests() {
             push_to: TIMESTAMP, force: true, last_active: TIMESTAMP, non_blocking: true,
         }
         QueryTxn { id: TxnId { high: U64, ..Default::default() }, anchor: blob(), note: Some(WaitEdge::default()) }
-        WaitEdge { wait: U64, blockers: vec![TxnMeta::default()], key: blob() }
+        WaitEdge { wait: U64, blockers: vec![TxnMeta::default()], key: blob(), is_soft: true }
         ResolveIntents {
             span: Span { start: blob(), ..Default::default() }, txn: TxnId { high: U64, ..Default::default() },
             epoch: U32, status: TxnStatus::Staging.into(), timestamp: TIMESTAMP, ignored: vec![SequenceSpan::default()],

@@ -15,7 +15,7 @@ use sql_error::{SqlError, code, shortened};
 use tokio::time::{Instant, sleep_until};
 use txn::TxnId;
 
-use crate::locks::graph::{deadlock_of, obstructors};
+use crate::locks::graph::{deadlock_of, obstructors, passer};
 use crate::locks::{LockReport, Wait};
 use crate::manager::Requester;
 use crate::{CatalogManager, KeyFormatter};
@@ -94,6 +94,13 @@ impl<'a> Detector<'a> {
     async fn search(&mut self) -> Result<bool, SqlError> {
         let own = self.manager.reported_pid(self.requester.activity);
         let locks = gather(self.manager).await;
+
+        if let Some(peers) = self.manager.peers().filter(|peers| peers.has_lock_queue())
+            && let Some(waiter) = passer(&locks, own)
+            && peers.let_pass(waiter).await
+        {
+            return Ok(false);
+        }
 
         let ends = |wait: &Wait<'_>| (wait.waiter.transaction, wait.blocker.transaction, wait.waiter.key.clone());
         if let Some(session) = self.requester.session.filter(|_| Instant::now() >= self.may_fail_at)

@@ -64,6 +64,9 @@ pub enum Question {
     /// Have you reached this catalog version? Since cluster version 5.
     #[serde(rename = "SyncCatalog")]
     SyncCatalog(SyncRequest),
+    /// In the queue of this key, let this transaction pass the earlier waiters. Since cluster version 6.
+    #[serde(rename = "LetPass")]
+    LetPass(Vec<u8>, [u8; 16]),
 }
 
 /// Asks a node to reach a catalog version, and whether its older transactions block some locks.

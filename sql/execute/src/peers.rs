@@ -71,6 +71,11 @@ pub trait PeerNetwork: Send + Sync + 'static {
     /// The locks at this node's leaseholders, without their sessions.
     fn own_locks(&self) -> NodeLocks;
 
+    /// Lets a waiter among those locks pass the earlier ones. Returns whether it was behind any.
+    fn let_pass(&self, _key: &[u8], _transaction: TxnId) -> bool {
+        false
+    }
+
     /// The node that has last served the range of a key for this one, and where that range ends. It asks nobody, and may be out of date.
     fn believed_leaseholder(&self, key: &[u8]) -> Option<(u64, Bytes)>;
 
@@ -330,6 +335,7 @@ impl Peers {
                 Answer::Told(session.is_some())
             }
             Question::Locks { only_contended } => self.own_locks(only_contended),
+            Question::LetPass(ref key, waiter) => Answer::Told(self.network.let_pass(key, TxnId::from_bytes(waiter))),
             Question::Processes(ref wanted) => self.own_processes(wanted),
             Question::Refresh { is_awaited } => {
                 self.manager.wake(is_awaited);

@@ -134,6 +134,8 @@ pub(super) struct Waiter {
     pub access: LockAccess,
     /// What it was last told.
     pub turn: Turn,
+    /// It waits only for holders, because its place closed a cycle.
+    pub passes: bool,
     pub since: Instant,
     pub changed: Arc<Notify>,
 }
@@ -156,7 +158,8 @@ pub(super) struct LockState {
 impl LockState {
     /// The turn of a request that arrived as `sequence`, whether or not it stands in the queue.
     pub fn turn_of(&self, sequence: u64, txn: Option<TxnId>, access: LockAccess) -> Turn {
-        let ahead = self.earlier(sequence).map(|waiter| waiter.access.strength()).max();
+        let passes = self.queue.iter().any(|waiter| waiter.passes && waiter.sequence == sequence);
+        let ahead = self.earlier(sequence).map(|waiter| waiter.access.strength()).max().filter(|_| !passes);
         self.turn_behind(ahead.unwrap_or_default(), txn, access)
     }
 
@@ -192,7 +195,7 @@ impl LockState {
     /// Gives a request its place, or brings that up to date.
     pub fn enqueue(&mut self, waiter: Waiter) {
         match self.queue.binary_search_by_key(&waiter.sequence, |other| other.sequence) {
-            Ok(at) => self.queue[at] = Waiter { since: self.queue[at].since, ..waiter },
+            Ok(at) => self.queue[at] = Waiter { since: self.queue[at].since, passes: self.queue[at].passes, ..waiter },
             Err(at) => self.queue.insert(at, waiter),
         }
         assert!(self.queue.is_sorted_by(|a, b| a.sequence < b.sequence), "lock_fifo: the queue is out of order");
@@ -218,13 +221,23 @@ impl LockState {
     pub fn wake_changed(&mut self) {
         let mut ahead = LockStrength::None;
         for at in 0..self.queue.len() {
-            let turn = self.turn_behind(ahead, self.queue[at].txn_id(), self.queue[at].access);
+            let heeded = if self.queue[at].passes { LockStrength::None } else { ahead };
+            let turn = self.turn_behind(heeded, self.queue[at].txn_id(), self.queue[at].access);
             let waiter = &mut self.queue[at];
             ahead = ahead.max(waiter.access.strength());
             if std::mem::replace(&mut waiter.turn, turn) != turn {
                 waiter.changed.notify_one();
             }
         }
+    }
+
+    /// See [`super::LockTable::let_pass`].
+    pub fn let_pass(&mut self, txn: TxnId) -> bool {
+        let mut followers = self.queue.iter_mut().filter(|waiter| waiter.turn == Turn::Follow);
+        let Some(waiter) = followers.find(|waiter| waiter.txn_id() == Some(txn)) else { return false };
+        waiter.passes = true;
+        self.wake_changed();
+        true
     }
 
     pub fn wake_all(&self) {

@@ -20,7 +20,9 @@ fn deterministic_victim() {
 #[test]
 fn a_walk_finds_the_cycle_through_its_start_only() {
     let (a, b, c) = (txn(1, 0, 1), txn(2, 0, 2), txn(3, 0, 3));
-    let edge = |wait, to: &TxnMeta| vec![WaitEdge { wait, blockers: vec![to.clone()], key: format!("k{wait}").into() }];
+    let edge = |wait, to: &TxnMeta| {
+        vec![WaitEdge { wait, blockers: vec![to.clone()], key: format!("k{wait}").into(), is_soft: false }]
+    };
     let mut walk = Walk::from(&a);
     walk.follow(a.id, &edge(7, &b));
     walk.follow(b.id, &edge(8, &c));
@@ -41,7 +43,7 @@ fn a_walk_finds_the_cycle_through_its_start_only() {
 fn a_wait_that_is_over_is_forgotten() {
     let waits = WaitForGraph::default();
     let (now, later) = (Timestamp::new(1, 0), Timestamp::new(9, 0));
-    let edge = WaitEdge { wait: 4, blockers: vec![txn(2, 0, 0)], key: "k".into() };
+    let edge = WaitEdge { wait: 4, blockers: vec![txn(2, 0, 0)], key: "k".into(), is_soft: false };
     let id = TxnId::from_random(1);
     waits.note(id, &edge, now, later);
     assert_eq!(waits.of(id, now), vec![edge.clone()]);

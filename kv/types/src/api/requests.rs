@@ -378,6 +378,9 @@ pub struct WaitEdge {
     /// The key that it waits for.
     #[prost(bytes = "bytes", tag = "3")]
     pub key: Bytes,
+    /// It waits only behind other waiters. A node that drops this may end with a victim a cycle that needed none.
+    #[prost(bool, tag = "4")]
+    pub is_soft: bool,
 }
 
 /// See [`RequestKind::ResolveIntents`].

@@ -50,6 +50,10 @@ impl PeerNetwork for View {
         members.map(|node| Peer { node_id: node.descriptor.node_id, is_live: node.live }).collect()
     }
 
+    fn let_pass(&self, key: &[u8], transaction: kv::api::TxnId) -> bool {
+        self.0.upgrade().is_some_and(|admin| admin.let_pass(key, transaction))
+    }
+
     fn own_locks(&self) -> NodeLocks {
         let locks = self.0.upgrade().map(|admin| admin.locks()).unwrap_or_default();
         let report = |lock: kv::api::LockInfo| LockReport {

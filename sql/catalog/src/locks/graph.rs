@@ -1,7 +1,8 @@
 //! Finds cycles among the waits of sessions and jobs, and chooses who ends them.
 //!
 //! A wait for a holder is *hard*, and a wait behind another waiter for a table is *soft*. A cycle of hard waits needs
-//! a victim. Any other cycle ends when a waiter goes to the back of its queue.
+//! a victim. Any other cycle ends when a waiter goes to the back of its queue. A wait behind another waiter for a key
+//! counts as hard only if its range cannot be told to let it [pass](passer).
 //!
 //! Invariant (`deterministic_victim`): the choice depends only on the strongly connected component, which is the same
 //! for all its members.
@@ -42,6 +43,15 @@ pub(crate) fn obstructors(locks: &[LockReport], process: u32) -> Vec<u32> {
     let latest = arrivals.last().map(|(_, _, table)| *table);
     arrivals.sort_by_key(|(_, _, table)| Some(*table) != latest);
     arrivals.into_iter().map(|(_, pid, _)| pid).collect()
+}
+
+/// The longest wait for a key that is in a cycle with `process`, and that no holder blocks.
+pub(crate) fn passer(locks: &[LockReport], process: u32) -> Option<&LockReport> {
+    let waits = component(locks, process, |_| true);
+    let is_blocked = |lock: &LockReport| waits.iter().any(|wait| wait.waiter == lock && wait.blocker.is_granted);
+
+    let waiters = waits.iter().map(|wait| wait.waiter);
+    waiters.filter(|lock| lock.table.is_none() && !is_blocked(lock)).max_by_key(|lock| lock.age_micros)
 }
 
 /// As in PostgreSQL, the first session whose `deadlock_timeout` ends after the cycle has closed. Only sessions that

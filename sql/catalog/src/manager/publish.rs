@@ -66,6 +66,9 @@ pub trait CatalogPeers: Send + Sync {
     /// The table locks of all nodes, and the key locks that have waiters.
     fn contended_locks(&self) -> BoxFuture<'_, Vec<LockReport>>;
 
+    /// Lets a waiter for a key pass the earlier ones. Returns whether it was behind any.
+    fn let_pass(&self, waiter: &LockReport) -> BoxFuture<'_, bool>;
+
     /// The session that runs a transaction.
     fn session_of(&self, transaction: TxnId) -> BoxFuture<'_, Option<SessionReport>>;
 }

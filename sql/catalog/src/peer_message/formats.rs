@@ -27,7 +27,7 @@ fn peer_messages() {
     golden.json_variants(variants! { Question:
         Sessions, HasOpenBlock(5), WhoRuns(TXN), Signal(77, Signal::Cancel), Nudge, Refresh { is_awaited: true },
         Locks { only_contended: true }, Processes([TXN].into()),
-        SequenceBlock { counter: 16_386, revoke: true }, TimeZoneRules, SyncCatalog(sync),
+        SequenceBlock { counter: 16_386, revoke: true }, TimeZoneRules, SyncCatalog(sync), LetPass(vec![4, 1], TXN),
     });
 
     let session = SessionReport {

@@ -50,6 +50,11 @@ impl CatalogPeers for Peers {
         Box::pin(self.locks(None, true))
     }
 
+    fn let_pass(&self, waiter: &LockReport) -> BoxFuture<'_, bool> {
+        let question = Question::LetPass(waiter.key.clone(), waiter.transaction);
+        Box::pin(async move { self.ask_all(&question, "", None).await.contains(&Answer::Told(true)) })
+    }
+
     fn session_of(&self, transaction: TxnId) -> BoxFuture<'_, Option<SessionReport>> {
         Box::pin(self.who_runs(transaction))
     }
