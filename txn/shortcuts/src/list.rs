@@ -136,8 +136,6 @@ shortcuts! {
     LockBatches = "lock-batches",
     /// A sort under a limit discards rows early.
     TopNSort = "top-n-sort",
-    /// Known DISTINCT arguments stay out of the sort.
-    DistinctCache = "distinct-cache",
     /// A row operator moves its state to temporary files.
     OperatorSpill = "operator-spill",
     /// A node reuses the rows of system tables.

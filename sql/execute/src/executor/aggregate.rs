@@ -15,7 +15,6 @@
 use std::collections::VecDeque;
 
 use futures::future::BoxFuture;
-use shortcuts::Shortcut;
 use sql_bind::tree::{Aggregate, AggregateCall, ColumnId, Rel};
 use sql_functions::Accumulator;
 use sql_storage::pack;
@@ -31,9 +30,6 @@ const NOT_IN_TABLE: u32 = u32::MAX;
 
 /// The memory that a hash table entry takes besides its key and accumulators, including unused capacity.
 const ENTRY_BYTES: usize = 160;
-
-/// Limits the cache that keeps duplicate DISTINCT arguments out of the sort.
-const SEEN_BYTES_MAX: usize = 1 << 20;
 
 struct Group {
     set: usize,
@@ -110,8 +106,6 @@ struct GroupTable<'p> {
     /// The current row is the first of its group.
     is_new_group: bool,
     deferred: Sorter,
-    seen: KeyMap<()>,
-    seen_bytes: usize,
     /// The current row's grouping key.
     key: Vec<u8>,
     /// The sort entry under construction.
@@ -128,8 +122,6 @@ impl<'p> GroupTable<'p> {
             is_full: false,
             is_new_group: false,
             deferred: Sorter::new(None),
-            seen: KeyMap::default(),
-            seen_bytes: 0,
             key: Vec::new(),
             entry: Vec::new(),
         }
@@ -146,7 +138,7 @@ impl<'p> GroupTable<'p> {
         }
         if self.is_full {
             self.begin_entry(set, NOT_IN_TABLE);
-            return self.defer(run.values(ids), true, run).map(|()| NOT_IN_TABLE);
+            return self.defer(run.values(ids), run).map(|()| NOT_IN_TABLE);
         }
 
         let position = self.groups.len() as u32;
@@ -191,7 +183,7 @@ impl<'p> GroupTable<'p> {
                 *arg = sql_functions::uncollated(std::mem::take(arg))?;
             }
         }
-        self.defer(args[..call.function.arity()].iter(), call.is_distinct, run)
+        self.defer(args[..call.function.arity()].iter(), run)
     }
 
     fn begin_entry(&mut self, set: usize, position: u32) {
@@ -205,21 +197,8 @@ impl<'p> GroupTable<'p> {
     }
 
     /// Completes the entry with its values, and adds it to the sort.
-    fn defer<'v>(
-        &mut self,
-        values: impl Iterator<Item = &'v Datum>,
-        is_distinct: bool,
-        run: &Execution<'p>,
-    ) -> Result<()> {
+    fn defer<'v>(&mut self, values: impl Iterator<Item = &'v Datum>, run: &Execution<'p>) -> Result<()> {
         let key_len = self.entry.len();
-        if is_distinct && self.seen.contains_key(&self.entry) {
-            return Ok(());
-        }
-        if is_distinct && self.seen_bytes < SEEN_BYTES_MAX && Shortcut::DistinctCache.is_taken() {
-            self.seen.insert(self.entry.clone(), ());
-            self.seen_bytes += ENTRY_BYTES + key_len;
-        }
-
         values.for_each(|value| pack(&mut self.entry, value));
         self.deferred.push(&self.entry, key_len, run)
     }
