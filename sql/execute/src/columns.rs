@@ -117,7 +117,8 @@ impl BatchBuilder {
     }
 
     pub fn is_full(&self) -> bool {
-        self.rows >= Shortcut::RecordBatches.limit(BATCH_ROWS, 2 + self.total_rows / 8) || self.bytes >= BATCH_BYTES
+        let max_rows = Shortcut::RecordBatches.page_rows(BATCH_ROWS, self.total_rows - self.rows);
+        Shortcut::RecordBatches.reached_if(self.rows >= max_rows || self.bytes >= BATCH_BYTES)
     }
 
     pub fn push<'v>(&mut self, values: impl Iterator<Item = &'v Datum>) {

@@ -196,11 +196,12 @@ impl<'p> Execution<'p> {
     }
 
     fn is_over_budget(&self) -> bool {
-        Shortcut::ThreadHandoff.reached_if(self.steps > self.budget)
+        self.steps > self.budget
     }
 
     /// Prepares for large inputs: a thread of its own, a memory account and the column cache.
     async fn scale_up(&mut self) {
+        Shortcut::ThreadHandoff.reached_if(self.handoff.is_some());
         self.leave_session_thread().await;
         self.budget = usize::MAX;
         self.uses_column_cache = self.vectorizes;
@@ -236,9 +237,8 @@ impl<'p> Execution<'p> {
     #[inline]
     fn overflow(&self, bytes: usize) -> Option<&SpillSpace> {
         let is_large = bytes > UNSPILLED_BYTES && bytes > self.spill_space().threshold_bytes();
-        // Forced spills start at a row or two, and grow with the query's work so that a sort has few runs.
-        let is_forceable = bytes > 200 + self.steps / 4;
-        ((is_large || is_forceable) && Shortcut::OperatorSpill.is_taken_if(is_large)).then(|| self.spill_space())
+        let is_forced = bytes / BYTES_A_STEP > Shortcut::OperatorSpill.page_rows(usize::MAX, self.steps / BYTES_A_STEP);
+        ((is_large || is_forced) && Shortcut::OperatorSpill.is_taken()).then(|| self.spill_space())
     }
 }
 

@@ -56,9 +56,8 @@ impl ExternalSort {
 
     /// Whether a run is complete.
     pub fn is_full(&self) -> bool {
-        // Forced runs start at a few entries, and grow so that large tests still end.
-        let forced_bytes = 64 + self.state.pushed_bytes / 2;
-        self.state.run.bytes() >= Shortcut::ExternalSort.limit(self.state.run_bytes, forced_bytes)
+        let run_bytes = Shortcut::ExternalSort.page_bytes(self.state.run_bytes, self.state.pushed_bytes);
+        Shortcut::ExternalSort.reached_if(self.state.run.bytes() >= run_bytes)
     }
 
     /// Says that no more entries come until all have come out; those that come then begin a new order.

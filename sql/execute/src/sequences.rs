@@ -194,7 +194,11 @@ impl NodeSequences {
     fn block_size(&self, sequence: &SequenceDescriptor) -> i64 {
         match sequence.cache {
             0 if sequence.max.abs_diff(sequence.min) / sequence.increment.unsigned_abs() < CACHED_VALUES_MIN => 1,
-            0 => Shortcut::SequenceBlocks.batch_rows(self.default_cache as usize) as i64,
+            0 => {
+                let values = Shortcut::SequenceBlocks.batch_rows(self.default_cache as usize);
+                Shortcut::SequenceBlocks.reached_if(values > 1);
+                values as i64
+            }
             cache => cache,
         }
     }

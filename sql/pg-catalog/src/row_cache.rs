@@ -96,7 +96,7 @@ impl RowCache {
     /// A table's rows, if they are cached.
     pub fn get(&self, table: &SystemTable, context: &Context) -> Option<Arc<CachedRows>> {
         let key = Key::of(table, context)?;
-        let matches = |entry: &&Entry| entry.key == key && entry.is_for(context);
+        let matches = |entry: &&Entry| Shortcut::SystemRowCache.reached_if(entry.key == key && entry.is_for(context));
         self.0.lock().iter().find(matches).map(|entry| entry.rows.clone())
     }
 
@@ -116,7 +116,7 @@ impl RowCache {
         index.sort_unstable();
 
         let rows = Arc::new(CachedRows { rows, index });
-        if bytes <= BYTES_MAX && Shortcut::SystemRowCache.is_taken() {
+        if bytes <= BYTES_MAX && Shortcut::SystemRowCache.is_enabled() {
             let settings =
                 context.session.settings.all_changed().map(|(name, value)| (name.to_owned(), value.to_owned()));
             let session =

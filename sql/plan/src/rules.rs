@@ -62,7 +62,7 @@ fn applicable(query: &Query<'_>) -> impl Iterator<Item = (&'static str, Rewrite)
         (sorts || limits || query.usage.needs_one_row, "use_index_order", index_order::rewrite),
         (aggregates, "min_max_by_index", min_max::rewrite),
         (has_subquery, "unnest_subqueries", unnest::rewrite),
-        ((sorts || aggregates) && Shortcut::BulkReads.is_taken(), "read_in_bulk", bulk_reads::rewrite),
+        ((sorts || aggregates) && Shortcut::BulkReads.is_enabled(), "read_in_bulk", bulk_reads::rewrite),
         (limits, "fetch_rows_late", late_fetch::rewrite),
     ];
     rules.into_iter().filter_map(|(applies, name, rewrite)| applies.then_some((name, rewrite)))

@@ -77,7 +77,7 @@ pub(crate) async fn evaluate<H: Host>(
     if !simple.calls_routines() {
         return part.eval(&eval_context(context, frame)).map(Some);
     }
-    if !Shortcut::LocalCalls.is_taken() {
+    if !Shortcut::LocalCalls.is_enabled() {
         return Ok(None);
     }
 
@@ -159,11 +159,12 @@ impl<P: Send + Sync + 'static> LocalCalls for LocalHost<P> {
         args: &'a [Datum],
     ) -> BoxFuture<'a, Result<Option<KeptRows>, SqlError>> {
         Box::pin(async move {
-            if self.refused.contains(&call.routine.id) || !Shortcut::LocalCalls.is_taken() {
+            if self.refused.contains(&call.routine.id) || !Shortcut::LocalCalls.is_enabled() {
                 return Ok(None);
             }
 
             let values = unless_refused((self.invoke)(self, Invocation::Routine(call.clone(), args.to_vec())).await)?;
+            Shortcut::LocalCalls.reached_if(values.is_some());
             self.refused.extend(values.is_none().then_some(call.routine.id));
             Ok(values)
         })

@@ -19,13 +19,15 @@ use sql_types::Datum;
 use txn::{KeyValue, ReadKind, ScanRequest, Span};
 
 /// Pages of this size count as bulk work in admission control.
-const PAGE_BYTES: u64 = 256 << 10;
+const PAGE_BYTES: usize = 256 << 10;
 
 /// A scan of one index, page by page.
 pub(crate) struct Pages<'a> {
     running: &'a Running,
     table: &'a Table,
     rest: Option<Span>,
+    /// The sum of the limits of all pages so far.
+    requested_bytes: usize,
     scanned: Option<&'a AtomicU64>,
 }
 
@@ -36,7 +38,7 @@ impl<'a> Pages<'a> {
     }
 
     pub fn over(running: &'a Running, table: &'a Table, span: Span) -> Self {
-        Pages { running, table, rest: Some(span), scanned: None }
+        Pages { running, table, rest: Some(span), requested_bytes: 0, scanned: None }
     }
 
     /// Adds the entries that are read to a counter, if there is one.
@@ -59,9 +61,13 @@ impl<'a> Pages<'a> {
     /// Like [`Pages::next`], with a row limit unless that is 0.
     pub async fn next_up_to(&mut self, max_rows: u64) -> Result<Option<Vec<KeyValue>>, SqlError> {
         let Some(Span { start, end }) = self.rest.take() else { return Ok(None) };
+        let max_bytes = Shortcut::SchemaScanPages.page_bytes(PAGE_BYTES, self.requested_bytes);
+        Shortcut::SchemaScanPages.reached_if(self.requested_bytes > 0);
+        self.requested_bytes += max_bytes;
+
         let request = ScanRequest {
             max_rows,
-            max_bytes: Shortcut::SchemaScanPages.limit(PAGE_BYTES, 64),
+            max_bytes: max_bytes as u64,
             kind: ReadKind::Unverified,
             ..ScanRequest::over(start, end)
         };

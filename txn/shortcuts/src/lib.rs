@@ -22,4 +22,4 @@ mod switch;
 
 pub use coverage::REACHED_VARIABLE;
 pub use list::Shortcut;
-pub use selection::{Mode, Selection, VARIABLE};
+pub use selection::{Selection, VARIABLE};

@@ -64,7 +64,7 @@ shortcuts! {
     TemporaryTableOverflow = "temporary-table-overflow",
 
     // Routines and functions
-    /// The body of a simple SQL function replaces its call.
+    /// The query of a set-returning SQL function replaces its call.
     FunctionInlining = "function-inlining",
     /// A routine evaluates an expression without a statement.
     SimpleExpressions = "simple-expressions",
@@ -126,7 +126,7 @@ shortcuts! {
     SharedScans = "shared-scans",
     /// The index lookups of many outer rows are prefetched together.
     LookupBatches = "lookup-batches",
-    /// Repeated lookups give way to a hash table of the whole input.
+    /// Repeated index lookups give way to a hash table of the whole input.
     LookupHashTable = "lookup-hash-table",
     /// A correlated subquery reuses its result for equal outer values.
     SubqueryCache = "subquery-cache",

@@ -12,7 +12,7 @@ pub const VARIABLE: &str = "MERIDIAN_SHORTCUTS";
 
 /// When a shortcut is taken, given that its precondition holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mode {
+pub(crate) enum Mode {
     /// Never.
     Off,
     /// As in an optimized build.
@@ -55,7 +55,7 @@ impl Selection {
 
     /// The mode of one shortcut.
     #[inline]
-    pub fn mode(&self, shortcut: Shortcut) -> Mode {
+    pub(crate) fn mode(&self, shortcut: Shortcut) -> Mode {
         self.0[shortcut as usize]
     }
 

@@ -46,13 +46,13 @@ impl State {
 
     /// Serves a read from the cache, if the ranges would answer the same and add no lock.
     pub(super) fn read_cached(&mut self, key: &Bytes, options: GetOptions, cap_bytes: usize) -> Option<Option<Bytes>> {
-        let CachedRead { value, lock, read_at, is_claimed, .. } =
-            self.cache.get(key).filter(|_| Shortcut::ReadCache.is_taken())?.clone();
+        let CachedRead { value, lock, read_at, is_claimed, .. } = self.cache.get(key)?.clone();
         let must_wait = options.is_claim && !is_claimed && lock < LockStrength::NoKeyUpdate;
         if must_wait
             || lock < options.lock_on(value.is_some())
             || !self.sees_all_intents(options)
             || self.check_active().is_err()
+            || !Shortcut::ReadCache.is_enabled()
         {
             return None;
         }
@@ -61,7 +61,7 @@ impl State {
         let checked = self.checked_at(read_at);
         match options.kind {
             // The cached read is among the statement's spans.
-            _ if self.is_serializable() => return is_at_snapshot.then_some(value),
+            _ if self.is_serializable() => return Shortcut::ReadCache.reached_if(is_at_snapshot).then_some(value),
             ReadKind::Unverified if is_at_snapshot => {}
             ReadKind::Snapshot if is_at_snapshot => self.statement_reads.insert(point(key.clone()), cap_bytes),
             // The lock has kept these current.
@@ -71,6 +71,7 @@ impl State {
             }
             _ => return None,
         }
+        Shortcut::ReadCache.reached_if(true);
         Some(value)
     }
 }

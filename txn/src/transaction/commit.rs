@@ -180,7 +180,8 @@ impl Transaction {
         self.aim_ahead(Duration::ZERO)?;
         self.catch_up().await?;
         let fits = !spilled && self.state.lock().buffer.fits_one_command();
-        let in_one = if fits && Shortcut::OnePhaseCommit.is_taken() { self.one_phase().await? } else { None };
+        let in_one = if fits && Shortcut::OnePhaseCommit.is_enabled() { self.one_phase().await? } else { None };
+        Shortcut::OnePhaseCommit.reached_if(in_one.is_some());
         let committed = match in_one {
             Some(committed) => committed,
             None => Box::pin(self.two_phases()).await?,

@@ -528,10 +528,11 @@ fn see_through(header: &mut BatchHeader, sequence: Option<u32>) {
 fn cut_batch<'a>(rest: &mut &'a [usize], max_bytes: usize, bytes: usize, read: usize) -> Option<&'a [usize]> {
     let expected = match bytes.checked_div(read) {
         _ if max_bytes == usize::MAX => rest.len(),
-        None => Shortcut::KeyPages.limit(FIRST_KEYS, 2),
+        None => Shortcut::KeyPages.page_rows(FIRST_KEYS, 0),
         Some(average) => max_bytes.saturating_sub(bytes) / average.max(1),
     };
     let (batch, after) = rest.split_at(expected.clamp(1, rest.len().max(1)).min(rest.len()));
+    Shortcut::KeyPages.reached_if(!after.is_empty());
     *rest = after;
     (!batch.is_empty()).then_some(batch)
 }

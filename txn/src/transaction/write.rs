@@ -4,7 +4,7 @@ use bytes::Bytes;
 use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt};
 use kv_types::api::{Ingest, PutRun, Request, RequestKind, Span};
-use shortcuts::{Mode, Shortcut};
+use shortcuts::Shortcut;
 
 use super::Transaction;
 use super::bulk::in_index_of;
@@ -90,12 +90,11 @@ impl Transaction {
 
     /// Whether the buffer may hold so many bytes.
     pub(super) fn may_buffer(&self, bytes: usize) -> bool {
-        let must_spill = match Shortcut::WriteSpill.mode() {
-            Mode::Off => false,
-            Mode::Forced if !self.is_concurrent() && bytes > self.state.lock().forced_buffer_bytes() => true,
-            _ => !self.make_room(bytes),
-        };
-        !Shortcut::WriteSpill.reached_if(must_spill)
+        let is_forced = Shortcut::WriteSpill.select(false, false, true)
+            && !self.is_concurrent()
+            && self.state.lock().fills_forced_buffer();
+        let is_full = is_forced || !self.make_room(bytes);
+        !(is_full && Shortcut::WriteSpill.is_taken())
     }
 
     /// Borrows from the gateway if the buffer's own room is too small. Returns whether there is enough.
@@ -146,7 +145,7 @@ impl Transaction {
             let is_first = state.intents.is_empty();
             self.expect_intents(state);
             let batch_bytes =
-                Shortcut::IntentBatches.limit(self.gateway.settings.write_batch_bytes, 1 + state.buffer.bytes() / 2);
+                Shortcut::IntentBatches.part_size(self.gateway.settings.write_batch_bytes, state.buffer.bytes());
             let batches =
                 if may_go_back { state.buffer.to_spill(batch_bytes) } else { state.buffer.to_batches(batch_bytes) };
             (batches, is_first, state.meta.sequence, std::mem::replace(&mut state.all_written, false))
@@ -245,9 +244,8 @@ fn covering<'k>(keys: impl ExactSizeIterator<Item = &'k Bytes>) -> impl Iterator
 }
 
 impl super::State {
-    /// The size of the buffer when spills are forced: about two writes at first. It grows so that large tests still end.
-    fn forced_buffer_bytes(&self) -> usize {
-        256 << (self.spills / 4).min(20)
+    fn fills_forced_buffer(&self) -> bool {
+        self.buffer.keys().len() >= Shortcut::WriteSpill.page_rows(usize::MAX, self.spilled_through as usize)
     }
 
     /// Below SERIALIZABLE no refresh vouches for a write, so it says at which snapshot it was decided.

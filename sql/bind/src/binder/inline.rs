@@ -1,6 +1,9 @@
 //! Replaces calls of simple SQL functions by their bodies, so that the planner can see through them.
 //!
 //! A body that fails to bind is not inlined; the call reports the error if it is reached.
+//!
+//! Inlining a scalar function has no switch, because programs can observe it, as in PostgreSQL: an unused argument is not
+//! evaluated, and an index accepts a function whose body is immutable.
 
 use shortcuts::Shortcut;
 use sql_catalog::{Language, Privileges, RoutineVolatility};
@@ -62,8 +65,7 @@ impl Binder<'_> {
             && is_allowed_here
             && largest <= ARGUMENT_SIZE_MAX
             && args.iter().all(is_movable)
-            && may_execute()
-            && Shortcut::FunctionInlining.is_taken())
+            && may_execute())
         {
             return None;
         }
@@ -161,7 +163,7 @@ impl Binder<'_> {
         };
         let has_all = query.outputs.len() == columns.len();
         let outputs = Vec::from_iter(columns.iter().copied().zip(query.outputs.into_iter().map(|output| output.expr)));
-        if !has_all || !outputs.iter().all(fits) {
+        if !has_all || !outputs.iter().all(fits) || !Shortcut::FunctionInlining.is_taken() {
             return None;
         }
 

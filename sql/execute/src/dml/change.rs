@@ -197,6 +197,7 @@ impl ChangePlan {
         pending: &mut Pending,
     ) -> Result<(), SqlError> {
         for rows in rows.chunks_mut(Shortcut::WriteBatches.batch_rows(BATCH_ROWS)) {
+            Shortcut::WriteBatches.reached_if(rows.len() > 1);
             if self.table.is_plain_view() {
                 let width = BoundChange::identifying_positions(&self.table).len();
                 let found =

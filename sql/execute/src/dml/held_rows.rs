@@ -155,7 +155,8 @@ impl HeldRows {
             Some(last) => last.bytes.start,
             None => {
                 // Only whole batches are spilled.
-                let spills = Shortcut::OperatorSpill.is_taken_if(self.packed.len() > MEMORY_BYTES_MAX);
+                let spills = !self.batches.is_empty()
+                    && Shortcut::OperatorSpill.is_taken_if(self.packed.len() > MEMORY_BYTES_MAX);
                 self.packed.spill(spills.then(|| running.spill_space()).as_ref())?;
                 self.packed.len()
             }

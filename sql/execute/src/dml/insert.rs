@@ -132,7 +132,7 @@ impl InsertPlan {
                 && load.is_none()
                 && self.conflict.is_none()
                 && running.routines.is_none()
-                && Shortcut::GatheredInserts.is_taken();
+                && Shortcut::GatheredInserts.is_enabled();
             let _held = if gathers { Some(Box::pin(gather(running, &mut stream, &mut given)).await?) } else { None };
             let mut given = given.into_iter();
             let mut batches = 0;
@@ -234,6 +234,7 @@ async fn gather(running: &Running, stream: &mut RowStream, rows: &mut Vec<Row>) 
             *stream = RowStream::empty();
             break;
         };
+        Shortcut::GatheredInserts.reached_if(true);
         bytes += bytes_of(&more);
         rows.append(&mut more);
     }

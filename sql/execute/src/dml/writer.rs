@@ -294,6 +294,7 @@ impl<'a> Writer<'a> {
         if let Some(references) =
             self.pending.take_references(Shortcut::ReferenceBatches.batch_rows(REFERENCES_A_LOOKUP))
         {
+            Shortcut::ReferenceBatches.reached_if(references.len() > 1);
             Box::pin(look_up(self.running, references, self.pending)).await?;
         }
         Ok(())

@@ -182,7 +182,8 @@ impl<'p> ProbeState<'p> {
     fn count_lookup(&mut self, rel: &Rel, probe: &Probe, run: &Execution<'_>) -> usize {
         self.asked += 1;
         let steps = self.earned_steps(rel, probe, run);
-        if rel.inputs.len() < 2 {
+        // Without an index, the hash table is the plain path.
+        if !probe.is_indexed || rel.inputs.len() < 2 {
             return steps;
         }
 

@@ -136,6 +136,7 @@ impl<'p> LockRows<'p> {
                 keys.push(of_row);
             }
         }
+        Shortcut::LockBatches.reached_if(keys.len() > 1);
         self.left_off_at = run.values(self.columns).cloned().collect();
         Ok(keys)
     }

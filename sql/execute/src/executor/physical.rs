@@ -47,7 +47,7 @@ pub(super) enum Start<'p> {
 impl<'p> Start<'p> {
     pub fn of(plan: &'p QueryPlan, running: &Running, demand: Demand) -> Self {
         let is_forced = running.view.settings.frequent.vectorize == Vectorize::Always;
-        if let Some(point) = PointRead::of(plan).filter(|_| is_before_writes(running) && !is_forced) {
+        if let Some(point) = (is_before_writes(running) && !is_forced).then_some(plan).and_then(PointRead::of) {
             return Start::Point(point);
         }
         // Within a routine, one row is computed where its simple expressions are, whatever it costs.
@@ -118,7 +118,8 @@ impl<'p> Execution<'p> {
         let mut run = Execution {
             rows_left: demand.rows_max(),
             demand,
-            budget: Shortcut::ThreadHandoff.threshold(super::handoff::BUDGET_STEPS),
+            // The budget cannot be turned off: only a query that has used it notices timeouts.
+            budget: Shortcut::ThreadHandoff.page_rows(super::handoff::BUDGET_STEPS, 0),
             vectorizes: settings.frequent.vectorize != Vectorize::Off,
             ..Execution::new(running, plan)
         };

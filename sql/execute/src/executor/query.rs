@@ -141,11 +141,17 @@ fn produce(
 
         // Whoever writes the rows does so before the next call, which may read them.
         let sees_writes = (is_written && plan.traits.has(Traits::SEES_WRITES)) || running.interleaves_steps();
-        let bytes_max =
-            if sees_writes || is_paced(&plan, demand) { 1 } else { Shortcut::ResultBatches.limit(SENT_BYTES, 256) };
+        let bytes_max = if sees_writes || is_paced(&plan, demand) { 1 } else { SENT_BYTES };
+        let mut requested_bytes = 0_usize;
+        let mut next_bytes = move || {
+            let bytes = Shortcut::ResultBatches.page_bytes(bytes_max, requested_bytes);
+            requested_bytes += bytes;
+            bytes
+        };
+
         let mut cursor = Cursor::new(&plan.rel);
         let mut rows = Vec::new();
-        let mut outcome = run.add_rows(&mut cursor, bytes_max, &mut rows).await;
+        let mut outcome = run.add_rows(&mut cursor, next_bytes(), &mut rows).await;
         let Some(mut output) = link.output.lock().take() else { return whole_result(rows, outcome, demand, &running) };
 
         // The rows from the session's thread may be several batches. As one, they would need counted memory.
@@ -163,7 +169,8 @@ fn produce(
                 while output.send(Box::pin(columns.next(&mut cursor, &mut run)).await).await {}
                 break;
             }
-            outcome = run.add_rows(&mut cursor, bytes_max, &mut rows).await;
+            outcome = run.add_rows(&mut cursor, next_bytes(), &mut rows).await;
+            Shortcut::ResultBatches.reached_if(rows.len() > 1);
         }
 
         if let Err(error) = outcome {

@@ -123,7 +123,7 @@ impl<'p> Reader<'p> {
             regions,
             searches,
             page_rows: run.row_count(&access.wanted)?.map_or(u64::MAX, |rows| rows.max(1) as u64),
-            page_bytes: Shortcut::ScanPages.limit(FIRST_PAGE_BYTES, 16),
+            page_bytes: Shortcut::ScanPages.page_bytes(FIRST_PAGE_BYTES as usize, 0) as u64,
             largest_page_bytes: match lock {
                 LockStrength::None => LARGEST_PAGE_BYTES,
                 // Rows that are locked are about to be changed, for which they are held several times.
@@ -224,7 +224,7 @@ impl<'p> Reader<'p> {
         let scans = readers.iter_mut().flat_map(|reader| &mut reader.scans).collect();
         let limits = BatchLimits {
             span_rows: page_rows.min(KEYS_MAX),
-            span_bytes: Shortcut::ScanPages.limit(LOOKUP_PAGE_BYTES, 16),
+            span_bytes: Shortcut::ScanPages.page_bytes(LOOKUP_PAGE_BYTES as usize, 0) as u64,
             total_bytes: LOOKUP_BATCH_BYTES as u64,
         };
         fill_together(scans, transaction, limits, shares_scans).await?;

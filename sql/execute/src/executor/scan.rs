@@ -135,17 +135,19 @@ impl<'p> TableScan<'p> {
         if self.at > 0 {
             tokio::task::coop::consume_budget().await;
         }
-        let becomes_large = self.rows_passed < Shortcut::ScanOverflow.threshold(LARGE_ROWS)
-            && Shortcut::ScanOverflow.is_taken_at(self.rows_passed + self.page.len(), LARGE_ROWS);
+        let large_rows = Shortcut::ScanOverflow.threshold(LARGE_ROWS);
+        let becomes_large = self.rows_passed < large_rows && self.rows_passed + self.page.len() >= large_rows;
         self.rows_passed += self.page.len();
         if becomes_large || run.is_over_budget() {
             run.scale_up().await;
         }
         self.account.clone_from(&run.account);
         if becomes_large && let Some(columns) = self.rest_as_columns(run) {
+            Shortcut::ScanOverflow.reached_if(true);
             self.columns = Some(Box::new(columns));
             return Ok(true);
         }
+        Shortcut::ScanPages.reached_if(self.rows_passed > 0);
 
         if let Some(lookups) = run.lookups.get_mut(&identity(self.rel)) {
             Box::pin(lookups.note_overrun(run.account.clone())).await?;

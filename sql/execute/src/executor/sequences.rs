@@ -19,7 +19,7 @@ impl<'p> Execution<'p> {
             && !matches!(plan.rel.node, Node::Unit)
             && !plan.rel.traits().has(Traits::EFFECTS)
             && plan.outputs.iter().all(|output| !output.traits.has(Traits::WAITS) || output.drawn_sequence().is_some())
-            && Shortcut::SequenceBatches.is_taken()
+            && Shortcut::SequenceBatches.is_enabled()
     }
 
     /// Adds the next rows of such a plan, and evaluates their `nextval` calls once the number of rows is known.

@@ -98,12 +98,14 @@ impl<'p> Execution<'p> {
         self.follow_settings();
         let outer = packed(self.values(&subquery.outer));
         if let Some(known) = self.subqueries.get(&subquery.id).and_then(|cache| cache.answers.get(&outer)) {
+            Shortcut::SubqueryCache.reached_if(!subquery.outer.is_empty());
             return Ok(known.clone());
         }
 
         self.restart(&subquery.rel, |cte| Some(cte.id) > subquery.enclosing_cte);
         let answer = Arc::new(self.run_subquery(subquery).await?);
-        if subquery.outer.is_empty() || (!subquery.traits.has(Traits::VOLATILE) && Shortcut::SubqueryCache.is_taken()) {
+        if subquery.outer.is_empty() || (!subquery.traits.has(Traits::VOLATILE) && Shortcut::SubqueryCache.is_enabled())
+        {
             let cache = self.subqueries.entry(subquery.id).or_default();
             if cache.bytes > CACHE_BYTES_MAX {
                 *cache = Cache::default();

@@ -30,7 +30,7 @@ pub(super) fn rules(context: &Arc<Context>, features: Features) -> Vec<Rule> {
         (features.nested_unions, Arc::new(OptimizeUnions)),
         // The first pushdown brings conditions to the outer joins, and the second through those that became inner joins.
         (features.condition, Arc::new(PushFilters(context.clone()))),
-        (features.outer_join && Shortcut::OuterJoinReduction.is_taken(), Arc::new(ReduceOuterJoins(context.clone()))),
+        (features.outer_join && Shortcut::OuterJoinReduction.is_enabled(), Arc::new(ReduceOuterJoins(context.clone()))),
         (features.outer_join, Arc::new(PushFilters(context.clone()))),
         (features.limit && Shortcut::LimitPushdown.is_taken(), Arc::new(PushDownLimit::new())),
         (true, Arc::new(OptimizeProjections::new())),

@@ -11,6 +11,7 @@ use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{Expr as LogicalExpr, Join, LogicalPlan};
 use datafusion::optimizer::eliminate_outer_join::EliminateOuterJoin;
 use datafusion::optimizer::{OptimizerConfig, OptimizerRule};
+use shortcuts::Shortcut;
 use sql_bind::tree::{JoinKind, Node};
 use sql_error::stack::level;
 
@@ -98,7 +99,10 @@ fn reduced_type(join: &Join, above: &[&LogicalExpr], config: &dyn OptimizerConfi
 
     let filtered = filter(above.iter().copied().cloned().collect(), LogicalPlan::Join(join.clone()));
     match EliminateOuterJoin.rewrite(filtered, config)?.data.inputs()[..] {
-        [LogicalPlan::Join(reduced)] => Ok(reduced.join_type),
+        [LogicalPlan::Join(reduced)] => {
+            Shortcut::OuterJoinReduction.reached_if(reduced.join_type != join.join_type);
+            Ok(reduced.join_type)
+        }
         _ => internal_err!("eliminate_outer_join removed a join"),
     }
 }

@@ -3,6 +3,7 @@
 //! A whole table is scanned, perhaps in parallel, instead of much of it through an index. A semi join, anti join or
 //! `IN (SELECT …)` over many rows becomes a hash join.
 
+use shortcuts::Shortcut;
 use sql_bind::tree::{Equal, Expr, JoinKind, Node, Op, Probe, Rel, SubqueryKind, Traits};
 use sql_error::stack::level;
 
@@ -38,7 +39,7 @@ fn prefer_bulk(rel: &mut Rel, is_unordered: bool, context: &Context) {
             if scan.access.is_rechecked && matches!(&scan.access.paths[..], [path] if access::is_wide(scan, path)) {
                 scan.access = access::whole_table(scan, &scan.access.paths[0]);
             }
-            scan.access.is_unordered = true;
+            scan.access.is_unordered = Shortcut::BulkReads.is_taken();
             return;
         }
         Node::Join(JoinKind::Semi | JoinKind::Anti, _) if is_unordered => {

@@ -27,7 +27,7 @@ pub(super) fn is_hierarchy(rel: &Rel) -> bool {
 /// Gives the scan of a partition the tests that follow from its conditions. REQUIRES: its access path is chosen.
 pub(super) fn add_tests(scan: &mut Scan, conditions: &[Expr]) {
     let Some(membership) = &mut scan.membership else { return };
-    if !Shortcut::PartitionPruning.is_taken() {
+    if !Shortcut::PartitionPruning.is_enabled() {
         return;
     }
 
@@ -61,7 +61,7 @@ fn visit(rel: &mut Rel, above: &[&Expr], context: &Context) {
             rename(&mut conditions, |id| Some(sources[set.columns.iter().position(|own| *own == id)?]));
             is_pruned(scan.clone(), &conditions)
         });
-        if !is_pruned {
+        if !Shortcut::PartitionPruning.reached_if(is_pruned) {
             rel.inputs.push(input);
             set.sources.push(sources);
         }

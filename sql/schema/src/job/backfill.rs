@@ -67,7 +67,7 @@ async fn fill(
 ) -> Result<(), SqlError> {
     let _permit = context.node.scans.acquire().await;
     let chunk_rows = context.payload.environment.chunk_rows;
-    let mut forced_rows = 2_u64;
+    let mut earlier_rows = 0;
     let total = context.estimated_rows().await?;
     let restart = context.job.checkpoint(|progress| {
         progress.total = total;
@@ -81,8 +81,8 @@ async fn fill(
         while let Some(start) = pages.position().cloned() {
             let mut output = IndexBackfill::new(running, !context.payload.plan.is_rewrite());
             let (mut rows, mut reported) = (0, 0);
-            let chunk_rows = Shortcut::BackfillChunks.limit(chunk_rows, forced_rows);
-            forced_rows = forced_rows.saturating_mul(4);
+            let chunk_rows = Shortcut::BackfillChunks.page_rows(chunk_rows as usize, earlier_rows) as u64;
+            Shortcut::BackfillChunks.reached_if(earlier_rows > 0);
             while rows < chunk_rows
                 && let Some(page) = pages.next_up_to(chunk_rows - rows).await?
             {
@@ -96,6 +96,7 @@ async fn fill(
 
             let chunk = Span { start, end: pages.position().unwrap_or(&span.end).clone() };
             context.job.complete_span(&chunk, rows - reported, output.finish()).await?;
+            earlier_rows += rows as usize;
         }
     }
     Ok(())

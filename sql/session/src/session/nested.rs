@@ -313,7 +313,7 @@ impl NestedPlan {
             && self.planned.statistics_version == session.shared.manager.current().statistics.version()
             // A utility statement plans its query as it runs, so its variables must be recorded again.
             && !matches!(self.planned.plan, Plan::Utility)
- && Shortcut::RoutinePlans.is_taken()
+            && Shortcut::RoutinePlans.is_taken()
     }
 }
 

@@ -69,7 +69,7 @@ impl Transaction {
     }
 
     async fn refresh_checks(&self, meta: &TxnMeta, refreshes: &[Refresh]) -> Result<(), KvError> {
-        for batch in refreshes.chunks(Shortcut::CheckBatches.batch_rows(CHECKS_A_REQUEST)) {
+        for batch in refreshes.chunks(Shortcut::CheckBatches.part_size(CHECKS_A_REQUEST, refreshes.len())) {
             self.send_refreshes(meta, batch.to_vec()).await?;
         }
         Ok(())

@@ -54,8 +54,8 @@ pub(super) struct Source {
     /// The columns of a page, and their keys in the cache.
     pub columns: Vec<StoredColumn>,
     pub keys: Vec<ColumnKey>,
-    /// The number of pages so far, with which forced pages grow.
-    pub pages: u64,
+    /// The sum of the limits of all pages so far.
+    pub requested_rows: usize,
 }
 
 impl Source {
@@ -70,14 +70,15 @@ impl Source {
             Found::Page(page) => (Some(page.clone()), page.span.end.clone()),
             Found::Gap(next) => (None, next.unwrap_or_else(|| end.clone())),
         };
-        let page_rows = Shortcut::ColumnPages.limit(PAGE_ROWS, 2 + self.pages.pow(2) / 4);
-        self.pages += 1;
+        let page_rows = Shortcut::ColumnPages.page_rows(PAGE_ROWS as usize, self.requested_rows);
+        Shortcut::ColumnPages.reached_if(self.requested_rows > 0);
+        self.requested_rows += page_rows;
         let growth = if former.is_some() { 2 } else { 1 };
-        let (end, max_rows, max_bytes) = (stop.min(end.clone()), growth * page_rows, growth * PAGE_BYTES);
+        let (end, max_rows, max_bytes) = (stop.min(end.clone()), growth * page_rows as u64, growth * PAGE_BYTES);
         let request = ScanRequest { end, max_rows, max_bytes, ..self.rest.clone() };
         // A page of which only some rows are wanted is neither used nor replaced.
         let is_part = former.as_ref().is_some_and(|page| page.keys[0] < request.start || request.end <= page.keys[1]);
-        let kept = match former.as_ref().filter(|_| !is_part && Shortcut::ColumnCache.is_taken()) {
+        let kept = match former.as_ref().filter(|_| !is_part && Shortcut::ColumnCache.is_enabled()) {
             Some(page) => cache.columns(page, &self.keys).await.map(|columns| {
                 (page.validator, ColumnPage { rows: page.rows, columns, was_cached: true, selected: None })
             }),
@@ -88,6 +89,7 @@ impl Source {
             false => running.transaction.revalidate(&request, kept.as_ref().map(|(validator, _)| *validator)).await?,
         };
         let Revalidated::Read(Page { rows, resume }, validator) = answer else {
+            Shortcut::ColumnCache.reached_if(true);
             self.rest.start = request.end;
             return kept
                 .map(|(_, page)| Some(page))

@@ -80,6 +80,7 @@ impl Intersection {
             && let Horizon::Before(start) = self.position.clone()
         {
             let options = GetOptions { lock: LockStrength::None, ..options };
+            Shortcut::PostingListPages.reached_if(!start.is_empty());
             read_all(self.opening_reads(&start), transaction, options).await?;
             self.found = self.window(transaction, options).await?.into();
         }
@@ -88,7 +89,7 @@ impl Intersection {
 
     fn opening_reads(&mut self, start: &Bytes) -> Vec<(&mut PostingList, Read)> {
         let share = |entries: usize, lists: usize| {
-            Shortcut::PostingListPages.limit((entries / lists.max(1)).max(PAGE_ENTRIES_MIN), 2)
+            Shortcut::PostingListPages.page_rows((entries / lists.max(1)).max(PAGE_ENTRIES_MIN), 0)
         };
         let sample = share(SAMPLE_ENTRIES, self.groups.iter().map(|group| group.lists.len()).sum());
 

@@ -101,7 +101,8 @@ impl Settings {
     ) -> Result<(RoutineSettings, SettingsMark), SqlError> {
         self.before.get_or_insert_with(|| self.base.clone());
         let (around, mark) = ((self.base.clone(), self.version), self.mark());
-        if let Some(known) = known.filter(|known| self.stands_at(&known.around)) {
+        if let Some(known) = known.filter(|known| self.stands_at(&known.around) && Shortcut::RoutineSettings.is_taken())
+        {
             (self.base, self.version) = known.within.clone();
             return Ok((known, mark));
         }
@@ -123,7 +124,7 @@ impl Settings {
     ) -> Result<(RoutineSettings, SettingsMark), SqlError> {
         let previous =
             self.routines.remove(&routine.id).filter(|(cached, _)| Arc::ptr_eq(cached, routine) || cached == routine);
-        let previous = previous.map(|(_, settings)| settings).filter(|_| Shortcut::RoutineSettings.is_taken());
+        let previous = previous.map(|(_, settings)| settings);
         let entered = self.enter_routine(definer, &routine.settings, previous)?;
 
         if self.routines.len() >= CACHED_ROUTINES_MAX {
