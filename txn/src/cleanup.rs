@@ -19,6 +19,7 @@ use kv_types::api::{
     BatchResponse, EndTxn, KvError, MarkCommitted, RecoverTxn, RegionTrace, ReleaseLocks, Request, RequestKind,
     ResolveIntents, Span, TxnMeta, TxnStatus,
 };
+use shortcuts::Shortcut;
 use tokio::sync::oneshot;
 
 use crate::gateway::{Gateway, StagedCommit};
@@ -140,7 +141,9 @@ async fn clean_up(gateway: &Gateway, leftovers: Leftovers, ending: Ending, holdi
     let points: Vec<Request> = points.into_iter().map(request).chain(releases(&meta, locks)).collect();
     let spans: Vec<Request> = spans.into_iter().map(request).collect();
     // What spans hold may be too much for one command. The range cuts it into steps then, if they stand apart from all else.
-    let batches = Vec::from_iter(points.chunks(BATCH_REQUESTS).chain(spans.chunks(BATCH_SPANS)));
+    let point_batches = points.chunks(Shortcut::ResolutionBatches.part_size(BATCH_REQUESTS, points.len()));
+    let span_batches = spans.chunks(Shortcut::ResolutionBatches.part_size(BATCH_SPANS, spans.len()));
+    let batches = Vec::from_iter(point_batches.chain(span_batches));
     let lane = |first| send_batches(gateway, batches.iter().copied().skip(first).step_by(BATCHES_AT_ONCE).collect());
     let lanes = Vec::from_iter((0..BATCHES_AT_ONCE.min(batches.len())).map(lane));
     if let Some(error) = join_all(lanes).await.into_iter().find_map(Result::err) {

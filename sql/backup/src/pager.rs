@@ -2,10 +2,14 @@
 
 use bytes::Bytes;
 use prost::Message;
+use shortcuts::Shortcut;
 use sql_error::{SqlError, code};
 use txn::{Database, Export, ExportPosition, Exported, ExportedVersion, Span, Timestamp};
 
 const PAGE_BYTES_MAX: usize = 1 << 20;
+
+/// Forced pages cannot grow, because each file is written by a separate task.
+const FORCED_PAGE_BYTES: usize = 256;
 
 /// The remaining part of an export.
 #[derive(Clone, PartialEq, Message)]
@@ -25,7 +29,8 @@ pub(crate) struct Pager {
 
 /// The bytes that a range examines for one page.
 pub(crate) fn page_bytes(database: &Database) -> u64 {
-    database.settings().bulk_batch_bytes.clamp(1, PAGE_BYTES_MAX) as u64
+    let max_bytes = Shortcut::BackupPages.select(PAGE_BYTES_MAX, PAGE_BYTES_MAX, FORCED_PAGE_BYTES);
+    database.settings().bulk_batch_bytes.clamp(1, max_bytes) as u64
 }
 
 impl Pager {
@@ -48,6 +53,7 @@ impl Pager {
                 Ok(page) => {
                     assert!(page.next > self.position, "backup_is_snapshot: an export does not advance");
                     self.position = page.next.clone();
+                    Shortcut::BackupPages.reached_if(!self.is_done());
                     return Ok(Some(page));
                 }
                 Err(txn::Error::BelowGcThreshold { threshold }) if threshold <= self.since_max => {

@@ -5,6 +5,7 @@
 
 use bytes::{Buf, Bytes};
 use prost::Message;
+use shortcuts::Shortcut;
 use sql_error::SqlError;
 use txn::{BulkBatch, ExportedVersion, Span, Timestamp};
 
@@ -75,13 +76,14 @@ impl Rows {
     /// XX001 for a damaged or missing file; those of the destination. The reader cannot be used afterwards.
     pub async fn next(&mut self) -> Result<Option<BulkBatch>, SqlError> {
         let mut batch = BulkBatch::default();
-        while batch.bytes() < BATCH_BYTES && !self.cursors.is_empty() {
+        while batch.bytes() < Shortcut::RestoreBatches.page_bytes(BATCH_BYTES, 0) && !self.cursors.is_empty() {
             for cursor in &mut self.cursors {
                 cursor.fill(&self.store).await?;
             }
             self.cursors.retain(|cursor| !cursor.versions.is_empty());
             self.merge_run(&mut batch)?;
         }
+        Shortcut::RestoreBatches.reached_if(!self.cursors.is_empty());
         Ok((!batch.is_empty()).then_some(batch))
     }
 

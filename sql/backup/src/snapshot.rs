@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use kv_types::keys;
 use kv_types::zone::{SpanConfigs, ZoneOptions};
+use shortcuts::Shortcut;
 use sql_catalog::sequence_counter::SequenceState;
 use sql_catalog::{Catalog, Descriptor, NamedZone, SequenceDescriptor};
 use sql_error::{SqlError, code};
@@ -15,7 +16,7 @@ use crate::rows::{LayerFiles, Piece};
 use crate::scope::Scope;
 
 /// The size of a [`Piece`] before compression.
-const PIECE_BYTES: u64 = 16 << 20;
+const PIECE_BYTES: usize = 16 << 20;
 
 /// A catalog and the way to its rows.
 pub struct Snapshot {
@@ -99,10 +100,11 @@ impl Snapshot {
         let (start, end) = sql_catalog::index_span(table_id, index_id);
         let piece_from =
             |start| Piece { span: Span { start, end: end.clone() }, timestamp: self.timestamp, ..Piece::default() };
+        let max_bytes = Shortcut::RestoreBatches.page_bytes(PIECE_BYTES, 0) as u64;
         let mut pieces = Vec::new();
         let mut piece = piece_from(start);
         for file in files {
-            if piece.raw_bytes >= PIECE_BYTES && piece.span.start < file.start.key {
+            if piece.raw_bytes >= max_bytes && piece.span.start < file.start.key {
                 piece.span.end = file.start.key.clone();
                 pieces.push(std::mem::replace(&mut piece, piece_from(file.start.key.clone())));
             }

@@ -15,16 +15,14 @@ const SORT_BYTES: usize = 8 << 20;
 pub struct IndexBackfill {
     snapshot: Arc<Transaction>,
     sort: ExternalSort,
-    request_bytes: usize,
+    has_writers: bool,
 }
 
 impl IndexBackfill {
     /// `has_writers` says whether clients maintain the indexes meanwhile. REQUIRES: the transaction is historical.
     pub fn new(running: &Running, has_writers: bool) -> Self {
-        // Writers wait for a request's latch.
-        let request_bytes = running.transaction.bulk_batch_bytes() / if has_writers { 2 } else { 1 };
         let sort = ExternalSort::new(running.resources.tasks.clone(), SORT_BYTES);
-        IndexBackfill { snapshot: running.transaction.clone(), sort, request_bytes }
+        IndexBackfill { snapshot: running.transaction.clone(), sort, has_writers }
     }
 
     /// Adds an entry.
@@ -51,7 +49,9 @@ impl IndexBackfill {
             let mut request = BulkBatch::default();
             for (key, value) in sorted.iter() {
                 request.push(key, value);
-                if request.bytes() >= self.request_bytes {
+                // Writers wait for a request's latch.
+                let max_bytes = self.snapshot.bulk_batch_bytes() / if self.has_writers { 2 } else { 1 };
+                if request.bytes() >= max_bytes {
                     self.snapshot.backfill(std::mem::take(&mut request)).await?;
                 }
             }

@@ -4,6 +4,7 @@
 //! looked up: there are none unless the index had entries, or the [sort](crate::external_sort) has begun its order anew.
 
 use bytes::Bytes;
+use shortcuts::Shortcut;
 use sql_catalog::{IndexDescriptor, staged};
 use sql_error::SqlError;
 use txn::{BulkBatch, GetOptions, ReadKind, Transaction};
@@ -82,7 +83,8 @@ impl IndexLoad {
         let mut entries = batch.iter();
 
         if let Some((table_id, index_id)) = self.unrecorded {
-            if transaction.is_local(table_id) && batch.bytes() <= LOCAL_BATCH_BYTES_MAX {
+            let stays_local = transaction.is_local(table_id) && batch.bytes() <= LOCAL_BATCH_BYTES_MAX;
+            if stays_local || !Shortcut::BulkIndexBuild.is_taken() {
                 for (key, value) in entries {
                     transaction.put(Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)).await?;
                 }

@@ -46,8 +46,18 @@ shortcuts! {
     ReadCache = "read-cache",
     /// A read of many keys returns them in pages.
     KeyPages = "key-pages",
-    /// A commit verifies the reads of constraint checks in batches.
+    /// The reads of constraint checks are sent and verified in batches.
     CheckBatches = "check-batches",
+    /// Intents and locks are released by several requests.
+    ResolutionBatches = "resolution-batches",
+    /// A bulk load, a backfill or a restore sends its entries in batches.
+    IngestBatches = "ingest-batches",
+
+    // The catalog cache
+    /// A node reads only the objects that have changed since its version.
+    CatalogChangeLog = "catalog-change-log",
+    /// A small change is sent to the other nodes, which then need not read it.
+    CatalogPush = "catalog-push",
 
     // Sessions
     /// Pipelined statements run concurrently.
@@ -78,6 +88,8 @@ shortcuts! {
     RoutineSettings = "routine-settings",
     /// Integer arithmetic bypasses the general evaluator.
     IntegerRegisters = "integer-registers",
+    /// A routine appends to an array variable without copying it.
+    AppendInPlace = "append-in-place",
     /// A thread reuses compiled regular expressions.
     RegexCache = "regex-cache",
     /// A thread reuses parsed JSON paths.
@@ -130,6 +142,8 @@ shortcuts! {
     LookupHashTable = "lookup-hash-table",
     /// A correlated subquery reuses its result for equal outer values.
     SubqueryCache = "subquery-cache",
+    /// An expression whose subqueries need no reads is evaluated synchronously.
+    ReadySubqueries = "ready-subqueries",
     /// An inverted index is intersected in windows.
     PostingListPages = "posting-list-pages",
     /// FOR UPDATE locks many rows with one request.
@@ -182,6 +196,8 @@ shortcuts! {
     GatheredInserts = "gathered-inserts",
     /// Referenced keys are looked up together, before the statement ends.
     ReferenceBatches = "reference-batches",
+    /// A transaction with many deferred foreign key checks keeps only those whose parents are missing.
+    EarlyDeferredChecks = "early-deferred-checks",
     /// The events of a foreign key share one search for referring rows.
     ReferrerIndex = "referrer-index",
     /// The sequence values of many rows are reserved together.
@@ -192,6 +208,8 @@ shortcuts! {
     BulkLoad = "bulk-load",
     /// A large COPY into an empty table fills new indexes.
     StagedCopy = "staged-copy",
+    /// The entries of an index that nobody else can see are ingested, without intents.
+    BulkIndexBuild = "bulk-index-build",
     /// The entries of a new index are sorted in several runs.
     ExternalSort = "external-sort",
 
@@ -202,4 +220,10 @@ shortcuts! {
     BackfillChunks = "backfill-chunks",
     /// A schema change reads its table in pages.
     SchemaScanPages = "schema-scan-pages",
+
+    // Backups
+    /// A backup divides an index into pages and files.
+    BackupPages = "backup-pages",
+    /// A restore divides an index into pieces, and reads each in batches.
+    RestoreBatches = "restore-batches",
 }

@@ -13,12 +13,13 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use clock::Timestamp;
 use kv_types::api::{BatchHeader, BatchResponse, Ingest, KvError, Request, RequestKind, TxnMeta};
+use shortcuts::Shortcut;
 use tokio::task::JoinHandle;
 
 use super::Transaction;
@@ -31,6 +32,8 @@ use crate::{BulkBatch, Error};
 pub(super) struct Bulk {
     /// Whether anything is batched or in flight; read without the lock.
     busy: AtomicBool,
+    /// The size of all batches so far, including backfills.
+    sent_bytes: AtomicUsize,
     load: tokio::sync::Mutex<Load>,
     /// The number of the statement that has called [`Transaction::allow_rewind_of_loads`].
     rewindable_statement: parking_lot::Mutex<Option<u64>>,
@@ -96,7 +99,7 @@ impl Transaction {
             assert!(self.local_table_of(key).is_none(), "local_or_replicated: a local table is loaded in the ranges");
             load.widen(key);
             load.batch.push(key, value);
-            if load.batch.bytes() >= self.gateway.settings.bulk_batch_bytes {
+            if Shortcut::IngestBatches.reached_if(load.batch.bytes() >= self.bulk_batch_bytes()) {
                 self.send_batch(&mut load)?;
                 while load.in_flight.len() >= self.gateway.settings.bulk_batches_in_flight.max(1) {
                     self.await_oldest(&mut load).await?;
@@ -132,6 +135,7 @@ impl Transaction {
             return Ok(());
         }
 
+        self.bulk.sent_bytes.fetch_add(batch.bytes(), Ordering::Relaxed);
         let meta = self.state.lock().meta.clone();
         let header = BatchHeader { backfill: true, ..self.gateway.header(Some(meta)) };
         let runs = self.gateway.tasks.blocking(|| into_runs(batch)).await;
@@ -155,7 +159,8 @@ impl Transaction {
 
     /// The size of a batch of a bulk load, in bytes.
     pub fn bulk_batch_bytes(&self) -> usize {
-        self.gateway.settings.bulk_batch_bytes
+        let sent_bytes = self.bulk.sent_bytes.load(Ordering::Relaxed);
+        Shortcut::IngestBatches.page_bytes(self.gateway.settings.bulk_batch_bytes, sent_bytes)
     }
 
     /// Whether it has put or deleted a key in `[start, end)`, or has forgotten that it did not. What it has loaded does not count.
@@ -244,6 +249,7 @@ impl Transaction {
         };
         let batch = std::mem::take(&mut load.batch);
         if !batch.is_empty() {
+            self.bulk.sent_bytes.fetch_add(batch.bytes(), Ordering::Relaxed);
             let gateway = self.gateway.clone();
             load.in_flight.push_back(self.gateway.tasks.spawn("bulk load", send(gateway, meta, batch)));
         }

@@ -496,7 +496,10 @@ impl State {
         };
         let mut limit = usize::try_from(request.max_rows).ok().filter(|rows| *rows > 0).unwrap_or(usize::MAX);
         if request.max_bytes > 0 {
-            limit = limit.min(rows.len() + BUFFERED_ROWS_A_PAGE);
+            // A forced limit grows with the scan's own pages.
+            let buffered_rows =
+                Shortcut::ScanPages.page_rows(BUFFERED_ROWS_A_PAGE, request.max_bytes as usize / size_of::<KeyValue>());
+            limit = limit.min(rows.len() + buffered_rows);
         }
 
         let before_statement = request.own_writes == OwnWrites::BeforeStatement;

@@ -17,6 +17,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use kv_types::api::{BatchResponse, Get, KeyValue, LockStrength, ReleaseLocks, RequestKind, Span};
+use shortcuts::Shortcut;
 
 use super::read::{is_found, missing};
 use super::{ReadKind, ScanRequest, State, StillHeld, Transaction};
@@ -64,7 +65,8 @@ impl Transaction {
         }
 
         let mut found = vec![false; rivals.len()];
-        let mut batches = Vec::from_iter(unread.chunks(PROBED_KEYS_MAX).rev());
+        let batch_size = Shortcut::CheckBatches.part_size(PROBED_KEYS_MAX, unread.len());
+        let mut batches = Vec::from_iter(unread.chunks(batch_size).rev());
         while let Some(batch) = batches.pop() {
             let probed = Vec::from_iter(batch.iter().map(|at| rivals[*at]));
             match self.probe(&probed).await {

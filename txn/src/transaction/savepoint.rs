@@ -14,6 +14,7 @@
 
 use clock::Timestamp;
 use kv_types::api::{ReleaseLocks, Request, RequestKind, ResolveIntents, SequenceSpan, Span, TxnStatus};
+use shortcuts::Shortcut;
 
 use super::{State, Transaction};
 use crate::Error;
@@ -70,7 +71,8 @@ impl Transaction {
         // What a span holds may be too much for one command. The range cuts it into pieces then, if it stands alone.
         let alone = |request: &Request| matches!(&request.kind, Some(RequestKind::ResolveIntents(resolve)) if !resolve.span.end.is_empty());
         let (spans, points): (Vec<Request>, Vec<Request>) = held.into_iter().partition(alone);
-        for batch in points.chunks(RELEASED_A_BATCH).chain(spans.chunks(1)) {
+        let batch_size = Shortcut::ResolutionBatches.part_size(RELEASED_A_BATCH, points.len());
+        for batch in points.chunks(batch_size).chain(spans.chunks(1)) {
             if let Err(error) = self.send(self.gateway.header(None), batch.to_vec()).await {
                 // Reads under them are refreshed like any others: that they stay costs others time, and nothing else.
                 tracing::debug!(%error, "locks stay until the end of their transaction");

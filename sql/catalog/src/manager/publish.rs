@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, Either, Shared, join_all, select};
+use shortcuts::Shortcut;
 use sql_error::{SqlError, code};
 use tokio::time::{Instant, sleep, timeout};
 use txn::{COMMIT_WINDOW, ReadKind, Timestamp, Transaction, TxnId, TxnOptions};
@@ -117,7 +118,8 @@ impl CatalogManager {
         update.committed_at = (committed_at.wall_ns, committed_at.logical);
         self.apply(newest, &update);
 
-        let update = Some(update).filter(|update| update.objects.len() <= SENT_OBJECTS_MAX);
+        let update =
+            Some(update).filter(|update| update.objects.len() <= SENT_OBJECTS_MAX && Shortcut::CatalogPush.is_taken());
         Ok(SyncRequest { version: newest.version + 1, update, ..SyncRequest::default() })
     }
 

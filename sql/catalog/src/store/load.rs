@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use futures::future::try_join_all;
+use shortcuts::Shortcut;
 use sql_error::SqlError;
 use txn::Transaction;
 
@@ -31,8 +32,10 @@ pub(crate) async fn load(transaction: &Transaction, known: &Catalog) -> Result<O
     let version = decode_counter(version)?;
 
     let mut catalog = match changes_between(transaction, &head, known.version, version).await? {
-        Some(changed) => load_changed(transaction, known, changed).await?,
-        None => load_all(transaction, known).await?,
+        Some(changed) if changed.is_empty() || Shortcut::CatalogChangeLog.is_taken() => {
+            load_changed(transaction, known, changed).await?
+        }
+        _ => load_all(transaction, known).await?,
     };
 
     catalog.version = version;

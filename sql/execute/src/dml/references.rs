@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use shortcuts::Shortcut;
 use sql_error::SqlError;
 use sql_functions::FunctionContext;
 use txn::ReadKind;
@@ -43,7 +44,9 @@ pub(super) async fn existing(running: &Running, keys: BTreeSet<ParentKey>) -> Re
 }
 
 fn waits_for_commit(running: &Running, reference: &Reference) -> bool {
-    !is_immediate(running, reference) && running.deferred.key_count() + reference.order.number <= DEFERRED_KEYS_MAX
+    !is_immediate(running, reference)
+        && !Shortcut::EarlyDeferredChecks
+            .is_taken_at(running.deferred.key_count() + reference.order.number, DEFERRED_KEYS_MAX + 1)
 }
 
 fn is_immediate(running: &Running, Reference { subject, .. }: &Reference) -> bool {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use shortcuts::Shortcut;
 use sql_bind::tree::{Constraints, Effect, EvalContext, Expr, Op, RoutineCall, Step, Traits};
 use sql_catalog::Privileges;
 use sql_catalog::locks::blocking_pids;
@@ -123,7 +124,9 @@ impl<'p> Execution<'p> {
 
     pub(super) async fn eval_with(&mut self, expr: &'p Expr, operands: &[Datum]) -> Result<Datum> {
         match expr.traits.has(Traits::WAITS) {
-            true if self.is_ready(expr, READY_LEVELS_MAX) => self.eval_ready(expr, &self.context(operands)),
+            true if self.is_ready(expr, READY_LEVELS_MAX) && Shortcut::ReadySubqueries.is_taken() => {
+                self.eval_ready(expr, &self.context(operands))
+            }
             true => level_async(self.eval_waiting(expr, operands)).await,
             false => expr.eval(&self.context(operands)),
         }

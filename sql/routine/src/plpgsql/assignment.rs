@@ -4,6 +4,7 @@
 
 use std::borrow::Cow;
 
+use shortcuts::Shortcut;
 use sql_bind::tree::Expr;
 use sql_catalog::pg_catalog::Context;
 use sql_error::SqlError;
@@ -196,7 +197,7 @@ impl<H: Host> Interpreter<'_, H> {
         let Some((simple, context)) = self.evaluator.simple(sql, &self.frame) else { return Ok(false) };
         let Some(element) = simple.appended_to(place.variable) else { return Ok(false) };
         let next = match self.frame.value(place.variable).dimensions()[..] {
-            [only] => Datum::Int4(only.lower + only.length),
+            [only] if Shortcut::AppendInPlace.is_taken() => Datum::Int4(only.lower + only.length),
             _ => return Ok(false),
         };
 

@@ -9,6 +9,7 @@ use datafusion::execution::SendableRecordBatchStream;
 use datafusion::execution::memory_pool::MemoryConsumer;
 use datafusion::execution::runtime_env::RuntimeEnv;
 use futures::{StreamExt, TryStreamExt, stream};
+use shortcuts::Shortcut;
 use sql_context::apart::Items;
 
 use crate::columns::copy_batch;
@@ -28,7 +29,9 @@ pub(super) async fn collect(
         // It may be a slice of a far larger one.
         let batch = copy_batch(&batch).map_err(to_datafusion)?;
         let bytes = batch.get_array_memory_size();
-        if reservation.size() + bytes > MEMORY_BYTES_MAX || reservation.try_grow(bytes).is_err() {
+        if Shortcut::OperatorSpill.is_taken_if(reservation.size() + bytes > MEMORY_BYTES_MAX)
+            || reservation.try_grow(bytes).is_err()
+        {
             break spill(batch, batches, runtime).await?;
         }
         kept.push(batch);
