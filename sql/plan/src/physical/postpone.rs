@@ -6,8 +6,8 @@
 //!       Map each = paid / pieces              Filter is_real
 //! ```
 //!
-//! An expression moves up through filters and joins, and replaces its column in the expressions on the way. The pass runs after the
-//! conditions are placed, so no expression is evaluated for a row that its own query excludes.
+//! An expression moves up through filters, joins and sorts under a limit, and replaces its column in the expressions on the way.
+//! The pass runs after the conditions are placed, so no expression is evaluated for a row that its own query excludes.
 //!
 //! Source: the effect of PostgreSQL's subquery pull-up.
 
@@ -62,6 +62,8 @@ fn lift(rel: &mut Rel, allowed: Allowed<'_>) -> Postponed {
     let mut postponed = level(|| match rel.node {
         Node::Filter(_) => lift_filter(rel, allowed),
         Node::Map(_) => lift_map(rel),
+        // The rows beyond a limit are discarded, as they are if an index provides the order.
+        Node::Sort(_, ref needed) if !needed.is_empty() => lift_input(rel, Allowed::All),
         Node::Join(kind, _) => lift_join(rel, kind),
         Node::Probe(_) => lift_probe(rel, allowed),
         _ => {
