@@ -140,10 +140,12 @@ fn choose_join(kind: JoinKind, left: Rel, right: Rel, on: Vec<Expr>) -> Rel {
 
     let outer = Columns::from_iter(right.outer());
     let is_lateral = !outer.is_empty() && !outer.is_disjoint(&left.defined());
+    let streams_right = may_be_endless(&right) && estimate(&left) <= LOOKUP_ROWS_MAX;
     let right = if is_lateral { filtered(choose(right), on) } else { probe(right, on) }.filter(volatile);
 
     // A vectorized join reads its right side first.
     let is_vectorized = !is_one_row_with_effects(&left)
+        && !streams_right
         && claimed_rows(&left).is_none()
         && is_hashed(&left, &right).unwrap_or_else(|| estimate(&left) > LOOKUP_ROWS_MAX);
     Rel { is_vectorized, ..Rel::new(Node::Join(kind, Vec::new()), vec![left, right]) }
@@ -197,7 +199,8 @@ fn probe(mut rel: Rel, mut conditions: Vec<Expr>) -> Rel {
     let local = take(&mut conditions, |condition| !is_correlated(condition));
 
     let mut is_indexed = is_system_lookup(&rel, &conditions);
-    let mut lookup = ((is_indexed || scan_below(&rel).is_some()) && !rel.traits().has(Traits::VOLATILE)).then(|| {
+    let has_lookup = is_indexed || scan_below(&rel).is_some() || may_be_endless(&rel);
+    let mut lookup = (has_lookup && !rel.traits().has(Traits::VOLATILE)).then(|| {
         let helps = |condition: &&Expr| {
             !condition.traits.has(Traits::SUBQUERY)
                 || !is_correlated(condition)
@@ -222,6 +225,16 @@ fn probe(mut rel: Rel, mut conditions: Vec<Expr>) -> Rel {
         probed.inputs.extend(lookup);
     }
     filtered(probed, conditions)
+}
+
+/// Whether these are the rows of a recursive query, which a limit may end before a hash table could be complete.
+fn may_be_endless(rel: &Rel) -> bool {
+    let Node::Cte(cte, _) = &rel.unfiltered().1.node else { return false };
+    let mut is_recursive = false;
+    cte.rel.walk(&mut |part| {
+        is_recursive |= matches!(&part.node, Node::SetOperation(set) if matches!(set.kind, SetKind::Recursive(_)));
+    });
+    is_recursive && !cte.traits.has(Traits::VOLATILE | Traits::EFFECTS)
 }
 
 /// A key is computed before any condition is tested. This keeps it from outer rows that a condition on those alone rules out, for which
@@ -305,7 +318,7 @@ fn direct(mut rel: Rel, mut conditions: Vec<Expr>) -> Rel {
             access::guard(&mut scan.access, &conditions);
             partitions::add_tests(scan, &on_partition);
         }
-        Node::System(..) => {}
+        Node::System(..) | Node::Cte(..) => {}
         Node::Filter(own) => {
             let all = [conjuncts(std::mem::take(own)).1, conditions].concat();
             return level(|| direct(rel.inputs.remove(0), all));
