@@ -31,6 +31,7 @@ mod result;
 mod sql_function;
 mod statements;
 mod timing;
+mod user_casts;
 mod validate;
 mod values;
 

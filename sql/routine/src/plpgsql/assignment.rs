@@ -3,6 +3,7 @@
 //! The methods that end in `_now` handle simple expressions that call no routines, and do nothing for others.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use shortcuts::Shortcut;
 use sql_bind::tree::Expr;
@@ -15,8 +16,16 @@ use super::Interpreter;
 use crate::expression::SimpleExpr;
 use crate::frame::Place;
 use crate::host::Host;
-use crate::values::{convert, evaluate};
-use crate::{domains, local};
+use crate::values::{convert, evaluate, fields_of_type};
+use crate::{domains, local, user_casts};
+
+/// Whether a conversion may call routines, and so must go through [`Interpreter::checked`].
+#[inline]
+fn may_call_routines(context: &Context, from: &Type, to: &Type) -> bool {
+    to.domain.is_some()
+        || (from.base == PgType::Record && to.base != from.base)
+        || user_casts::calls_function(context, from.base, to.base)
+}
 
 fn is_immediate<H: Host>(simple: &SimpleExpr) -> bool {
     !(simple.calls_routines() || (H::IS_TENTATIVE && simple.draws_random))
@@ -103,17 +112,21 @@ impl<H: Host> Interpreter<'_, H> {
 
     /// The value of an expression, converted to a type.
     pub(super) async fn value_as(&mut self, sql: Sql, to: PgType) -> Result<Datum, SqlError> {
-        let (value, ty) = self.value(sql).await?;
-        convert(&self.context(), value, &ty, &to.into())
+        let to = Type::from(to);
+        let value = self.value(sql).await?;
+        let (value, ty) = self.checked(value, &to).await?;
+        convert(&self.context(), value, &ty, &to)
     }
 
     pub(super) fn is_true_now(&mut self, condition: Option<Sql>) -> Result<Option<bool>, SqlError> {
         let Some(condition) = condition else { return Ok(Some(true)) };
-        Ok(match self.value_now(condition)? {
-            Some((Datum::Bool(holds), _)) => Some(holds),
-            Some((value, ty)) => Some(convert(&self.context(), value, &ty, &PgType::Bool.into())? == Datum::Bool(true)),
-            None => None,
-        })
+        self.refresh()?;
+        match self.evaluator.simple(condition, &self.frame) {
+            Some((simple, context)) if is_immediate::<H>(simple) && simple.ty.base == PgType::Bool => {
+                Ok(Some(matches!(simple.eval(context, &self.frame)?, Datum::Bool(true))))
+            }
+            _ => Ok(None),
+        }
     }
 
     /// Evaluates a condition. A missing condition is true.
@@ -144,8 +157,45 @@ impl<H: Host> Interpreter<'_, H> {
         self.frame.assign(context, self.host.state().memory, place, (value, &ty))
     }
 
-    /// Converts a value in advance if its destination is a domain whose constraints call routines.
-    pub(super) async fn checked(&mut self, (value, ty): (Datum, Type), to: &Type) -> Result<(Datum, Type), SqlError> {
+    /// Does the parts of a conversion in advance that call routines: user-defined casts, and the constraints of domains.
+    pub(super) async fn checked(
+        &mut self,
+        (mut value, ty): (Datum, Type),
+        to: &Type,
+    ) -> Result<(Datum, Type), SqlError> {
+        if (ty.base == to.base && to.domain.is_none()) || !may_call_routines(&self.context(), &ty, to) {
+            return Ok((value, ty));
+        }
+
+        if ty.base == PgType::Record
+            && let Datum::Record(row) = &mut value
+        {
+            let expected = fields_of_type(&self.context(), to).unwrap_or_default();
+            for (at, wanted) in expected.iter().enumerate().take(row.fields.len()) {
+                if wanted.ty.domain.is_some() || wanted.ty.base != row.fields[at].ty.base {
+                    let given = (std::mem::take(&mut row.values[at]), row.fields[at].ty.clone());
+                    let (field, field_type) = Box::pin(self.checked_whole(given, &wanted.ty)).await?;
+                    row.values[at] = field;
+                    Arc::make_mut(&mut row.fields)[at].ty = field_type;
+                }
+            }
+        }
+        Box::pin(self.checked_whole((value, ty), to)).await
+    }
+
+    /// As [`Interpreter::checked`], but not for the fields of a row.
+    async fn checked_whole(
+        &mut self,
+        (mut value, mut ty): (Datum, Type),
+        to: &Type,
+    ) -> Result<(Datum, Type), SqlError> {
+        if user_casts::calls_function(&self.context(), ty.base, to.base) {
+            self.is_stale = true;
+            let is_volatile = self.is_volatile();
+            value = Box::pin(user_casts::cast(self.host, (value, ty), to.base, is_volatile)).await?;
+            ty = to.base.into();
+        }
+
         if to.domain.is_none() || !domains::calls_routines(&self.context(), to) {
             return Ok((value, ty));
         }
@@ -153,12 +203,18 @@ impl<H: Host> Interpreter<'_, H> {
         Ok((Box::pin(domains::cast(self.host, value, &ty, to)).await?, to.clone()))
     }
 
+    /// Assigns a value whose conversion may call routines.
+    pub(super) async fn assign_checked(&mut self, place: &Place, value: (Datum, Type)) -> Result<(), SqlError> {
+        let value = self.checked(value, &place.ty).await?;
+        self.assign(place, value)
+    }
+
     /// Returns whether it has assigned.
     pub(super) fn assign_now(&mut self, target: &Target, value: Sql) -> Result<bool, SqlError> {
         self.refresh()?;
         let place = self.target(target, value)?;
         match self.evaluator.simple(value, &self.frame) {
-            _ if place.ty.domain.is_some() => Ok(false),
+            Some((simple, context)) if may_call_routines(context, &simple.ty, &place.ty) => Ok(false),
             Some((simple, context)) if is_immediate::<H>(simple) && simple.appended_to(place.variable).is_none() => {
                 let value = simple.eval(context, &self.frame)?;
                 self.frame.assign(context, self.host.state().memory, &place, (value, &simple.ty)).map(|()| true)
@@ -175,12 +231,12 @@ impl<H: Host> Interpreter<'_, H> {
         let value = self.value(sql).await?;
         let place = self.target(target, sql)?;
         if subscripts.is_empty() {
-            let value = self.checked(value, &place.ty).await?;
-            return self.assign(&place, value);
+            return self.assign_checked(&place, value).await;
         }
 
         if let (PgType::Hstore, [key]) = (place.ty.base, subscripts) {
             let key = self.value_as(*key, PgType::Text).await?;
+            let value = self.checked(value, &Type::from(PgType::Text)).await?;
             return self.assign_key(&place, key, value);
         }
 
@@ -188,6 +244,10 @@ impl<H: Host> Interpreter<'_, H> {
         for subscript in subscripts {
             indexes.push(self.value_as(*subscript, PgType::Int4).await?);
         }
+        let value = match place.ty.base.element() {
+            Some(element) => self.checked(value, &Type::from(element)).await?,
+            None => value,
+        };
         self.assign_element(&place, &indexes, value)
     }
 

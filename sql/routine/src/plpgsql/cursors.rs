@@ -107,7 +107,8 @@ impl<'a, H: Host> Interpreter<'a, H> {
         let parameters = place.variable - arguments.len()..place.variable;
         for (variable, argument) in parameters.clone().zip(arguments) {
             let value = self.value(*argument).await?;
-            self.assign(&self.frame.whole(variable), value)?;
+            let place = self.frame.whole(variable);
+            self.assign_checked(&place, value).await?;
         }
 
         let later_names = self.frame.replace_names(declared.visible_names, Vec::new());

@@ -167,7 +167,7 @@ impl<'a, H: Host> Interpreter<'a, H> {
         let row = result.rows.drain(..).next();
         let count = result.count.unwrap_or_default();
         if let Some(targets) = result.targets.filter(|_| statement.is_some() && into.is_empty()) {
-            return self.assign_outputs(&targets, row.unwrap_or_default(), &result.fields.unwrap_or_default());
+            return self.assign_outputs(&targets, row.unwrap_or_default(), &result.fields.unwrap_or_default()).await;
         }
 
         self.row_count = count;
@@ -195,7 +195,12 @@ impl<'a, H: Host> Interpreter<'a, H> {
     }
 
     /// Assigns the outputs of CALL to its argument variables.
-    fn assign_outputs(&mut self, targets: &[Option<usize>], row: Vec<Datum>, fields: &[Field]) -> Result<(), SqlError> {
+    async fn assign_outputs(
+        &mut self,
+        targets: &[Option<usize>],
+        row: Vec<Datum>,
+        fields: &[Field],
+    ) -> Result<(), SqlError> {
         for ((target, value), field) in targets.iter().zip(row).zip(fields) {
             let message = || {
                 format!(
@@ -203,10 +208,8 @@ impl<'a, H: Host> Interpreter<'a, H> {
                     field.name
                 )
             };
-            self.assign(
-                &self.frame.whole(target.ok_or_else(|| SqlError::syntax(message()))?),
-                (value, field.ty.clone()),
-            )?;
+            let place = self.frame.whole(target.ok_or_else(|| SqlError::syntax(message()))?);
+            self.assign_checked(&place, (value, field.ty.clone())).await?;
         }
         Ok(())
     }
@@ -230,16 +233,9 @@ impl<'a, H: Host> Interpreter<'a, H> {
             let count = expected.as_ref().map_or(fields.len(), |expected| expected.len());
             self.check_field_counts(fields.len(), count)?;
             row.resize(count, Datum::Null);
-            let mut fields = if count == fields.len() { fields.clone() } else { padded.take(count).cloned().collect() };
-            for (at, wanted) in expected.as_deref().unwrap_or_default().iter().enumerate() {
-                if wanted.ty.domain.is_some() {
-                    let given = (std::mem::take(&mut row[at]), fields[at].ty.clone());
-                    let (value, ty) = self.checked(given, &wanted.ty).await?;
-                    row[at] = value;
-                    Arc::make_mut(&mut fields)[at].ty = ty;
-                }
-            }
-            return self.assign(only, (Datum::record(fields, row)?, PgType::Record.into()));
+            let fields = if count == fields.len() { fields.clone() } else { padded.take(count).cloned().collect() };
+            let value = Datum::record(fields, row)?;
+            return self.assign_checked(only, (value, PgType::Record.into())).await;
         }
         if !fields.is_empty() {
             self.check_field_counts(fields.len(), places.len())?;
@@ -247,8 +243,7 @@ impl<'a, H: Host> Interpreter<'a, H> {
 
         row.resize(places.len(), Datum::Null);
         for ((place, value), field) in places.iter().zip(row).zip(padded) {
-            let value = self.checked((value, field.ty.clone()), &place.ty).await?;
-            self.assign(place, value)?;
+            self.assign_checked(place, (value, field.ty.clone())).await?;
         }
         Ok(())
     }
@@ -370,7 +365,10 @@ impl<'a, H: Host> Interpreter<'a, H> {
             LoopState::Cursor(record, cursor) => return Box::pin(self.next_of_cursor(cursor, record)).await,
             LoopState::Elements(targets, elements, ty) => match (elements.pop(), &targets[..]) {
                 (None, _) => return Ok(false),
-                (Some(element), [only]) => self.assign(&self.place(only)?, (element, ty.clone()))?,
+                (Some(element), [only]) => {
+                    let place = self.place(only)?;
+                    self.assign_checked(&place, (element, ty.clone())).await?;
+                }
                 (Some(Datum::Record(row)), _) => self.assign_row(targets, row.values, &row.fields).await?,
                 (Some(Datum::Null), _) => self.assign_row(targets, Vec::new(), &Arc::default()).await?,
                 _ => {
