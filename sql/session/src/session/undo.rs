@@ -6,7 +6,11 @@
 //!   retries, pipeline groups ─────▶ AttemptMark   also what outlasts a rollback: the client never learns of the attempt
 //! ```
 //!
-//! State that a statement can change belongs in one of the two. No other code saves and restores parts of a session.
+//! State that a statement can change belongs in one of the two. No other code undoes failed work.
+//!
+//! A scope that *succeeds* is different: a routine with `SET` or `SECURITY DEFINER`, and code that runs as a table's owner,
+//! reset the user and settings when they return, and a released savepoint resets the access mode. All of that is in
+//! [`SessionMark`] too, so a scope that is abandoned needs no cleanup of its own.
 
 use sql_context::SeededRandom;
 use sql_execute::deferred::DeferredMark;
