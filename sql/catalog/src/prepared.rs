@@ -56,6 +56,9 @@ pub struct Entry {
     /// The record of a second prepared transaction, which holds its advisory locks.
     #[serde(rename = "advisory_record")]
     pub advisory_record: Option<RecordRef>,
+    /// Its effect on the row estimates of tables, from cluster version 6.
+    #[serde(rename = "row_changes", default, skip_serializing_if = "Vec::is_empty")]
+    pub row_changes: Vec<sql_stats::TableChanges>,
 }
 
 /// The stored form of a [`PreparedTxn`].

@@ -58,6 +58,8 @@ pub struct Activity {
     pub termination: CancelToken,
     /// The state of `random()` after `setseed`.
     pub seeded_random: crate::SeededRandom,
+    /// The statistics of its open transaction.
+    pub statistics: Mutex<sql_stats::TransactionStats>,
     sessions: Arc<Sessions>,
 }
 
@@ -235,6 +237,7 @@ impl Activity {
             channels: Mutex::default(),
             termination: CancelToken::new(),
             seeded_random: crate::SeededRandom::default(),
+            statistics: Mutex::default(),
             sessions: sessions.clone(),
         });
         open.last_id = id;

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use sql_bind::tree::Scan;
-use sql_catalog::Table;
+use sql_catalog::{Catalog, Table};
 use sql_context::SessionBase;
 use sql_context::activity::Activity;
-use sql_stats::{Counter, NodeStats, Recorder};
+use sql_stats::{Counter, NodeStats, Recorder, TableChanges};
 
 use crate::Running;
 
@@ -16,10 +16,21 @@ pub fn recorder<'s>(stats: &'s NodeStats, session: &SessionBase) -> Option<Recor
 }
 
 /// Counts a routine's call, whatever `track_counts` says.
-pub fn count_call(stats: &NodeStats, session: &Activity, routine_id: u32, total: Duration, own: Duration) {
+pub fn count_call(session: &Activity, routine_id: u32, total: Duration, own: Duration) {
     let [total, own] = [total, own].map(|time| time.as_micros() as u64);
     let amounts = [(Counter::Calls, 1), (Counter::CallMicros, total), (Counter::OwnCallMicros, own)];
-    stats.counters.recorder(session.id, session.database_id).add_to_relation((routine_id, None), None, &amounts);
+    session.statistics.lock().add((routine_id, None), &amounts);
+}
+
+/// Adds the changes of a committed transaction to the estimates of the tables that still hold those rows.
+pub fn count_committed(stats: &NodeStats, session: &Activity, catalog: &Catalog, tables: &[TableChanges]) {
+    let recorder = stats.counters.recorder(session.id, session.database_id);
+    for &TableChanges { table, index_id, inserted, updated, deleted } in tables {
+        if let Some(table) = catalog.table(table).filter(|table| table.primary.index_id == index_id) {
+            let amounts = [(Counter::Inserted, inserted), (Counter::Updated, updated), (Counter::Deleted, deleted)];
+            recorder.add_committed(table.id, catalog.statistics.generation(table), &amounts);
+        }
+    }
 }
 
 /// Counts starts of a scan, and rows that it read. If it combines several indexes, the rows go to the first.
@@ -41,7 +52,10 @@ pub(crate) fn count_read(
     is_index_only: bool,
 ) {
     let Some(recorder) = recorder(&running.resources.stats, &running.view) else { return };
-    let add = |amounts: &[(Counter, u64)]| recorder.add_to_relation((table.id, index), None, amounts);
+    let add = |amounts: &[(Counter, u64)]| {
+        recorder.add_to_relation((table.id, index), amounts);
+        running.view.activity.statistics.lock().add((table.id, index), amounts);
+    };
     let fetches = if is_index_only { 0 } else { rows };
     match index {
         None => add(&[(Counter::SeqScans, scans), (Counter::SeqRows, rows)]),
@@ -50,9 +64,18 @@ pub(crate) fn count_read(
 }
 
 pub(crate) fn count_write(running: &Running, table: &Table, kind: Counter, rows: usize) {
-    if let Some(recorder) = recorder(&running.resources.stats, &running.view) {
-        let generation = running.catalog.statistics.generation(table);
-        recorder.add_to_relation((table.id, None), Some(generation), &[(kind, rows as u64)]);
+    let Some(recorder) = recorder(&running.resources.stats, &running.view) else { return };
+    let rows = rows as u64;
+    recorder.add_to_relation((table.id, None), &[(kind, rows)]);
+
+    let mut statistics = running.view.activity.statistics.lock();
+    statistics.add((table.id, None), &[(kind, rows)]);
+    let changes = statistics.changes.entry(table.id, table.primary.index_id);
+    match kind {
+        Counter::Inserted => changes.inserted += rows,
+        Counter::Updated => changes.updated += rows,
+        Counter::Deleted => changes.deleted += rows,
+        other => unreachable!("{other:?} is not a write"),
     }
 }
 

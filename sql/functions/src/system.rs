@@ -124,10 +124,13 @@ fn monitoring(r: &mut Registry) {
         r.strict(function, &[], result, |_, _| Ok(Datum::Null)).volatile();
     }
 
-    // Statistics are neither buffered by the session nor cached by its transaction.
-    for function in ["pg_stat_force_next_flush", "pg_stat_clear_snapshot"] {
-        r.strict(function, &[], PgType::Void, |_, _| name("")).volatile();
-    }
+    // Every transaction publishes its statistics by the time that it ends.
+    r.strict("pg_stat_force_next_flush", &[], PgType::Void, |_, _| name("")).volatile();
+    r.strict("pg_stat_clear_snapshot", &[], PgType::Void, |call, _| {
+        call.context.session.activity.statistics.lock().fetched = Default::default();
+        name("")
+    })
+    .volatile();
 }
 
 fn server(r: &mut Registry) {

@@ -193,6 +193,8 @@ fn maker(table: &SystemTable) -> Option<Maker> {
         "pg_statistic_ext" => statistics::pg_statistic_ext,
         "pg_stats_ext" => statistics::pg_stats_ext,
         "pg_stats" => statistics::pg_stats,
+        "pg_stat_xact_user_tables" | "pg_stat_xact_all_tables" => counters::pg_stat_xact_tables,
+        "pg_stat_xact_user_functions" => counters::pg_stat_xact_functions,
         "pg_stat_database_conflicts" => counters::pg_stat_database_conflicts,
         "pg_statio_user_tables" | "pg_statio_all_tables" => relation::pg_statio_tables,
         _ => return None,

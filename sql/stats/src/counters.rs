@@ -63,6 +63,8 @@ pub enum Counter {
     CallMicros = 23,
     /// The same without the routines that they called.
     OwnCallMicros = 24,
+    /// Runs of VACUUM.
+    Vacuums = 25,
 }
 
 /// A value for each [`Counter`].
@@ -81,7 +83,7 @@ impl Counts {
         self.0.iter_mut().zip(&other.0).for_each(|(own, more)| *own += more);
     }
 
-    fn add(&mut self, amounts: &[(Counter, u64)]) {
+    pub(crate) fn add(&mut self, amounts: &[(Counter, u64)]) {
         for (counter, amount) in amounts {
             let position = *counter as usize;
             if position >= self.0.len() {
@@ -115,7 +117,7 @@ pub struct RelationReport {
     /// Changes when the table is analyzed, truncated or rewritten.
     #[serde(rename = "generation")]
     pub generation: u64,
-    /// The writes in that generation.
+    /// The committed writes in that generation.
     #[serde(rename = "recent")]
     pub recent: Counts,
 }
@@ -211,19 +213,21 @@ impl Recorder<'_> {
         self.shard.0.lock().entry(self.database_id).or_default().totals.counts.add(amounts);
     }
 
-    /// Counts for a relation and for the database. Writes name the table's [generation](RelationReport::generation).
-    pub fn add_to_relation(self, key: RelationKey, generation: Option<u64>, amounts: &[(Counter, u64)]) {
+    /// Counts for a relation and for the database.
+    pub fn add_to_relation(self, key: RelationKey, amounts: &[(Counter, u64)]) {
         let mut databases = self.shard.0.lock();
         let database = databases.entry(self.database_id).or_default();
         database.totals.counts.add(amounts);
+        database.relations.entry(key).or_default().counts.add(amounts);
+    }
 
-        let relation = database.relations.entry(key).or_default();
-        relation.counts.add(amounts);
-        if let Some(generation) = generation {
-            if std::mem::replace(&mut relation.generation, generation) != generation {
-                relation.recent = Counts::default();
-            }
-            relation.recent.add(amounts);
+    /// Counts committed writes for the estimates of a table in a [generation](RelationReport::generation).
+    pub fn add_committed(self, table: u32, generation: u64, amounts: &[(Counter, u64)]) {
+        let mut databases = self.shard.0.lock();
+        let relation = databases.entry(self.database_id).or_default().relations.entry((table, None)).or_default();
+        if std::mem::replace(&mut relation.generation, generation) != generation {
+            relation.recent = Counts::default();
         }
+        relation.recent.add(amounts);
     }
 }

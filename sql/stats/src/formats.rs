@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::{Counter, Execution, NodeStats, Report, Request, StatementKey};
+use crate::{Counter, Execution, NodeStats, Report, Request, StatementKey, TableChanges};
 
 #[test]
 fn statistics_messages() {
@@ -16,7 +16,8 @@ fn statistics_messages() {
         golden.json("StatementKey", StatementKey { query_id: 77, user_id: 10, database_id: 5, is_top_level: true });
     let execution = Execution { time: Duration::from_millis(500), rows: 3, ..Execution::default() };
     node.statements.record(&key, execution, || "SELECT $1".to_owned());
-    node.counters.recorder(1, 5).add_to_relation((16_384, None), Some(9), &[(Counter::Inserted, 4)]);
+    node.counters.recorder(1, 5).add_to_relation((16_384, None), &[(Counter::Inserted, 4)]);
+    node.counters.recorder(1, 5).add_committed(16_384, 9, &[(Counter::Inserted, 4)]);
 
     let requests = [Request::Statements, Request::Databases, Request::Relations(5)];
     let mut report = golden.json("Report", Report::merged(requests.map(|request| node.answer(request, 200))));
@@ -25,4 +26,5 @@ fn statistics_messages() {
     golden.json("DatabaseReport", report.databases.remove(0).1);
     let relation = golden.json("RelationReport", report.relations.remove(0).1);
     golden.json("Counts", relation.counts);
+    golden.json("TableChanges", TableChanges { table: 16_384, index_id: 1, inserted: 4, updated: 3, deleted: 2 });
 }

@@ -15,8 +15,10 @@ mod report;
 mod statements;
 #[cfg(test)]
 mod tests;
+mod transaction;
 
 pub use counters::{Counter, Counters, Counts, DatabaseReport, Recorder, RelationKey, RelationReport};
 pub use latency::Latencies;
 pub use report::{NodeStats, Report, Request};
 pub use statements::{Execution, PlanSample, StatementKey, StatementReport, Statements, query_id};
+pub use transaction::{Fetched, ObjectStats, RowChanges, TableChanges, TransactionStats};

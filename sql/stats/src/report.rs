@@ -10,7 +10,7 @@ use crate::counters::{Counters, DatabaseReport, RelationKey, RelationReport};
 use crate::statements::{StatementReport, Statements};
 
 /// A request to one node.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Request {
     /// All statements.
     #[serde(rename = "Statements")]
@@ -33,7 +33,7 @@ pub enum Request {
 }
 
 /// The answer of one node or several. Parts that were not requested are empty.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Report {
     /// Each key occurs once.
     #[serde(rename = "statements")]

@@ -43,7 +43,7 @@ fn a_flood_of_statements_is_bounded_and_spares_frequent_and_slow_ones() {
 fn dropped_tables_are_forgotten_but_stay_in_the_totals() {
     let node = NodeStats::new(0);
     for table in 0..2_000 {
-        node.counters.recorder(1, 5).add_to_relation((table, None), None, &[(Counter::SeqRows, 1)]);
+        node.counters.recorder(1, 5).add_to_relation((table, None), &[(Counter::SeqRows, 1)]);
     }
     node.counters.prune(|_| true, |(table, _)| table == 7);
 

@@ -67,7 +67,12 @@ fn leases_and_locks() {
 
     let record = golden.json("RecordRef", RecordRef { id: [7; 16], anchor: vec![4, 255], since_ns: 8 });
     let (tables, advisory_record) = (vec![(16_384, LockMode::RowExclusive)], Some(record.clone()));
-    golden.json("Entry", Entry { gid: "g".into(), xid: 3, owner: 10, database_id: 5, tables, record, advisory_record });
+    let row_changes = Vec::new();
+    let entry =
+        Entry { gid: "g".into(), xid: 3, owner: 10, database_id: 5, tables, record, advisory_record, row_changes };
+    let entry = golden.json("Entry", entry);
+    let changes = sql_stats::TableChanges { table: 16_384, index_id: 1, inserted: 4, updated: 3, deleted: 2 };
+    golden.json("Entry, with row counts", Entry { row_changes: vec![changes], ..entry });
 
     // Earlier releases wrote pins without a mode.
     assert_eq!(decode::<OlderPin>(b"[16384,4]").unwrap(), OlderPin(16_384, 4, LockMode::AccessShare));

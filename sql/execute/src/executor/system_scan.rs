@@ -73,7 +73,7 @@ async fn build(table: &SystemTable, selection: &Selection, run: &mut Execution<'
         }
         "pg_stat_ssl" => sql_pg_catalog::pg_stat_ssl(table, &context, peers.sessions(&context.session.activity).await),
         _ if let Some((request, make)) = sql_pg_catalog::statistics_view(table, &context) => {
-            make(table, &context, peers.statistics(request, &context.session.activity).await)
+            make(table, &context, super::counters::fetch(run.running, request).await)
         }
         "pg_prepared_xacts" => {
             let prepared = Box::pin(sql_catalog::prepared::list(&run.running.resources.database)).await?;

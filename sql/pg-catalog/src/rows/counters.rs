@@ -1,15 +1,20 @@
 //! `pg_stat_database`, and the counters of tables, indexes and routines.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use sql_catalog::pg_catalog::context::shown_indexes;
 use sql_catalog::pg_catalog::{Context, StatisticsFunction, SystemTable};
 use sql_catalog::{Catalog, DatabaseDescriptor, Table};
 use sql_context::Row;
-use sql_stats::{Counter, Counts, Report};
+use sql_context::activity::Activity;
+use sql_stats::{Counter, Counts, ObjectStats, Report};
 use sql_types::Datum;
 
 use super::{int4, int8, oid, optional, statistics_row, text};
+
+/// Beyond this number, a transaction caches only objects that have counts. A query can ask for any number of OIDs.
+const CACHED_OBJECTS_MAX: usize = 100_000;
 
 pub(super) fn pg_stat_database(table: &SystemTable, context: &Context, report: Report) -> Vec<Row> {
     context.catalog.databases().map(|database| database_row(table, database, &report)).collect()
@@ -26,20 +31,27 @@ pub(super) fn absent_process(table: &SystemTable, _: &Context, report: Report) -
 }
 
 pub(super) fn pg_stat_tables(table: &SystemTable, context: &Context, report: Report) -> Vec<Row> {
-    let sums = ObjectCounts::new(&context.catalog, report);
+    table_rows(table, context, &ObjectCounts::of_cluster(context, report))
+}
+
+pub(super) fn pg_stat_xact_tables(table: &SystemTable, context: &Context) -> Vec<Row> {
+    table_rows(table, context, &ObjectCounts::of_transaction(context))
+}
+
+fn table_rows(table: &SystemTable, context: &Context, sums: &ObjectCounts) -> Vec<Row> {
     context
         .tables()
         .filter(|user| user.kind().has_storage())
-        .map(|user| table_row(table, context, user, &sums))
+        .map(|user| table_row(table, context, user, sums))
         .collect()
 }
 
 pub(super) fn pg_stat_indexes(table: &SystemTable, context: &Context, report: Report) -> Vec<Row> {
-    let sums = ObjectCounts::new(&context.catalog, report);
+    let sums = ObjectCounts::of_cluster(context, report);
     let mut rows = Vec::new();
     for user in context.tables() {
         for index in shown_indexes(user) {
-            let count = |counter| Some(int8(sums.total(index.id, counter)));
+            let count = |counter| Some(int8(sums.of(index.id).total(counter)));
             rows.push(statistics_row(table, |column| match column {
                 "indexrelid" => Some(oid(index.id)),
                 "indexrelname" => Some(text(&*index.name)),
@@ -54,10 +66,18 @@ pub(super) fn pg_stat_indexes(table: &SystemTable, context: &Context, report: Re
 }
 
 pub(super) fn pg_stat_functions(table: &SystemTable, context: &Context, report: Report) -> Vec<Row> {
-    let sums = ObjectCounts::new(&context.catalog, report);
+    function_rows(table, context, &ObjectCounts::of_cluster(context, report))
+}
+
+pub(super) fn pg_stat_xact_functions(table: &SystemTable, context: &Context) -> Vec<Row> {
+    function_rows(table, context, &ObjectCounts::of_transaction(context))
+}
+
+fn function_rows(table: &SystemTable, context: &Context, sums: &ObjectCounts) -> Vec<Row> {
+    let routines = sums.totals.keys().filter_map(|id| context.catalog.routine(*id));
     let mut rows = Vec::new();
-    for routine in sums.totals.keys().filter_map(|id| context.catalog.routine(*id)) {
-        let value = |function| Some(sums.value(&context.catalog, function, routine.id));
+    for routine in routines.filter(|routine| sums.of(routine.id).totals.is_some()) {
+        let value = |function| Some(sums.value(function, routine.id));
         rows.push(statistics_row(table, |column| match column {
             "funcid" => Some(oid(routine.id)),
             "schemaname" => Some(optional(context.schema_name_of(routine.schema_id))),
@@ -71,37 +91,53 @@ pub(super) fn pg_stat_functions(table: &SystemTable, context: &Context, report: 
     rows
 }
 
-/// The counts of the existing tables, indexes and routines, added up over all nodes.
-#[derive(Default)]
+/// The counts of the existing tables, indexes and routines.
 pub struct ObjectCounts {
+    catalog: Arc<Catalog>,
     /// By OID.
     totals: BTreeMap<u32, Counts>,
-    /// The writes to each table since its last ANALYZE.
+    /// The committed writes to each table since its last ANALYZE.
     recent: BTreeMap<u32, Counts>,
+    /// The session whose transaction caches each object that it reads, if it does.
+    caching_session: Option<Arc<Activity>>,
 }
 
 impl ObjectCounts {
     /// Adds up the answers to [`sql_stats::Request::Relations`].
-    pub fn new(catalog: &Catalog, report: Report) -> Self {
-        let mut sums = ObjectCounts::default();
+    pub fn of_cluster(context: &Context, report: Report) -> Self {
+        let caches = context.session.settings.show("stats_fetch_consistency").is_ok_and(|mode| mode != "none");
+        ObjectCounts { caching_session: caches.then(|| context.session.activity.clone()), ..Self::new(context, report) }
+    }
+
+    fn of_transaction(context: &Context) -> Self {
+        let report = context.session.activity.statistics.lock().report();
+        Self::new(context, report)
+    }
+
+    fn new(context: &Context, report: Report) -> Self {
+        let catalog = context.catalog.clone();
+        let mut totals = BTreeMap::<u32, Counts>::new();
+        let mut recent = BTreeMap::<u32, Counts>::new();
+
         for ((id, index), part) in report.relations {
             let table = catalog.table(id);
             let has_index = |table: &Table| index.is_none_or(|index| table.all_indexes().any(|own| own.id == index));
             if table.is_some_and(|table| has_index(table)) || catalog.routine(id).is_some() {
-                sums.totals.entry(index.unwrap_or(id)).or_default().merge(&part.counts);
+                totals.entry(index.unwrap_or(id)).or_default().merge(&part.counts);
             }
             if table.is_some_and(|table| catalog.statistics.generation(table) == part.generation) {
-                sums.recent.entry(id).or_default().merge(&part.recent);
+                recent.entry(id).or_default().merge(&part.recent);
             }
         }
-        sums
+        ObjectCounts { catalog, totals, recent, caching_session: None }
     }
 
     /// A function's result for an OID. Without counts, it is 0 for a relation and NULL for a routine.
-    pub fn value(&self, catalog: &Catalog, function: StatisticsFunction, id: u32) -> Datum {
-        let count = |counter| self.total(id, counter);
+    pub fn value(&self, function: StatisticsFunction, id: u32) -> Datum {
+        let object = self.of(id);
+        let count = |counter| object.total(counter);
         let milliseconds = |counter| Datum::Float8(count(counter) as f64 / 1e3);
-        let is_called = catalog.routine(id).is_some() && self.totals.contains_key(&id);
+        let is_called = self.catalog.routine(id).is_some() && object.totals.is_some();
         let if_called = |value| if is_called { value } else { Datum::Null };
 
         match function {
@@ -112,9 +148,9 @@ impl ObjectCounts {
             StatisticsFunction::TuplesInserted => int8(count(Counter::Inserted)),
             StatisticsFunction::TuplesUpdated => int8(count(Counter::Updated)),
             StatisticsFunction::TuplesDeleted => int8(count(Counter::Deleted)),
-            StatisticsFunction::LiveTuples => int8(self.live_rows(catalog, id)),
-            // As in `pg_stat_user_tables`: no rows wait for VACUUM, which does nothing.
-            StatisticsFunction::DeadTuples | StatisticsFunction::VacuumCount => Datum::Int8(0),
+            StatisticsFunction::LiveTuples => int8(object.live_rows()),
+            StatisticsFunction::DeadTuples => int8(object.dead_rows()),
+            StatisticsFunction::VacuumCount => int8(count(Counter::Vacuums)),
             StatisticsFunction::AnalyzeCount => int8(count(Counter::Analyzes)),
             StatisticsFunction::FunctionCalls => if_called(int8(count(Counter::Calls))),
             StatisticsFunction::FunctionTotalTime => if_called(milliseconds(Counter::CallMicros)),
@@ -122,17 +158,21 @@ impl ObjectCounts {
         }
     }
 
-    fn total(&self, id: u32, counter: Counter) -> u64 {
-        self.totals.get(&id).map_or(0, |counts| counts.get(counter))
-    }
+    fn of(&self, id: u32) -> ObjectStats {
+        let analyzed = self.catalog.table(id).and_then(|table| self.catalog.statistics.of(table));
+        let current = ObjectStats {
+            totals: self.totals.get(&id).cloned(),
+            recent: self.recent.get(&id).cloned().unwrap_or_default(),
+            analyzed_rows: analyzed.as_ref().map_or(0, |found| found.rows),
+            analyzed_ns: analyzed.map(|found| found.taken_ns),
+        };
 
-    fn since_analyze(&self, id: u32, counter: Counter) -> u64 {
-        self.recent.get(&id).map_or(0, |counts| counts.get(counter))
-    }
-
-    fn live_rows(&self, catalog: &Catalog, id: u32) -> u64 {
-        let analyzed = catalog.table(id).and_then(|table| catalog.statistics.of(table)).map_or(0, |found| found.rows);
-        (analyzed + self.since_analyze(id, Counter::Inserted)).saturating_sub(self.since_analyze(id, Counter::Deleted))
+        let Some(session) = &self.caching_session else { return current };
+        let objects = &mut session.statistics.lock().fetched.objects;
+        if objects.len() >= CACHED_OBJECTS_MAX && current.totals.is_none() && !objects.contains_key(&id) {
+            return current;
+        }
+        objects.entry(id).or_insert(current).clone()
     }
 }
 
@@ -177,14 +217,12 @@ fn database_row(table: &SystemTable, database: &DatabaseDescriptor, report: &Rep
 }
 
 fn table_row(table: &SystemTable, context: &Context, user: &Table, sums: &ObjectCounts) -> Row {
-    let count = |counter| int8(sums.total(user.id, counter));
+    let object = sums.of(user.id);
+    let count = |counter| int8(object.total(counter));
     let of_indexes = |counter| {
-        let counts = shown_indexes(user).map(|index| sums.total(index.id, counter));
+        let counts = shown_indexes(user).map(|index| sums.of(index.id).total(counter));
         counts.reduce(|sum, more| sum + more).map_or(Datum::Null, int8)
     };
-    let analyzed = context.catalog.statistics.of(user);
-    let [inserted, updated, deleted] =
-        [Counter::Inserted, Counter::Updated, Counter::Deleted].map(|counter| sums.since_analyze(user.id, counter));
 
     statistics_row(table, |column| {
         Some(match column {
@@ -195,9 +233,11 @@ fn table_row(table: &SystemTable, context: &Context, user: &Table, sums: &Object
             "n_tup_ins" => count(Counter::Inserted),
             "n_tup_upd" => count(Counter::Updated),
             "n_tup_del" => count(Counter::Deleted),
-            "n_live_tup" => int8(sums.live_rows(&context.catalog, user.id)),
-            "n_mod_since_analyze" => int8(inserted + updated + deleted),
-            "last_analyze" => Datum::TimestampTz((analyzed.as_ref()?.taken_ns / 1_000).cast_signed()),
+            "n_live_tup" => int8(object.live_rows()),
+            "n_dead_tup" => int8(object.dead_rows()),
+            "n_mod_since_analyze" => int8(object.recent.get(Counter::Inserted) + object.dead_rows()),
+            "vacuum_count" => count(Counter::Vacuums),
+            "last_analyze" => Datum::TimestampTz((object.analyzed_ns? / 1_000).cast_signed()),
             "analyze_count" => count(Counter::Analyzes),
             "autoanalyze_count" => count(Counter::AutoAnalyzes),
             _ => table_identity(context, user, column)?,

@@ -56,8 +56,7 @@ impl Host for Session {
     }
 
     fn count_call(&mut self, routine_id: u32, time: sql_routine::CallTime) -> Result<(), SqlError> {
-        let stats = &self.shared.resources.stats;
-        sql_execute::counting::count_call(stats, &self.activity, routine_id, time.total, time.own);
+        sql_execute::counting::count_call(&self.activity, routine_id, time.total, time.own);
         Ok(())
     }
 

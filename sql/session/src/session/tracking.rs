@@ -15,7 +15,7 @@ use std::time::Duration;
 use sql_context::settings::Track;
 use sql_error::{SqlError, code};
 use sql_parser::{Statement, StatementKind};
-use sql_stats::{Counter, Execution, NodeStats, PlanSample, StatementKey};
+use sql_stats::{Counter, Execution, NodeStats, PlanSample, RowChanges, StatementKey, TableChanges};
 use sql_types::Datum;
 use tokio::time::Instant;
 
@@ -210,8 +210,27 @@ pub(super) fn statement_failed(session: &mut Session) {
 
 /// Counts the end of a transaction as its client sees it: the server's own retries are not rollbacks.
 pub(super) fn transaction_ended(session: &mut Session, outcome: Counter) {
+    let changes = take_changes(session);
+    if outcome == Counter::Commits {
+        count_committed(session, changes.tables());
+    }
+
     if std::mem::take(&mut session.tracker.is_in_transaction) {
         flush(session, (outcome, 1));
+    }
+}
+
+/// Ends the statistics of the session's transaction, and returns its row changes.
+pub(super) fn take_changes(session: &Session) -> RowChanges {
+    let activity = &session.activity;
+    let statistics = std::mem::take(&mut *activity.statistics.lock());
+    statistics.end(session.shared.resources.stats.counters.recorder(activity.id, activity.database_id))
+}
+
+pub(super) fn count_committed(session: &Session, tables: &[TableChanges]) {
+    if !tables.is_empty() {
+        let stats = &session.shared.resources.stats;
+        sql_execute::counting::count_committed(stats, &session.activity, &session.catalog(), tables);
     }
 }
 

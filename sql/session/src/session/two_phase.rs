@@ -14,6 +14,8 @@ use super::{ExecuteOptions, Outcome, Session, done, tracking};
 /// PostgreSQL's limit for the name of a prepared transaction.
 const GID_BYTES_MAX: usize = 199;
 
+const STORED_ROW_COUNTS: Feature = Feature::v6("row counts of a prepared transaction");
+
 pub(super) async fn run(
     session: &mut Session,
     action: TwoPhaseAction,
@@ -86,6 +88,12 @@ async fn register(session: &mut Session, gid: &str) -> Result<(Entry, Option<Arc
 
     let xid = sql_execute::assign_transaction_id(&session.running(Arc::from([]))).await? as u32;
     let advisory_holder = session.advisory_locks.detach_from_session()?;
+    let mut row_changes = tracking::take_changes(session).tables().to_vec();
+    if session.shared.cluster.require(STORED_ROW_COUNTS).is_err() {
+        // The estimates assume that it will commit.
+        tracking::count_committed(session, &std::mem::take(&mut row_changes));
+    }
+
     let entry = Entry {
         gid: gid.to_owned(),
         xid,
@@ -94,6 +102,7 @@ async fn register(session: &mut Session, gid: &str) -> Result<(Entry, Option<Arc
         tables: session.open_handle().pin.locks(),
         record: RecordRef::of(&transaction, gid)?,
         advisory_record: advisory_holder.as_deref().map(|holder| RecordRef::of(holder, gid)).transpose()?,
+        row_changes,
     };
 
     let registered_at = session.shared.manager.register_prepared(&entry).await?;
@@ -160,6 +169,9 @@ async fn finish(session: &mut Session, gid: &str, commit: bool, options: &Execut
 
     Box::pin(entry.finish(&shared.database, commit)).await?;
     session.has_committed_writes = commit;
+    if commit {
+        tracking::count_committed(session, &entry.row_changes);
+    }
     tracking::transaction_ended(
         session,
         if commit { sql_stats::Counter::Commits } else { sql_stats::Counter::Rollbacks },

@@ -36,6 +36,7 @@ pub(super) struct SessionMark {
     table_locks: usize,
     table_uses: usize,
     audited: u64,
+    row_changes: sql_stats::RowChanges,
     pub cursors: CursorMark,
 }
 
@@ -52,6 +53,7 @@ pub(super) struct AttemptMark {
 
 impl SessionMark {
     pub fn of(session: &mut Session) -> Self {
+        let row_changes = session.activity.statistics.lock().changes.clone();
         let handle = session.open.handle.as_ref();
         SessionMark {
             settings: session.settings.mark(),
@@ -63,6 +65,7 @@ impl SessionMark {
             table_locks: session.open.locked.len(),
             table_uses: handle.map_or(0, |handle| handle.pin.noted().len()),
             audited: session.audit.mark(),
+            row_changes,
             cursors: session.mark_cursors(),
         }
     }
@@ -80,6 +83,7 @@ impl SessionMark {
     async fn restore(&self, session: &mut Session) {
         session.take_cursors_back_to(self.cursors);
         session.audit.log_rollback(self.audited);
+        session.activity.statistics.lock().changes.clone_from(&self.row_changes);
         session.advisory_locks.roll_back_to(self.advisory_locks).await;
         session.deferred.restore(&self.deferred);
 

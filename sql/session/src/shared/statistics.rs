@@ -84,7 +84,7 @@ impl Shared {
                 tracing::info!(%error, table = table.name, "automatic ANALYZE failed");
             } else if let Some(schema) = catalog.schema_by_id(table.schema_id) {
                 let recorder = self.resources.stats.counters.recorder(0, schema.database_id);
-                recorder.add_to_relation((table.id, None), None, &[(sql_stats::Counter::AutoAnalyzes, 1)]);
+                recorder.add_to_relation((table.id, None), &[(sql_stats::Counter::AutoAnalyzes, 1)]);
             }
         }
         Ok(())

@@ -1,9 +1,9 @@
 //! Cumulative statistics add up over the nodes, respect privileges, and never omit a node silently.
 
-use sql::Session;
 use sql::types::Datum;
+use sql::{Session, SqlSettings};
 
-use crate::support::{CLOSED_GATE, in_runtime, run, session, two_nodes};
+use crate::support::{CLOSED_GATE, in_runtime, nodes, run, session, two_nodes};
 
 const SETUP: &str = "CREATE EXTENSION pg_stat_statements; CREATE TABLE t (k int PRIMARY KEY, v text); \
                      INSERT INTO t VALUES (1, 'a'), (2, 'b'); CREATE ROLE ann";
@@ -150,5 +150,74 @@ fn functions_read_the_counters_of_tables_and_indexes() {
             "SELECT pg_stat_get_numscans(oid), pg_stat_get_tuples_returned(oid), pg_stat_get_live_tuples(oid)
             FROM pg_class WHERE relname IN ('t', 't_pkey') ORDER BY relname";
         assert_eq!(numbers(&mut a, counters).await, [2, 4, 1, 1, 1, 0]);
+    });
+}
+
+#[test]
+fn only_committed_changes_affect_row_estimates() {
+    in_runtime(async {
+        // `two_nodes` collects a truncated table at once, which can fail an open transaction.
+        let cluster = nodes(2, 11, SqlSettings { dropped_poll_ms: 3_600_000, ..SqlSettings::default() }).await;
+        let (mut a, mut b) = (session(&cluster[0]).await, session(&cluster[1]).await);
+        run(&mut a, SETUP).await.unwrap();
+
+        let estimates = "SELECT n_tup_ins, n_live_tup, n_dead_tup FROM pg_stat_user_tables";
+        for (script, expected) in [
+            ("BEGIN; INSERT INTO t VALUES (3); ROLLBACK", [3, 2, 0]),
+            ("BEGIN; INSERT INTO t VALUES (3); SAVEPOINT s; DELETE FROM t; ROLLBACK TO s", [4, 2, 0]),
+            ("UPDATE t SET v = 'c' WHERE k = 1; COMMIT", [4, 3, 1]),
+            ("DO 'BEGIN DELETE FROM t; RAISE division_by_zero; EXCEPTION WHEN OTHERS THEN END'", [4, 3, 1]),
+            ("BEGIN; TRUNCATE t; INSERT INTO t VALUES (1); ROLLBACK", [5, 3, 1]),
+            ("BEGIN; DELETE FROM t; TRUNCATE t; INSERT INTO t VALUES (1); COMMIT", [6, 1, 0]),
+            ("BEGIN; DELETE FROM t; PREPARE TRANSACTION 'undone'", [6, 1, 0]),
+            ("ROLLBACK PREPARED 'undone'", [6, 1, 0]),
+            ("BEGIN; DELETE FROM t; PREPARE TRANSACTION 'kept'", [6, 1, 0]),
+        ] {
+            run(&mut a, script).await.expect(script);
+            assert_eq!(numbers(&mut b, estimates).await, expected, "{script}");
+        }
+
+        run(&mut b, "COMMIT PREPARED 'kept'").await.unwrap();
+        assert_eq!(numbers(&mut a, estimates).await, [6, 0, 1]);
+    });
+}
+
+#[test]
+fn a_transaction_sees_its_own_work() {
+    in_runtime(async {
+        let [one, _two] = two_nodes().await;
+        let mut a = session(&one).await;
+        run(&mut a, SETUP).await.unwrap();
+        run(&mut a, "CREATE FUNCTION f() RETURNS void LANGUAGE plpgsql AS 'BEGIN DELETE FROM t; END'").await.unwrap();
+
+        let work = "SELECT n_tup_ins, n_tup_del, (SELECT count(*) FROM pg_stat_xact_user_functions),
+            (SELECT count(*) FROM pg_stat_user_functions) FROM pg_stat_xact_user_tables";
+        run(&mut a, "BEGIN; SET track_functions = pl; SELECT f()").await.unwrap();
+        assert_eq!(numbers(&mut a, work).await, [0, 2, 1, 0]);
+
+        run(&mut a, "ROLLBACK").await.unwrap();
+        assert_eq!(numbers(&mut a, work).await, [0, 0, 0, 1]);
+    });
+}
+
+#[test]
+fn fetch_consistency_decides_which_values_stay() {
+    in_runtime(async {
+        let [one, two] = two_nodes().await;
+        let (mut a, mut b) = (session(&one).await, session(&two).await);
+        run(&mut a, "CREATE TABLE t (k int); CREATE TABLE u (k int)").await.unwrap();
+
+        let inserted = "SELECT n_tup_ins, tup_inserted FROM pg_stat_user_tables, pg_stat_database
+            WHERE datname = current_database() ORDER BY relname";
+        for (mode, expected) in [("DEFAULT", [1, 2, 1, 2]), ("'cache'", [0, 2, 1, 2]), ("'snapshot'", [0, 0, 0, 0])] {
+            run(&mut a, &format!("SELECT pg_stat_reset(); SET stats_fetch_consistency = {mode}")).await.unwrap();
+            run(&mut a, "BEGIN; SELECT pg_stat_get_numscans('t'::regclass)").await.unwrap();
+            run(&mut b, "INSERT INTO t VALUES (1); INSERT INTO u VALUES (1)").await.unwrap();
+            assert_eq!(numbers(&mut a, inserted).await, expected, "{mode}");
+
+            run(&mut a, "SELECT pg_stat_clear_snapshot()").await.unwrap();
+            assert_eq!(numbers(&mut a, inserted).await, [1, 2, 1, 2], "{mode}");
+            run(&mut a, "COMMIT").await.unwrap();
+        }
     });
 }

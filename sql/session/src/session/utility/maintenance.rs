@@ -39,6 +39,7 @@ impl Session {
                 catalog
                     .statistics
                     .install_private(table.id, self.shared.sample(transaction, table.clone(), target).await?);
+                self.activity.statistics.lock().changes.remove(table.id);
             } else if committed.table(table.id).is_none_or(|known| known.primary.index_id != table.primary.index_id) {
                 self.notice(format!("skipping \"{name}\" --- only committed rows are analyzed"));
             } else {
@@ -49,7 +50,7 @@ impl Session {
                 self.shared.analyze(table.clone(), self.shared.database.now()?, target).await?;
                 has_published = true;
                 if let Some(recorder) = sql_execute::counting::recorder(&self.shared.resources.stats, &view) {
-                    recorder.add_to_relation((table.id, None), None, &[(sql_stats::Counter::Analyzes, 1)]);
+                    recorder.add_to_relation((table.id, None), &[(sql_stats::Counter::Analyzes, 1)]);
                 }
             }
         }
