@@ -136,10 +136,10 @@ pub enum StatementKind {
     ShowObjects { what: &'static str, table: Option<ast::ObjectName> },
     /// `SET TRANSACTION AS OF SYSTEM TIME …` without other modes, and `SET TRANSACTION SNAPSHOT`.
     SetTransactionTime,
-    /// ANALYZE or VACUUM ANALYZE: its tag, and the tables that it names; none for all of the database.
-    Analyze { tag: &'static str, tables: Vec<Maintained>, skips_locked: bool },
-    /// VACUUM, REINDEX SYSTEM, CLUSTER or CHECKPOINT, for which there is nothing to do: its tag, why, and what it names.
-    Maintenance { tag: &'static str, why: &'static str, objects: Vec<Maintained>, skips_locked: bool },
+    /// ANALYZE, VACUUM or both, and the tables that it names; none for all of the database.
+    Analyze { is_vacuum: bool, is_analyze: bool, tables: Vec<Maintained>, skips_locked: bool },
+    /// REINDEX SYSTEM, CLUSTER or CHECKPOINT, for which there is nothing to do: its tag, why, and what it names.
+    Maintenance { tag: &'static str, why: &'static str, objects: Vec<Maintained> },
 }
 
 impl From<crate::TableStatement> for StatementKind {

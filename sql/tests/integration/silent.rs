@@ -105,7 +105,7 @@ fn what_is_about_the_session_is_answered_though_nothing_else_is() {
             "RESET application_name",
             "DEALLOCATE ALL",
             "DISCARD PLANS",
-            "VACUUM",
+            "CHECKPOINT",
             "BEGIN; SET LOCAL TimeZone = 'UTC'; SHOW TimeZone; COMMIT",
             "BEGIN AS OF SYSTEM TIME '-1s'; ROLLBACK",
         ] {

@@ -28,20 +28,20 @@ impl Grammar<'_, '_> {
                 let options = self.maintenance_options("ANALYZE", &["verbose", "skip_locked"])?;
                 let _ = options.is_some() || self.take("verbose");
                 let skips_locked = options.iter().flatten().any(|option| option == "skip_locked");
-                return Ok(StatementKind::Analyze { tag: "ANALYZE", tables: self.maintained_tables()?, skips_locked });
+                let tables = self.maintained_tables()?;
+                return Ok(StatementKind::Analyze { is_vacuum: false, is_analyze: true, tables, skips_locked });
             }
             "reindex" => return self.reindex(),
             "cluster" => ("CLUSTER", "rows are always in the order of the primary key", self.clustered()?),
             _ => ("CHECKPOINT", "what is acknowledged is durable", Vec::new()),
         };
-        Ok(StatementKind::Maintenance { tag, why, objects, skips_locked: false })
+        Ok(StatementKind::Maintenance { tag, why, objects })
     }
 
     fn vacuum(&mut self) -> Result<StatementKind> {
-        let tag = "VACUUM";
-        let options = self.maintenance_options(tag, &VACUUM_OPTIONS)?;
+        let options = self.maintenance_options("VACUUM", &VACUUM_OPTIONS)?;
         let skips_locked = options.iter().flatten().any(|option| option == "skip_locked");
-        let analyzes = match options {
+        let is_analyze = match options {
             Some(enabled) => enabled.iter().any(|option| option == "analyze"),
             None => {
                 ["full", "freeze", "verbose"].into_iter().for_each(|word| _ = self.take(word));
@@ -49,12 +49,7 @@ impl Grammar<'_, '_> {
             }
         };
 
-        let tables = self.maintained_tables()?;
-        if analyzes {
-            return Ok(StatementKind::Analyze { tag, tables, skips_locked });
-        }
-        let why = "old versions of rows are removed in the background";
-        Ok(StatementKind::Maintenance { tag, why, objects: tables, skips_locked })
+        Ok(StatementKind::Analyze { is_vacuum: true, is_analyze, tables: self.maintained_tables()?, skips_locked })
     }
 
     /// `[(option [value], …)]`. Answers those that are not switched off, if there is such a list.
@@ -93,12 +88,7 @@ impl Grammar<'_, '_> {
 
         let Some(kind) = kind else {
             let objects = vec![Maintained::Database(self.name()?)];
-            return Ok(StatementKind::Maintenance {
-                tag: "REINDEX",
-                why: "system catalogs have no indexes",
-                objects,
-                skips_locked: false,
-            });
+            return Ok(StatementKind::Maintenance { tag: "REINDEX", why: "system catalogs have no indexes", objects });
         };
         let name = match kind {
             ObjectType::Index | ObjectType::Table => self.qualified_name()?,

@@ -75,11 +75,11 @@ impl Session {
             StatementKind::Empty => Ok(Outcome::Empty),
             StatementKind::Do { body } => sql_routine::run_do(self, body).await.and(done("DO")),
             StatementKind::SetTransactionTime => done("SET"),
-            StatementKind::Analyze { tag, tables, skips_locked } => {
-                Box::pin(self.analyze(tables, *skips_locked)).await.and(done(*tag))
+            StatementKind::Analyze { is_vacuum, is_analyze, tables, skips_locked } => {
+                Box::pin(self.analyze(tables, (*is_vacuum, *is_analyze), *skips_locked)).await
             }
-            StatementKind::Maintenance { tag, why, objects, skips_locked } => {
-                Box::pin(self.maintain(tag, why, objects, *skips_locked)).await.and(done(*tag))
+            StatementKind::Maintenance { tag, why, objects } => {
+                Box::pin(self.maintain(tag, why, objects)).await.and(done(*tag))
             }
             StatementKind::SetConstraints { names, are_deferred } => self.set_constraints(names, *are_deferred).await,
             StatementKind::Table(_)

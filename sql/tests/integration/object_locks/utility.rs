@@ -39,3 +39,11 @@ async fn other_nodes_have_the_statistics_when_analyze_returns() {
     ok(&mut a, "ANALYZE other").await;
     assert_eq!(count(&mut b, "pg_class WHERE relname = 'other' AND reltuples = 1").await, 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn vacuum_counts_the_rows() {
+    let (_nodes, mut a, mut b, _) = cluster().await;
+    ok(&mut a, "VACUUM other").await;
+    assert_eq!(count(&mut b, "pg_class WHERE relname = 'other' AND reltuples = 1").await, 1);
+    assert_eq!(count(&mut b, "pg_stat_user_tables WHERE vacuum_count = 1 AND analyze_count = 0").await, 1);
+}

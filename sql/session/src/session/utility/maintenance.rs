@@ -1,4 +1,4 @@
-//! ANALYZE. VACUUM and its like do nothing, but what they name must exist.
+//! ANALYZE and VACUUM, which both refresh statistics. CLUSTER and its like do nothing, but what they name must exist.
 //!
 //! All of them wait for the table locks that conflict with SHARE UPDATE EXCLUSIVE, and hold none themselves.
 
@@ -11,12 +11,21 @@ use sql_catalog::{Catalog, DATABASE_OWNER_OID, LockMode, Pin, Table, pg_catalog}
 use sql_context::SessionView;
 use sql_error::{SqlError, code};
 use sql_parser::Maintained;
+use sql_stats::Counter;
 
-use crate::session::Session;
+use crate::session::{Outcome, Session, done};
 
 impl Session {
     /// Analyzes what is committed of all columns of these tables, or of all tables in the database, outside of the open transaction.
-    pub(super) async fn analyze(&mut self, named: &[Maintained], skips_locked: bool) -> Result<(), SqlError> {
+    pub(super) async fn analyze(
+        &mut self,
+        named: &[Maintained],
+        (is_vacuum, is_analyze): (bool, bool),
+        skips_locked: bool,
+    ) -> Result<Outcome, SqlError> {
+        let (tag, verb) = if is_vacuum { ("VACUUM", "vacuum") } else { ("ANALYZE", "analyze") };
+        let runs = [(Counter::Vacuums, u64::from(is_vacuum)), (Counter::Analyzes, u64::from(is_analyze))];
+
         self.shared.manager.refresh().await?;
         self.find_maintained(named).await?;
         let skipped = wait_for_tables(self, named, skips_locked).await?;
@@ -32,7 +41,7 @@ impl Session {
         for table in tables.into_iter().filter(|table| table.kind().has_storage()) {
             let name = &table.name;
             if roles.require_ownership(table.securable()).is_err() && !roles.has(DATABASE_OWNER_OID) {
-                let message = format!("skipping \"{name}\" --- only table or database owner can analyze it");
+                let message = format!("skipping \"{name}\" --- only table or database owner can {verb} it");
                 self.warning(SqlError::new("01000", message));
             } else if catalog.is_private(table.id) {
                 let transaction = self.handle().await?.transaction.clone();
@@ -50,7 +59,7 @@ impl Session {
                 self.shared.analyze(table.clone(), self.shared.database.now()?, target).await?;
                 has_published = true;
                 if let Some(recorder) = sql_execute::counting::recorder(&self.shared.resources.stats, &view) {
-                    recorder.add_to_relation((table.id, None), &[(sql_stats::Counter::Analyzes, 1)]);
+                    recorder.add_to_relation((table.id, None), &runs);
                 }
             }
         }
@@ -58,21 +67,15 @@ impl Session {
         if has_published {
             Box::pin(self.shared.manager.announce_statistics()).await;
         }
-        Ok(())
+        done(tag)
     }
 
     /// Executes a statement that has nothing to do, for the reason `why`.
-    pub(super) async fn maintain(
-        &mut self,
-        tag: &str,
-        why: &str,
-        objects: &[Maintained],
-        skips_locked: bool,
-    ) -> Result<(), SqlError> {
+    pub(super) async fn maintain(&mut self, tag: &str, why: &str, objects: &[Maintained]) -> Result<(), SqlError> {
         self.find_maintained(objects).await?;
         self.check_maintainer(tag, objects)?;
         if !objects.is_empty() {
-            wait_for_tables(self, objects, skips_locked).await?;
+            wait_for_tables(self, objects, false).await?;
         }
 
         self.notice(format!("{tag} does nothing: {why}"));
@@ -80,7 +83,7 @@ impl Session {
     }
 
     /// Applies PostgreSQL's privileges to the maintenance statement with this command tag.
-    fn check_maintainer(&mut self, tag: &str, objects: &[Maintained]) -> Result<(), SqlError> {
+    fn check_maintainer(&self, tag: &str, objects: &[Maintained]) -> Result<(), SqlError> {
         let (catalog, view, roles) = (self.catalog(), self.view(), self.roles());
         if tag == "CHECKPOINT" {
             return roles.require_superuser("do CHECKPOINT");
@@ -94,13 +97,8 @@ impl Session {
                     return database.map_or(Ok(()), |database| roles.require_ownership(database.securable()));
                 }
             };
-            let Ok(table) = find_table(&catalog, &view, &name_parts(name)?) else { continue };
-
-            if tag != "VACUUM" {
+            if let Ok(table) = find_table(&catalog, &view, &name_parts(name)?) {
                 roles.require_ownership(table.securable())?;
-            } else if !roles.has(table.owner) && !roles.has(DATABASE_OWNER_OID) {
-                let message = format!("skipping \"{}\" --- only table or database owner can vacuum it", table.name);
-                self.warning(SqlError::new(code::WARNING, message));
             }
         }
         Ok(())
