@@ -2,7 +2,7 @@
 //! the commit. A primary index holds the rows themselves, so it is rebuilt only if its collation version is outdated.
 
 use sql_bind::{find_table, name_parts};
-use sql_catalog::{Catalog, RelationRef, pg_catalog};
+use sql_catalog::{Catalog, LockMode, RelationRef, pg_catalog};
 use sql_context::SessionView;
 use sql_error::{SqlError, code};
 use sql_parser::Statement;
@@ -53,7 +53,11 @@ pub(crate) async fn reindex(
             }
         },
         _ => {
-            for id in indexed_tables(ddl, kind, &parts.concat())? {
+            let (indexed, others) = tables_in(ddl, kind, &parts.concat())?;
+            // An uncommitted change may be adding their first index. This mode blocks neither reads nor writes.
+            ddl.lock_tables(&others, LockMode::ShareUpdateExclusive).await?;
+
+            for id in indexed {
                 let change = Change::begin(ddl, id, online).await?;
                 rebuild(ddl, statement, change, None).await?;
             }
@@ -106,8 +110,8 @@ fn is_system_table(parts: &[String]) -> bool {
     }
 }
 
-/// The tables with secondary indexes in a schema or a database, which the current user must own.
-fn indexed_tables(ddl: &Ddl<'_>, kind: ObjectType, name: &str) -> Result<Vec<u32>, SqlError> {
+/// The tables with and without indexes to rebuild in a schema or a database, which the current user must own.
+fn tables_in(ddl: &Ddl<'_>, kind: ObjectType, name: &str) -> Result<(Vec<u32>, Vec<u32>), SqlError> {
     let (catalog, view) = (ddl.catalog(), ddl.view());
     let schema_ids: Vec<u32> = if kind == ObjectType::Database {
         let database = own_database(ddl)?;
@@ -129,8 +133,13 @@ fn indexed_tables(ddl: &Ddl<'_>, kind: ObjectType, name: &str) -> Result<Vec<u32
         vec![schema.id]
     };
 
-    let tables = catalog.tables().filter(|table| {
-        schema_ids.contains(&table.schema_id) && (!table.indexes.is_empty() || table.primary.has_outdated_keys())
-    });
-    Ok(tables.map(|table| table.id).collect())
+    let (mut indexed, mut others) = (Vec::new(), Vec::new());
+    for table in catalog.tables().filter(|table| schema_ids.contains(&table.schema_id)) {
+        if !table.indexes.is_empty() || table.primary.has_outdated_keys() {
+            indexed.push(table.id);
+        } else if table.kind().has_storage() && ddl.host.check_not_in_use(table).is_ok() {
+            others.push(table.id);
+        }
+    }
+    Ok((indexed, others))
 }

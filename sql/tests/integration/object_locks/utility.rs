@@ -47,3 +47,11 @@ async fn vacuum_counts_the_rows() {
     assert_eq!(count(&mut b, "pg_class WHERE relname = 'other' AND reltuples = 1").await, 1);
     assert_eq!(count(&mut b, "pg_stat_user_tables WHERE vacuum_count = 1 AND analyze_count = 0").await, 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn reindex_of_a_schema_waits_for_the_first_index_of_a_table() {
+    let (_nodes, mut a, mut b, _) = cluster().await;
+    ok(&mut a, "CREATE SCHEMA lone; CREATE TABLE lone.t (k int PRIMARY KEY, v int)").await;
+    ok(&mut a, "BEGIN; CREATE INDEX ON lone.t (v)").await;
+    assert_eq!(behind(&mut a, &mut b, "REINDEX SCHEMA lone").await, "ok");
+}
