@@ -179,25 +179,31 @@ impl MergePlan {
                     count += rows.len() as u64;
                 }
                 Action::Change(change) => {
-                    let keys =
-                        rows.iter_mut().map(|row| Self::key_of(change, row, pending)).collect::<Result<Vec<_>, _>>()?;
-                    let found = change.lock_found(running, keys.into_iter().zip(values).collect()).await?;
+                    let mut wanted = Vec::with_capacity(rows.len());
+                    for (row, values) in rows.iter_mut().zip(values) {
+                        let key = change.key_of(row.drain(1..))?;
+                        if pending.touch(&key)? {
+                            wanted.push((key, values));
+                        }
+                    }
+
+                    // The locks come first: a row that another transaction is changing may no longer match twice.
+                    let has_repeated_target = wanted.len() < rows.len();
+                    let found = change.lock_found(running, wanted).await?;
+                    if has_repeated_target {
+                        return Err(affected_twice());
+                    }
                     count += change.apply(running, found, false, held, pending).await?.0;
                 }
             }
         }
         Ok(count)
     }
+}
 
-    /// The key of a row's target, which no row before it has had.
-    fn key_of(change: &RowChange, row: &mut Row, pending: &mut Pending) -> Result<bytes::Bytes, SqlError> {
-        let key = change.key_of(row.drain(1..))?;
-        if pending.touch(&key)? {
-            return Ok(key);
-        }
-        Err(SqlError::new(code::CARDINALITY_VIOLATION, "MERGE command cannot affect row a second time")
-            .hint("Ensure that not more than one source row matches any one target row."))
-    }
+fn affected_twice() -> SqlError {
+    SqlError::new(code::CARDINALITY_VIOLATION, "MERGE command cannot affect row a second time")
+        .hint("Ensure that not more than one source row matches any one target row.")
 }
 
 impl Action {

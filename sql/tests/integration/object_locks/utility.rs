@@ -55,3 +55,14 @@ async fn reindex_of_a_schema_waits_for_the_first_index_of_a_table() {
     ok(&mut a, "BEGIN; CREATE INDEX ON lone.t (v)").await;
     assert_eq!(behind(&mut a, &mut b, "REINDEX SCHEMA lone").await, "ok");
 }
+
+#[tokio::test(start_paused = true)]
+async fn merge_waits_for_a_row_that_matches_twice() {
+    let (_nodes, mut a, mut b, _) = cluster().await;
+    let merge = "MERGE INTO t USING (VALUES (1), (1)) v (id) ON t.id = v.id WHEN MATCHED THEN DELETE";
+    ok(&mut b, "SET default_transaction_isolation = 'read committed'").await;
+    for (holder, outcome) in [("UPDATE t SET b = b", "21000"), ("DELETE FROM t", "ok")] {
+        ok(&mut a, &format!("BEGIN; {holder} WHERE id = 1")).await;
+        assert_eq!(behind(&mut a, &mut b, merge).await, outcome);
+    }
+}
