@@ -209,6 +209,9 @@ pub struct SessionReport {
     /// The beginning of its last statement.
     #[serde(rename = "statement")]
     pub statement: String,
+    /// The text that it came in, if that says more. Nodes of cluster version 5 show the statement instead.
+    #[serde(rename = "text", default, skip_serializing_if = "Option::is_none")]
+    pub text: Option<String>,
     /// `None` for an internal session, and from nodes of cluster version 4.
     #[serde(rename = "client", default, skip_serializing_if = "Option::is_none")]
     pub client: Option<ClientReport>,
@@ -260,6 +263,11 @@ impl SessionReport {
             transaction_micros: state.transaction_micros,
             statement_micros: state.statement_micros,
             statement: state.statement.as_deref().unwrap_or_default().to_owned(),
+            text: state
+                .statement_text
+                .as_deref()
+                .filter(|_| state.statement_text != state.statement)
+                .map(str::to_owned),
             client: ClientReport::of(&state),
         }
     }

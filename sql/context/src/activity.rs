@@ -82,6 +82,8 @@ pub struct State {
     pub statement_micros: Option<i64>,
     /// The beginning of its last statement.
     pub statement: Option<Arc<str>>,
+    /// The text that this statement came in, unless that is too long to keep.
+    pub statement_text: Option<Arc<str>>,
     /// The whole text that the client sent, while it is executed.
     pub query: Option<Arc<str>>,
     /// Its last statement is not the only one of its transaction.
@@ -247,13 +249,14 @@ impl Activity {
 
     /// A statement begins. What it says is kept until the next one, so of a long one only the beginning is. `micros` is the
     /// time, unless it is only being prepared.
-    pub fn runs(&self, statement: &Arc<str>, micros: Option<i64>, is_among_others: bool) {
+    pub fn runs(&self, statement: &Arc<str>, text: &Arc<str>, micros: Option<i64>, is_among_others: bool) {
         let kept = match statement.len() > KEPT_STATEMENT_BYTES {
             true => Arc::from(&statement[..statement.floor_char_boundary(KEPT_STATEMENT_BYTES)]),
             false => statement.clone(),
         };
         let mut state = self.state.lock();
         (state.statement, state.phase, state.is_among_others) = (Some(kept), Phase::Active, is_among_others);
+        state.statement_text = (text.len() <= KEPT_STATEMENT_BYTES).then(|| text.clone());
         state.statement_micros = micros.or(state.statement_micros);
     }
 

@@ -376,6 +376,7 @@ fn into_sessions(answer: Answer) -> Vec<SessionReport> {
 
 fn redacted(mut session: SessionReport) -> SessionReport {
     session.statement = sql_parser::redact_secrets(&session.statement).into_owned();
+    session.text = session.text.map(|text| sql_parser::redact_secrets(&text).into_owned());
     session
 }
 

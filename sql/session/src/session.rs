@@ -292,7 +292,7 @@ impl Session {
         options: &ExecuteOptions,
     ) -> Result<Arc<Prepared>, SqlError> {
         self.tracker.is_in_transaction = true;
-        self.activity.runs(&statement.sql, None, self.open.has_several_statements());
+        self.activity.runs(&statement.sql, &statement.text, None, self.open.has_several_statements());
         self.time_transaction(options.begun);
         let mut deadline = self.deadline(options);
         deadline.hold(&options.cancel, Box::pin(self.prepare_at_length(statement, param_types))).await

@@ -43,11 +43,13 @@ fn peer_messages() {
         transaction_micros: Some(100),
         statement_micros: Some(200),
         statement: "select 1".into(),
+        text: None,
         client: None,
     };
     let session = golden.json("SessionReport", session);
     let client = Some(golden.json("ClientReport", client()));
     golden.json("SessionReport, of a client", SessionReport { client, ..SessionReport::default() });
+    golden.json("SessionReport, with a text", SessionReport { text: Some("END;".into()), ..SessionReport::default() });
 
     let lock = |table| LockReport {
         key: vec![4, 1],

@@ -139,7 +139,11 @@ pub fn pg_stat_activity(
             shown(wait_type),
             shown(wait),
             shown(text(session.state)),
-            text(if is_shown { &session.statement } else { "<insufficient privilege>" }),
+            text(if is_shown {
+                session.text.as_deref().unwrap_or(&session.statement)
+            } else {
+                "<insufficient privilege>"
+            }),
             shown(text("client backend")),
             shown(address),
             shown(port),

@@ -53,7 +53,7 @@ impl Session {
         self.activity.state.lock().query = Some(prepared.statement.text.clone());
         let is_alone = options.end_of_implicit && !self.open.has_several_statements();
         let (now_micros, audit_mark) = (self.now_micros(), self.audit.mark());
-        self.activity.runs(&prepared.statement.sql, now_micros, !is_alone);
+        self.activity.runs(&prepared.statement.sql, &prepared.statement.text, now_micros, !is_alone);
         tracking::statement_began(self, prepared, options.begun, now_micros);
         self.timed_statement = super::statement_log::begin(self, prepared, options.begun);
         self.settings.show_modes(self.modes());

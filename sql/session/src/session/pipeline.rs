@@ -82,7 +82,7 @@ impl Session {
             return Ok(());
         }
         self.advisory_locks.check_still_held()?;
-        self.activity.runs(&statements[0].0.statement.sql, self.now_micros(), true);
+        self.activity.runs(&statements[0].0.statement.sql, &statements[0].0.statement.text, self.now_micros(), true);
         let mut group = self.deadline(options).hold(&options.cancel, Box::pin(self.plan_group(&statements))).await?;
 
         let mut outcomes = Vec::new();

@@ -221,3 +221,20 @@ fn fetch_consistency_decides_which_values_stay() {
         }
     });
 }
+
+#[test]
+fn activity_shows_the_text_that_the_client_sent() {
+    in_runtime(async {
+        let [one, two] = two_nodes().await;
+        let (mut a, mut b) = (session(&one).await, session(&two).await);
+        let others = "SELECT query FROM pg_stat_activity WHERE pid <> pg_backend_pid()";
+
+        let text = "SELECT 1; SELECT 2; /* controller='orders' */";
+        run(&mut b, text).await.unwrap();
+        assert_eq!(run(&mut a, others).await.unwrap(), [[Datum::from(text)]]);
+
+        run(&mut b, "CREATE ROLE ann PASSWORD 'hunter2'; SELECT 1").await.unwrap();
+        let shown = format!("{:?}", run(&mut a, others).await.unwrap());
+        assert!(shown.contains("<redacted>") && !shown.contains("hunter2"), "{shown}");
+    });
+}
