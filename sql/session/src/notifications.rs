@@ -34,7 +34,7 @@ use parking_lot::Mutex;
 use sql_context::activity::Activity;
 use sql_error::SqlError;
 use sql_execute::outbox::Message;
-use sql_execute::peers::Peers;
+use sql_execute::peers::{PeerHandler, Peers, Service};
 use tokio::sync::watch;
 use txn::{Database, Timestamp, Transaction};
 
@@ -46,6 +46,8 @@ pub use queue::Notification;
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long it waits for other listeners of its node. That is enough unless the queue is in another region.
 const NEIGHBOR_TIMEOUT: Duration = Duration::from_millis(20);
+/// How long a report of the backlog waits for notifications that are on their way.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Where a transaction has written its messages.
 #[derive(Clone, Copy)]
@@ -84,7 +86,7 @@ impl Notifications {
     /// Starts nothing. A reader looks at the queue every `poll_interval` unless it is nudged; entries stay for at least `retention`.
     pub fn new(database: Database, peers: Arc<Peers>, poll_interval: Duration, retention: Duration) -> Arc<Self> {
         let (inboxes, cursor, untrimmed) = (Mutex::default(), watch::Sender::new(None), Mutex::default());
-        Arc::new(Notifications {
+        let node = Arc::new(Notifications {
             database,
             peers,
             poll_interval,
@@ -93,7 +95,36 @@ impl Notifications {
             cursor,
             untrimmed,
             moves: watch::Sender::default(),
-        })
+        });
+
+        let weak = Arc::downgrade(&node);
+        let handler: PeerHandler = Box::new(move |_| {
+            let node = weak.upgrade();
+            Box::pin(async move {
+                let Some(node) = node else { return Err("it has stopped".to_owned()) };
+                let usage = node.usage().await;
+                Ok(sql_catalog::peer_message::encode(&usage))
+            })
+        });
+        node.peers.serve(Service::NotificationUsage, handler);
+        node
+    }
+
+    /// The largest backlog of this node's listeners, as a fraction of its limit.
+    async fn usage(self: &Arc<Self>) -> f64 {
+        let catch_up = async {
+            let Some(last) = self.listening_position().await?.checked_sub(1) else { return Ok(()) };
+            self.delivered(Sent::Queued(last)).await
+        };
+
+        let has_listeners = !self.inboxes.lock().is_empty();
+        if has_listeners {
+            // The backlog is worth reporting even if the queue cannot be read.
+            let _: Result<Result<(), SqlError>, _> = tokio::time::timeout(CATCH_UP_TIMEOUT, catch_up).await;
+        }
+
+        let inboxes = Vec::from_iter(self.inboxes.lock().values().cloned());
+        inboxes.iter().map(|inbox| inbox.usage()).fold(0.0, f64::max)
     }
 
     /// Writes a transaction's messages, of which there must be some, just before its commit.

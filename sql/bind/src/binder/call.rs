@@ -32,7 +32,7 @@ pub(super) struct CallSyntax<'s> {
 }
 
 /// The functions that the executor computes itself: name, arguments, result.
-const EFFECTS: [(&str, &[PgType], PgType, Effect); 29] = [
+const EFFECTS: [(&str, &[PgType], PgType, Effect); 30] = [
     ("setseed", &[PgType::Float8], PgType::Void, Effect::SetSeed),
     ("txid_current", &[], PgType::Int8, Effect::TransactionId),
     ("txid_current_if_assigned", &[], PgType::Int8, Effect::TransactionIdIfAssigned),
@@ -57,6 +57,7 @@ const EFFECTS: [(&str, &[PgType], PgType, Effect); 29] = [
     ("setval", &[PgType::Regclass, PgType::Int8, PgType::Bool], PgType::Int8, Effect::SetVal),
     ("pg_sleep", &[PgType::Float8], PgType::Void, Effect::Sleep),
     ("pg_sleep_for", &[PgType::Interval], PgType::Void, Effect::Sleep),
+    ("pg_notification_queue_usage", &[], PgType::Float8, Effect::NotificationUsage),
     ("pg_notify", &[PgType::Text, PgType::Text], PgType::Void, Effect::Notify),
     ("pg_blocking_pids", &[PgType::Int4], PgType::Int4Array, Effect::BlockingPids),
     ("pg_cancel_backend", &[PgType::Int4], PgType::Bool, Effect::CancelBackend),

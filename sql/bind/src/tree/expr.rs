@@ -195,6 +195,8 @@ pub enum Effect {
     Statistic(sql_catalog::pg_catalog::StatisticsFunction),
     /// `pg_notify`.
     Notify,
+    /// `pg_notification_queue_usage`.
+    NotificationUsage,
     /// `pg_export_snapshot`.
     ExportSnapshot,
     /// `pg_current_xact_id` and `txid_current`.

@@ -299,6 +299,10 @@ fn set_seed(running: &crate::Running, seed: &Datum) -> Result<Datum> {
     Ok(Datum::Text(String::new()))
 }
 
+async fn notification_usage(running: &crate::Running) -> Datum {
+    Datum::Float8(running.resources.peers.notification_usage(&running.view.activity).await)
+}
+
 async fn blockers_of(running: &crate::Running, backend_pid: u32) -> Datum {
     let locks = running.resources.peers.locks(Some(&running.view.activity), true).await;
     let pids = blocking_pids(&locks, backend_pid).into_iter().map(|pid| Datum::Int4(pid as i32));
@@ -379,6 +383,7 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
         Effect::CurrentPolicy => return Err(sql_error::SqlError::internal("a policy is tested by the session")),
         Effect::ReloadConfig => return request_reload(running),
         Effect::ResetStatements | Effect::ResetCounters => return reset_statistics(running, effect, args).await,
+        Effect::NotificationUsage => return Ok(Box::pin(notification_usage(running)).await),
         Effect::BlockingPids => return Ok(blockers_of(running, number(0) as u32).await),
         Effect::Notify => {
             // NULL counts as empty.

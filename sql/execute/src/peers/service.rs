@@ -37,6 +37,8 @@ pub enum Service {
     Flow(FlowId),
     /// Receives the reports that nodes send to each other's web console.
     Console,
+    /// Reports the largest backlog of a listener. Nodes of cluster version 5 refuse this.
+    NotificationUsage,
 }
 
 impl Service {
@@ -51,6 +53,7 @@ impl Service {
             Service::FlowSetup => [&[3], request].concat(),
             Service::Flow(FlowId(id)) => [&[2], &id[..], request].concat(),
             Service::Console => [&[9], request].concat(),
+            Service::NotificationUsage => [&[21], request].concat(),
         }
         .into()
     }
@@ -67,6 +70,7 @@ impl Service {
             (3, request) => (Service::FlowSetup, request),
             (2, rest) => rest.split_first_chunk().map(|(id, request)| (Service::Flow(FlowId(*id)), request))?,
             (9, request) => (Service::Console, request),
+            (21, request) => (Service::NotificationUsage, request),
             _ => return None,
         };
         Some((service, message.slice_ref(request)))
@@ -129,7 +133,7 @@ impl Peers {
             Service::Retired => "it runs a newer version",
             Service::Files => "it serves no files yet",
             Service::Backup | Service::Restore => "it runs no jobs yet",
-            Service::FlowSetup | Service::Statistics => "it runs no queries yet",
+            Service::FlowSetup | Service::Statistics | Service::NotificationUsage => "it runs no queries yet",
             Service::Diagnostics => "it is still starting",
             Service::Flow(_) => "its flow has ended",
             Service::Console => "its console has not started",

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
+use serde::de::DeserializeOwned;
 use sql_catalog::peer_message::{decode, encode};
 use sql_context::activity::{Activity, Sessions};
 use sql_context::apart::Apart;
@@ -16,7 +17,7 @@ use super::{Peer, PeerHandler, Peers, SHORT_TIMEOUT, Service};
 /// How long a live node has for its report, which can take megabytes.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How nodes of cluster version 4 refuse the request.
+/// How nodes refuse a request for a service that their version lacks.
 const OLD_REFUSAL: &str = "a message of another version";
 
 impl Peers {
@@ -41,15 +42,38 @@ impl Peers {
             Request::ResetStatements(..) | Request::ResetCounters(..) => "Its statistics may not have been reset.",
             _ => "The totals do not include the work of its sessions.",
         };
-        let reports = join_all(self.all().into_iter().map(|peer| self.statistics_of(peer, request))).await;
-
-        let warn = |message: String| asker.warn(SqlError::new(code::SYSTEM_ERROR, message).detail(consequence));
-        Report::merged(reports.into_iter().filter_map(|report| report.map_err(warn).ok()))
+        Report::merged(self.collect_reports::<Report>(Service::Statistics, encode(&request), asker, consequence).await)
     }
 
-    async fn statistics_of(&self, Peer { node_id, is_live }: Peer, request: Request) -> Result<Report, String> {
+    /// The largest backlog of any listener in the cluster, as a fraction of its limit.
+    pub(crate) async fn notification_usage(&self, asker: &Activity) -> f64 {
+        let consequence = "The result does not cover its listeners.";
+        let fractions = self.collect_reports::<f64>(Service::NotificationUsage, Bytes::new(), asker, consequence).await;
+        fractions.into_iter().fold(0.0, f64::max)
+    }
+
+    async fn collect_reports<T: DeserializeOwned>(
+        &self,
+        service: Service,
+        request: Bytes,
+        asker: &Activity,
+        consequence: &'static str,
+    ) -> Vec<T> {
+        let reports =
+            join_all(self.all().into_iter().map(|peer| self.statistics_of::<T>(peer, service, request.clone()))).await;
+
+        let warn = |message: String| asker.warn(SqlError::new(code::SYSTEM_ERROR, message).detail(consequence));
+        reports.into_iter().filter_map(|report| report.map_err(warn).ok()).collect()
+    }
+
+    async fn statistics_of<T: DeserializeOwned>(
+        &self,
+        Peer { node_id, is_live }: Peer,
+        service: Service,
+        request: Bytes,
+    ) -> Result<T, String> {
         let timeout = if is_live { REPORT_TIMEOUT } else { SHORT_TIMEOUT };
-        let answer = self.call(node_id, Service::Statistics, encode(&request), timeout).await;
+        let answer = self.call(node_id, service, request, timeout).await;
         answer.and_then(|answer| decode(&answer)).map_err(|why| match why.contains(OLD_REFUSAL) {
             true => format!("node {node_id} runs a version that cannot report these statistics"),
             false => format!("node {node_id} does not answer: {why}"),

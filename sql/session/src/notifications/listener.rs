@@ -120,6 +120,11 @@ impl Inbox {
         }
     }
 
+    /// The fraction of its limit that the undelivered notifications take.
+    pub fn usage(&self) -> f64 {
+        self.waiting.lock().1.bytes() as f64 / WAITING_BYTES_MAX as f64
+    }
+
     /// Ends the session if it listens from below a position, up to which the reader has missed entries.
     pub fn has_missed_before(&self, position: u64) {
         if self.session.channels.lock().values().any(|from| *from < position) {

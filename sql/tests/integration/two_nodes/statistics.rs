@@ -238,3 +238,20 @@ fn activity_shows_the_text_that_the_client_sent() {
         assert!(shown.contains("<redacted>") && !shown.contains("hunter2"), "{shown}");
     });
 }
+
+#[test]
+fn queue_usage_is_the_backlog_of_a_listener_on_any_node() {
+    in_runtime(async {
+        let [one, two] = two_nodes().await;
+        let (mut a, mut b) = (session(&one).await, session(&two).await);
+        let is_used = "SELECT ceil(pg_notification_queue_usage())::int";
+        run(&mut b, "LISTEN orders").await.unwrap();
+        assert_eq!(numbers(&mut a, is_used).await, [0]);
+
+        run(&mut a, "NOTIFY orders").await.unwrap();
+        assert_eq!(numbers(&mut a, is_used).await, [1]);
+
+        assert!(b.take_notification().is_some());
+        assert_eq!(numbers(&mut a, is_used).await, [0]);
+    });
+}
