@@ -49,7 +49,10 @@ impl Selection {
         let temporary =
             all.matching(|one| matches!(one, Descriptor::Schema(schema) if is_temporary_schema(&schema.name)));
         let temporary = all.with_contents(temporary);
-        all.objects.retain(|id, _| !temporary.contains(id));
+        let dependent = all.matching(|one| {
+            matches!(one, Descriptor::Routine(routine) if routine.row_relations().any(|id| temporary.contains(&id)))
+        });
+        all.objects.retain(|id, _| !temporary.contains(id) && !dependent.contains(id));
 
         let targets = match scope.is_cluster() {
             true => all.matching(|_| true),

@@ -78,7 +78,7 @@ pub(crate) async fn store_routine(
     or_replace: bool,
 ) -> Result<(), SqlError> {
     let context = ddl.context();
-    check_definition(&context, routine)?;
+    check_definition(routine)?;
     for ty in routine.types().map(RoutineType::pg_type) {
         crate::user_type::require_usage(&context.catalog, &context.session, &ty.into())?;
         if ty.is_polymorphic() && !matches!(ty, PgType::AnyElement | PgType::AnyArray) {
@@ -491,8 +491,7 @@ fn result_of(context: &Context, new: &NewRoutine, parameters: &[Parameter]) -> R
     }
 }
 
-fn check_definition(context: &Context, routine: &RoutineDescriptor) -> Result<(), SqlError> {
-    let catalog = &context.catalog;
+fn check_definition(routine: &RoutineDescriptor) -> Result<(), SqlError> {
     for (at, parameter) in routine.parameters.iter().enumerate() {
         let (earlier, mode, ty) = (&routine.parameters[..at], parameter.mode, parameter.ty.pg_type());
         let has_same_direction = |other: &Parameter| {
@@ -535,13 +534,7 @@ fn check_definition(context: &Context, routine: &RoutineDescriptor) -> Result<()
     if routine.is_trigger() && (routine.language == Language::Sql || routine.returns_set) {
         return Err(invalid("only a function in PL/pgSQL that returns no set can return type trigger"));
     }
-
-    let is_temporary = |ty| matches!(ty, RoutineType::Row(id) if catalog.table(id).is_some_and(|table| catalog.is_temporary(table.schema_id)));
-    if routine.types().any(is_temporary) {
-        Err(SqlError::unsupported("a routine with the row type of a temporary table"))
-    } else {
-        Ok(())
-    }
+    Ok(())
 }
 
 /// CREATE OR REPLACE must keep existing calls valid.

@@ -6,12 +6,15 @@
 use kv_types::version::Feature;
 use sql_catalog::definition::{Constant, NodeKind};
 use sql_catalog::dependency::Part;
-use sql_catalog::{Catalog, Descriptor, LockMode, TableDescriptor};
+use sql_catalog::{Catalog, Descriptor, LockMode, RoutineDescriptor, TableDescriptor};
 use sql_error::{SqlError, code};
 use sql_types::PgType;
 
 use crate::context::Ddl;
 use crate::type_change::check_depth;
+
+/// Backups of earlier versions would keep such a routine without its table.
+const TEMPORARY_SIGNATURES: Feature = Feature::v6("a routine with the row type of a temporary table");
 
 /// Checks the row types that an object is about to use, and locks the relations whose row types a table begins to store.
 pub(crate) async fn admit_uses(ddl: &mut Ddl<'_>, object: &Descriptor) -> Result<(), SqlError> {
@@ -21,6 +24,16 @@ pub(crate) async fn admit_uses(ddl: &mut Ddl<'_>, object: &Descriptor) -> Result
             ddl.node.cluster.require(Feature::ROW_TYPES)?;
         }
         refuse_temporary(&catalog, object)?;
+    }
+
+    if matches!(object, Descriptor::Routine(routine) if has_temporary_signature(&catalog, routine)) {
+        ddl.node.cluster.require(TEMPORARY_SIGNATURES)?;
+    } else if !ends_with_session(&catalog, object) {
+        let edges = object.edges();
+        let mut routines = edges.iter().filter_map(|edge| catalog.routine(edge.referenced.descriptor));
+        if routines.any(|routine| has_temporary_signature(&catalog, routine)) {
+            return Err(SqlError::unsupported("using a routine of a temporary row type in a permanent object"));
+        }
     }
 
     let Descriptor::Table(table) = object else { return Ok(()) };
@@ -67,14 +80,26 @@ fn names_row_type(object: &Descriptor) -> bool {
         })
 }
 
-/// Other sessions could not resolve the row type of a temporary table.
+/// Whether an object is dropped when a session ends. Backups and copies of the database leave it out.
+pub(crate) fn ends_with_session(catalog: &Catalog, object: &Descriptor) -> bool {
+    catalog.is_temporary(object.schema_id().unwrap_or(object.id()))
+        || matches!(object, Descriptor::Routine(routine) if has_temporary_signature(catalog, routine))
+}
+
+/// Whether a routine in a permanent schema takes or returns rows of a temporary table.
+fn has_temporary_signature(catalog: &Catalog, routine: &RoutineDescriptor) -> bool {
+    let is_temporary = |id: u32| catalog.table(id).is_some_and(|table| catalog.is_temporary(table.schema_id));
+    !catalog.is_temporary(routine.schema_id) && routine.row_relations().any(is_temporary)
+}
+
+/// An object that outlasts the session would lose a part of its definition.
 fn refuse_temporary(catalog: &Catalog, object: &Descriptor) -> Result<(), SqlError> {
     let uses_temporary = object.edges().iter().any(|edge| {
         matches!(edge.referenced.part, Part::RowType | Part::ArrayType)
             && catalog.table(edge.referenced.descriptor).is_some_and(|table| catalog.is_temporary(table.schema_id))
     });
 
-    if uses_temporary && object.schema_id().is_some_and(|schema| !catalog.is_temporary(schema)) {
+    if uses_temporary && object.schema_id().is_some() && !ends_with_session(catalog, object) {
         return Err(SqlError::unsupported("using the row type of a temporary table in a permanent object"));
     }
     Ok(())

@@ -60,7 +60,7 @@ impl Template {
     fn read(catalog: &Catalog, name: &str) -> Option<Template> {
         let database = DatabaseDescriptor::clone(catalog.database(name)?);
         let mut objects = Vec::from_iter(objects_in(catalog, database.id).filter_map(|id| catalog.descriptor(id)));
-        objects.retain(|object| !catalog.is_temporary(object.schema_id().unwrap_or(object.id())));
+        objects.retain(|object| !crate::row_type::ends_with_session(catalog, object));
         objects.sort_by_key(|object| match object {
             Descriptor::Schema(_) => 0,
             Descriptor::Table(_) => 2,

@@ -256,6 +256,11 @@ impl RoutineDescriptor {
         self.parameters.iter().map(|parameter| parameter.ty).chain([self.result]).chain(states)
     }
 
+    /// The relations whose row types, or arrays of them, are among [its types](Self::types).
+    pub fn row_relations(&self) -> impl Iterator<Item = u32> {
+        self.types().filter_map(|ty| PgType::relation_of_oid(ty.pg_type().oid()))
+    }
+
     /// The OIDs of the routines that define an aggregate or an operator, including built-in ones.
     pub fn support_routines(&self) -> impl Iterator<Item = u32> {
         let of_aggregate = self.aggregate.iter().flat_map(|aggregate| aggregate.references());
