@@ -14,6 +14,7 @@
 
 mod access;
 mod constraints;
+mod effect;
 mod eval;
 mod expr;
 mod implication;
@@ -24,10 +25,9 @@ mod subplans;
 pub use access::pruning::{KeyTest, Membership, PartitionLevel};
 pub use access::{Access, Bound, Equal, Path, SearchOperator};
 pub use constraints::{Constraints, DomainCheck};
+pub use effect::{Advisory, AdvisoryScope, Effect};
 pub use eval::{EvalContext, Step};
-pub use expr::{
-    Advisory, AdvisoryScope, Comparison, Effect, Expr, Op, RoutineCall, Subquery, SubqueryKind, Tag, Traits,
-};
+pub use expr::{Comparison, Expr, Op, RoutineCall, Subquery, SubqueryKind, Tag, Traits};
 pub use rel::{
     Aggregate, AggregateCall, Cte, Frame, FrameBound, FrameUnits, JoinKind, LockPhase, LockWait, LockedTable, Node,
     Probe, Rel, RowLock, Scan, SetKind, SetOperation, SortKey, StepSource, UserAggregate, Window, WindowCall,

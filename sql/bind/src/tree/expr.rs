@@ -8,6 +8,7 @@ use sql_error::stack::level;
 use sql_functions::{Resolved, StringOrder, Volatility};
 use sql_types::{BinaryOperator, CastContext, Datum, PgType, Type};
 
+use super::effect::Effect;
 use super::{ColumnId, Columns, Constraints, Rel};
 
 /// An operation on arguments.
@@ -154,115 +155,6 @@ impl RoutineCall {
     pub fn column_name(&self) -> Option<&str> {
         let output = self.routine.parameters.iter().find(|parameter| parameter.mode.is_output());
         output.map(|output| output.name.as_str()).filter(|name| !name.is_empty())
-    }
-}
-
-/// The functions that need more of the node than a row's values.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Effect {
-    /// `nextval`.
-    NextVal,
-    /// The same for an identity column, which needs no privilege.
-    NextIdentity,
-    /// `setval`.
-    SetVal,
-    /// `currval`.
-    CurrVal,
-    /// `lastval`.
-    LastVal,
-    /// `pg_sequence_last_value`: NULL for a sequence that was not drawn from.
-    SequenceLastValue,
-    /// `is_called` of a sequence that is read like a table.
-    SequenceIsCalled,
-    /// The column `last_value` of a sequence: the first value then.
-    SequenceValue,
-    /// `pg_sleep` and `pg_sleep_for`.
-    Sleep,
-    /// `clock_timestamp`.
-    ClockTimestamp,
-    /// `pg_cancel_backend`.
-    CancelBackend,
-    /// `pg_terminate_backend`.
-    TerminateBackend,
-    /// `pg_blocking_pids`.
-    BlockingPids,
-    /// `pg_relation_size` and the other size functions.
-    Size(sql_catalog::pg_catalog::SizeFunction),
-    /// In a historical read, whether a row passes its table's policies at the present time too. The arguments are an
-    /// ignored column, the OIDs of the table and of the role, and the row.
-    CurrentPolicy,
-    /// `pg_stat_get_numscans` and the other functions that read a counter.
-    Statistic(sql_catalog::pg_catalog::StatisticsFunction),
-    /// `pg_notify`.
-    Notify,
-    /// `pg_notification_queue_usage`.
-    NotificationUsage,
-    /// `pg_export_snapshot`.
-    ExportSnapshot,
-    /// `pg_current_xact_id` and `txid_current`.
-    TransactionId,
-    /// The same, but NULL in a transaction that has neither written nor asked for its ID.
-    TransactionIdIfAssigned,
-    /// `setseed`.
-    SetSeed,
-    /// `pg_reload_conf`.
-    ReloadConfig,
-    /// `pg_stat_statements_reset`.
-    ResetStatements,
-    /// `pg_stat_reset` and `pg_stat_reset_single_*_counters`.
-    ResetCounters,
-    /// `pg_advisory_lock` and its kin.
-    Advisory(Advisory),
-}
-
-/// What is done to an advisory lock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs, reason = "the fields are the words in the functions' names")]
-pub enum Advisory {
-    /// It is taken; where that is only tried, without waiting.
-    Lock { scope: AdvisoryScope, is_shared: bool, is_tried: bool },
-    /// The session gives it up once.
-    Unlock { is_shared: bool },
-    /// The session gives up all.
-    UnlockAll,
-}
-
-/// For how long an advisory lock is held.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AdvisoryScope {
-    /// Until it is unlocked.
-    Session,
-    /// Until the transaction ends.
-    Transaction,
-}
-
-impl Advisory {
-    /// What the function of this name does.
-    pub fn named(name: &str) -> Option<Advisory> {
-        let (name, is_shared) = name.strip_suffix("_shared").map_or((name, false), |name| (name, true));
-        let lock = |scope, is_tried| Some(Advisory::Lock { scope, is_shared, is_tried });
-        match name {
-            "pg_advisory_lock" => lock(AdvisoryScope::Session, false),
-            "pg_try_advisory_lock" => lock(AdvisoryScope::Session, true),
-            "pg_advisory_xact_lock" => lock(AdvisoryScope::Transaction, false),
-            "pg_try_advisory_xact_lock" => lock(AdvisoryScope::Transaction, true),
-            "pg_advisory_unlock" => Some(Advisory::Unlock { is_shared }),
-            "pg_advisory_unlock_all" if !is_shared => Some(Advisory::UnlockAll),
-            _ => None,
-        }
-    }
-
-    /// The name of its function.
-    pub fn name(self) -> String {
-        let word = |is_there: bool, word: &'static str| if is_there { word } else { "" };
-        match self {
-            Advisory::Lock { scope, is_shared, is_tried } => {
-                let xact = word(scope == AdvisoryScope::Transaction, "xact_");
-                format!("pg_{}advisory_{xact}lock{}", word(is_tried, "try_"), word(is_shared, "_shared"))
-            }
-            Advisory::Unlock { is_shared } => format!("pg_advisory_unlock{}", word(is_shared, "_shared")),
-            Advisory::UnlockAll => "pg_advisory_unlock_all".to_owned(),
-        }
     }
 }
 
