@@ -30,7 +30,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use clock::Hlc;
 use parking_lot::{Mutex, RwLock};
@@ -48,7 +48,7 @@ use crate::keys;
 use crate::liveness::Registry;
 
 /// The replicas on the router's own node.
-#[async_trait]
+#[async_methods]
 pub trait LocalRanges: Send + Sync + 'static {
     /// Evaluates a batch on this node's replica of the range its header names.
     ///
@@ -252,7 +252,7 @@ impl Router {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl Sender for Router {
     fn global_range(&self, key: &[u8]) -> Option<GlobalRange> {
         if !self.knows_global.load(Ordering::Relaxed) {

@@ -40,7 +40,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::{Hlc, Random, Tasks};
 use parking_lot::{Mutex, RwLock};
 use raft_groups::MultiRaft;
@@ -318,7 +318,7 @@ impl Store {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl LocalRanges for Store {
     async fn send_local(&self, batch: &BatchRequest) -> Result<BatchResponse, KvError> {
         let mut response = self.serve(self.parts.node_id, batch).await?;

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use clock::{Hlc, Random, Tasks};
 use parking_lot::{Mutex, RwLock};
@@ -371,7 +371,7 @@ struct MultiRaftHandler {
     multi_raft: Weak<MultiRaft>,
 }
 
-#[async_trait]
+#[async_methods]
 impl Handler for MultiRaftHandler {
     async fn handle(&self, from: NodeId, class: Class, body: Bytes) -> Result<Bytes, String> {
         let multi_raft = self.multi_raft.upgrade().ok_or("the node shuts down")?;

@@ -32,7 +32,7 @@ mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 
 pub use bottleneck::Throttle;
@@ -152,7 +152,7 @@ impl NetworkError {
 }
 
 /// Answers the requests of one class.
-#[async_trait]
+#[async_methods]
 pub trait Handler: Send + Sync + 'static {
     /// Answers one request, or refuses it in words for people.
     ///
@@ -162,7 +162,7 @@ pub trait Handler: Send + Sync + 'static {
 }
 
 /// One node's end of the network.
-#[async_trait]
+#[async_methods]
 pub trait Transport: Send + Sync + 'static {
     /// Sends a request and waits for its answer. `timeout` starts again whenever the request, the answer or the
     /// handler makes [progress](crate::progress). A call to the node itself goes straight to its handler.

@@ -12,7 +12,7 @@
 //!
 //! It knows nothing of keys.
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 
 use crate::LogPosition;
@@ -72,7 +72,7 @@ impl StateMachineError {
 
 /// The data of one replica. Calls for one group never overlap, except that a snapshot is read, or
 /// staged, while entries are applied.
-#[async_trait]
+#[async_methods]
 pub trait StateMachine: Send + Sync + 'static {
     /// What the data holds of the log, as read at start.
     ///
@@ -116,7 +116,7 @@ pub trait StateMachine: Send + Sync + 'static {
 }
 
 /// A view of one replica's data, read in chunks.
-#[async_trait]
+#[async_methods]
 pub trait SnapshotSource: Send + Sync {
     /// What the view holds of the log.
     fn applied_state(&self) -> AppliedState;
@@ -129,7 +129,7 @@ pub trait SnapshotSource: Send + Sync {
 }
 
 /// A snapshot being staged.
-#[async_trait]
+#[async_methods]
 pub trait SnapshotSink: Send + Sync {
     /// Stages the next chunk; chunks come in order, each once.
     ///

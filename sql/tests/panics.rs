@@ -6,7 +6,7 @@ mod support;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Tasks;
 use kv::api::{BatchRequest, BatchResponse, KvError, RequestKind, Sender};
 use parking_lot::Mutex;
@@ -22,7 +22,7 @@ struct Panicking {
     fuse: Fuse,
 }
 
-#[async_trait]
+#[async_methods]
 impl Sender for Panicking {
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
         let blows = |fuse: &mut Fused| batch.requests.iter().filter_map(|request| request.kind.as_ref()).any(fuse);

@@ -9,7 +9,7 @@ mod trace;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use clock::{Interval, TimeSource, Timestamp};
 use kv_types::api::{
@@ -144,7 +144,7 @@ impl SerialRanges {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl Sender for SerialRanges {
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
         let asked = trace::describe(&batch);

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Random;
 use kv::api::{BatchRequest, BatchResponse, GlobalRange, KvError, Request, RequestKind, Sender, TxnId};
 use parking_lot::Mutex;
@@ -60,7 +60,7 @@ impl Coordinators {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl Sender for Coordinators {
     fn global_range(&self, key: &[u8]) -> Option<GlobalRange> {
         self.sender.global_range(key)

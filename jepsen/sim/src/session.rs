@@ -10,7 +10,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use clock::{Random, SimulatedTime, Tasks};
 use jepsen_workloads::client::{Client, Database, Failure, Rows};
@@ -118,7 +118,7 @@ impl SimDatabase {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl Database for SimDatabase {
     fn nodes(&self) -> usize {
         self.nodes.lock().len()
@@ -202,7 +202,7 @@ impl SimClient {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl Client for SimClient {
     async fn run(&mut self, sql: &str) -> Result<Rows, Failure> {
         self.send(sql, Delivery::Simple(Bytes::new())).await

@@ -15,6 +15,7 @@ const EDGES: &[(&str, &[&str])] = &[
     // First, so that it can depend on none of the others.
     ("jepsen-tidy", &[]),
     ("clock", &[]),
+    ("async-methods", &[]),
     ("shortcuts", &[]),
     ("golden", &[]),
     ("topology", &[]),
@@ -186,7 +187,7 @@ const EDGES: &[(&str, &[&str])] = &[
         ],
     ),
 ];
-const EVERYWHERE: [&str; 2] = ["clock", "shortcuts"];
+const EVERYWHERE: [&str; 3] = ["async-methods", "clock", "shortcuts"];
 const EVERY_ROOM: [&str; 3] = ["sql-error", "sql-types", "sql-context"];
 /// What the rooms of `sql` see of `kv`: the forms of keys, localities, versions and zones. All access to data goes through `txn`.
 const FORMATS_OF_KV: [&str; 6] = ["encoding", "keys", "locality", "protection", "version", "zone"];

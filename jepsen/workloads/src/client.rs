@@ -5,7 +5,7 @@
 
 mod isolation;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 
 pub use isolation::{AtIsolation, Isolation};
 
@@ -55,7 +55,7 @@ pub enum Dialect {
 }
 
 /// One connection to one node.
-#[async_trait]
+#[async_methods]
 pub trait Client: Send {
     /// Runs SQL text; returns the rows of its last statement.
     ///
@@ -91,7 +91,7 @@ fn only_simulated(feature: &str) -> Failure {
 }
 
 /// All nodes of a database.
-#[async_trait]
+#[async_methods]
 pub trait Database: Send + Sync {
     /// How many nodes there are.
     fn nodes(&self) -> usize;

@@ -63,7 +63,7 @@ pub mod write_skew;
 
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 
 use crate::checker::Verdict;
 use crate::client::{Database, Failure};
@@ -84,7 +84,7 @@ pub struct Load {
 }
 
 /// Something to do to a database, and to check.
-#[async_trait]
+#[async_methods]
 pub trait Workload: Send + Sync {
     /// What it is called on the command line.
     fn name(&self) -> &'static str;

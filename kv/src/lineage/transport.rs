@@ -15,7 +15,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use futures::future::join_all;
 use raft_groups::{Class, Handler, NetworkError, NodeId, Transport, WireVersions};
@@ -120,7 +120,7 @@ fn ping() -> Bytes {
     NodeRequest::encode_kind(NodeRequestKind::Ping(Ping {}))
 }
 
-#[async_trait]
+#[async_methods]
 impl Transport for GuardedTransport {
     async fn call(&self, to: NodeId, class: Class, body: Bytes, timeout: Duration) -> Result<Bytes, NetworkError> {
         let is_kv = class.index() == Class::Kv.index();
@@ -175,7 +175,7 @@ struct GuardedHandler {
     guard: Weak<Guard>,
 }
 
-#[async_trait]
+#[async_methods]
 impl Handler for GuardedHandler {
     async fn handle(&self, from: NodeId, class: Class, mut body: Bytes) -> Result<Bytes, String> {
         let guard = self.guard.upgrade().ok_or("the node is shutting down")?;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use clock::Timestamp;
 use futures::StreamExt;
@@ -105,7 +105,7 @@ pub struct StatusInfo {
 }
 
 /// What people, and SQL on their behalf, ask of the cluster beside data.
-#[async_trait]
+#[async_methods]
 pub trait Admin: Send + Sync + 'static {
     /// The ranges that overlap a span, in key order.
     ///
@@ -364,7 +364,7 @@ impl Shared {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl Admin for Shared {
     async fn ranges(&self, span: Span) -> Result<Vec<RangeInfo>, KvError> {
         self.measured_ranges(span).await

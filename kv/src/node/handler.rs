@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Weak};
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use clock::Interval;
 use prost::Message;
@@ -37,7 +37,7 @@ impl KvHandler {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl Handler for KvHandler {
     async fn handle(&self, from: NodeId, _class: Class, body: Bytes) -> Result<Bytes, String> {
         let node = self.node.upgrade().ok_or("the node is shutting down")?;

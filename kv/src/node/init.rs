@@ -12,7 +12,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use prost::Message;
@@ -153,7 +153,7 @@ impl InitHandler {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl Handler for InitHandler {
     async fn handle(&self, _from: NodeId, _class: Class, body: Bytes) -> Result<Bytes, String> {
         let request = NodeRequest::decode(body).map_err(|error| error.to_string())?;

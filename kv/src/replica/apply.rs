@@ -19,7 +19,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Timestamp;
 use raft_groups::{
     AppliedState, CommittedEntry, EntryKind, GroupStatus, NodeId, ReplicaId, SnapshotSink, SnapshotSource,
@@ -85,7 +85,7 @@ impl Runs {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl StateMachine for Replica {
     fn applied_state(&self) -> Result<AppliedState, StateMachineError> {
         Ok(self.applied.lock().applied.clone())

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use raft_groups::{AppliedState, GroupStatus, SnapshotSink, SnapshotSource, StateMachineError};
 
@@ -37,7 +37,7 @@ pub struct RequestCounts {
 }
 
 /// The holder of a replica: the store. Calls come from application, in log order; none may block.
-#[async_trait]
+#[async_methods]
 pub trait ReplicaEvents: Send + Sync + 'static {
     /// A split is about to apply: whether its batch may write the right side's state here. Not when this node already has a
     /// later replica of it, or had one and removed it: then the batch gets what the holder must remember of that instead. Waits while a

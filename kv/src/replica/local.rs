@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::{Hlc, Random, Tasks};
 use raft_groups::{NodeId, ReplicaId, initial_state};
 
@@ -21,7 +21,7 @@ struct Loop {
     replica: OnceLock<Arc<Replica>>,
 }
 
-#[async_trait]
+#[async_methods]
 impl Sender for Loop {
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
         let splits = |request: &crate::api::Request| matches!(request.kind, Some(RequestKind::SplitRange(_)));

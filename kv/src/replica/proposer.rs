@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use clock::Timestamp;
 use parking_lot::Mutex;
@@ -15,7 +15,7 @@ use raft_groups::{
 use super::Replica;
 
 /// A log, as a replica sees it.
-#[async_trait]
+#[async_methods]
 pub trait Proposer: Send + Sync + 'static {
     /// Appends a command, if this replica leads in the term; `Ok` once it is applied here.
     ///
@@ -47,7 +47,7 @@ pub trait Proposer: Send + Sync + 'static {
     async fn transfer_leadership(&self, to: ReplicaId) -> Result<(), GroupError>;
 }
 
-#[async_trait]
+#[async_methods]
 impl Proposer for Group {
     async fn propose(&self, command: Bytes, term: u64) -> Result<(), ProposeError> {
         Group::propose(self, command, term).await
@@ -99,7 +99,7 @@ impl LocalProposer {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl Proposer for LocalProposer {
     async fn propose(&self, command: Bytes, term: u64) -> Result<(), ProposeError> {
         if term != LOCAL_TERM {

@@ -10,7 +10,7 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Timestamp;
 use parking_lot::Mutex;
 use raft_groups::progress;
@@ -557,7 +557,7 @@ impl Replica {
 }
 
 /// One range by itself: it routes nothing.
-#[async_trait]
+#[async_methods]
 impl Sender for Replica {
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
         self.serve(&batch).await

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use raft_groups::{Class, Handler, NetworkError, NodeId, Transport, WireVersions};
 
@@ -28,7 +28,7 @@ impl<T: ?Sized> Gated<T> {
     }
 }
 
-#[async_trait]
+#[async_methods]
 #[deny(clippy::missing_trait_methods, reason = "a default would hide what the transport does")]
 impl<T: Transport + ?Sized> Transport for Gated<T> {
     async fn call(&self, to: NodeId, class: Class, body: Bytes, timeout: Duration) -> Result<Bytes, NetworkError> {
@@ -69,7 +69,7 @@ impl<T: Transport + ?Sized> Transport for Gated<T> {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl<T: Handler + ?Sized> Handler for Gated<T> {
     async fn handle(&self, from: NodeId, class: Class, body: Bytes) -> Result<Bytes, String> {
         self.monitor.check()?;
@@ -77,7 +77,7 @@ impl<T: Handler + ?Sized> Handler for Gated<T> {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl<T: Sender + ?Sized> Sender for Gated<T> {
     fn global_range(&self, key: &[u8]) -> Option<GlobalRange> {
         self.inner.global_range(key)

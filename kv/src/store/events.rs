@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use raft_groups::{AppliedState, GroupStatus, SnapshotSink, SnapshotSource, StateMachineError};
 
@@ -22,7 +22,7 @@ use crate::mutation::{self, Mutant};
 use crate::replica::{Proposer, Replica, ReplicaEvents, RequestCounts};
 use crate::version::ClusterVersion;
 
-#[async_trait]
+#[async_methods]
 impl ReplicaEvents for Store {
     async fn before_split(&self, right: &RangeDescriptor, batch: &mut WriteBatch) -> Result<bool, StateMachineError> {
         let own = right.replica_on(self.parts.node_id);

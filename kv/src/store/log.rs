@@ -4,7 +4,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use clock::Timestamp;
 use parking_lot::RwLock;
@@ -84,7 +84,7 @@ impl Log {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl Proposer for Log {
     async fn propose(&self, command: Bytes, term: u64) -> Result<(), ProposeError> {
         match self.group() {

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use raft_groups::{AppliedState, SnapshotSource, StateMachineError};
@@ -67,7 +67,7 @@ pub(super) struct Outgoing {
     pub turn: Option<OwnedSemaphorePermit>,
 }
 
-#[async_trait]
+#[async_methods]
 impl SnapshotSource for Outgoing {
     fn applied_state(&self) -> AppliedState {
         self.source.applied_state()

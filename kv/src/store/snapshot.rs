@@ -19,7 +19,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use prost::Message;
 use raft_groups::{AppliedState, SnapshotSink, StateMachineError};
@@ -262,7 +262,7 @@ impl Drop for RangeSink {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl SnapshotSink for RangeSink {
     async fn write_chunk(&mut self, chunk: Bytes) -> Result<(), StateMachineError> {
         let chunk = Chunk::decode(chunk).map_err(StateMachineError::refused)?;

@@ -47,7 +47,7 @@ pub use validator::Validator;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 
 use crate::descriptor::RangeDescriptor;
 
@@ -75,7 +75,7 @@ pub struct GlobalRange {
 }
 
 /// Sends batches to wherever their keys live.
-#[async_trait]
+#[async_methods]
 pub trait Sender: Send + Sync + 'static {
     /// Evaluates the batch, or says why not.
     ///

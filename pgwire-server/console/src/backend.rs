@@ -2,13 +2,13 @@
 
 use std::net::SocketAddr;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use serde_json::{Map, Value};
 
 use crate::error::Error;
 
 /// Authenticates users and runs their statements.
-#[async_trait]
+#[async_methods]
 pub trait Backend: Send + Sync + 'static {
     /// A user that this client may be without a password, so that the log-in form can be skipped.
     ///

@@ -4,14 +4,14 @@ use std::io::BufRead;
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
-use async_trait::async_trait;
+use async_methods::async_methods;
 use meridian_client::{ConnectionFlags, Target};
 
 use crate::output::{Format, Printer};
 use crate::session::{Session, Status};
 
 /// A further backslash command, from the program that embeds the shell.
-#[async_trait]
+#[async_methods]
 pub trait Extension: Send {
     /// The command, without its backslash.
     fn name(&self) -> &'static str;

@@ -22,7 +22,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use clock::{Hlc, Tasks};
 use futures::StreamExt;
@@ -182,7 +182,7 @@ impl GrpcTransport {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl Transport for GrpcTransport {
     async fn call(&self, to: NodeId, class: Class, body: Bytes, timeout: Duration) -> Result<Bytes, NetworkError> {
         if to == self.node_id() {

@@ -29,7 +29,7 @@ mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use clock::Tasks;
 use tokio::time::Instant;
@@ -118,7 +118,7 @@ fn abandoned(node: NodeId) -> NetworkError {
     NetworkError::Lost { node, reason }
 }
 
-#[async_trait]
+#[async_methods]
 impl Transport for RelayTransport {
     async fn call(&self, to: NodeId, class: Class, body: Bytes, timeout: Duration) -> Result<Bytes, NetworkError> {
         let Some(link) = self.peers.link(to) else {

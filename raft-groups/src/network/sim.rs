@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use clock::{Hlc, Random, Tasks, Timestamp};
 use parking_lot::Mutex;
@@ -463,7 +463,7 @@ impl SimTransport {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl Transport for SimTransport {
     async fn call(&self, to: NodeId, class: Class, body: Bytes, timeout: Duration) -> Result<Bytes, NetworkError> {
         let endpoint = self.shared.state.lock().nodes.get(&to).cloned();

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use clock::{Hlc, Random, SystemTime, Tasks, TimeSource, Timestamp, VolatileCeiling};
 use parking_lot::Mutex;
@@ -24,7 +24,7 @@ struct Echo {
     order: Mutex<Vec<Bytes>>,
 }
 
-#[async_trait]
+#[async_methods]
 impl Handler for Echo {
     async fn handle(&self, from: NodeId, _class: Class, body: Bytes) -> Result<Bytes, String> {
         self.handled.fetch_add(1, Ordering::Relaxed);
@@ -419,7 +419,7 @@ async fn small_calls_overtake_a_large_request_or_answer_over_tonic() {
 async fn a_handlers_progress_reaches_its_caller_over_tonic() {
     struct Busy(tokio::sync::Notify);
 
-    #[async_trait]
+    #[async_methods]
     impl Handler for Busy {
         async fn handle(&self, _: NodeId, _: Class, body: Bytes) -> Result<Bytes, String> {
             crate::progress::sample(self.0.notified(), || true).await;

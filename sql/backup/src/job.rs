@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use futures::future::BoxFuture;
 use sql_error::SqlError;
 use sql_execute::peers::Service;
@@ -49,7 +49,7 @@ impl BackupJobs {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl JobKind for BackupJobs {
     async fn resume(&self, job: &Job) -> Result<(), SqlError> {
         run(self.node()?, job).await

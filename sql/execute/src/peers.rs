@@ -28,7 +28,7 @@ pub use time_zones::NodeTimeZoneRules;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::{BoxFuture, join_all, try_join_all};
@@ -63,7 +63,7 @@ pub struct Peer {
 }
 
 /// The way to the SQL layers of the other nodes, and what this one has to tell them from below SQL.
-#[async_trait]
+#[async_methods]
 pub trait PeerNetwork: Send + Sync + 'static {
     /// The nodes that have not left the cluster for good, by ID. This one may be among them.
     fn peers(&self) -> Vec<Peer>;

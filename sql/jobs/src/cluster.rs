@@ -1,12 +1,12 @@
 //! The interface between jobs and the cluster.
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use sql_error::SqlError;
 use txn::Span;
 
 /// The cluster state that jobs depend on.
-#[async_trait]
+#[async_methods]
 pub trait JobCluster: Send + Sync {
     /// Checks that the cluster version allows jobs.
     ///

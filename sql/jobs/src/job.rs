@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use kv_types::protection::ProtectionRecord;
 use serde::de::DeserializeOwned;
@@ -26,7 +26,7 @@ pub(crate) const PROTECTION_SLACK: Duration = Duration::from_secs(3_600);
 ///
 /// Both steps may be dropped at any await point, and run again on any node, even after they have returned. Effects
 /// outside transactions are not fenced: make them identical when repeated, or name them by [`Job::epoch`].
-#[async_trait]
+#[async_methods]
 pub trait JobKind: Send + Sync {
     /// Does the work, starting from [`Job::progress`].
     ///

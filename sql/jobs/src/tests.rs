@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use clock::{Hlc, Random, SimulatedTime, Tasks, VolatileCeiling};
 use sql_error::{SqlError, code};
@@ -255,7 +255,7 @@ impl Script {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl JobKind for Script {
     async fn resume(&self, job: &Job) -> Result<(), SqlError> {
         self.step(job, false).await
@@ -266,7 +266,7 @@ impl JobKind for Script {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl JobCluster for Script {
     fn require_jobs(&self) -> Result<(), SqlError> {
         Ok(())

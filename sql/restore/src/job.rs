@@ -18,7 +18,7 @@ pub(crate) use rebuild::needs_rebuild;
 
 use std::sync::{Arc, Weak};
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use futures::future::BoxFuture;
 use sql_backup::Node;
 use sql_context::activity::Sessions;
@@ -46,7 +46,7 @@ struct RestoreJobs {
     activities: Arc<Sessions>,
 }
 
-#[async_trait]
+#[async_methods]
 impl JobKind for RestoreJobs {
     async fn resume(&self, job: &Job) -> Result<(), SqlError> {
         self.run(job).await

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use kv_types::zone::Zone;
 use sql_error::SqlError;
@@ -10,7 +10,7 @@ use sql_execute::peers::PeerNetwork;
 use txn::{Span, Timestamp};
 
 /// Cluster operations other than reads and writes.
-#[async_trait]
+#[async_methods]
 pub trait ClusterView: PeerNetwork {
     /// The ranges that overlap `[start, end)`, in key order.
     ///

@@ -34,7 +34,7 @@ mod wait;
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use kv_types::version::Feature;
 use sql_context::activity::Sessions;
 use sql_error::SqlError;
@@ -72,7 +72,7 @@ pub fn register_schema_changes(node: &Node, sessions: Arc<dyn DetachedSessions>,
 
 struct SchemaChange(Services);
 
-#[async_trait]
+#[async_methods]
 impl JobKind for SchemaChange {
     async fn resume(&self, job: &Job) -> Result<(), SqlError> {
         let result = stages::run(&JobContext::load(&self.0, job).await?).await;

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::support::{in_runtime, nodes_behind, session};
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use clock::Tasks;
 use kv::api::{
@@ -24,7 +24,7 @@ struct Both(Session, Arc<dyn Sender>, SqlNode);
 /// The way to the range, until it is cut.
 struct Link(Arc<dyn Sender>, Arc<AtomicBool>);
 
-#[async_trait]
+#[async_methods]
 impl Sender for Link {
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
         if self.1.load(Ordering::Relaxed) { std::future::pending().await } else { self.0.send(batch).await }

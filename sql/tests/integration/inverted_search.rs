@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Tasks;
 use kv::api::{BatchRequest, BatchResponse, KvError, ResponseKind, Sender};
 use sql::SqlSettings;
@@ -13,7 +13,7 @@ use crate::support::{in_runtime, nodes, nodes_behind, run, session};
 /// Counts the keys that scans return and that gets ask for.
 struct Counting(Arc<dyn Sender>, Arc<AtomicUsize>);
 
-#[async_trait]
+#[async_methods]
 impl Sender for Counting {
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
         let answer = self.0.send(batch).await?;

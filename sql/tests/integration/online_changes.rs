@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Tasks;
 use kv::api::{BatchRequest, BatchResponse, KvError, RequestKind, ResponseKind, Scan, Sender};
 use sql::{CancelToken, Row, Session, SqlError, SqlNode, SqlSettings};
@@ -313,7 +313,7 @@ struct Gate {
 
 struct Gated(Arc<dyn Sender>, Arc<Gate>);
 
-#[async_trait]
+#[async_methods]
 impl Sender for Gated {
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
         if batch.header.backfill {

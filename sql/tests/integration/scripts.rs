@@ -11,7 +11,7 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use clock::{Hlc, Random, SimulatedTime, Tasks, VolatileCeiling};
 use goldenscript::{Command, Context};
@@ -25,7 +25,7 @@ use sql::{
 
 struct OneRange;
 
-#[async_trait]
+#[async_methods]
 impl PeerNetwork for OneRange {
     fn peers(&self) -> Vec<Peer> {
         Vec::new()
@@ -48,7 +48,7 @@ impl PeerNetwork for OneRange {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl ClusterView for OneRange {
     async fn unavailable_ranges(&self) -> Result<Vec<sql::UnavailableView>, SqlError> {
         Ok(Vec::new())

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::support::{in_runtime, nodes_behind, run, session};
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Tasks;
 use kv::api::{BatchRequest, BatchResponse, KvError, Sender};
 use sql::{Session, SqlError, SqlNode, SqlSettings};
@@ -24,7 +24,7 @@ struct Silence {
     silent: watch::Receiver<bool>,
 }
 
-#[async_trait]
+#[async_methods]
 impl Sender for Silence {
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
         // When the test is over, nobody hears anything any more.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use clock::{Hlc, Random, SimulatedTime, Tasks, VolatileCeiling};
 use kv::api::{BatchRequest, BatchResponse, KvError, Sender};
@@ -22,7 +22,7 @@ struct OneRange {
     handlers: Arc<BTreeMap<u64, OnceLock<PeerHandler>>>,
 }
 
-#[async_trait]
+#[async_methods]
 impl PeerNetwork for OneRange {
     fn peers(&self) -> Vec<Peer> {
         self.handlers.keys().map(|node_id| Peer { node_id: *node_id, is_live: true }).collect()
@@ -59,7 +59,7 @@ impl PeerNetwork for OneRange {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl ClusterView for OneRange {
     async fn unavailable_ranges(&self) -> Result<Vec<sql::UnavailableView>, SqlError> {
         Ok(Vec::new())
@@ -114,7 +114,7 @@ pub async fn nodes(count: u64, seed: u64, settings: SqlSettings) -> Vec<SqlNode>
 /// A range on another node: it goes on with a request whose sender has given up.
 struct Remote(Arc<dyn Sender>, Tasks);
 
-#[async_trait]
+#[async_methods]
 impl Sender for Remote {
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
         let range = self.0.clone();
@@ -135,7 +135,7 @@ pub const ROUND_TRIP: Duration = Duration::from_millis(60);
 /// A range in another region.
 struct Distant(Arc<dyn Sender>);
 
-#[async_trait]
+#[async_methods]
 impl Sender for Distant {
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
         tokio::time::sleep(ROUND_TRIP / 2).await;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use clock::{Hlc, Random, SimulatedTime, Tasks, Timestamp, VolatileCeiling};
 use kv_types::api::{
@@ -24,7 +24,7 @@ struct Link {
     loss: f64,
 }
 
-#[async_trait]
+#[async_methods]
 impl Sender for Link {
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
         let lost = || {
@@ -44,7 +44,7 @@ impl Sender for Link {
 /// A network that is slow to carry the answers of scans.
 struct LateScans(Arc<dyn Sender>);
 
-#[async_trait]
+#[async_methods]
 impl Sender for LateScans {
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
         let scans = batch.requests.iter().any(|request| matches!(request.kind, Some(RequestKind::Scan(_))));

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use futures::SinkExt;
 use jepsen_workloads::client::{Client, Database, Failure, Rows};
@@ -37,7 +37,7 @@ pub(super) struct TextClient {
     pub timeout: Duration,
 }
 
-#[async_trait]
+#[async_methods]
 impl Database for ProcessDatabase {
     fn nodes(&self) -> usize {
         self.addresses.len()
@@ -53,7 +53,7 @@ impl Database for ProcessDatabase {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl Client for TextClient {
     async fn run(&mut self, sql: &str) -> Result<Rows, Failure> {
         let messages = answer_within(self.timeout, self.client.simple_query(sql)).await?;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use jepsen_workloads::client::{Client, Database, Dialect, Failure};
 use tokio_postgres::NoTls;
 
@@ -29,7 +29,7 @@ impl UrlDatabase {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl Database for UrlDatabase {
     fn nodes(&self) -> usize {
         1

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use clock::{Random, Timestamp};
 use kv::keys;
@@ -149,7 +149,7 @@ impl SnapshotCopy {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl JobKind for SnapshotCopy {
     async fn resume(&self, job: &Job) -> Result<(), SqlError> {
         job.protect(vec![span(SOURCE, 0, KEYS)], self.snapshot).await?;

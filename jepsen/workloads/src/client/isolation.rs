@@ -1,6 +1,6 @@
 //! A database at a chosen isolation level: each connection asks for it first.
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 
 use super::{Client, Database, Dialect, Failure};
 
@@ -41,7 +41,7 @@ pub struct AtIsolation<'a> {
     pub dialect: Dialect,
 }
 
-#[async_trait]
+#[async_methods]
 impl Database for AtIsolation<'_> {
     fn nodes(&self) -> usize {
         self.inner.nodes()

@@ -15,7 +15,7 @@ mod state;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -45,7 +45,7 @@ pub struct Backups {
     ready_us: AtomicU64,
 }
 
-#[async_trait]
+#[async_methods]
 impl Workload for Backups {
     fn name(&self) -> &'static str {
         NAME

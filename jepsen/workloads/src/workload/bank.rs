@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Random;
 use serde_json::{Value, json};
 
@@ -49,7 +49,7 @@ const JOINS: [&str; 3] = [
 /// The accounts are too few for that otherwise.
 const OVER_NODES: &str = "SET vectorize = 'always'; SET distsql = 'always'; SET max_parallel_workers_per_gather =";
 
-#[async_trait]
+#[async_methods]
 impl Workload for Bank {
     fn name(&self) -> &'static str {
         if self.joins { "bank-joins" } else { "bank" }
@@ -135,7 +135,7 @@ impl Bankers {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl Clients for Bankers {
     /// One client in four reads: mostly now, and sometimes as of a time that is past, by the milliseconds that are its value.
     fn next(&self, number: usize, random: &Random) -> Step {

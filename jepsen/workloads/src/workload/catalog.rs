@@ -8,7 +8,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Random;
 use serde_json::{Value, json};
 
@@ -60,7 +60,7 @@ const DAMAGE: &str = "SELECT relname FROM pg_class WHERE relname LIKE 'race%' GR
 const ADDED: &str = "SELECT attname FROM pg_attribute WHERE attrelid = 'growing'::regclass \
     UNION ALL SELECT relname FROM pg_class WHERE relname LIKE 'added%' UNION ALL SELECT enumlabel FROM pg_enum";
 
-#[async_trait]
+#[async_methods]
 impl Workload for ConcurrentDdl {
     fn name(&self) -> &'static str {
         "catalog"
@@ -121,7 +121,7 @@ struct Definers {
     additions: AtomicU64,
 }
 
-#[async_trait]
+#[async_methods]
 impl Clients for Definers {
     fn next(&self, _: usize, random: &Random) -> Step {
         let level = any_level(random);

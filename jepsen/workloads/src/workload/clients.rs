@@ -11,7 +11,7 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Random;
 use futures::future::join_all;
 use serde_json::Value;
@@ -52,7 +52,7 @@ impl From<Failure> for Trouble {
 }
 
 /// What all clients of a workload do.
-#[async_trait]
+#[async_methods]
 pub(super) trait Clients: Send + Sync {
     /// Whether a client that has failed over to another node tries its first one again.
     fn returns_home(&self) -> bool {

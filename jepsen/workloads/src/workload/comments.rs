@@ -12,7 +12,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Random;
 use serde_json::{Value, json};
 
@@ -37,7 +37,7 @@ impl Default for Comments {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl Workload for Comments {
     fn name(&self) -> &'static str {
         "comments"
@@ -73,7 +73,7 @@ struct Commenters {
     next: AtomicU64,
 }
 
-#[async_trait]
+#[async_methods]
 impl Clients for Commenters {
     /// The value is `[thread, comment]`, that of a read `[thread, comments]`.
     fn next(&self, _number: usize, random: &Random) -> Step {

@@ -14,7 +14,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Random;
 use serde_json::{Value, json};
 
@@ -41,7 +41,7 @@ impl Default for Counters {
 
 const READ_ALL: &str = "SELECT id, n FROM counters ORDER BY id";
 
-#[async_trait]
+#[async_methods]
 impl Workload for Counters {
     fn name(&self) -> &'static str {
         if self.is_weak { "weak-counter" } else { "counter" }
@@ -126,7 +126,7 @@ fn counts(rows: &Rows) -> Value {
     rows.iter().map(|row| json!([number(row, 0), number(row, 1)])).collect()
 }
 
-#[async_trait]
+#[async_methods]
 impl Clients for Counters {
     fn next(&self, _number: usize, random: &Random) -> Step {
         if random.chance(0.1) {

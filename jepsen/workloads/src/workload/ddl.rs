@@ -14,7 +14,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Random;
 use serde_json::{Value, json};
 
@@ -35,7 +35,7 @@ const COLUMNS_MAX: u64 = 20;
 
 const TALLY: &str = "UPDATE tally SET n = n + 1 WHERE id = 1";
 
-#[async_trait]
+#[async_methods]
 impl Workload for SchemaChange {
     fn name(&self) -> &'static str {
         "ddl"
@@ -93,7 +93,7 @@ struct Changers {
     next_change: AtomicU64,
 }
 
-#[async_trait]
+#[async_methods]
 impl Clients for Changers {
     /// An insert or update is `[id, a]`; a change of schema is its SQL.
     fn next(&self, number: usize, random: &Random) -> Step {

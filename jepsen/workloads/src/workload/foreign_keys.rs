@@ -10,7 +10,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Random;
 use serde_json::{Value, json};
 
@@ -32,7 +32,7 @@ const BREACHES: &str = "\
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ForeignKeys;
 
-#[async_trait]
+#[async_methods]
 impl Workload for ForeignKeys {
     fn name(&self) -> &'static str {
         "foreign-keys"
@@ -82,7 +82,7 @@ struct Families {
     next_child: AtomicU64,
 }
 
-#[async_trait]
+#[async_methods]
 impl Clients for Families {
     /// The value of a write is `[statement, level]`.
     fn next(&self, _number: usize, random: &Random) -> Step {

@@ -7,7 +7,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Random;
 use serde_json::{Value, json};
 
@@ -103,7 +103,7 @@ impl Lock {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Locks;
 
-#[async_trait]
+#[async_methods]
 impl Workload for Locks {
     fn name(&self) -> &'static str {
         "locks"
@@ -224,7 +224,7 @@ struct Lockers {
     hot_resource: u64,
 }
 
-#[async_trait]
+#[async_methods]
 impl Clients for Lockers {
     /// The value of a turn is `[index of the lock, turn, is in a function, seconds to hold the lock]`.
     fn next(&self, _number: usize, random: &Random) -> Step {

@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Random;
 use serde_json::{Value, json};
 
@@ -32,7 +32,7 @@ impl Default for LongFork {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl Workload for LongFork {
     fn name(&self) -> &'static str {
         "long-fork"
@@ -62,7 +62,7 @@ struct Forkers {
     next: AtomicU64,
 }
 
-#[async_trait]
+#[async_methods]
 impl Clients for Forkers {
     /// A write is `[group, key]`; a read is `[group, the keys in the order they are read]`, and then `[group, the keys that were seen]`.
     fn next(&self, _number: usize, random: &Random) -> Step {

@@ -4,7 +4,7 @@
 //! Half of the time it is one statement that reads and adds, which a gateway tries again by itself, each time as one of higher
 //! priority: it pushes those whose additions stand in its way.
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Random;
 use serde_json::{Value, json};
 
@@ -34,7 +34,7 @@ impl Monotonic {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl Workload for Monotonic {
     fn name(&self) -> &'static str {
         "monotonic"
@@ -69,7 +69,7 @@ impl Workload for Monotonic {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl Clients for Monotonic {
     /// The value is the table, and then `[table, number]`.
     fn next(&self, _number: usize, random: &Random) -> Step {

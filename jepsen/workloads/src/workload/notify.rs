@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Random;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -37,7 +37,7 @@ struct Sent {
     acknowledged: u64,
 }
 
-#[async_trait]
+#[async_methods]
 impl Workload for Notify {
     fn name(&self) -> &'static str {
         NAME
@@ -106,7 +106,7 @@ fn violation(heard: &[&str], sent: &BTreeMap<&str, Sent>) -> Option<String> {
 /// Holds the next payload.
 struct Notifiers(AtomicU64);
 
-#[async_trait]
+#[async_methods]
 impl Clients for Notifiers {
     fn next(&self, number: usize, _random: &Random) -> Step {
         if number < LISTENERS {

@@ -17,7 +17,7 @@ mod tests;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Random;
 use serde_json::{Value, json};
 
@@ -44,7 +44,7 @@ const OWN_JOBS: &str = "SELECT job_id FROM pg_jobs WHERE description LIKE '%evol
 #[derive(Clone, Copy, Debug, Default)]
 pub struct OnlineDdl;
 
-#[async_trait]
+#[async_methods]
 impl Workload for OnlineDdl {
     fn name(&self) -> &'static str {
         NAME
@@ -187,7 +187,7 @@ fn operator_step(random: &Random) -> Step {
     Step { f: "operate", value: json!({"sql": sql, "undo": undo, "pause_ms": random.range(0, 1_500)}) }
 }
 
-#[async_trait]
+#[async_methods]
 impl Clients for Actors {
     fn next(&self, number: usize, random: &Random) -> Step {
         match number {

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Random;
 use serde_json::{Value, json};
 
@@ -31,7 +31,7 @@ type Statement = (String, i64, i64);
 /// The values of one client, by key.
 type State = BTreeMap<i64, i64>;
 
-#[async_trait]
+#[async_methods]
 impl Workload for Pipelines {
     fn name(&self) -> &'static str {
         NAME
@@ -81,7 +81,7 @@ impl Workload for Pipelines {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl Clients for Pipelines {
     fn next(&self, number: usize, random: &Random) -> Step {
         let statement = |_| {

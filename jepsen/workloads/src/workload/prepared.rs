@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Random;
 use tokio::time::sleep;
 
@@ -29,7 +29,7 @@ const UNDEFINED_OBJECT: &str = "42704";
 #[derive(Clone, Copy, Debug)]
 pub struct PreparedAppends;
 
-#[async_trait]
+#[async_methods]
 impl Workload for PreparedAppends {
     fn name(&self) -> &'static str {
         NAME
@@ -56,7 +56,7 @@ struct Managers<'a> {
     random: Random,
 }
 
-#[async_trait]
+#[async_methods]
 impl Clients for Managers<'_> {
     fn next(&self, number: usize, random: &Random) -> Step {
         self.inner.next(number, random)
@@ -112,7 +112,7 @@ struct TwoPhaseClient<'a> {
     managers: &'a Managers<'a>,
 }
 
-#[async_trait]
+#[async_methods]
 impl Client for TwoPhaseClient<'_> {
     async fn run(&mut self, sql: &str) -> Result<Rows, Failure> {
         if sql == "COMMIT" && self.managers.random.chance(0.5) {

@@ -18,7 +18,7 @@ mod verdict;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -68,7 +68,7 @@ struct Regional {
     layout: OnceLock<Layout>,
 }
 
-#[async_trait]
+#[async_methods]
 impl Workload for Regional {
     fn name(&self) -> &'static str {
         self.name

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Random;
 use serde_json::{Value, json};
 
@@ -33,7 +33,7 @@ impl Default for Registers {
 /// What a register holds before anyone writes it.
 const INITIAL: u64 = 0;
 
-#[async_trait]
+#[async_methods]
 impl Workload for Registers {
     fn name(&self) -> &'static str {
         "register"
@@ -74,7 +74,7 @@ struct RegisterClients {
     next_value: AtomicU64,
 }
 
-#[async_trait]
+#[async_methods]
 impl Clients for RegisterClients {
     /// The value of an operation is `[key, what is read or written]`, that of a compare-and-set `[key, [old, new]]`.
     fn next(&self, _number: usize, random: &Random) -> Step {

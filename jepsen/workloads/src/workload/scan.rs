@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Random;
 use serde_json::{Value, json};
 
@@ -46,7 +46,7 @@ const RANGES_MAX: u64 = 47;
 /// Inserted rows lie between those of the beginning, so that splits go through them.
 const STRIDE: u64 = 1_000_000;
 
-#[async_trait]
+#[async_methods]
 impl Workload for Scan {
     fn name(&self) -> &'static str {
         "scan"
@@ -90,7 +90,7 @@ struct Scanners {
     next: AtomicU64,
 }
 
-#[async_trait]
+#[async_methods]
 impl Clients for Scanners {
     fn next(&self, number: usize, random: &Random) -> Step {
         let Scan { base, group, .. } = self.shape;

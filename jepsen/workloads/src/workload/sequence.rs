@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Random;
 use serde_json::{Value, json};
 
@@ -22,7 +22,7 @@ const ERA_VALUES: i64 = 1_000_000_000;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SequenceResets;
 
-#[async_trait]
+#[async_methods]
 impl Workload for SequenceResets {
     fn name(&self) -> &'static str {
         "sequence"
@@ -74,7 +74,7 @@ struct Callers {
     next_era: AtomicI64,
 }
 
-#[async_trait]
+#[async_methods]
 impl Clients for Callers {
     fn next(&self, _number: usize, random: &Random) -> Step {
         match random.range(0, 100) {

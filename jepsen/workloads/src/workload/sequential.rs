@@ -7,7 +7,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Random;
 use serde_json::{Value, json};
 
@@ -30,7 +30,7 @@ impl Default for Sequential {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl Workload for Sequential {
     fn name(&self) -> &'static str {
         "sequential"
@@ -74,7 +74,7 @@ struct Sequencers {
     next: AtomicU64,
 }
 
-#[async_trait]
+#[async_methods]
 impl Clients for Sequencers {
     /// The value is the group, that of a read `[group, which of its keys were seen, the last written first]`.
     fn next(&self, _number: usize, random: &Random) -> Step {

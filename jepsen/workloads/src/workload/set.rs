@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Random;
 use serde_json::{Value, json};
 
@@ -22,7 +22,7 @@ pub struct Set;
 
 const READ_ALL: &str = "SELECT number FROM numbers UNION ALL SELECT number FROM bag";
 
-#[async_trait]
+#[async_methods]
 impl Workload for Set {
     fn name(&self) -> &'static str {
         "set"
@@ -58,7 +58,7 @@ struct Inserters {
     next: AtomicU64,
 }
 
-#[async_trait]
+#[async_methods]
 impl Clients for Inserters {
     fn next(&self, _number: usize, _random: &Random) -> Step {
         Step { f: "add", value: json!(self.next.fetch_add(1, Ordering::Relaxed)) }

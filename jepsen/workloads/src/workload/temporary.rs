@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Random;
 use serde_json::json;
 
@@ -21,7 +21,7 @@ const KEYS: u64 = 8;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TemporaryTables;
 
-#[async_trait]
+#[async_methods]
 impl Workload for TemporaryTables {
     fn name(&self) -> &'static str {
         "temporary"
@@ -48,7 +48,7 @@ impl Workload for TemporaryTables {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl Clients for TemporaryTables {
     fn next(&self, _number: usize, random: &Random) -> Step {
         let mut script = vec!["DISCARD TEMP".to_owned(), "CREATE TEMP TABLE pad (k int PRIMARY KEY, v int)".to_owned()];

@@ -10,7 +10,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Random;
 use serde_json::{Value, json};
 
@@ -71,7 +71,7 @@ const TABLES: u64 = 3;
 /// transaction begins; and what was read is committed, and so was committed before what is then written.
 const ASSUME: RegisterAssumptions = RegisterAssumptions { writes_follow_reads: true, linearizable_keys: true };
 
-#[async_trait]
+#[async_methods]
 impl Workload for Transactions {
     fn name(&self) -> &'static str {
         match self.model {
@@ -140,7 +140,7 @@ struct Transactors {
     next: AtomicU64,
 }
 
-#[async_trait]
+#[async_methods]
 impl Clients for Transactors {
     fn next(&self, _number: usize, random: &Random) -> Step {
         let Transactions { model, keys, writes_a_key, steps_max } = self.shape;

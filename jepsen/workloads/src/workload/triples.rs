@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Random;
 use serde_json::{Value, json};
 
@@ -43,7 +43,7 @@ fn numbers(rows: &Rows) -> Value {
     rows.iter().map(|row| json!(number(row, 0))).collect()
 }
 
-#[async_trait]
+#[async_methods]
 impl Workload for Triples {
     fn name(&self) -> &'static str {
         "triples"
@@ -82,7 +82,7 @@ struct Inserters {
     next: AtomicU64,
 }
 
-#[async_trait]
+#[async_methods]
 impl Clients for Inserters {
     fn next(&self, _number: usize, random: &Random) -> Step {
         if random.chance(0.5) {

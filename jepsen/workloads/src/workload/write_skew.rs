@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Random;
 use serde_json::json;
 
@@ -22,7 +22,7 @@ use crate::history::{History, Kind, Recorder};
 #[derive(Clone, Copy, Debug, Default)]
 pub struct WriteSkew;
 
-#[async_trait]
+#[async_methods]
 impl Workload for WriteSkew {
     fn name(&self) -> &'static str {
         "write-skew"
@@ -65,7 +65,7 @@ struct Skewers {
     pairs: u64,
 }
 
-#[async_trait]
+#[async_methods]
 impl Clients for Skewers {
     /// The value is `[key, table]`.
     fn next(&self, number: usize, _random: &Random) -> Step {

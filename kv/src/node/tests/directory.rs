@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 
 use super::cluster::{Cluster, all_rows, pass, row, simulate};
 use crate::api::*;
@@ -18,7 +18,7 @@ struct Late {
     newer: RangeDescriptor,
 }
 
-#[async_trait]
+#[async_methods]
 impl Sender for Late {
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
         if !batch.requests.iter().all(|request| matches!(request.kind, Some(RequestKind::Scan(_)))) {
@@ -78,7 +78,7 @@ struct Counted {
     rows: AtomicUsize,
 }
 
-#[async_trait]
+#[async_methods]
 impl Sender for Counted {
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
         self.batches.fetch_add(1, Ordering::Relaxed);

@@ -22,7 +22,7 @@ const PATIENCE: Duration = Duration::from_secs(20);
 
 struct Nowhere;
 
-#[async_trait::async_trait]
+#[async_methods::async_methods]
 impl Sender for Nowhere {
     async fn send(&self, _batch: BatchRequest) -> Result<BatchResponse, KvError> {
         Err(KvError::invalid("there is nobody"))

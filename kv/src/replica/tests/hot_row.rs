@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use clock::{Hlc, Random, SimulatedTime, Tasks, Timestamp, VolatileCeiling};
 
@@ -21,7 +21,7 @@ struct Counting {
     asked: AtomicU64,
 }
 
-#[async_trait]
+#[async_methods]
 impl Sender for Counting {
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
         self.asked.fetch_add(1, Ordering::Relaxed);

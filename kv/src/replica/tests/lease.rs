@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use clock::{Hlc, Random, SimulatedTime, Tasks, Timestamp, VolatileCeiling};
 use parking_lot::Mutex;
@@ -62,7 +62,7 @@ struct Side {
     replica: u64,
 }
 
-#[async_trait]
+#[async_methods]
 impl Proposer for Side {
     async fn propose(&self, command: Bytes, term: u64) -> Result<(), ProposeError> {
         if self.leader_term() != Some(term) {
@@ -103,7 +103,7 @@ impl Proposer for Side {
 
 struct Nowhere;
 
-#[async_trait]
+#[async_methods]
 impl Sender for Nowhere {
     async fn send(&self, _batch: BatchRequest) -> Result<BatchResponse, KvError> {
         Err(KvError::invalid("this test has one range"))

@@ -4,7 +4,7 @@ use std::io::{IsTerminal, stdin, stdout};
 use std::mem::MaybeUninit;
 
 use anyhow::{Result, bail, ensure};
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Tasks;
 use futures::future::join_all;
 use meridian_client::ConnectionFlags;
@@ -67,7 +67,7 @@ fn list(members: &[Member]) -> String {
 /// Passes commands from the shell's thread to the demo's.
 struct DemoCommand(mpsc::Sender<(Vec<String>, oneshot::Sender<Result<String>>)>);
 
-#[async_trait]
+#[async_methods]
 impl Extension for DemoCommand {
     fn name(&self) -> &'static str {
         "demo"

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use raft_groups::{Class, Handler, NetworkError, NodeId, Transport};
@@ -75,7 +75,7 @@ impl FaultyTransport {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl Transport for FaultyTransport {
     async fn call(&self, to: NodeId, class: Class, body: Bytes, timeout: Duration) -> Result<Bytes, NetworkError> {
         let fault = self.fault(to);

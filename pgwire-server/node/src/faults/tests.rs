@@ -1,7 +1,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use clock::{Interval, TimeSource};
 use raft_groups::disk::SimDir;
@@ -43,7 +43,7 @@ fn a_slow_disk_keeps_what_it_is_given() {
 /// A node whose peers answer at once.
 struct Answered;
 
-#[async_trait]
+#[async_methods]
 impl Transport for Answered {
     async fn call(&self, _: NodeId, _: Class, body: Bytes, _: Duration) -> Result<Bytes, NetworkError> {
         Ok(body)

@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use meridian_console::{Backend, Client, Error, Identity, QueryResult};
@@ -110,7 +110,7 @@ impl ConsoleBackend {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl Backend for ConsoleBackend {
     fn default_user(&self, client: &Client) -> Result<Option<String>, Error> {
         let node = self.node()?;

@@ -4,7 +4,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use clock::Timestamp;
 use kv::api::Span;
@@ -42,7 +42,7 @@ impl View {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl PeerNetwork for View {
     fn peers(&self) -> Vec<Peer> {
         let nodes = self.0.upgrade().map(|admin| admin.nodes()).unwrap_or_default().into_iter();
@@ -106,7 +106,7 @@ impl PeerNetwork for View {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl ClusterView for View {
     async fn ranges(&self, start: Bytes, end: Bytes) -> Result<Vec<RangeView>, SqlError> {
         let ranges =

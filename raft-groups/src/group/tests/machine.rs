@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use parking_lot::Mutex;
 
@@ -68,7 +68,7 @@ impl Machine {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl StateMachine for Machine {
     fn applied_state(&self) -> Result<AppliedState, StateMachineError> {
         Ok(self.store.lock().live.state.clone())
@@ -120,7 +120,7 @@ struct Source {
     chunks: VecDeque<Bytes>,
 }
 
-#[async_trait]
+#[async_methods]
 impl SnapshotSource for Source {
     fn applied_state(&self) -> AppliedState {
         self.state.clone()
@@ -136,7 +136,7 @@ struct Sink {
     data: Data,
 }
 
-#[async_trait]
+#[async_methods]
 impl SnapshotSink for Sink {
     async fn write_chunk(&mut self, chunk: Bytes) -> Result<(), StateMachineError> {
         self.data.commands.extend(decode(chunk));

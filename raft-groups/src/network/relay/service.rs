@@ -3,7 +3,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 
 use super::envelope::{self, Envelope, PROBE, RelayMessage, RelayedRequest};
@@ -35,7 +35,7 @@ impl RelayService {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl Handler for RelayService {
     async fn handle(&self, from: NodeId, class: Class, body: Bytes) -> Result<Bytes, String> {
         if !envelope::is_marked(&body) {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use clock::{Hlc, Interval, Random, Tasks, TimeSource, Timestamp, VolatileCeiling};
 use parking_lot::Mutex;
@@ -24,7 +24,7 @@ const RELAY: NodeId = NodeId(3);
 #[derive(Default)]
 struct Recorder(Mutex<Vec<(NodeId, Class)>>);
 
-#[async_trait]
+#[async_methods]
 impl Handler for Recorder {
     async fn handle(&self, from: NodeId, class: Class, body: Bytes) -> Result<Bytes, String> {
         self.0.lock().push((from, class));

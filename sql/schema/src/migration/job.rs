@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use kv_types::version::Feature;
@@ -142,7 +142,7 @@ impl Migration {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl JobKind for Migration {
     async fn resume(&self, job: &Job) -> Result<(), SqlError> {
         if !self.manager.has_object_locks() {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use bytes::Bytes;
 use kv_types::version::Feature;
 use sql_error::SqlError;
@@ -12,7 +12,7 @@ use txn::Span;
 
 pub(super) struct Adapter(pub Arc<dyn ClusterView>);
 
-#[async_trait]
+#[async_methods]
 impl JobCluster for Adapter {
     fn require_jobs(&self) -> Result<(), SqlError> {
         self.0.require(Feature::JOBS)

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use sql::jobs::{IndexBuild, Job, JobKind, NewJob};
 use sql::types::Datum;
 use sql::{Session, SqlError};
@@ -14,7 +14,7 @@ use crate::support::{run, session, two_nodes};
 #[derive(Default)]
 struct Stuck(Notify);
 
-#[async_trait]
+#[async_methods]
 impl JobKind for Stuck {
     async fn resume(&self, job: &Job) -> Result<(), SqlError> {
         job.checkpoint(|progress| (progress.done, progress.total) = (1, 4)).await?;

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Random;
 use serde_json::{Value, json};
 
@@ -58,7 +58,7 @@ impl Operations {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl Clients for Operations {
     fn next(&self, number: usize, random: &Random) -> Step {
         if number >= 2 {

@@ -1,7 +1,7 @@
 //! Adds operations to a workload that must not change its results: row moves, changes of locality, splits, and changes of
 //! the `consistency` setting.
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Random;
 use serde_json::json;
 
@@ -81,7 +81,7 @@ impl<'a> MixedClients<'a> {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl Clients for MixedClients<'_> {
     /// Otherwise a region that was killed would never serve a client again.
     fn returns_home(&self) -> bool {

@@ -1,6 +1,6 @@
 //! The ordinary workloads that also run over regions. Key `k` is in table `k % 3`.
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Random;
 use serde_json::Value;
 
@@ -78,7 +78,7 @@ impl Variant for Transactions {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl Variant for Bank {
     fn table(&self, table: u64) -> String {
         format!("bank{table}")

@@ -10,7 +10,7 @@
 mod check;
 mod writers;
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Random;
 use serde_json::Value;
 
@@ -23,7 +23,7 @@ use writers::{MEMBERS, TEAMS, Writers};
 
 pub(super) struct Unique;
 
-#[async_trait]
+#[async_methods]
 impl Variant for Unique {
     fn table(&self, table: u64) -> String {
         ["teams", "members", "posts"][table as usize].to_owned()

@@ -1,6 +1,6 @@
 //! The part in which regional workloads differ.
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Random;
 use serde_json::Value;
 
@@ -13,7 +13,7 @@ use crate::workload::clients::Clients;
 pub(super) const TABLES: u64 = 3;
 
 /// The tables, clients and checker of one workload. Tables are numbered from 0, and each has an integer column `id`.
-#[async_trait]
+#[async_methods]
 pub(super) trait Variant: Sync {
     fn table(&self, table: u64) -> String;
 

@@ -22,7 +22,7 @@ struct Log {
     index: Mutex<u64>,
 }
 
-#[async_trait]
+#[async_methods]
 impl Proposer for Log {
     async fn propose(&self, command: Bytes, _term: u64) -> Result<(), ProposeError> {
         if !self.leads.load(Ordering::SeqCst) {
@@ -54,7 +54,7 @@ impl Proposer for Log {
 
 struct Nowhere;
 
-#[async_trait]
+#[async_methods]
 impl Sender for Nowhere {
     async fn send(&self, _batch: BatchRequest) -> Result<BatchResponse, KvError> {
         Err(KvError::invalid("this test has one range"))

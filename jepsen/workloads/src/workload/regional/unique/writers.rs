@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use async_trait::async_trait;
+use async_methods::async_methods;
 use clock::Random;
 use serde_json::{Value, json};
 
@@ -79,7 +79,7 @@ impl Writers {
     }
 }
 
-#[async_trait]
+#[async_methods]
 impl Clients for Writers {
     fn next(&self, number: usize, random: &Random) -> Step {
         let token = self.next_token.fetch_add(1, Ordering::Relaxed);
