@@ -9,7 +9,7 @@ use std::ops::ControlFlow;
 
 use sql_error::SqlError;
 use sql_error::stack::{KEPT_LEVELS_MAX, LEVELS_MAX, too_deep};
-use sqlparser::ast::{BinaryOperator, DataType, Expr, Query, SetExpr, TableFactor, Visit, Visitor};
+use sqlparser::ast::{BinaryOperator, DataType, Expr, SetExpr, Visit};
 
 use crate::copy_statement::{CopySource, CopyStatement};
 use crate::cursor_statement::CursorStatement;
@@ -17,6 +17,7 @@ use crate::dml::{Dml, Preparable};
 use crate::session_statement::{Explain, Explained};
 use crate::statement::StatementKind;
 use crate::table_statement::{ExclusionConstraint, TableChange, TableElement, TableStatement};
+use crate::visit::{Step, walk};
 
 /// Whether a table can keep an expression.
 ///
@@ -110,7 +111,7 @@ fn of_table_statement(statement: &TableStatement) -> Result<usize, SqlError> {
 /// 54001 when there are more than are followed.
 fn measured(tree: &impl Visit) -> Result<usize, SqlError> {
     let mut measure = Measure { depth: 0, deepest: 0, beside: 0 };
-    let levels = tree.visit(&mut measure).is_continue().then_some(measure.deepest + measure.beside);
+    let levels = walk(tree, &mut |step| measure.step(step)).is_continue().then_some(measure.deepest + measure.beside);
     levels.filter(|levels| *levels <= LEVELS_MAX).ok_or_else(too_deep)
 }
 
@@ -133,28 +134,18 @@ impl Measure {
         self.depth -= 1;
         ControlFlow::Continue(())
     }
-}
 
-impl Visitor for Measure {
-    type Break = ();
-
-    fn pre_visit_query(&mut self, query: &Query) -> ControlFlow<()> {
-        self.enter(1 + set_operations(&query.body))
+    fn step(&mut self, step: Step<'_>) -> ControlFlow<()> {
+        match step {
+            Step::Query(query) => self.enter(1 + set_operations(&query.body)),
+            Step::TableFactor => self.enter(1),
+            Step::Expr(expr) => self.enter_expression(expr),
+            Step::Leave => self.leave(),
+            Step::Relation(_) => ControlFlow::Continue(()),
+        }
     }
 
-    fn post_visit_query(&mut self, _: &Query) -> ControlFlow<()> {
-        self.leave()
-    }
-
-    fn pre_visit_table_factor(&mut self, _: &TableFactor) -> ControlFlow<()> {
-        self.enter(1)
-    }
-
-    fn post_visit_table_factor(&mut self, _: &TableFactor) -> ControlFlow<()> {
-        self.leave()
-    }
-
-    fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<()> {
+    fn enter_expression(&mut self, expr: &Expr) -> ControlFlow<()> {
         self.enter(match expr {
             // The planner takes conditions apart, and puts what is left of them together in a chain.
             Expr::BinaryOp { op: BinaryOperator::And, .. } => 1,
@@ -165,10 +156,6 @@ impl Visitor for Measure {
             Expr::Function(function) => usize::from(function.over.is_some()),
             _ => 0,
         })
-    }
-
-    fn post_visit_expr(&mut self, _: &Expr) -> ControlFlow<()> {
-        self.leave()
     }
 }
 

@@ -96,3 +96,4 @@ pub use table_statement::{
     ExclusionConstraint, KeptQuery, NewRelation, TableChange, TableElement, TableStatement, TuningChange,
 };
 pub use type_statement::{AttributeChange, TypeChange, TypeStatement};
+pub use visit::{count_relations, for_each_expression};

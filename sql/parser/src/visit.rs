@@ -1,4 +1,79 @@
-//! Lets sqlparser's visitors walk our own nodes.
+//! Walks syntax trees, including our own nodes.
+//!
+//! sqlparser's traversal is generic over its visitor, and each copy takes seconds to compile. All walks share one here.
+
+use std::ops::ControlFlow;
+
+use sqlparser::ast::{Expr, ObjectName, Query, TableFactor, Visit, Visitor};
+
+/// What a walk meets, in the order of the text.
+pub(crate) enum Step<'a> {
+    Query(&'a Query),
+    TableFactor,
+    Expr(&'a Expr),
+    /// The end of the innermost query, table factor or expression.
+    Leave,
+    Relation(&'a ObjectName),
+}
+
+/// Calls `visit` for each step, until it breaks.
+pub(crate) fn walk(tree: &impl Visit, visit: &mut dyn FnMut(Step<'_>) -> ControlFlow<()>) -> ControlFlow<()> {
+    tree.visit(&mut Walker(visit))
+}
+
+/// Calls `visit` for each expression in a tree, outer ones first.
+pub fn for_each_expression(tree: &impl Visit, mut visit: impl FnMut(&Expr)) {
+    let _ = walk(tree, &mut |step| {
+        if let Step::Expr(expr) = step {
+            visit(expr);
+        }
+        ControlFlow::Continue(())
+    });
+}
+
+/// How many references to relations in a tree have a name that matches.
+pub fn count_relations(tree: &impl Visit, matches: impl Fn(&ObjectName) -> bool) -> usize {
+    let mut count = 0;
+    let _ = walk(tree, &mut |step| {
+        count += usize::from(matches!(step, Step::Relation(name) if matches(name)));
+        ControlFlow::Continue(())
+    });
+    count
+}
+
+struct Walker<'a>(&'a mut dyn FnMut(Step<'_>) -> ControlFlow<()>);
+
+impl Visitor for Walker<'_> {
+    type Break = ();
+
+    fn pre_visit_query(&mut self, query: &Query) -> ControlFlow<()> {
+        self.0(Step::Query(query))
+    }
+
+    fn post_visit_query(&mut self, _: &Query) -> ControlFlow<()> {
+        self.0(Step::Leave)
+    }
+
+    fn pre_visit_table_factor(&mut self, _: &TableFactor) -> ControlFlow<()> {
+        self.0(Step::TableFactor)
+    }
+
+    fn post_visit_table_factor(&mut self, _: &TableFactor) -> ControlFlow<()> {
+        self.0(Step::Leave)
+    }
+
+    fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<()> {
+        self.0(Step::Expr(expr))
+    }
+
+    fn post_visit_expr(&mut self, _: &Expr) -> ControlFlow<()> {
+        self.0(Step::Leave)
+    }
+
+    fn pre_visit_relation(&mut self, name: &ObjectName) -> ControlFlow<()> {
+        self.0(Step::Relation(name))
+    }
+}
 
 /// Implements `Visit` for a struct by visiting the listed fields: all that can contain an expression or a query.
 macro_rules! visit_fields {

@@ -3,8 +3,6 @@
 //! These expressions are resolved and used without that check: as in PostgreSQL, their author needs USAGE
 //! and their users do not. Views, policies and trigger conditions are checked by the binder that defines them.
 
-use std::ops::ControlFlow;
-
 use sql_bind::name_parts;
 use sql_error::SqlError;
 use sql_parser::ddl::{ColumnDef, ColumnOption};
@@ -98,15 +96,12 @@ impl Names {
     }
 
     fn add(&mut self, tree: &impl Visit) {
-        let _ = ast::visit_expressions(tree, |expr| {
-            match expr {
-                Expr::Function(call) => self.add_call(call),
-                Expr::Cast { data_type, .. } | Expr::TypedString(ast::TypedString { data_type, .. }) => {
-                    self.add_cast(expr, data_type);
-                }
-                _ => {}
+        sql_parser::for_each_expression(tree, |expr| match expr {
+            Expr::Function(call) => self.add_call(call),
+            Expr::Cast { data_type, .. } | Expr::TypedString(ast::TypedString { data_type, .. }) => {
+                self.add_cast(expr, data_type);
             }
-            ControlFlow::<()>::Continue(())
+            _ => {}
         });
     }
 

@@ -1,6 +1,5 @@
 //! WITH, and WITH RECURSIVE, whose columns have the types that its first term gives them.
 
-use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use sql_error::stack::level;
@@ -236,12 +235,7 @@ fn renamed(mut columns: Vec<(String, Type)>, alias: &ast::TableAlias) -> Result<
 
 /// Whether a syntax tree names this relation without a schema.
 pub(crate) fn mentions(tree: &impl ast::Visit, name: &str) -> bool {
-    let is_it = |relation: &ast::ObjectName| name_parts(relation).is_ok_and(|parts| parts == [name]);
-    ast::visit_relations(
-        tree,
-        |relation| if is_it(relation) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) },
-    )
-    .is_break()
+    sql_parser::count_relations(tree, |relation| name_parts(relation).is_ok_and(|parts| parts == [name])) > 0
 }
 
 /// The order in which to bind WITH items. Under RECURSIVE an item may name a later one, which is then bound first.

@@ -15,7 +15,7 @@
 //! A statement of bounded staleness begins at the present. A follower that is not that far says how far it is, and the statement begins
 //! anew there, as long as no row has left. So only the ranges that it reads have a say, and all are read at one timestamp.
 
-use std::ops::{ControlFlow, RangeInclusive};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use sql_bind::Binder;
@@ -302,11 +302,10 @@ impl Session {
 /// The numbers of the parameters that an expression names.
 pub(super) fn parameters_of(asked: &impl ast::Visit) -> Vec<usize> {
     let mut numbers = Vec::new();
-    let _ = ast::visit_expressions(asked, |expr| {
+    sql_parser::for_each_expression(asked, |expr| {
         if let ast::Expr::Value(ast::ValueWithSpan { value: ast::Value::Placeholder(name), .. }) = expr {
             numbers.extend(name.trim_start_matches('$').parse::<usize>());
         }
-        ControlFlow::<()>::Continue(())
     });
     numbers
 }

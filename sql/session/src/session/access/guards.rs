@@ -1,14 +1,12 @@
 //! Finds the tables whose rows decide what a role may see, such as a membership table that a policy reads.
 
 use std::collections::BTreeSet;
-use std::ops::ControlFlow;
 
 use sql_bind::name_parts;
 use sql_catalog::definition::{RangeKind, StoredDefinition};
 use sql_catalog::{Catalog, Command, EnabledRoles, RoutineVolatility, Table, ViewDefinition};
 use sql_error::stack::{KEPT_LEVELS_MAX, with_room};
 use sql_parser::parse_view;
-use sqlparser::ast;
 
 /// Functions whose result depends on who calls them, besides `has_*_privilege`.
 const IDENTITY_FUNCTIONS: [&str; 6] =
@@ -130,12 +128,9 @@ fn mentions(view: &ViewDefinition, relation: &Table) -> usize {
     };
     let Some(tree) = statement.as_ref().ok().and_then(|statement| statement.ast()) else { return 0 };
 
-    let mut count = 0;
-    let _ = with_room(KEPT_LEVELS_MAX, || {
-        ast::visit_relations(tree, |name| {
-            count += usize::from(name_parts(name).is_ok_and(|parts| parts.last() == Some(&relation.name)));
-            ControlFlow::<()>::Continue(())
+    with_room(KEPT_LEVELS_MAX, || {
+        sql_parser::count_relations(tree, |name| {
+            name_parts(name).is_ok_and(|parts| parts.last() == Some(&relation.name))
         })
-    });
-    count
+    })
 }
