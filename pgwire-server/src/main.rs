@@ -1,16 +1,20 @@
 //! The `meridian` binary: see `meridian --help`.
 
+#[cfg(not(feature = "jemalloc"))]
+use std::alloc::System as Allocator;
 use std::process::ExitCode;
 
 use pgwire_server::allocator::Counting;
-use tikv_jemallocator::Jemalloc;
+#[cfg(feature = "jemalloc")]
+use tikv_jemallocator::Jemalloc as Allocator;
 
-// The system's allocator keeps most of what a large query held; this one gives it back at once.
+// The system's allocator keeps most of what a large query held; jemalloc gives it back at once.
 #[global_allocator]
-static ALLOCATOR: Counting<Jemalloc> = Counting(Jemalloc);
+static ALLOCATOR: Counting<Allocator> = Counting(Allocator);
 
-/// What the allocator reads when the process starts: unused pages go back after this many milliseconds, by a thread of its own. An
+/// What jemalloc reads when the process starts: unused pages go back after this many milliseconds, by a thread of its own. An
 /// arena for each processor instead of four: each keeps pages of its own. Background threads and per-CPU arenas need Linux.
+#[cfg(feature = "jemalloc")]
 #[allow(non_upper_case_globals, reason = "the allocator's name for it")]
 #[unsafe(export_name = "_rjem_malloc_conf")]
 pub static malloc_conf: &[u8] = if cfg!(target_os = "linux") {
