@@ -164,7 +164,9 @@ fn welcome(demo: &Demo, topology: &Topology, nodes: &[Member], temporary: bool) 
         lines.extend(temporary.then(|| "  The data is deleted when you quit.".to_owned()));
         lines.push(format!("\n  Console: http://{}/", nodes[0].http_addr));
         lines.push(format!("  Drivers: postgresql://postgres@{}/postgres", nodes[0].sql_addr));
-        lines.extend(nodes.last().map(|last| format!("  To lose a region, enter: \\demo stop {}\n", last.region)));
+        let can_lose_region = topology.regions.min(nodes.len()) >= sample::REGIONS_TO_SURVIVE;
+        let last = nodes.last().filter(|_| can_lose_region);
+        lines.extend(last.map(|last| format!("  To lose a region, enter: \\demo stop {}\n", last.region)));
     } else if temporary {
         lines.push("  The data is gone when this ends. Ctrl-C ends it.".to_owned());
     }

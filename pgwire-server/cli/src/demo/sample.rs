@@ -39,6 +39,9 @@ pub(super) const BANK: Sample = Sample {
     ],
 };
 
+/// With fewer regions, the loss of one can take the quorum with it.
+pub(super) const REGIONS_TO_SURVIVE: usize = 3;
+
 /// Its name until it is complete, so that a demo that was interrupted starts over.
 const UNFINISHED: &str = "meridian_demo_unfinished";
 
@@ -55,8 +58,12 @@ pub(super) async fn create(node: SocketAddr, sample: &Sample, regions: &[&str]) 
 
         let regions = Vec::from_iter(regions.iter().map(|region| format!("\"{}\"", region.replace('"', "\"\""))));
         let (primary, all) = (&regions[0], regions.join(", "));
-        let options =
-            if sample.is_multi_region { format!("PRIMARY REGION {primary} REGIONS {all}") } else { String::new() };
+        let goal = if regions.len() >= REGIONS_TO_SURVIVE { "REGION" } else { "ZONE" };
+        let options = match sample.is_multi_region {
+            true => format!("PRIMARY REGION {primary} REGIONS {all} SURVIVE {goal} FAILURE"),
+            false => String::new(),
+        };
+
         admin.batch_execute(&format!("DROP DATABASE IF EXISTS {UNFINISHED}")).await?;
         admin.batch_execute(&format!("CREATE DATABASE {UNFINISHED} {options}")).await?;
         with_session(node, UNFINISHED, async |client| fill(client, sample.script).await).await?;
