@@ -7,15 +7,22 @@ use std::path::Path;
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use clap::ValueEnum;
 
-use crate::describe;
 use crate::output::Format;
+use crate::report::printable;
 use crate::shell::{Quit, Shell};
 use crate::splitter::Splitter;
+use crate::{describe, external_editor, help, watch};
 
 const INCLUDE_DEPTH_MAX: usize = 16;
 
 pub(crate) const HELP: &str = r"A statement ends with a semicolon. Tab completes names, Ctrl-R searches the history, and Ctrl-C cancels.
 
+  \h [STATEMENT]            show a statement's syntax, or list the statements
+  \g \gx                    run the unfinished statement, or else the last one; \gx prints records
+  \watch [SECONDS] [c=N]    repeat it every 2 seconds, or as given, until Ctrl-C or N runs
+  \e [FILE] [LINE]          edit it, or a file, in $EDITOR, and run what is saved
+  \p \r                     print it; discard the unfinished statement
+  \sf FUNCTION              show a function's definition; \sf+ numbers the lines of its body
   \d NAME, \d+ NAME         describe a table, view, index or sequence; + adds its definition
   \d \dt \di \dv \dm \ds    list relations, tables, indexes, views, materialized views, sequences
   \l \dn \df \dT \dx        list databases, schemas, functions, types, extensions
@@ -47,19 +54,40 @@ pub(crate) async fn run_script(shell: &mut Shell, name: &str, input: &mut dyn Bu
         let place = || format!("{name}, line {number}");
         line.clear();
         if input.read_line(&mut line).with_context(place)? == 0 {
-            let Some(last) = splitter.finish() else { return Ok(()) };
-            return run(shell, &last, &mut input).await.with_context(|| format!("{name}, last statement"));
+            let Some(last) = splitter.take_unfinished() else { return Ok(()) };
+            return shell
+                .execute(&last, shell.format, &mut input)
+                .await
+                .with_context(|| format!("{name}, last statement"));
         }
 
-        for text in splitter.push(line.strip_prefix('\u{feff}').filter(|_| number == 1).unwrap_or(&line)) {
-            run(shell, &text, &mut input).await.with_context(place)?;
-        }
+        splitter.push(line.strip_prefix('\u{feff}').filter(|_| number == 1).unwrap_or(&line));
+        run_complete(shell, &mut splitter, &mut input).await.with_context(place)?;
     }
 }
 
+/// Runs the text of a `--command`, without splitting it.
+pub(crate) async fn run_argument(shell: &mut Shell, text: &str, input: &mut dyn BufRead) -> Result<()> {
+    let mut splitter = Splitter::default();
+    run(shell, text, &mut splitter, input).await?;
+
+    // Only `\e` leaves input behind.
+    run_complete(shell, &mut splitter, input).await?;
+    let Some(last) = splitter.take_unfinished() else { return Ok(()) };
+    shell.execute(&last, shell.format, input).await
+}
+
+/// Runs the splitter's commands and complete statements, up to the first error.
+pub(crate) async fn run_complete(shell: &mut Shell, splitter: &mut Splitter, input: &mut dyn BufRead) -> Result<()> {
+    while let Some(text) = splitter.next() {
+        run(shell, &text, splitter, input).await?;
+    }
+    Ok(())
+}
+
 /// Runs SQL or one command.
-pub(crate) async fn run(shell: &mut Shell, text: &str, input: &mut dyn BufRead) -> Result<()> {
-    let Some(command) = text.strip_prefix('\\') else { return shell.execute(text, input).await };
+async fn run(shell: &mut Shell, text: &str, splitter: &mut Splitter, input: &mut dyn BufRead) -> Result<()> {
+    let Some(command) = text.strip_prefix('\\') else { return shell.execute(text, shell.format, input).await };
     let command = command.trim_end_matches(';');
     let (name, rest) = command.split_once(char::is_whitespace).unwrap_or((command, ""));
     let words = words(rest)?;
@@ -70,9 +98,28 @@ pub(crate) async fn run(shell: &mut Shell, text: &str, input: &mut dyn BufRead) 
         _ if shell.restriction.is_some() => bail!("backslash commands are restricted until \\unrestrict"),
         ("restrict", [key]) => shell.restriction = Some((*key).to_owned()),
         ("q" | "quit", []) => bail!(Quit),
-        ("?" | "h" | "help", []) => {
+        ("?", []) => {
             writeln!(stdout(), "{HELP}\n{}", shell.extension.as_ref().map_or("", |extension| extension.help()))?;
         }
+        ("h" | "help", _) => writeln!(stdout(), "{}", help::lookup(rest))?,
+        ("g" | "gx", []) => {
+            let sql = splitter.take_unfinished().unwrap_or_else(|| shell.previous_statement.clone());
+            let format = if name == "gx" { Format::Records } else { shell.format };
+            shell.execute(&sql, format, input).await?;
+        }
+        ("watch", _) => {
+            let sql = splitter.take_unfinished().unwrap_or_else(|| shell.previous_statement.clone());
+            watch::run(shell, &sql, &arguments, input).await?;
+        }
+        ("e" | "edit", _) => external_editor::run(shell, splitter, &arguments).await?,
+        ("p" | "print", []) => {
+            writeln!(stdout(), "{}", printable(splitter.unfinished().unwrap_or(&shell.previous_statement).trim_end()))?;
+        }
+        ("r" | "reset", []) => {
+            splitter.take_unfinished();
+            eprintln!("The unfinished statement is discarded.");
+        }
+        ("sf" | "sf+", _) => describe::function(shell, rest.trim(), name == "sf+").await?,
         ("c" | "connect", _) => shell.switch(&arguments).await?,
         ("conninfo", []) => shell.print_connection(),
         ("format", [format]) | ("pset", ["format", format]) => {

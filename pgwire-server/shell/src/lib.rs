@@ -11,6 +11,8 @@ mod commands;
 mod completion;
 mod describe;
 mod editor;
+mod external_editor;
+mod help;
 mod lines;
 mod output;
 mod pattern;
@@ -18,6 +20,7 @@ mod report;
 mod session;
 mod shell;
 mod splitter;
+mod watch;
 
 use std::io::{IsTerminal, stdin};
 use std::path::PathBuf;
@@ -71,7 +74,7 @@ async fn read_input(shell: &mut Shell, arguments: &SqlArguments) -> Result<()> {
         commands::run_file(shell, path).await
     } else if !arguments.command.is_empty() {
         for text in &arguments.command {
-            commands::run(shell, text, &mut stdin().lock()).await?;
+            commands::run_argument(shell, text, &mut stdin().lock()).await?;
         }
         Ok(())
     } else if stdin().is_terminal() {

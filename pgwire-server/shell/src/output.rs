@@ -63,12 +63,16 @@ impl Printer {
     }
 
     /// A file or pipe gets the exact bytes.
-    fn write(&mut self, data: &[u8]) -> io::Result<()> {
+    pub fn write(&mut self, data: &[u8]) -> io::Result<()> {
         if !self.is_terminal {
             return self.out.write_all(data);
         }
         let fields = Vec::from_iter(String::from_utf8_lossy(data).split('\t').map(printable));
         self.out.write_all(fields.join("\t").as_bytes())
+    }
+
+    pub fn flush(&mut self) -> io::Result<()> {
+        self.out.flush()
     }
 
     fn begin(&mut self, columns: Vec<Column>) -> io::Result<()> {

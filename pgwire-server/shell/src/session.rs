@@ -75,6 +75,11 @@ impl Session {
         let _ = self.flush().await;
     }
 
+    /// The presses of Ctrl-C from now on, unless they end the process.
+    pub fn listen_for_interrupts(&self) -> io::Result<Option<Signal>> {
+        self.catches_interrupts.then(|| signal(SignalKind::interrupt())).transpose()
+    }
+
     /// Runs a query for the shell's own use.
     pub async fn rows(&mut self, sql: &str) -> Result<Vec<Row>> {
         let mut rows = Vec::new();
@@ -97,8 +102,7 @@ impl Session {
     ) -> Result<()> {
         ensure!(self.status != Status::Lost, "not connected; the statement was not sent");
         ensure!(!sql.contains('\0'), "the statement contains a zero byte");
-        let signal = self.catches_interrupts.then(|| signal(SignalKind::interrupt())).transpose()?;
-        let mut interrupts = Interrupts { signal, count: 0 };
+        let mut interrupts = Interrupts { signal: self.listen_for_interrupts()?, count: 0 };
         self.status = Status::Lost;
         frontend::query(sql, &mut self.unsent)?;
         self.flush().await?;

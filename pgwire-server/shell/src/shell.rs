@@ -37,6 +37,10 @@ pub(crate) struct Shell {
     pub restriction: Option<String>,
     /// How many `\i` commands are running.
     pub include_depth: usize,
+    /// The user's last statement, which `\g`, `\e` and `\watch` use if no other has begun.
+    pub previous_statement: String,
+    /// The text that `\e` saved, until it is added to the history.
+    pub edited_text: Option<String>,
     flags: ConnectionFlags,
 }
 
@@ -50,13 +54,16 @@ impl Shell {
             extension,
             restriction: None,
             include_depth: 0,
+            previous_statement: String::new(),
+            edited_text: None,
             flags,
         })
     }
 
     /// Runs SQL and prints its results.
-    pub async fn execute(&mut self, sql: &str, input: &mut dyn BufRead) -> Result<()> {
-        let (mut printer, begun) = (Printer::new(self.format), Instant::now());
+    pub async fn execute(&mut self, sql: &str, format: Format, input: &mut dyn BufRead) -> Result<()> {
+        sql.clone_into(&mut self.previous_statement);
+        let (mut printer, begun) = (Printer::new(format), Instant::now());
         self.session.run(sql, input, |event| printer.print(event)).await?;
         if self.is_timing {
             eprintln!("Time: {:.1} ms", 1e3 * begun.elapsed().as_secs_f64());

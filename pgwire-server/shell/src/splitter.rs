@@ -1,7 +1,7 @@
 //! Splits lines of input into statements and backslash commands.
 
 /// What the text at the end of the last line is part of.
-#[derive(Default)]
+#[derive(Clone, Default)]
 enum Context {
     #[default]
     Code,
@@ -14,10 +14,73 @@ enum Context {
     },
 }
 
-/// Holds an unfinished statement between lines.
-#[derive(Default)]
+/// Yields the statements and commands of its input one at a time, because a command can change what follows it. A
+/// command begins with its backslash, and may interrupt a statement.
+#[derive(Clone, Default)]
 pub(crate) struct Splitter {
-    statement: String,
+    input: String,
+    bytes_read: usize,
+    statement: Statement,
+}
+
+impl Splitter {
+    /// Adds whole lines.
+    pub fn push(&mut self, lines: &str) {
+        self.input.replace_range(..std::mem::take(&mut self.bytes_read), "");
+        self.input.push_str(lines);
+    }
+
+    /// The statement or comment that has begun and not ended.
+    pub fn unfinished(&self) -> Option<&str> {
+        self.statement.has_begun().then_some(self.statement.text.as_str())
+    }
+
+    pub fn take_unfinished(&mut self) -> Option<String> {
+        let statement = std::mem::take(&mut self.statement);
+        statement.has_begun().then_some(statement.text)
+    }
+
+    /// Discards the unfinished statement, and reads this text before the remaining input.
+    pub fn replace_unfinished(&mut self, text: &str) {
+        self.statement = Statement::default();
+        // The remaining input starts with the line break after the command.
+        self.input.insert_str(self.bytes_read, text.strip_suffix('\n').unwrap_or(text));
+    }
+}
+
+impl Iterator for Splitter {
+    type Item = String;
+
+    fn next(&mut self) -> Option<String> {
+        while self.bytes_read < self.input.len() {
+            let text = &self.input[self.bytes_read..];
+            let statement = &mut self.statement;
+            let is_code = matches!(statement.context, Context::Code);
+            if is_code && text.starts_with('\\') {
+                let command = &text[..line_length(text)];
+                if !statement.may_quote(command) {
+                    self.bytes_read += command.len();
+                    return Some(command.trim_end().to_owned());
+                }
+            }
+
+            let token = &text[..statement.advance(text)];
+            self.bytes_read += token.len();
+            if statement.has_begun() || !is_code {
+                statement.text.push_str(token);
+            }
+            if is_code && token == ";" && statement.parentheses == 0 && statement.blocks == 0 {
+                return self.take_unfinished();
+            }
+        }
+        None
+    }
+}
+
+/// The part of a statement that has been read.
+#[derive(Clone, Default)]
+struct Statement {
+    text: String,
     /// The statement has more than spaces and comments.
     has_code: bool,
     parentheses: usize,
@@ -28,39 +91,17 @@ pub(crate) struct Splitter {
     context: Context,
 }
 
-impl Splitter {
-    /// Takes whole lines, and returns what they complete. A command begins with its backslash.
-    pub fn push(&mut self, mut text: &str) -> Vec<String> {
-        let mut complete = Vec::new();
-        while !text.is_empty() {
-            let is_code = matches!(self.context, Context::Code);
-            if is_code && !self.has_code && text.starts_with('\\') {
-                let (command, rest) = text.split_at(line_length(text));
-                complete.push(command.trim_end().to_owned());
-                text = rest;
-                continue;
-            }
-
-            let (token, rest) = text.split_at(self.advance(text));
-            text = rest;
-            if self.is_unfinished() || !is_code {
-                self.statement.push_str(token);
-            }
-            if is_code && token == ";" && self.parentheses == 0 && self.blocks == 0 {
-                complete.extend(std::mem::take(self).finish());
-            }
-        }
-        complete
-    }
-
-    /// Whether a statement or comment has begun and not ended.
-    pub fn is_unfinished(&self) -> bool {
+impl Statement {
+    fn has_begun(&self) -> bool {
         self.has_code || !matches!(self.context, Context::Code)
     }
 
-    /// The last statement, if it lacks its semicolon.
-    pub fn finish(self) -> Option<String> {
-        self.is_unfinished().then_some(self.statement)
+    /// Whether this apparent command may be an escape in a string, which `\'` does not end if
+    /// `standard_conforming_strings` is off.
+    fn may_quote(&self, command: &str) -> bool {
+        let is_no_escape =
+            matches!(command.split_whitespace().next(), Some("\\g" | "\\gx" | "\\watch" | "\\e" | "\\p"));
+        self.has_code && self.text.contains("\\'") && (command.contains('\'') || !is_no_escape)
     }
 
     /// Updates the context for the next token, and returns its length.
@@ -141,11 +182,17 @@ mod tests {
             "SELECT a$b$, $1 -- ;\n;",
             "SELECT /* /* ; */ ;\n */ (1;2);",
             "CREATE PROCEDURE p() BEGIN ATOMIC SELECT CASE WHEN true THEN 1 END;\nEND;",
+            r"SELECT 'a\'b\r\'c';",
             r"\d a;b",
         ];
         let mut splitter = Splitter::default();
         let script = statements.join("\n-- it's\n") + "\nSELECT 1";
-        assert_eq!(Vec::from_iter(script.split_inclusive('\n').flat_map(|line| splitter.push(line))), statements);
-        assert_eq!(splitter.finish().as_deref(), Some("SELECT 1"));
+        let mut found: Vec<String> = Vec::new();
+        for line in script.split_inclusive('\n') {
+            splitter.push(line);
+            found.extend(&mut splitter);
+        }
+        assert_eq!(found, statements);
+        assert_eq!(splitter.unfinished(), Some("SELECT 1"));
     }
 }

@@ -37,6 +37,7 @@ mod scans;
 mod scripts;
 mod sessions;
 mod silent;
+mod statement_help;
 mod statistics;
 #[path = "../support/mod.rs"]
 mod support;
