@@ -161,6 +161,8 @@ struct State {
     leased: Option<LeasedReads>,
     /// Earlier statements that may still read; see [`ReadOn`].
     reading_on: u32,
+    /// Other transactions may be reading at its snapshot.
+    is_exported: bool,
     /// Some were still reading when the current statement began, so `statement_reads` may include their reads.
     shares_reads: bool,
     /// Counts statements.
@@ -264,6 +266,7 @@ impl Transaction {
             heard: Timestamp::MIN,
             leased: None,
             reading_on: 0,
+            is_exported: false,
             shares_reads: false,
             statement: 0,
             statement_sequence: 0,

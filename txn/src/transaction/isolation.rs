@@ -55,15 +55,25 @@ impl Transaction {
     pub fn renew_unused_snapshot(&self) -> bool {
         let mut state = self.state.lock();
         let is_unused = state.reads.is_empty() && state.statement_reads.is_empty() && state.meta.sequence == 0;
-        is_unused && self.renew_snapshot(&mut state)
+        is_unused && !state.shares_snapshot() && self.renew_snapshot(&mut state)
     }
 
-    /// Its snapshot, once every node may be asked to read there.
+    /// Its snapshot, once every node may be asked to read there. Above READ COMMITTED, the transaction then fails rather
+    /// than move that snapshot past a changed row.
     ///
     /// # Errors
     /// [`Error::Clock`].
     pub async fn export_snapshot(&self) -> Result<Timestamp, Error> {
-        let snapshot = self.read_timestamp();
+        let snapshot = {
+            let mut state = self.state.lock();
+            let snapshot = state.meta.read_timestamp;
+            state.is_exported = true;
+            if state.shares_snapshot() {
+                // Importers have no uncertainty, and it must see the same rows.
+                state.meta.uncertainty_limit = snapshot;
+            }
+            snapshot
+        };
         self.gateway.hlc.wait_until_past(snapshot).await?;
         Ok(snapshot)
     }

@@ -9,6 +9,7 @@
 
 use clock::Timestamp;
 use kv_types::api::{Isolation, KvError, Refresh, Request, RequestKind, RetryReason, Span, TxnMeta, error_detail};
+use kv_types::keys::decode_index_prefix;
 
 use super::{Phase, State, Transaction};
 use crate::mutation::{self, Mutant};
@@ -75,7 +76,10 @@ impl Transaction {
             KvError::Ambiguous(detail) => return Err(unanswered(detail).into()),
             other => return Err(self.fail(other.into())),
         };
-        if self.historical || !may_go_on || self.state.lock().is_leaf {
+        let is_changed_row =
+            conflict.reason != RetryReason::CommitPushed && decode_index_prefix(&conflict.key).is_some();
+        let must_stay = is_changed_row && self.state.lock().shares_snapshot();
+        if self.historical || !may_go_on || must_stay || self.state.lock().is_leaf {
             return Err(self.fail(Error::Retry(Box::new(conflict))));
         }
         self.advance(conflict, moves).await
@@ -109,7 +113,7 @@ impl Transaction {
     /// # Errors
     /// As any read.
     pub async fn try_refresh_to_now(&self) -> Result<bool, Error> {
-        if self.historical {
+        if self.historical || self.state.lock().shares_snapshot() {
             return Ok(false);
         }
 
@@ -254,6 +258,11 @@ impl Conflict {
 }
 
 impl State {
+    /// Whether its later statements must see what the importers of its snapshot see. Their reads cannot be refreshed.
+    pub(super) fn shares_snapshot(&self) -> bool {
+        self.is_exported && self.phase == Phase::Active && self.meta.isolation() != Isolation::ReadCommitted
+    }
+
     /// Fails for the sake of an older snapshot, unless it has been told meanwhile to keep this one.
     fn give_up_snapshot(&mut self, not_closed: KvError) -> Result<(), Error> {
         if self.min_timestamp.is_none() {

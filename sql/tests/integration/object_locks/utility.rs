@@ -66,3 +66,25 @@ async fn merge_waits_for_a_row_that_matches_twice() {
         assert_eq!(behind(&mut a, &mut b, merge).await, outcome);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_exported_snapshot_stays() {
+    let (_nodes, mut a, mut b, _) = cluster().await;
+    ok(&mut b, "SET consistency = linearizable").await;
+    for level in ["REPEATABLE READ", "SERIALIZABLE"] {
+        ok(&mut a, "UPDATE other SET n = 0").await;
+        let export = format!("BEGIN ISOLATION LEVEL {level}; SELECT pg_export_snapshot()");
+
+        ok(&mut a, &export).await;
+        ok(&mut b, "UPDATE other SET n = 1; CREATE INDEX ON other (n)").await;
+        ok(&mut a, "SELECT pg_advisory_xact_lock(1); LOCK other IN SHARE MODE").await;
+        assert_eq!(count(&mut a, "other WHERE n = 0").await, 1, "{level}");
+        ok(&mut a, "COMMIT").await;
+
+        ok(&mut a, &export).await;
+        ok(&mut b, "UPDATE other SET n = 2").await;
+        ok(&mut a, "DELETE FROM t WHERE id = 1").await;
+        assert_eq!(super::outcome(&mut a, "UPDATE other SET n = 3 WHERE id = 1").await, "40001", "{level}");
+        ok(&mut a, "ROLLBACK").await;
+    }
+}
