@@ -3,11 +3,9 @@
 mod concurrency;
 mod script;
 
-use std::path::PathBuf;
-
 /// Every script under `tests/scripts`, each on ranges of its own.
 fn run_script(name: &str) {
-    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/scripts").join(name);
+    let path = golden::crate_dir(file!()).join("tests/scripts").join(name);
     let mut runner = script::Runner::new();
     goldenscript::run(&mut runner, path).unwrap_or_else(|error| panic!("script {name}: {error}"));
 }
@@ -22,7 +20,7 @@ macro_rules! scripts {
         #[test]
         #[allow(clippy::disallowed_methods, reason = "tests look at their own scripts")]
         fn every_script_is_run() {
-            let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/scripts");
+            let folder = golden::crate_dir(file!()).join("tests/scripts");
             let known = [$(stringify!($name)),*];
             for entry in std::fs::read_dir(folder).expect("the scripts are there") {
                 let name = entry.expect("the folder can be read").file_name().into_string().expect("names are text");

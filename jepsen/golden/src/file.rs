@@ -7,6 +7,14 @@ use std::path::{Path, PathBuf};
 const UPDATE_VARIABLE: &str = "MERIDIAN_UPDATE_GOLDEN";
 const SEPARATOR: &str = " = ";
 
+/// The directory of the crate that holds a source file, given its `file!()`. `CARGO_MANIFEST_DIR` names another
+/// directory for the tests that `jepsen/unit-tests` compiles.
+pub fn crate_dir(source: &str) -> PathBuf {
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(source);
+    let found = source.ancestors().find(|directory| directory.join("Cargo.toml").exists());
+    found.expect("a source file belongs to a crate").to_owned()
+}
+
 /// An open golden file. Dropping it panics with a list of all mismatches.
 pub struct Golden {
     path: PathBuf,
@@ -20,8 +28,8 @@ pub struct Golden {
 
 impl Golden {
     /// Opens a golden file of the crate in `crate_dir`. See [`open!`](crate::open).
-    pub fn open(crate_dir: &str, name: &str) -> Golden {
-        let path = Path::new(crate_dir).join(format!("tests/formats/{name}.golden"));
+    pub fn open(crate_dir: &Path, name: &str) -> Golden {
+        let path = crate_dir.join(format!("tests/formats/{name}.golden"));
         Golden::at(path, std::env::var(UPDATE_VARIABLE).is_ok_and(|value| value == "1"))
     }
 

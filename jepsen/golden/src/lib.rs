@@ -15,4 +15,4 @@ mod file;
 mod macros;
 pub mod samples;
 
-pub use file::Golden;
+pub use file::{Golden, crate_dir};

@@ -4,7 +4,7 @@
 #[macro_export]
 macro_rules! open {
     ($name:literal) => {
-        $crate::Golden::open(env!("CARGO_MANIFEST_DIR"), $name)
+        $crate::Golden::open(&$crate::crate_dir(file!()), $name)
     };
 }
 

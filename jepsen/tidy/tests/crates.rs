@@ -29,6 +29,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ("kv-types", &[]),
     ("kv", &["raft-groups", "kv-types"]),
     ("txn", &["kv-types"]),
+    ("unit-tests", &[]),
     ("sql-error", &["kv-types", "txn"]),
     ("sql-types", &[]),
     ("sql-stats", &[]),

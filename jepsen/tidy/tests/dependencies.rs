@@ -75,7 +75,12 @@ fn every_declared_dependency_is_used() {
     };
     let mut unused = Vec::new();
     for package in metadata.workspace_packages() {
-        let files = sources().iter().filter(|source| source.package == package.name.as_str());
+        // The targets of `unit-tests` are named after the packages whose sources they compile.
+        let owners = match package.name.as_str() {
+            "unit-tests" => package.targets.iter().map(|target| target.name.as_str()).collect(),
+            name => vec![name],
+        };
+        let files = sources().iter().filter(|source| owners.contains(&source.package.as_str()));
         let mut text: String = files.map(|source| source.text.as_str()).collect();
         // A file of another crate that is a module here too.
         for path in text.clone().split("#[path = \"").skip(1).filter_map(|rest| rest.split('"').next()) {

@@ -21,7 +21,7 @@ macro_rules! scripts {
     ($($name:ident),* $(,)?) => {$(
         #[test]
         fn $name() {
-            let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts/mvcc/", stringify!($name));
+            let path = golden::crate_dir(file!()).join("tests/scripts/mvcc").join(stringify!($name));
             goldenscript::run(&mut script::Runner::default(), path).expect("the script can be read");
         }
     )*};

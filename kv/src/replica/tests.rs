@@ -8,7 +8,7 @@ mod script;
 
 #[test]
 fn scripts() {
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts/concurrency");
+    let folder = golden::crate_dir(file!()).join("tests/scripts/concurrency");
     let mut paths: Vec<_> = std::fs::read_dir(folder)
         .expect("the scripts are there")
         .map(|entry| entry.expect("the folder can be read").path())

@@ -20,7 +20,7 @@ use crate::{GroupId, LogPosition};
 #[test]
 #[allow(clippy::disallowed_methods, reason = "the scripts are files of the source tree")]
 fn scripts() {
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts/wal");
+    let folder = golden::crate_dir(file!()).join("tests/scripts/wal");
     let mut paths: Vec<_> = std::fs::read_dir(folder)
         .expect("the scripts are there")
         .map(|entry| entry.expect("the folder can be read").path())
