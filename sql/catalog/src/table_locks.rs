@@ -209,7 +209,7 @@ impl Waiter<'_> {
         let locks =
             Vec::from_iter(tables.iter().map(|&table| ExplicitLock { table, mode, holder: holder.clone(), is_fair }));
         queued.held.extend(locks.iter().map(|lock| (lock.clone(), Timestamp::MIN)));
-        let Some(news) = manager.enqueue_locks(&locks, &self.holdings, &stays_out).await? else {
+        let Some(news) = manager.enqueue_locks(&locks, &self.holdings, &stays_out, lock_timeout).await? else {
             queued.forget();
             return Ok(false);
         };

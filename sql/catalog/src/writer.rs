@@ -330,7 +330,6 @@ impl CatalogWriter {
 
         // The version key is read all the time, so a commit at an older snapshot would only be pushed.
         transaction.refresh_to_now().await?;
-        transaction.set_lock_timeout(None);
         let newest = manager.lock_version(transaction).await?;
         locks.check_held(&newest)?;
         self.rebase(&newest)?;

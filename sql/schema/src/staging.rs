@@ -73,6 +73,7 @@ pub async fn end_staging(ddl: &mut Ddl<'_>, staged: &Table) -> Result<(), SqlErr
     transaction.finish_bulk().await?;
 
     if table.version == staged.version && unless_kept_waiting(lock_if_empty(ddl, &table).await)? {
+        transaction.set_lock_timeout(ddl.host.settings().settings.timeouts.lock);
         table.all_indexes().for_each(|index| ddl.mark_stale(table.id, index.index_id));
         return ddl.put_table(staged.descriptor().clone()).await.map(drop);
     }

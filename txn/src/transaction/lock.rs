@@ -4,6 +4,8 @@
 //! that is rolled back to, or by [`Transaction::unlock`]. Nobody takes it away by priority; only a coordinator that stays silent loses
 //! it, and its transaction then commits nothing.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use clock::Timestamp;
 use kv_types::api::{AcquireLock, Get, KvError, LockStrength, ReleaseLocks, Request, RequestKind, SequenceSpan};
@@ -41,6 +43,11 @@ impl Drop for Unanswered<'_> {
 }
 
 impl Transaction {
+    /// The limit of [`Transaction::set_lock_timeout`].
+    pub fn lock_timeout(&self) -> Option<Duration> {
+        self.state.lock().lock_timeout
+    }
+
     /// Locks keys, which need not exist. After an error some of them may be locked.
     ///
     /// # Errors

@@ -28,8 +28,11 @@ impl CatalogManager {
         locks: &[ExplicitLock],
         holdings: &Holdings,
         is_blocked: Condition<'_>,
+        lock_timeout: Option<Duration>,
     ) -> Result<Option<SyncRequest>, SqlError> {
-        self.update_locks(&|newest| {
+        // NOWAIT is about the table, so it waits for the version key like the shortest timeout.
+        let lock_timeout = lock_timeout.map(|limit| limit.max(Duration::from_millis(1)));
+        self.update_locks(lock_timeout, &|newest| {
             let locks = holdings.insert(&newest.explicit_locks, locks);
             (!is_blocked(newest)).then(|| CatalogUpdate { locks, ..CatalogUpdate::default() })
         })
@@ -53,7 +56,7 @@ impl CatalogManager {
             Some(update).filter(|update| update.locks != newest.explicit_locks || !update.objects.is_empty())
         };
 
-        if let Some(news) = self.update_locks(&remove).await? {
+        if let Some(news) = self.update_locks(None, &remove).await? {
             self.broadcast(news).await;
         }
         Ok(())
@@ -107,11 +110,13 @@ impl CatalogManager {
 
     async fn update_locks(
         &self,
+        lock_timeout: Option<Duration>,
         update: &(dyn Fn(&Catalog) -> Option<CatalogUpdate> + Sync),
     ) -> Result<Option<SyncRequest>, SqlError> {
         loop {
             // Locks take effect by the nodes' answers, not by their timestamps, so they need no commit wait.
-            let transaction = self.database.begin(TxnOptions { relaxed: true, ..TxnOptions::default() })?;
+            let transaction =
+                self.database.begin(TxnOptions { relaxed: true, lock_timeout, ..TxnOptions::default() })?;
             let attempt = async {
                 let newest = self.lock_version(&transaction).await?;
                 let Some(update) = update(&newest) else {

@@ -17,7 +17,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Either, Shared, join_all, select};
 use shortcuts::Shortcut;
-use sql_error::{SqlError, code};
+use sql_error::{RetryScope, SqlError, code};
 use tokio::time::{Instant, sleep, timeout};
 use txn::{COMMIT_WINDOW, ReadKind, Timestamp, Transaction, TxnId, TxnOptions};
 
@@ -40,6 +40,13 @@ const LONG_POLL: Duration = Duration::from_millis(250);
 /// Bounds of the pause between two reads of the lease of a node that does not answer.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 const PAUSE_MAX: Duration = Duration::from_millis(20);
+
+/// The least that `lock_timeout` allows for the version key. Unrelated DDL holds it for a moment, and must not fail others.
+const VERSION_WAIT_MIN: Duration = Duration::from_secs(2);
+
+/// How long the holder of the version key waits for another lock. Releases of table locks wait for that key outside the
+/// wait graph, so this limit ends the cycles through them.
+const HOLDER_WAIT_MAX: Duration = Duration::from_secs(8);
 
 /// A node's answer to a request that has been sent.
 type PendingAnswer<'a> = Shared<BoxFuture<'a, Option<Synced>>>;
@@ -93,7 +100,12 @@ impl CatalogManager {
     pub(crate) async fn lock_version(&self, transaction: &Transaction) -> Result<Arc<Catalog>, SqlError> {
         // An abandoned commit must not land late. Its lock is gone by then, but the previous release does not check that.
         let kind = if self.has_object_locks() { ReadKind::Unverified } else { ReadKind::Snapshot };
+
+        // A limit of zero is that of a canceled commit.
+        let lengthen = |limit: Duration| if limit.is_zero() { limit } else { limit.max(VERSION_WAIT_MIN) };
+        transaction.set_lock_timeout(transaction.lock_timeout().map(lengthen));
         let version = store::lock_version(transaction, kind).await?;
+        transaction.set_lock_timeout(Some(transaction.lock_timeout().unwrap_or(Duration::MAX).min(HOLDER_WAIT_MAX)));
         let read_at = transaction.read_timestamp();
 
         let mut newest = self.current();
@@ -114,7 +126,13 @@ impl CatalogManager {
         mut update: CatalogUpdate,
     ) -> Result<SyncRequest, SqlError> {
         store::write_update(transaction, newest, &update).await?;
-        let committed_at = transaction.commit().await?.commit_timestamp;
+        let committed_at = match transaction.commit().await {
+            Err(txn::Error::LockTimeout(_)) if transaction.lock_timeout() == Some(HOLDER_WAIT_MAX) => {
+                let message = "restart transaction: another transaction has blocked the commit of its schema change";
+                return Err(SqlError::new(code::SERIALIZATION_FAILURE, message).retrying(RetryScope::Transaction));
+            }
+            committed => committed?.commit_timestamp,
+        };
         update.committed_at = (committed_at.wall_ns, committed_at.logical);
         self.apply(newest, &update);
 
