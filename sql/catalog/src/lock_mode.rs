@@ -65,7 +65,7 @@ impl LockMode {
 /// A table or sequence, by its ID, in a mode.
 pub type TableUse = (u32, LockMode);
 
-/// A strong lock that DDL or LOCK TABLE holds or waits for.
+/// A stored lock, held or awaited. Its mode is weak only if it had to pass other requests.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExplicitLock {
     /// The table's ID.
@@ -80,6 +80,9 @@ pub struct ExplicitLock {
     /// Weak locks that were awaited before it keep their turn. Since cluster version 6.
     #[serde(rename = "is_fair", default, skip_serializing_if = "std::ops::Not::not")]
     pub is_fair: bool,
+    /// Its owner holds the table in SHARE mode, so waiting requests let it go first. Since cluster version 6.
+    #[serde(rename = "upgrades_share", default, skip_serializing_if = "std::ops::Not::not")]
+    pub upgrades_share: bool,
 }
 
 impl ExplicitLock {

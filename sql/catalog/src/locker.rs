@@ -6,6 +6,8 @@
 //! | SHARE UPDATE EXCLUSIVE, for DDL | the same, and the table's object lock, which excludes other DDL | 0 |
 //! | any other | an entry of the stored list: see [`TableLocks`] | 1 |
 //!
+//! The first two are stored too if they would otherwise wait out of order.
+//!
 //! A statement is planned before it locks. If a table has changed in between, the error has `RetryScope::Statement`.
 
 use std::sync::Arc;
@@ -22,6 +24,12 @@ use crate::mutation::{self, Mutant};
 use crate::queued_use::{QueuedUse, is_locked_in_descriptor};
 use crate::table_locks::{Request, has_job};
 use crate::{Catalog, CatalogManager, CatalogWriter, LockMode, Pin, TableLocks, TableUse, keys};
+
+/// How long DDL waits for a table's object lock without a place in the table's queue.
+const OBJECT_LOCK_PATIENCE: Duration = Duration::from_millis(20);
+
+/// How long it waits at the head of that queue, for the previous holder's release to arrive.
+const OBJECT_RELEASE_TIME: Duration = Duration::from_millis(500);
 
 /// The parts of a transaction that locking needs. Its methods fail with 55P03, 40P01 and 40001.
 pub struct Locker<'a> {
@@ -88,7 +96,8 @@ impl Locker<'_> {
     /// The last of some new uses that must wait for a strong lock.
     fn find_blocked(&self, catalog: &Catalog, new: &[TableUse]) -> Option<TableUse> {
         let mut holdings = self.pin.manager.holdings(&self.session.activity, Some(self.pin.id));
-        new.iter().for_each(|wanted| _ = holdings.locks.0.remove(wanted));
+        let unstored = new.iter().filter(|(table, mode)| self.locks.granted_at(*table, *mode).is_none());
+        unstored.for_each(|wanted| _ = holdings.locks.0.remove(wanted));
         holdings.locks.0.extend(self.pin.turn.as_ref().map(|turn| turn.wanted));
 
         // With many partitions, one search for all of them is much cheaper.
@@ -103,10 +112,38 @@ impl Locker<'_> {
     async fn queue(&mut self, wanted: TableUse) -> Result<(), SqlError> {
         self.pin.turn = None;
         let manager = self.pin.manager.clone();
+        let (table, mode) = wanted;
+        let explain = |error| explain_timeout(error, &manager.current(), table, "locked by another transaction");
+
+        let holdings = manager.holdings(&self.session.activity, Some(self.pin.id));
+        let must_store = !mode.is_weak() || holdings.must_pass(&manager.current().explicit_locks, wanted);
+        if must_store && self.may_store_waiters() {
+            self.store(&[table], mode, !mode.is_weak()).await.map_err(explain)?;
+            // The previous holder may have committed a change, or a job, that this node has not heard of.
+            return manager.refresh().await;
+        }
+
         let turn = QueuedUse::acquire(&manager, self.session, self.pin.id, wanted, self.lock_timeout).await;
-        let explain = |error| explain_timeout(error, &manager.current(), wanted.0, "locked by another transaction");
         self.pin.turn = Some(turn.map_err(explain)?);
         Ok(())
+    }
+
+    fn may_store_waiters(&self) -> bool {
+        self.pin.manager.peers().is_some_and(|peers| peers.has_lock_queue()) && !mutation::is(Mutant::WaiterNeverStored)
+    }
+
+    /// Takes locks through the stored list.
+    async fn store(&mut self, tables: &[u32], mode: LockMode, is_for_change: bool) -> Result<(), SqlError> {
+        let request = Request {
+            manager: &self.pin.manager,
+            requester: Requester::of(self.session),
+            pin: Some(self.pin.id),
+            tables,
+            mode,
+            is_for_change,
+            lock_timeout: self.lock_timeout,
+        };
+        Box::pin(self.locks.acquire(&request)).await
     }
 
     /// Takes a strong mode on tables and sequences, as LOCK TABLE does.
@@ -122,17 +159,8 @@ impl Locker<'_> {
         });
 
         if let Some(&first) = missing.first() {
-            let request = Request {
-                manager: &manager,
-                requester: Requester::of(self.session),
-                pin: Some(self.pin.id),
-                tables: &missing,
-                mode,
-                is_for_change,
-                lock_timeout: self.lock_timeout,
-            };
-            let acquired = Box::pin(self.locks.acquire(&request)).await;
-            acquired
+            let stored = self.store(&missing, mode, is_for_change).await;
+            stored
                 .map_err(|error| explain_timeout(error, &manager.current(), first, "in use by other transactions"))?;
         }
 
@@ -173,6 +201,8 @@ impl Locker<'_> {
         // The wait may have outlasted the privileges that the statement was checked with.
         writer.check_roles(self.session)?;
 
+        // Only a lock that has waited for writers moves the snapshot.
+        let mode = if mode < LockMode::Share { LockMode::ShareRowExclusive } else { mode };
         let snapshot = Some(self.transaction.read_timestamp());
         let is_behind =
             |id: &u32| snapshot < self.locks.granted_at(*id, mode) || self.pin.is_newer(*id, self.transaction);
@@ -184,7 +214,9 @@ impl Locker<'_> {
 
     /// Takes a table's object lock and a use. It does not wait with the object lock, which the table's holder may need.
     async fn lock_definition(&mut self, writer: &mut CatalogWriter, wanted: TableUse) -> Result<(), SqlError> {
-        let table = wanted.0;
+        let (table, mode) = wanted;
+        let mark = self.locks.len();
+        let mut may_queue = !mode.is_weak() && self.may_store_waiters();
         loop {
             let current = self.pin.manager.current();
             let has_job = has_job(&current, table);
@@ -193,19 +225,45 @@ impl Locker<'_> {
                     // An earlier attempt of the statement may have left the object lock.
                     self.transaction.unlock_unreplicated(keys::object_lock_key(table)).await?;
                 }
-                match has_job {
-                    true => self.wait_for_reservation(table).await?,
-                    false => self.queue(wanted).await?,
+                if has_job {
+                    self.locks.release_since(mark).await;
+                    self.wait_for_reservation(table).await?;
+                } else {
+                    Box::pin(self.queue(wanted)).await?;
                 }
                 continue;
             }
 
             let before = writer.clone();
-            writer.lock_objects(self.transaction, &[table]).await?;
+            if !may_queue {
+                writer.lock_objects(self.transaction, &[table]).await?;
+            } else if !self.try_lock_object(writer, wanted).await? {
+                // A holder that the queue has not waited for, such as GRANT, may still need the table.
+                may_queue = self.locks.granted_at(table, mode).is_none();
+                match may_queue {
+                    true => Box::pin(self.queue(wanted)).await?,
+                    false => self.locks.release_since(mark).await,
+                }
+                continue;
+            }
             if self.try_use(&[], &[wanted])?.is_none() {
                 return Ok(());
             }
             *writer = before;
+        }
+    }
+
+    /// Takes a table's object lock, unless another transaction keeps it.
+    async fn try_lock_object(&mut self, writer: &mut CatalogWriter, (table, mode): TableUse) -> Result<bool, SqlError> {
+        let is_at_head = self.locks.granted_at(table, mode).is_some();
+        let patience = if is_at_head { OBJECT_RELEASE_TIME } else { OBJECT_LOCK_PATIENCE };
+
+        let _restore = RestoreLockTimeout { transaction: self.transaction, limit: self.lock_timeout };
+        self.transaction.set_lock_timeout(Some(self.lock_timeout.unwrap_or(patience).min(patience)));
+
+        match writer.lock_objects(self.transaction, &[table]).await {
+            Err(error) if error.code == code::LOCK_NOT_AVAILABLE => Ok(false),
+            locked => locked.map(|()| true),
         }
     }
 
@@ -219,6 +277,18 @@ impl Locker<'_> {
         let freed = manager.wait_while(&is_reserved, &tables, self.lock_timeout);
         let waited = manager.wait_for_job(self.session, table, freed).await;
         waited.map_err(|error| explain_timeout(error, &manager.current(), table, "locked by another transaction"))
+    }
+}
+
+/// Gives a transaction its own limit back, even if the statement is canceled.
+struct RestoreLockTimeout<'a> {
+    transaction: &'a Transaction,
+    limit: Option<Duration>,
+}
+
+impl Drop for RestoreLockTimeout<'_> {
+    fn drop(&mut self) {
+        self.transaction.set_lock_timeout(self.limit);
     }
 }
 

@@ -33,6 +33,18 @@ clock::mutants! {
     LeasesKeptAtHome = "leases-kept-at-home",
     /// `nextval` does not lock its sequence.
     SequenceUsedUnlocked = "sequence-used-unlocked",
+    /// A request for a table goes to the head of the stored list.
+    TableRequestJumpsQueue = "table-request-jumps-queue",
+    /// A waiting statement is passed by every later request for its table.
+    WeakWaiterPassed = "weak-waiter-passed",
+    /// A waiting SHARE request stays ahead of a holder's upgrade.
+    UpgradeNotAdmitted = "upgrade-not-admitted",
+    /// A statement never stores its lock, even where only that keeps the queue's order.
+    WaiterNeverStored = "waiter-never-stored",
+    /// DETACH PARTITION does not wait for the transactions that use the partition.
+    DetachSkipsWait = "detach-skips-wait",
+    /// A transaction stops seeing a partition that it has read once its concurrent detach begins.
+    DetachHidesReadRows = "detach-hides-read-rows",
     /// `setval` revokes the cached sequence values of its own node only.
     SetvalStaysLocal = "setval-stays-local",
 }

@@ -125,7 +125,7 @@ impl Pin {
         drop(pins);
 
         self.must_adopt = false;
-        if transaction.isolation() != Isolation::ReadCommitted {
+        if transaction.isolation() != Isolation::ReadCommitted && !mutation::is(Mutant::DetachHidesReadRows) {
             let used = self.noted.iter().map(|(id, _)| *id).filter(|id| !is_detach_pending(&previous, *id));
             self.retained_partitions.extend(used.filter(|id| is_detach_pending(&self.committed, *id)));
         }

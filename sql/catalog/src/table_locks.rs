@@ -22,6 +22,7 @@ use crate::deadlock::Detector;
 use crate::lock_queue::{Holdings, LockSet};
 use crate::locks::QueuePlace;
 use crate::manager::{LockRequest, PinId, Requester};
+use crate::mutation::{self, Mutant};
 use crate::peer_message::SyncRequest;
 use crate::queued_use::is_locked_in_descriptor;
 use crate::{Catalog, CatalogManager, ExplicitLock, LockMode, TableLock};
@@ -44,7 +45,7 @@ pub struct TableLocks {
     manager: Option<Arc<CatalogManager>>,
 }
 
-/// A request for one strong mode on several tables.
+/// A request for one mode on several tables.
 pub(crate) struct Request<'a> {
     pub manager: &'a Arc<CatalogManager>,
     pub requester: Requester<'a>,
@@ -61,6 +62,11 @@ impl TableLocks {
     /// Whether there are none.
     pub fn is_empty(&self) -> bool {
         self.held.is_empty()
+    }
+
+    /// Whether any is stronger than the locks that statements take.
+    pub fn has_strong(&self) -> bool {
+        self.held.iter().any(|(lock, _)| !lock.mode.is_weak())
     }
 
     /// Their number, as a mark for [`TableLocks::release_since`].
@@ -122,6 +128,7 @@ impl TableLocks {
             };
 
             if matches!(is_granted, Ok(true)) {
+                debug_assert!(!waiter.has_granted_rival([&*self, &queued]), "table_lock_exclusive: {tables:?}");
                 let now = manager.database.now()?;
                 waiter.reports.iter().for_each(LockRequest::grant);
                 self.reports.extend(waiter.reports);
@@ -193,7 +200,7 @@ struct Waiter<'a> {
 impl Waiter<'_> {
     /// Joins the list, with `queued` as the owner of its entries, and waits. Returns `false` if it must start over.
     async fn attempt(&self, queued: &mut TableLocks, lock_timeout: Option<Duration>) -> Result<bool, SqlError> {
-        let &Request { manager, tables, mode, .. } = self.request;
+        let &Request { manager, tables, .. } = self.request;
         let may_queue = self.has_queue && lock_timeout != Some(Duration::ZERO);
         let stays_out = |catalog: &Catalog| self.is_reserved(catalog) || (!may_queue && self.has_rival(catalog, None));
 
@@ -201,13 +208,8 @@ impl Waiter<'_> {
         manager.wait_while(&stays_out, tables, lock_timeout).await?;
         let lock_timeout = time_left(lock_timeout, begun);
 
-        // Weak waiters may be waiting for it, directly or behind a request that it passes.
-        let is_fair = self.has_queue
-            && (self.holdings.requests.is_empty() || !tables.iter().any(|table| self.holdings.locks.has_table(*table)))
-            && !self.holdings.is_awaited(&manager.current().explicit_locks);
         let holder = manager.new_holder();
-        let locks =
-            Vec::from_iter(tables.iter().map(|&table| ExplicitLock { table, mode, holder: holder.clone(), is_fair }));
+        let locks = self.entries(&holder);
         queued.held.extend(locks.iter().map(|lock| (lock.clone(), Timestamp::MIN)));
         let Some(news) = manager.enqueue_locks(&locks, &self.holdings, &stays_out, lock_timeout).await? else {
             queued.forget();
@@ -220,14 +222,46 @@ impl Waiter<'_> {
             let is_stored = catalog.explicit_locks.iter().any(|entry| entry.holder == holder);
             catalog.version < version || (is_stored && !self.is_reserved(catalog))
         };
-        tokio::select! {
-            biased;
-            waited = self.wait_for_turn(&holder, news, lock_timeout) => waited?,
-            () = manager.until_not(&may_stay) => return Ok(false),
+        let admit = |catalog: &Catalog| self.holdings.admit_upgrade(&catalog.explicit_locks, &holder, &self.wanted);
+        let blocks_no_upgrade = |catalog: &Catalog| admit(catalog).is_none();
+
+        let begun = Instant::now();
+        loop {
+            tokio::select! {
+                biased;
+                () = manager.until_not(&blocks_no_upgrade) => {}
+                waited = self.wait_for_turn(&holder, news.clone(), time_left(lock_timeout, begun)) => break waited?,
+                () = manager.until_not(&may_stay) => return Ok(false),
+            }
+            Box::pin(manager.reorder_locks(&admit)).await?;
         }
 
         let current = manager.current();
         Ok(may_stay(&current) && (self.has_queue || !self.has_rival(&current, Some(&holder))))
+    }
+
+    /// Its entries for the list.
+    fn entries(&self, holder: &TableLock) -> Vec<ExplicitLock> {
+        let &Request { manager, tables, mode, .. } = self.request;
+        let is_fair = self.has_queue
+            && !self.holdings.is_awaited_at(&manager.current().explicit_locks, tables)
+            && !mutation::is(Mutant::WeakWaiterPassed);
+
+        let entry = |&table: &u32| {
+            let upgrades_share = self.has_queue && self.holdings.has_share(table);
+            ExplicitLock { table, mode, holder: holder.clone(), is_fair, upgrades_share }
+        };
+        tables.iter().map(entry).collect()
+    }
+
+    /// Whether this node has granted a conflicting request. That may happen once one of the `own` locks is lost.
+    fn has_granted_rival(&self, own: [&TableLocks; 2]) -> bool {
+        let granted = &self.request.manager.granted_requests() - &self.holdings.requests;
+        let current = self.request.manager.current();
+        let others = current.explicit_locks.iter().filter(|entry| granted.contains(&entry.holder));
+
+        self.wanted.conflicts_with(&Vec::from_iter(others.cloned()))
+            && own.iter().all(|locks| locks.check_held(&current).is_ok())
     }
 
     /// Waits for the conflicting requests ahead of it, and then for the older uses on all nodes.

@@ -7,6 +7,7 @@ fn list(entries: &[(u64, u32, LockMode)]) -> Vec<ExplicitLock> {
         mode,
         holder: TableLock { node: 1, incarnation: 1, number },
         is_fair: true,
+        upgrades_share: false,
     };
     entries.iter().map(entry).collect()
 }

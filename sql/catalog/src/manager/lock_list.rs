@@ -39,6 +39,18 @@ impl CatalogManager {
         .await
     }
 
+    /// Stores another order of the list, if `reorder` returns one.
+    pub(crate) async fn reorder_locks(
+        &self,
+        reorder: &(dyn Fn(&Catalog) -> Option<Vec<ExplicitLock>> + Sync),
+    ) -> Result<(), SqlError> {
+        let update = |newest: &Catalog| Some(CatalogUpdate { locks: reorder(newest)?, ..CatalogUpdate::default() });
+        if let Some(news) = self.update_locks(None, &update).await? {
+            self.broadcast(news).await;
+        }
+        Ok(())
+    }
+
     /// Removes the locks of these holders: from the list, and from the descriptors of `tables`, where the previous
     /// release keeps those of its DDL.
     pub(crate) async fn remove_locks(&self, holders: &[TableLock], tables: &[u32]) -> Result<(), SqlError> {

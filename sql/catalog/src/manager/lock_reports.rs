@@ -11,7 +11,7 @@ use txn::TxnId;
 use super::{CatalogManager, PinId};
 use crate::lock_queue::Holdings;
 use crate::locks::{LockReport, QueuePlace, TableWait};
-use crate::{LockMode, TableUse, prepared};
+use crate::{LockMode, TableLock, TableUse, prepared};
 
 /// When a job first looks for cycles through its wait.
 const JOB_DEADLOCK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -145,17 +145,26 @@ impl CatalogManager {
         holdings
     }
 
+    /// The stored requests that this node's sessions and jobs have been granted.
+    pub(crate) fn granted_requests(&self) -> BTreeSet<TableLock> {
+        let requests = self.requests.lock();
+        let granted = requests.open.values().filter(|request| request.is_granted);
+        granted.filter_map(|request| request.wait.place.as_ref()?.request.clone()).collect()
+    }
+
     /// The locks on tables of this node's sessions, in no order. ACCESS SHARE is left out beside a stronger mode, which always brings it.
     pub fn table_locks(&self) -> Vec<LockReport> {
         let now = self.now_micros();
         let current = self.current();
         let requests = self.requests.lock();
         let (mut locks, mut covered) = (Vec::new(), BTreeSet::new());
+        let mut stored = BTreeSet::new();
 
         for Request { by, wanted, wait, is_granted } in requests.open.values() {
             let mut lock = match by {
                 Owner::Process { activity, is_job } => {
                     covered.extend(is_granted.then_some((activity.id, wanted.0)));
+                    stored.extend(is_granted.then_some((activity.id, *wanted)));
                     let lock = requests.held_by(activity, *wanted, now);
                     LockReport { is_job: lock.is_job || *is_job, ..lock }
                 }
@@ -173,7 +182,9 @@ impl CatalogManager {
         }
 
         for record in self.pins.lock().open.values() {
-            for (table, mode) in record.granted().into_iter().rev() {
+            for (table, mode) in
+                record.granted().into_iter().rev().filter(|used| !stored.contains(&(record.by.id, *used)))
+            {
                 if covered.insert((record.by.id, table)) || mode != LockMode::AccessShare {
                     locks.push(requests.held_by(&record.by, (table, mode), now));
                 }

@@ -58,8 +58,11 @@ fn leases_and_locks() {
         AccessShare, RowShare, RowExclusive, ShareUpdateExclusive, Share, ShareRowExclusive, Exclusive, AccessExclusive,
     });
     let holder = golden.json("TableLock", TableLock { node: 1, incarnation: 2, number: 3 });
-    let lock =
-        golden.json("ExplicitLock", ExplicitLock { table: 16_384, mode: LockMode::Share, holder, is_fair: false });
+    let lock = golden.json(
+        "ExplicitLock",
+        ExplicitLock { table: 16_384, mode: LockMode::Share, holder, is_fair: false, upgrades_share: false },
+    );
+    golden.json("ExplicitLock, upgrade", ExplicitLock { upgrades_share: true, ..lock.clone() });
     golden.json("ExplicitLock, fair", ExplicitLock { is_fair: true, ..lock });
 
     let pin = golden.json("OlderPin", OlderPin(16_384, 4, LockMode::RowExclusive));

@@ -122,7 +122,10 @@ async fn inherit(ddl: &mut Ddl<'_>, table: &Table, name: &ObjectName) -> Result<
 
 async fn unlink(ddl: &mut Ddl<'_>, parent: u32, child: &Table) -> Result<(), SqlError> {
     let catalog = ddl.catalog();
-    ddl.lock_tables(&catalog.ids_with_partitions(child.id), LockMode::AccessExclusive).await?;
+    if !mutation::is(Mutant::DetachSkipsWait) {
+        ddl.lock_tables(&catalog.ids_with_partitions(child.id), LockMode::AccessExclusive).await?;
+    }
+    assert!(ddl.has_exclusive_use(child), "detach_waits_for_users: table {} is unlinked without its lock", child.id);
 
     let mut table = child.descriptor().clone();
     catalog.unlink(&mut table, parent);

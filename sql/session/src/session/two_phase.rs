@@ -126,7 +126,7 @@ fn check_preparable(session: &Session) -> Result<(), SqlError> {
         "operated on temporary objects"
     } else if handle.ddl.is_some() {
         "executed DDL"
-    } else if !open.locked.is_empty() {
+    } else if open.locked.has_strong() {
         "locked a table in a mode stronger than ROW EXCLUSIVE"
     } else if handle.outbox.count() > 0 {
         "executed LISTEN, UNLISTEN, or NOTIFY"

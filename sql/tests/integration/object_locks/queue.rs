@@ -15,20 +15,47 @@ async fn after(seconds: u64, session: &mut Session, sql: &str) -> &'static str {
 
 #[tokio::test(start_paused = true)]
 async fn waiters_are_served_in_arrival_order() {
-    assert_eq!(Box::pin(order_of_waiters("COMMIT")).await, [0, 1, 2, 3, 4, 5, 6]);
+    let statements = [
+        "DELETE FROM t",
+        "LOCK t IN SHARE MODE",
+        "TRUNCATE t",
+        "TABLE t",
+        "LOCK t",
+        "COMMENT ON TABLE t IS ''",
+        "LOCK t",
+    ];
+
+    // The holder passes them all.
+    for rest in ["SELECT 1", "DELETE FROM t", "LOCK t IN SHARE ROW EXCLUSIVE MODE; DELETE FROM t"] {
+        Box::pin(assert_arrival_order("LOCK t IN SHARE MODE", &statements, rest)).await;
+    }
 }
 
-/// The holder waits for the second waiter, which waits for the first, which waits for the holder.
 #[tokio::test(start_paused = true)]
-async fn a_cycle_through_the_queue_moves_one_waiter_back() {
-    let ending = "LOCK t IN SHARE ROW EXCLUSIVE MODE; DELETE FROM t; COMMIT";
-    assert_eq!(Box::pin(order_of_waiters(ending)).await, [1, 2, 3, 4, 5, 6, 0]);
+async fn a_reader_passes_those_that_wait_for_it_through_others() {
+    Box::pin(assert_arrival_order("TABLE t", &["LOCK t", "CREATE INDEX ON t (a)", "LOCK t"], "DELETE FROM t")).await;
 }
 
-/// The order in which seven waiters get a table whose holder ends with these statements.
-async fn order_of_waiters(ending: &str) -> Vec<usize> {
-    let (nodes, mut a, ..) = cluster().await;
+#[tokio::test(start_paused = true)]
+async fn ddl_that_blocks_only_ddl_keeps_its_place() {
+    let comment = "COMMENT ON TABLE t IS 'x'";
+    for first in [comment, "TRUNCATE t"] {
+        Box::pin(assert_arrival_order(first, &[comment, comment, "LOCK t", comment], "LOCK t")).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn two_share_holders_cannot_both_write() {
+    let (_nodes, mut a, mut b, _) = cluster().await;
     ok(&mut a, "BEGIN; LOCK t IN SHARE MODE").await;
+    ok(&mut b, "BEGIN; LOCK t IN SHARE MODE").await;
+    assert_eq!(tokio::join!(outcome(&mut a, "DELETE FROM t"), after(3, &mut b, "DELETE FROM t")), ("ok", "40P01"));
+}
+
+/// Queues statements behind a transaction that has run `first`, and that runs `rest` once they all wait.
+async fn assert_arrival_order(first: &str, statements: &[&str], rest: &str) {
+    let (nodes, mut a, ..) = cluster().await;
+    ok(&mut a, &format!("BEGIN; {first}")).await;
 
     let order = RefCell::new(Vec::new());
     let wait = async |(place, sql): (usize, &str)| {
@@ -37,19 +64,11 @@ async fn order_of_waiters(ending: &str) -> Vec<usize> {
         order.borrow_mut().push(place);
         assert_eq!(after(1, &mut waiter, "COMMIT").await, "ok");
     };
-    let statements = [
-        "DELETE FROM t",
-        "LOCK t IN SHARE MODE",
-        "TRUNCATE t",
-        "TABLE t",
-        "LOCK t",
-        "LOCK t IN SHARE UPDATE EXCLUSIVE MODE",
-        "LOCK t",
-    ];
 
-    let holder = after(10, &mut a, ending);
-    assert_eq!(tokio::join!(holder, join_all(statements.into_iter().enumerate().map(wait))).0, "ok");
-    order.take()
+    let ending = format!("{rest}; COMMIT");
+    let holder = after(10, &mut a, &ending);
+    assert_eq!(tokio::join!(holder, join_all(statements.iter().copied().enumerate().map(wait))).0, "ok");
+    assert_eq!(order.take(), Vec::from_iter(0..statements.len()), "{first}; {rest}");
 }
 
 #[tokio::test(start_paused = true)]
