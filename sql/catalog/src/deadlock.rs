@@ -7,6 +7,18 @@
 //! ```text
 //!   node 1: B holds t, which A wants ─▶ B commits and begins again ─▶ node 2: B waits for A's row ─▶ a false cycle
 //! ```
+//!
+//! The other waits that depend on a session or job are outside the graph, because none can keep a cycle closed:
+//!
+//! | wait | why it ends |
+//! |---|---|
+//! | contention queue, admission, notification delivery, DROP DATABASE | It has a time limit. |
+//! | a node's answer, or the expiry of its lease | Answering and renewing wait for no session. Its uses are in the graph. |
+//! | the catalog's version key, and so the release of a table lock | The holder limits its own waits. |
+//! | a job's scan slot | It is granted once all running scans are blocked. |
+//! | the refill of a sequence's cache | The holder has the sequence's lock, and only advances the counter. |
+//! | a prepared transaction | It has all its locks. |
+//! | parallel workers | A query runs without them if none is free. |
 
 use std::time::Duration;
 
@@ -136,6 +148,7 @@ async fn deadlock_error(manager: &CatalogManager, session: &SessionBase, cycle: 
     for Wait { waiter, blocker } in cycle {
         let wanted = match waiter.table.and_then(|(id, _)| catalog.relation_name(id)) {
             Some(name) => format!("{} on relation \"{name}\"", waiter.mode().name()),
+            None if waiter.table.is_some() && blocker.is_job => "the end of a job".to_owned(),
             None => KeyFormatter::new(&catalog, session).in_words(&waiter.key).0,
         };
         let other = match blocker.is_job {

@@ -32,7 +32,7 @@ pub struct JobStep {
 }
 
 impl JobLocks {
-    /// Reports the job as the holder of the tables that carry its pending change.
+    /// Reports the job as the holder of the tables that carry its pending change, or of its [`job_lock_id`].
     pub fn new(manager: &Arc<CatalogManager>, activity: &Arc<Activity>, tables: &[u32]) -> Self {
         let requester = Requester { activity, session: None };
         let report = |table: &u32| manager.report_wait(requester, (*table, LockMode::ShareUpdateExclusive));
@@ -109,7 +109,18 @@ impl JobLocks {
     }
 }
 
+/// The ID under which a job without tables, and the waits for it, are reported. No relation has it.
+pub fn job_lock_id(job: u64) -> u32 {
+    (1 << 31) | job as u32
+}
+
 impl CatalogManager {
+    /// Whether each of these processes waits for a lock.
+    pub async fn are_all_blocked(&self, processes: &[u32]) -> bool {
+        let locks = gather(self).await;
+        processes.iter().all(|process| waits_of(&locks, *process).next().is_some())
+    }
+
     /// For how long one transaction has kept the job that owns a table waiting, on whichever node that runs.
     pub async fn job_blocked_for(&self, table: u32) -> Duration {
         let locks = gather(self).await;

@@ -132,7 +132,7 @@ pub use write_path::WritePath;
 pub use deadlock::describe_transaction;
 pub use descriptor::FIRST_INDEX_ID;
 pub use descriptor::{AggregateDefinition, AggregateMode, OperatorDefinition};
-pub use job_locks::{JobLocks, JobStep};
+pub use job_locks::{JobLocks, JobStep, job_lock_id};
 pub use keys::{descriptor_span, locked_object, sequence_key, sequence_offset_key, transaction_number_key};
 pub use locker::Locker;
 pub use manager::{CatalogManager, CatalogPeers, CatalogSettings, CutOff, PinId};

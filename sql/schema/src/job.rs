@@ -28,6 +28,7 @@ mod formats;
 mod payload;
 mod publisher;
 mod replay;
+mod scan_slots;
 mod stages;
 mod validation;
 mod wait;
@@ -40,7 +41,6 @@ use sql_context::activity::Sessions;
 use sql_error::SqlError;
 use sql_execute::detached::DetachedSessions;
 use sql_jobs::{Job, JobKind};
-use tokio::sync::Semaphore;
 
 pub(crate) use payload::{Environment, ObjectChange, Payload};
 pub use wait::wait_for_jobs;
@@ -53,9 +53,6 @@ pub(crate) const JOB_KIND: &str = "SCHEMA CHANGE";
 
 const TYPES_IN_ERRORS: Feature = Feature::v6("the data type in a job's error");
 
-/// The number of jobs that scan tables on one node at a time.
-const CONCURRENT_SCANS: usize = 4;
-
 /// Lets the node run and adopt schema change jobs.
 pub fn register_schema_changes(node: &Node, sessions: Arc<dyn DetachedSessions>, activities: Arc<Sessions>) {
     let services = Services {
@@ -65,7 +62,7 @@ pub fn register_schema_changes(node: &Node, sessions: Arc<dyn DetachedSessions>,
         sequences: node.sequences.clone(),
         sessions,
         activities,
-        scans: Semaphore::new(CONCURRENT_SCANS),
+        scans: scan_slots::ScanSlots::new(),
     };
     node.jobs.register(JOB_KIND, Arc::new(SchemaChange(services)));
 }

@@ -31,7 +31,7 @@ pub(super) fn publish<'a>(
         let owner = plan.catalog.role(job.owner()).expect("planning needs the restoring role");
         let activity = Activity::open(activities, node.database.gateway(), 0, owner.user(), 0)?;
         activity.state.lock().application_name = format!("job {}", job.id());
-        let mut locks = JobLocks::new(&node.manager, &activity, &[]);
+        let mut locks = JobLocks::new(&node.manager, &activity, &[sql_catalog::job_lock_id(job.id().0)]);
         let mut step = locks.begin().await?;
         write_objects(attempt, &mut step, row_id_floor_ns).await?;
 

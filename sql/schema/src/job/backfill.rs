@@ -65,7 +65,7 @@ async fn fill(
     index_id: u32,
     mut producer: Producer<'_>,
 ) -> Result<(), SqlError> {
-    let _permit = context.node.scans.acquire().await;
+    let _slot = context.node.scans.acquire(&context.node.manager, context.activity.backend_pid).await;
     let chunk_rows = context.payload.environment.chunk_rows;
     let mut earlier_rows = 0;
     let total = context.estimated_rows().await?;

@@ -11,10 +11,10 @@ use sql_execute::detached::{DetachedOptions, DetachedSession, DetachedSessions};
 use sql_execute::{NodeSequences, Running};
 use sql_jobs::Job;
 use sql_types::JsonbForm;
-use tokio::sync::Semaphore;
 use txn::{Span, Timestamp, TxnOptions};
 
 use super::payload::{Checkpoint, Payload};
+use super::scan_slots::ScanSlots;
 use crate::residency;
 use crate::scan::{Pages, span_of};
 
@@ -30,7 +30,7 @@ pub(super) struct Services {
     pub sessions: Arc<dyn DetachedSessions>,
     pub activities: Arc<Sessions>,
     /// Limits the jobs that scan tables at the same time.
-    pub scans: Semaphore,
+    pub scans: ScanSlots,
 }
 
 /// One claimed job.

@@ -16,7 +16,7 @@ use crate::verify::{verify_exclusions, verify_foreign_key, verify_rows};
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) async fn validate(context: &JobContext<'_>) -> Result<(), SqlError> {
-    let _permit = context.node.scans.acquire().await;
+    let _slot = context.node.scans.acquire(&context.node.manager, context.activity.backend_pid).await;
     context.protect_present().await?;
 
     let scanned = AtomicU64::new(0);

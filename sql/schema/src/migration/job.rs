@@ -154,7 +154,7 @@ impl JobKind for Migration {
         let total = job.progress().await?.done + pending.len() as u64;
 
         let session = self.context(self.manager.current()).await?.session;
-        let mut locks = JobLocks::new(&self.manager, &session.activity, &[]);
+        let mut locks = JobLocks::new(&self.manager, &session.activity, &[sql_catalog::job_lock_id(job.id().0)]);
 
         for batch in pending.chunks(BATCH_SIZE) {
             let mut step = locks.begin().await?;

@@ -56,10 +56,8 @@ pub(super) async fn run(
                 let current = manager.current();
                 let reserved =
                     current.tables().find(|table| table.pending.as_ref().is_some_and(|change| change.job == id.0));
-                *record = match reserved {
-                    Some(table) => manager.wait_for_job(&context.session, table.id, jobs.finished(id)).await?,
-                    None => jobs.finished(id).await?,
-                };
+                let lock = reserved.map_or(sql_catalog::job_lock_id(id.0), |table| table.id);
+                *record = manager.wait_for_job(&context.session, lock, jobs.finished(id)).await?;
             }
             return Ok(show(&context, &records));
         }
