@@ -108,6 +108,8 @@ pub struct Binder<'a> {
     pub tables: BTreeSet<u32>,
     /// Those of them whose rows it may read.
     pub scanned: BTreeSet<u32>,
+    /// Those of them that the checks and actions of foreign keys may use, each with the mode for that.
+    pub key_locks: BTreeSet<sql_catalog::TableUse>,
     /// A locking clause of one of its queries, as it is written.
     pub locks_rows: Option<&'static str>,
     /// Whether it takes advisory locks, or gives them up.
@@ -171,6 +173,7 @@ impl<'a> Binder<'a> {
             columns: Vec::new(),
             tables: BTreeSet::new(),
             scanned: BTreeSet::new(),
+            key_locks: BTreeSet::new(),
             locks_rows: None,
             uses_advisory_locks: false,
             routines: BTreeSet::new(),

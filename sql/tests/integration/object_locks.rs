@@ -1,6 +1,7 @@
 //! DDL beside other transactions, on two nodes and in virtual time: who waits, and what each sees afterwards.
 
 mod detach;
+mod foreign_keys;
 mod queue;
 mod utility;
 

@@ -56,9 +56,9 @@ pub(super) fn bind(
     binder: &mut Binder<'_>,
 ) -> Result<BoundWrite, SqlError> {
     let command = if set.is_some() { Command::Update } else { Command::Delete };
-    let mut named = written(&write.table, command, true, binder)?;
+    let mut named = written(&write.table, command, binder)?;
     let is_only = binder.writes_only(&named, write.is_only)?;
-    include_descendants(&mut named, is_only, true, binder);
+    include_descendants(&mut named, is_only, binder);
     let target = Target::scan(&named, write.alias.as_ref(), binder)?;
     let key = target.identifying_columns();
     let is_view = target.written.named().is_plain_view();

@@ -71,7 +71,7 @@ pub fn copy_condition(table: &Arc<Table>, condition: &ast::Expr, mut binder: Bin
 }
 
 pub(super) fn bind(write: &Write, insert: &Insert, binder: &mut Binder<'_>) -> Result<BoundWrite, SqlError> {
-    let written = written(&write.table, Command::Insert, insert.on_conflict.is_some(), binder)?;
+    let written = written(&write.table, Command::Insert, binder)?;
     let table = written.table().clone();
     let mut input = match &insert.source {
         Some(query) if !matches!(binder.source, Source::Pending) => {

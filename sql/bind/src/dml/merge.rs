@@ -18,8 +18,8 @@ use crate::tree::{ColumnId, Expr, JoinKind, Op};
 
 pub(super) fn bind(write: &Write, merge: &Merge, binder: &mut Binder<'_>) -> Result<BoundWrite, SqlError> {
     refuse_unreachable(&merge.clauses)?;
-    let mut written = written_table(&write.table, true, binder, |_| SqlError::unsupported("MERGE into a view"))?;
-    include_descendants(&mut written, write.is_only, true, binder);
+    let mut written = written_table(&write.table, binder, |_| SqlError::unsupported("MERGE into a view"))?;
+    include_descendants(&mut written, write.is_only, binder);
     let table = written.table().clone();
     let source = binder.source(&merge.source)?;
     refuse_same_name(&write.alias.as_ref().map_or_else(|| table.name.clone(), normalize), &merge.source)?;

@@ -9,7 +9,7 @@ use sql_types::Field;
 use sqlparser::ast;
 
 use super::bound::{BoundQuery, BoundWrite};
-use super::{change, insert, merge};
+use super::{change, insert, key_locks, merge};
 use crate::binder::{Binder, Query, binding_order, mentions, name_parts, normalize};
 use crate::tree::{RoutineCall, Traits};
 
@@ -175,6 +175,7 @@ fn bind_write(write: &Write, binder: &mut Binder<'_>) -> Result<Box<BoundWrite>,
         Command::Delete(rows) => change::bind(write, None, rows, binder),
         Command::Merge(merge) => merge::bind(write, merge, binder),
     }?;
+    key_locks::lock_related(&bound, binder);
 
     let has_xmax = matches!(write.command, Command::Insert(_)) && !bound.table.is_plain_view();
     if let Some(values) = bound.returning.as_mut().map(|returning| &mut returning.values)

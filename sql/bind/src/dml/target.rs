@@ -1,8 +1,6 @@
 //! The relation that a statement writes, and its RETURNING clause.
 
-use std::collections::BTreeSet;
-
-use sql_catalog::{Catalog, Command, Table};
+use sql_catalog::Command;
 use sql_error::SqlError;
 use sql_types::Field;
 use sqlparser::ast;
@@ -83,33 +81,28 @@ impl Target {
     }
 }
 
-/// Resolves a statement's target, and records the [related tables](related_tables) as used.
-pub fn written(
-    name: &ast::ObjectName,
-    command: Command,
-    removes_keys: bool,
-    binder: &mut Binder<'_>,
-) -> Result<Written, SqlError> {
+/// Resolves a statement's target, and records it as used.
+pub fn written(name: &ast::ObjectName, command: Command, binder: &mut Binder<'_>) -> Result<Written, SqlError> {
     let named = binder.find_target(name)?;
     let mut written = binder.written(name, &named, command)?;
     if command == Command::Insert && written.table().is_partitioned() {
-        include_descendants(&mut written, false, removes_keys, binder);
+        include_descendants(&mut written, false, binder);
     }
     // The partition constraint may call the functions of an ancestor's key.
     let ancestors = binder.context.catalog.partition_ancestors(written.table());
     binder.tables.extend(ancestors.iter().filter(|table| table.computes_with_functions()).map(|table| table.id));
-    binder.tables.append(&mut related_tables(binder.context.catalog, written.table(), removes_keys));
+    binder.tables.insert(written.table().id);
     Ok(written)
 }
 
 /// Makes the descendants of a statement's table targets too, unless it is named with ONLY.
-pub(super) fn include_descendants(written: &mut Written, is_only: bool, removes_keys: bool, binder: &mut Binder<'_>) {
+pub(super) fn include_descendants(written: &mut Written, is_only: bool, binder: &mut Binder<'_>) {
     written.hierarchy = if is_only { None } else { binder.hierarchy_of(written.table()) };
 
     let catalog = binder.context.catalog;
     let tables = written.hierarchy.iter().flat_map(|hierarchy| hierarchy.tables());
     for table in tables.filter(|table| catalog.is_visible_in(table, written.table().id)) {
-        binder.tables.extend(related_tables(catalog, table, removes_keys));
+        binder.tables.insert(table.id);
     }
 }
 
@@ -119,32 +112,13 @@ pub(super) fn include_descendants(written: &mut Written, is_only: bool, removes_
 /// `refusal` of the name of a view; as [`crate::find_relation`]; 42809 for a materialized view.
 pub(super) fn written_table(
     name: &ast::ObjectName,
-    removes_keys: bool,
     binder: &mut Binder<'_>,
     refusal: impl FnOnce(&str) -> SqlError,
 ) -> Result<Written, SqlError> {
     match binder.find_target(name)? {
         view if view.is_plain_view() => Err(refusal(&view.name)),
-        _ => written(name, Command::Insert, removes_keys, binder),
+        _ => written(name, Command::Insert, binder),
     }
-}
-
-/// The OIDs of a table and of those that writing its rows may read or write; `removes_keys` unless rows are only added.
-pub fn related_tables(catalog: &Catalog, table: &Table, removes_keys: bool) -> BTreeSet<u32> {
-    let (mut related, mut written, mut todo) = (BTreeSet::from([table.id]), BTreeSet::from([table.id]), vec![table]);
-    while let Some(table) = todo.pop() {
-        for id in table.foreign_keys.iter().map(|key| key.referenced_table) {
-            let referenced = catalog.with_partitions(id).into_iter().filter(|table| catalog.is_visible_in(table, id));
-            related.extend(referenced.map(|table| table.id));
-        }
-        for (referring, key) in catalog.references_to(table.id).filter(|_| removes_keys) {
-            related.insert(referring.id);
-            if (key.on_delete.writes() || key.on_update.writes()) && written.insert(referring.id) {
-                todo.push(referring);
-            }
-        }
-    }
-    related
 }
 
 /// The further commands whose policies apply to a statement that reads columns of its target.

@@ -4,7 +4,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use sql_bind::dml::{copy_condition, find_column, written as written_relation};
+use sql_bind::dml::{copy_condition, find_column, lock_referenced, written as written_relation};
 use sql_bind::{Binder, find_table, name_parts, normalize};
 use sql_catalog::{Command, Privileges, RelationRef, Table};
 use sql_context::{CancelToken, Column, Deadline};
@@ -44,14 +44,13 @@ impl Session {
             return Err(SqlError::syntax("COPY FROM needs a table"));
         };
         let running = self.running(Arc::from([]));
-        let (table, used) = {
+        let (table, used, key_locks) = {
             let mut binder = Binder::new(running.functions(), "", &[]);
-            (
-                written_relation(name, Command::Insert, false, &mut binder)?.table().clone(),
-                Vec::from_iter(binder.tables),
-            )
+            let table = written_relation(name, Command::Insert, &mut binder)?.table().clone();
+            lock_referenced(&table, &mut binder);
+            (table, Vec::from_iter(binder.tables), Vec::from_iter(binder.key_locks))
         };
-        self.use_tables(&used, &[]).await?;
+        self.use_tables(&used, &key_locks).await?;
         let targets = targets(&table, columns)?;
         let names: Vec<&str> = targets.iter().map(|at| &*table.columns[*at].name).collect();
         let options = options.for_columns(&names, written)?;

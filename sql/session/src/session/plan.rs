@@ -5,7 +5,7 @@ mod demand;
 
 use std::sync::Arc;
 
-use sql_bind::dml::{BoundBody, BoundStatement, related_tables};
+use sql_bind::dml::{BoundBody, BoundStatement, lock_referenced};
 use sql_bind::{Binder, Output, ProcedureCall, Query, Source, Variables, find_relation, find_table, name_parts};
 use sql_catalog::{LockMode, TableUse};
 use sql_context::Column;
@@ -14,7 +14,6 @@ use sql_context::memory::Hold;
 use sql_error::SqlError;
 use sql_error::stack::{contained, with_room};
 use sql_execute::StepRows;
-use sql_execute::dml::foreign_key::changed_along;
 use sql_execute::dml::modification::{Modification, WithSteps};
 use sql_functions::FunctionContext;
 use sql_parser::dml::{Dml, Preparable};
@@ -72,6 +71,7 @@ pub(crate) struct Planned {
     pub tables: Vec<u32>,
     /// Those whose rows it may lock or change, each with the mode for that.
     pub row_modes: Vec<TableUse>,
+    has_locking_clause: bool,
     /// The catalog it was bound to; 0 for a catalog that is not committed.
     pub catalog_version: u64,
     /// The node's statistics it was planned by.
@@ -144,6 +144,7 @@ impl Planned {
             Ok(Planned {
                 _constants: constants.resize(binder.constant_growth_bytes()).map(|()| constants)?,
                 row_modes: row_modes(&changed, &binder),
+                has_locking_clause: binder.locks_rows.is_some(),
                 reads_tables: !binder.scanned.is_empty()
                     || !with.is_empty()
                     || matches!(&plan, Plan::Modify(write) if !write.is_plain_insert()),
@@ -189,9 +190,9 @@ fn inserts_unread(plan: &Plan, binder: &Binder<'_>) -> bool {
 /// See [`Planned::row_modes`].
 fn row_modes(changed: &[u32], binder: &Binder<'_>) -> Vec<TableUse> {
     let locked = binder.tables.iter().filter(|_| binder.locks_rows.is_some()).map(|id| (*id, LockMode::RowShare));
-    let along = changed_along(binder.context.catalog, changed);
-    let written = along.into_iter().filter(|id| changed.contains(id) || binder.tables.contains(id));
-    locked.chain(written.map(|id| (id, LockMode::RowExclusive))).collect()
+    // EXPLAIN and CHECK TABLE change nothing.
+    let related = binder.key_locks.iter().copied().filter(|_| !changed.is_empty());
+    locked.chain(related).chain(changed.iter().map(|id| (*id, LockMode::RowExclusive))).collect()
 }
 
 /// See [`Planned::changed`].
@@ -268,11 +269,8 @@ fn plan(
         StatementKind::CheckTable { table } => {
             let FunctionContext { catalog, session } = binder.context;
             let table = find_table(catalog, session, &name_parts(table)?)?;
-            binder.tables = catalog
-                .with_partitions(table.id)
-                .into_iter()
-                .flat_map(|table| related_tables(catalog, table, false))
-                .collect();
+            binder.tables.extend(catalog.ids_with_partitions(table.id));
+            lock_referenced(&table, binder);
             None
         }
         _ => None,

@@ -1,6 +1,5 @@
 //! How much of a planned query runs for a caller that takes only some rows.
 
-use sql_catalog::LockMode;
 use sql_execute::executor::{Demand, has_effects, has_effects_after_first_row};
 use sql_plan::QueryPlan;
 
@@ -10,7 +9,7 @@ use crate::session::row_limit::RowLimit;
 impl Planned {
     /// Whether it has FOR UPDATE or another locking clause.
     pub(in crate::session) fn locks_rows(&self) -> bool {
-        self.row_modes.iter().any(|(_, mode)| *mode == LockMode::RowShare)
+        self.has_locking_clause
     }
 
     /// The number of rows after which its query is suspended, if it has to be. A stream needs no suspension.
