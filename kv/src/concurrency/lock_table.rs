@@ -374,7 +374,8 @@ impl Inner {
         let txn = request.txn.as_ref().map(|txn| txn.id);
         let is_blocked = |state: &LockState| state.turn_of(request.sequence, txn, span.access) != Turn::Go;
         let Some(end) = &span.end else {
-            return is_blocked(self.locks.get(&span.start)?).then(|| span.start.clone());
+            let must_wait = is_blocked(self.locks.get(&span.start)?) && !request.passed.contains(&span.start);
+            return must_wait.then(|| span.start.clone());
         };
         if !end.is_empty() && span.start >= *end {
             return None;

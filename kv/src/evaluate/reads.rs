@@ -46,7 +46,7 @@ impl Evaluation<'_> {
         }
         if self.input.batch.header.claims && get.lock() != LockStrength::None {
             self.claim(&get.key, get.lock(), found.value.is_some())?;
-        } else {
+        } else if found.value.is_some() || !self.input.batch.header.skips_absent {
             self.lock(&get.key, get.lock())?;
         }
         self.observe(found.observed, found.is_relaxed);

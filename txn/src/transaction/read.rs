@@ -62,6 +62,8 @@ pub struct GetOptions {
     pub lock: LockStrength,
     /// See [`GetOptions::claim`].
     pub is_claim: bool,
+    /// Below SERIALIZABLE, an absent key is not locked, and its inserter is not waited for.
+    pub skips_absent: bool,
     /// Which own writes show.
     pub own_writes: OwnWrites,
     /// What for.
@@ -125,7 +127,16 @@ impl Transaction {
     ///
     /// # Errors
     /// Any [`Error`]; [`Error::StatementRetry`] asks for the statement to be executed again.
-    pub async fn get(&self, key: Bytes, lock: LockStrength) -> Result<Option<Bytes>, Error> {
+    pub fn get(&self, key: Bytes, lock: LockStrength) -> impl Future<Output = Result<Option<Bytes>, Error>> {
+        self.get_one(key, lock, false)
+    }
+
+    /// Like [`Transaction::get`], with [`GetOptions::skips_absent`].
+    pub fn get_row(&self, key: Bytes, lock: LockStrength) -> impl Future<Output = Result<Option<Bytes>, Error>> {
+        self.get_one(key, lock, true)
+    }
+
+    async fn get_one(&self, key: Bytes, lock: LockStrength, skips_absent: bool) -> Result<Option<Bytes>, Error> {
         self.track(&key, Access::Get)?;
         self.flush_bulk_before_reading(&key, None).await?;
         let own = {
@@ -139,7 +150,7 @@ impl Transaction {
             return Ok(own.unwrap_or(local));
         }
 
-        let options = GetOptions { lock, ..GetOptions::default() };
+        let options = GetOptions { lock, skips_absent, ..GetOptions::default() };
         let cached = self.state.lock().read_cached(&key, options, self.gateway.settings.read_span_bytes);
         let stored = match cached {
             Some(cached) => cached,
@@ -358,7 +369,7 @@ impl Transaction {
             return Ok((Vec::new(), Timestamp::MAX));
         }
         let options = self.state.lock().supported(options);
-        let GetOptions { lock, is_claim, own_writes, kind } = options;
+        let GetOptions { lock, is_claim, skips_absent, own_writes, kind } = options;
         let (sequence, spills, caches) = {
             let state = self.state.lock();
             let caches = (is_prefetch || state.caches_reads_of(keys.len())) && state.may_cache(options);
@@ -377,6 +388,7 @@ impl Transaction {
         };
         let as_seen = |header: &mut BatchHeader| {
             header.claims = is_claim;
+            header.skips_absent = skips_absent;
             see_through(header, sequence);
         };
         let response = self.read((lock, kind), spans, build, as_seen, covered).await?;

@@ -71,6 +71,10 @@ pub struct BatchHeader {
     /// rows: nodes of cluster version 5 return nothing.
     #[prost(bool, tag = "22")]
     pub lists_locks: bool,
+    /// Its locking gets neither lock nor wait for keys that are absent at the snapshot and have no intent. Only a hint:
+    /// nodes of cluster version 5 lock them.
+    #[prost(bool, tag = "23")]
+    pub skips_absent: bool,
 }
 
 /// The priority of a batch in admission control. Requests that bypass admission are recognized by their kind instead.

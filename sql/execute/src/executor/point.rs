@@ -41,7 +41,7 @@ impl<'p> PointRead<'p> {
             Box::pin(self.search_regions(derived.as_ref(), lock, running)).await?
         } else {
             let Some(key) = self.key(&[], running)? else { return Ok(None) };
-            running.transaction.get(key.clone(), lock).await?.map(|value| KeyValue { key, value })
+            running.transaction.get_row(key.clone(), lock).await?.map(|value| KeyValue { key, value })
         };
         crate::counting::count_scan(running, self.scan, 1, found.is_some().into());
         Ok(found)

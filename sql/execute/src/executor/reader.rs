@@ -133,7 +133,13 @@ impl<'p> Reader<'p> {
     }
 
     fn options(&self) -> GetOptions {
-        GetOptions { lock: self.lock, own_writes: OwnWrites::BeforeStatement, kind: self.kind, is_claim: false }
+        GetOptions {
+            lock: self.lock,
+            own_writes: OwnWrites::BeforeStatement,
+            kind: self.kind,
+            is_claim: false,
+            skips_absent: true,
+        }
     }
 
     fn request(&self, span: &Span) -> ScanRequest {
@@ -419,7 +425,7 @@ impl<'p> Reader<'p> {
     async fn fetch(&mut self) -> Result<Vec<KeyValue>> {
         let options = self.options();
         let values = match self.keys.make_contiguous() {
-            [key] if self.is_one_get => vec![self.transaction.get(key.clone(), self.lock).await?],
+            [key] if self.is_one_get => vec![self.transaction.get_row(key.clone(), self.lock).await?],
             keys => Box::pin(self.transaction.get_within(keys, options, PIECE_BYTES)).await?,
         };
         Ok(self.rows_of(&mut values.into_iter()))

@@ -27,7 +27,7 @@ impl GetOptions {
     /// The lock that the read is sure to leave on a key.
     pub(in crate::transaction) fn lock_on(self, is_found: bool) -> LockStrength {
         let only_waits = self.is_claim && (is_found || self.lock == LockStrength::KeyShare);
-        if only_waits { LockStrength::None } else { self.lock }
+        if only_waits || (self.skips_absent && !is_found) { LockStrength::None } else { self.lock }
     }
 }
 
@@ -74,7 +74,9 @@ impl Transaction {
 
 impl State {
     /// Until all leaseholders know claims, a claim is an ordinary lock, and a mere wait is left out.
-    pub(in crate::transaction) fn supported(&self, options: GetOptions) -> GetOptions {
+    pub(in crate::transaction) fn supported(&self, mut options: GetOptions) -> GetOptions {
+        // An insert would outdate a serializable read, so that keeps inserters out.
+        options.skips_absent &= options.lock != LockStrength::None && !self.is_serializable();
         if !options.is_claim || self.has_claims() {
             return options;
         }
