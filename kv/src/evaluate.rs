@@ -327,7 +327,7 @@ impl<'a> Evaluation<'a> {
             RequestKind::ResolveIntents(resolve) => self.resolve_intents(resolve).map(|()| done()),
             RequestKind::ReleaseLocks(release) => {
                 let (start, end) = crate::keys::bounds(&release.span);
-                self.out.lock_updates.push(LockUpdate::Release { start, end, txn: release.txn });
+                self.out.lock_updates.push(LockUpdate::Release { start, end, txn: release.txn, kept: release.kept() });
                 Ok(done())
             }
             RequestKind::ClearSpan(clear) => self.clear_span(clear).map(|()| done()),

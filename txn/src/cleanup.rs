@@ -203,7 +203,7 @@ fn resolution(txn: &TxnMeta, span: Span, status: TxnStatus, timestamp: Timestamp
 }
 
 fn releases(txn: &TxnMeta, locks: Vec<Span>) -> impl Iterator<Item = Request> {
-    locks.into_iter().map(|span| RequestKind::ReleaseLocks(ReleaseLocks { txn: txn.id, span }).into())
+    locks.into_iter().map(|span| RequestKind::ReleaseLocks(ReleaseLocks::new(txn.id, span)).into())
 }
 
 /// Sends batches one after the other, until one fails; one that is too large, or has spans that take too long, in halves.

@@ -24,6 +24,8 @@ struct Grant {
     locked_at: u32,
     /// A foreign key check relies on it.
     is_referenced: bool,
+    /// For each strength from `KeyShare` up, the number of savepoints that had been set when the lock reached it.
+    reached_at: [u32; 4],
 }
 
 /// Granted locks by key.
@@ -32,6 +34,8 @@ pub(crate) struct GrantedLocks {
     grants: BTreeMap<Bytes, Grant>,
     /// The transaction's sequence number when it last took a lock that is not tracked.
     untracked_at: Option<u32>,
+    /// How many savepoints have been set, including those that are gone.
+    savepoints: u32,
     /// See [`crate::Transaction::set_single_statement`].
     pub is_single_statement: bool,
     /// How many keys foreign key checks have asked to lock, counting repetitions.
@@ -57,7 +61,9 @@ impl GrantedLocks {
                 strength,
                 locked_at: sequence,
                 is_referenced: false,
+                reached_at: [self.savepoints; 4],
             });
+            grant.reached_at[grant.strength as usize..].fill(self.savepoints);
             grant.strength = grant.strength.max(strength);
             grant.is_referenced |= strength == LockStrength::KeyShare;
         }
@@ -111,6 +117,31 @@ impl GrantedLocks {
     fn condition(&self, key: &[u8], deletes: bool) -> (bool, Option<u32>) {
         let grant = self.grants.get(key).filter(|grant| grant.strength >= LockStrength::of_write(deletes));
         (grant.is_some(), grant.map(|grant| grant.locked_at))
+    }
+
+    /// Returns the number of a new savepoint.
+    pub fn set_savepoint(&mut self) -> u32 {
+        self.savepoints += 1;
+        self.savepoints
+    }
+
+    /// Takes the locks in a span back to their strengths at a savepoint. Returns those that change.
+    pub fn roll_back(&mut self, span: &Span, savepoint: u32) -> Vec<(Bytes, LockStrength)> {
+        let end = if span.end.is_empty() { successor(&span.start) } else { span.end.clone() };
+        let mut weakened = Vec::new();
+        for (key, grant) in self.grants.range_mut(span.start.clone()..end) {
+            let reached = grant.reached_at[..grant.strength as usize].partition_point(|at| *at < savepoint);
+            let former = LockStrength::try_from(reached as i32).unwrap_or(grant.strength);
+            if former < grant.strength {
+                grant.strength = former;
+                weakened.push((key.clone(), former));
+            }
+        }
+
+        for (key, _) in weakened.iter().filter(|(_, former)| *former == LockStrength::None) {
+            self.grants.remove(key);
+        }
+        weakened
     }
 
     /// Forgets the lock on a key that now has an intent.

@@ -265,10 +265,17 @@ impl LockTable {
 
     /// Releases the unreplicated locks of a transaction in a span; what it has in the engine stays.
     pub fn release_unreplicated(&self, start: &[u8], end: &[u8], txn: TxnId) {
+        self.weaken_unreplicated(start, end, txn, LockStrength::None);
+    }
+
+    /// Makes those locks no stronger than `kept`.
+    pub fn weaken_unreplicated(&self, start: &[u8], end: &[u8], txn: TxnId, kept: LockStrength) {
         let mut inner = self.inner.lock();
-        inner.runs.release_within(start, end, txn);
+        if kept == LockStrength::None {
+            inner.runs.release_within(start, end, txn);
+        }
         for key in inner.held_within(start, end, txn) {
-            inner.weaken(&key, txn, |holding| holding.unreplicated = LockStrength::None);
+            inner.weaken(&key, txn, |holding| holding.unreplicated = holding.unreplicated.min(kept));
         }
     }
 

@@ -24,7 +24,7 @@ use super::lock_table::{Blocked, Holding, LockAccess, LockRequest, LockSpan, Loc
 use super::timestamp_cache::{ReadMark, TimestampCache};
 use super::txn_status_cache::TxnStatusCache;
 use super::wait_for_graph::WaitForGraph;
-use crate::api::{BatchRequest, LockInfo, TxnId, TxnMeta};
+use crate::api::{BatchRequest, LockInfo, LockStrength, TxnId, TxnMeta};
 use crate::mvcc::{FoundIntent, Resolution};
 
 /// The latches, the lock table, the timestamp cache and the wait-for graph of one replica.
@@ -73,8 +73,8 @@ pub enum LockUpdate {
     Left { key: Bytes, txn: TxnId, left: Holding },
     /// It has written an intent, and goes on.
     Intent { key: Bytes, txn: TxnId },
-    /// Its unreplicated locks in the span are released.
-    Release { start: Bytes, end: Bytes, txn: TxnId },
+    /// Its unreplicated locks in the span are weakened to `kept`.
+    Release { start: Bytes, end: Bytes, txn: TxnId, kept: LockStrength },
 }
 
 /// A read that was served: what the timestamp cache must know.
@@ -174,7 +174,9 @@ impl ConcurrencyManager {
                 }
                 LockUpdate::Left { key, txn, left } => self.locks.release_replicated(key, *txn, *left),
                 LockUpdate::Intent { key, txn } => self.locks.note_intent(key, *txn),
-                LockUpdate::Release { start, end, txn } => self.locks.release_unreplicated(start, end, *txn),
+                LockUpdate::Release { start, end, txn, kept } => {
+                    self.locks.weaken_unreplicated(start, end, *txn, *kept)
+                }
             }
         }
     }

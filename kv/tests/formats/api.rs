@@ -59,6 +59,7 @@ fn requests() {
         MarkCommitted { key: blob(), txn: TxnId { high: U64, ..Default::default() }, timestamp: TIMESTAMP }
         ReleaseLocks {
             txn: TxnId { high: U64, ..Default::default() }, span: Span { start: blob(), ..Default::default() },
+            kept: LockStrength::KeyShare.into(),
         }
         ClearSpan { span: Span { start: blob(), ..Default::default() }, unused_since: TIMESTAMP }
         CollectGarbage { key: blob(), threshold: TIMESTAMP }

@@ -407,7 +407,7 @@ fn a_lost_lock_makes_no_deadlock_of_transactions_that_lock_in_one_order() {
                 first.get(key.clone(), LockStrength::Exclusive).await.expect("locked");
                 first.put(key.clone(), stored(1)).await.expect("buffered");
             }
-            let lost = ReleaseLocks { txn: first.id(), span: crate::spans::point(teller.clone()) };
+            let lost = ReleaseLocks::new(first.id(), crate::spans::point(teller.clone()));
             let gateway = &database.gateway;
             gateway.send(gateway.header(None), vec![RequestKind::ReleaseLocks(lost).into()]).await.expect("released");
             second.get(teller, LockStrength::Exclusive).await.expect("locked");

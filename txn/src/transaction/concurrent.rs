@@ -99,7 +99,7 @@ impl ConcurrentStatements {
         let locked = state.locks.roll_back_to(self.lock_layer, self.transaction.gateway.settings.intent_span_bytes);
         locked.iter().for_each(|span| state.granted.forget_span(span));
 
-        let release = |span| RequestKind::ReleaseLocks(ReleaseLocks { txn: state.meta.id, span }).into();
+        let release = |span| RequestKind::ReleaseLocks(ReleaseLocks::new(state.meta.id, span)).into();
         Ok(StillHeld(locked.into_iter().map(release).collect()))
     }
 }

@@ -28,7 +28,8 @@ use crate::checks::Checked;
 
 /// Leads from the entries of unique indexes to their rows, which have the locks.
 pub trait RowKeys: Send + Sync {
-    /// Whether all leaseholders know claims. Older ones would lock existing entries, and waiting for a row could deadlock.
+    /// Whether all leaseholders know claims, and can weaken a lock. Older ones would lock existing entries, and waiting
+    /// for a row could deadlock.
     fn has_claims(&self) -> bool;
 
     /// Whether a key is in a secondary index.

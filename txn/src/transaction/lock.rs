@@ -180,7 +180,7 @@ impl Transaction {
         self.state.lock().granted.forget(&key);
         self.state.lock().cache.forget(&key);
 
-        let release = RequestKind::ReleaseLocks(ReleaseLocks { txn: self.id(), span: point(key) });
+        let release = RequestKind::ReleaseLocks(ReleaseLocks::new(self.id(), point(key)));
         self.send(self.gateway.header(None), vec![release.into()]).await?;
         Ok(())
     }

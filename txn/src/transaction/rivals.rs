@@ -170,7 +170,7 @@ impl Transaction {
             if !state.buffer.contains(&key) {
                 state.granted.forget(&key);
                 state.cache.forget(&key);
-                releases.push(RequestKind::ReleaseLocks(ReleaseLocks { txn: state.meta.id, span: point(key) }).into());
+                releases.push(RequestKind::ReleaseLocks(ReleaseLocks::new(state.meta.id, point(key))).into());
             }
         }
         self.release_held(StillHeld(releases)).await;

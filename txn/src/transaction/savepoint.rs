@@ -18,6 +18,7 @@ use shortcuts::Shortcut;
 
 use super::{State, Transaction};
 use crate::Error;
+use crate::spans::point;
 
 /// Locks released in one batch.
 const RELEASED_A_BATCH: usize = 1_000;
@@ -29,6 +30,8 @@ pub struct Savepoint {
     depth: usize,
     /// The newest write before it.
     sequence: u32,
+    /// Its position among all savepoints that were ever set, from 1.
+    number: u32,
 }
 
 /// What a transaction holds, though it has gone back to before it came to hold it.
@@ -50,7 +53,8 @@ impl Transaction {
         state.replicated_locks.set_savepoint();
         state.intents.set_savepoint();
         state.begin_statement(cap_bytes);
-        Ok(Savepoint { depth, sequence: state.meta.sequence })
+        let number = state.granted.set_savepoint();
+        Ok(Savepoint { depth, sequence: state.meta.sequence, number })
     }
 
     /// Undoes what was written since the savepoint. It stays; those above it are gone. What was read stays read. What was locked,
@@ -100,17 +104,29 @@ impl Transaction {
         }
         state.begin_statement(cap_bytes);
         let cap_bytes = self.gateway.settings.intent_span_bytes;
+        // A spill forgets the locks that its keys had at the savepoint.
+        let can_weaken = state.has_claims() && state.spilled_through <= savepoint.sequence;
+        let requested = if can_weaken { state.locks.since(savepoint.depth) } else { Vec::new() };
         let locked = state.locks.roll_back_to(savepoint.depth, cap_bytes);
         let mut written = state.intents.roll_back_to(savepoint.depth, cap_bytes);
         // A key that was also locked before goes back to its former strength.
         written.extend(state.replicated_locks.since(savepoint.depth));
         state.replicated_locks.roll_back_to(savepoint.depth, cap_bytes);
         locked.iter().for_each(|span| state.granted.forget_span(span));
+
+        let mut weakened = Vec::<Request>::new();
+        for span in &requested {
+            for (key, kept) in state.granted.roll_back(span, savepoint.number) {
+                let release = ReleaseLocks { txn: state.meta.id, span: point(key), kept: kept as i32 };
+                weakened.push(RequestKind::ReleaseLocks(release).into());
+            }
+        }
+
         state.all_written &= written.is_empty();
         let meta = &state.meta;
-        let release = |span: Span| RequestKind::ReleaseLocks(ReleaseLocks { txn: meta.id, span }).into();
+        let release = |span: Span| RequestKind::ReleaseLocks(ReleaseLocks::new(meta.id, span)).into();
         let clear = |span: Span| state.going_back(span);
-        Ok(locked.into_iter().map(release).chain(written.into_iter().map(clear)).collect())
+        Ok(locked.into_iter().map(release).chain(weakened).chain(written.into_iter().map(clear)).collect())
     }
 
     /// Forgets the savepoint and those above it; what was written since stays.

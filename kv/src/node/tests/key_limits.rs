@@ -86,7 +86,7 @@ fn requests(random: &Random, key: &Bytes, txn: &TxnMeta, other: &TxnMeta) -> Vec
         true EndTxn(EndTxn { commit: true, can_forward_timestamp: true, intents, locks, ..Default::default() }),
         false MarkCommitted(MarkCommitted { key: key(), txn: txn.id, timestamp: at }),
         false ResolveIntents(resolve(span(), txn, at)),
-        false ReleaseLocks(ReleaseLocks { txn: txn.id, span: span() }),
+        false ReleaseLocks(ReleaseLocks::new(txn.id, span())),
         false PushTxn(Box::new(PushTxn { pushee: other.clone(), force: true, ..Default::default() })),
         false QueryTxn(QueryTxn { id: other.id, anchor: key(), note: None }),
         false RecoverTxn(Box::new(RecoverTxn { txn: other.clone(), committed: false })),

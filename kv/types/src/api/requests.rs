@@ -451,6 +451,16 @@ pub struct ReleaseLocks {
     /// Where.
     #[prost(message, required, tag = "2")]
     pub span: Span,
+    /// The strength that stronger locks keep. Needs cluster version 6, since older nodes would release them.
+    #[prost(enumeration = "LockStrength", tag = "3")]
+    pub kept: i32,
+}
+
+impl ReleaseLocks {
+    /// Releases the locks in a span completely.
+    pub fn new(txn: TxnId, span: Span) -> Self {
+        ReleaseLocks { txn, span, kept: LockStrength::None as i32 }
+    }
 }
 
 /// See [`RequestKind::ClearSpan`].
