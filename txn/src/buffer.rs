@@ -196,9 +196,9 @@ impl WriteBuffer {
         self.as_seen(&key.bytes, write, before_statement).map(|(_, write)| write.value.clone())
     }
 
-    /// A copy of the writes that were buffered when the current statement began, for reading only.
-    pub fn before_statement(&self) -> WriteBuffer {
-        let seen = self.writes().filter_map(|(key, write)| self.as_seen(key, write, true));
+    /// A copy of the writes, or of those that were buffered when the current statement began.
+    pub fn copy_for_reading(&self, before_statement: bool) -> WriteBuffer {
+        let seen = self.writes().filter_map(|(key, write)| self.as_seen(key, write, before_statement));
         WriteBuffer {
             entries: seen.map(|(key, write)| (key.clone().into(), write.clone())).collect(),
             undo: Layer::after(self.latest),

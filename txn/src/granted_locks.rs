@@ -4,10 +4,11 @@
 //! to hold the key, and the range refuses the write otherwise (`locks_hold`). Taking a lost lock again does not hide the
 //! loss, because the new lock has a later sequence number.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use kv_types::api::{LockStrength, Refresh, Request, RequestKind, Span, UNREPLICATED_LOCKS_MAX};
+use shortcuts::Shortcut;
 
 use crate::spans::successor;
 
@@ -40,8 +41,10 @@ pub(crate) struct GrantedLocks {
     pub is_single_statement: bool,
     /// How many keys foreign key checks have asked to lock, counting repetitions.
     pub references: usize,
-    /// How many announcements have been made and not retracted.
-    pub announcements: usize,
+    /// The keys of the announcements that have not been retracted.
+    pub announced: BTreeSet<Bytes>,
+    /// A value could not be announced since the last spill.
+    pub has_unannounced: bool,
     /// The transaction's anchor when a check first locked a key that it does not write.
     pub check_anchor: Option<Bytes>,
 }
@@ -51,7 +54,10 @@ impl GrantedLocks {
     pub fn extend<'a>(&mut self, keys: impl IntoIterator<Item = &'a Bytes>, strength: LockStrength, sequence: u32) {
         let limit = if self.is_single_statement { TRACKED_FOR_ONE_STATEMENT } else { TRACKED_MAX };
         for key in keys {
-            if self.untracked_at.is_some() || self.grants.len() >= limit {
+            if self.untracked_at.is_some()
+                || self.grants.len() >= limit
+                || Shortcut::UntrackedLocks.is_taken_at(self.grants.len(), limit)
+            {
                 self.untracked_at = Some(sequence);
                 return;
             }
@@ -69,9 +75,10 @@ impl GrantedLocks {
         }
     }
 
-    /// Whether a lock was taken at or after this sequence number whose loss would matter, and go unnoticed.
+    /// Whether a lock was taken at or after this sequence number whose loss would matter, and go unnoticed, or an
+    /// announcement is missing.
     pub fn has_untracked_since(&self, sequence: u32) -> bool {
-        !self.is_single_statement && self.untracked_at.is_some_and(|at| at >= sequence)
+        !self.is_single_statement && (self.has_unannounced || self.untracked_at.is_some_and(|at| at >= sequence))
     }
 
     /// Whether locks must soon be replaced by intents, for all of them to stay tracked.

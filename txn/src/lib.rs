@@ -41,7 +41,6 @@ mod tests;
 
 pub use assumptions::{AssumptionId, Refuted, Rival};
 pub use bulk_batch::BulkBatch;
-pub use checks::{Relevance, Watch};
 pub use counts::{Counts, SharedCounts};
 pub use database::Database;
 pub use error::{Conflict, Error};
@@ -50,8 +49,9 @@ pub use prepared::PreparedState;
 pub use settings::Settings;
 pub use transaction::{
     Announcement, COMMIT_WINDOW, CheckMark, CommitOutcome, ConcurrentStatements, Expiration, GetOptions, HeldLocks,
-    LeafInput, LeafOutput, LeasedReads, NestedStatement, OwnWrites, Page, PreparedTxn, ReadKind, ReadOn, Revalidated,
-    RowKeys, Savepoint, ScanRequest, StatementMark, StatementView, StillHeld, Transaction, TxnOptions, WaitPolicy,
+    LeafInput, LeafOutput, LeasedReads, NestedStatement, OwnWrites, Page, PreparedTxn, ReadKind, ReadOn, Recheck,
+    Revalidated, RowKeys, Savepoint, ScanRequest, StatementMark, StatementView, StillHeld, Transaction, TxnOptions,
+    WaitPolicy,
 };
 
 // Of the crates below, only what this one's own signatures name.

@@ -23,8 +23,8 @@ clock::mutants! {
     LeafReadsForgotten = "leaf-reads-forgotten",
     /// Below SERIALIZABLE, what the checks of constraints have read is not verified at the commit.
     ChecksNotVerified = "checks-not-verified",
-    /// A commit ignores the rows that have come to match a constraint's search.
-    NewMatchIgnored = "new-match-ignored",
+    /// A commit goes on although a repeated constraint check has failed.
+    RecheckIgnored = "recheck-ignored",
     /// At READ COMMITTED, a statement that meets a newer version goes on with what it has read, instead of being executed again.
     StatementNotRepeated = "statement-not-repeated",
     /// A key that was assumed to be absent is written although it exists.

@@ -62,7 +62,7 @@ use parking_lot::Mutex;
 
 pub use commit::{CommitOutcome, PreparedTxn};
 pub use concurrent::ConcurrentStatements;
-pub use constraints::{Announcement, CheckMark, RowKeys};
+pub use constraints::{Announcement, CheckMark, Recheck, RowKeys};
 pub use leaf::{LeafInput, LeafOutput};
 pub use leased::{COMMIT_WINDOW, Expiration, LeasedReads};
 pub use lock::{HeldLocks, WaitPolicy};
@@ -150,6 +150,9 @@ struct State {
     statement_reads: SpanSet,
     /// What the checks of constraints have read, below SERIALIZABLE.
     checks: Checks,
+    recheck: Option<Weak<dyn Recheck>>,
+    /// The transaction in which the commit is repeating the checks.
+    recheck_reader: Weak<Transaction>,
     row_keys: Option<Arc<dyn RowKeys>>,
     /// See [`Transaction::set_companion`].
     companion: Option<Box<TxnMeta>>,
@@ -260,6 +263,8 @@ impl Transaction {
             reads: SpanSet::default(),
             statement_reads: SpanSet::default(),
             checks: Checks::default(),
+            recheck: None,
+            recheck_reader: Weak::new(),
             row_keys: None,
             companion: None,
             fence: None,
@@ -378,11 +383,6 @@ impl Transaction {
     /// Bytes of writes buffered at the gateway.
     pub fn buffered_bytes(&self) -> usize {
         self.state.lock().buffer.bytes()
-    }
-
-    /// Changes how long each wait for a lock may take; `None`: as long as it takes.
-    pub fn set_lock_timeout(&self, limit: Option<Duration>) {
-        self.state.lock().lock_timeout = limit;
     }
 
     /// Has its reads without locks push the writers in their way rather than wait for them, as those of the past always do. For a

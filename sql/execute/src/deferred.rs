@@ -1,5 +1,7 @@
 //! Deferred constraint checks and trigger events, from the statements that caused them to the commit.
 
+mod check_log;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -11,6 +13,7 @@ use sql_error::SqlError;
 use sql_types::row_bytes;
 use txn::ConcurrentStatements;
 
+pub(crate) use self::check_log::CheckLog;
 use crate::changed_rows::RowWatches;
 use crate::postponed::PostponedChecks;
 use crate::referrers::LiveReferrers;
@@ -64,6 +67,8 @@ pub struct DeferredChecks {
     pub postponed: Arc<PostponedChecks>,
     /// The changes that locking queries check for before they return a row.
     pub row_watches: RowWatches,
+    /// The checks that the commit may have to repeat.
+    pub(crate) log: Mutex<CheckLog>,
 }
 
 #[derive(Debug, Default)]
@@ -96,6 +101,7 @@ pub struct DeferredMark {
     triggers: usize,
     fired: usize,
     row_changes: u64,
+    logged: usize,
 }
 
 /// The deferred checks of one batch.
@@ -133,10 +139,16 @@ impl DeferredChecks {
         state.checks.is_empty() && state.triggers.is_empty()
     }
 
+    /// Whether the commit has checks that it can repeat.
+    pub fn has_logged_checks(&self) -> bool {
+        self.log.lock().mark() > 0
+    }
+
     /// The transaction has ended.
     pub fn clear(&self) {
         *self.state.lock() = State::default();
         self.postponed.clear();
+        *self.log.lock() = CheckLog::default();
     }
 
     /// SET CONSTRAINTS, of these or, without any, of all.
@@ -158,6 +170,7 @@ impl DeferredChecks {
             triggers: state.triggers.len(),
             fired: state.fired.len(),
             row_changes: self.row_watches.mark(),
+            logged: self.log.lock().mark(),
         }
     }
 
@@ -173,6 +186,7 @@ impl DeferredChecks {
         }
         triggers.truncate(mark.triggers);
         self.row_watches.restore(mark.row_changes);
+        self.log.lock().restore(mark.logged);
     }
 
     /// Sorts the checks that concurrent statements have queued after a mark, since the first violation is reported.

@@ -35,6 +35,7 @@ mod parent_key;
 pub mod partition_key;
 pub mod pending;
 mod policies;
+pub mod recheck;
 mod references;
 mod referential_action;
 pub mod returning;

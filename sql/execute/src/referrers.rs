@@ -13,6 +13,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use sql_context::memory::{ClientMemory, Hold};
 use sql_error::SqlError;
+use txn::Timestamp;
 
 /// The size of an entry besides its bytes, roughly.
 const ENTRY_OVERHEAD_BYTES: usize = 128;
@@ -22,6 +23,8 @@ const ENTRY_OVERHEAD_BYTES: usize = 128;
 pub(crate) struct Referrers {
     /// Row keys, by the encoded key that they refer to.
     rows: Mutex<BTreeMap<Vec<u8>, BTreeSet<Bytes>>>,
+    /// The snapshot when its search began.
+    pub built_at: Timestamp,
     held: Mutex<Hold>,
 }
 
@@ -30,10 +33,10 @@ pub(crate) struct Referrers {
 pub(crate) struct LiveReferrers(Mutex<Vec<(u32, Weak<Referrers>)>>);
 
 impl Referrers {
-    pub fn new(keys: Vec<Vec<u8>>, memory: &ClientMemory) -> Result<Self, SqlError> {
+    pub fn new(keys: Vec<Vec<u8>>, built_at: Timestamp, memory: &ClientMemory) -> Result<Self, SqlError> {
         let held = memory.hold(keys.iter().map(|key| ENTRY_OVERHEAD_BYTES + key.len()).sum())?;
         let rows = keys.into_iter().map(|key| (key, BTreeSet::new())).collect();
-        Ok(Referrers { rows: Mutex::new(rows), held: Mutex::new(held) })
+        Ok(Referrers { rows: Mutex::new(rows), built_at, held: Mutex::new(held) })
     }
 
     /// Adds a row, if it refers to one of the keys.

@@ -18,7 +18,7 @@ use txn::Transaction;
 
 use crate::column_cache::{ColumnCache, ColumnCacheSize};
 use crate::cursor_position::CursorPosition;
-use crate::deferred::DeferredChecks;
+use crate::deferred::{Check, DeferredChecks, Subject};
 use crate::engine::Engine;
 use crate::outbox::{Message, Outbox, Request};
 use crate::peers::Peers;
@@ -158,6 +158,14 @@ impl Running {
         let limit_kib = self.view.settings.integer("temp_file_limit");
         let space = self.resources.engine.spill_space.limited(limit_kib.map(|kib| (kib as u64) << 10));
         space.counted(&self.resources.stats, &self.view)
+    }
+
+    /// Logs a key of one of a table's constraints, so that the commit can repeat its check.
+    pub(crate) fn log_check(&self, table: &Table, constraint: u32, check: Check, key: &[Datum]) {
+        if self.transaction.isolation() != txn::Isolation::Serializable && !self.catalog.is_temporary(table.schema_id) {
+            let subject = Subject { table: table.id, constraint, check };
+            self.deferred.log.lock().add(subject, key, &self.catalog, || self.spill_space());
+        }
     }
 
     /// What functions know of where they are called.

@@ -96,6 +96,26 @@ fn a_child_without_a_lock_fails_the_deletion_of_its_parent() {
     });
 }
 
+#[test]
+fn a_commit_reports_a_violation_that_no_lock_has_prevented() {
+    with_sessions("children", async |statements, mut one, mut other| {
+        run(&mut other, "SET session_replication_role = replica").await.expect("set");
+        for (parent, end, expected) in [
+            (1, "COMMIT", "23503"),
+            (1, "PREPARE TRANSACTION 'p'", "23503"),
+            (1, "CREATE TABLE t (); COMMIT", "23503"),
+            (1, "ROLLBACK TO s; DELETE FROM p WHERE id = 3; COMMIT", "ok"),
+            (3, "COMMIT", "ok"),
+        ] {
+            run(&mut one, statements["reset"]).await.expect("reset");
+            let delete = "BEGIN ISOLATION LEVEL READ COMMITTED; SAVEPOINT s; DELETE FROM p WHERE id = 1";
+            run(&mut one, delete).await.expect("deleted");
+            run(&mut other, &format!("INSERT INTO kept VALUES ({parent})")).await.expect("inserted");
+            assert_eq!(outcome(&mut one, &format!("SELECT FROM p; {end}")).await, expected, "{end}");
+        }
+    });
+}
+
 type Statements<'a> = BTreeMap<&'a str, &'a str>;
 
 fn compare(name: &str) {

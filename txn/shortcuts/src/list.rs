@@ -48,6 +48,14 @@ shortcuts! {
     KeyPages = "key-pages",
     /// The reads of constraint checks are sent and verified in batches.
     CheckBatches = "check-batches",
+    /// The reads of many constraint checks are remembered as wider spans.
+    CondensedChecks = "condensed-checks",
+    /// Many or large values of exclusion constraints become intents instead of being announced.
+    UnannouncedValues = "unannounced-values",
+    /// A statement with many row locks ends by writing intents, and its locks are not tracked.
+    UntrackedLocks = "untracked-locks",
+    /// A large cascade locks its later rows only when it changes them.
+    LateChildLocks = "late-child-locks",
     /// Intents and locks are released by several requests.
     ResolutionBatches = "resolution-batches",
     /// A bulk load, a backfill or a restore sends its entries in batches.

@@ -9,6 +9,7 @@ use shortcuts::Shortcut;
 
 use super::{GetOptions, OwnWrites, ReadKind, State, Transaction};
 use crate::Error;
+use crate::checks::CheckKind;
 use crate::read_cache::CachedRead;
 use crate::spans::point;
 
@@ -65,9 +66,11 @@ impl State {
             ReadKind::Unverified if is_at_snapshot => {}
             ReadKind::Snapshot if is_at_snapshot => self.statement_reads.insert(point(key.clone()), cap_bytes),
             // The lock has kept these current.
-            ReadKind::Existence if value.is_some() => self.checks.insert(point(key.clone()), checked, true, cap_bytes),
+            ReadKind::Existence if value.is_some() => {
+                self.checks.insert(point(key.clone()), checked, CheckKind::Existence, cap_bytes)
+            }
             ReadKind::Constraint if lock >= LockStrength::NoKeyUpdate => {
-                self.checks.insert(point(key.clone()), checked, false, cap_bytes);
+                self.checks.insert(point(key.clone()), checked, CheckKind::Search, cap_bytes);
             }
             _ => return None,
         }

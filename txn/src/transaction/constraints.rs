@@ -1,13 +1,13 @@
 //! The reads and locks of constraint checks.
 //!
 //! Locks make a check wait for the transactions that could change its result. They may be lost, and older gateways take
-//! fewer of them, so no constraint depends on them: the commit verifies every check.
+//! fewer of them, so no constraint depends on them: the commit [verifies](verify) every check.
 //!
 //! | Check | Waits by | The commit verifies |
 //! |---|---|---|
 //! | A unique key is free | a [claim] on it, and on the row that has it | that nobody has written the key |
 //! | A parent exists | a key share lock on the [parent]'s row | that nobody has deleted the row or its entry |
-//! | A removed key has no children | the exclusive lock on its row | that the [search] has no new match |
+//! | A removed key has no children | the exclusive lock on its row | that the [search] would still find none |
 //! | No row conflicts with a new one | an [announcement] | the same |
 
 mod announcement;
@@ -22,6 +22,7 @@ use bytes::Bytes;
 use clock::Timestamp;
 
 pub use announcement::Announcement;
+pub use verify::Recheck;
 
 use super::{State, Transaction};
 use crate::checks::Checked;

@@ -185,6 +185,15 @@ impl Transaction {
         Ok(())
     }
 
+    /// Changes how long each wait for a lock may take; `None`: as long as it takes.
+    pub fn set_lock_timeout(&self, limit: Option<Duration>) {
+        let mut state = self.state.lock();
+        state.lock_timeout = limit;
+        if let Some(reader) = state.recheck_reader.upgrade() {
+            reader.set_lock_timeout(limit);
+        }
+    }
+
     /// Says that another transaction has the same client, and so waits whenever this one does. Deadlocks are then found through the
     /// locks that the other one has now or, if it has a replicated one, ever will.
     pub fn set_companion(&self, companion: &Transaction) {

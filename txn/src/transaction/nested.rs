@@ -29,7 +29,7 @@ use kv_types::api::Isolation;
 use super::{State, Transaction};
 use crate::Error;
 use crate::buffer::WriteBuffer;
-use crate::checks::Checked;
+use crate::checks::{CheckKind, Checked};
 use crate::mutation::{self, Mutant};
 use crate::spans::SpanSet;
 
@@ -86,7 +86,7 @@ impl Transaction {
     pub fn suspend(&self) -> StatementView {
         let mut state = self.state.lock();
         state.has_suspended = true;
-        let writes = state.frozen_writes.clone().unwrap_or_else(|| Arc::new(state.buffer.before_statement()));
+        let writes = state.frozen_writes.clone().unwrap_or_else(|| Arc::new(state.buffer.copy_for_reading(true)));
         StatementView {
             sequence: state.statement_sequence,
             snapshot: self.save_snapshot(&mut state),
@@ -209,7 +209,12 @@ impl State {
         // A cursor is still reading at the newer snapshot, so it cannot go back. The statement continues at the newer one, and
         // the commit verifies that its earlier reads are valid there too.
         for span in snapshot.reads.to_sorted() {
-            self.checks.insert(span, Checked { at: snapshot.read_timestamp, sequence: 0 }, false, snapshot.cap_bytes);
+            self.checks.insert(
+                span,
+                Checked { at: snapshot.read_timestamp, sequence: 0 },
+                CheckKind::Snapshot,
+                snapshot.cap_bytes,
+            );
         }
     }
 }

@@ -12,6 +12,7 @@ use shortcuts::Shortcut;
 
 use super::{State, Transaction};
 use crate::Error;
+use crate::checks::CheckKind;
 use crate::footprints::Access;
 use crate::read_cache::CachedRead;
 use crate::spans::{point, successor};
@@ -453,11 +454,12 @@ impl Transaction {
                     state.lock_requests_open -= u32::from(locks);
                     if !self.historical && kind.is_verified() {
                         let cap_bytes = self.gateway.settings.read_span_bytes;
+                        let why = if kind == ReadKind::Existence { CheckKind::Existence } else { CheckKind::Search };
                         for span in covered(&response) {
                             match &check {
                                 Some(check) => {
                                     let checked = state.checked_at(check.at);
-                                    state.checks.insert(span, checked, kind == ReadKind::Existence, cap_bytes);
+                                    state.checks.insert(span, checked, why, cap_bytes);
                                 }
                                 None => state.statement_reads.insert(span, cap_bytes),
                             }

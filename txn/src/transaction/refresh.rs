@@ -86,7 +86,7 @@ impl Transaction {
     }
 
     /// Whether to wait on for a lock after a request's time went by. A limit shorter than that ended the wait itself.
-    fn waits_on(&self, attempts: &mut Attempts) -> bool {
+    pub(super) fn waits_on(&self, attempts: &mut Attempts) -> bool {
         attempts.waits += 1;
         let waited = self.gateway.settings.request_timeout * attempts.waits;
         self.state.lock().lock_timeout.is_none_or(|limit| waited < limit)

@@ -23,6 +23,7 @@ use super::read::{is_found, missing};
 use super::{ReadKind, ScanRequest, State, StillHeld, Transaction};
 use crate::Error;
 use crate::assumptions::Rival;
+use crate::checks::CheckKind;
 use crate::cleanup::{self, Ending, Leftovers};
 use crate::footprints::Access;
 use crate::read_cache::CachedRead;
@@ -113,7 +114,12 @@ impl Transaction {
         for (rival, _) in rivals.iter().zip(&found).filter(|(_, exists)| !**exists) {
             if !is_read_span(false) {
                 let checked = state.checked_at(response.read_timestamp);
-                state.checks.insert(point(rival.key.clone()), checked, false, self.gateway.settings.read_span_bytes);
+                state.checks.insert(
+                    point(rival.key.clone()),
+                    checked,
+                    CheckKind::Search,
+                    self.gateway.settings.read_span_bytes,
+                );
             }
             if takes_turns && rival.precedes {
                 state.note_vacant_lock(&rival.key);

@@ -69,11 +69,13 @@ impl Transaction {
         if !mutation::is(Mutant::SpillOvertakesLoad) {
             self.finish_bulk().await?;
         }
-        self.write_intents(true).await
+        self.write_intents(true).await?;
+        Box::pin(self.retract_spilled()).await;
+        Ok(())
     }
 
-    /// Whether the current statement took more unreplicated locks than the commit can verify. If so,
-    /// [spill](Transaction::spill) after it: intents are not lost with a leaseholder.
+    /// Whether the current statement took more unreplicated locks than the commit can verify, or could not announce
+    /// a value. If so, [spill](Transaction::spill) after it: intents are not lost with a leaseholder.
     pub fn has_unverifiable_locks(&self) -> bool {
         let state = self.state.lock();
         state.granted.has_untracked_since(state.statement_sequence)

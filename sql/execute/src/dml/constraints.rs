@@ -343,15 +343,25 @@ async fn first_violation(
         let violated = key.first_violated(running, subject.check, values).await?;
         return Ok(violated.map(|at| (at, key.violation(running.functions(), subject.check, values[at]))));
     }
+    first_conflict(running, subject, values, true).await
+}
 
+/// The same for an index, and the keys of rows. It waits for conflicting writers if it `takes_turns`.
+pub(super) async fn first_conflict(
+    running: &Running,
+    subject: Subject,
+    values: &[&Row],
+    takes_turns: bool,
+) -> Result<Option<(usize, SqlError)>, SqlError> {
+    let Some(table) = running.catalog.table(subject.table) else { return Ok(None) };
     let mut rules = Rules::bind(table, running.functions())?;
-    let is_unfinished = table.indexes.iter().all(|index| index.id != subject.constraint);
+    let is_unfinished = table.all_indexes().all(|index| index.id != subject.constraint);
     if is_unfinished && let Some(shadow) = rules.shadow.take() {
         rules = *shadow;
     }
 
     let table = &rules.table;
-    let Some(index) = table.indexes.iter().find(|index| index.id == subject.constraint) else { return Ok(None) };
+    let Some(index) = table.all_indexes().find(|index| index.id == subject.constraint) else { return Ok(None) };
     let prefix = table.keys(&table.primary).prefix();
     let exclusion = ExclusionCheck::bind(&rules, index, running.functions())?;
     for (chunk, values) in values.chunks(BATCH_ROWS).enumerate() {
@@ -370,7 +380,11 @@ async fn first_violation(
             positions.push(chunk * BATCH_ROWS + at);
             rows.push((key, decode_row(table, &value)?));
         }
-        if let Some((at, error)) = exclusion.enforce(running, rows).await? {
+        let violation = match takes_turns {
+            true => exclusion.enforce(running, rows).await?,
+            false => exclusion.first_violation(running, rows).await?,
+        };
+        if let Some((at, error)) = violation {
             let error = if is_unfinished { error.of_unfinished_change(table.id) } else { error };
             return Ok(Some((positions[at], error)));
         }

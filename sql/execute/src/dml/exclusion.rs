@@ -7,8 +7,6 @@
 mod condition;
 mod turns;
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use sql_bind::Binder;
 use sql_bind::tree::{Expr, Op};
@@ -17,14 +15,16 @@ use sql_context::Row;
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use sql_types::{Datum, PgType};
-use txn::ReadKind;
+use txn::{Isolation, ReadKind};
 
 use self::condition::Condition;
 use super::error_detail;
+use super::pending::Pending;
 use super::rules::Rules;
 use super::search::{Search, first_found, values_at};
 use crate::Running;
 use crate::codec::{column_prefix, is_indexed};
+use crate::deferred::{Check, Subject};
 
 /// One such constraint, bound.
 pub struct ExclusionCheck<'r> {
@@ -33,7 +33,7 @@ pub struct ExclusionCheck<'r> {
     positions: Vec<usize>,
     /// How many of its first columns are compared by `=`.
     equal: usize,
-    condition: Arc<Condition>,
+    condition: Condition<'r>,
 }
 
 /// A checked row that is in the index.
@@ -73,14 +73,7 @@ impl<'r> ExclusionCheck<'r> {
         };
         let conflict = Expr::connect(Op::And, positions.iter().enumerate().map(test).collect::<Result<_, SqlError>>()?);
         let equal = (0..positions.len()).take_while(|place| operator(*place) == "=").count();
-        let condition = Arc::new(Condition {
-            table: rules.table.clone(),
-            index: index.clone(),
-            conflict,
-            virtual_columns: rules.virtual_columns_of(index),
-            catalog: context.catalog.clone(),
-            session: context.session.clone(),
-        });
+        let condition = Condition { table: &rules.table, index, conflict };
         Ok(ExclusionCheck { rules, index, positions, equal, condition })
     }
 
@@ -136,13 +129,13 @@ impl<'r> ExclusionCheck<'r> {
         &self,
         running: &Running,
         candidates: &[Candidate],
-        watches: bool,
+        is_verified: bool,
     ) -> Result<Option<Violation>, SqlError> {
         let transaction = &running.transaction;
         let mut awaited = None;
         loop {
             let mark = transaction.mark_checks();
-            let Some((other, violation)) = self.first_conflict(running, candidates, watches).await? else {
+            let Some((other, violation)) = self.first_conflict(running, candidates, is_verified).await? else {
                 return Ok(None);
             };
             transaction.forget_checks(mark);
@@ -162,9 +155,10 @@ impl<'r> ExclusionCheck<'r> {
         &self,
         running: &Running,
         candidates: &[Candidate],
-        watches: bool,
+        is_verified: bool,
     ) -> Result<Option<(Bytes, Violation)>, SqlError> {
-        let searches = Vec::from_iter(candidates.iter().map(|candidate| self.conflict(running, candidate, watches)));
+        let searches =
+            Vec::from_iter(candidates.iter().map(|candidate| self.conflict(running, candidate, is_verified)));
         first_found(searches).await
     }
 
@@ -172,15 +166,18 @@ impl<'r> ExclusionCheck<'r> {
         &self,
         running: &Running,
         own: &Candidate,
-        watches: bool,
+        is_verified: bool,
     ) -> Result<Option<(Bytes, Violation)>, SqlError> {
-        let watch = watches.then(|| self.condition.clone().watch(own.values.clone()));
+        let is_verified = is_verified || running.transaction.isolation() == Isolation::Serializable;
+        let kind = if is_verified { ReadKind::Constraint } else { ReadKind::Newest };
         let mut search = self.search(own.key.clone(), &own.row, &own.values)?;
-        while let Some((key, mut other)) = search.next(running, watch.as_ref()).await? {
+        while let Some((key, mut other)) = search.next(running, kind).await? {
             self.rules.compute_virtual(running, &mut other).await?;
             let values = values_at(&other, &self.positions);
             // The row is read after its entry, and may have left a partial index since.
-            if is_indexed(&self.rules.table, self.index, &other) && self.condition.conflicts(&own.values, &values)? {
+            if is_indexed(&self.rules.table, self.index, &other)
+                && self.condition.conflicts(running, &own.values, &values)?
+            {
                 let error = self.error(&own.row, &[own.values.clone(), values].concat(), running.functions());
                 return Ok(Some((key, (own.at, error))));
             }
@@ -226,6 +223,22 @@ impl<'r> ExclusionCheck<'r> {
         .table_in(table.schema_id, &table.name)
         .constraint(name)
     }
+}
+
+/// Logs the check of a row's new entry in an index, and queues it unless the write itself checks the entry.
+pub(super) fn note_new_entry(
+    running: &Running,
+    table: &Table,
+    index: &IndexDescriptor,
+    row_key: &[u8],
+    pending: &mut Pending,
+) -> Result<(), SqlError> {
+    let key = vec![Datum::Bytea(row_key.to_vec())];
+    running.log_check(table, index.id, Check::Exclusion, &key);
+    if !index.is_checked_afterwards() {
+        return Ok(());
+    }
+    pending.check_later(Subject { table: table.id, constraint: index.id, check: Check::Exclusion }, key)
 }
 
 /// The error for a row whose key in an index exists already.

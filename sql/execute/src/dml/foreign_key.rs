@@ -14,6 +14,7 @@ mod partitions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use sql_catalog::{Catalog, Command, ForeignKeyDescriptor, KeySide, ReferentialAction, Table};
 use sql_context::Row;
 use sql_error::{SqlError, code};
@@ -230,6 +231,9 @@ impl<'c> ForeignKey<'c> {
 /// Lists of values that begin with keys, by those. Each comes with its original index.
 pub(super) type Keys<'k> = BTreeMap<Vec<u8>, (usize, &'k [Datum])>;
 
+/// The key of a referencing row, and its entry in [`Keys`].
+pub(super) type Child<'k> = (Bytes, (usize, &'k [Datum]));
+
 fn nondeterministic_collators(referenced: &Table, key: &ForeignKeyDescriptor) -> Vec<Option<Collator>> {
     let index = referenced.all_indexes().find(|index| index.id == key.referenced_index);
     let collators = key
@@ -293,6 +297,7 @@ impl<'c> KeyEvents<'c> {
                 let subject = Subject { table: key.table.id, constraint: key.descriptor.id, check: Check::Reference };
                 let stored = key.stored_key(self.running, &values)?;
                 let order = EventOrder { number: pending.next_number(), constraint: subject.constraint };
+                self.running.log_check(key.table, subject.constraint, Check::Reference, &values);
                 pending.look_up_later(Reference { subject, order, stored, values });
             }
         }
@@ -335,6 +340,8 @@ impl<'c> KeyEvents<'c> {
             let (table, constraint) = (referring.id, key.id);
             let mut values =
                 conversion.compared(KeySide::Referenced, values_at(old, positions), &self.running.view.types)?;
+            self.running.log_check(referring, constraint, Check::Removal, &values);
+
             let action = action_of(key, is_update);
             let order = EventOrder { number, constraint };
             if action == ReferentialAction::Restrict {

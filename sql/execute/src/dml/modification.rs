@@ -121,7 +121,12 @@ impl Modification {
 
     async fn execute(&self, running: &Running, pending: &mut Pending) -> Result<Changed, SqlError> {
         match self {
-            Modification::Insert(plan) => plan.execute(running, pending).boxed().await,
+            Modification::Insert(plan) => {
+                if plan.conflict.is_some() {
+                    running.deferred.log.lock().has_upsert = true;
+                }
+                plan.execute(running, pending).boxed().await
+            }
             Modification::Change(plan) => plan.execute(running, pending).await,
             Modification::Merge(plan) => plan.execute(running, pending).boxed().await,
         }

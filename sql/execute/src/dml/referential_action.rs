@@ -19,15 +19,15 @@ use sql_context::activity::Activity;
 use sql_context::memory::Hold;
 use sql_error::{RetryScope, SqlError, code};
 use sql_types::{Datum, PgType};
-use txn::{GetOptions, LockStrength, ReadKind};
+use txn::{Isolation, LockStrength, Timestamp};
 
 use super::error_detail::redaction_for;
-use super::foreign_key::{ForeignKey, Keys, action_of};
+use super::foreign_key::{Child, ForeignKey, Keys, action_of};
 use super::held_rows::HeldRows;
 use super::pending::{Pending, Removal};
 use super::row_change::{BATCH_ROWS, Found, RowChange};
 use crate::Running;
-use crate::codec::{decode_row, row_key};
+use crate::codec::row_key;
 use crate::deferred::{Check, Subject};
 use crate::executor::Projection;
 use crate::row_lock::{are_identical, key_positions, table_of};
@@ -37,9 +37,6 @@ const FOUND_BYTES: usize = 64;
 
 /// The most rows that are locked before the first is changed.
 const LOCKED_AHEAD_MAX: usize = 8 * BATCH_ROWS;
-
-/// The key of a referencing row, and its entry in [`Keys`].
-type Child<'k> = (Bytes, (usize, &'k [Datum]));
 
 /// Acts on keys that went, each with the one that it became behind it. What that changes may leave more to be done.
 pub(super) async fn act(
@@ -123,6 +120,7 @@ async fn change_referring_rows(
 
     let lock = LockStrength::of_write(deletes || key_positions(table).iter().any(|position| set.contains(position)));
     let (mut found, _memory) = find_children(running, foreign_key, keys, lock).await?;
+    let found_at = running.transaction.read_timestamp();
     let shared = if is_update { shared_columns(foreign_key, keys) } else { Vec::new() };
     if !shared.is_empty() {
         drop_already_moved(foreign_key, keys, &shared, &mut found, pending)?;
@@ -152,7 +150,7 @@ async fn change_referring_rows(
             }
             let wanted = rows.iter().map(|(row_key, _)| row_key.clone()).zip(values).collect();
             let mut locked = change.lock_found(running, wanted).await?;
-            drop_departed(running, &leaves, keys, rows, &mut locked).await?;
+            drop_departed(running, &leaves, keys, rows, found_at, &mut locked)?;
             let (_, changed) = change.apply(running, locked, !shared.is_empty(), &mut held, pending).await?;
             for row in changed {
                 let key = match change.rules.hierarchy {
@@ -221,7 +219,9 @@ async fn find_children<'k>(
         let (mut found, held) = found.into_inner();
         found.sort_by_key(|(_, (order, _))| *order);
 
-        let first = Vec::from_iter(found.iter().take(LOCKED_AHEAD_MAX).map(|(row_key, _)| row_key.clone()));
+        let locked_ahead = Shortcut::LateChildLocks.threshold(LOCKED_AHEAD_MAX);
+        Shortcut::LateChildLocks.reached_if(found.len() > locked_ahead);
+        let first = Vec::from_iter(found.iter().take(locked_ahead).map(|(row_key, _)| row_key.clone()));
         transaction.prefetch(&first, lock).await?;
         if transaction.read_timestamp() == snapshot {
             return Ok((found, held));
@@ -232,36 +232,36 @@ async fn find_children<'k>(
 }
 
 /// Drops the rows that have left their parents between the search and the lock.
-async fn drop_departed(
+fn drop_departed(
     running: &Running,
     leaves: &[ForeignKey<'_>],
     keys: &Keys<'_>,
     found: &[Child<'_>],
+    found_at: Timestamp,
     locked: &mut Vec<Found>,
 ) -> Result<(), SqlError> {
     let leaf_of = |row_key: &Bytes| {
         let leaf = leaves.iter().find(|leaf| leaf.table.id == table_of(row_key));
         leaf.ok_or_else(|| SqlError::internal("a referencing row is in no table of its foreign key"))
     };
-    let mut departed = BTreeMap::from_iter(found.iter().map(|(row_key, (parent, _))| (row_key, *parent)));
+
+    // A lock that meets another transaction's change moves the snapshot. A missing row may then have a new primary key.
+    let transaction = &running.transaction;
+    let mut is_outdated = locked.len() < found.len()
+        && transaction.read_timestamp() > found_at
+        && transaction.isolation() != Isolation::Serializable;
+
+    let parents = BTreeMap::from_iter(found.iter().map(|(row_key, (parent, _))| (row_key, *parent)));
     for row in std::mem::take(locked) {
-        let parent = keys.get(&leaf_of(&row.key)?.reference_of(&row.old, &running.view.types)?);
-        if parent.is_some_and(|(parent, _)| departed.get(&row.key) == Some(parent)) {
-            departed.remove(&row.key);
+        if let Some((parent, _)) = keys.get(&leaf_of(&row.key)?.reference_of(&row.old, &running.view.types)?) {
+            is_outdated |= parents.get(&row.key) != Some(parent);
             locked.push(row);
         }
     }
 
-    // The commit looks only for rows that the search has not found, so these need checks of their own.
-    let departed = Vec::from_iter(departed.into_keys().cloned());
-    let options = GetOptions { kind: ReadKind::Constraint, ..GetOptions::default() };
-    let values = Box::pin(running.transaction.get_within(&departed, options, usize::MAX)).await?;
-    for (row_key, value) in departed.iter().zip(values) {
-        let (leaf, Some(value)) = (leaf_of(row_key)?, value) else { continue };
-        if keys.contains_key(&leaf.reference_of(&decode_row(leaf.table, &value)?, &running.view.types)?) {
-            let message = "could not serialize access due to a concurrent update of a referencing row";
-            return Err(SqlError::new(code::SERIALIZATION_FAILURE, message).retrying(RetryScope::Statement));
-        }
+    if is_outdated {
+        let message = "could not serialize access due to a concurrent update of a referencing row";
+        return Err(SqlError::new(code::SERIALIZATION_FAILURE, message).retrying(RetryScope::Statement));
     }
     Ok(())
 }

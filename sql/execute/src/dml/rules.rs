@@ -5,7 +5,7 @@ mod hierarchy;
 use std::sync::Arc;
 
 use sql_bind::dml::BoundRules;
-use sql_bind::tree::{EvalContext, Expr, Traits};
+use sql_bind::tree::{EvalContext, Expr};
 use sql_catalog::{Hierarchy, IndexDescriptor, Table};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
@@ -245,13 +245,9 @@ impl Rules {
         Ok(())
     }
 
-    /// The position and expression of an index's predicate, then of its expressions. `None` if one calls a routine.
-    pub(super) fn virtual_columns_of(&self, index: &IndexDescriptor) -> Option<Vec<(usize, Expr)>> {
-        let own = self.predicates.iter().chain(&self.index_expressions).filter(|column| self.is_part_of(column, index));
-        own.map(|Computed { position, value, .. }| {
-            (!value.traits.has(Traits::WAITS)).then(|| (*position, value.clone()))
-        })
-        .collect()
+    /// Whether a new entry of an index can conflict with entries that have other keys.
+    pub(super) fn searches_for_conflicts(&self, index: &IndexDescriptor) -> bool {
+        index.is_checked_afterwards() || self.checks_other_regions(index)
     }
 
     /// Whether an index has an expression or a predicate.

@@ -2,7 +2,6 @@
 //! SERIALIZABLE that is the newest data, not the snapshot.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::try_join_all;
@@ -12,7 +11,7 @@ use sql_context::memory::PIECE_BYTES;
 use sql_error::SqlError;
 use sql_storage::TermRange;
 use sql_types::Datum;
-use txn::{KeyValue, Relevance, Span, Watch};
+use txn::{GetOptions, KeyValue, ReadKind, Span};
 
 use crate::Running;
 use crate::codec::{decode_row, key_prefix, possible_span, row_key_of_entry};
@@ -23,18 +22,6 @@ const SEARCHES_AT_ONCE: usize = 32;
 /// The limits of one request of a [`PrefixSearch`].
 const SPANS_A_REQUEST: usize = 1024;
 const REQUEST_BYTES: u64 = 128 << 10;
-
-/// Tests a row or an index entry for a [`Watch`]. `matches` returns `None` if it cannot tell.
-pub(super) fn relevance(table: &Table, stored: &KeyValue, matches: impl FnOnce(Row) -> Option<bool>) -> Relevance {
-    if !stored.key.starts_with(&table.keys(&table.primary).prefix()) {
-        return Relevance::Row(row_key_of_entry(table, &stored.value));
-    }
-    match decode_row(table, &stored.value).ok().and_then(matches) {
-        Some(true) => Relevance::Matches,
-        Some(false) => Relevance::Unrelated,
-        None => Relevance::Unknown,
-    }
-}
 
 /// The rows that some entries of an index lead to.
 pub(super) struct Search<'a> {
@@ -98,11 +85,7 @@ impl<'a> Search<'a> {
     }
 
     /// The next row, with its key.
-    pub async fn next(
-        &mut self,
-        running: &Running,
-        watch: Option<&Arc<Watch>>,
-    ) -> Result<Option<(Bytes, Row)>, SqlError> {
+    pub async fn next(&mut self, running: &Running, kind: ReadKind) -> Result<Option<(Bytes, Row)>, SqlError> {
         loop {
             if let Some((key, value)) = self.rows.pop_front() {
                 return Ok(Some((key, decode_row(self.table, &value)?)));
@@ -110,13 +93,13 @@ impl<'a> Search<'a> {
 
             self.keys.retain(|key| *key != self.skipped);
             if !self.keys.is_empty() {
-                let values = read_rows(running, &self.keys, watch).await?;
+                let values = read_rows(running, &self.keys, kind).await?;
                 self.rows
                     .extend(self.keys.drain(..values.len()).zip(values).filter_map(|(key, value)| Some((key, value?))));
                 continue;
             }
 
-            let Some(page) = self.entries.next(running, watch).await? else { return Ok(None) };
+            let Some(page) = self.entries.next(running, kind).await? else { return Ok(None) };
             let page = page.into_iter().map(|((), entry)| entry);
             if self.is_primary {
                 self.rows.extend(page.filter(|row| row.key != self.skipped).map(|row| (row.key, row.value)));
@@ -149,18 +132,14 @@ impl<T: Copy> PrefixSearch<T> {
     }
 
     /// The entries that one request finds, perhaps none. `None` at the end.
-    pub async fn next(
-        &mut self,
-        running: &Running,
-        watch: Option<&Arc<Watch>>,
-    ) -> Result<Option<Vec<(T, KeyValue)>>, SqlError> {
+    pub async fn next(&mut self, running: &Running, kind: ReadKind) -> Result<Option<Vec<(T, KeyValue)>>, SqlError> {
         if self.unread.is_empty() {
             return Ok(None);
         }
         tokio::task::coop::consume_budget().await;
 
         let (spans, tags): (Vec<_>, Vec<_>) = self.unread.drain(..self.unread.len().min(SPANS_A_REQUEST)).unzip();
-        let mut pages = running.transaction.search_spans(&spans, watch, REQUEST_BYTES).await?;
+        let mut pages = running.transaction.search_spans(&spans, kind, REQUEST_BYTES).await?;
         for (page, tag) in pages.iter_mut().zip(&tags).rev() {
             if let Some(rest) = page.resume.take() {
                 self.unread.push_front((rest, *tag));
@@ -177,11 +156,10 @@ pub(super) async fn search_among<T>(
     running: &Running,
     table: &Table,
     mut keys: &[Bytes],
-    watch: Option<&Arc<Watch>>,
     visit: impl Fn(Bytes, Row) -> Result<Option<T>, SqlError>,
 ) -> Result<Option<T>, SqlError> {
     while !keys.is_empty() {
-        let values = read_rows(running, keys, watch).await?;
+        let values = read_rows(running, keys, ReadKind::Constraint).await?;
         let (page, rest) = keys.split_at(values.len());
         keys = rest;
 
@@ -196,12 +174,9 @@ pub(super) async fn search_among<T>(
 }
 
 /// The values of the first keys.
-async fn read_rows(
-    running: &Running,
-    keys: &[Bytes],
-    watch: Option<&Arc<Watch>>,
-) -> Result<Vec<Option<Bytes>>, SqlError> {
-    Ok(running.transaction.search_keys(&keys[..keys.len().min(SPANS_A_REQUEST)], watch, PIECE_BYTES).await?)
+async fn read_rows(running: &Running, keys: &[Bytes], kind: ReadKind) -> Result<Vec<Option<Bytes>>, SqlError> {
+    let options = GetOptions { kind, ..GetOptions::default() };
+    Ok(running.transaction.get_within(&keys[..keys.len().min(SPANS_A_REQUEST)], options, PIECE_BYTES).await?)
 }
 
 /// The answer of the first of these searches that has one; several are under way together.

@@ -10,12 +10,11 @@ use sql_context::Row;
 use sql_error::{SqlError, code};
 use sql_types::Datum;
 
-use super::exclusion::unique_violation;
+use super::exclusion::{note_new_entry, unique_violation};
 use super::pending::Pending;
 use super::rules::Rules;
 use crate::Running;
 use crate::codec::{check_indexable, decode_row, index_entries, moved_key, row_key, row_value};
-use crate::deferred::{Check, Subject};
 
 /// A row before and after a write; `None` where it does not exist.
 pub(super) type Write<'r> = (Option<&'r [Datum]>, Option<&'r [Datum]>);
@@ -126,9 +125,8 @@ impl ShadowWriter<'_> {
         self.rules.verify(self.running, &row).await?;
         self.rules.compute_virtual(self.running, &mut row).await?;
 
-        for index in table.indexes.iter().filter(|index| index.is_checked_afterwards()) {
-            let subject = Subject { table: table.id, constraint: index.id, check: Check::Exclusion };
-            pending.check_later(subject, vec![Datum::Bytea(row_key(table, &row)?.to_vec())])?;
+        for index in table.indexes.iter().filter(|index| self.rules.searches_for_conflicts(index)) {
+            note_new_entry(self.running, table, index, &row_key(table, &row)?, pending)?;
         }
         Ok(row)
     }

@@ -15,7 +15,7 @@ use sql_types::Datum;
 use self::entries::{Claim, changes_index, first_repeated, writes_of};
 pub(super) use self::entries::{Entries, Replacement};
 use super::bulk_load::BulkLoad;
-use super::exclusion::unique_violation;
+use super::exclusion::{note_new_entry, unique_violation};
 use super::foreign_key::{KeyEvents, offer_to_referrers};
 use super::pending::Pending;
 use super::references::look_up;
@@ -25,7 +25,6 @@ use super::triggers::Turn;
 use crate::Running;
 use crate::codec::{index_entries, row_key};
 use crate::cursor_position::Departure;
-use crate::deferred::{Check, Subject};
 
 /// References that are looked up before the end of their statement.
 const REFERENCES_A_LOOKUP: usize = 1024;
@@ -200,14 +199,14 @@ impl<'a> Writer<'a> {
         self.running.cursors.iter().try_for_each(|cursor| cursor.note(self.table, key, departure))
     }
 
-    /// Queues the checks of a row's new entries in the indexes that are checked afterwards.
+    /// Notes a row's new entries in the indexes whose checks look for other rows.
     fn queue_exclusions(&mut self, former: Option<(&Bytes, &Row)>, row: &[Datum]) -> Result<(), SqlError> {
         let table = self.table;
-        for index in table.indexes.iter().filter(|index| index.is_checked_afterwards()) {
+        let rules = self.rules;
+        for index in table.all_indexes().filter(|index| rules.searches_for_conflicts(index)) {
             let key = row_key(table, row)?;
             if former.is_none_or(|(old_key, old)| *old_key != key || changes_index(table, index, old, row)) {
-                let subject = Subject { table: table.id, constraint: index.id, check: Check::Exclusion };
-                self.pending.check_later(subject, vec![Datum::Bytea(key.to_vec())])?;
+                note_new_entry(self.running, table, index, &key, self.pending)?;
             }
         }
         Ok(())

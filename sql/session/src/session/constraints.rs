@@ -9,11 +9,13 @@ use sql_context::names::unaliased_schema;
 use sql_error::{RetryScope, SqlError, code};
 use sql_execute::Running;
 use sql_execute::dml::constraints::{check_deferred, fire_deferred};
+use sql_execute::dml::recheck::CommitChecks;
 use sqlparser::ast::ObjectName;
 
 use super::conflict::of_whole_transaction;
 use super::undo::AttemptMark;
 use super::{Outcome, Session, done};
+use crate::shared::Shared;
 
 /// How often the checks before a commit are begun anew because what they have read has changed meanwhile.
 const CHECK_ATTEMPTS: u32 = 16;
@@ -108,6 +110,14 @@ impl Session {
         }
         sql_schema::prepare_temporary_commit(&mut self.ddl()).await.map_err(of_whole_transaction)
     }
+}
+
+/// Lets the open transaction's commit repeat its checks, for as long as the result lives.
+pub(super) fn commit_checks(session: &Session) -> Option<Arc<CommitChecks>> {
+    (session.open.handle.is_some() && session.deferred.has_logged_checks()).then(|| {
+        let sessions = Shared::detached_sessions(Arc::downgrade(&session.shared));
+        CommitChecks::attach(session.running(Arc::from([])), sessions)
+    })
 }
 
 /// The OIDs of all constraints of a name in the first schema that has one.

@@ -1,9 +1,11 @@
 //! Lets a client stop a commit that waits for a lock. A prepared transaction can hold one indefinitely.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use sql_context::Deadline;
 use sql_error::{SqlError, code};
+use sql_execute::dml::recheck::CommitChecks;
 use txn::Transaction;
 
 use super::Session;
@@ -12,8 +14,10 @@ use super::Session;
 pub(super) async fn commit<T, E: Into<SqlError>>(
     session: &mut Session,
     transaction: &Transaction,
+    checks: Option<Arc<CommitChecks>>,
     mut commit: impl Future<Output = Result<T, E>> + Unpin,
 ) -> Result<T, SqlError> {
+    let explain = |error: E| CommitChecks::explain(checks.as_deref(), error.into());
     let stopped = async move {
         let cancel = session.activity.state.lock().running.clone().unwrap_or_default();
         let mut deadline = Deadline::after(session.settings.timeouts().statement);
@@ -25,10 +29,10 @@ pub(super) async fn commit<T, E: Into<SqlError>>(
     };
     let reason = tokio::select! {
         biased;
-        result = &mut commit => return result.map_err(E::into),
+        result = &mut commit => return result.map_err(explain),
         reason = stopped => reason,
     };
 
     transaction.set_lock_timeout(Some(Duration::ZERO));
-    commit.await.map_err(E::into).map_err(|error| if error.code == code::LOCK_NOT_AVAILABLE { reason } else { error })
+    commit.await.map_err(explain).map_err(|error| if error.code == code::LOCK_NOT_AVAILABLE { reason } else { error })
 }

@@ -19,6 +19,7 @@ use sql_context::settings::Modes;
 use sql_error::stack::{contained_as, contained_async};
 use sql_error::{SqlError, code};
 use sql_execute::Running;
+use sql_execute::dml::recheck::CommitChecks;
 use sql_execute::outbox::Outbox;
 use sql_schema::DdlState;
 use sql_types::Datum;
@@ -252,17 +253,18 @@ impl Session {
 
     /// The rest of [`Session::commit_open`], once all that was put off until then is done.
     pub(super) async fn commit_checked(&mut self) -> Result<Option<CommitOutcome>, SqlError> {
+        let checks = super::constraints::commit_checks(self);
         let Open { handle: Some(handle), locked, abandoned, .. } = self.end_open() else { return Ok(None) };
         handle.transaction.rely_on(handle.leased_reads(&locked));
         self.advisory_locks.fence(&handle.transaction);
         if handle.ddl.is_some() || !locked.is_empty() {
-            Box::pin(self.commit_and_publish(handle, locked, abandoned)).await?;
+            Box::pin(self.commit_and_publish(handle, locked, abandoned, checks)).await?;
             self.has_committed_writes = true;
             return Ok(None);
         }
         let result = {
             let commit = pin!(handle.transaction.commit());
-            contained_commit(pin!(super::stoppable::commit(self, &handle.transaction, commit))).await
+            contained_commit(pin!(super::stoppable::commit(self, &handle.transaction, checks, commit))).await
         };
         self.tracker.past_round_trips += u64::from(handle.transaction.rounds());
         drop(handle);
@@ -286,11 +288,12 @@ impl Session {
         mut handle: Handle,
         mut locked: TableLocks,
         abandoned: BTreeSet<(u32, u32)>,
+        checks: Option<Arc<CommitChecks>>,
     ) -> Result<(), SqlError> {
         let mut ddl = handle.ddl.take().unwrap_or_else(|| DdlState::new(handle.pin.writer()));
         let shared = self.shared.clone();
         let commit = Box::pin(ddl.commit(&shared.manager, &shared.sequences, &handle.transaction, &mut locked));
-        let result = contained_commit(pin!(super::stoppable::commit(self, &handle.transaction, commit))).await;
+        let result = contained_commit(pin!(super::stoppable::commit(self, &handle.transaction, checks, commit))).await;
         if result.is_err() {
             handle.transaction.rollback().await;
         }

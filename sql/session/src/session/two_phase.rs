@@ -6,6 +6,7 @@ use kv_types::version::Feature;
 use sql_catalog::prepared::{self, Entry, RecordRef};
 use sql_error::stack::contained_async;
 use sql_error::{SqlError, code};
+use sql_execute::dml::recheck::CommitChecks;
 use sql_parser::TwoPhaseAction;
 use txn::Transaction;
 
@@ -60,6 +61,7 @@ async fn prepare(session: &mut Session, gid: &str, options: &ExecuteOptions) -> 
 
     let transaction = session.open_handle().transaction.clone();
     session.advisory_locks.fence(&transaction);
+    let checks = super::constraints::commit_checks(session);
     for part in advisory_holder.iter().chain([&transaction]) {
         if let Err(error) = part.prepare().await {
             transaction.rollback().await;
@@ -67,7 +69,7 @@ async fn prepare(session: &mut Session, gid: &str, options: &ExecuteOptions) -> 
                 // Releases its locks sooner than the background sweep would.
                 let _ = entry.maintain(&session.shared.database).await;
             }
-            return Err(error.into());
+            return Err(CommitChecks::explain(checks.as_deref(), error.into()));
         }
     }
     Ok(())

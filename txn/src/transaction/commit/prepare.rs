@@ -8,7 +8,6 @@ use kv_types::api::{Prepared, Refresh, TxnId};
 
 use super::{Phase, Transaction};
 use crate::Error;
-use crate::checks::Watched;
 use crate::spans::SpanSet;
 
 /// Locates the record of a transaction that is prepared, or is about to be.
@@ -76,8 +75,7 @@ impl Transaction {
         let prepared = {
             let state = self.state.lock();
             let spans = SpanSet::to_sorted_together([&state.reads, &state.statement_reads]);
-            let mut reads = state.checks.refreshes(Timestamp::MAX);
-            reads.extend(Watched::refreshes(&state.checks.watched, Timestamp::MAX));
+            let mut reads = state.checks.refreshes(Timestamp::MAX, |_| true);
             reads.extend(spans.into_iter().map(|span| Refresh { span, ..Refresh::default() }));
             Box::new(Prepared { reads, unreplicated_locks: state.locks.to_sorted() })
         };

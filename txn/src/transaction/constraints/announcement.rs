@@ -2,17 +2,20 @@
 //!
 //! A search cannot see the buffered writes of other transactions. So a writer locks a key that spells out its value, and
 //! lists the other locks of its group in the same request. Of two writers, the later one sees the earlier and can wait for it.
+//!
+//! If the values are too many or too large, their statement ends by writing intents, which searches do see.
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use kv_types::api::{Get, LockStrength, Request, RequestKind, ResponseKind, Scan};
 use kv_types::keys::prefix_end;
+use shortcuts::Shortcut;
 
 use crate::spans::point;
 use crate::{Error, ReadKind, Transaction};
 
-/// The most values that a transaction announces, and the size of the largest. Conflicts with others fail the commit.
+/// The most values that a transaction announces at a time, and the size of the largest.
 const ANNOUNCEMENTS_MAX: usize = 4_096;
 const ANNOUNCED_BYTES_MAX: usize = 2_048;
 
@@ -35,18 +38,26 @@ impl Transaction {
         for (group, value) in values.iter().filter(|(group, _)| self.local_table_of(group).is_none()) {
             let mut state = self.state.lock();
             state.anchor_for_check();
+            if !state.has_claims() {
+                continue;
+            }
+
             groups.insert(group.clone());
-            if state.has_claims()
-                && state.granted.announcements < ANNOUNCEMENTS_MAX
-                && value.len() <= ANNOUNCED_BYTES_MAX
+            let count = state.granted.announced.len();
+            if Shortcut::UnannouncedValues.is_taken_at(count, ANNOUNCEMENTS_MAX)
+                || count >= ANNOUNCEMENTS_MAX
+                || value.len() > ANNOUNCED_BYTES_MAX
             {
-                state.granted.announcements += 1;
+                state.granted.has_unannounced = true;
+            } else {
                 let sequence = state.next_sequence();
                 let suffix = format!("{}{sequence}", state.meta.id);
-                own.push(Bytes::from([&group[..], &value[..], suffix.as_bytes()].concat()));
+                let key = Bytes::from([&group[..], &value[..], suffix.as_bytes()].concat());
+                state.granted.announced.insert(key.clone());
+                own.push(key);
             }
         }
-        if own.is_empty() {
+        if groups.is_empty() {
             return Ok(Announcement::default());
         }
 
@@ -72,7 +83,21 @@ impl Transaction {
 
     /// Takes an announcement back, so that nobody waits for it.
     pub async fn retract(&self, announcement: Announcement) {
-        self.state.lock().granted.announcements -= announcement.own.len();
+        for key in &announcement.own {
+            self.state.lock().granted.announced.remove(key);
+        }
         self.release_unwritten(announcement.own).await;
+    }
+
+    /// Makes room for new announcements if that is needed. REQUIRES: all writes are intents.
+    pub(in crate::transaction) async fn retract_spilled(&self) {
+        let announced = {
+            let granted = &mut self.state.lock().granted;
+            if !std::mem::take(&mut granted.has_unannounced) {
+                return;
+            }
+            std::mem::take(&mut granted.announced)
+        };
+        self.release_unwritten(Vec::from_iter(announced)).await;
     }
 }

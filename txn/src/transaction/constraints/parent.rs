@@ -11,6 +11,7 @@ use clock::Timestamp;
 use kv_types::api::{Isolation, LockStrength};
 
 use super::RowKeys;
+use crate::checks::CheckKind;
 use crate::read_cache::CachedRead;
 use crate::spans::point;
 use crate::transaction::State;
@@ -101,7 +102,12 @@ impl Transaction {
         if !state.is_serializable() {
             let checked = state.checked_at(read_at);
             for (key, _) in entries.iter().zip(&values).filter(|(_, value)| value.is_some()) {
-                state.checks.insert(point(Bytes::clone(key)), checked, true, self.gateway.settings.read_span_bytes);
+                state.checks.insert(
+                    point(Bytes::clone(key)),
+                    checked,
+                    CheckKind::Existence,
+                    self.gateway.settings.read_span_bytes,
+                );
             }
         }
         Ok((values, read_at))
@@ -122,7 +128,7 @@ impl State {
     /// Adds the lock that the kind of a read needs.
     pub(in crate::transaction) fn with_implied_lock(&self, mut options: GetOptions) -> GetOptions {
         let is_load = self.is_serializable() && self.granted.references >= SERIALIZABLE_REFERENCES_MAX;
-        if options.kind == ReadKind::Existence && !is_load {
+        if options.kind == ReadKind::Existence && !is_load && !self.is_leaf {
             options.lock = options.lock.max(LockStrength::KeyShare);
         }
         options

@@ -1,33 +1,41 @@
 //! Verifies a transaction's checks at its commit timestamp.
 //!
 //! ```text
-//!   refresh all spans ─┬─ unchanged ─▶ commit
-//!                      └─ a watched span has changed ─▶ search it again ─┬─ every match was one before ─▶ commit
-//!                                                                        └─ a new match ─▶ 40001
+//!   refresh what they have read ─┬─ unchanged ─▶ commit
+//!                                └─ changed ─▶ repeat them at the commit timestamp ─┬─ they pass ─▶ commit
+//!                                                                                   └─ one fails ─▶ roll back
 //! ```
 //!
-//! Invariant: `search_has_no_new_match`. The second search keeps later writes above the commit, as a refresh does.
+//! The refresh is only a filter, so its spans may be much wider than the rows that matter.
+//!
+//! Invariant: `checks_hold_at_commit`. The repeated reads keep later writes above the commit, as a refresh does.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Weak};
 
-use bytes::Bytes;
-use clock::Timestamp;
-use kv_types::api::{KvError, Refresh, Request, RequestKind, ResponseKind, RetryReason, Scan, Span, TxnMeta};
+use futures::future::BoxFuture;
+use kv_types::api::{Isolation, KvError, Refresh, RetryReason, TxnMeta};
 use shortcuts::Shortcut;
 
-use crate::checks::{Relevance, Watch, Watched};
+use crate::checks::{CheckKind, Checked};
 use crate::mutation::{self, Mutant};
-use crate::spans::successor;
-use crate::{Conflict, Error, Transaction};
+use crate::transaction::refresh::Attempts;
+use crate::{Conflict, Error, Transaction, TxnOptions};
 
 /// The most checks that one request verifies.
 const CHECKS_A_REQUEST: usize = 8_192;
 
-/// The limits of one request of a repeated search.
-const SPANS_A_REQUEST: usize = 1_024;
-const REQUEST_BYTES: u64 = 1 << 20;
+/// Repeats a transaction's constraint checks.
+pub trait Recheck: Send + Sync {
+    /// Whether all of them pass. `reader` sees the data as the commit will leave it, and must neither lock nor write.
+    fn passes(&self, reader: Arc<Transaction>) -> BoxFuture<'_, bool>;
+}
 
 impl Transaction {
+    /// Lets the commit repeat outdated checks. Otherwise any write to what they have read fails it.
+    pub fn set_recheck(&self, recheck: Weak<dyn Recheck>) {
+        self.state.lock().recheck = Some(recheck);
+    }
+
     /// Shows that the checks hold at the snapshot, which is where the commit is to be.
     pub(in crate::transaction) async fn verify_checks(&self) -> Result<(), Error> {
         if self.state.lock().checks.is_empty() || mutation::is(Mutant::ChecksNotVerified) {
@@ -46,123 +54,80 @@ impl Transaction {
     }
 
     async fn verify_at_snapshot(&self) -> Result<(), KvError> {
-        let (meta, exact, watched) = {
+        let (meta, mut refreshes, recheck) = {
             let state = self.state.lock();
-            let mut exact = state.checks.refreshes(state.meta.read_timestamp);
-            state.granted.mark_checks(&mut exact);
-            (state.meta.clone(), exact, state.checks.watched.clone())
+            let mut refreshes = state.checks.refreshes(state.meta.read_timestamp, |_| true);
+            state.granted.mark_checks(&mut refreshes);
+            (state.meta.clone(), refreshes, state.recheck.as_ref().and_then(Weak::upgrade))
         };
 
-        let mut all = Watched::refreshes(&watched, meta.read_timestamp);
-        all.extend_from_slice(&exact);
-        let are_unchanged = match self.refresh_checks(&meta, &all).await {
-            Err(KvError::RefreshFailed(_)) if !watched.is_empty() => false,
-            refreshed => refreshed.map(|()| true)?,
-        };
-        if !are_unchanged {
-            self.refresh_checks(&meta, &exact).await?;
-            self.verify_watched(&meta, &watched).await?;
+        match (self.refresh_checks(&meta, &refreshes).await, recheck) {
+            (Err(changed @ KvError::RefreshFailed(_)), Some(recheck)) => {
+                // Repeating the checks makes up neither for a lost lock nor for a statement's outdated read.
+                refreshes.retain(|refresh| refresh.locked_at.is_some());
+                let reads = self.state.lock().checks.refreshes(meta.read_timestamp, |kind| kind == CheckKind::Snapshot);
+                refreshes.extend(reads);
+                self.refresh_checks(&meta, &refreshes).await?;
+
+                if !self.repeat_checks(&meta, recheck).await && !mutation::is(Mutant::RecheckIgnored) {
+                    return Err(changed);
+                }
+            }
+            (refreshed, _) => refreshed?,
         }
 
-        self.state.lock().checks.hold_at(meta.read_timestamp, are_unchanged);
+        self.state.lock().checks.hold_at(meta.read_timestamp);
         Ok(())
     }
 
     async fn refresh_checks(&self, meta: &TxnMeta, refreshes: &[Refresh]) -> Result<(), KvError> {
-        for batch in refreshes.chunks(Shortcut::CheckBatches.part_size(CHECKS_A_REQUEST, refreshes.len())) {
-            self.send_refreshes(meta, batch.to_vec()).await?;
-        }
-        Ok(())
-    }
-
-    /// Finds the searches whose spans have changed by bisection, and repeats them.
-    async fn verify_watched(&self, meta: &TxnMeta, all: &[Watched]) -> Result<(), KvError> {
-        let mut parts = vec![all];
-        while let Some(part) = parts.pop() {
-            match (self.refresh_checks(meta, &Watched::refreshes(part, meta.read_timestamp)).await, part) {
-                (Err(changed @ KvError::RefreshFailed(_)), [only]) => {
-                    if self.has_new_match(meta, only).await.unwrap_or(true) && !mutation::is(Mutant::NewMatchIgnored) {
-                        return Err(changed);
-                    }
+        for batch in refreshes.chunks(Shortcut::CheckBatches.batch_rows(CHECKS_A_REQUEST)) {
+            let mut attempts = Attempts::default();
+            while let Err(error) = self.send_refreshes(meta, batch.to_vec()).await {
+                if !(matches!(error, KvError::LockUnavailable(_)) && self.waits_on(&mut attempts)) {
+                    return Err(error);
                 }
-                (Err(KvError::RefreshFailed(_)), _) => parts.extend(part.chunks(part.len().div_ceil(2))),
-                (refreshed, _) => refreshed?,
             }
         }
         Ok(())
     }
 
-    async fn has_new_match(&self, meta: &TxnMeta, watched: &Watched) -> Result<bool, KvError> {
-        // Sequence number 0 hides the transaction's own intents.
-        let reader = |at: Timestamp| TxnMeta { read_timestamp: at, uncertainty_limit: at, sequence: 0, ..meta.clone() };
+    async fn repeat_checks(&self, meta: &TxnMeta, recheck: Arc<dyn Recheck>) -> bool {
+        let reader = self.reader_at_commit(meta);
+        let passes = recheck.passes(reader.clone()).await;
 
-        let mut by_timestamp = BTreeMap::<Timestamp, VecDeque<Span>>::new();
-        for (span, from) in &watched.spans {
-            assert!(*from <= meta.write_timestamp, "search_has_no_new_match: a commit lies below its search");
-            by_timestamp.entry(*from).or_default().push_back(span.clone());
+        let (mut state, read) = (self.state.lock(), reader.state.lock());
+        assert!(
+            read.meta.read_timestamp == meta.read_timestamp,
+            "checks_hold_at_commit: the checks were repeated at another timestamp"
+        );
+        state.observed = state.observed.max(read.observed);
+        state.observed_strict = state.observed_strict.max(read.observed_strict);
+
+        // The commit may yet be pushed, and the checks may have read other rows this time.
+        let checked = Checked { at: meta.read_timestamp, sequence: 0 };
+        for span in read.reads.to_sorted().into_iter().chain(read.statement_reads.to_sorted()) {
+            state.checks.insert(span, checked, CheckKind::Search, self.gateway.settings.read_span_bytes);
         }
-        for (from, spans) in by_timestamp {
-            let now = self.matching_keys(&reader(meta.read_timestamp), &watched.watch, spans).await?;
-            let spans = now.iter().map(span_of).collect();
-            if self.matching_keys(&reader(from), &watched.watch, spans).await? != now {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+        passes
     }
 
-    /// The keys in these spans that match, or whose rows do, in order.
-    async fn matching_keys(
-        &self,
-        reader: &TxnMeta,
-        watch: &Watch,
-        spans: VecDeque<Span>,
-    ) -> Result<Vec<Bytes>, KvError> {
-        let mut found = self.relevant_keys(reader, watch, spans).await?;
-        let rows = found.values().flatten().map(span_of).collect();
-        let rows = self.relevant_keys(reader, watch, rows).await?;
-
-        found.retain(|_, row| row.as_ref().is_none_or(|row| rows.contains_key(row)));
-        Ok(found.into_keys().collect())
-    }
-
-    /// The keys in these spans that may match, each with the row that decides it, if any.
-    async fn relevant_keys(
-        &self,
-        reader: &TxnMeta,
-        watch: &Watch,
-        mut unread: VecDeque<Span>,
-    ) -> Result<BTreeMap<Bytes, Option<Bytes>>, KvError> {
-        let mut found = BTreeMap::new();
-        while !unread.is_empty() {
-            let spans = Vec::from_iter(unread.drain(..unread.len().min(SPANS_A_REQUEST)));
-            let scan = |Span { start, end }| Request::from(RequestKind::Scan(Scan { start, end, ..Scan::default() }));
-            let requests = spans.iter().cloned().map(scan).collect();
-            let mut header = self.gateway.header(Some(reader.clone()));
-            header.max_bytes = REQUEST_BYTES;
-
-            let mut answers = self.send(header, requests).await?.responses.into_iter();
-            for span in spans {
-                let Some(ResponseKind::Rows(page)) = answers.next().and_then(|answer| answer.kind) else {
-                    unread.push_back(span);
-                    continue;
-                };
-                unread.extend(page.resume);
-                for stored in page.rows {
-                    let row = match (watch.test)(&stored) {
-                        Relevance::Unrelated => continue,
-                        Relevance::Matches => None,
-                        Relevance::Row(row) => Some(row),
-                        Relevance::Unknown => return Err(KvError::invalid("a searched row cannot be tested")),
-                    };
-                    found.insert(Bytes::copy_from_slice(&stored.key), row);
-                }
-            }
+    /// A leaf transaction that also sees the buffered writes. As it is serializable, even its checks read its snapshot.
+    /// Like a refresh, it pushes open writers above the commit, where their own checks will meet it.
+    fn reader_at_commit(&self, meta: &TxnMeta) -> Arc<Transaction> {
+        let mut meta = TxnMeta { uncertainty_limit: meta.read_timestamp, ..meta.clone() };
+        meta.set_isolation(Isolation::Serializable);
+        let reader = Transaction::begin(self.gateway.clone(), meta, TxnOptions::default());
+        {
+            let (mut state, mut leaf) = (self.state.lock(), reader.state.lock());
+            state.recheck_reader = Arc::downgrade(&reader);
+            leaf.is_leaf = true;
+            leaf.non_blocking = true;
+            leaf.buffer = state.buffer.copy_for_reading(false);
+            leaf.statement_sequence = state.meta.sequence;
+            leaf.lock_timeout = state.lock_timeout;
+            leaf.visible_at = state.visible_at;
         }
-        Ok(found)
+        reader
     }
-}
-
-pub(super) fn span_of(key: &Bytes) -> Span {
-    Span { start: key.clone(), end: successor(key) }
 }

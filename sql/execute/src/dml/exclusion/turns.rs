@@ -17,7 +17,7 @@ const MARKER: &[u8] = b"\xff\xffannounced";
 /// Announces the index values of new rows, once no open transaction has announced a conflicting one.
 pub(super) async fn take_turn(
     running: &Running,
-    condition: &Condition,
+    condition: &Condition<'_>,
     rows: &[&Row],
 ) -> Result<Announcement, SqlError> {
     let transaction = &running.transaction;
@@ -32,7 +32,7 @@ pub(super) async fn take_turn(
         let mut packed = &key[group.len()..];
         let other: Result<Row, _> = condition.index.declared_columns().iter().map(|_| unpack(&mut packed)).collect();
         let mut own = announced.iter().zip(rows).filter(|((own, _), _)| own == group);
-        other.is_ok_and(|other| own.any(|(_, values)| matches!(condition.conflicts(values, &other), Ok(true))))
+        other.is_ok_and(|other| own.any(|(_, values)| matches!(condition.conflicts(running, values, &other), Ok(true))))
     };
     loop {
         let announcement = transaction.announce(&announced).await?;
@@ -48,7 +48,7 @@ pub(super) async fn take_turn(
 }
 
 /// The key prefix that conflicting rows share. It has a hash of the columns that are compared by `=`.
-fn group_of(Condition { table, index, .. }: &Condition, values: &[Datum]) -> Bytes {
+fn group_of(Condition { table, index, .. }: &Condition<'_>, values: &[Datum]) -> Bytes {
     let mut equal = Vec::new();
     for (place, (part, position)) in index.declared_columns().iter().zip(table.declared_positions(index)).enumerate() {
         if index.exclusion.as_ref().is_none_or(|exclusion| exclusion.operators[place] == "=") {

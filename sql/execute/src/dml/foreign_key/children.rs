@@ -2,28 +2,26 @@
 //!
 //! The locks on the parents keep new children out. In case one was lost or not taken, the commit verifies that there are none.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use shortcuts::Shortcut;
 use sql_catalog::{IndexDescriptor, KeySide};
 use sql_context::Row;
 use sql_error::SqlError;
 use sql_types::{Datum, PgType, TypeSettings};
-use txn::{GetOptions, Isolation, KeyValue, LockStrength, ReadKind, Relevance, Watch};
+use txn::{GetOptions, Isolation, LockStrength, ReadKind};
 
-use super::{ForeignKey, Keys, lacks_region};
+use super::{Child, ForeignKey, Keys, lacks_region};
 use crate::Running;
 use crate::codec::{decode_row, entry_prefix, is_possible, row_key_of_entry};
 use crate::counting::count_read;
 use crate::deferred::Check;
-use crate::dml::search::{PrefixSearch, relevance, search_among, values_at};
+use crate::dml::search::{PrefixSearch, search_among, values_at};
 use crate::referrers::Referrers;
-
-/// The size of a watched key besides its bytes, roughly.
-const KEY_OVERHEAD_BYTES: usize = 48;
 
 impl<'c> ForeignKey<'c> {
     /// The position of any of these keys that a row refers to. Waits for a transaction that is deleting that row.
@@ -64,26 +62,6 @@ impl<'c> ForeignKey<'c> {
         )?))
     }
 
-    /// Matches the rows that refer to one of these keys. If the search `is_exact`, all that it reads do.
-    fn watch(&self, running: &Running, keys: &Keys<'_>, is_exact: bool) -> Option<Arc<Watch>> {
-        if running.transaction.isolation() == Isolation::Serializable {
-            return None;
-        }
-        if is_exact {
-            return Some(Arc::new(Watch { test: Box::new(|_| Relevance::Matches), bytes: KEY_OVERHEAD_BYTES }));
-        }
-
-        let keys = BTreeSet::from_iter(keys.keys().cloned());
-        let bytes = keys.iter().map(|key| KEY_OVERHEAD_BYTES + key.len()).sum();
-        let (catalog, view) = (running.catalog.clone(), running.view.clone());
-        let (table, constraint) = (self.table.id, self.descriptor.id);
-        let test = move |stored: &KeyValue| {
-            let Some(key) = ForeignKey::of(&catalog, table, constraint) else { return Relevance::Unknown };
-            relevance(key.table, stored, |row| Some(keys.contains(&key.reference_of(&row, &view.types).ok()?)))
-        };
-        Some(Arc::new(Watch { test: Box::new(test), bytes }))
-    }
-
     /// Goes through the rows that refer to one of these keys, by their own keys and with that one, until `visit` answers something.
     pub(in crate::dml) async fn referring_rows<'k, T>(
         &self,
@@ -110,17 +88,8 @@ impl<'c> ForeignKey<'c> {
             Some(key) => visit(row_key, *key),
             None => Ok(None),
         };
-        let candidates =
-            running.deferred.referrers.of(self.descriptor.id).iter().find_map(|known| known.candidates(keys.keys()));
-        if let Some(candidates) = candidates {
-            return search_among(
-                running,
-                self.table,
-                &candidates,
-                self.watch(running, keys, false).as_ref(),
-                &visit_row,
-            )
-            .await;
+        if let Some(rows) = Box::pin(self.indexed_referrers(running, keys)).await? {
+            return rows.into_iter().find_map(|(row_key, key)| visit(row_key, key).transpose()).transpose();
         }
 
         let (index, places) = self.best_index();
@@ -145,9 +114,8 @@ impl<'c> ForeignKey<'c> {
 
         let counted_index = (!places.is_empty()).then_some(index.id);
         let mut scans = if places.is_empty() { 1 } else { keys.len() as u64 };
-        let watch = self.watch(running, keys, is_exact);
         let mut search = PrefixSearch::new(self.table.keys(index), prefixes);
-        while let Some(entries) = search.next(running, watch.as_ref()).await? {
+        while let Some(entries) = search.next(running, ReadKind::Constraint).await? {
             count_read(running, self.table, counted_index, std::mem::take(&mut scans), entries.len() as u64, is_exact);
             let mut unread = Vec::new();
             for (key, entry) in entries {
@@ -164,11 +132,37 @@ impl<'c> ForeignKey<'c> {
                     return Ok(found);
                 }
             }
-            if let Some(found) = search_among(running, self.table, &unread, watch.as_ref(), &visit_row).await? {
+            if let Some(found) = search_among(running, self.table, &unread, &visit_row).await? {
                 return Ok(Some(found));
             }
         }
         Ok(None)
+    }
+
+    /// The rows that refer to these keys, if a temporary index covers them. `None` also if one of its rows is gone and
+    /// another transaction may have given it a new primary key.
+    async fn indexed_referrers<'k>(
+        &self,
+        running: &Running,
+        keys: &Keys<'k>,
+    ) -> Result<Option<Vec<Child<'k>>>, SqlError> {
+        let indexes = running.deferred.referrers.of(self.descriptor.id);
+        let covering = indexes.iter().find_map(|index| Some((index.candidates(keys.keys())?, index.built_at)));
+        let Some((candidates, built_at)) = covering else { return Ok(None) };
+
+        let existing = Mutex::new(Vec::<Option<Child<'k>>>::new());
+        let keep = |row_key: Bytes, row: Row| -> Result<Option<()>, SqlError> {
+            let key = keys.get(&self.reference_of(&row, &running.view.types)?);
+            existing.lock().push(key.map(|key| (row_key, *key)));
+            Ok(None)
+        };
+        search_among(running, self.table, &candidates, keep).await?;
+
+        let existing = existing.into_inner();
+        let is_complete = existing.len() == candidates.len()
+            || running.transaction.isolation() == Isolation::Serializable
+            || !running.transaction.has_observed_after(built_at);
+        Ok(is_complete.then(|| existing.into_iter().flatten().collect()))
     }
 
     /// Speeds up searches for these keys until the result is dropped. `None` if more than so many rows refer to them.
@@ -183,7 +177,8 @@ impl<'c> ForeignKey<'c> {
         }
 
         let keys = self.by_key(keys);
-        let referrers = Referrers::new(keys.keys().cloned().collect(), &running.memory)?;
+        let referrers =
+            Referrers::new(keys.keys().cloned().collect(), running.transaction.read_timestamp(), &running.memory)?;
 
         let rows = AtomicUsize::new(0);
         let overflow = self

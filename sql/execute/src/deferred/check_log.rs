@@ -1,0 +1,111 @@
+//! The keys for which a transaction below SERIALIZABLE has checked constraints. If others write to what those checks have
+//! read, its commit [repeats](crate::dml::recheck) them.
+//!
+//! Invariant: each write that needs a foreign key, exclusion or cross-region unique check is logged when it is made.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use shortcuts::Shortcut;
+use sql_catalog::Catalog;
+use sql_error::SqlError;
+use sql_storage::pack;
+use sql_types::Datum;
+
+use super::Subject;
+use crate::spill::{PagedBytes, SpillSpace};
+
+/// The log goes to disk beyond this size, and is read in pages of this size.
+const PAGE_BYTES: usize = 1 << 20;
+
+const NUMBER_BYTES: usize = size_of::<usize>();
+
+/// Packed keys, by the position of their subject.
+type Page = BTreeMap<usize, BTreeSet<Vec<u8>>>;
+
+/// A transaction's log.
+#[derive(Default)]
+pub(crate) struct CheckLog {
+    /// Each with the catalog under which it was first logged.
+    pub(crate) subjects: Vec<(Subject, Arc<Catalog>)>,
+    positions: BTreeMap<Subject, usize>,
+    /// A record has the offset of its end, the position of its subject, and its packed key.
+    records: PagedBytes,
+    /// The start and end of each run of records whose writes were undone.
+    undone: BTreeMap<usize, usize>,
+    /// There was no room on disk. That matters only if the checks must be repeated.
+    is_lost: bool,
+    /// The transaction has used ON CONFLICT, for which a conflict may be no violation.
+    pub(crate) has_upsert: bool,
+}
+
+impl CheckLog {
+    /// Logs a key.
+    pub(crate) fn add(
+        &mut self,
+        subject: Subject,
+        key: &[Datum],
+        catalog: &Arc<Catalog>,
+        space: impl FnOnce() -> SpillSpace,
+    ) {
+        if self.is_lost {
+            return;
+        }
+
+        let position = *self.positions.entry(subject).or_insert(self.subjects.len());
+        if position == self.subjects.len() {
+            self.subjects.push((subject, catalog.clone()));
+        }
+
+        let start = self.mark();
+        self.records.push_number(0);
+        self.records.push_number(position);
+        key.iter().for_each(|value| pack(&mut self.records.tail, value));
+        let completed = self.records.set_number(start, self.records.len());
+
+        let space = (self.records.tail.len() > PAGE_BYTES).then(space);
+        if completed.and_then(|()| self.records.spill(space.as_ref())).is_err() {
+            *self = CheckLog { is_lost: true, ..CheckLog::default() };
+        }
+    }
+
+    /// The offset of the next record.
+    pub(crate) fn mark(&self) -> usize {
+        self.records.len()
+    }
+
+    /// Drops the records from a mark on.
+    pub(crate) fn restore(&mut self, mark: usize) {
+        let end = self.mark();
+        if mark < end {
+            self.undone.split_off(&mark);
+            self.undone.insert(mark, end);
+        }
+    }
+
+    /// Reads some records from an offset on, and advances that.
+    pub(crate) fn page(&self, offset: &mut usize) -> Result<Page, SqlError> {
+        let bytes = Shortcut::CheckBatches.part_size(PAGE_BYTES, self.mark());
+        let limit = self.mark().min(*offset + bytes);
+
+        let mut page = Page::new();
+        while *offset < limit {
+            if let Some(end) = self.undone.get(&*offset) {
+                *offset = *end;
+                continue;
+            }
+
+            let end = self.records.number(*offset)?;
+            let key = self.records.read(*offset + 2 * NUMBER_BYTES..end, <[u8]>::to_vec)?;
+            page.entry(self.records.number(*offset + NUMBER_BYTES)?).or_default().insert(key);
+            *offset = end;
+        }
+        Ok(page)
+    }
+}
+
+impl std::fmt::Debug for CheckLog {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("CheckLog").field("bytes", &self.mark()).finish_non_exhaustive()
+    }
+}
