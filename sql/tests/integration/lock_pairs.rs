@@ -116,6 +116,20 @@ fn a_commit_reports_a_violation_that_no_lock_has_prevented() {
     });
 }
 
+#[test]
+fn a_deferred_check_accepts_a_parent_that_is_newer_than_the_snapshot() {
+    with_sessions("children", async |statements, mut one, mut other| {
+        let table = "CREATE TABLE late (id int REFERENCES p INITIALLY DEFERRED, tens int REFERENCES p (tens) INITIALLY DEFERRED)";
+        run(&mut one, table).await.expect("created");
+        run(&mut one, statements["reset"]).await.expect("reset");
+        for (parent, child, expected) in [(4, "4, NULL", "ok"), (5, "NULL, 5", "ok"), (6, "7, NULL", "23503")] {
+            run(&mut one, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM p").await.expect("begun");
+            run(&mut other, &format!("INSERT INTO p VALUES ({parent}, {parent}0)")).await.expect("inserted");
+            assert_eq!(outcome(&mut one, &format!("INSERT INTO late VALUES ({child}); COMMIT")).await, expected);
+        }
+    });
+}
+
 type Statements<'a> = BTreeMap<&'a str, &'a str>;
 
 fn compare(name: &str) {

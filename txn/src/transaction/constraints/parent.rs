@@ -54,7 +54,7 @@ impl Transaction {
 
         let spills = self.state.lock().spills;
         let (rows, of_entries, of_global) = futures::try_join!(
-            self.get_batch(&rows, options, false),
+            Box::pin(self.lock_rows(&rows, options)),
             Box::pin(self.lock_rows_of_entries(&entries, row_keys.as_deref())),
             self.get_batch(&global, GetOptions { lock: LockStrength::None, ..options }, false),
         )?;
@@ -70,6 +70,17 @@ impl Transaction {
         let oldest = rows.1.min(of_entries.1).min(of_global.1);
         let mut values = [rows.0.into_iter(), of_entries.0.into_iter(), of_global.0.into_iter()];
         Ok((kinds.into_iter().map(|kind| values[kind as usize].next().flatten()).collect(), oldest))
+    }
+
+    /// A key share lock tolerates versions above its read, so a row that seems missing may have been inserted since.
+    async fn lock_rows(&self, rows: &[&Bytes], options: GetOptions) -> Result<Values, Error> {
+        let (values, read_at) = self.get_batch(rows, options, false).await?;
+        if self.isolation() == Isolation::Serializable || !values.contains(&None) || !self.has_observed_after(read_at) {
+            return Ok((values, read_at));
+        }
+
+        self.commit_not_before(self.gateway.hlc.now()?);
+        self.get_batch(rows, options, false).await
     }
 
     async fn lock_rows_of_entries(&self, entries: &[&Bytes], row_keys: Option<&dyn RowKeys>) -> Result<Values, Error> {
