@@ -205,12 +205,21 @@ impl ChangePlan {
                 self.change(running, rows.iter_mut().map(found).collect(), changed, held, pending).await?;
                 continue;
             }
-            let mut wanted = Vec::new();
+            let mut left = Vec::new();
             for row in rows {
                 let key = self.change.key_of(row.drain(..self.change.identity_width()))?;
-                wanted.extend(pending.touch(&key)?.then(|| (key, std::mem::take(row))));
+                left.push((key, std::mem::take(row)));
             }
-            self.change(running, self.change.lock_found(running, wanted).await?, changed, held, pending).await?;
+
+            // If a trigger skips a row, its next match gets a turn.
+            while !left.is_empty() {
+                let mut wanted = Vec::new();
+                for (key, values) in std::mem::take(&mut left) {
+                    if pending.touch(&key)? { wanted.push((key, values)) } else { left.push((key, values)) }
+                }
+                self.change(running, self.change.lock_found(running, wanted).await?, changed, held, pending).await?;
+                left.retain(|(key, _)| !pending.is_touched(key));
+            }
         }
         Ok(())
     }

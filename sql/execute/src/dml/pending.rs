@@ -324,8 +324,16 @@ impl Pending {
     /// Notes that a row is changed. Answers whether this is the first time.
     pub(super) fn touch(&mut self, key: &Bytes) -> Result<bool, SqlError> {
         let queue = &mut *self.queue.lock();
-        queue.held.grow(KEY_OVERHEAD_BYTES + key.len())?;
-        Ok(queue.touched.insert(key.clone()))
+        let is_first = queue.touched.insert(key.clone());
+        if is_first {
+            queue.held.grow(KEY_OVERHEAD_BYTES + key.len())?;
+        }
+        Ok(is_first)
+    }
+
+    /// Notes that a trigger has skipped a row, so that the statement may still change it.
+    pub(super) fn untouch(&mut self, key: &Bytes) {
+        self.queue.lock().touched.remove(key);
     }
 
     /// Notes that a locked row was left unchanged by a trigger, or by the condition of ON CONFLICT.

@@ -222,6 +222,7 @@ impl RowChange {
                 (None, None) => true,
             };
             if !is_wanted {
+                pending.untouch(&key);
                 skipped.extend((is_stored && running.is_one_of_several).then_some(key));
                 continue;
             }

@@ -138,6 +138,7 @@ impl Members {
             if let Some(triggers) = &rules.triggers
                 && !triggers.before_row(running, Some(&row.old), None).await?
             {
+                pending.untouch(&row.key);
                 pending.skip(&row.key, txn::LockStrength::Exclusive)?;
                 continue;
             }
