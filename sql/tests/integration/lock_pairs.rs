@@ -34,6 +34,16 @@ fn exclusion_constraints() {
 }
 
 #[test]
+fn absent_keys_and_undone_locks() {
+    compare("weak");
+}
+
+#[test]
+fn large_values_and_user_functions() {
+    compare("rechecks");
+}
+
+#[test]
 fn a_locked_parent_gains_no_child_at_any_level() {
     with_sessions("rows", async |statements, mut one, mut other| {
         for level in ["REPEATABLE READ", "SERIALIZABLE"] {
