@@ -90,9 +90,20 @@ impl RowWatches {
 }
 
 impl ChangedRows {
+    /// The time of the latest change; 0 if there is none.
+    pub(crate) fn latest(&self) -> u64 {
+        let log = self.log.lock();
+        log.order.last().map_or(0, |key| log.times[key])
+    }
+
     /// Whether one of the rows with these keys has changed.
     pub(crate) fn includes_any(&self, keys: &[Bytes]) -> bool {
+        self.included_any_at(keys, u64::MAX)
+    }
+
+    /// Whether one of them had changed by this time.
+    pub(crate) fn included_any_at(&self, keys: &[Bytes], time: u64) -> bool {
         let log = self.log.lock();
-        keys.iter().any(|key| log.times.contains_key(key))
+        keys.iter().any(|key| log.times.get(key).is_some_and(|changed| *changed <= time))
     }
 }

@@ -58,6 +58,7 @@ pub(super) fn open<'p>(
     Ok(Box::new(LockRows {
         skipped_on_read: changed.filter(|_| input_writes),
         skipped_on_return: changed.filter(|_| !input_writes),
+        keeps_claimed: input_writes && super::demand::may_stop_early(run.plan, run.demand),
         keys: Vec::new(),
         input: Cursor::below(rel),
         columns: &rel.columns,
@@ -89,6 +90,8 @@ struct LockRows<'p> {
     /// An input that changes rows is checked as it is read: without batches, a row would be returned before the next is computed.
     skipped_on_read: Option<&'p ChangedRows>,
     skipped_on_return: Option<&'p ChangedRows>,
+    /// A row is returned although computing it has changed it. Otherwise `SELECT claim(id) … LIMIT 1` would claim every row.
+    keeps_claimed: bool,
     /// The input's last row, which it must find again.
     left_off_at: Vec<Datum>,
 }
@@ -129,9 +132,14 @@ impl<'p> LockRows<'p> {
         self.columns.iter().zip(self.left_off_at.drain(..)).for_each(|(id, value)| run.row[*id] = value);
         self.rows = RowBuffer::default();
         let (mut keys, most) = (Vec::new(), self.wanted.clamp(1, Shortcut::LockBatches.batch_rows(BATCH_ROWS)));
-        while keys.len() < most && self.rows.bytes() < PIECE_BYTES && self.input.next(run).await? {
+        while keys.len() < most && self.rows.bytes() < PIECE_BYTES {
+            let before = self.skipped_on_read.filter(|_| self.keeps_claimed).map_or(u64::MAX, ChangedRows::latest);
+            if !self.input.next(run).await? {
+                break;
+            }
+
             let of_row = row_keys(self.tables, |id| &run.row[id])?;
-            if self.skipped_on_read.is_none_or(|rows| !rows.includes_any(&of_row)) {
+            if self.skipped_on_read.is_none_or(|rows| !rows.included_any_at(&of_row, before)) {
                 run.keep(self.columns, &mut self.rows)?;
                 keys.push(of_row);
             }
