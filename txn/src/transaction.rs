@@ -174,6 +174,8 @@ struct State {
     statement_sequence: u32,
     /// The statements that it is nested in, the innermost last.
     enclosing: Vec<StatementView>,
+    /// The number of nested statements so far.
+    nested_count: u64,
     /// While a suspended query is resumed: the buffered writes that it sees.
     frozen_writes: Option<Arc<WriteBuffer>>,
     /// A query has been suspended, and may be resumed.
@@ -276,6 +278,7 @@ impl Transaction {
             statement: 0,
             statement_sequence: 0,
             enclosing: Vec::new(),
+            nested_count: 0,
             frozen_writes: None,
             has_suspended: false,
             statement_spilled: false,
@@ -408,13 +411,6 @@ impl Transaction {
             self.renew_snapshot(&mut state);
         }
         state.begin_statement(cap_bytes)
-    }
-
-    /// Says that the statement in hand goes on reading while others are executed, until the answer is dropped. None is executed again
-    /// meanwhile: what it has read cannot be told from what this one has, and must not be forgotten.
-    pub fn read_on(&self) -> ReadOn {
-        self.state.lock().reading_on += 1;
-        ReadOn(self.this.clone())
     }
 
     /// Undoes what the statement has written and forgets what it has read, so that it can be executed again. Locks stay.

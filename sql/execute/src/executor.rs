@@ -62,7 +62,7 @@ pub(crate) use explain::explain_rows;
 pub use explain::{analyze, explain};
 pub(crate) use expression::all_hold;
 pub use flow::set_up_flow;
-pub use locking_cursor::{execute_locking, reads_after_locking};
+pub use locking_cursor::{execute_locking, execute_locking_on_demand, reads_after_locking};
 pub(crate) use point::PointRead;
 pub use projection::Projection;
 pub use query::{execute, execute_for};
@@ -130,7 +130,7 @@ pub struct Execution<'p> {
     key_filters: BTreeMap<usize, Vec<(ColumnId, Arc<KeyFilter>)>>,
     /// Created on first use.
     spill_space: OnceLock<SpillSpace>,
-    /// Columns of the tables whose rows are locked with SKIP LOCKED.
+    /// Columns of the tables whose reads are not verified, since locking a row reveals that it has changed.
     skipping: Columns,
     /// The last sequence that was read like a table, with the column that has used its state.
     sequence_row: Option<(u32, sql_bind::tree::Effect, sql_catalog::sequence_counter::SequenceState)>,

@@ -85,6 +85,8 @@ pub struct Routines {
     pub changed_view: sql_context::ChangedView,
     /// Set if the statement locks rows, and its transaction may change them before it returns them.
     pub(crate) changed_rows: Option<Arc<ChangedRows>>,
+    /// For a query that locks rows on demand: how many more rows the current fetch asks for.
+    pub(crate) rows_requested: Mutex<Option<usize>>,
     has_written: AtomicBool,
 }
 
@@ -92,6 +94,13 @@ impl Routines {
     /// For a statement that skips these rows when it locks.
     pub fn skipping(changed_rows: Option<Arc<ChangedRows>>) -> Arc<Self> {
         Arc::new(Routines { changed_rows, ..Routines::default() })
+    }
+
+    /// Tells a query that locks rows on demand how many it may lock at once.
+    pub fn request_rows(&self, count: usize) {
+        if let Some(requested) = &mut *self.rows_requested.lock() {
+            *requested = count;
+        }
     }
 
     /// The next invocation, with the table owner to run it as if a referential action makes it. Cancel safe.

@@ -26,7 +26,7 @@ use std::sync::Arc;
 use clock::Timestamp;
 use kv_types::api::Isolation;
 
-use super::{State, Transaction};
+use super::{ReadOn, State, Transaction};
 use crate::Error;
 use crate::buffer::WriteBuffer;
 use crate::checks::{CheckKind, Checked};
@@ -42,6 +42,8 @@ pub struct NestedStatement {
     statement: u64,
     /// How many statements are around it.
     depth: usize,
+    /// Tells it from later ones at that depth: a failed query may drop it late, on its own thread.
+    serial: u64,
 }
 
 /// The data that a statement sees, saved while other statements run.
@@ -53,6 +55,8 @@ pub struct StatementView {
     snapshot: Option<Snapshot>,
     /// Of a query that was suspended: the writes that were buffered when it began.
     frozen_writes: Option<Arc<WriteBuffer>>,
+    /// The serial number of the statement that is nested in it; 0 if it is suspended.
+    nested: u64,
 }
 
 /// A READ COMMITTED snapshot, with the spans that were read at it.
@@ -82,6 +86,13 @@ impl Transaction {
         self.enter(&mut state, callers)
     }
 
+    /// Says that the statement in hand goes on reading while others are executed, until the answer is dropped. None is executed again
+    /// meanwhile: what it has read cannot be told from what this one has, and must not be forgotten.
+    pub fn read_on(&self) -> ReadOn {
+        self.state.lock().reading_on += 1;
+        ReadOn(self.this.clone())
+    }
+
     /// Saves the view of the current statement, a query, for [`Transaction::resume`].
     pub fn suspend(&self) -> StatementView {
         let mut state = self.state.lock();
@@ -91,6 +102,7 @@ impl Transaction {
             sequence: state.statement_sequence,
             snapshot: self.save_snapshot(&mut state),
             frozen_writes: Some(writes),
+            nested: 0,
         }
     }
 
@@ -108,8 +120,15 @@ impl Transaction {
         let _ = self.require_sequential();
         state.buffer.nest();
         let sequence = std::mem::replace(&mut state.statement_sequence, state.meta.sequence);
-        state.enclosing.push(StatementView { sequence, snapshot, frozen_writes: state.frozen_writes.take() });
-        NestedStatement { transaction: self.clone(), statement: state.statement, depth: state.enclosing.len() }
+        state.nested_count += 1;
+        let serial = state.nested_count;
+        state.enclosing.push(StatementView {
+            sequence,
+            snapshot,
+            frozen_writes: state.frozen_writes.take(),
+            nested: serial,
+        });
+        NestedStatement { transaction: self.clone(), statement: state.statement, depth: state.enclosing.len(), serial }
     }
 
     /// Takes the current statement's snapshot and read spans, if each statement has its own.
@@ -167,7 +186,8 @@ impl NestedStatement {
 impl Drop for NestedStatement {
     fn drop(&mut self) {
         let mut state = self.transaction.state.lock();
-        if state.statement == self.statement {
+        let is_running = state.enclosing.get(self.depth - 1).is_some_and(|caller| caller.nested == self.serial);
+        if state.statement == self.statement && is_running {
             state.unnest(self.depth - 1);
         }
     }

@@ -15,6 +15,8 @@ pub struct Access {
     pub reverse: bool,
     /// No condition relies on it: it may read more than its paths say.
     pub is_rechecked: bool,
+    /// The conditions that its path ensures, and that the plan therefore does not test.
+    pub implied: Vec<Expr>,
     /// All its rows are needed, in whatever order.
     pub is_unordered: bool,
     /// Its order replaces a sort, so the rows of several regions must be merged.
@@ -87,6 +89,7 @@ impl Default for Access {
             paths: vec![Path::default()],
             reverse: false,
             is_rechecked: true,
+            implied: Vec::new(),
             is_unordered: false,
             is_ordered: false,
             covering_index: None,

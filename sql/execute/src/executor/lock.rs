@@ -7,16 +7,18 @@
 //! it reads nothing is verified at the commit: the rows that it gives are kept by their locks, and the workers of a queue do not
 //! conflict at any level.
 
+mod requalify;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use shortcuts::Shortcut;
-use sql_bind::tree::{ColumnId, Expr, LockPhase, LockWait, LockedTable, Node, Rel, RowLock, Traits};
+use sql_bind::tree::{ColumnId, Expr, LockPhase, LockWait, LockedTable, Node, Rel, RowLock, Scan, Traits};
 use sql_context::memory::PIECE_BYTES;
 use sql_error::{SqlError, code};
 use sql_types::Datum;
-use txn::{LockStrength, Timestamp, WaitPolicy};
+use txn::{Isolation, LockStrength, Timestamp, WaitPolicy};
 
 use super::buffer::RowBuffer;
 use super::cursor::{Cursor, Opened, Operator};
@@ -25,6 +27,7 @@ use crate::ChangedRows;
 use crate::Running;
 use crate::codec::located_key;
 use crate::row_lock::with_changed_keys;
+use requalify::Requalifier;
 
 /// Rows that are locked at a time, each time at the cost of a round of consensus.
 const BATCH_ROWS: usize = 256;
@@ -35,19 +38,19 @@ pub(super) fn open<'p>(
     wanted: &'p [Expr],
     run: &mut Execution<'p>,
 ) -> Result<Opened<'p>> {
-    let skipping = tables.iter().filter(|locked| locked.wait == LockWait::SkipLocked);
-    for locked in skipping {
-        run.skipping.extend(&locked.key);
-        if let Some(hierarchy) = &locked.hierarchy {
-            rel.walk(&mut |below| {
-                if let Node::Scan(scan) = &below.node
-                    && scan.membership.as_ref().is_some_and(|member| Arc::ptr_eq(&member.hierarchy, hierarchy))
-                {
-                    run.skipping.insert(scan.first);
-                }
-            });
-        }
+    let requalifies = tables[0].phase != LockPhase::Recheck
+        && rows_requested(run.running).is_some()
+        && run.running.transaction.isolation() == Isolation::ReadCommitted;
+    for locked in tables.iter().filter(|locked| requalifies || locked.wait == LockWait::SkipLocked) {
+        rel.walk(&mut |below| {
+            if let Node::Scan(scan) = &below.node
+                && is_scan_of(scan, locked)
+            {
+                run.skipping.insert(scan.first);
+            }
+        });
     }
+    let snapshot = run.running.transaction.read_timestamp();
     let demanded = if super::demand::feeds_result(rel, run.plan) { run.rows_left } else { usize::MAX };
 
     // Without a volatile routine, the only writes are the statement's own, whose batches must not show.
@@ -63,7 +66,8 @@ pub(super) fn open<'p>(
         input: Cursor::below(rel),
         columns: &rel.columns,
         tables,
-        snapshot: run.running.transaction.read_timestamp(),
+        snapshot,
+        requalifier: requalifies.then(|| Requalifier::new(rel, tables, snapshot)),
         wanted: match tables[0].phase {
             LockPhase::Recheck => 1,
             _ => run.row_count(wanted)?.unwrap_or(usize::MAX).min(demanded),
@@ -74,12 +78,25 @@ pub(super) fn open<'p>(
     }))
 }
 
+/// Whether a scan reads the rows of a locked table, or those of one of its descendants.
+pub(super) fn is_scan_of(scan: &Scan, locked: &LockedTable) -> bool {
+    let hierarchies = scan.membership.as_ref().zip(locked.hierarchy.as_ref());
+    locked.key.iter().any(|id| scan.position(*id).is_some())
+        || hierarchies.is_some_and(|(member, hierarchy)| Arc::ptr_eq(&member.hierarchy, hierarchy))
+}
+
+fn rows_requested(running: &Running) -> Option<usize> {
+    running.routines.as_ref().and_then(|routines| *routines.rows_requested.lock())
+}
+
 struct LockRows<'p> {
     input: Cursor<'p>,
     columns: &'p [ColumnId],
     tables: &'p [LockedTable],
     /// No row of the input was read earlier.
     snapshot: Timestamp,
+    /// Present if the statement cannot be restarted, and a conflict must not fail it.
+    requalifier: Option<Requalifier<'p>>,
     /// How many more rows are likely to be asked for.
     wanted: usize,
     /// The batch at hand, and the places in it of those that are still to be given.
@@ -110,17 +127,17 @@ impl<'p> Operator<'p> for LockRows<'p> {
                 if keys.is_empty() {
                     return Ok(false);
                 }
-                let mut places: Vec<usize> = (0..keys.len()).collect();
-                for (column, table) in self.tables.iter().enumerate() {
-                    if table.phase == LockPhase::Recheck {
-                        continue;
-                    }
-                    let key_of = |at: usize| &keys[at][column];
-                    let locking = lock(run.running, table, self.snapshot, key_of, &mut places);
+
+                let mut places = Vec::from_iter(0..keys.len());
+                if let Some(requalifier) = &mut self.requalifier {
+                    (self.rows, self.keys) = Box::pin(requalifier.lock(&self.rows, &keys, run)).await?;
+                    places = Vec::from_iter(0..self.keys.len());
+                } else {
+                    let locking = lock_batch(run.running, self.tables, self.snapshot, &keys, &mut places);
                     aside_async(run.account.as_deref(), locking).await?;
+                    self.keys = keys;
                 }
                 self.locked = places.into_iter();
-                self.keys = keys;
             }
         })
     }
@@ -131,7 +148,8 @@ impl<'p> LockRows<'p> {
     async fn read_batch(&mut self, run: &mut Execution<'p>) -> Result<Vec<Vec<Bytes>>> {
         self.columns.iter().zip(self.left_off_at.drain(..)).for_each(|(id, value)| run.row[*id] = value);
         self.rows = RowBuffer::default();
-        let (mut keys, most) = (Vec::new(), self.wanted.clamp(1, Shortcut::LockBatches.batch_rows(BATCH_ROWS)));
+        let wanted = self.wanted.min(rows_requested(run.running).unwrap_or(usize::MAX));
+        let (mut keys, most) = (Vec::new(), wanted.clamp(1, Shortcut::LockBatches.batch_rows(BATCH_ROWS)));
         while keys.len() < most && self.rows.bytes() < PIECE_BYTES {
             let before = self.skipped_on_read.filter(|_| self.keeps_claimed).map_or(u64::MAX, ChangedRows::latest);
             if !self.input.next(run).await? {
@@ -158,7 +176,23 @@ pub(super) fn row_keys<'r>(tables: &[LockedTable], value: impl Fn(ColumnId) -> &
     tables.iter().map(key_of).collect()
 }
 
-/// Locks one table's rows in these places of a batch, and takes out the places of those that are skipped.
+/// Locks the rows in these places of a batch, and takes out the places of those that are skipped.
+async fn lock_batch(
+    running: &Running,
+    tables: &[LockedTable],
+    snapshot: Timestamp,
+    keys: &[Vec<Bytes>],
+    places: &mut Vec<usize>,
+) -> Result<()> {
+    for (column, table) in tables.iter().enumerate() {
+        if table.phase != LockPhase::Recheck {
+            lock(running, table, snapshot, |at: usize| &keys[at][column], places).await?;
+        }
+    }
+    Ok(())
+}
+
+/// The same for one table.
 async fn lock<'k>(
     running: &Running,
     LockedTable { table, strength, wait, .. }: &LockedTable,

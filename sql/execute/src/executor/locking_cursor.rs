@@ -1,11 +1,14 @@
 //! A locking query whose rows are fetched over time, by a cursor, a portal or a loop.
 //!
+//! It locks rows [on demand](on_demand) if its plan allows. Above READ COMMITTED, a row that changes before it is fetched
+//! would then fail the transaction. So unless the query skips such rows, or choosing them has side effects, it runs like this:
+//!
 //! ```text
 //!   when it opens    scan ─▶ WHERE ─▶ lock ─▶ kept rows
 //!   at each fetch                             kept rows ─▶ skip the changed ones ─▶ select list with side effects
 //! ```
-//!
-//! All rows are locked at once, because only the opening statement can be retried after a conflict.
+
+mod on_demand;
 
 use std::sync::Arc;
 
@@ -18,6 +21,7 @@ use super::lock::row_keys;
 use super::query::execute_for;
 use super::{Result, is_row_error};
 use crate::{Batch, KeptRows, RowStream, Running};
+pub use on_demand::execute_locking_on_demand;
 
 /// Whether a part of a locking query runs only when its rows are fetched.
 pub fn reads_after_locking(plan: &QueryPlan) -> bool {
@@ -60,7 +64,6 @@ struct Split {
 fn split(plan: &QueryPlan) -> Option<Split> {
     let mut rest = has_effects(plan).then(|| plan.rel.clone())?;
     let mut counts = Vec::new();
-    let is_plain = |count: &Expr| !count.traits.has(Traits::WAITS | Traits::VOLATILE);
 
     let mut rel = &mut rest;
     loop {
@@ -88,6 +91,11 @@ fn split(plan: &QueryPlan) -> Option<Split> {
         _ => {}
     });
     (with_outputs.traits().has_side_effects() && !must_run_now).then_some(Split { locked, rest, counts })
+}
+
+/// Whether the count of a limit can be evaluated ahead.
+fn is_plain(count: &Expr) -> bool {
+    !count.traits.has(Traits::WAITS | Traits::VOLATILE)
 }
 
 /// Runs a part of a plan to its end. The stream skips the rows that have changed by the time they are requested.

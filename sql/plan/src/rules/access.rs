@@ -55,8 +55,10 @@ pub(super) fn choose(scan: &Scan, conditions: &mut Vec<Expr>) -> Access {
     let is_rechecked =
         exact.is_empty() || is_wide(scan, &path) || path.equal.iter().any(|equal| matches!(equal, Equal::Rows(_)));
     let mut places = 0..;
-    conditions.retain(|_| is_rechecked || places.next().is_some_and(|place| !exact.contains(&place)));
-    Access { paths: vec![path], is_rechecked, ..Access::default() }
+    let implied = conditions
+        .extract_if(.., |_| !is_rechecked && places.next().is_some_and(|place| exact.contains(&place)))
+        .collect();
+    Access { paths: vec![path], is_rechecked, implied, ..Access::default() }
 }
 
 /// Keys are computed before any condition is tested. This makes them NULL where a condition without columns rules out all

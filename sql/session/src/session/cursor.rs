@@ -13,7 +13,7 @@
 //!   reads on no statement is ([`txn::Transaction::read_on`]); and FETCH itself never is.
 //!
 //! As in PostgreSQL, going back to a savepoint undoes neither FETCH nor CLOSE, and a cursor in which FETCH has failed can only be
-//! closed. Unlike there, FOR UPDATE locks all rows at once. For queries that call volatile routines, see [`super::row_limit`].
+//! closed. For queries that lock rows or call volatile routines, see [`super::row_limit`].
 //!
 //! Source: the PostgreSQL 15 manual on these statements.
 
@@ -168,11 +168,10 @@ impl Session {
         // A query must not read on while its routine executes other statements.
         let streams = may_wait && !planned.is_eager && !self.calls.is_within();
         let limit = RowLimit::Resumable(0);
-        let only_skips = planned.locks_rows() && !options.is_holdable && !executor::reads_after_locking(query);
-        let stream = if (may_suspend || only_skips) && planned.suspends_after(limit, query, streams).is_some() {
-            if !only_skips
-                && self.open.cursors.values().filter(|cursor| cursor.rows.needs_session()).count() >= SUSPENDED_MAX
-            {
+        let is_locking = planned.locks_rows() && !options.is_holdable;
+        let only_skips = is_locking && !executor::reads_after_locking(query);
+        let stream = if (may_suspend || is_locking) && planned.suspends_after(limit, query, streams).is_some() {
+            if !only_skips && !self.has_room_to_suspend() {
                 let message = format!("cannot have more than {SUSPENDED_MAX} unfinished cursors with side effects");
                 return Err(SqlError::new(code::PROGRAM_LIMIT_EXCEEDED, message).hint("Close some cursors first."));
             }
@@ -204,6 +203,11 @@ impl Session {
         let cursor = self.new_cursor(name, *options, columns.clone(), rows, targets.clone(), statement, params)?;
         self.open.cursors.insert(name.to_owned(), Cursor { tables: planned.tables.clone(), ..cursor });
         done("DECLARE CURSOR")
+    }
+
+    /// Whether another cursor may keep a thread until it is fetched from.
+    pub(super) fn has_room_to_suspend(&self) -> bool {
+        self.open.cursors.values().filter(|cursor| cursor.rows.needs_session()).count() < SUSPENDED_MAX
     }
 
     fn check_cursor_name(&self, name: &str) -> Result<(), SqlError> {

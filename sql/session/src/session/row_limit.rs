@@ -2,13 +2,13 @@
 //!
 //! A query that calls volatile routines cannot stream by itself, because its session executes them. It computes the requested rows and
 //! is then suspended. When resumed, it still sees the data as of its start, while its routines see the current data.
-//! A locking query is suspended too, so that it can skip the rows that its transaction changes meanwhile.
+//! A locking query is suspended too, so that it can lock rows late, and skip those that its transaction changes meanwhile.
 
 use std::sync::Arc;
 
 use sql_error::SqlError;
 use sql_error::stack::contained_async;
-use sql_execute::executor::{Demand, execute_for, execute_locking, reads_after_locking};
+use sql_execute::executor::{Demand, execute_for, execute_locking, execute_locking_on_demand, reads_after_locking};
 use sql_execute::routines::Routines;
 use sql_execute::{KeptRows, RowStream, Running, SuspendedQuery};
 use sql_plan::QueryPlan;
@@ -59,6 +59,13 @@ impl Session {
         count: usize,
     ) -> Result<RowStream, SqlError> {
         let routines = running.routines.get_or_insert_with(|| self.routines_for(tables, locks_rows)).clone();
+        if locks_rows && self.has_room_to_suspend() {
+            let on_demand = Box::pin(execute_locking_on_demand(query, &running, count)).await?;
+            if let Some(rows) = on_demand {
+                return self.compute_and_suspend(rows, routines, tables.to_vec(), true, count).await;
+            }
+        }
+
         let rows = if locks_rows {
             let locking = Box::pin(execute_locking(query, &running));
             sql_routine::serve(self, Some(routines.clone()), tables, locking).await?
@@ -101,6 +108,7 @@ impl Session {
         let mut kept = KeptRows::new(&self.memory);
         let compute = Box::pin(async {
             while kept.rows().len() < count {
+                routines.request_rows(count - kept.rows().len());
                 let Some(batch) = rows.next().await? else { return Ok(false) };
                 batch.into_iter().try_for_each(|row| kept.push(row))?;
             }

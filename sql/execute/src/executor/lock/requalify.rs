@@ -1,0 +1,163 @@
+//! Locks a cursor's rows at READ COMMITTED. A fetch cannot restart its query, so it evaluates it again for each changed row.
+//!
+//! ```text
+//!   a row of the cursor's snapshot ─▶ lock it, at a new snapshot ─┬─ unchanged ─▶ return it
+//!                                                                 └─ changed ───▶ run the query for this primary key alone
+//! ```
+//!
+//! Source: PostgreSQL's EvalPlanQual. There the unlocked tables of a join keep their old rows, while here they are read again.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use sql_bind::tree::{Access, Columns, Equal, Expr, LockWait, LockedTable, Node, Path, Rel, Scan};
+use sql_error::stack::level;
+use sql_plan::QueryPlan;
+use sql_types::Datum;
+use txn::Timestamp;
+
+use super::{is_scan_of, lock_batch};
+use crate::executor::buffer::RowBuffer;
+use crate::executor::cursor::Cursor;
+use crate::executor::{Execution, Result, aside_async};
+
+/// See the module.
+pub(super) struct Requalifier<'p> {
+    /// The locking operator. Its columns include the keys of its tables.
+    rel: &'p Rel,
+    tables: &'p [LockedTable],
+    /// The same with SKIP LOCKED, which also skips the rows that have changed since a snapshot.
+    if_unchanged: Vec<LockedTable>,
+    snapshot: Timestamp,
+    /// The keys whose current rows have all been returned. A join may bring them up again.
+    requalified: BTreeSet<Vec<Bytes>>,
+}
+
+impl<'p> Requalifier<'p> {
+    pub fn new(rel: &'p Rel, tables: &'p [LockedTable], snapshot: Timestamp) -> Self {
+        let if_unchanged =
+            tables.iter().map(|table| LockedTable { wait: LockWait::SkipLocked, ..table.clone() }).collect();
+        Requalifier { rel, tables, if_unchanged, snapshot, requalified: BTreeSet::new() }
+    }
+
+    /// Locks a batch. Returns its current rows, and their keys.
+    pub async fn lock(
+        &mut self,
+        batch: &RowBuffer,
+        keys: &[Vec<Bytes>],
+        run: &mut Execution<'p>,
+    ) -> Result<(RowBuffer, Vec<Vec<Bytes>>)> {
+        // One request suffices for a free row. In a batch, passing a row and waiting for it later could cause a deadlock.
+        let mut unchanged = if keys.len() == 1 { self.lock_unchanged(keys, vec![0], run).await? } else { Vec::new() };
+        let mut locked = unchanged.clone();
+        if locked.is_empty() {
+            locked = self.lock_latest(keys, run).await?;
+            unchanged = self.lock_unchanged(keys, locked.clone(), run).await?;
+        }
+
+        let mut rows = RowBuffer::default();
+        let mut row_keys = Vec::new();
+        for at in locked {
+            let current = if self.requalified.contains(&keys[at]) {
+                Vec::new()
+            } else if unchanged.contains(&at) {
+                vec![batch.get(at)?]
+            } else {
+                self.requalified.insert(keys[at].clone());
+                batch.load(at, &self.rel.columns, &mut run.row)?;
+                self.requalify(run).await?
+            };
+            for row in current {
+                run.spend(rows.push(&row))?;
+                row_keys.push(keys[at].clone());
+            }
+        }
+        Ok((rows, row_keys))
+    }
+
+    /// Locks those rows at `places` that are free and have not changed, and returns their places.
+    async fn lock_unchanged(
+        &self,
+        keys: &[Vec<Bytes>],
+        mut places: Vec<usize>,
+        run: &mut Execution<'p>,
+    ) -> Result<Vec<usize>> {
+        let locking = lock_batch(run.running, &self.if_unchanged, self.snapshot, keys, &mut places);
+        aside_async(run.account.as_deref(), locking).await?;
+        Ok(places)
+    }
+
+    /// Locks all rows as their clauses say, whether or not they have changed. Returns the places of those not skipped.
+    async fn lock_latest(&self, keys: &[Vec<Bytes>], run: &mut Execution<'p>) -> Result<Vec<usize>> {
+        let running = run.running;
+        loop {
+            let statement = running.transaction.nest_with_snapshot();
+            let mut places = Vec::from_iter(0..keys.len());
+            let locking = lock_batch(running, self.tables, running.transaction.read_timestamp(), keys, &mut places);
+            let outcome = aside_async(run.account.as_deref(), locking).await;
+            match outcome {
+                Err(_) if statement.can_rewind() => statement.rewind()?,
+                outcome => return outcome.map(|()| places),
+            }
+        }
+    }
+
+    /// The rows that the input now has for the keys in the current row.
+    async fn requalify(&self, run: &mut Execution<'p>) -> Result<Vec<Vec<Datum>>> {
+        let mut rel = self.rel.inputs[0].clone();
+        restrict(&mut rel, self.tables, &run.row)?;
+        let plan = QueryPlan { rel, outputs: Vec::new(), columns: run.plan.columns.clone(), traits: run.plan.traits };
+
+        loop {
+            let statement = run.running.transaction.nest_with_snapshot();
+            let mut inner = Execution { account: run.account.clone(), ..Execution::new(run.running, &plan) };
+            let mut cursor = Cursor::new(&plan.rel);
+            let mut rows = Vec::new();
+            let error = loop {
+                let found = cursor.next(&mut inner).await;
+                match found {
+                    Ok(true) => rows.push(Vec::from_iter(inner.values(&self.rel.columns).cloned())),
+                    Ok(false) => return Ok(rows),
+                    Err(error) => break error,
+                }
+            };
+
+            // Only the session could undo the effects of routines.
+            if !statement.can_rewind() || plan.rel.traits().has_side_effects() {
+                return Err(error);
+            }
+            statement.rewind()?;
+        }
+    }
+}
+
+/// Makes each scan of a locked table read only the primary key that `row` has.
+fn restrict(rel: &mut Rel, tables: &[LockedTable], row: &[Datum]) -> Result<()> {
+    rel.lookahead_rows = 0;
+    rel.inputs.iter_mut().try_for_each(|input| level(|| restrict(input, tables, row)))?;
+    let Node::Scan(scan) = &mut rel.node else { return Ok(()) };
+    let Some(locked) = tables.iter().find(|locked| is_scan_of(scan, locked)) else { return Ok(()) };
+
+    let access = Access { paths: Vec::from_iter(path_to_row(scan, locked, row)?), ..Access::default() };
+    let conditions = std::mem::replace(&mut scan.access, access).implied;
+
+    let columns = std::mem::take(&mut rel.columns);
+    let tested = conditions.iter().flat_map(Expr::columns).filter(|id| scan.position(*id).is_some());
+    rel.columns = Vec::from_iter(Columns::from_iter(tested.chain(columns.iter().copied())));
+    *rel = std::mem::take(rel).filter(conditions);
+    rel.columns = columns;
+    Ok(())
+}
+
+/// `None` if the row belongs to another table of the hierarchy.
+fn path_to_row(scan: &Scan, locked: &LockedTable, row: &[Datum]) -> Result<Option<Path>> {
+    let locator = Vec::from_iter(locked.key.iter().map(|id| row[*id].clone()));
+    let (table, key) = match &locked.hierarchy {
+        Some(hierarchy) => hierarchy.locate(&locator)?,
+        None => (&locked.table, locator),
+    };
+
+    let types = table.primary_positions.iter().map(|position| table.columns[*position].ty);
+    let equal = key.into_iter().zip(types).map(|(value, ty)| Equal::Value(Expr::constant(value, ty))).collect();
+    Ok((table.id == scan.table.id).then_some(Path { equal, ..Path::default() }))
+}

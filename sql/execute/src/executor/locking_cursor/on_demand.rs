@@ -1,0 +1,117 @@
+//! Runs a locking query so that each fetch reads and locks only the rows that it returns.
+
+use std::sync::Arc;
+
+use sql_bind::tree::{Columns, LockWait, Node, Rel, Traits};
+use sql_plan::QueryPlan;
+use txn::Isolation;
+
+use super::{inline_streamed_ctes, is_plain, streams};
+use crate::executor::Result;
+use crate::executor::demand::{Demand, is_recheck};
+use crate::executor::lock::is_scan_of;
+use crate::executor::query::execute_for;
+use crate::{RowStream, Running};
+
+/// Starts a query of which the opening statement fetches `first_rows`. `None` if it should lock all its rows now.
+///
+/// # Errors
+/// Those of starting the query.
+pub async fn execute_locking_on_demand(
+    plan: &QueryPlan,
+    running: &Running,
+    first_rows: usize,
+) -> Result<Option<RowStream>> {
+    let Some(routines) = &running.routines else { return Ok(None) };
+    let Some(plan) = paced_plan(plan, running, first_rows) else { return Ok(None) };
+
+    *routines.rows_requested.lock() = Some(first_rows);
+    execute_for(&plan, running, Demand::Incremental).await.map(Some)
+}
+
+fn paced_plan(plan: &QueryPlan, running: &Running, first_rows: usize) -> Option<Arc<QueryPlan>> {
+    let mut rel = plan.rel.clone();
+    inline_streamed_ctes(&mut rel, &plan.outputs, plan);
+
+    let mut locks = 0;
+    let with_outputs = rel.clone().filter(plan.outputs.clone());
+    with_outputs
+        .walk_with_subplans(&mut |part| locks += usize::from(matches!(part.node, Node::Lock(..)) && !is_recheck(part)));
+
+    let mut lock = &mut rel;
+    loop {
+        lift_limit(lock);
+        if rows_max(lock, running).is_some_and(|rows| rows <= first_rows) {
+            return None;
+        }
+        if !streams(lock) && !is_recheck(lock) {
+            break;
+        }
+        lock.lookahead_rows = 0;
+        lock.is_vectorized = false;
+        lock = &mut lock.inputs[0];
+    }
+    if locks != 1 || !may_wait(lock, running) {
+        return None;
+    }
+
+    let mut columns = Columns::from_iter(lock.columns.iter().copied());
+    lock.node.add_used(&mut columns);
+    lock.columns = Vec::from_iter(columns);
+
+    // Taking a lock is a side effect, and the transaction may write between two fetches.
+    let traits = plan.traits | Traits::VOLATILE | Traits::EFFECTS | Traits::SEES_WRITES;
+    Some(Arc::new(QueryPlan { rel, outputs: plan.outputs.clone(), columns: plan.columns.clone(), traits }))
+}
+
+/// Whether an operator takes locks, and can leave them to later statements.
+fn may_wait(lock: &Rel, running: &Running) -> bool {
+    let Node::Lock(tables, _) = &lock.node else { return false };
+    let avoids_conflicts = running.transaction.isolation() == Isolation::ReadCommitted
+        || tables.iter().all(|table| table.wait == LockWait::SkipLocked);
+
+    // A changed row is evaluated again by itself, which would be wrong under a limit.
+    let mut unseen = Vec::from_iter(tables);
+    let mut pending = vec![lock];
+    while let Some(rel) = pending.pop() {
+        match &rel.node {
+            Node::Scan(scan) => unseen.retain(|locked| !is_scan_of(scan, locked)),
+            Node::Limit(..) => {}
+            _ => pending.extend(&rel.inputs),
+        }
+    }
+    unseen.is_empty() && (avoids_conflicts || lock.traits().has_side_effects())
+}
+
+/// Moves a limit from below a lock to above it, so that it does not count skipped rows.
+fn lift_limit(lock: &mut Rel) {
+    let Node::Lock(_, wanted) = &mut lock.node else { return };
+    let limit = &mut lock.inputs[0];
+    match &limit.node {
+        Node::Limit(counts, ties) if ties.is_empty() && counts.iter().all(is_plain) => wanted.clone_from(counts),
+        _ => return,
+    }
+    std::mem::swap(&mut lock.node, &mut limit.node);
+    limit.is_vectorized = false;
+
+    let mut below = &mut limit.inputs[0];
+    while matches!(below.node, Node::Map(_)) {
+        below = &mut below.inputs[0];
+    }
+    if let Node::Sort(_, needed) = &mut below.node {
+        needed.clear();
+    }
+}
+
+/// The most rows that a limit or a lock can return, if that is known.
+fn rows_max(rel: &Rel, running: &Running) -> Option<usize> {
+    match &rel.node {
+        Node::Limit(counts, ties) if ties.is_empty() && is_plain(&counts[0]) => {
+            counts[0].eval(&running.eval_context()).ok()?.as_i64()?.try_into().ok()
+        }
+        Node::Lock(..) if let Node::Scan(scan) = &rel.inputs[0].unfiltered().1.node => {
+            scan.access.is_point(&scan.table).then_some(1)
+        }
+        _ => None,
+    }
+}
