@@ -32,6 +32,8 @@ pub struct SuspendedQuery {
     pub view: Option<txn::StatementView>,
     /// The transaction that it belongs to.
     pub transaction: std::sync::Weak<txn::Transaction>,
+    /// The version of the session's settings when it was suspended.
+    pub settings_version: u64,
     /// Its calls to the session.
     pub routines: Arc<crate::routines::Routines>,
     /// The tables that it uses, by ID.

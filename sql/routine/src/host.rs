@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use sql_bind::Variables;
+use sql_bind::tree::RoutineCall;
 use sql_catalog::RoutineDescriptor;
 use sql_catalog::pg_catalog::Context;
 use sql_context::memory::ClientMemory;
 use sql_context::{SessionBase, User};
 use sql_error::SqlError;
 use sql_execute::postponed::PostponedChecks;
-use sql_execute::{RowStream, SuspendedQuery};
+use sql_execute::{KeptRows, RowStream, SuspendedQuery};
 use sql_parser::{CursorStatement, Statement};
 use sql_types::Datum;
 use txn::Transaction;
@@ -54,6 +55,16 @@ pub trait Host: Send + Sync + 'static {
 
     /// Evaluates [`sql_bind::tree::Effect::CurrentPolicy`] for these arguments.
     fn passes_current_policy<'a>(&'a mut self, args: &'a [Datum]) -> BoxFuture<'a, Result<bool, SqlError>>;
+
+    /// Checks a historical statement's access to its relations again, after its settings have changed.
+    fn recheck_access<'a>(&'a mut self, tables: &'a [u32]) -> BoxFuture<'a, Result<(), SqlError>>;
+
+    /// After a historical call of a SECURITY DEFINER routine: its values, if it was denied a table but may be served anyway.
+    fn serve_denied_call(
+        &mut self,
+        call: Arc<RoutineCall>,
+        args: Vec<Datum>,
+    ) -> BoxFuture<'_, Result<Option<KeptRows>, SqlError>>;
 
     /// Adds a call to a routine's statistics.
     fn count_call(&mut self, routine_id: u32, time: CallTime) -> Result<(), SqlError>;

@@ -75,7 +75,11 @@ async fn serve_calls<H: Host, T>(
             }
         }
         host.call_stack().tables_in_use.extend(tables);
-        let values = invoke_as(host, invocation, owner).await;
+        let is_historical = host.state().transaction.is_some_and(|transaction| transaction.is_historical());
+        let values = match is_historical {
+            true => Box::pin(invoke_in_past(host, invocation, owner)).await,
+            false => invoke_as(host, invocation, owner).await,
+        };
         host.call_stack().tables_in_use.truncate(outer_tables);
         host.call_stack().is_rechecked = was_rechecked;
         host.call_stack().definition_of = outer_definition;
@@ -85,6 +89,9 @@ async fn serve_calls<H: Host, T>(
         }
         if host.state().settings_version != settings_version {
             routines.changed_view.publish(host.context().session);
+            if is_historical {
+                host.recheck_access(tables).await?;
+            }
         }
 
         if is_function || local_state.is_some() {
@@ -128,6 +135,34 @@ pub fn run_do<'a, H: Host>(host: &'a mut H, text: &'a str) -> BoxFuture<'a, Resu
         host.call_stack().pop();
         close(checks, result).await
     })
+}
+
+/// Executes a routine outside of any statement.
+pub fn run_call<H: Host>(host: &mut H, invocation: Invocation) -> BoxFuture<'_, Result<KeptRows, SqlError>> {
+    invoke(host, invocation)
+}
+
+/// Executes a routine for a historical read. See [`Host::serve_denied_call`].
+async fn invoke_in_past<H: Host>(
+    host: &mut H,
+    invocation: Invocation,
+    owner: Option<User>,
+) -> Result<KeptRows, SqlError> {
+    let whole_call = match &invocation {
+        Invocation::Routine(call, args) if call.routine.is_security_definer => Some((call.clone(), args.clone(), None)),
+        Invocation::NextRows(call, args, rest) if call.routine.is_security_definer && rest.lock().is_none() => {
+            Some((call.clone(), args.clone(), Some(rest.clone())))
+        }
+        _ => None,
+    };
+
+    let values = invoke_as(host, invocation, owner).await;
+    let Some((call, args, rest)) = whole_call else { return values };
+    let Some(served) = host.serve_denied_call(call, args).await? else { return values };
+    if let Some(rest) = rest {
+        *rest.lock() = None;
+    }
+    Ok(served)
 }
 
 /// Executes a routine, as the `owner` of a table if a referential action calls it. When a table is rewritten, the

@@ -218,6 +218,18 @@ impl<P: Send + Sync + 'static> Host for LocalHost<P> {
         Box::pin(async { refuse() })
     }
 
+    fn recheck_access<'a>(&'a mut self, _: &'a [u32]) -> BoxFuture<'a, Result<(), SqlError>> {
+        Box::pin(async { refuse() })
+    }
+
+    fn serve_denied_call(
+        &mut self,
+        _: Arc<RoutineCall>,
+        _: Vec<Datum>,
+    ) -> BoxFuture<'_, Result<Option<KeptRows>, SqlError>> {
+        Box::pin(async { refuse() })
+    }
+
     fn apply_set_config(&mut self) -> Result<(), SqlError> {
         Ok(())
     }

@@ -5,13 +5,14 @@ use std::sync::{Arc, Weak};
 use futures::future::BoxFuture;
 use shortcuts::Shortcut;
 use sql_bind::Variables;
+use sql_bind::tree::RoutineCall;
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{Catalog, RoutineDescriptor};
 use sql_context::memory::ClientMemory;
 use sql_error::stack::contained_async;
 use sql_error::{RetryScope, SqlError};
 use sql_execute::postponed::PostponedChecks;
-use sql_execute::{RowStream, SuspendedQuery};
+use sql_execute::{KeptRows, RowStream, SuspendedQuery};
 use sql_parser::{CursorStatement, Statement, StatementKind};
 use sql_routine::{CallStack, Fetch, Host, HostState, Scope, StatementPlan, StatementResult, TransactionEnd};
 use sql_types::{Datum, PgType};
@@ -113,6 +114,21 @@ impl Host for Session {
 
     fn passes_current_policy<'a>(&'a mut self, args: &'a [Datum]) -> BoxFuture<'a, Result<bool, SqlError>> {
         Box::pin(self.recheck_policy(args))
+    }
+
+    fn recheck_access<'a>(&'a mut self, tables: &'a [u32]) -> BoxFuture<'a, Result<(), SqlError>> {
+        Box::pin(async move {
+            let stored = Vec::from_iter(tables.iter().copied().filter(|id| self.local_history_start(*id).is_none()));
+            self.check_historical_access(&stored).await
+        })
+    }
+
+    fn serve_denied_call(
+        &mut self,
+        call: Arc<RoutineCall>,
+        args: Vec<Datum>,
+    ) -> BoxFuture<'_, Result<Option<KeptRows>, SqlError>> {
+        Box::pin(self.recheck_call(call, args))
     }
 
     fn apply_set_config(&mut self) -> Result<(), SqlError> {

@@ -91,6 +91,9 @@ impl Session {
             self.read_cursors_ahead(|_| true).await?;
             transaction.set_non_blocking(false);
             query.routines.changed_view.publish(self.view());
+            if transaction.is_historical() && query.settings_version != self.settings.version() {
+                sql_routine::Host::recheck_access(self, &query.tables).await?;
+            }
         }
 
         let _resumed = query.view.map(|view| transaction.resume(view));
@@ -120,7 +123,9 @@ impl Session {
         if may_have_more {
             let transaction = &self.open_handle().transaction;
             let (view, transaction) = (reads_on.then(|| transaction.suspend()), Arc::downgrade(transaction));
-            computed.suspended = Some(Box::new(SuspendedQuery { rows, view, transaction, routines, tables }));
+            let settings_version = self.settings.version();
+            computed.suspended =
+                Some(Box::new(SuspendedQuery { rows, view, transaction, settings_version, routines, tables }));
         }
         Ok(computed)
     }

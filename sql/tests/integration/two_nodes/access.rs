@@ -231,7 +231,7 @@ fn a_historical_read_of_a_view_or_a_routine_ends_with_the_membership() {
         let (mut admin, mut reader) = admin_and_reader(&nodes, &grant).await;
         let of_view = as_of_now(&mut admin, "own_notes").await;
         let of_function = as_of_now(&mut admin, "tested_notes").await;
-        let beside_policy = as_of_now(&mut admin, "notes, is_in('bob', team)").await;
+        let beside_policy = as_of_now(&mut admin, "notes, is_in('bob', team + 1)").await;
 
         run(&mut admin, "UPDATE teams SET name = 'reader'").await.expect("joined");
         assert_eq!(numbers(&mut reader, &of_view).await, Ok(vec![1, 2]));

@@ -30,7 +30,9 @@ pub(in crate::session) struct HistoricalAccess {
     /// Whether each guard table that the outermost statement has compared is unchanged.
     compared: BTreeMap<u32, bool>,
     /// The outermost statement decides access by routines, so all that they read is a guard.
-    routines_are_guards: bool,
+    pub(super) routines_are_guards: bool,
+    /// A statement was denied a changed table. A routine may have caught the error.
+    pub(super) was_denied: bool,
     /// The views that the outermost statement has found to still show their old rows, and under which settings.
     pub(super) verified_views: BTreeMap<u32, Arc<SessionBase>>,
     /// A policy has read a table that has changed since. This outlasts the statement, as its cursor may.
@@ -62,6 +64,7 @@ impl HistoricalAccess {
             reader: None,
             compared: BTreeMap::new(),
             routines_are_guards: false,
+            was_denied: false,
             verified_views: BTreeMap::new(),
             has_outdated_policies: false,
             tester: None,
@@ -75,6 +78,7 @@ impl HistoricalAccess {
             self.compared.clear();
             self.verified_views.clear();
             self.tester = None;
+            self.was_denied = false;
             self.routines_are_guards = false;
         }
 
@@ -136,6 +140,7 @@ impl HistoricalAccess {
         self.routines_are_guards |= policies.calls_routines && !catalog.rechecks_policies;
 
         if let Some(table) = self.first_changed(shared, transaction, &required).await? {
+            self.was_denied = true;
             return Err(denied(&table, "A policy, view or routine decides access by it, and it has changed since."));
         }
         if !self.has_outdated_policies {

@@ -1,15 +1,17 @@
-//! Evaluates policies and views in a second session, on behalf of a historical read.
+//! Evaluates policies, views and routines in a second session, on behalf of a historical read.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use sql_bind::Binder;
+use sql_bind::tree::RoutineCall;
 use sql_catalog::{Catalog, Table};
 use sql_context::interrupt::guarded;
 use sql_error::SqlError;
 use sql_error::stack::{Deep, KEPT_LEVELS_MAX, contained, contained_async};
-use sql_execute::Running;
 use sql_execute::executor::{Projection, execute};
+use sql_execute::routines::Invocation;
+use sql_execute::{KeptRows, Running};
 use sql_plan::QueryPlan;
 use sql_types::Datum;
 
@@ -90,8 +92,7 @@ pub(super) async fn still_has_rows(
         hold.grow(ENTRY_BYTES + row.len()).map(|()| *missing.entry(row).or_default() += 1)
     });
     match read.await {
-        // Apart from conflicts, limits and outages, an error could quote an old value.
-        Err(error) if !["40", "53", "57", "58"].iter().any(|class| error.code.starts_with(class)) => return Ok(false),
+        Err(error) if may_quote_values(&error) => return Ok(false),
         read => read?,
     }
 
@@ -101,6 +102,38 @@ pub(super) async fn still_has_rows(
     };
     for_each_row(present, view, remove).await?;
     Ok(missing.values().all(|count| *count <= 0))
+}
+
+/// The values of a call in the session `past`, if it returns them all in the session `present` too.
+pub(super) async fn values_still_returned(
+    past: &mut Session,
+    present: &mut Session,
+    call: Arc<RoutineCall>,
+    args: Vec<Datum>,
+) -> Result<Option<KeptRows>, SqlError> {
+    let old = sql_routine::run_call(&mut *past, Invocation::Routine(call.clone(), args.clone())).await;
+    let new = sql_routine::run_call(present, Invocation::Routine(call, args)).await;
+    let (old, new) = match (old, new) {
+        (Ok(old), Ok(new)) => (old, new),
+        (Err(error), _) | (_, Err(error)) => return if may_quote_values(&error) { Ok(None) } else { Err(error) },
+    };
+
+    let mut hold = past.memory.nothing();
+    let mut missing = BTreeMap::<Vec<u8>, i64>::new();
+    for row in old.rows() {
+        let row = packed(row);
+        hold.grow(ENTRY_BYTES + row.len())?;
+        *missing.entry(row).or_default() += 1;
+    }
+    for row in new.rows() {
+        missing.entry(packed(row)).and_modify(|count| *count -= 1);
+    }
+    Ok(missing.values().all(|count| *count <= 0).then_some(old))
+}
+
+/// Any error may, apart from conflicts, limits and outages.
+fn may_quote_values(error: &SqlError) -> bool {
+    !["40", "53", "57", "58"].iter().any(|class| error.code.starts_with(class))
 }
 
 async fn for_each_row(

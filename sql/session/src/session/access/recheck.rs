@@ -5,15 +5,17 @@
 
 use std::sync::Arc;
 
+use sql_bind::tree::RoutineCall;
 use sql_catalog::Catalog;
 use sql_context::SessionBase;
 use sql_error::SqlError;
+use sql_execute::KeptRows;
 use sql_types::Datum;
 use txn::Timestamp;
 
 use super::guards::Guards;
 use super::historical::{Caller, HistoricalAccess, denied};
-use super::present::{PolicyTester, still_has_rows};
+use super::present::{PolicyTester, still_has_rows, values_still_returned};
 use super::reader_id;
 use crate::session::Session;
 
@@ -108,6 +110,27 @@ impl Session {
         let passes = tester.passes(&catalog, &args[1..]).await?;
         self.historical_access()?.tester = Some(tester);
         Ok(passes)
+    }
+
+    /// The old values of a call that was just denied a changed table, if the same call still returns them all.
+    pub(in crate::session) async fn recheck_call(
+        &mut self,
+        call: Arc<RoutineCall>,
+        args: Vec<Datum>,
+    ) -> Result<Option<KeptRows>, SqlError> {
+        // A caller that decides access could grant it because a value is missing from the old result.
+        let settings = self.settings.base().clone();
+        let is_guard =
+            settings.users.definer.is_some() || self.calls.is_rechecked || self.calls.definition_of.is_some();
+        let Ok(access) = self.historical_access() else { return Ok(None) };
+        if is_guard || access.routines_are_guards || !std::mem::take(&mut access.was_denied) {
+            return Ok(None);
+        }
+
+        let then = self.open_handle().transaction.read_timestamp();
+        let mut past = self.unchecked_reader(settings.clone(), then).await?;
+        let mut present = self.unchecked_reader(settings, self.shared.database.now()?).await?;
+        values_still_returned(&mut past, &mut present, call, args).await
     }
 
     /// A session that takes no table locks, since those could queue behind DDL that waits for this session.
