@@ -22,7 +22,7 @@ use super::row_limit::RowLimit;
 use super::transaction::{Handle, Open};
 use super::undo::AttemptMark;
 use super::utility::explain;
-use super::{ExecuteOptions, Outcome, Prepared, RowsTag, Session, procedure, tracking};
+use super::{ExecuteOptions, Outcome, Prepared, RowsTag, Session, procedure, schema_jobs, tracking};
 use crate::mutation::{self, Mutant};
 
 /// How often a statement, or an implicit transaction, is tried before its client hears of a conflict.
@@ -158,7 +158,7 @@ impl Session {
             return self.attempt(prepared, Arc::from([]), options).await.map(drop);
         }
         result?;
-        super::schema_jobs::adopt_sequences(self, jobs).await;
+        schema_jobs::adopt_sequences(self, jobs).await;
         Ok(())
     }
 
@@ -260,7 +260,7 @@ impl Session {
             }
             // Only the first statement of a transaction stands for all of it.
             let first = self.open.statements == 0;
-            let result = self.once(prepared, &params, options, &mut deadline).await;
+            let result = self.once(prepared, &params, options, &mut deadline, mark.table_uses()).await;
             let error = match result.and_then(|outcome| self.keep_snapshot().map(|()| outcome)) {
                 Ok(outcome) => {
                     self.take_asked_settings()?;
@@ -299,7 +299,7 @@ impl Session {
                 return Err(procedure::without_retry(error));
             }
             let again = match error.retry {
-                RetryScope::None => false,
+                RetryScope::None => first && error.unfinished_change.is_some() && prepared.statement.can_be_repeated(),
                 RetryScope::Statement => true,
                 RetryScope::Transaction => first && prepared.statement.can_be_repeated(),
             };
@@ -308,11 +308,12 @@ impl Session {
             }
             tracing::debug!(%error, attempt, verb = prepared.statement.verb(), "a statement is tried again");
             tracking::statement_retried(self, &error);
-            if error.retry == RetryScope::Transaction {
+            if error.retry != RetryScope::Statement {
                 Box::pin(self.restart_transaction(&error, attempt)).await;
-                if let Some(table) = error.unfinished_change {
-                    deadline.hold(&options.cancel, Box::pin(super::schema_jobs::wait_for_outcome(self, table))).await?;
-                }
+            }
+            if let Some(table) = error.unfinished_change {
+                let outcome = Box::pin(schema_jobs::wait_for_outcome(self, table, mark.table_uses()));
+                deadline.hold(&options.cancel, outcome).await?;
             }
         }
     }
@@ -329,13 +330,14 @@ impl Session {
         }
     }
 
-    /// Executes a statement once.
+    /// Executes a statement once. Earlier statements have registered so many `table_uses`.
     async fn once(
         &mut self,
         prepared: &Arc<Prepared>,
         params: &Arc<[Datum]>,
         options: &ExecuteOptions,
         deadline: &mut Deadline,
+        table_uses: usize,
     ) -> Result<Outcome, SqlError> {
         if prepared.statement.is_about_session() {
             self.adopt_catalog()?;
@@ -390,7 +392,7 @@ impl Session {
         {
             result = Err(error);
         }
-        match result {
+        match result.map_err(|error| schema_jobs::retry_statement_after_job(self, error, table_uses)) {
             Err(error) if error.retry == RetryScope::Statement => {
                 if !self.open.handle.as_ref().is_some_and(|handle| Arc::ptr_eq(&handle.transaction, &transaction)) {
                     // The statement has begun its transaction anew on the way.

@@ -114,6 +114,11 @@ impl AttemptMark {
         }
     }
 
+    /// The number of weak table locks that the transaction had before.
+    pub fn table_uses(&self) -> usize {
+        self.session.table_uses
+    }
+
     /// Whether the attempt had effects that show in which order its statements ran.
     pub fn has_ordered_effects(&self, session: &Session) -> bool {
         session.notices.len() != self.notices
