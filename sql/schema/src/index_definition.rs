@@ -167,14 +167,17 @@ impl IndexDefinition {
         if columns.iter().any(|column| !matches!(column.column.expr, Expr::Identifier(_))) {
             return Err(SqlError::syntax("a key consists of the names of columns").hint("Use CREATE UNIQUE INDEX."));
         }
+
+        let mut options = validated(&key.with, Target::Index("btree"))?;
+        let dumped = take_dumped_sharding(&mut options);
         Ok(IndexDefinition {
             name: name.as_ref().map(normalize),
             elements: elements(columns),
             included: key.include.iter().map(normalize).collect(),
             unique: true,
             constraint: true,
-            options: validated(&key.with, Target::Index("btree"))?,
-            bucket_count: bucket_count(key.sharding.as_ref())?,
+            options,
+            bucket_count: bucket_count(key.sharding.as_ref().or(dumped.as_ref()))?,
             ..IndexDefinition::default()
         })
     }
@@ -240,6 +243,13 @@ fn class_options(columns: &[ast::IndexColumn], options: &[Vec<ast::SqlOption>]) 
     }
     let classes = elements(columns).into_iter().map(|element| element.operator_class.unwrap_or_default());
     classes.zip(options).map(|(class, options)| validated(options, Target::Class(&class))).collect()
+}
+
+/// See [`IndexDescriptor::SHARDING_PARAMETER`].
+fn take_dumped_sharding(options: &mut Parameters) -> Option<HashSharding> {
+    let (name, prefix) = IndexDescriptor::SHARDING_PARAMETER;
+    let at = options.iter().position(|(own, value)| own == name && value.starts_with(prefix))?;
+    Some(HashSharding { bucket_count: Some(options.remove(at).1.split_off(prefix.len())) })
 }
 
 fn bucket_count(sharding: Option<&HashSharding>) -> Result<Option<u32>, SqlError> {

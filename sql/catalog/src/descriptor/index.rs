@@ -163,6 +163,22 @@ impl IndexDescriptor {
         self.column_ids().any(|own| own == id) || self.included.contains(&id)
     }
 
+    /// The storage parameter that carries a constraint's bucket count in dumps, and the digits of its value before the count.
+    ///
+    /// pg_dump writes key constraints itself, so they can have no comment. PostgreSQL accepts this obsolete parameter and ignores it.
+    pub const SHARDING_PARAMETER: (&'static str, &'static str) = ("vacuum_cleanup_index_scale_factor", "0.10007432");
+
+    /// Its storage parameters as `pg_class` shows them.
+    pub fn shown_options(&self) -> Vec<(String, String)> {
+        let mut options = self.options.clone();
+        if let Some(count) = self.bucket_count.filter(|_| self.constraint) {
+            let (name, prefix) = Self::SHARDING_PARAMETER;
+            options.retain(|(own, _)| own != name);
+            options.push((name.to_owned(), format!("{prefix}{count:04}")));
+        }
+        options
+    }
+
     /// What follows its columns where it is defined, with a space before it; nothing unless it is hash-sharded.
     pub fn sharding_clause(&self) -> String {
         self.bucket_count.map(|count| format!(" USING HASH WITH (bucket_count = {count})")).unwrap_or_default()

@@ -186,7 +186,7 @@ fn classes<'c>(context: &'c Context, selection: &Selection) -> Vec<Class<'c>> {
             columns: index.declared_columns().len() + index.included.len(),
             checks: 0,
             has_indexes: false,
-            options: option_list(&index.options),
+            options: option_list(&index.shown_options()),
         }));
     }
     classes.extend(context.sequences().filter(|sequence| selection.includes(sequence.id, &sequence.name)).map(
