@@ -313,7 +313,8 @@ async fn alter_once(
         Operation::SetOptionsParens { options } => {
             let target = if table.is_plain_view() { Target::View } else { Target::Table };
             let mut changed = table.descriptor().clone();
-            storage_parameters::set(&mut changed.options, options, target)?;
+            let options = storage_parameters::without_invalid(options, target, &ddl.activity);
+            storage_parameters::set(&mut changed.options, &options, target)?;
             crate::view::check_may_have_check_option(&changed)?;
             ddl.put_table(changed).await
         }

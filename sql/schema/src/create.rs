@@ -168,7 +168,7 @@ pub(crate) async fn begin_relation(
         return Err(SqlError::new(code::INVALID_TABLE_DEFINITION, message));
     }
     let target = if is_view { Target::View } else { Target::Table };
-    let options = storage_parameters::of_new_relation(&new.options, target)?;
+    let options = storage_parameters::of_new_relation(&new.options, target, &ddl.activity)?;
     let on_commit = match new.on_commit {
         Some(ast::OnCommit::DeleteRows) => Some(OnCommit::DeleteRows),
         Some(ast::OnCommit::Drop) => Some(OnCommit::Drop),

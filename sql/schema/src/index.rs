@@ -34,13 +34,19 @@ pub(crate) async fn create_index(
         return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message)
             .hint("Create it ON ONLY the table, then create and attach an index for each partition."));
     }
-    check_class_schemas(&create.columns, &ddl.context())?;
+    // All operator classes are built in, so their names suffice.
+    if let Err(error) = check_class_schemas(&create.columns, &ddl.context()) {
+        ddl.activity.warn(error.hint("The schema of the operator class is ignored."));
+    }
 
     let name = create.name.as_ref().map(sql_bind::normalize);
     match name.clone().filter(|name| catalog.relation(table.schema_id, name).is_some()) {
         Some(taken) if create.if_not_exists => ddl.notice(format!("relation \"{taken}\" already exists, skipping")),
         Some(taken) => return Err(exists_already(&taken)),
-        None => _ = add_index(ddl, statement, table, IndexDefinition::of_statement(name, create)?).await?,
+        None => {
+            let definition = IndexDefinition::of_statement(name, create, &ddl.activity)?;
+            add_index(ddl, statement, table, definition).await?;
+        }
     }
     change.finish(ddl, statement, RowMapping::default()).await.and(done("CREATE INDEX"))
 }

@@ -6,12 +6,13 @@ use sql_bind::normalize;
 use sql_catalog::definition::StoredDefinition;
 use sql_catalog::pg_catalog::{Context, OperatorClass};
 use sql_catalog::{Deferrability, Exclusion, IndexDescriptor, IndexMethod, Table};
+use sql_context::activity::Activity;
 use sql_error::{SqlError, code};
 use sql_parser::ExclusionConstraint;
 use sql_parser::ddl::{CreateIndex, HashSharding, KeyConstraint};
 use sqlparser::ast::{self, Expr};
 
-use crate::storage_parameters::{Parameters, Target, validated};
+use crate::storage_parameters::{Parameters, Target, validated, without_invalid};
 
 /// Valid bucket counts of a hash-sharded index. Each bucket costs a range, and a request in every scan.
 const BUCKET_COUNTS: RangeInclusive<u32> = 2..=256;
@@ -58,20 +59,21 @@ pub(crate) enum IndexExpression {
 
 impl IndexDefinition {
     /// The index of CREATE INDEX. `name` is unqualified.
-    pub fn of_statement(name: Option<String>, create: &CreateIndex) -> Result<Self, SqlError> {
+    pub fn of_statement(name: Option<String>, create: &CreateIndex, session: &Activity) -> Result<Self, SqlError> {
         if create.with.iter().any(|parameter| parameter.to_string().to_lowercase().contains("bucket_count")) {
             return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, "\"bucket_count\" must follow USING HASH")
                 .hint("Write CREATE INDEX ON t (c) USING HASH WITH (bucket_count = 8)."));
         }
 
         let method = method(create)?;
+        let target = Target::Index(method.name());
         Ok(IndexDefinition {
             name,
             elements: elements(&create.columns),
             class_options: class_options(&create.columns, &create.class_options)?,
             included: create.include.iter().map(normalize).collect(),
             method,
-            options: validated(&create.with, Target::Index(method.name()))?,
+            options: validated(&without_invalid(&create.with, target, session), target)?,
             predicate: create.predicate.as_ref().map(IndexExpression::written),
             unique: create.unique,
             nulls_not_distinct: create.nulls_not_distinct,

@@ -1,8 +1,10 @@
 //! Validation of `WITH (…)` and `SET (…)` on tables, views, indexes and columns.
 //!
-//! The names, types and bounds are those of PostgreSQL 15. Values are stored as written.
+//! The names, types and bounds are those of PostgreSQL 15. Values are stored as written. Where release 0.2 accepted an
+//! invalid parameter, it is dropped with a warning.
 
 use sql_bind::normalize;
+use sql_context::activity::Activity;
 use sql_context::settings::boolean;
 use sql_error::{SqlError, code};
 use sqlparser::ast::{Expr, Ident, SqlOption};
@@ -36,7 +38,11 @@ enum Values {
 }
 
 /// Validates the parameters of a new table or view. `oids = false` and the default tablespace are not stored.
-pub(crate) fn of_new_relation(options: &[SqlOption], target: Target<'_>) -> Result<Parameters, SqlError> {
+pub(crate) fn of_new_relation(
+    options: &[SqlOption],
+    target: Target<'_>,
+    session: &Activity,
+) -> Result<Parameters, SqlError> {
     let mut stored = Vec::new();
     for option in options {
         if let SqlOption::TableSpace(space) = option {
@@ -56,7 +62,32 @@ pub(crate) fn of_new_relation(options: &[SqlOption], target: Target<'_>) -> Resu
             return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "tables declared WITH OIDS are not supported"));
         }
     }
-    validated(&stored, target)
+    validated(&without_invalid(&stored, target, session), target)
+}
+
+/// Drops the invalid hints of a table or a new index with a warning, and all but the last of a repeated parameter.
+pub(crate) fn without_invalid(options: &[SqlOption], target: Target<'_>, session: &Activity) -> Vec<SqlOption> {
+    let name_of = |option: &SqlOption| name_and_value(option).map(|(name, _)| name.to_lowercase()).unwrap_or_default();
+
+    let mut kept: Vec<SqlOption> = Vec::new();
+    for option in options {
+        let name = name_of(option);
+        let is_hint = match target {
+            Target::Table => {
+                target.values(&name).is_some()
+                    || ["autovacuum_", "toast.", "vacuum_"].iter().any(|family| name.starts_with(family))
+            }
+            _ => matches!(target, Target::Index(_)),
+        };
+        match validated(std::slice::from_ref(option), target) {
+            Err(error) if is_hint => session.warn(error.hint("The parameter is ignored.")),
+            _ => {
+                kept.retain(|earlier| name_of(earlier) != name);
+                kept.push(option.clone());
+            }
+        }
+    }
+    kept
 }
 
 /// Validates a list of parameters.

@@ -49,7 +49,7 @@ pub(crate) async fn create_view(
         Some(old) => TableDescriptor {
             columns: Vec::new(),
             next_column_id: 1,
-            options: storage_parameters::of_new_relation(&new.options, Target::View)?,
+            options: storage_parameters::of_new_relation(&new.options, Target::View, &ddl.activity)?,
             ..old.descriptor().clone()
         },
         None => {

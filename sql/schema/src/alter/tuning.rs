@@ -27,7 +27,7 @@ pub(super) fn with_tuned_column(
 
     match change {
         TuningChange::Statistics(target) | TuningChange::IndexStatistics(_, target) => {
-            column.tuning.statistics_target = statistics_target(*target, session)?
+            column.tuning.statistics_target = statistics_target(*target, session);
         }
         TuningChange::Storage(mode) => column.tuning.storage = Some(storage_letter(column, &mode.value)?),
         TuningChange::SetOptions(options) => {
@@ -73,7 +73,7 @@ pub(super) fn tune_index(
                 .iter_mut()
                 .find(|column| column.id == id && column.is_virtual())
                 .ok_or_else(|| SqlError::unsupported("SET STATISTICS on an index column that is not an expression"))?;
-            expression.tuning.statistics_target = statistics_target(*target, session)?;
+            expression.tuning.statistics_target = statistics_target(*target, session);
         }
         _ => {
             let message = format!("this ALTER action cannot be performed on relation \"{}\"", index.name);
@@ -85,16 +85,16 @@ pub(super) fn tune_index(
     Ok(())
 }
 
-/// `None` for -1, which restores the default.
-fn statistics_target(target: i32, session: &Activity) -> Result<Option<u16>, SqlError> {
+/// `None` for a negative target, which restores the default.
+fn statistics_target(target: i32, session: &Activity) -> Option<u16> {
     if target < -1 {
-        return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, format!("statistics target {target} is too low")));
+        session.warn(SqlError::new(code::INVALID_PARAMETER_VALUE, format!("statistics target {target} is too low")));
     }
     if target > STATISTICS_TARGET_MAX {
         let message = format!("lowering statistics target to {STATISTICS_TARGET_MAX}");
         session.warn(SqlError::new(code::INVALID_PARAMETER_VALUE, message));
     }
-    Ok(u16::try_from(target.min(STATISTICS_TARGET_MAX)).ok())
+    u16::try_from(target.min(STATISTICS_TARGET_MAX)).ok()
 }
 
 fn storage_letter(column: &ColumnDescriptor, mode: &str) -> Result<char, SqlError> {

@@ -26,7 +26,7 @@ const ROUNDS: &str = "Rounds";
 pub(in crate::session) fn options(explain: &Explain) -> Result<ReportOptions, SqlError> {
     let (mut analyze, mut verbose, mut costs, mut timing, mut summary, mut format) =
         (false, false, true, None, None, Format::Text);
-    let (mut settings, mut wal, mut logical) = (false, false, false);
+    let (mut settings, mut logical) = (false, false);
     for option in &explain.options {
         let name = sql_bind::normalize(&option.name);
         let value = option.arg.as_ref().map(|value| value.to_string().trim_matches('\'').to_lowercase());
@@ -42,8 +42,7 @@ pub(in crate::session) fn options(explain: &Explain) -> Result<ReportOptions, Sq
             ("summary", _) => summary = Some(is_on()?),
             ("settings", _) => settings = is_on()?,
             ("logical", _) => logical = is_on()?,
-            ("wal", _) => wal = is_on()?,
-            ("buffers", _) => _ = is_on()?,
+            ("buffers" | "wal", _) => _ = is_on()?,
             ("format", Some("text")) => format = Format::Text,
             ("format", Some("json")) => format = Format::Json,
             ("format", Some("xml")) => format = Format::Xml,
@@ -58,9 +57,6 @@ pub(in crate::session) fn options(explain: &Explain) -> Result<ReportOptions, Sq
     }
     if timing == Some(true) && !analyze {
         return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, "EXPLAIN option TIMING requires ANALYZE"));
-    }
-    if wal && !analyze {
-        return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, "EXPLAIN option WAL requires ANALYZE"));
     }
     if logical && explain.options.len() > 1 {
         let message = "EXPLAIN option LOGICAL cannot be combined with other options";
