@@ -18,9 +18,9 @@ use super::builder::Builder;
 use super::recording::Recording;
 use super::scope::Item;
 use super::view::{SELECT, check_levels, condition_of};
-use super::volatility::{any_part, depends_on_session, is_mutable_routine};
+use super::volatility::{any_part, converts_interval, depends_on_session, is_mutable_routine};
 use super::{Binder, Clause, Output, Query, Result, fail};
-use crate::tree::{ColumnId, Expr};
+use crate::tree::{ColumnId, Expr, Traits};
 
 /// The purpose of an expression, which decides what it may refer to. A table need not be in the catalog yet.
 #[derive(Clone, Copy)]
@@ -154,11 +154,18 @@ impl Binder<'_> {
             _ => self.bind(expr)?,
         };
 
+        // Writers compute these in the default IntervalStyle, unless the expression needs the executor.
+        let has_fixed_style =
+            (site.is_in_index() || matches!(site, Site::Generated(..))) && !bound.traits.has(Traits::WAITS);
+
         // As in PostgreSQL, the assignment cast of a generated column is not checked.
         let is_mutable = any_part(&bound, |part| {
-            depends_on_session(part)
-                && !self.is_declared_immutable(part)
-                && !(site.is_in_index() && is_mutable_routine(part))
+            let is_exempt = || {
+                self.is_declared_immutable(part)
+                    || (has_fixed_style && converts_interval(part))
+                    || (site.is_in_index() && is_mutable_routine(part))
+            };
+            depends_on_session(part) && !is_exempt()
         });
         if is_mutable && site.must_be_immutable() && !self.is_stored_text {
             return site.not_immutable();

@@ -14,7 +14,7 @@ use sqlparser::ast;
 use super::expansion::Expander;
 use super::index_functions::{attach_settings, resolves_alike, stored_view};
 use super::scope::Item;
-use super::volatility::{any_part, depends_on_session, depends_on_time_zone};
+use super::volatility::{any_part, converts_interval, depends_on_session, depends_on_time_zone};
 use super::{Binder, Result};
 use crate::tree::{ColumnId, Expr, Traits};
 
@@ -66,8 +66,13 @@ impl Binder<'_> {
         let mut expressions = Vec::new();
         for column in table.columns.iter().filter(|column| column.is_virtual()) {
             if column.function_settings.is_empty() {
-                expressions
-                    .push((column.id, self.virtual_column(table, item, column, &session.in_default_style(), true)?));
+                let writers = session.in_default_style();
+                let value = self.virtual_column(table, item, column, &writers, true)?;
+                let is_same_style =
+                    writers.types.style.intervals == session.types.style.intervals && !self.changes_settings;
+                if is_same_style || !any_part(&value, converts_interval) {
+                    expressions.push((column.id, value));
+                }
                 continue;
             }
 

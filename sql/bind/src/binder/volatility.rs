@@ -89,6 +89,13 @@ pub(super) fn any_part(expr: &Expr, test: impl Fn(&Expr) -> bool) -> bool {
     found
 }
 
+/// Whether it prints or parses an interval, and depends on the session for no other reason.
+pub(super) fn converts_interval(expr: &Expr) -> bool {
+    converts_text(expr)
+        && types(expr).any(|ty| ty == PgType::Interval)
+        && types(expr).all(|ty| ty == PgType::Interval || ty.is_string())
+}
+
 /// Whether it prints or parses names that DDL can change, such as enum labels.
 pub(super) fn depends_on_catalog(expr: &Expr) -> bool {
     let has_names = |ty: PgType| {
