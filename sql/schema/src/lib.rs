@@ -30,6 +30,7 @@ mod dispatch;
 mod drop;
 mod drop_index;
 mod extension;
+mod field_names;
 mod foreign_key;
 mod function_indexes;
 mod grant;

@@ -10,7 +10,7 @@ use sql_types::PgType;
 
 use crate::context::Ddl;
 use crate::definitions::text_search_objects;
-use crate::{array_dimensions, collation, definitions, grant, ownership, row_type};
+use crate::{array_dimensions, collation, definitions, field_names, grant, ownership, row_type};
 
 const NEW_BASE_TYPES: Feature = Feature::catalog_v5("a stored object that uses this data type");
 
@@ -28,11 +28,8 @@ impl Ddl<'_> {
             self.warning(warning);
         }
 
-        if self.node.cluster.require(array_dimensions::STORED).is_err()
-            && !self.catalog().descriptor(descriptor.id()).is_some_and(|mut old| array_dimensions::clear(&mut old))
-        {
-            array_dimensions::clear(&mut descriptor);
-        }
+        self.clear_if_gated(&mut descriptor, array_dimensions::STORED, array_dimensions::clear);
+        self.clear_if_gated(&mut descriptor, field_names::STORED, field_names::clear);
 
         if let Descriptor::Table(table) = &mut descriptor {
             crate::inheritance::check_descriptor(self, table)?;
@@ -79,6 +76,15 @@ impl Ddl<'_> {
             Box::pin(crate::residency::place_new_indexes(self, id, former)).await?;
         }
         Ok(())
+    }
+
+    /// Removes a detail that older nodes would drop, unless a node whose gate opened earlier has stored it already.
+    fn clear_if_gated(&self, descriptor: &mut Descriptor, gate: Feature, clear: fn(&mut Descriptor) -> bool) {
+        if self.node.cluster.require(gate).is_err()
+            && !self.catalog().descriptor(descriptor.id()).is_some_and(|mut old| clear(&mut old))
+        {
+            clear(descriptor);
+        }
     }
 
     /// Writes a table, and returns it as the transaction now sees it.

@@ -15,7 +15,7 @@ use sqlparser::ast;
 
 use super::expansion::pin_index;
 use super::lock::Lockable;
-use super::scope::{FIELD_NAMES_MARK, Item};
+use super::scope::Item;
 use super::{Binder, Output, Result};
 use crate::tree::{Expr, Op, Rel};
 
@@ -278,7 +278,7 @@ impl Binder<'_> {
     /// Whether an alias renames columns, but not the fields in the values of the whole row.
     pub(super) fn keeps_field_names(&self, alias: &ast::TableAlias) -> bool {
         match self.pin(&alias.name.value) {
-            Some((tree, index)) => tree.ranges[index].column_aliases.iter().any(|(id, _)| *id == FIELD_NAMES_MARK),
+            Some((tree, index)) => tree.ranges[index].keeps_field_names,
             None => !alias.columns.is_empty() && !self.is_stored_text,
         }
     }

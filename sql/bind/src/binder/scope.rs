@@ -54,11 +54,6 @@ pub(super) struct Scope {
     pub xmax: Option<ColumnId>,
 }
 
-/// An entry with this number among a stored range's column aliases says that its whole rows have [`Item::field_names`].
-/// Definitions from earlier releases lack it, and go on showing the aliases. It matches no column, so older nodes ignore it
-/// and store it again unchanged.
-pub(super) const FIELD_NAMES_MARK: u32 = u32::MAX;
-
 /// Something in FROM.
 #[derive(Clone, Default)]
 pub(super) struct Item {

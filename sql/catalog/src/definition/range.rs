@@ -22,6 +22,9 @@ pub struct Range {
     /// The column aliases, by [`ColumnRef::column`].
     #[serde(rename = "column_aliases", default, skip_serializing_if = "Vec::is_empty")]
     pub column_aliases: Vec<(u32, String)>,
+    /// Whether its whole rows keep their declared field names despite those aliases. False before cluster version 6.
+    #[serde(rename = "keeps_field_names", default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_field_names: bool,
 }
 
 /// The source of a [`Range`].
@@ -176,6 +179,6 @@ impl Range {
 
 impl From<RangeKind> for Range {
     fn from(kind: RangeKind) -> Range {
-        Range { kind, alias: None, columns: Vec::new(), column_aliases: Vec::new() }
+        Range { kind, alias: None, columns: Vec::new(), column_aliases: Vec::new(), keeps_field_names: false }
     }
 }

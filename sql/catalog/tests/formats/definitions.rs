@@ -233,7 +233,9 @@ fn range(golden: &mut Golden) -> Range {
         alias: Some("new".into()),
         columns: vec!["a".into()],
         column_aliases: vec![(1, "b".into())],
+        keeps_field_names: false,
     };
+    golden.json("Range.keeps_field_names", Range { keeps_field_names: true, ..RangeKind::Owner.into() });
     golden.json("Range", range)
 }
 

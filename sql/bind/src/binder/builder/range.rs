@@ -10,7 +10,6 @@ use super::Builder;
 use crate::binder::call::positional;
 use crate::binder::from::{argument_lists, is_rows_from, join_parts, plain_arguments};
 use crate::binder::recording::{FromItem, Value, unrecorded};
-use crate::binder::scope::FIELD_NAMES_MARK;
 use crate::binder::{Result, name_parts, normalize};
 
 impl<'a> Builder<'a> {
@@ -88,14 +87,11 @@ impl<'a> Builder<'a> {
         };
 
         let column_aliases = alias.iter().flat_map(|alias| &alias.columns).map(|column| normalize(&column.name));
-        let mut column_aliases = Vec::from_iter(item.column_ids.iter().copied().zip(column_aliases));
-        if item.has_field_names && !column_aliases.is_empty() {
-            column_aliases.push((FIELD_NAMES_MARK, String::new()));
-        }
-
+        let column_aliases = Vec::from_iter(item.column_ids.iter().copied().zip(column_aliases));
         let range = self.add_range(Range {
             alias: alias.as_ref().map(|alias| normalize(&alias.name)),
             columns: if matches!(kind, RangeKind::Relation { .. }) { Vec::new() } else { item.names.clone() },
+            keeps_field_names: item.has_field_names && !column_aliases.is_empty(),
             column_aliases,
             kind,
         });
