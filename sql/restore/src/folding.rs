@@ -1,45 +1,26 @@
-//! Converts a table that is restored into a database with another [`Folding`].
+//! Converts a table that is restored into a database with another [`sql_types::Folding`].
 
-use sql_catalog::{Catalog, ColumnDescriptor, IndexDescriptor, Table, TableDescriptor};
+use sql_catalog::{Catalog, ColumnDescriptor, IndexDescriptor, Table};
 use sql_error::SqlError;
-use sql_types::{Datum, Folding, PgType, TypeSettings, parse_text, to_text};
+use sql_types::{Datum, PgType, TypeSettings, parse_text, to_text};
 
-/// Gives a table the folding of its new database.
-///
-/// # Errors
-/// 0A000 if a partition key or a constraint depends on citext. Unique keys are checked when they are rebuilt.
-pub(crate) fn adopt(
-    catalog: &Catalog,
-    table: &mut TableDescriptor,
-    folding: Folding,
-    has_rows: bool,
-) -> Result<(), SqlError> {
-    let old = std::mem::replace(&mut table.text_rules.folding, folding);
-    if old.case == folding.case {
-        return Ok(());
+/// Refuses a partitioned table whose bounds overlap under its new folding.
+pub(crate) fn check_bounds(catalog: &Catalog, table: &Table) -> Result<(), SqlError> {
+    if table.partition_columns().any(|column| holds_citext(catalog, column.ty)) {
+        catalog
+            .children(table.id)
+            .try_for_each(|partition| sql_schema::check_partition_bound(catalog, table, partition))?;
     }
+    Ok(())
+}
 
-    let mut constrained = Vec::from_iter(table.partition_columns().map(|column| column.id));
-    if has_rows {
-        let unchecked =
-            table.indexes.iter().filter(|index| index.exclusion.is_some() || index.deferrability != Default::default());
-        constrained.extend(unchecked.flat_map(|index| index.column_ids()));
-        constrained.extend(table.foreign_keys.iter().flat_map(|key| key.columns.iter().copied()));
-    }
-
-    let computed = constrained.iter().filter_map(|id| table.column_by_id(*id)?.generated.as_ref());
-    let inputs = Vec::from_iter(computed.flat_map(|expression| expression.own_columns()));
-    constrained.extend(inputs);
-
-    match constrained.iter().filter_map(|id| table.column_by_id(*id)).find(|column| holds_citext(catalog, column.ty)) {
-        None => Ok(()),
-        Some(column) => Err(SqlError::unsupported(format!(
-            "restoring table \"{}\" into a database where citext has other case rules",
-            table.name
-        ))
-        .detail(format!("A partition key or a constraint compares its column \"{}\".", column.label()))
-        .hint("Restore its whole database, or use pg_dump.")),
-    }
+/// Whether the new folding may put rows outside their partition, or break a constraint between rows that no rebuild checks.
+pub(crate) fn needs_validation(catalog: &Catalog, old: &Table, new: &Table) -> bool {
+    old.text_rules.folding.case != new.text_rules.folding.case
+        && new.columns.iter().any(|column| holds_citext(catalog, column.ty))
+        && (new.is_partition()
+            || !new.foreign_keys.is_empty()
+            || new.indexes.iter().any(|index| index.is_checked_afterwards()))
 }
 
 /// Whether an index's entries may differ under the new folding.

@@ -94,10 +94,13 @@ impl Plan {
             if let Descriptor::Table(table) = new
                 && let Some(locale) = locale_of(&catalog, table.schema_id)
             {
-                crate::folding::adopt(&catalog, table, locale.folding, !request.has(SCHEMA_ONLY))?;
+                table.text_rules.folding = locale.folding;
             }
             sql_schema::summarize(new, &catalog);
             catalog.insert(new.clone());
+        }
+        for table in descriptors.iter().filter_map(|new| catalog.table(new.id())) {
+            crate::folding::check_bounds(&catalog, table)?;
         }
         matching::check_function_indexes(&draft, &objects, &catalog)?;
 

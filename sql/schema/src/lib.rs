@@ -100,6 +100,7 @@ pub use lock_table::lock_tables;
 pub use migration::start_migration;
 pub use names::table_or_index;
 pub use partition::{partition_by, show_partitions};
+pub use partition_bound::check_partition_bound;
 pub use region::show::{region_report, region_report_columns};
 pub use residency::wait_for_placement;
 pub use schema_usage::require_schema_usage;

@@ -24,6 +24,17 @@ use crate::definitions::{functions, resolve_expression};
 use crate::inheritance::{invalid_object, invalid_table, mismatch};
 use crate::scan::Pages;
 
+/// Checks an existing partition's bound against those of its siblings, after the order of its key has changed.
+///
+/// # Errors
+/// 42P17 if it is empty or overlaps another.
+pub fn check_partition_bound(catalog: &Catalog, parent: &Table, partition: &Table) -> Result<(), SqlError> {
+    let Some(bound) = &partition.partition_bound else { return Ok(()) };
+    let mut others = catalog.clone();
+    others.remove(partition.id);
+    overlap::check(&others, parent, &partition.name, bound)
+}
+
 /// A table's strategy, or 42P17 if it is not partitioned.
 pub(crate) fn strategy_of(table: &Table) -> Result<PartitionStrategy, SqlError> {
     let strategy = table.partition_key.as_ref().map(|key| key.strategy);

@@ -11,16 +11,17 @@ use sql_catalog::definition::{Node, NodeKind};
 use sql_catalog::{Catalog, ColumnDescriptor, IndexDescriptor, Table};
 use sql_error::{SqlError, code};
 use sql_execute::Running;
+use sql_execute::check_table::check_table;
 use sql_execute::codec::{decode_row, index_entries_as};
-use sql_execute::detached::{DetachedOptions, DetachedSessions};
+use sql_execute::detached::{DetachedOptions, DetachedSession, DetachedSessions};
 use sql_execute::dml::rules::Rules;
 use sql_types::JsonbForm;
-use txn::ScanRequest;
+use txn::{ScanRequest, Transaction};
 
 use super::attempt::Attempt;
 use super::loader::Loader;
 use super::state::RestoreState;
-use crate::folding::{Refolder, changes_entries};
+use crate::folding::{Refolder, changes_entries, needs_validation};
 use crate::ids::holds_object_ids;
 use crate::plan::RestoredTable;
 
@@ -68,7 +69,42 @@ pub(super) async fn rebuild_indexes(
         }
         attempt.checkpoint(*state).await?;
     }
+
+    for table in &attempt.plan.tables {
+        if needs_validation(&attempt.plan.catalog, &table.old, &table.new) {
+            validate(attempt, sessions, &table.new).await?;
+        }
+    }
     Ok(())
+}
+
+/// Checks a table's constraints under its new locale. REQUIRES: all tables are loaded.
+async fn validate(attempt: &Attempt<'_>, sessions: &dyn DetachedSessions, table: &Arc<Table>) -> Result<(), SqlError> {
+    let transaction = attempt.node.database.begin(txn::TxnOptions::default())?;
+    let mut session = open_session(attempt, sessions, table, transaction.clone()).await?;
+    let running = session.running();
+
+    let check = async {
+        let problems = check_table(&running, table).await?;
+        let Some(problem) = problems.first().and_then(|row| row.last()?.as_str()) else { return Ok(()) };
+        let message = format!("cannot restore table \"{}\": a row is invalid under the new locale", table.name);
+        Err(SqlError::new(code::CHECK_VIOLATION, message).detail(problem).hint("Restore its whole database."))
+    };
+    session.serve(table.id, Box::pin(check)).await?;
+    transaction.commit().await?;
+    Ok(())
+}
+
+/// A session of a table's owner, which sees the restored objects.
+async fn open_session(
+    attempt: &Attempt<'_>,
+    sessions: &dyn DetachedSessions,
+    table: &Table,
+    transaction: Arc<Transaction>,
+) -> Result<Box<dyn DetachedSession>, SqlError> {
+    let catalog = attempt.plan.catalog.clone();
+    let database_id = catalog.schema_by_id(table.schema_id).map_or(0, |schema| schema.database_id);
+    sessions.open(DetachedOptions { transaction, database_id, catalog, role: table.owner, settings: Vec::new() }).await
 }
 
 /// The work on one table.
@@ -99,15 +135,7 @@ impl<'a> Rebuild<'a> {
             return self.load(&table, None).await;
         }
 
-        let catalog = self.attempt.plan.catalog.clone();
-        let options = DetachedOptions {
-            transaction: self.loader.transaction.clone(),
-            database_id: catalog.schema_by_id(table.schema_id).map_or(0, |schema| schema.database_id),
-            catalog,
-            role: table.owner,
-            settings: Vec::new(),
-        };
-        let mut session = sessions.open(options).await?;
+        let mut session = open_session(self.attempt, sessions, &table, self.loader.transaction.clone()).await?;
         let running = session.running();
         let rules = Rules::bind(&table, running.functions())?;
         session.serve(table.id, Box::pin(self.load(&table, Some((&rules, &running))))).await
