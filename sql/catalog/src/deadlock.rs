@@ -27,7 +27,7 @@ use sql_error::{SqlError, code, shortened};
 use tokio::time::{Instant, sleep_until};
 use txn::TxnId;
 
-use crate::locks::graph::{deadlock_of, obstructors, passer};
+use crate::locks::graph::{deadlock_of, is_settling, obstructors, passer};
 use crate::locks::{LockReport, Wait};
 use crate::manager::Requester;
 use crate::{CatalogManager, KeyFormatter};
@@ -127,7 +127,7 @@ impl<'a> Detector<'a> {
         self.next_search =
             Instant::now() + SEARCH_INTERVAL * (1 + edges / EDGES_PER_INTERVAL).min(INTERVALS_MAX) as u32;
 
-        let rank = obstructors(&locks, own).iter().position(|pid| *pid == own);
+        let rank = obstructors(&locks, own).iter().position(|pid| *pid == own).filter(|_| !is_settling(&locks, own));
         let must_yield = rank.is_some_and(|rank| rank == 0 || self.was_obstructing);
         self.was_obstructing = rank.is_some() && !must_yield;
         Ok(must_yield)

@@ -12,6 +12,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::{LockReport, Wait, waits_of};
 
+/// The time that the waiters for a table have to learn of a holder's new request, and to let it go first.
+const SETTLING_MICROS: i64 = 1_000_000;
+
 /// The cycle whose victim a session is, from its own wait on.
 pub(crate) fn deadlock_of(locks: &[LockReport], session: u32) -> Option<Vec<Wait<'_>>> {
     let waits = component(locks, session, Wait::is_hard);
@@ -43,6 +46,15 @@ pub(crate) fn obstructors(locks: &[LockReport], process: u32) -> Vec<u32> {
     let latest = arrivals.last().map(|(_, _, table)| *table);
     arrivals.sort_by_key(|(_, _, table)| Some(*table) != latest);
     arrivals.into_iter().map(|(_, pid, _)| pid).collect()
+}
+
+/// Whether `process` is in a cycle with a holder of a table that has only just asked for another mode of it.
+pub(crate) fn is_settling(locks: &[LockReport], process: u32) -> bool {
+    let is_upgrade = |wanted: &LockReport| {
+        locks.iter().any(|held| held.is_granted && held.key == wanted.key && held.backend_pid == wanted.backend_pid)
+    };
+    let is_new = |wanted: &LockReport| wanted.table.is_some() && wanted.age_micros < SETTLING_MICROS;
+    component(locks, process, |_| true).iter().any(|wait| is_new(wait.waiter) && is_upgrade(wait.waiter))
 }
 
 /// The longest wait for a key that is in a cycle with `process`, and that no holder blocks.

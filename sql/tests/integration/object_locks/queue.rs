@@ -23,6 +23,8 @@ async fn waiters_are_served_in_arrival_order() {
         "LOCK t",
         "COMMENT ON TABLE t IS ''",
         "LOCK t",
+        "GRANT SELECT ON t TO ann",
+        "LOCK t",
     ];
 
     // The holder passes them all.
