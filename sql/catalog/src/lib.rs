@@ -117,7 +117,7 @@ pub use entry_columns::EntryColumns;
 pub use hierarchy::{Hierarchy, HierarchyMember};
 pub use index_keys::IndexKeys;
 pub use key_comparison::{KeyComparison, KeySide};
-pub use keys::{AdvisoryKey, CatalogPart, id_counter_key, notifications_key};
+pub use keys::{AdvisoryKey, CatalogPart, id_counter_key, notifications_key, version_key};
 pub use lock_mode::{ExplicitLock, LockMode, TableUse};
 pub use private::PrivateObjects;
 pub use readable::{index_of_key, readable_end, readable_key};

@@ -5,7 +5,7 @@ use std::cell::{Cell, RefCell};
 use futures::future::join_all;
 
 use super::*;
-use crate::support::CLOSED_GATE;
+use crate::support::{CLOSED_GATE, node_configs};
 
 /// Runs a statement so many virtual seconds from now.
 async fn after(seconds: u64, session: &mut Session, sql: &str) -> &'static str {
@@ -207,4 +207,25 @@ async fn a_reader_passes_a_job_to_lock_its_table_but_not_to_change_it() {
         let outcomes = tokio::join!(outcome(&mut b, "ALTER TABLE t ALTER b TYPE text"), after(3, &mut a, rest));
         assert_eq!(outcomes, ("ok", expected));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn lock_timeout_ends_a_wait_for_the_catalog_version() {
+    let tasks = clock::Tasks::deterministic(tokio::runtime::Handle::current());
+    let config = node_configs(1, 5, SqlSettings::default(), tasks.clone(), tasks, |_, range| range).remove(0);
+    let database = config.database.clone();
+    let node = Box::pin(SqlNode::start(config)).await.expect("the node starts");
+    let mut a = Box::new(Box::pin(session(&node)).await);
+    ok(&mut a, "CREATE TABLE t (); SET lock_timeout = 1").await;
+
+    let stalled = database.begin(txn::TxnOptions::default()).expect("it begins");
+    stalled.get(sql::catalog::version_key(), txn::LockStrength::Exclusive).await.expect("it is free");
+    assert_eq!(outcome(&mut a, "CREATE TABLE u ()").await, "55P03");
+    assert_eq!(outcome(&mut a, "DROP TABLE t").await, "55P03");
+
+    // An ordinary commit of unrelated DDL is too short to count.
+    tokio::join!(ok(&mut a, "CREATE TABLE u (LIKE t)"), async {
+        sleep(Duration::from_millis(500)).await;
+        stalled.rollback().await;
+    });
 }
