@@ -46,6 +46,15 @@ struct Candidate {
     values: Row,
 }
 
+/// Why conflicts are searched for.
+#[derive(Clone, Copy, PartialEq)]
+enum Purpose {
+    /// Nothing relies on their absence.
+    Look,
+    /// The commit verifies their absence. The search `waits` for intents if some values are not announced.
+    Enforce { waits: bool },
+}
+
 /// The position of a checked row, and its error.
 type Violation = (usize, SqlError);
 
@@ -84,7 +93,7 @@ impl<'r> ExclusionCheck<'r> {
         rows: Vec<(Bytes, Row)>,
     ) -> Result<Option<(usize, SqlError)>, SqlError> {
         let candidates = self.candidates(running, rows).await?;
-        Ok(self.first_conflict(running, &candidates, false).await?.map(|(_, violation)| violation))
+        Ok(self.first_conflict(running, &candidates, Purpose::Look).await?.map(|(_, violation)| violation))
     }
 
     /// The same for rows that the transaction has written. Waits for conflicting writers, and holds until the commit.
@@ -97,7 +106,8 @@ impl<'r> ExclusionCheck<'r> {
         let values = Vec::from_iter(candidates.iter().map(|candidate| &candidate.values));
         let announcement = Box::pin(turns::take_turn(running, &self.condition, &values)).await?;
 
-        let violation = self.lasting_conflict(running, &candidates, true).await?;
+        let purpose = Purpose::Enforce { waits: announcement.is_incomplete };
+        let violation = self.lasting_conflict(running, &candidates, purpose).await?;
         if violation.is_some() {
             running.transaction.retract(announcement).await;
         }
@@ -107,7 +117,7 @@ impl<'r> ExclusionCheck<'r> {
     /// Whether a row that ON CONFLICT proposes conflicts with a stored one.
     pub(super) async fn rejects(&self, running: &Running, row: Row) -> Result<bool, SqlError> {
         let candidates = self.candidates(running, vec![(Bytes::new(), row)]).await?;
-        Ok(self.lasting_conflict(running, &candidates, false).await?.is_some())
+        Ok(self.lasting_conflict(running, &candidates, Purpose::Look).await?.is_some())
     }
 
     async fn candidates(&self, running: &Running, rows: Vec<(Bytes, Row)>) -> Result<Vec<Candidate>, SqlError> {
@@ -129,13 +139,13 @@ impl<'r> ExclusionCheck<'r> {
         &self,
         running: &Running,
         candidates: &[Candidate],
-        is_verified: bool,
+        purpose: Purpose,
     ) -> Result<Option<Violation>, SqlError> {
         let transaction = &running.transaction;
         let mut awaited = None;
         loop {
             let mark = transaction.mark_checks();
-            let Some((other, violation)) = self.first_conflict(running, candidates, is_verified).await? else {
+            let Some((other, violation)) = self.first_conflict(running, candidates, purpose).await? else {
                 return Ok(None);
             };
             transaction.forget_checks(mark);
@@ -155,10 +165,9 @@ impl<'r> ExclusionCheck<'r> {
         &self,
         running: &Running,
         candidates: &[Candidate],
-        is_verified: bool,
+        purpose: Purpose,
     ) -> Result<Option<(Bytes, Violation)>, SqlError> {
-        let searches =
-            Vec::from_iter(candidates.iter().map(|candidate| self.conflict(running, candidate, is_verified)));
+        let searches = Vec::from_iter(candidates.iter().map(|candidate| self.conflict(running, candidate, purpose)));
         first_found(searches).await
     }
 
@@ -166,11 +175,15 @@ impl<'r> ExclusionCheck<'r> {
         &self,
         running: &Running,
         own: &Candidate,
-        is_verified: bool,
+        purpose: Purpose,
     ) -> Result<Option<(Bytes, Violation)>, SqlError> {
-        let is_verified = is_verified || running.transaction.isolation() == Isolation::Serializable;
+        let is_verified = purpose != Purpose::Look || running.transaction.isolation() == Isolation::Serializable;
         let kind = if is_verified { ReadKind::Constraint } else { ReadKind::Newest };
         let mut search = self.search(own.key.clone(), &own.row, &own.values)?;
+        if matches!(purpose, Purpose::Enforce { waits: true }) {
+            search.wait_for_intents();
+        }
+
         while let Some((key, mut other)) = search.next(running, kind).await? {
             self.rules.compute_virtual(running, &mut other).await?;
             let values = values_at(&other, &self.positions);

@@ -77,11 +77,16 @@ impl<'a> Search<'a> {
         Search {
             table,
             is_primary: false,
-            entries: PrefixSearch { unread },
+            entries: PrefixSearch { unread, waits: false },
             skipped,
             keys: Vec::new(),
             rows: VecDeque::new(),
         }
+    }
+
+    /// Makes it wait for the uncommitted entries that it meets, instead of passing over them.
+    pub fn wait_for_intents(&mut self) {
+        self.entries.waits = true;
     }
 
     /// The next row, with its key.
@@ -113,6 +118,8 @@ impl<'a> Search<'a> {
 /// The entries of an index that begin with any of several prefixes, each of which has a tag.
 pub(super) struct PrefixSearch<T> {
     unread: VecDeque<(Span, T)>,
+    /// See [`Search::wait_for_intents`].
+    waits: bool,
 }
 
 impl<T: Copy> PrefixSearch<T> {
@@ -128,7 +135,7 @@ impl<T: Copy> PrefixSearch<T> {
                 unread.push_back((Span { start: start.into(), end: end.into() }, tag));
             }
         }
-        PrefixSearch { unread }
+        PrefixSearch { unread, waits: false }
     }
 
     /// The entries that one request finds, perhaps none. `None` at the end.
@@ -139,7 +146,7 @@ impl<T: Copy> PrefixSearch<T> {
         tokio::task::coop::consume_budget().await;
 
         let (spans, tags): (Vec<_>, Vec<_>) = self.unread.drain(..self.unread.len().min(SPANS_A_REQUEST)).unzip();
-        let mut pages = running.transaction.search_spans(&spans, kind, REQUEST_BYTES).await?;
+        let mut pages = running.transaction.search_spans(&spans, kind, self.waits, REQUEST_BYTES).await?;
         for (page, tag) in pages.iter_mut().zip(&tags).rev() {
             if let Some(rest) = page.resume.take() {
                 self.unread.push_front((rest, *tag));

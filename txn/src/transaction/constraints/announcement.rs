@@ -3,7 +3,8 @@
 //! A search cannot see the buffered writes of other transactions. So a writer locks a key that spells out its value, and
 //! lists the other locks of its group in the same request. Of two writers, the later one sees the earlier and can wait for it.
 //!
-//! If the values are too many or too large, their statement ends by writing intents, which searches do see.
+//! If the values are too many or too large, their statement ends by writing intents. A lock in an *overflow group*
+//! then tells other writers to wait for the intents that their searches meet.
 
 use std::collections::BTreeSet;
 
@@ -26,15 +27,23 @@ pub struct Announcement {
     own: Vec<Bytes>,
     /// The groups and keys of other transactions' announcements. A key is its group, its value and a suffix.
     pub others: Vec<(Bytes, Bytes)>,
+    /// Another transaction has values that only its intents show.
+    pub is_incomplete: bool,
 }
 
 impl Transaction {
     /// Announces pairs of a group and a value until the transaction ends. A group is a key prefix without stored keys.
+    /// `overflow_of` gives its overflow group, which many groups share.
     ///
     /// # Errors
     /// As [`Transaction::get`].
-    pub async fn announce(&self, values: &[(Bytes, Vec<u8>)]) -> Result<Announcement, Error> {
+    pub async fn announce(
+        &self,
+        values: &[(Bytes, Vec<u8>)],
+        overflow_of: fn(&[u8]) -> Bytes,
+    ) -> Result<Announcement, Error> {
         let (mut own, mut groups) = (Vec::new(), BTreeSet::new());
+        let mut overflowed = BTreeSet::new();
         for (group, value) in values.iter().filter(|(group, _)| self.local_table_of(group).is_none()) {
             let mut state = self.state.lock();
             state.anchor_for_check();
@@ -42,13 +51,15 @@ impl Transaction {
                 continue;
             }
 
-            groups.insert(group.clone());
+            let overflow = overflow_of(group);
+            groups.extend([group.clone(), overflow.clone()]);
             let count = state.granted.announced.len();
             if Shortcut::UnannouncedValues.is_taken_at(count, ANNOUNCEMENTS_MAX)
                 || count >= ANNOUNCEMENTS_MAX
                 || value.len() > ANNOUNCED_BYTES_MAX
             {
                 state.granted.has_unannounced = true;
+                overflowed.insert(Bytes::from([&overflow[..], state.meta.id.to_string().as_bytes()].concat()));
             } else {
                 let sequence = state.next_sequence();
                 let suffix = format!("{}{sequence}", state.meta.id);
@@ -65,20 +76,22 @@ impl Transaction {
         let build = || {
             let lists =
                 groups.iter().map(|group| Scan { start: group.clone(), end: prefix_end(group), ..Scan::default() });
-            let locks = own.iter().map(|key| RequestKind::Get(Get { key: key.clone(), lock: lock as i32 }));
+            let locks =
+                own.iter().chain(&overflowed).map(|key| RequestKind::Get(Get { key: key.clone(), lock: lock as i32 }));
             lists.map(RequestKind::Scan).chain(locks).map(Request::from).collect()
         };
-        let spans = || own.iter().cloned().map(point).collect();
+        let spans = || own.iter().chain(&overflowed).cloned().map(point).collect();
         let how = (lock, ReadKind::Unverified);
         let response = self.read(how, spans, build, |header| header.lists_locks = true, |_| None).await?;
 
-        let mut others = Vec::new();
+        let mut others = Vec::<(Bytes, Bytes)>::new();
         for (group, answer) in groups.iter().zip(response.responses) {
             if let Some(ResponseKind::Rows(listed)) = answer.kind {
                 others.extend(listed.rows.into_iter().map(|lock| (group.clone(), lock.key)));
             }
         }
-        Ok(Announcement { own, others })
+        let is_incomplete = others.extract_if(.., |(group, _)| overflow_of(group) == *group).count() > 0;
+        Ok(Announcement { own, others, is_incomplete })
     }
 
     /// Takes an announcement back, so that nobody waits for it.

@@ -8,11 +8,18 @@ use crate::{Error, Page, ReadKind, ScanRequest, Transaction};
 
 impl Transaction {
     /// Reads the first page of each span, forwards and without locks: about `max_bytes` in all. Any page may be
-    /// incomplete, but the first span always makes progress.
+    /// incomplete, but the first span always makes progress. If it `waits`, it does not push the writers of intents, and
+    /// the spans must be in a secondary index.
     ///
     /// # Errors
     /// As [`Transaction::get`].
-    pub async fn search_spans(&self, spans: &[Span], kind: ReadKind, max_bytes: u64) -> Result<Vec<Page>, Error> {
+    pub async fn search_spans(
+        &self,
+        spans: &[Span],
+        kind: ReadKind,
+        waits: bool,
+        max_bytes: u64,
+    ) -> Result<Vec<Page>, Error> {
         let request_for = |span: &Span| ScanRequest { max_bytes, ..ScanRequest::default() }.resumed(span.clone());
         let mut pages = vec![Page::default(); spans.len()];
         let (mut places, mut remote) = (Vec::new(), Vec::new());
@@ -32,7 +39,7 @@ impl Transaction {
 
         loop {
             let spills = self.state.lock().spills;
-            let response = self.scan_stored(&remote, kind, max_bytes).await?;
+            let response = self.scan_stored(&remote, kind, waits, max_bytes).await?;
             let state = self.state.lock();
             if state.spills != spills {
                 // Writes have left the buffer that may not have been intents yet when the ranges answered.
@@ -53,10 +60,24 @@ impl Transaction {
         }
     }
 
-    async fn scan_stored(&self, spans: &[&Span], kind: ReadKind, max_bytes: u64) -> Result<BatchResponse, Error> {
+    async fn scan_stored(
+        &self,
+        spans: &[&Span],
+        kind: ReadKind,
+        waits: bool,
+        max_bytes: u64,
+    ) -> Result<BatchResponse, Error> {
+        // Only a locking read waits for a writer below SERIALIZABLE.
+        let lock = if waits { LockStrength::KeyShare } else { LockStrength::None };
+        let locked = || Vec::from_iter(spans.iter().copied().cloned());
         let limit = |header: &mut BatchHeader| header.max_bytes = max_bytes;
         let build = || {
-            let scan = |span: &Span| Scan { start: span.start.clone(), end: span.end.clone(), ..Scan::default() };
+            let scan = |span: &Span| Scan {
+                start: span.start.clone(),
+                end: span.end.clone(),
+                lock: lock as i32,
+                ..Scan::default()
+            };
             spans.iter().map(|span| RequestKind::Scan(scan(span)).into()).collect()
         };
         let covered = |response: &BatchResponse| {
@@ -67,6 +88,17 @@ impl Transaction {
             }))
         };
 
-        self.read((LockStrength::None, kind), Vec::new, build, limit, covered).await
+        let response = self.read((lock, kind), locked, build, limit, covered).await?;
+        if waits {
+            // The writers of their rows must be able to delete these entries.
+            let mut entries = Vec::new();
+            for answer in &response.responses {
+                if let Some(ResponseKind::Rows(page)) = &answer.kind {
+                    entries.extend(page.rows.iter().map(|entry| entry.key.clone()));
+                }
+            }
+            Box::pin(self.release_unwritten(entries)).await;
+        }
+        Ok(response)
     }
 }

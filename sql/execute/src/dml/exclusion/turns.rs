@@ -35,7 +35,7 @@ pub(super) async fn take_turn(
         other.is_ok_and(|other| own.any(|(_, values)| matches!(condition.conflicts(running, values, &other), Ok(true))))
     };
     loop {
-        let announcement = transaction.announce(&announced).await?;
+        let announcement = transaction.announce(&announced, overflow_of).await?;
         let Some((_, earlier)) = announcement.others.iter().find(conflicts).cloned() else { return Ok(announcement) };
 
         // Waiters announce nothing, so that they do not wait for each other.
@@ -45,6 +45,11 @@ pub(super) async fn take_turn(
             transaction.try_refresh_to_now().await?;
         }
     }
+}
+
+/// The overflow group of an index and region has the hash 0, which no other group has.
+fn overflow_of(group: &[u8]) -> Bytes {
+    [&group[..group.len() - size_of::<u32>()], &0_u32.to_be_bytes()[..]].concat().into()
 }
 
 /// The key prefix that conflicting rows share. It has a hash of the columns that are compared by `=`.
@@ -59,5 +64,5 @@ fn group_of(Condition { table, index, .. }: &Condition<'_>, values: &[Datum]) ->
 
     let own_region = table.regions.iter().find(|region| index.implicit_columns == 0 && equal.starts_with(&region.key));
     let region = own_region.or(table.regions.first()).map_or(&[][..], |region| &region.key[..]);
-    [&table.keys(index).prefix()[..], region, MARKER, &crc32c::crc32c(&equal).to_be_bytes()].concat().into()
+    [&table.keys(index).prefix()[..], region, MARKER, &crc32c::crc32c(&equal).max(1).to_be_bytes()].concat().into()
 }
