@@ -163,10 +163,6 @@ pub(crate) async fn begin_relation(
         return Ok(None);
     }
     crate::user_type::check_no_type(&catalog, schema_id, &name)?;
-    if new.is_unlogged && catalog.is_temporary(schema_id) {
-        let message = "only temporary relations may be created in temporary schemas";
-        return Err(SqlError::new(code::INVALID_TABLE_DEFINITION, message));
-    }
     let target = if is_view { Target::View } else { Target::Table };
     let options = storage_parameters::of_new_relation(&new.options, target, &ddl.activity)?;
     let on_commit = match new.on_commit {
@@ -183,7 +179,7 @@ pub(crate) async fn begin_relation(
         deep_jsonb_indexes: ddl.node.cluster.require(Feature::BINARY_JSONB).is_ok().then(Vec::new),
         options,
         on_commit,
-        is_unlogged: new.is_unlogged,
+        is_unlogged: new.is_unlogged && !catalog.is_temporary(schema_id),
         ..blank_table(ddl, schema_id, name).await?
     }))
 }

@@ -77,7 +77,7 @@ pub(crate) fn without_invalid(options: &[SqlOption], target: Target<'_>, session
                 target.values(&name).is_some()
                     || ["autovacuum_", "toast.", "vacuum_"].iter().any(|family| name.starts_with(family))
             }
-            _ => matches!(target, Target::Index(_)),
+            _ => matches!(target, Target::Index("btree" | "hash" | "gin" | "gist")),
         };
         match validated(std::slice::from_ref(option), target) {
             Err(error) if is_hint => session.warn(error.hint("The parameter is ignored.")),

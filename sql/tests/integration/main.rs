@@ -24,6 +24,7 @@ mod inverted_search;
 mod jsonb;
 mod large;
 mod lock_pairs;
+mod locking_cursors;
 mod locks;
 mod lookups;
 mod memory;

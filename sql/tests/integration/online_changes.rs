@@ -109,12 +109,13 @@ fn writers_enforce_pending_constraints() {
             ADD FOREIGN KEY (n) REFERENCES p";
         let statements = [
             ("INSERT INTO t VALUES (50, 50, 0, 'a')", ""),
-            ("INSERT INTO t VALUES (51, 50, 0, 'b')", "23505"),
-            ("INSERT INTO t VALUES (51, 51, 0, 'a')", "23P01"),
-            ("INSERT INTO t VALUES (51, -1, 0, 'b')", "23514"),
-            ("INSERT INTO t VALUES (51, 51, 0, NULL)", "23502"),
-            ("INSERT INTO t VALUES (51, 51, 9, 'b')", "23503"),
-            ("DELETE FROM p", "23503"),
+            // The job waits for a transaction that has used the table, so that cannot wait for the job.
+            ("TABLE t; INSERT INTO t VALUES (51, 50, 0, 'b')", "23505"),
+            ("TABLE t; INSERT INTO t VALUES (51, 51, 0, 'a')", "23P01"),
+            ("TABLE t; INSERT INTO t VALUES (51, -1, 0, 'b')", "23514"),
+            ("TABLE t; INSERT INTO t VALUES (51, 51, 0, NULL)", "23502"),
+            ("TABLE t; INSERT INTO t VALUES (51, 51, 9, 'b')", "23503"),
+            ("TABLE t; DELETE FROM p", "23503"),
             ("SELECT 1 / (1 - count(*)) FROM pg_constraint WHERE contype = 'f'", ""),
             ("SELECT 't_u_key'::regclass", "42P01"),
             ("SET lock_timeout = '20ms'; TRUNCATE t", "55P03"),

@@ -19,11 +19,13 @@ async fn text_rules_change_only_for_new_objects() -> Result<()> {
     run(&client, &["set cluster setting cluster.preserve_downgrade_option = '5'", "create database held locale 'C'"])
         .await?;
     assert_eq!(partition_of_books(&client, "held").await?, ["held_rest"]);
+    assert_eq!(aliased_row(&client, "before").await?, [r#"{"x":null}"#]);
 
     run(&client, &["reset cluster setting cluster.preserve_downgrade_option", "set cluster setting version = '6'"])
         .await?;
     run(&client, &["create database fresh locale 'C'", "create database copied template plain locale 'C'"]).await?;
     assert_eq!(partition_of_books(&client, "fresh").await?, ["fresh_early"]);
+    assert_eq!(aliased_row(&client, "after").await?, [r#"{"id":null}"#]);
     for (database, expected) in [("plain", "t"), ("held", "t"), ("copied", "t"), ("fresh", "f")] {
         assert_eq!(rows(&node.connect_to(database).await?, FOLDS_ACCENTS).await?, [expected], "{database}");
     }
@@ -36,6 +38,14 @@ async fn text_rules_change_only_for_new_objects() -> Result<()> {
     read_everything(&node).await?;
     drop(client);
     node.stop().await
+}
+
+async fn aliased_row(client: &Client, name: &str) -> Result<Vec<String>> {
+    let script = format!(
+        "create table {name}_rows as select null::int as id;
+         create view {name}_view as select to_json(a) from {name}_rows a (x); table {name}_view"
+    );
+    Ok(rows(client, &script).await?)
 }
 
 async fn partition_of_books(client: &Client, table: &str) -> Result<Vec<String>> {
@@ -55,13 +65,25 @@ async fn check_restore(node: &Node) -> Result<()> {
         format!("restore table {table} from latest in 'nodelocal://1/rules' with into_db = '{database}'")
     };
     let backup = "backup database plain, fresh into 'nodelocal://1/rules'";
+    let related =
+        "create table staff (name citext primary key, boss citext references staff, nick citext unique deferrable);
+        insert into staff values ('Émile', 'ÉMILE', 'É');
+        create table orphans (name citext primary key, boss citext references orphans);
+        insert into orphans values ('Émile', 'émile')";
+    run(&node.connect_to("plain").await?, &[related]).await?;
 
     run(&client, &[backup, &restore("plain.public.names", "fresh"), "insert into names values ('émile')", backup])
         .await?;
     assert_eq!(rows(&client, "select name from names where name = 'ÉMILE' and note % 'l phant'").await?, ["Émile"]);
 
-    for (table, database, code) in [("plain.public.hashed", "fresh", "0A000"), ("fresh.public.names", "held", "23505")]
-    {
+    run(&client, &[&restore("plain.public.staff", "fresh")]).await?;
+    assert_eq!(rows(&client, "select nick from staff where name = boss").await?, ["É"]);
+
+    for (table, database, code) in [
+        ("plain.public.orphans", "fresh", "23514"),
+        ("plain.public.hashed", "fresh", "23514"),
+        ("fresh.public.names", "held", "23505"),
+    ] {
         let error = client.batch_execute(&restore(table, database)).await.expect_err(table);
         assert_eq!(error.code().map(|state| state.code()), Some(code), "{error:?}");
     }

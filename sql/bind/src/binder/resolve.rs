@@ -172,6 +172,13 @@ impl Binder<'_> {
         }
 
         match site {
+            Site::Generated(_, column)
+                if has_fixed_style && !self.is_stored_text && any_part(&bound, converts_interval) =>
+            {
+                // The check of the column's domain may need the executor.
+                let assigned = self.assign(bound, column)?;
+                if assigned.traits.has(Traits::WAITS) { site.not_immutable() } else { Ok(assigned) }
+            }
             Site::Default(column)
             | Site::PartitionBound(column)
             | Site::Generated(_, column)

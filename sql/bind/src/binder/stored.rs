@@ -16,7 +16,7 @@ use super::index_functions::{attach_settings, resolves_alike, stored_view};
 use super::scope::Item;
 use super::volatility::{any_part, converts_interval, depends_on_session, depends_on_time_zone};
 use super::{Binder, Result};
-use crate::tree::{ColumnId, Expr, Traits};
+use crate::tree::{ColumnId, Expr, Scan, Traits};
 
 impl Binder<'_> {
     /// Binds a stored expression. Its table, if it has one, must be the first item of the current scope.
@@ -87,7 +87,21 @@ impl Binder<'_> {
         Ok(expressions.into())
     }
 
-    /// See [`crate::tree::Scan::generated_region`]. The item's columns are numbered from `first`.
+    /// A scan with the built-in index expressions that this session must not search too. ON CONFLICT can name those.
+    pub(crate) fn with_unsearchable_columns(&mut self, scan: &Scan) -> Result<Scan> {
+        let (table, session) = (&scan.table, self.context.session);
+        let mut expressions = scan.virtual_columns.to_vec();
+        for column in table.columns.iter().filter(|column| column.is_virtual() && column.function_settings.is_empty()) {
+            if scan.virtual_column(column.id).next().is_none() {
+                let item = self.item_of(table, &Vec::from_iter(scan.first..scan.first + table.columns.len()));
+                expressions
+                    .push((column.id, self.virtual_column(table, &item, column, &session.in_default_style(), true)?));
+            }
+        }
+        Ok(Scan { virtual_columns: expressions.into(), ..scan.clone() })
+    }
+
+    /// See [`Scan::generated_region`]. The item's columns are numbered from `first`.
     pub(super) fn generated_region(&mut self, table: &Table, item: &Item, first: ColumnId) -> Result<Option<Expr>> {
         // A user function may have been replaced since a row was written.
         let is_built_in =

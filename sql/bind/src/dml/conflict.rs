@@ -120,6 +120,7 @@ fn find_arbiters<'t>(
     used.extend(elements.iter().chain(&predicate).flat_map(Expr::columns));
 
     let Node::Scan(scan) = &rel.node else { return Err(SqlError::internal("a table is not read by a scan")) };
+    let scan = binder.with_unsearchable_columns(scan)?;
     let fits = |index: &&IndexDescriptor| {
         let is_among = |expr: &Expr| {
             // Earlier releases ignored the standard collations here.

@@ -120,6 +120,23 @@ fn a_write_is_skipped_only_for_a_constraint_that_takes_effect() {
 }
 
 #[test]
+fn a_write_outlasts_the_constraint_of_a_job_that_fails() {
+    for constraint in ["UNIQUE (u)", "EXCLUDE (u WITH =)", "CHECK (n < 9)", "FOREIGN KEY (n) REFERENCES p"] {
+        for begin in ["BEGIN", "BEGIN; SELECT 1", "BEGIN ISOLATION LEVEL READ COMMITTED; SAVEPOINT s"] {
+            in_runtime(async {
+                let mut cluster = Cluster::start().await;
+                cluster.ok(OBJECTS).await;
+
+                let change = format!("ALTER TABLE t ADD {constraint}, ADD UNIQUE (n)");
+                let write = format!("{begin}; INSERT INTO t VALUES (51, 50, 9); COMMIT");
+                assert!(!beside_waiter(&mut cluster, &change, "INSERT INTO t VALUES (50, 50)", &write).await);
+                assert_eq!(cluster.ok("SELECT FROM t WHERE id = 51").await.len(), 1, "{change}: {write}");
+            });
+        }
+    }
+}
+
+#[test]
 fn redefinitions_wait_for_the_jobs_that_evaluate_them() {
     const MAPPING: &str = "ALTER TEXT SEARCH CONFIGURATION words DROP MAPPING FOR asciiword";
 

@@ -245,6 +245,49 @@ fn a_historical_read_of_a_view_or_a_routine_ends_with_the_membership() {
 }
 
 #[test]
+fn a_historical_call_is_served_while_it_returns_its_old_values() {
+    in_runtime(async {
+        let nodes = two_nodes().await;
+        let grant = format!(
+            "{TEAMS}; ALTER FUNCTION all_notes SECURITY DEFINER;
+             CREATE FUNCTION enter() RETURNS text SECURITY DEFINER LANGUAGE sql
+             AS $$ SELECT set_config('app.team', min(team)::text, true) FROM teams $$"
+        );
+        let (mut admin, mut reader) = admin_and_reader(&nodes, &grant).await;
+        let query = as_of_now(&mut admin, "(SELECT n FROM all_notes() n WHERE is_in('reader', n)) s").await;
+        let with_setting = as_of_now(&mut admin, "enter()").await;
+
+        run(&mut admin, "INSERT INTO notes VALUES (1); DELETE FROM teams WHERE team = 3").await.expect("changed");
+        assert_eq!(numbers(&mut reader, &with_setting).await, Err("42501"));
+        assert_eq!(numbers(&mut reader, &query).await, Ok(vec![1, 2]));
+
+        run(&mut admin, "DELETE FROM notes WHERE team = 2").await.expect("deleted");
+        assert_eq!(numbers(&mut reader, &query).await, Err("42501"));
+    });
+}
+
+#[test]
+fn a_historical_view_is_verified_under_the_settings_that_it_is_read_with() {
+    in_runtime(async {
+        let nodes = two_nodes().await;
+        let grant = format!(
+            "{TEAMS}; CREATE VIEW v AS SELECT team FROM notes JOIN teams USING (team) WHERE name = current_setting('app.name', true);
+             GRANT SELECT ON v TO reader"
+        );
+        let (mut admin, mut reader) = admin_and_reader(&nodes, &grant).await;
+        let query =
+            as_of_now(&mut admin, "(SELECT (SELECT max(team) FROM v) FROM set_config('app.name', 'bob', true)) s")
+                .await;
+
+        run(&mut admin, "DELETE FROM teams WHERE team = 1").await.expect("another has left");
+        assert_eq!(numbers(&mut reader, &query).await, Ok(vec![3]));
+
+        run(&mut admin, "DELETE FROM teams WHERE name = 'bob'").await.expect("left");
+        assert_eq!(numbers(&mut reader, &query).await, Err("42501"));
+    });
+}
+
+#[test]
 fn a_withdrawal_applies_to_the_next_statement_of_an_open_block() {
     for (grant, source, withdrawal) in OF_ROLES_AND_ROUTINES {
         for begin in ["BEGIN ISOLATION LEVEL READ COMMITTED", "BEGIN", "BEGIN AS OF SYSTEM TIME '-1us'"] {

@@ -7,8 +7,8 @@ use sql_bind::Binder;
 use sql_bind::tree::RoutineCall;
 use sql_catalog::{Catalog, Table};
 use sql_context::interrupt::guarded;
-use sql_error::SqlError;
 use sql_error::stack::{Deep, KEPT_LEVELS_MAX, contained, contained_async};
+use sql_error::{RetryScope, SqlError};
 use sql_execute::executor::{Projection, execute};
 use sql_execute::routines::Invocation;
 use sql_execute::{KeptRows, Running};
@@ -91,9 +91,8 @@ pub(super) async fn still_has_rows(
     let read = for_each_row(past, view, |row| {
         hold.grow(ENTRY_BYTES + row.len()).map(|()| *missing.entry(row).or_default() += 1)
     });
-    match read.await {
-        Err(error) if may_quote_values(&error) => return Ok(false),
-        read => read?,
+    if let Err(error) = read.await {
+        return without_values(error).map(|()| false);
     }
 
     let remove = |row: Vec<u8>| {
@@ -111,12 +110,17 @@ pub(super) async fn values_still_returned(
     call: Arc<RoutineCall>,
     args: Vec<Datum>,
 ) -> Result<Option<KeptRows>, SqlError> {
+    let versions = [past.settings.version(), present.settings.version()];
     let old = sql_routine::run_call(&mut *past, Invocation::Routine(call.clone(), args.clone())).await;
-    let new = sql_routine::run_call(present, Invocation::Routine(call, args)).await;
+    let new = sql_routine::run_call(&mut *present, Invocation::Routine(call, args)).await;
     let (old, new) = match (old, new) {
         (Ok(old), Ok(new)) => (old, new),
-        (Err(error), _) | (_, Err(error)) => return if may_quote_values(&error) { Ok(None) } else { Err(error) },
+        (Err(error), _) | (_, Err(error)) => return without_values(error).map(|()| None),
     };
+    // The caller's session would miss the routine's settings.
+    if versions != [past.settings.version(), present.settings.version()] {
+        return Ok(None);
+    }
 
     let mut hold = past.memory.nothing();
     let mut missing = BTreeMap::<Vec<u8>, i64>::new();
@@ -131,9 +135,15 @@ pub(super) async fn values_still_returned(
     Ok(missing.values().all(|count| *count <= 0).then_some(old))
 }
 
-/// Any error may, apart from conflicts, limits and outages.
-fn may_quote_values(error: &SqlError) -> bool {
-    !["40", "53", "57", "58"].iter().any(|class| error.code.starts_with(class))
+/// Passes on only conflicts, limits and outages. A routine can raise their codes too, and quote an old value.
+fn without_values(error: SqlError) -> Result<(), SqlError> {
+    if error.retry != RetryScope::None {
+        Err(error)
+    } else if ["40", "53", "57", "58"].iter().any(|class| error.code.starts_with(class)) {
+        Err(SqlError::new(error.code, "could not compare a historical result with the current one"))
+    } else {
+        Ok(())
+    }
 }
 
 async fn for_each_row(

@@ -1,0 +1,72 @@
+//! Cursors that lock rows as they fetch them. The expected values are those of PostgreSQL 15.
+
+use sql::Session;
+
+use crate::support::{in_runtime, run, session, two_nodes};
+
+const TABLES: [&str; 3] = [
+    "CREATE TABLE jobs (id int PRIMARY KEY, state text, n int); CREATE INDEX ON jobs (state, id)",
+    "CREATE TABLE jobs (id int, state text, n int)",
+    "CREATE TABLE jobs (id int PRIMARY KEY, state text, n int) PARTITION BY RANGE (id);
+     CREATE TABLE low PARTITION OF jobs FOR VALUES FROM (0) TO (3); CREATE TABLE high PARTITION OF jobs DEFAULT",
+];
+
+const ROWS: &str = "DELETE FROM jobs; INSERT INTO jobs SELECT i, 'new', i FROM generate_series(1, 6) i";
+
+const QUERIES: [(&str, &[i64]); 4] = [
+    ("SELECT n FROM jobs WHERE state = 'new' ORDER BY id FOR UPDATE", &[40, 5, 6]),
+    ("SELECT n FROM jobs WHERE state = 'new' ORDER BY id LIMIT 3 FOR SHARE", &[40, 5]),
+    ("WITH j AS (SELECT n FROM jobs WHERE state = 'new' ORDER BY id FOR UPDATE SKIP LOCKED) TABLE j", &[40, 5, 6]),
+    (
+        "SELECT n FROM jobs JOIN unnest('{1,2,4,4}'::int[]) i ON i = id WHERE state = 'new' ORDER BY id FOR UPDATE OF jobs",
+        &[40, 40],
+    ),
+];
+
+async fn numbers(session: &mut Session, text: &str) -> Vec<i64> {
+    run(session, text).await.expect(text).iter().filter_map(|row| row[0].as_i64()).collect()
+}
+
+#[test]
+fn a_fetch_returns_the_current_rows_that_still_qualify() {
+    for table in TABLES {
+        in_runtime(async {
+            let nodes = two_nodes().await;
+            let (mut worker, mut other) = (session(&nodes[0]).await, session(&nodes[1]).await);
+            run(&mut worker, table).await.expect(table);
+
+            for (query, expected) in QUERIES {
+                run(&mut worker, ROWS).await.expect(ROWS);
+                let open = format!("BEGIN ISOLATION LEVEL READ COMMITTED; DECLARE c CURSOR FOR {query}; FETCH c");
+                assert_eq!(numbers(&mut worker, &open).await, [1]);
+
+                let free = numbers(&mut other, "SELECT id FROM jobs ORDER BY id FOR UPDATE SKIP LOCKED").await;
+                assert_eq!(free, [2, 3, 4, 5, 6], "{table}: {query}");
+                let changes = "SET lock_timeout = '30s'; SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
+                    UPDATE jobs SET state = 'done' WHERE id = 2; DELETE FROM jobs WHERE id = 3;
+                    UPDATE jobs SET n = 40 WHERE id = 4; INSERT INTO jobs VALUES (7, 'new', 7)";
+                run(&mut other, changes).await.expect(query);
+
+                assert_eq!(numbers(&mut worker, "FETCH ALL c").await, expected, "{table}: {query}");
+                run(&mut worker, "COMMIT").await.expect(query);
+            }
+        });
+    }
+}
+
+#[test]
+fn cursors_that_skip_locked_rows_share_a_queue() {
+    in_runtime(async {
+        let nodes = two_nodes().await;
+        let mut workers = [session(&nodes[0]).await, session(&nodes[1]).await];
+        run(&mut workers[0], &format!("{}; {ROWS}", TABLES[0])).await.expect("created");
+        for worker in &mut workers {
+            let open = "BEGIN; DECLARE c CURSOR FOR SELECT id FROM jobs ORDER BY id FOR UPDATE SKIP LOCKED";
+            run(worker, open).await.expect(open);
+        }
+
+        for (worker, expected) in [(0, [1, 2]), (1, [3, 4]), (0, [5, 6])] {
+            assert_eq!(numbers(&mut workers[worker], "FETCH 2 c").await, expected);
+        }
+    });
+}
