@@ -55,6 +55,8 @@ pub async fn end_statement(running: &Running, mut pending: Pending) -> Result<()
 
 /// Processes events in their order. Those that will search the same foreign key share a [temporary index](crate::referrers).
 async fn process_all(running: &Running, events: Vec<Event>, pending: &mut Pending) -> Result<(), SqlError> {
+    let events = defer_triggers(running, events)?;
+
     let mut scanned = Vec::new();
     for (key, removed) in repeated_searches(running, &events) {
         if !key.is_indexed() {
@@ -72,6 +74,23 @@ async fn process_all(running: &Running, events: Vec<Event>, pending: &mut Pendin
     }
     drop(scanned);
     Ok(())
+}
+
+/// Queues the events of deferred triggers, ahead of any that the immediate triggers will cause. Returns the other events.
+fn defer_triggers(running: &Running, events: Vec<Event>) -> Result<Vec<Event>, SqlError> {
+    let mut immediate = Vec::new();
+    for event in events {
+        match event {
+            Event::RowTrigger(call) if running.deferred.defers(&call) => {
+                if running.view.users.is_restricted {
+                    return Err(restricted_deferral());
+                }
+                running.deferred.add_trigger(call, &running.memory)?;
+            }
+            other => immediate.push(other),
+        }
+    }
+    Ok(immediate)
 }
 
 /// Finds the rows that these events will look up in indexes, and locks those that they will change.
@@ -137,12 +156,6 @@ async fn process(running: &Running, event: Event, pending: &mut Pending) -> Resu
         Event::Action(removal, key) => {
             Box::pin(act(running, removal, &[&key], pending)).await?;
             if pending.finish_actions(1) { Ok(()) } else { recheck(running, pending.take_failed(), None).await }
-        }
-        Event::RowTrigger(call) if running.deferred.defers(&call) => {
-            if running.view.users.is_restricted {
-                return Err(restricted_deferral());
-            }
-            running.deferred.add_trigger(call, &running.memory)
         }
         Event::RowTrigger(call) => {
             pending.close_round(&call);
