@@ -44,6 +44,39 @@ fn large_values_and_user_functions() {
 }
 
 #[test]
+fn statements_on_several_rows() {
+    compare("thresholds");
+}
+
+#[test]
+fn a_deletion_between_many_parents_fails_no_commit() {
+    with_sessions("thresholds", async |_, mut one, mut other| {
+        run(&mut one, "INSERT INTO p SELECT generate_series(1, 800)").await.expect("inserted");
+        let children =
+            "BEGIN ISOLATION LEVEL READ COMMITTED; INSERT INTO c SELECT n, n FROM generate_series(2, 800, 2) n";
+        run(&mut one, children).await.expect("inserted");
+
+        let delete = "BEGIN ISOLATION LEVEL READ COMMITTED; DELETE FROM p WHERE id IN (51, 151, 301); COMMIT";
+        assert_eq!(outcome(&mut other, delete).await, "ok");
+        assert_eq!(outcome(&mut one, "SELECT FROM x; COMMIT").await, "ok");
+    });
+}
+
+/// Shortcuts are selected for a whole process, so this runs the two tests above in another one.
+#[test]
+fn forced_thresholds_change_no_outcome() {
+    let forced = ["condensed-checks", "condensed-spans", "unannounced-values", "untracked-locks", "late-child-locks"];
+    let output = std::process::Command::new(std::env::current_exe().expect("the test program has a path"))
+        .args(["lock_pairs::statements_on_several_rows", "lock_pairs::a_deletion_between_many_parents"])
+        .env("MERIDIAN_SHORTCUTS", forced.map(|name| format!("{name}=forced")).join(","))
+        .output()
+        .expect("the test program starts");
+
+    let report = String::from_utf8_lossy(&output.stdout);
+    assert!(report.contains("ok. 2 passed"), "{report}");
+}
+
+#[test]
 fn a_locked_parent_gains_no_child_at_any_level() {
     with_sessions("rows", async |statements, mut one, mut other| {
         for level in ["REPEATABLE READ", "SERIALIZABLE"] {
