@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
-use async_trait::async_trait;
+use async_methods::async_methods;
 use datafusion::common::{internal_datafusion_err, internal_err, not_impl_err};
 use datafusion::error::Result;
 use datafusion::execution::{SessionStateBuilder, TaskContext};
@@ -19,6 +19,7 @@ use datafusion_distributed::{
     WorkerToCoordinatorMsg,
 };
 use datafusion_proto::bytes::physical_plan_from_bytes_with_extension_codec;
+use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
 use http::HeaderMap;
@@ -72,9 +73,20 @@ impl Flow {
 
 struct Channels(Arc<Flow>);
 
-#[async_trait]
+// The library declares its traits with `async_trait`. Their signatures are spelled out here, and the futures are built
+// elsewhere, because proving a `Flow` to be `Send` under their lifetime bounds is slow: see `async_methods`.
 impl ChannelResolver for Channels {
-    async fn get_worker_client_for_url(&self, url: &Url) -> Result<Box<dyn WorkerChannel>> {
+    fn get_worker_client_for_url<'a: 'call, 'b: 'call, 'call>(
+        &'a self,
+        url: &'b Url,
+    ) -> BoxFuture<'call, Result<Box<dyn WorkerChannel>>> {
+        self.connect(url)
+    }
+}
+
+#[async_methods]
+impl Channels {
+    async fn connect(&self, url: &Url) -> Result<Box<dyn WorkerChannel>> {
         let node = url.path().parse().map_err(|_| internal_datafusion_err!("{url} is no node"))?;
         Ok(Box::new(Channel { flow: self.0.clone(), node }))
     }
@@ -86,6 +98,10 @@ struct Channel {
     node: u64,
 }
 
+type Messages = BoxStream<'static, Result<WorkerToCoordinatorMsg>>;
+type Partitions = Vec<BoxStream<'static, Result<RecordBatch>>>;
+
+#[async_methods]
 impl Channel {
     async fn send_plan(&self, request: SetPlanRequest, context: &Arc<TaskContext>) -> Result<()> {
         let stage = request.task_key.stage_id as u64;
@@ -100,19 +116,9 @@ impl Channel {
         }
         self.flow.call(self.node, Request::SetPlan(SetPlan { stage, plan })).await.map_err(to_datafusion)
     }
-}
 
-#[async_trait]
-impl WorkerChannel for Channel {
     /// Nothing follows the plan, either way: the flows are ended by their gateway, and report then.
-    async fn coordinator_channel(
-        &mut self,
-        _: HeaderMap,
-        request: SetPlanRequest,
-        _: BoxStream<'static, CoordinatorToWorkerMsg>,
-        _: ExecutionPlanMetricsSet,
-        context: &Arc<TaskContext>,
-    ) -> Result<BoxStream<'static, Result<WorkerToCoordinatorMsg>>> {
+    async fn start(&self, request: SetPlanRequest, context: &Arc<TaskContext>) -> Result<Messages> {
         // The library would look at an error only after the last batch, which then never comes.
         if let Err(error) = self.send_plan(request, context).await {
             self.flow.fail(engine::from_datafusion(error));
@@ -121,13 +127,7 @@ impl WorkerChannel for Channel {
     }
 
     /// The head that it asks for is in the plan already.
-    async fn execute_task(
-        &mut self,
-        _: HeaderMap,
-        request: ExecuteTaskRequest,
-        _: ExecutionPlanMetricsSet,
-        _: &Arc<TaskContext>,
-    ) -> Result<Vec<BoxStream<'static, Result<RecordBatch>>>> {
+    async fn execute(&self, request: ExecuteTaskRequest) -> Result<Partitions> {
         let stage = request.task_key.stage_id as u64;
         let batches = |partition: usize| match self.flow.clone() {
             flow if self.node == flow.node() => {
@@ -140,8 +140,34 @@ impl WorkerChannel for Channel {
         };
         Ok((request.target_partition_start..request.target_partition_end).map(batches).collect())
     }
+}
 
-    async fn get_worker_info(&mut self, _: GetWorkerInfoRequest) -> Result<GetWorkerInfoResponse> {
-        not_impl_err!("nodes agree on their versions when they connect")
+impl WorkerChannel for Channel {
+    fn coordinator_channel<'a: 'call, 'b: 'call, 'call>(
+        &'a mut self,
+        _: HeaderMap,
+        request: SetPlanRequest,
+        _: BoxStream<'static, CoordinatorToWorkerMsg>,
+        _: ExecutionPlanMetricsSet,
+        context: &'b Arc<TaskContext>,
+    ) -> BoxFuture<'call, Result<Messages>> {
+        self.start(request, context)
+    }
+
+    fn execute_task<'a: 'call, 'b: 'call, 'call>(
+        &'a mut self,
+        _: HeaderMap,
+        request: ExecuteTaskRequest,
+        _: ExecutionPlanMetricsSet,
+        _: &'b Arc<TaskContext>,
+    ) -> BoxFuture<'call, Result<Partitions>> {
+        self.execute(request)
+    }
+
+    fn get_worker_info<'a: 'call, 'call>(
+        &'a mut self,
+        _: GetWorkerInfoRequest,
+    ) -> BoxFuture<'call, Result<GetWorkerInfoResponse>> {
+        Box::pin(std::future::ready(not_impl_err!("nodes agree on their versions when they connect")))
     }
 }
