@@ -52,10 +52,6 @@ impl Locker<'_> {
     pub async fn use_tables(&mut self, tables: &[u32], row_modes: &[TableUse]) -> Result<(), SqlError> {
         while let Some(wanted) = self.try_use(tables, row_modes)? {
             Box::pin(self.queue(wanted)).await?;
-            if !self.is_nested {
-                // A transaction that has read nothing yet sees the holder's writes.
-                self.transaction.renew_unused_snapshot();
-            }
         }
         Ok(())
     }
@@ -120,11 +116,16 @@ impl Locker<'_> {
         if must_store && self.may_store_waiters() {
             self.store(&[table], mode, !mode.is_weak()).await.map_err(explain)?;
             // The previous holder may have committed a change, or a job, that this node has not heard of.
-            return manager.refresh().await;
+            manager.refresh().await?;
+        } else {
+            let turn = QueuedUse::acquire(&manager, self.session, self.pin.id, wanted, self.lock_timeout).await;
+            self.pin.turn = Some(turn.map_err(explain)?);
         }
 
-        let turn = QueuedUse::acquire(&manager, self.session, self.pin.id, wanted, self.lock_timeout).await;
-        self.pin.turn = Some(turn.map_err(explain)?);
+        if !self.is_nested {
+            // A transaction that has read nothing yet sees the holder's writes.
+            self.transaction.renew_unused_snapshot();
+        }
         Ok(())
     }
 
