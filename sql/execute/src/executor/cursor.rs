@@ -4,15 +4,16 @@ mod overflow;
 
 use arrow::array::RecordBatch;
 use futures::future::BoxFuture;
-use sql_bind::tree::{JoinKind, Node, Rel};
+use sql_bind::tree::{JoinKind, Node, Rel, Traits};
+use sql_error::SqlError;
 use sql_error::stack::level_async;
 use tokio::time::Instant;
 
 use super::lookup::LookupCache;
 use super::mode::Mode;
 use super::{
-    Execution, Result, aggregate, buffer, identity, join, lock, pipeline, scan, set_operation, sort, source,
-    vectorized, window,
+    Execution, Result, aggregate, buffer, identity, is_row_error, join, lock, pipeline, scan, set_operation, sort,
+    source, vectorized, window,
 };
 use crate::columns::BatchBuilder;
 
@@ -63,6 +64,15 @@ enum State<'p> {
     Prepared(Opened<'p>),
     Open(Opened<'p>),
     Done,
+}
+
+/// Takes the place of an operator whose next row has failed.
+struct Failed(SqlError);
+
+impl<'p> Operator<'p> for Failed {
+    fn next<'a>(&'a mut self, _: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(std::future::ready(Err(self.0.clone())))
+    }
 }
 
 impl<'p> Cursor<'p> {
@@ -120,17 +130,34 @@ impl<'p> Cursor<'p> {
         }
         let batches = if let State::Open(operator) = &mut self.state { operator.batches() } else { None };
         let Some(batches) = batches else { return self.gather(builder, run).await };
-        let batch = level_async(batches.next_batch(builder, run)).await?;
+        let batch = level_async(batches.next_batch(builder, run)).await;
+        let batch = batch.or_else(|error| self.rows_before(error, builder, run))?;
         self.end_call(begun, is_new, batch.num_rows(), run);
         Ok(batch)
     }
 
     /// The same, row by row.
     pub async fn gather(&mut self, builder: &mut BatchBuilder, run: &mut Execution<'p>) -> Result<RecordBatch> {
-        while !builder.is_full() && self.next(run).await? {
-            builder.push(run.values(&self.rel.columns));
+        while !builder.is_full() {
+            match self.next(run).await {
+                Ok(true) => builder.push(run.values(&self.rel.columns)),
+                Ok(false) => break,
+                Err(error) => return self.rows_before(error, builder, run),
+            }
         }
         builder.finish()
+    }
+
+    /// Ends a batch at a row that fails. The next call returns the error, since the reader may stop before that row.
+    fn rows_before(&mut self, error: SqlError, builder: &mut BatchBuilder, run: &Execution<'p>) -> Result<RecordBatch> {
+        // A routine's error must undo its effects.
+        if !is_row_error(&error) || run.plan.traits.has(Traits::EFFECTS) {
+            return Err(error);
+        }
+        let Some(batch) = builder.finish().ok().filter(|batch| batch.num_rows() > 0) else { return Err(error) };
+
+        self.state = State::Open(Box::new(Failed(error)));
+        Ok(batch)
     }
 
     async fn start(&mut self, run: &mut Execution<'p>) -> Result<()> {
