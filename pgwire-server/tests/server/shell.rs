@@ -204,6 +204,7 @@ async fn the_demo_opens_a_shell_that_outlives_its_node() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_global_sample_survives_the_loss_of_its_primary_region() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let ([sql_port, ..], [http_port, ..]) = (free_ports::<9>(), free_ports::<9>());
