@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use sql_catalog::{Command, Table};
+use sql_catalog::{Command, Table, ViewDefinition};
 use sql_error::SqlError;
 use sql_types::{Datum, PgType};
 
@@ -32,6 +32,18 @@ impl Binder<'_> {
         let view = table.view.as_ref().ok_or_else(|| SqlError::internal("the relation is not a view"))?;
         let (rel, item) = self.expand_view(table, view, None)?;
         Ok((rel, item.columns.iter().map(|column| column.expr.clone()).collect()))
+    }
+
+    /// The error for a current policy that reads a table or column which the catalog of a historical read lacks.
+    pub(super) fn deny_newer_policy(&self, table: &Table, condition: &ViewDefinition) -> Option<SqlError> {
+        let is_newer = condition.reads.iter().any(|read| {
+            let past = self.context.catalog.table(read.table);
+            past.is_none_or(|past| read.columns.iter().any(|id| past.column_by_id(*id).is_none()))
+        });
+        is_newer.then(|| {
+            SqlError::denied(format!("permission denied to read table {} as of that time", table.name))
+                .detail("Its policies use tables or columns that were added since.")
+        })
     }
 
     pub(super) fn behind_rechecked_policies(

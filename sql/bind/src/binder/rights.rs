@@ -207,7 +207,8 @@ impl Binder<'_> {
             if let Some(condition) =
                 condition.filter(|_| policy.roles.iter().any(|role| self.rights.roles.is_among(*role)))
             {
-                let bound = self.kept_condition(table, condition, &[(&table.name, columns)], Clause::Row("POLICY"))?;
+                let bound = self.kept_condition(table, condition, &[(&table.name, columns)], Clause::Row("POLICY"));
+                let bound = bound.map_err(|error| self.deny_newer_policy(table, condition).unwrap_or(error))?;
                 if policy.is_permissive { permissive.push(bound) } else { all.push(bound) }
             }
         }

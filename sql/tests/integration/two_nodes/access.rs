@@ -56,6 +56,11 @@ const OF_RELATIONS: &[Withdrawal] = &[
         "ALTER POLICY p ON docs USING (id = 2)",
     ),
     (
+        "GRANT SELECT ON docs TO reader",
+        "docs",
+        "ALTER TABLE docs ADD shared bool, ENABLE ROW LEVEL SECURITY; CREATE POLICY p ON docs USING (shared)",
+    ),
+    (
         "GRANT SELECT ON docs TO reader; ALTER TABLE docs ENABLE ROW LEVEL SECURITY;
          CREATE POLICY p ON docs USING (current_user IN (TABLE members))",
         "docs",
