@@ -22,6 +22,9 @@ use crate::differential::files_in;
 /// The selections of the first rounds, which run however short the time is.
 const EXTREMES: [&str; 2] = ["off", "forced"];
 
+/// The selection of the third round. Forcing the shortcuts that it excepts keeps others from applying.
+const UNMASKED: &str = "forced,write-spill=default,untracked-locks=default,vectorized-plan=default,merged-spans=off";
+
 const SIMULATIONS_PER_ROUND: usize = 3;
 
 /// `jepsen mixtures`
@@ -66,7 +69,8 @@ pub async fn run(arguments: &MixtureArguments, known_mutants: &[&str]) -> Result
 
 async fn run_rounds(bed: &TestBed, random: &Random, time: Duration) -> Result<()> {
     let begun = Instant::now();
-    let mixtures = round::seeds(random).map(|seed| format!("seed={seed}")).take_while(|_| begun.elapsed() < time);
+    let seeded = round::seeds(random).map(|seed| format!("seed={seed}"));
+    let mixtures = std::iter::once(UNMASKED.to_owned()).chain(seeded).take_while(|_| begun.elapsed() < time);
 
     let mut failures = Vec::new();
     for selection in EXTREMES.map(str::to_owned).into_iter().chain(mixtures) {
