@@ -34,17 +34,27 @@ fn run(runs: Vec<RunOptions>, mutant: Option<&str>) -> Vec<Outcome> {
 
 #[test]
 fn a_seed_does_the_same_in_every_process() {
+    assert_deterministic(0..2);
+}
+
+#[test]
+#[ignore = "slow"]
+fn seeds_of_all_workloads_do_the_same_in_every_process() {
+    assert_deterministic(0..24);
+}
+
+fn assert_deterministic(seeds: std::ops::Range<u64>) {
+    let count = seeds.clone().count();
     // Every other one is plain: that nothing is broken in the others is for the seeds of CI to show, which are many more.
-    let seeds = 0..24;
-    let runs = seeds.clone().flat_map(|seed| {
+    let runs = seeds.flat_map(|seed| {
         let names = workload::names();
-        let workload = names[usize::try_from(seed).unwrap() % names.len()];
+        let workload = names[seed as usize % names.len()];
         let (duration, plain) = (Duration::from_secs(4), seed % 2 == 0);
         let options = RunOptions { duration, plain, ..RunOptions::new(seed, workload) };
         [options.clone(), options]
     });
     let outcomes = run(runs.collect(), None);
-    assert_eq!(outcomes.len(), 48);
+    assert_eq!(outcomes.len(), 2 * count);
     for pair in outcomes.chunks(2) {
         let [one, other] = pair else { unreachable!("chunks of two") };
         assert_eq!(
@@ -58,7 +68,7 @@ fn a_seed_does_the_same_in_every_process() {
     let mut hashes: Vec<u64> = outcomes.iter().map(|outcome| outcome.trace_hash).collect();
     hashes.sort_unstable();
     hashes.dedup();
-    assert_eq!(hashes.len(), 24, "different seeds do different things");
+    assert_eq!(hashes.len(), count, "different seeds do different things");
 }
 
 #[test]
@@ -145,6 +155,7 @@ fn a_lost_node_is_replaced_and_gets_its_copies() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_founder_that_dies_at_any_step_founds_one_cluster() {
     let dies = |fault: &Fault| matches!(fault, Fault::Strike(0, strike) if !matches!(strike.blow, Blow::Fails { .. } | Blow::Stalls(_)));
     let is_early = |options: &RunOptions| {

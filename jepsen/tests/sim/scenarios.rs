@@ -5,6 +5,7 @@ use jepsen_sim::{RunOptions, scenario};
 use super::run;
 
 #[test]
+#[ignore = "slow"]
 fn every_scenario_passes() {
     let names = scenario::names().unwrap();
     assert!(!names.is_empty());

@@ -56,9 +56,12 @@ fn nothing_is_left_unfinished_in_the_source() {
         concat!("unimplemented", "!("),
         concat!("#[", "ignore"),
     ];
+    let slow_test = concat!("#[", "ignore = \"slow\"]");
+    assert!(include_str!("../../../.ci/run").contains("--tests -- --ignored"), ".ci/run must run the slow tests");
+
     let mut found = Vec::new();
     for source in sources() {
-        for (index, line) in source.text.lines().enumerate() {
+        for (index, line) in source.text.lines().enumerate().filter(|(_, line)| line.trim() != slow_test) {
             if let Some(mark) = marks.iter().find(|mark| line.contains(**mark)) {
                 found.push(format!("{}:{}: {mark}", source.path, index + 1));
             }

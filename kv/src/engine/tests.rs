@@ -216,6 +216,7 @@ fn fjall_is_found_again_as_it_was_left() {
 /// while four or more such memtables are there, and only flushes end that.
 #[test]
 #[allow(clippy::disallowed_methods, reason = "puts together what a killed process leaves of fjall's own files")]
+#[ignore = "slow"]
 fn fjall_takes_writes_after_a_kill_that_left_many_sealed_journals() {
     const JOURNAL_BYTES: u64 = 65 << 20;
     let (life, killed) = (tempfile::tempdir().expect("a directory"), tempfile::tempdir().expect("a directory"));

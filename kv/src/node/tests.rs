@@ -401,6 +401,7 @@ fn a_node_with_a_full_disk_leaves_what_it_leads_to_others() {
 /// Nine splits while the first copies are on their way: whichever way they overtake each other, each range is on three nodes in
 /// the end.
 #[test]
+#[ignore = "slow"]
 fn ranges_split_while_their_first_copies_come() {
     for seed in 130..150 {
         simulate(seed, async {

@@ -33,6 +33,7 @@ const FINALIZATION_TIMEOUT: Duration = Duration::from_secs(120);
 type Contents = BTreeMap<String, Vec<String>>;
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn stores_of_every_format_open() -> Result<()> {
     let current = current_format().await?;
     let archive = |format: u32| fixtures().join(format!("format-{format}.tar.xz"));

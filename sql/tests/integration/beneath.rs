@@ -183,6 +183,7 @@ impl Both {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_large_copy_takes_the_place_of_an_empty_table_only_where_nobody_can_tell() {
     let insert = |id: i32, seconds: f32| format!("INSERT INTO t VALUES ({id}, 0, pg_sleep({seconds}))");
     // What another session does as the COPY ends, its last line, and: how it fails, whether the indexes are new, and the rows.

@@ -192,6 +192,7 @@ fn on_a_small_stack<F: Future<Output = ()>>(test: impl FnOnce(Session) -> F + Se
 }
 
 #[test]
+#[ignore = "slow"]
 fn expressions_nest() {
     on_a_small_stack(|mut session| async move {
         for (levels, answered) in [(10, true), (100, true), (1_000, false)] {

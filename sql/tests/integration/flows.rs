@@ -56,6 +56,7 @@ async fn agrees(session: &mut Session, mode: &str, query: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn joins_and_aggregates_over_two_nodes_give_what_one_does() {
     with_sessions(async |_nodes, mut far, _| {
         for query in [

@@ -298,6 +298,7 @@ async fn holding(node: &SqlNode, rows: usize) -> Result<(Session, RowStream), Sq
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_query_that_takes_what_it_can_get_leaves_room_for_small_ones() {
     in_runtime(async {
         let settings = SqlSettings { query_memory_bytes: 16 << 20, ..SqlSettings::default() };

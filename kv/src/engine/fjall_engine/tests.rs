@@ -113,6 +113,7 @@ fn what_was_dropped_with_its_table_does_not_come_back_from_the_journal() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn whatever_is_compacted_away_the_journal_brings_back_nothing() {
     for seed in 0..12 {
         let (directory, random) = (tempfile::tempdir().expect("a directory"), Random::from_seed(seed));
@@ -177,6 +178,7 @@ fn a_store_that_was_made_with_one_tree_keeps_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_flush_that_ends_during_a_write_shows_nothing_of_that() {
     const KEYS: u32 = 20_000;
     let directory = tempfile::tempdir().expect("a directory");

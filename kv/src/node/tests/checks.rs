@@ -178,6 +178,7 @@ fn who_does_not_answer_is_not_taken_for_different() {
 
 /// Writes, splits and checks that take long, at once: what is compared is what each replica had at one entry, whatever comes after.
 #[test]
+#[ignore = "slow"]
 fn checks_beside_writes_and_splits_find_nothing() {
     for seed in 450..460 {
         simulate(seed, async move {

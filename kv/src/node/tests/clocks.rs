@@ -11,6 +11,7 @@ use crate::api::KvError;
 const FAR_OFF_MS: i64 = 60;
 
 #[test]
+#[ignore = "slow"]
 fn clock_fencing_ends_the_node_that_is_wrong_and_only_that_one() {
     for (seed, skew_ms) in [(200, FAR_OFF_MS), (201, -FAR_OFF_MS), (202, 3_600_000), (203, -3_600_000)] {
         simulate(seed, async {

@@ -42,6 +42,7 @@ async fn assert_all_stay_live(cluster: &Cluster, seed: u64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_node_serves_and_neither_liveness_nor_the_lease_changes() {
     for seed in 0..12 {
         simulate(seed, async move {

@@ -129,6 +129,7 @@ fn the_first_range_gives_a_node_up_that_has_no_successor() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_that_is_recommissioned_keeps_what_it_has_and_gets_more() {
     simulate(304, async {
         let cluster = filled(304, 4).await;

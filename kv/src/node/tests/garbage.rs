@@ -100,6 +100,7 @@ fn garbage_goes_by_itself_and_reads_below_the_threshold_are_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_collection_across_splits_takes_nothing_that_lives() {
     for seed in 410..418 {
         simulate(seed, async move {

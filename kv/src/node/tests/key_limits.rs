@@ -104,6 +104,7 @@ fn requests(random: &Random, key: &Bytes, txn: &TxnMeta, other: &TxnMeta) -> Vec
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_kind_of_request_with_extreme_keys_is_applied_or_refused() {
     simulate(910, async {
         let mut cluster = Cluster::of(910, 1).await;
@@ -171,6 +172,7 @@ fn a_run_that_would_expand_to_gigabytes_of_intents_is_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn more_versions_of_a_long_key_than_fit_one_command_are_collected_and_cleared() {
     for clears in [false, true] {
         simulate(913, async move {

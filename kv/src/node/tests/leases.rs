@@ -127,6 +127,7 @@ async fn churn(seed: u64, skews_ms: [i64; 3], pause_holder: bool) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn leases_that_move_lose_no_write_and_show_no_old_one() {
     for seed in 500..503 {
         simulate(seed, churn(seed, [-9, 0, 9], false));

@@ -58,6 +58,7 @@ async fn check_whole(cluster: &Cluster, ranges: usize, rows: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ranges_split_by_hand_stay_until_they_are_unsplit_wherever_their_copies_have_gone() {
     simulate(400, async {
         let cluster = split(400, 5, &["b", "c", "d", "e", "f", "g", "h", "i"]).await;
@@ -123,6 +124,7 @@ fn a_range_thaws_at_once_when_its_left_neighbour_has_changed() {
 /// A node is lost at each moment of a merge. The others split the range again, before, at or behind the old boundary, and forget their
 /// logs: it finds the merge in a snapshot, or no trace of it.
 #[test]
+#[ignore = "slow"]
 fn a_node_that_misses_a_merge_catches_up_by_the_log_or_by_a_snapshot() {
     let mut missed = 0;
     for seed in 0..96 {

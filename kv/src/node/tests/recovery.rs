@@ -27,6 +27,7 @@ async fn recover(cluster: &mut Cluster, survivors: &[u64]) -> Plan {
 }
 
 #[test]
+#[ignore = "slow"]
 fn what_any_survivor_has_in_its_log_is_kept_and_copied_anew() {
     for seed in 700..706 {
         simulate(seed, async {

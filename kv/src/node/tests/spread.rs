@@ -39,6 +39,7 @@ fn any_two_of_five_nodes_may_be_lost() {
 /// Eight ranges of rows on three nodes, and two nodes join: copies move there until each node has about as many,
 /// and the leases that stood in the way with them.
 #[test]
+#[ignore = "slow"]
 fn copies_move_to_nodes_that_join() {
     simulate(150, async {
         let mut cluster = Cluster::of(150, 3).await;
@@ -75,6 +76,7 @@ fn leaseholders(cluster: &Cluster, keys: &[String]) -> Vec<Option<u64>> {
 
 /// Nine ranges of rows, all led by the first node, and all used alike: soon each node leads its part of them, and there they stay.
 #[test]
+#[ignore = "slow"]
 fn leases_spread_over_the_nodes() {
     simulate(160, async {
         let mut cluster = Cluster::new(160);

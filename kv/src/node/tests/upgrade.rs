@@ -131,6 +131,7 @@ fn a_hold_survives_a_rollback_and_admits_old_binaries() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn either_the_hold_or_the_finalization_wins() {
     let outcomes: Vec<bool> = (0..12)
         .map(|round| {

@@ -132,6 +132,7 @@ fn a_statement_that_is_executed_again_notifies_only_of_its_last_time() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_listener_that_takes_nothing_is_ended_and_the_others_go_on() {
     in_runtime(async {
         let (one, two) = nodes().await;

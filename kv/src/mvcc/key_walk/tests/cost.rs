@@ -150,6 +150,7 @@ fn run_queue(reverse: bool, page: u64, key_of_job: impl Fn(u64) -> u64) -> Vec<u
 }
 
 #[test]
+#[ignore = "slow"]
 fn taking_a_job_costs_the_same_however_many_were_taken() {
     let random = Random::from_seed(1);
     for (reverse, page) in [(false, 4), (true, 4), (false, 64)] {

@@ -96,6 +96,7 @@ fn check_reads(reader: &dyn Reader, model: &Model, random: &Random, now: u64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reads_of_any_snapshot_and_timestamp_match_the_model() {
     for seed in 0..120 {
         let random = Random::from_seed(seed);
