@@ -173,6 +173,18 @@ fn a_deferred_check_accepts_a_parent_that_is_newer_than_the_snapshot() {
     });
 }
 
+#[test]
+fn a_soft_delete_fires_once_for_a_row_that_is_found_twice() {
+    with_sessions("weak", async |statements, mut one, _| {
+        run(&mut one, statements["reset"]).await.expect("reset");
+        let delete = "CREATE FUNCTION soft() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN UPDATE p SET n = n + 1; RETURN NULL; END';
+            CREATE TRIGGER soft BEFORE DELETE ON p FOR EACH ROW EXECUTE FUNCTION soft();
+            DELETE FROM p USING (VALUES (1), (1)) v (i) WHERE id = i";
+        run(&mut one, delete).await.expect("skipped");
+        assert_eq!(outcome(&mut one, statements["final"]).await, "(1,1,1)");
+    });
+}
+
 type Statements<'a> = BTreeMap<&'a str, &'a str>;
 
 fn compare(name: &str) {

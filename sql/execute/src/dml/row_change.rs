@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use sql_bind::dml::{Assignments, BoundChange};
 use sql_context::Row;
-use sql_error::SqlError;
+use sql_error::{SqlError, code};
 use sql_types::Datum;
 use txn::{GetOptions, LockStrength, OwnWrites};
 
@@ -222,7 +222,7 @@ impl RowChange {
                 (None, None) => true,
             };
             if !is_wanted {
-                pending.untouch(&key);
+                Box::pin(self.release_skipped(running, &key, &old, pending)).await?;
                 skipped.extend((is_stored && running.is_one_of_several).then_some(key));
                 continue;
             }
@@ -282,6 +282,24 @@ impl RowChange {
     /// Whether a routine of the statement may have changed rows that the statement has found.
     pub fn rereads_rows(&self, running: &Running) -> bool {
         !self.rules.table.is_plain_view() && running.routines.as_ref().is_some_and(|routines| routines.has_written())
+    }
+
+    /// Lets the statement find a row again that a trigger has skipped, unless the trigger has changed that row itself.
+    async fn release_skipped(
+        &self,
+        running: &Running,
+        key: &Bytes,
+        found: &Row,
+        pending: &mut Pending,
+    ) -> Result<(), SqlError> {
+        if pending.is_touched(key) && self.rereads_rows(running) {
+            match self.check_unchanged(running, key, found).await {
+                Err(error) if error.code == code::TRIGGERED_DATA_CHANGE_VIOLATION => return Ok(()),
+                checked => checked?,
+            }
+        }
+        pending.untouch(key);
+        Ok(())
     }
 
     /// Refuses to overwrite what a routine of the statement has made of a row since that was found.

@@ -138,7 +138,7 @@ impl Members {
             if let Some(triggers) = &rules.triggers
                 && !triggers.before_row(running, Some(&row.old), None).await?
             {
-                pending.untouch(&row.key);
+                source.release_skipped(running, &row.key, &row.old, pending).await?;
                 pending.skip(&row.key, txn::LockStrength::Exclusive)?;
                 continue;
             }
