@@ -149,6 +149,7 @@ fn a_commit_reports_a_violation_that_no_lock_has_prevented() {
             (1, "CREATE TABLE t (); COMMIT", "23503"),
             (1, "ROLLBACK TO s; DELETE FROM p WHERE id = 3; COMMIT", "ok"),
             (3, "COMMIT", "ok"),
+            (3, "DROP TABLE owned; COMMIT", "ok"),
         ] {
             run(&mut one, statements["reset"]).await.expect("reset");
             let delete = "BEGIN ISOLATION LEVEL READ COMMITTED; SAVEPOINT s; DELETE FROM p WHERE id = 1";

@@ -127,10 +127,13 @@ async fn foreign_key_holds(
     logged_under: &Catalog,
     keys: &[&Row],
 ) -> Result<bool, SqlError> {
-    // DDL may have replaced the constraint, or changed the types of its keys.
-    let former = ForeignKey::of(logged_under, subject.table, subject.constraint).as_ref().map(types_of);
-    let Some(key) = ForeignKey::of(&running.catalog, subject.table, subject.constraint) else { return Ok(false) };
-    if former != Some(types_of(&key)) {
+    // DDL may have dropped or replaced the constraint, or changed the types of its keys.
+    let Some(former) = ForeignKey::of(logged_under, subject.table, subject.constraint) else { return Ok(false) };
+    let Some(key) = ForeignKey::of(&running.catalog, subject.table, subject.constraint) else {
+        let mut keys = running.catalog.table(subject.table).into_iter().flat_map(|table| &table.foreign_keys);
+        return Ok(!former.table.is_partitioned() && keys.all(|key| key.referenced_table != former.referenced.id));
+    };
+    if types_of(&former) != types_of(&key) {
         return Ok(false);
     }
 
