@@ -15,7 +15,7 @@ use super::regress::{cache_directory, fetch_tests};
 use super::{drivers, on_own_cluster};
 
 /// The percentage of the permutations below SERIALIZABLE that must agree. Raise it as compatibility grows.
-const FLOOR_PERCENT: f64 = 79.0;
+const FLOOR_PERCENT: f64 = 82.0;
 
 /// `jepsen specs`
 #[derive(Clone, Debug, Args)]
