@@ -51,6 +51,14 @@ pub(super) struct Totals {
     changed_tables: usize,
 }
 
+/// The first step at which the servers differ.
+struct Divergence {
+    index: usize,
+    difference: Difference,
+    /// Removes the orphans, if they may be the cause.
+    repair: Option<Step>,
+}
+
 /// The program of a seed, as a script. `grammar` is a directory that replaces `jepsen/programs`.
 pub(super) fn script(grammar: Option<&Path>, seed: u64) -> Result<String> {
     Ok(step::script(&generate(&load_grammar(grammar)?, seed, row_order(seed))?))
@@ -92,11 +100,11 @@ impl Programs {
     }
 
     async fn compare_steps(&mut self, name: &str, mut steps: Vec<Step>, order: RowOrder) -> Result<Option<String>> {
-        let mut found = self.first_difference(&steps, order).await?;
+        let mut found = self.first_difference(&mut steps, order).await?;
         // A lease that moves can abort any transaction, so a 40001 counts only if the program differs again.
         if let Some((index, difference)) = found.as_ref().filter(|(_, found)| found.is_serialization_failure()) {
             print!("-- {name} runs again after a serialization failure at step {}\n{difference}", index + 1);
-            found = self.first_difference(&steps, order).await?;
+            found = self.first_difference(&mut steps, order).await?;
         }
 
         let Some((index, mut difference)) = found else { return Ok(None) };
@@ -120,7 +128,26 @@ impl Programs {
         Ok(())
     }
 
-    async fn first_difference(&mut self, steps: &[Step], order: RowOrder) -> Result<Option<(usize, Difference)>> {
+    /// Only PostgreSQL checks an unchanged key again when a transaction updates a row twice, and the grammar cannot know
+    /// which rows are orphans. A step that rejects one therefore runs again without them, and must agree then.
+    async fn first_difference(
+        &mut self,
+        steps: &mut Vec<Step>,
+        order: RowOrder,
+    ) -> Result<Option<(usize, Difference)>> {
+        let mut first_unrepaired = 0;
+        while let Some(Divergence { index, difference, repair }) = self.run(steps, order).await? {
+            let Some(repair) = repair.filter(|_| index >= first_unrepaired) else {
+                return Ok(Some((index, difference)));
+            };
+            print!("-- the program runs again, without orphans at step {}\n{difference}", index + 1);
+            steps.insert(index, repair);
+            first_unrepaired = index + 2;
+        }
+        Ok(None)
+    }
+
+    async fn run(&mut self, steps: &[Step], order: RowOrder) -> Result<Option<Divergence>> {
         let (mut meridian, mut postgres) =
             tokio::try_join!(self.meridian.create_database(), self.postgres.create_database())?;
         self.totals.programs += 1;
@@ -140,16 +167,12 @@ impl Programs {
             }
 
             let Some(difference) = Difference::between(expected, actual, order) else { continue };
-
-            // PostgreSQL checks an unchanged key again when a transaction updates a row twice. Only an orphan fails
-            // that check, and the grammar cannot know which rows are orphans.
-            if let Some(failure) = difference.first_expected_failure(order)
-                && postgres.rejects_orphan(failure).await?
-            {
-                println!("-- the program ends at step {}, where PostgreSQL rejects an orphan: {failure}", index + 1);
-                return Ok(None);
-            }
-            return Ok(Some((index, difference)));
+            let is_broken = difference.actual.states().iter().any(|state| state.is_empty() || state.starts_with("XX"));
+            let repair = match difference.first_expected_failure(order).filter(|_| !is_broken) {
+                Some(failure) => postgres.orphan_repair(failure).await?,
+                None => None,
+            };
+            return Ok(Some(Divergence { index, difference, repair }));
         }
         Ok(None)
     }

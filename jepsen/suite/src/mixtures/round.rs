@@ -142,7 +142,7 @@ impl Round<'_> {
             return Ok(Some(report + String::from_utf8_lossy(&output.stderr).trim_end()));
         }
 
-        // A program that passes reports only that it had to run again or ended early.
+        // A program that passes reports only that it had to run again.
         if matches!(test, Test::Program(_)) {
             print!("{report}");
         }

@@ -97,11 +97,12 @@ impl Database<'_> {
         Ok(self.observe(last, true).await)
     }
 
-    /// Whether an error of PostgreSQL rejects the key of a committed orphan. This ends the first session's transaction.
-    pub async fn rejects_orphan(&mut self, failure: &Failure) -> Result<bool> {
-        let sql = format!("ROLLBACK; SELECT observer.rejects_orphan('{}')", failure.message.replace('\'', "''"));
+    /// A step that removes the committed orphans, if an error of PostgreSQL rejects the key of one. This ends the first
+    /// session's transaction.
+    pub async fn orphan_repair(&mut self, failure: &Failure) -> Result<Option<Step>> {
+        let sql = format!("ROLLBACK; SELECT observer.orphan_repair('{}')", failure.message.replace('\'', "''"));
         let lines = bounded(self.sessions[0].query(&sql)).await??;
-        Ok(rows(&lines).eq(["t"]))
+        Ok(rows(&lines).next().map(|sql| Step { sql: sql.to_owned(), simplifications: Vec::new() }))
     }
 
     async fn run(&mut self, step: &Step) -> Result<Vec<(String, Answer)>> {

@@ -25,3 +25,6 @@ BEGIN
     RETURN lines;
 END
 $$;
+
+CREATE FUNCTION observer.without_triggers(command text) RETURNS void LANGUAGE plpgsql SECURITY DEFINER
+SET session_replication_role = replica AS $$ BEGIN EXECUTE command; END $$;

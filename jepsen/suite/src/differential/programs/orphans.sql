@@ -1,5 +1,5 @@
 -- For PostgreSQL, which has no CHECK TABLE: the rows that violate a foreign key. A trigger that skips a cascade, the
--- replica role and NOT VALID all leave some. The foreign keys of programs have one column.
+-- replica role and NOT VALID all leave some. The foreign keys of programs have one column, `ref`.
 CREATE FUNCTION observer.orphans() RETURNS TABLE (relation text, table_name name, is_validated bool, key text)
 LANGUAGE plpgsql STABLE SECURITY DEFINER AS $$
 DECLARE
@@ -24,8 +24,10 @@ BEGIN
 END
 $$;
 
--- Whether an error rejects a key that an orphan of the same table has.
-CREATE FUNCTION observer.rejects_orphan(error text) RETURNS bool LANGUAGE sql STABLE AS $$
-    SELECT count(*) > 0 FROM observer.orphans()
-    WHERE starts_with(error, format('insert or update on table "%s"', table_name)) AND strpos(error, key) > 0
+-- If an error rejects a key that an orphan of the same table has: a statement that sets the keys of all orphans to NULL.
+CREATE FUNCTION observer.orphan_repair(error text) RETURNS SETOF text LANGUAGE sql STABLE AS $$
+    SELECT 'SELECT ' || string_agg(format('observer.without_triggers(%L)',
+        format('UPDATE %s SET ref = NULL WHERE %s', relation, replace(key, 'Key ', ''))), ', ')
+    FROM observer.orphans()
+    HAVING bool_or(starts_with(error, format('insert or update on table "%s"', table_name)) AND strpos(error, key) > 0)
 $$;
