@@ -47,7 +47,7 @@ fn a_fetch_returns_the_current_rows_that_still_qualify() {
                 assert_eq!(free, [2, 3, 4, 5, 6], "{table}: {query}");
                 let changes = "SET lock_timeout = '30s'; SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
                     UPDATE jobs SET state = 'done' WHERE id = 2; DELETE FROM jobs WHERE id = 3;
-                    UPDATE jobs SET n = 40 WHERE id = 4; INSERT INTO jobs VALUES (7, 'new', 7)";
+                    UPDATE jobs SET n = 40 WHERE id = 4";
                 run(&mut other, changes).await.expect(query);
 
                 assert_eq!(numbers(&mut worker, "FETCH ALL c").await, expected, "{table}: {query}");
@@ -87,6 +87,25 @@ fn rows_that_could_not_be_tested_again_are_locked_at_once() {
             );
             run(&mut worker, &open).await.expect(&open);
             assert!(numbers(&mut other, "SELECT id FROM jobs FOR UPDATE SKIP LOCKED").await.is_empty(), "{open}");
+        });
+    }
+}
+
+#[test]
+fn a_row_whose_key_changes_is_not_lost() {
+    for (table, condition) in [(TABLES[0], "true"), (TABLES[2], "pg_try_advisory_xact_lock(n)")] {
+        in_runtime(async {
+            let nodes = two_nodes().await;
+            let (mut worker, mut other) = (session(&nodes[0]).await, session(&nodes[1]).await);
+            run(&mut worker, &format!("{table}; {ROWS}")).await.expect(table);
+
+            let open = format!(
+                "BEGIN ISOLATION LEVEL READ COMMITTED; DECLARE c CURSOR FOR SELECT n FROM jobs WHERE {condition} ORDER BY id FOR UPDATE;
+                 FETCH c; INSERT INTO jobs VALUES (8, 'own', 8)"
+            );
+            run(&mut worker, &open).await.expect(&open);
+            run(&mut other, "SET lock_timeout = '30s'; UPDATE jobs SET id = 9 WHERE id = 2").await.expect("moved");
+            assert_eq!(numbers(&mut worker, "FETCH ALL c").await, [3, 4, 5, 6, 2], "{open}");
         });
     }
 }

@@ -125,7 +125,13 @@ impl<'p> Operator<'p> for LockRows<'p> {
                 }
                 let keys = self.read_batch(run).await?;
                 if keys.is_empty() {
-                    return Ok(false);
+                    let Some(requalifier) = &mut self.requalifier else { return Ok(false) };
+                    (self.rows, self.keys) = Box::pin(requalifier.next_arrival(run)).await?;
+                    if self.keys.is_empty() {
+                        return Ok(false);
+                    }
+                    self.locked = Vec::from_iter(0..self.keys.len()).into_iter();
+                    continue;
                 }
 
                 let mut places = Vec::from_iter(0..keys.len());

@@ -5,6 +5,9 @@
 //!                                                                 └─ changed ───▶ run the query for this primary key alone
 //! ```
 //!
+//! A row whose key has changed looks deleted. So if one has vanished, the cursor ends with the matching rows that other
+//! transactions have stored under new keys. A restarted statement would return those too.
+//!
 //! Source: PostgreSQL's EvalPlanQual. There the unlocked tables of a join keep their old rows, while here they are read again.
 
 use std::collections::BTreeSet;
@@ -12,11 +15,12 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use sql_bind::tree::{Access, Columns, Equal, Expr, LockWait, LockedTable, Node, Path, Rel, Scan};
 use sql_error::stack::level;
+use sql_error::{SqlError, code};
 use sql_plan::QueryPlan;
 use sql_types::Datum;
-use txn::Timestamp;
+use txn::{GetOptions, ReadKind, Timestamp};
 
-use super::{is_scan_of, lock_batch};
+use super::{is_scan_of, lock_batch, row_keys};
 use crate::executor::buffer::RowBuffer;
 use crate::executor::cursor::Cursor;
 use crate::executor::{Execution, Result, aside_async};
@@ -31,13 +35,25 @@ pub(super) struct Requalifier<'p> {
     snapshot: Timestamp,
     /// The keys whose current rows have all been returned. A join may bring them up again.
     requalified: BTreeSet<Vec<Bytes>>,
+    /// A row has vanished since the last search for new keys.
+    has_lost_row: bool,
+    /// The rest of what that search has found.
+    arrivals: std::vec::IntoIter<Vec<Datum>>,
 }
 
 impl<'p> Requalifier<'p> {
     pub fn new(rel: &'p Rel, tables: &'p [LockedTable], snapshot: Timestamp) -> Self {
         let if_unchanged =
             tables.iter().map(|table| LockedTable { wait: LockWait::SkipLocked, ..table.clone() }).collect();
-        Requalifier { rel, tables, if_unchanged, snapshot, requalified: BTreeSet::new() }
+        Requalifier {
+            rel,
+            tables,
+            if_unchanged,
+            snapshot,
+            requalified: BTreeSet::new(),
+            has_lost_row: false,
+            arrivals: Vec::new().into_iter(),
+        }
     }
 
     /// Locks a batch. Returns its current rows, and their keys.
@@ -56,23 +72,81 @@ impl<'p> Requalifier<'p> {
         }
 
         let mut rows = RowBuffer::default();
-        let mut row_keys = Vec::new();
+        let mut returned_keys = Vec::new();
         for at in locked {
             let current = if self.requalified.contains(&keys[at]) {
                 Vec::new()
             } else if unchanged.contains(&at) {
                 vec![batch.get(at)?]
             } else {
-                self.requalified.insert(keys[at].clone());
                 batch.load(at, &self.rel.columns, &mut run.row)?;
-                self.requalify(run).await?
+                self.requalify(&keys[at], run).await?
             };
             for row in current {
                 run.spend(rows.push(&row))?;
-                row_keys.push(keys[at].clone());
+                returned_keys.push(keys[at].clone());
             }
         }
-        Ok((rows, row_keys))
+        Ok((rows, returned_keys))
+    }
+
+    /// After the end of the input: locks and returns the next rows that may be vanished ones under a new key.
+    pub async fn next_arrival(&mut self, run: &mut Execution<'p>) -> Result<(RowBuffer, Vec<Vec<Bytes>>)> {
+        let mut rows = RowBuffer::default();
+        loop {
+            if self.arrivals.as_slice().is_empty() && std::mem::take(&mut self.has_lost_row) {
+                let found = self.find_arrivals(run).await?;
+                self.arrivals = found.into_iter();
+            }
+            let Some(arrival) = self.arrivals.next() else { return Ok((rows, Vec::new())) };
+
+            let keys = self.load(&arrival, run)?;
+            if self.requalified.contains(&keys) || self.lock_latest(std::slice::from_ref(&keys), run).await?.is_empty()
+            {
+                continue;
+            }
+            let current = self.requalify(&keys, run).await?;
+            for row in &current {
+                run.spend(rows.push(row))?;
+            }
+            if !current.is_empty() {
+                return Ok((rows, vec![keys; current.len()]));
+            }
+        }
+    }
+
+    /// The input's current rows with a key that neither the snapshot nor the transaction's own writes have.
+    async fn find_arrivals(&self, run: &mut Execution<'p>) -> Result<Vec<Vec<Datum>>> {
+        let mut rel = self.rel.inputs[0].clone();
+        drop_effectful_conditions(&mut rel);
+        if rel.traits().has_side_effects() || run.running.transaction.read_timestamp() != self.snapshot {
+            let message = "could not serialize access due to a concurrent delete or key change";
+            return Err(SqlError::new(code::SERIALIZATION_FAILURE, message));
+        }
+
+        let mut arrivals = Vec::new();
+        let current = self.current_rows(rel, run).await?;
+        for rows in current.chunks(super::BATCH_ROWS) {
+            let mut keys = Vec::new();
+            for row in rows {
+                keys.extend(self.load(row, run)?);
+            }
+            let missing = are_missing(&keys, ReadKind::Unverified, run).await?;
+            for (row, missing) in rows.iter().zip(missing.chunks(self.tables.len())) {
+                if missing.contains(&true) {
+                    arrivals.push(row.clone());
+                }
+            }
+        }
+        Ok(arrivals)
+    }
+
+    /// Makes a row the current one, and returns its keys.
+    fn load(&self, row: &[Datum], run: &mut Execution<'p>) -> Result<Vec<Bytes>> {
+        for (id, value) in self.rel.columns.iter().zip(row) {
+            run.row[*id].clone_from(value);
+        }
+        row_keys(self.tables, |id| &run.row[id])
     }
 
     /// Locks those rows at `places` that are free and have not changed, and returns their places.
@@ -103,9 +177,21 @@ impl<'p> Requalifier<'p> {
     }
 
     /// The rows that the input now has for the keys in the current row.
-    async fn requalify(&self, run: &mut Execution<'p>) -> Result<Vec<Vec<Datum>>> {
+    async fn requalify(&mut self, keys: &[Bytes], run: &mut Execution<'p>) -> Result<Vec<Vec<Datum>>> {
         let mut rel = self.rel.inputs[0].clone();
         restrict(&mut rel, self.tables, &run.row)?;
+        let rows = self.current_rows(rel, run).await?;
+
+        self.requalified.insert(keys.to_vec());
+        let may_skip = self.tables.iter().all(|table| table.wait == LockWait::SkipLocked);
+        if rows.is_empty() && !may_skip && !self.has_lost_row {
+            self.has_lost_row = are_missing(keys, ReadKind::Newest, run).await?.contains(&true);
+        }
+        Ok(rows)
+    }
+
+    /// Runs a variant of the input at a new snapshot.
+    async fn current_rows(&self, rel: Rel, run: &mut Execution<'p>) -> Result<Vec<Vec<Datum>>> {
         let plan = QueryPlan { rel, outputs: Vec::new(), columns: run.plan.columns.clone(), traits: run.plan.traits };
 
         loop {
@@ -128,6 +214,23 @@ impl<'p> Requalifier<'p> {
             }
             statement.rewind()?;
         }
+    }
+}
+
+async fn are_missing(keys: &[Bytes], kind: ReadKind, run: &mut Execution<'_>) -> Result<Vec<bool>> {
+    let running = run.running;
+    let read = async {
+        let options = GetOptions { kind, ..GetOptions::default() };
+        let values = running.transaction.get_within(keys, options, usize::MAX).await;
+        values.map(|values| Vec::from_iter(values.iter().map(Option::is_none)))
+    };
+    Ok(aside_async(run.account.as_deref(), read).await?)
+}
+
+fn drop_effectful_conditions(rel: &mut Rel) {
+    rel.inputs.iter_mut().for_each(|input| level(|| drop_effectful_conditions(input)));
+    if let Node::Filter(conditions) = &mut rel.node {
+        conditions.retain(|condition| !condition.traits.has_side_effects());
     }
 }
 
