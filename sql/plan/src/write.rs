@@ -11,7 +11,7 @@ use sql_bind::dml::{
     BoundAction, BoundConflictUpdate, BoundNewRows, BoundQuery, BoundReturning, BoundStep, BoundWrite, MergeAction,
     RowExprs,
 };
-use sql_bind::tree::{Expr, Traits};
+use sql_bind::tree::{Expr, Node, Op, Traits};
 use sql_catalog::Table;
 
 use crate::planner::QueryPlan;
@@ -46,7 +46,7 @@ impl WritePlan {
         };
 
         let is_row_by_row = returning_has_effects || is_order_sensitive(&action, &source);
-        if is_row_by_row && source.traits.has(Traits::EFFECTS) {
+        if is_row_by_row && (source.traits.has(Traits::EFFECTS) || returns_setting(&source)) {
             // The source must compute each row only after the previous one has been written.
             let plan = Arc::get_mut(&mut source).expect("a new plan is not shared");
             plan.traits = plan.traits | Traits::SEES_WRITES;
@@ -80,7 +80,8 @@ impl StepPlan {
 fn take_direct_values(action: &BoundAction, source: &mut BoundQuery) -> Option<RowExprs> {
     let BoundAction::Change { change, only_table: Some(inputs), .. } = action else { return None };
 
-    let values_depend_on_order = source.outputs.iter().any(|value| value.traits.has(Traits::WAITS | Traits::EFFECTS));
+    let values_depend_on_order =
+        source.outputs.iter().any(|value| value.traits.has(Traits::WAITS | Traits::EFFECTS) || reads_setting(value));
     let needs_source_order = change.rules.is_order_sensitive() && values_depend_on_order;
     // The conditions are evaluated over the stored row, so column IDs must equal positions.
     let is_direct = inputs[0] == 0
@@ -93,6 +94,23 @@ fn take_direct_values(action: &BoundAction, source: &mut BoundQuery) -> Option<R
         let outputs = std::mem::take(&mut source.outputs).split_off(change.rules.table.primary_positions.len());
         RowExprs { inputs: inputs.clone(), computed: Vec::new(), outputs, columns: source.columns.clone() }
     })
+}
+
+/// Whether its values call `current_setting`. A trigger or the RETURNING list of an earlier row may change the result.
+fn returns_setting(source: &QueryPlan) -> bool {
+    let mut found = source.outputs.iter().any(reads_setting);
+    source.rel.walk(&mut |part| {
+        if matches!(part.node, Node::Values(..) | Node::Map(..)) {
+            part.node.for_each_expr(|expr| found |= reads_setting(expr));
+        }
+    });
+    found
+}
+
+fn reads_setting(expr: &Expr) -> bool {
+    let mut found = false;
+    expr.walk(&mut |part| found |= matches!(&part.op, Op::Call(function) if function.name == "current_setting"));
+    found
 }
 
 fn is_order_sensitive(action: &BoundAction, source: &QueryPlan) -> bool {

@@ -62,7 +62,7 @@ impl<'p> Start<'p> {
             node => matches!(node, Node::Unit),
         };
         // Calls of stable routines are cheaper on the session's thread, which executes them.
-        let is_ordered = plan.traits.has(Traits::EFFECTS) && plan.traits.has(Traits::VOLATILE | Traits::SEES_WRITES);
+        let is_ordered = plan.traits.has_side_effects() || plan.traits.has(Traits::SEES_WRITES);
         if is_one_row && !plan.traits.has(Traits::SUBQUERY) {
             Start::OneRow
         } else if is_forced || is_costly || is_ordered || running.interleaves_steps() {
