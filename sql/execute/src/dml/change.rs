@@ -97,7 +97,13 @@ impl ChangePlan {
         pending: &mut Pending,
     ) -> Result<(), SqlError> {
         let (conditions, rel) = self.source.rel.unfiltered();
-        let Node::Scan(scan) = &rel.node else { return Err(SqlError::internal("one table is not read by a scan")) };
+        let scan = match &rel.node {
+            Node::Scan(scan) => scan,
+            // The optimizer has found that the conditions never hold.
+            Node::Values(_, rows) if rows.is_empty() => return Ok(()),
+            _ => return Err(SqlError::internal("one table is not read by a scan")),
+        };
+
         let locks_last = searches_regions_for_keys(scan);
         // Below SERIALIZABLE nobody expects to wait for a row that the conditions leave alone, or to keep others from it.
         // Nor should such a row's new children wait, at any level.
