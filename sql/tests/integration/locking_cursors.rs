@@ -14,11 +14,14 @@ const TABLES: [&str; 3] = [
 const ROWS: &str = "DELETE FROM jobs; INSERT INTO jobs SELECT i, 'new', i FROM generate_series(1, 6) i";
 
 const QUERIES: [(&str, &[i64]); 4] = [
-    ("SELECT n FROM jobs WHERE state = 'new' ORDER BY id FOR UPDATE", &[40, 5, 6]),
-    ("SELECT n FROM jobs WHERE state = 'new' ORDER BY id LIMIT 3 FOR SHARE", &[40, 5]),
+    ("SELECT n FROM jobs WHERE state = 'new' AND pg_try_advisory_xact_lock(id) ORDER BY id FOR UPDATE", &[40, 5, 6]),
+    (
+        "SELECT n FROM jobs WHERE state = 'new' AND pg_try_advisory_xact_lock(id) ORDER BY id LIMIT 3 FOR SHARE",
+        &[40, 5],
+    ),
     ("WITH j AS (SELECT n FROM jobs WHERE state = 'new' ORDER BY id FOR UPDATE SKIP LOCKED) TABLE j", &[40, 5, 6]),
     (
-        "SELECT n FROM jobs JOIN unnest('{1,2,4,4}'::int[]) i ON i = id WHERE state = 'new' ORDER BY id FOR UPDATE OF jobs",
+        "SELECT n FROM jobs JOIN unnest('{1,2,4,4}'::int[]) i ON i = id WHERE state = 'new' AND pg_try_advisory_xact_lock(id) ORDER BY id FOR UPDATE OF jobs",
         &[40, 40],
     ),
 ];
@@ -75,8 +78,8 @@ fn cursors_that_skip_locked_rows_share_a_queue() {
 }
 
 #[test]
-fn rows_that_could_not_be_tested_again_are_locked_at_once() {
-    for (table, condition) in [(TABLES[0], "n IN (SELECT id FROM jobs)"), (TABLES[2], "true")] {
+fn other_cursors_lock_all_rows_at_once() {
+    for (table, condition) in [(TABLES[0], "true"), (TABLES[0], "n IN (SELECT id FROM jobs)"), (TABLES[2], "true")] {
         in_runtime(async {
             let nodes = two_nodes().await;
             let (mut worker, mut other) = (session(&nodes[0]).await, session(&nodes[1]).await);
@@ -93,19 +96,26 @@ fn rows_that_could_not_be_tested_again_are_locked_at_once() {
 
 #[test]
 fn a_row_whose_key_changes_is_not_lost() {
-    for (table, condition) in [(TABLES[0], "true"), (TABLES[2], "pg_try_advisory_xact_lock(n)")] {
-        in_runtime(async {
-            let nodes = two_nodes().await;
-            let (mut worker, mut other) = (session(&nodes[0]).await, session(&nodes[1]).await);
-            run(&mut worker, &format!("{table}; {ROWS}")).await.expect(table);
+    let moves: [(&str, &[i64]); 3] = [
+        ("UPDATE jobs SET id = 9 WHERE id = 2", &[3, 4, 5, 2]),
+        ("UPDATE jobs SET id = 9 WHERE id = 2; INSERT INTO jobs VALUES (2, 'new', 20)", &[20, 3, 4, 5, 2]),
+        ("DELETE FROM jobs WHERE id = 6; UPDATE jobs SET id = 6 WHERE id = 2", &[3, 4, 5, 2]),
+    ];
+    let open = "BEGIN ISOLATION LEVEL READ COMMITTED;
+        DECLARE c CURSOR FOR SELECT n FROM jobs WHERE n <> 6 AND pg_try_advisory_xact_lock(n) ORDER BY id FOR UPDATE;
+        FETCH c; INSERT INTO jobs VALUES (8, 'own', 8)";
 
-            let open = format!(
-                "BEGIN ISOLATION LEVEL READ COMMITTED; DECLARE c CURSOR FOR SELECT n FROM jobs WHERE {condition} ORDER BY id FOR UPDATE;
-                 FETCH c; INSERT INTO jobs VALUES (8, 'own', 8)"
-            );
-            run(&mut worker, &open).await.expect(&open);
-            run(&mut other, "SET lock_timeout = '30s'; UPDATE jobs SET id = 9 WHERE id = 2").await.expect("moved");
-            assert_eq!(numbers(&mut worker, "FETCH ALL c").await, [3, 4, 5, 6, 2], "{open}");
-        });
+    for table in [TABLES[0], TABLES[2]] {
+        for (change, expected) in moves {
+            in_runtime(async {
+                let nodes = two_nodes().await;
+                let (mut worker, mut other) = (session(&nodes[0]).await, session(&nodes[1]).await);
+                run(&mut worker, &format!("{table}; {ROWS}")).await.expect(table);
+
+                run(&mut worker, open).await.expect(open);
+                run(&mut other, &format!("SET lock_timeout = '30s'; {change}")).await.expect(change);
+                assert_eq!(numbers(&mut worker, "FETCH ALL c").await, expected, "{table}: {change}");
+            });
+        }
     }
 }

@@ -5,8 +5,8 @@
 //!                                                                 └─ changed ───▶ run the query for this primary key alone
 //! ```
 //!
-//! A row whose key has changed looks deleted. So if one has vanished, the cursor ends with the matching rows that other
-//! transactions have stored under new keys. A restarted statement would return those too.
+//! A changed row may have moved to another key, and another row may have taken its place. So after any change, the cursor
+//! ends with the matching rows that other transactions have written. A restarted statement would return those too.
 //!
 //! Source: PostgreSQL's EvalPlanQual. There the unlocked tables of a join keep their old rows, while here they are read again.
 
@@ -35,8 +35,10 @@ pub(super) struct Requalifier<'p> {
     snapshot: Timestamp,
     /// The keys whose current rows have all been returned. A join may bring them up again.
     requalified: BTreeSet<Vec<Bytes>>,
-    /// A row has vanished since the last search for new keys.
-    has_lost_row: bool,
+    /// The keys that the cursor has locked. Empty with SKIP LOCKED, which does not search for moved rows.
+    visited: BTreeSet<Vec<Bytes>>,
+    /// A row has changed since the last search for moved rows.
+    may_have_lost_row: bool,
     /// The rest of what that search has found.
     arrivals: std::vec::IntoIter<Vec<Datum>>,
 }
@@ -51,7 +53,8 @@ impl<'p> Requalifier<'p> {
             if_unchanged,
             snapshot,
             requalified: BTreeSet::new(),
-            has_lost_row: false,
+            visited: BTreeSet::new(),
+            may_have_lost_row: false,
             arrivals: Vec::new().into_iter(),
         }
     }
@@ -73,7 +76,13 @@ impl<'p> Requalifier<'p> {
 
         let mut rows = RowBuffer::default();
         let mut returned_keys = Vec::new();
+        let may_skip = self.tables.iter().all(|table| table.wait == LockWait::SkipLocked);
         for at in locked {
+            if !may_skip {
+                self.visited.insert(keys[at].clone());
+                self.may_have_lost_row |= !unchanged.contains(&at);
+            }
+
             let current = if self.requalified.contains(&keys[at]) {
                 Vec::new()
             } else if unchanged.contains(&at) {
@@ -94,18 +103,20 @@ impl<'p> Requalifier<'p> {
     pub async fn next_arrival(&mut self, run: &mut Execution<'p>) -> Result<(RowBuffer, Vec<Vec<Bytes>>)> {
         let mut rows = RowBuffer::default();
         loop {
-            if self.arrivals.as_slice().is_empty() && std::mem::take(&mut self.has_lost_row) {
+            if self.arrivals.as_slice().is_empty() && std::mem::take(&mut self.may_have_lost_row) {
                 let found = self.find_arrivals(run).await?;
                 self.arrivals = found.into_iter();
             }
             let Some(arrival) = self.arrivals.next() else { return Ok((rows, Vec::new())) };
 
             let keys = self.load(&arrival, run)?;
-            if self.requalified.contains(&keys) || self.lock_latest(std::slice::from_ref(&keys), run).await?.is_empty()
+            if !self.visited.insert(keys.clone())
+                || self.lock_latest(std::slice::from_ref(&keys), run).await?.is_empty()
             {
                 continue;
             }
             let current = self.requalify(&keys, run).await?;
+            self.may_have_lost_row |= !current.contains(&arrival);
             for row in &current {
                 run.spend(rows.push(row))?;
             }
@@ -115,12 +126,12 @@ impl<'p> Requalifier<'p> {
         }
     }
 
-    /// The input's current rows with a key that neither the snapshot nor the transaction's own writes have.
+    /// The input's current rows that other transactions have written since the snapshot.
     async fn find_arrivals(&self, run: &mut Execution<'p>) -> Result<Vec<Vec<Datum>>> {
         let mut rel = self.rel.inputs[0].clone();
         drop_effectful_conditions(&mut rel);
         if rel.traits().has_side_effects() || run.running.transaction.read_timestamp() != self.snapshot {
-            let message = "could not serialize access due to a concurrent delete or key change";
+            let message = "could not serialize access due to concurrent update";
             return Err(SqlError::new(code::SERIALIZATION_FAILURE, message));
         }
 
@@ -131,9 +142,12 @@ impl<'p> Requalifier<'p> {
             for row in rows {
                 keys.extend(self.load(row, run)?);
             }
-            let missing = are_missing(&keys, ReadKind::Unverified, run).await?;
-            for (row, missing) in rows.iter().zip(missing.chunks(self.tables.len())) {
-                if missing.contains(&true) {
+            let old = values_of(&keys, ReadKind::Unverified, run).await?;
+            let new = values_of(&keys, ReadKind::Newest, run).await?;
+            let versions = old.chunks(self.tables.len()).zip(new.chunks(self.tables.len()));
+            for (row, (old, new)) in rows.iter().zip(versions) {
+                // A row that is already gone may have moved once more. Locking it finds that out.
+                if old != new || new.contains(&None) {
                     arrivals.push(row.clone());
                 }
             }
@@ -183,10 +197,6 @@ impl<'p> Requalifier<'p> {
         let rows = self.current_rows(rel, run).await?;
 
         self.requalified.insert(keys.to_vec());
-        let may_skip = self.tables.iter().all(|table| table.wait == LockWait::SkipLocked);
-        if rows.is_empty() && !may_skip && !self.has_lost_row {
-            self.has_lost_row = are_missing(keys, ReadKind::Newest, run).await?.contains(&true);
-        }
         Ok(rows)
     }
 
@@ -217,13 +227,9 @@ impl<'p> Requalifier<'p> {
     }
 }
 
-async fn are_missing(keys: &[Bytes], kind: ReadKind, run: &mut Execution<'_>) -> Result<Vec<bool>> {
+async fn values_of(keys: &[Bytes], kind: ReadKind, run: &mut Execution<'_>) -> Result<Vec<Option<Bytes>>> {
     let running = run.running;
-    let read = async {
-        let options = GetOptions { kind, ..GetOptions::default() };
-        let values = running.transaction.get_within(keys, options, usize::MAX).await;
-        values.map(|values| Vec::from_iter(values.iter().map(Option::is_none)))
-    };
+    let read = running.transaction.get_within(keys, GetOptions { kind, ..GetOptions::default() }, usize::MAX);
     Ok(aside_async(run.account.as_deref(), read).await?)
 }
 

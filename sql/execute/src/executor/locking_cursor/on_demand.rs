@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use sql_bind::tree::{Columns, LockWait, LockedTable, Node, Rel, Traits};
+use sql_bind::tree::{Columns, LockWait, Node, Rel, Traits};
 use sql_plan::QueryPlan;
-use txn::Isolation;
 
 use super::{inline_streamed_ctes, is_plain, streams};
 use crate::executor::Result;
@@ -51,7 +50,7 @@ fn paced_plan(plan: &QueryPlan, running: &Running, first_rows: usize) -> Option<
         lock.is_vectorized = false;
         lock = &mut lock.inputs[0];
     }
-    if locks != 1 || !may_wait(lock, running) {
+    if locks != 1 || !may_wait(lock) {
         return None;
     }
 
@@ -64,12 +63,11 @@ fn paced_plan(plan: &QueryPlan, running: &Running, first_rows: usize) -> Option<
     Some(Arc::new(QueryPlan { rel, outputs: plan.outputs.clone(), columns: plan.columns.clone(), traits }))
 }
 
-/// Whether an operator takes locks, and can leave them to later statements.
-fn may_wait(lock: &Rel, running: &Running) -> bool {
+/// Whether an operator takes locks, and should leave them to later statements. Other queries lock their rows at once,
+/// which takes fewer round trips and lets the statement run again after a conflict.
+fn may_wait(lock: &Rel) -> bool {
     let Node::Lock(tables, _) = &lock.node else { return false };
-    let avoids_conflicts = (running.transaction.isolation() == Isolation::ReadCommitted
-        && is_self_contained(lock, tables))
-        || tables.iter().all(|table| table.wait == LockWait::SkipLocked);
+    let avoids_conflicts = tables.iter().all(|table| table.wait == LockWait::SkipLocked);
 
     // A changed row is evaluated again by itself, which would be wrong under a limit.
     let mut unseen = Vec::from_iter(tables);
@@ -82,20 +80,6 @@ fn may_wait(lock: &Rel, running: &Running) -> bool {
         }
     }
     unseen.is_empty() && (avoids_conflicts || lock.traits().has_side_effects())
-}
-
-/// Whether a changed row can be found and tested again by itself: it cannot move to another partition or region, and the
-/// query reads no unlocked table, whose rows would no longer be those of its snapshot.
-fn is_self_contained(lock: &Rel, tables: &[LockedTable]) -> bool {
-    let mut is_contained = !lock.traits().has(Traits::SUBQUERY | Traits::EFFECTS);
-    lock.walk(&mut |rel| {
-        is_contained &= match &rel.node {
-            Node::Scan(scan) if scan.table.is_partition() || scan.table.region_column().is_some() => false,
-            Node::Scan(scan) => tables.iter().any(|locked| is_scan_of(scan, locked)),
-            node => !matches!(node, Node::Cte(..) | Node::System(..)),
-        };
-    });
-    is_contained
 }
 
 /// Moves a limit from below a lock to above it, so that it does not count skipped rows.
