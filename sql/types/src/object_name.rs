@@ -52,9 +52,13 @@ impl TypeSettings {
                 let found = names.and_then(|names| names.role_oid(&name));
                 found.ok_or_else(|| missing(code::UNDEFINED_OBJECT, "role", &name))
             }
-            PgType::Regproc => names
-                .and_then(|names| names.function_oid(name))
-                .ok_or_else(|| missing(code::UNDEFINED_FUNCTION, "function", name)),
+            PgType::Regproc => match names.and_then(|names| names.function_oid(name)) {
+                Some(oid) => Ok(oid),
+                None if names.is_some_and(|names| names.is_overloaded(name)) => {
+                    Err(SqlError::new(code::AMBIGUOUS_FUNCTION, format!("more than one function named \"{name}\"")))
+                }
+                None => Err(missing(code::UNDEFINED_FUNCTION, "function", name)),
+            },
             PgType::Regprocedure => names
                 .and_then(|names| names.signature_oid(name))
                 .ok_or_else(|| missing(code::UNDEFINED_FUNCTION, "function", name)),

@@ -87,6 +87,10 @@ pub trait Names: Send + Sync {
     fn function_oid(&self, _name: &str) -> Option<u32> {
         None
     }
+    /// Whether several user-defined routines have that name.
+    fn is_overloaded(&self, _name: &str) -> bool {
+        false
+    }
     /// The OID of the function of a name that the types of its inputs follow, in parentheses.
     fn signature_oid(&self, _signature: &str) -> Option<u32> {
         None

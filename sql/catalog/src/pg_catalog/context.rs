@@ -326,6 +326,10 @@ impl Names for Context {
         }
     }
 
+    fn is_overloaded(&self, name: &str) -> bool {
+        self.routines_called(name).len() > 1
+    }
+
     fn signature_oid(&self, signature: &str) -> Option<u32> {
         let built_in =
             || self.read_signature(signature).and_then(|(name, types)| function_taking(&built_in_name(name)?, &types));

@@ -154,7 +154,7 @@ fn find_object(context: &Context, arguments: &[Datum], ty: PgType) -> Result<Dat
         return Ok(oid_argument(arguments, 0).map_or(Datum::Null, Datum::Oid));
     };
     match context.object_oid(name, ty) {
-        Err(error) if MISSING.contains(&error.code) => Ok(Datum::Null),
+        Err(error) if MISSING.contains(&error.code) || error.code == code::AMBIGUOUS_FUNCTION => Ok(Datum::Null),
         found => found.map(Datum::Oid),
     }
 }
