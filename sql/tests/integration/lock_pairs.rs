@@ -77,6 +77,22 @@ fn forced_thresholds_change_no_outcome() {
 }
 
 #[test]
+fn a_repeated_check_calls_the_functions_of_its_index() {
+    with_sessions("weak", async |_, mut one, mut other| {
+        let function = "CREATE FUNCTION around(k int) RETURNS int4range IMMUTABLE LANGUAGE plpgsql
+            AS 'BEGIN RETURN int4range(k, k + 1); END'";
+        run(&mut one, function).await.expect("created");
+        for rule in ["(around(k) WITH &&)", "(int4range(k, k + 1) WITH &&) WHERE (NOT isempty(around(k)))"] {
+            run(&mut one, &format!("CREATE TABLE slots (k int, EXCLUDE USING gist {rule})")).await.expect("created");
+            run(&mut one, "BEGIN ISOLATION LEVEL READ COMMITTED; INSERT INTO slots VALUES (0)").await.expect("begun");
+            run(&mut other, "INSERT INTO slots VALUES (1)").await.expect("inserted");
+            assert_eq!(outcome(&mut one, "SELECT FROM slots; COMMIT").await, "ok", "{rule}");
+            run(&mut one, "DROP TABLE slots").await.expect("dropped");
+        }
+    });
+}
+
+#[test]
 fn a_locked_parent_gains_no_child_at_any_level() {
     with_sessions("rows", async |statements, mut one, mut other| {
         for level in ["REPEATABLE READ", "SERIALIZABLE"] {

@@ -17,6 +17,7 @@ use txn::{Recheck, Transaction};
 
 use super::constraints::first_conflict;
 use super::foreign_key::ForeignKey;
+use super::rules::Rules;
 use crate::Running;
 use crate::deferred::{Check, CheckLog, Subject};
 use crate::detached::{DetachedOptions, DetachedSessions};
@@ -72,7 +73,8 @@ impl CommitChecks {
 
     async fn index_holds(&self, running: &Running, subject: Subject, keys: &[&Row]) -> Result<bool, SqlError> {
         let Some(table) = running.catalog.table(subject.table) else { return Ok(true) };
-        let outcome = if table.names_routines || table.shadow().is_some() {
+        let has_expressions = Rules::bind(table, running.functions())?.has_virtual_columns();
+        let outcome = if has_expressions || table.shadow().is_some() {
             let options = DetachedOptions {
                 transaction: running.transaction.clone(),
                 catalog: running.catalog.clone(),
