@@ -37,6 +37,8 @@ pub(crate) struct GrantedLocks {
     untracked_at: Option<u32>,
     /// How many savepoints have been set, including those that are gone.
     savepoints: u32,
+    /// The keys that were recently locked or strengthened, each with the number of savepoints at that time.
+    recent: Vec<(u32, Bytes)>,
     /// See [`crate::Transaction::set_single_statement`].
     pub is_single_statement: bool,
     /// How many keys foreign key checks have asked to lock, counting repetitions.
@@ -60,6 +62,13 @@ impl GrantedLocks {
             {
                 self.untracked_at = Some(sequence);
                 return;
+            }
+
+            if self.savepoints > 0 && !self.has(key, strength) {
+                if self.recent.len() >= TRACKED_MAX {
+                    self.recent.drain(..TRACKED_MAX / 2);
+                }
+                self.recent.push((self.savepoints, Bytes::copy_from_slice(key)));
             }
 
             // Copied, because a key of a response would keep the whole response alive.
@@ -130,6 +139,12 @@ impl GrantedLocks {
     pub fn set_savepoint(&mut self) -> u32 {
         self.savepoints += 1;
         self.savepoints
+    }
+
+    /// Removes and returns the keys that are known to have been locked or strengthened since a savepoint.
+    pub fn take_recent(&mut self, savepoint: u32) -> Vec<Bytes> {
+        let first = self.recent.partition_point(|(at, _)| *at < savepoint);
+        self.recent.drain(first..).map(|(_, key)| key).collect()
     }
 
     /// Takes the locks in a span back to their strengths at a savepoint. Returns those that change.

@@ -68,7 +68,7 @@ pub use leased::{COMMIT_WINDOW, Expiration, LeasedReads};
 pub use lock::{HeldLocks, WaitPolicy};
 pub use nested::{NestedStatement, StatementView};
 pub use read::{GetOptions, OwnWrites, Page, ReadKind, Revalidated, ScanRequest};
-pub use savepoint::{Savepoint, StillHeld};
+pub use savepoint::{LockMark, Savepoint, StillHeld};
 
 use crate::assumptions::Assumptions;
 use crate::buffer::WriteBuffer;

@@ -107,6 +107,20 @@ fn a_locked_parent_gains_no_child_at_any_level() {
 }
 
 #[test]
+fn an_exception_handler_releases_the_row_locks_of_its_block() {
+    with_sessions("weak", async |_, mut one, mut other| {
+        let table = "CREATE TABLE jobs (k int PRIMARY KEY, v int); INSERT INTO jobs VALUES (1, 0), (2, 0), (3, 0)";
+        run(&mut one, table).await.expect("created");
+        let block = "BEGIN ISOLATION LEVEL READ COMMITTED; UPDATE jobs SET v = 1 WHERE k = 1;
+            DO 'BEGIN UPDATE jobs SET v = 2; RAISE division_by_zero; EXCEPTION WHEN others THEN NULL; END'";
+        run(&mut one, block).await.expect("handled");
+        assert_eq!(outcome(&mut other, "SELECT k::text FROM jobs FOR UPDATE SKIP LOCKED").await, "2 3");
+        run(&mut one, "UPDATE jobs SET v = 3 WHERE k = 3; COMMIT").await.expect("committed");
+        assert_eq!(outcome(&mut other, "SELECT v::text FROM jobs").await, "0 1 3");
+    });
+}
+
+#[test]
 fn an_update_that_waits_to_change_a_key_holds_no_lock() {
     with_sessions("rows", async |statements, mut one, mut other| {
         run(&mut one, statements["reset"]).await.expect("reset");

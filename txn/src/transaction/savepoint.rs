@@ -23,6 +23,13 @@ use crate::spans::point;
 /// Locks released in one batch.
 const RELEASED_A_BATCH: usize = 1_000;
 
+/// A position among a transaction's locks; see [`Transaction::mark_locks`].
+#[derive(Clone, Copy, Debug)]
+pub struct LockMark {
+    sequence: u32,
+    number: u32,
+}
+
 /// A place to go back to; see [`Transaction::savepoint`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Savepoint {
@@ -127,6 +134,39 @@ impl Transaction {
         let release = |span: Span| RequestKind::ReleaseLocks(ReleaseLocks::new(meta.id, span)).into();
         let clear = |span: Span| state.going_back(span);
         Ok(locked.into_iter().map(release).chain(weakened).chain(written.into_iter().map(clear)).collect())
+    }
+
+    /// Marks the start of a block that may be undone within a statement. `None` if its locks must stay: they protect
+    /// serializable reads, or the postponed checks of earlier writes may take some of them.
+    pub fn mark_locks(&self) -> Option<LockMark> {
+        let mut state = self.state.lock();
+        if state.is_serializable() || !state.assumptions.open.is_empty() {
+            return None;
+        }
+        Some(LockMark { sequence: state.meta.sequence, number: state.granted.set_savepoint() })
+    }
+
+    /// Takes the unreplicated locks back to a mark. REQUIRES: the writes since then are undone.
+    pub fn undo_locks(&self, mark: LockMark) -> StillHeld {
+        let mut state = self.state.lock();
+        let mut releases = Vec::<Request>::new();
+
+        // A spill forgets the locks that its keys had at the mark.
+        if !state.has_claims() || state.spilled_through > mark.sequence {
+            return StillHeld(releases);
+        }
+        for key in state.granted.take_recent(mark.number) {
+            if state.buffer.contains(&key) {
+                continue;
+            }
+            state.cache.forget(&key);
+            let weakened = state.granted.roll_back(&point(key), mark.number);
+            for (key, kept) in weakened {
+                let release = ReleaseLocks { txn: state.meta.id, span: point(key), kept: kept as i32 };
+                releases.push(RequestKind::ReleaseLocks(release).into());
+            }
+        }
+        StillHeld(releases)
     }
 
     /// Forgets the savepoint and those above it; what was written since stays.

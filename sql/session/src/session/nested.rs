@@ -36,7 +36,7 @@ pub struct NestedPlan {
 }
 
 /// The session state at the start of a block with exception handlers.
-pub struct Subtransaction(SessionMark);
+pub struct Subtransaction(SessionMark, Option<txn::LockMark>);
 
 /// The settings outside a [`Scope`].
 pub struct SavedSettings(Saved);
@@ -270,7 +270,8 @@ impl Host for Session {
                 self.deferred.postponed.verify().await?;
             }
             self.open.is_unused = false;
-            Ok((transaction, Subtransaction(SessionMark::of(self))))
+            let locks = transaction.mark_locks();
+            Ok((transaction, Subtransaction(SessionMark::of(self), locks)))
         })
     }
 
@@ -280,6 +281,10 @@ impl Host for Session {
         cause: SqlError,
     ) -> BoxFuture<'a, Result<SqlError, SqlError>> {
         Box::pin(async move {
+            if let Some(locks) = mark.1 {
+                let transaction = self.open_handle().transaction.clone();
+                Box::pin(transaction.release_held(transaction.undo_locks(locks))).await;
+            }
             mark.0.roll_back(self).await;
             Ok(self.in_words(cause).await)
         })
