@@ -18,7 +18,8 @@ pub enum Error {
     /// The transaction must be tried again from its beginning (40001). It can only be rolled back.
     #[error("restart transaction: {0}")]
     Retry(Box<Conflict>),
-    /// The transaction was chosen to break a deadlock (40P01). It can only be rolled back, unless it asked for a replicated lock.
+    /// The transaction was chosen to break a deadlock (40P01). It must be rolled back, at least to a savepoint,
+    /// unless it asked for a replicated lock.
     #[error("deadlock detected: {0}")]
     Deadlock(Box<Conflict>),
     /// A lock was not to be had in time (55P03).

@@ -135,6 +135,26 @@ fn an_update_that_waits_to_change_a_key_holds_no_lock() {
 }
 
 #[test]
+fn a_deadlock_victim_continues_from_a_savepoint() {
+    with_sessions("weak", async |_, mut one, mut other| {
+        let table = "CREATE TABLE jobs (k int PRIMARY KEY, v int); INSERT INTO jobs VALUES (1, 0), (2, 0), (3, 0)";
+        run(&mut one, table).await.expect("created");
+        let begin = "BEGIN ISOLATION LEVEL READ COMMITTED";
+        run(&mut one, &format!("{begin}; UPDATE jobs SET v = 1 WHERE k = 1")).await.expect("locked");
+        let younger = "UPDATE jobs SET v = 3 WHERE k = 3; SAVEPOINT s; UPDATE jobs SET v = 2 WHERE k = 2";
+        run(&mut other, &format!("{begin}; {younger}")).await.expect("locked");
+
+        let victim = async {
+            assert_eq!(outcome(&mut other, "UPDATE jobs SET v = 2 WHERE k = 1").await, "40P01");
+            outcome(&mut other, "ROLLBACK TO s; INSERT INTO jobs VALUES (4, 4); COMMIT").await
+        };
+        let ends = tokio::join!(outcome(&mut one, "UPDATE jobs SET v = 1 WHERE k = 2; COMMIT"), victim);
+        assert_eq!(ends, ("ok".into(), "ok".into()));
+        assert_eq!(outcome(&mut one, "SELECT v::text FROM jobs").await, "1 1 3 4");
+    });
+}
+
+#[test]
 fn a_lock_that_conflicts_with_no_holder_passes_the_waiters() {
     in_runtime(async {
         let [node, _far] = near_and_far().await;

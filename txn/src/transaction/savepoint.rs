@@ -97,6 +97,10 @@ impl Transaction {
         let cap_bytes = self.gateway.settings.read_span_bytes;
         let mut state = self.state.lock();
         let state = &mut *state;
+        if state.phase == super::Phase::Active && matches!(state.failure, Some(Error::Deadlock(_))) {
+            // The victim has only stopped waiting, as after a lock timeout. Nobody has aborted it.
+            state.failure = None;
+        }
         if let Some(conflict) = state.must_rewind.take() {
             // The client has seen rows that do not hold at the snapshot the transaction has moved to.
             state.failure.get_or_insert(Error::Retry(conflict));
