@@ -225,6 +225,19 @@ fn a_deferred_check_accepts_a_parent_that_is_newer_than_the_snapshot() {
 }
 
 #[test]
+fn an_error_releases_the_locks_since_the_savepoint() {
+    with_sessions("weak", async |_, mut one, mut other| {
+        let table = "CREATE TABLE jobs (k int PRIMARY KEY, v int); INSERT INTO jobs VALUES (1, 0), (2, 0), (3, 0)";
+        run(&mut one, table).await.expect("created");
+        run(&mut one, "BEGIN ISOLATION LEVEL READ COMMITTED; UPDATE jobs SET v = 1 WHERE k = 1").await.expect("locked");
+        assert_eq!(outcome(&mut one, "SAVEPOINT s; UPDATE jobs SET v = 2; SELECT 1 / 0").await, "22012");
+        assert_eq!(outcome(&mut other, "SELECT k::text FROM jobs FOR UPDATE SKIP LOCKED").await, "2 3");
+        run(&mut one, "ROLLBACK TO s; COMMIT").await.expect("committed");
+        assert_eq!(outcome(&mut other, "SELECT v::text FROM jobs").await, "0 0 1");
+    });
+}
+
+#[test]
 fn a_soft_delete_fires_once_for_a_row_that_is_found_twice() {
     with_sessions("weak", async |statements, mut one, _| {
         run(&mut one, statements["reset"]).await.expect("reset");

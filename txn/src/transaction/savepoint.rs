@@ -42,7 +42,7 @@ pub struct Savepoint {
 }
 
 /// What a transaction holds, though it has gone back to before it came to hold it.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 #[must_use = "others wait for it"]
 pub struct StillHeld(pub(super) Vec<Request>);
 

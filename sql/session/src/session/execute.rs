@@ -213,6 +213,8 @@ impl Session {
                 self.open.began_read_only = began_read_only;
                 // PostgreSQL also resets the isolation level here, which would weaken a retry after ROLLBACK AND CHAIN.
                 self.force_read_only(began_read_only);
+            } else if !self.open.failed {
+                Box::pin(super::savepoint::release_failed_locks(self)).await;
             }
             self.open.failed = true;
         } else {

@@ -10,6 +10,8 @@
 //! Values drawn from sequences, the locks of `nextval` and prepared statements stay. A savepoint does not make a
 //! conflict good: after 40001 the whole transaction must be tried again.
 
+use std::time::Duration;
+
 use sql_bind::normalize;
 use sql_catalog::Table;
 use sql_context::memory::Hold;
@@ -22,6 +24,9 @@ use super::{ExecuteOptions, Outcome, Session};
 
 /// What a savepoint takes, beside its name and the settings it may go back to.
 const SAVEPOINT_BYTES: usize = 512;
+
+/// How long the release of row locks may delay an error.
+const RELEASE_WAIT: Duration = Duration::from_millis(250);
 
 /// A savepoint that stands.
 pub(super) struct Savepoint {
@@ -84,7 +89,11 @@ impl Session {
         let (writes, mark) = (self.open.savepoints[at].writes, self.open.savepoints[at].session.clone());
         let handle = self.open.handle.as_mut().ok_or_else(|| SqlError::internal("a savepoint without transaction"))?;
         let held = handle.transaction.roll_back_to(writes)?;
+        let unreleased = self.open.unreleased.take();
         let release = async {
+            if let Some(unreleased) = unreleased {
+                handle.transaction.release_held(unreleased).await;
+            }
             handle.transaction.release_held(held).await;
             Ok(())
         };
@@ -130,4 +139,18 @@ impl Session {
             SqlError::new(code::INVALID_SAVEPOINT_SPECIFICATION, format!("savepoint \"{name}\" does not exist"))
         })
     }
+}
+
+/// Undoes the writes since the newest savepoint and releases the locks, because a failed transaction must go back at
+/// least that far.
+pub(super) async fn release_failed_locks(session: &mut Session) {
+    let (Some(savepoint), Some(handle)) = (session.open.savepoints.last(), &session.open.handle) else { return };
+    let (transaction, mark) = (handle.transaction.clone(), savepoint.session.clone());
+
+    // ROLLBACK TO reports why the transaction cannot continue.
+    let Ok(held) = transaction.roll_back_to(savepoint.writes) else { return };
+    if tokio::time::timeout(RELEASE_WAIT, transaction.release_held(held.clone())).await.is_err() {
+        session.open.unreleased = Some(held);
+    }
+    mark.release_locks(session).await;
 }

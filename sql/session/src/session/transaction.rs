@@ -56,6 +56,8 @@ pub(crate) struct Open {
     pub locked: TableLocks,
     /// The savepoints that stand, the newest last. There are none without a transaction proper.
     pub savepoints: Vec<Savepoint>,
+    /// The row locks that a failure could not release in time. ROLLBACK TO tries again.
+    pub unreleased: Option<txn::StillHeld>,
     /// Indexes (table, index) that were made and undone by going back to a savepoint: cleared when the transaction ends.
     pub abandoned: BTreeSet<(u32, u32)>,
     /// When it has to be over.

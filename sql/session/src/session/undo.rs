@@ -73,6 +73,16 @@ impl SessionMark {
     /// Undoes all since the mark, and releases the table locks taken since. REQUIRES: the writes are undone.
     pub async fn roll_back(&self, session: &mut Session) {
         self.restore(session).await;
+        self.release_table_locks(session).await;
+    }
+
+    /// Releases the advisory and table locks taken since the mark. REQUIRES: only a rollback can follow.
+    pub async fn release_locks(&self, session: &mut Session) {
+        session.advisory_locks.roll_back_to(self.advisory_locks).await;
+        self.release_table_locks(session).await;
+    }
+
+    async fn release_table_locks(&self, session: &mut Session) {
         if let Some(handle) = &mut session.open.handle {
             handle.pin.roll_back_to(self.table_uses, handle.transaction.isolation());
         }
