@@ -119,3 +119,24 @@ fn a_row_whose_key_changes_is_not_lost() {
         }
     }
 }
+
+#[test]
+fn rejected_rows_do_not_keep_a_cursor_searching() {
+    in_runtime(async {
+        let nodes = two_nodes().await;
+        let (mut worker, mut other) = (session(&nodes[0]).await, session(&nodes[1]).await);
+        run(&mut worker, &format!("{}; {ROWS}", TABLES[0])).await.expect("created");
+
+        let open = "BEGIN ISOLATION LEVEL READ COMMITTED;
+            DECLARE c CURSOR FOR SELECT n FROM jobs WHERE pg_try_advisory_xact_lock(n) = (n <> 7) ORDER BY id FOR UPDATE;
+            FETCH c";
+        run(&mut worker, open).await.expect(open);
+        let change =
+            "SET lock_timeout = '30s'; INSERT INTO jobs VALUES (7, 'new', 7); UPDATE jobs SET id = 8 WHERE id = 2";
+        run(&mut other, change).await.expect(change);
+        assert_eq!(numbers(&mut worker, "FETCH 5 c").await, [3, 4, 5, 6, 2]);
+
+        run(&mut other, "INSERT INTO jobs VALUES (9, 'new', 9)").await.expect("inserted");
+        assert!(numbers(&mut worker, "FETCH ALL c").await.is_empty());
+    });
+}

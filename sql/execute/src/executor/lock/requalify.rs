@@ -116,7 +116,15 @@ impl<'p> Requalifier<'p> {
                 continue;
             }
             let current = self.requalify(&keys, run).await?;
-            self.may_have_lost_row |= !current.contains(&arrival);
+            if !self.may_have_lost_row && !current.contains(&arrival) {
+                // A row that only fails a condition with side effects has not moved, and calls for no further search.
+                let mut rel = self.rel.inputs[0].clone();
+                drop_effectful_conditions(&mut rel);
+                restrict(&mut rel, self.tables, &run.row)?;
+                let candidates = self.current_rows(rel, run).await?;
+                self.may_have_lost_row = !candidates.contains(&arrival);
+            }
+
             for row in &current {
                 run.spend(rows.push(row))?;
             }
