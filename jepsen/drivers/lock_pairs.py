@@ -2,7 +2,7 @@
 
     python3 lock_pairs.py URL rows.statements > rows.postgresql
 
-sql/tests/integration/lock_pairs.rs describes the steps. The schema `lock_pairs` is replaced.
+sql/tests/integration/lock_pairs.rs describes the steps. The schema `lock_pairs` and the role `lock_pairs_clerk` are replaced.
 """
 
 import sys
@@ -39,7 +39,8 @@ def main(url: str, path: str) -> None:
     lines = [line for line in Path(path).read_text().splitlines() if not line.startswith("#")]
     (_, setup), (_, reset), (_, final), *statements = (line.split(": ", 1) for line in lines)
     one, other, observer = (psycopg.connect(url, autocommit=True, options="-c search_path=lock_pairs") for _ in range(3))
-    observer.execute(f"DROP SCHEMA IF EXISTS lock_pairs CASCADE; CREATE SCHEMA lock_pairs; {setup}".encode())
+    observer.execute("DROP SCHEMA IF EXISTS lock_pairs CASCADE; DROP ROLE IF EXISTS lock_pairs_clerk")
+    observer.execute(f"CREATE SCHEMA lock_pairs; GRANT USAGE ON SCHEMA lock_pairs TO PUBLIC; {setup}".encode())
 
     with ThreadPoolExecutor() as pool:
         for (first_name, first), (second_name, second) in product(statements, repeat=2):

@@ -8,12 +8,12 @@ use std::collections::BTreeMap;
 use std::pin::pin;
 use std::time::Duration;
 
-use futures::future::maybe_done;
+use futures::future::{join_all, maybe_done};
 use sql::Session;
 use sql::types::Datum;
 use tokio::time::timeout;
 
-use crate::support::{in_runtime, near_and_far, run, session};
+use crate::support::{counting_trips, in_runtime, near_and_far, run, session};
 
 /// In simulated time, which passes only while every task waits.
 const PATIENCE: Duration = Duration::from_millis(200);
@@ -36,6 +36,60 @@ fn exclusion_constraints() {
 #[test]
 fn absent_keys_and_undone_locks() {
     compare("weak");
+}
+
+#[test]
+fn rows_that_a_condition_rejects() {
+    compare("conditions");
+}
+
+/// There are more buyers than a statement has attempts, so each must keep its turn when it runs again.
+#[test]
+fn a_contended_conditional_update_never_fails() {
+    in_runtime(async {
+        let [node, _far] = near_and_far().await;
+        let mut seller = session(&node).await;
+        let mut buyers = join_all((0..80).map(|_| session(&node))).await;
+        let table = "CREATE TABLE t (k int PRIMARY KEY, code int UNIQUE, stock int); INSERT INTO t VALUES (1, 1, 0)";
+        run(&mut seller, table).await.expect("created");
+
+        for key in ["k", "code"] {
+            run(&mut seller, "UPDATE t SET stock = 70").await.expect("stocked");
+            let buy = format!("UPDATE t SET stock = stock - 1 WHERE {key} = 1 AND stock > 0 RETURNING stock");
+            let buy = buy.as_str();
+            let purchases = buyers.iter_mut().map(|buyer| async move {
+                // The query rules out a restart of the whole transaction.
+                run(buyer, "BEGIN ISOLATION LEVEL READ COMMITTED; SELECT FROM t").await.expect("begun");
+                let rows = run(buyer, buy).await.expect("updated");
+                run(buyer, "SELECT pg_sleep(0.01); COMMIT").await.expect("committed");
+                rows.len()
+            });
+            assert_eq!(join_all(purchases).await.into_iter().sum::<usize>(), 70, "{key}");
+            assert_eq!(outcome(&mut seller, "SELECT stock::text FROM t").await, "0", "{key}");
+        }
+    });
+}
+
+#[test]
+fn only_a_condition_beyond_the_key_costs_a_round_trip() {
+    in_runtime(async {
+        let [_near, far] = near_and_far().await;
+        let mut client = session(&far).await;
+        let table = "CREATE TABLE t (k int, name varchar(9), v int, PRIMARY KEY (k, name))";
+        run(&mut client, table).await.expect("created");
+        run(&mut client, "INSERT INTO t SELECT generate_series(0, 3), 'a', 0").await.expect("inserted");
+
+        let update = "UPDATE t SET v = 1 WHERE name = 'a' AND";
+        for (level, conditional) in [("READ COMMITTED", 2), ("REPEATABLE READ", 2), ("SERIALIZABLE", 1)] {
+            run(&mut client, &format!("BEGIN ISOLATION LEVEL {level}; {update} k = 0")).await.expect("begun");
+            for (condition, expected) in [("k = 1", 1), ("k = 2 AND v = 7", 1), ("k = 3 AND v = 0", conditional)] {
+                let text = format!("{update} {condition}");
+                let (result, trips) = counting_trips(outcome(&mut client, &text)).await;
+                assert_eq!((result.as_str(), trips), ("ok", expected), "{level}: {text}");
+            }
+            run(&mut client, "ROLLBACK").await.expect("rolled back");
+        }
+    });
 }
 
 #[test]

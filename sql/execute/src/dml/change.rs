@@ -1,9 +1,12 @@
 //! UPDATE and DELETE.
 //!
 //! ```text
-//!   one table, simple conditions:   access path, locking ─▶ conditions ─▶ assignments ─▶ written, page by page
+//!   one table, simple conditions:   access path ─▶ conditions ─▶ locks ─▶ assignments ─▶ written, page by page
 //!   anything else:                  a query for keys and new values, to its end ─▶ rows locked by key ─▶ written
 //! ```
+//!
+//! Below SERIALIZABLE, the access path takes the locks itself only if the conditions accept every row that it finds. If a
+//! row changes between its read and its lock, the statement keeps the lock and runs again, so it waits for that row once.
 //!
 //! A row that the query finds twice is changed once, by whichever came first; so is one that two parts of a statement find.
 
@@ -12,12 +15,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use shortcuts::Shortcut;
 use sql_bind::dml::{BoundChange, CurrentOf};
-use sql_bind::tree::{EvalContext, Node, Path, Scan, Traits};
+use sql_bind::tree::{Comparison, Equal, EvalContext, Expr, Node, Op, Path, Scan, Traits};
 use sql_catalog::Table;
 use sql_context::Row;
 use sql_error::SqlError;
 use sql_plan::QueryPlan;
-use sql_types::row_bytes;
+use sql_types::{PgType, row_bytes};
 use txn::{Isolation, KeyValue, LockStrength};
 
 use super::held_rows::HeldRows;
@@ -73,8 +76,15 @@ impl ChangePlan {
         let mut held = HeldRows::new(point.is_none());
         let outcome = match (&self.direct, point) {
             (Some(new_values), Some(point)) => {
-                let stored = point.get(self.change.strength(), running).await?;
+                let locks_first =
+                    self.accepts_all_scanned() || running.transaction.isolation() == Isolation::Serializable;
+                let lock = if locks_first { self.change.strength() } else { LockStrength::None };
+                let stored = point.get(lock, running).await?;
                 let mut found = Vec::from_iter(stored.map_or(Ok(None), |stored| self.select(stored, running))?);
+                if !locks_first {
+                    Box::pin(self.lock(running, &found)).await?;
+                }
+
                 self.assign(running, new_values, &mut found).await?;
                 self.change(running, found, &mut changed, &mut held, pending).await
             }
@@ -96,7 +106,7 @@ impl ChangePlan {
         held: &mut HeldRows,
         pending: &mut Pending,
     ) -> Result<(), SqlError> {
-        let (conditions, rel) = self.source.rel.unfiltered();
+        let (_, rel) = self.source.rel.unfiltered();
         let scan = match &rel.node {
             Node::Scan(scan) => scan,
             // The optimizer has found that the conditions never hold.
@@ -106,13 +116,12 @@ impl ChangePlan {
 
         let locks_last = searches_regions_for_keys(scan);
         // Below SERIALIZABLE nobody expects to wait for a row that the conditions leave alone, or to keep others from it.
-        // Nor should such a row's new children wait, at any level.
+        // Nor should such a row's new children wait at SERIALIZABLE, unless the statement names its key.
         let blocks_children = self.change.strength() == LockStrength::Exclusive
             && running.catalog.references_to(self.table.id).next().is_some();
-        let locks_all = !locks_last
-            && (scan.access.is_point(&self.table)
-                || conditions.is_empty()
-                || (running.transaction.isolation() == Isolation::Serializable && !blocks_children));
+        let may_lock_rejected = running.transaction.isolation() == Isolation::Serializable
+            && (scan.access.is_point(&self.table) || !blocks_children);
+        let locks_all = !locks_last && (may_lock_rejected || self.accepts_all_scanned());
         let lock = if locks_all { self.change.strength() } else { LockStrength::None };
         let mut reader = Reader::new(scan, lock, &mut Execution::new(running, &self.source)).await?;
         let key = &self.table.primary_positions;
@@ -142,6 +151,13 @@ impl ChangePlan {
             }
         }
         Ok(())
+    }
+
+    /// Whether the conditions are certain to hold for every row that the access path finds.
+    fn accepts_all_scanned(&self) -> bool {
+        let (conditions, rel) = self.source.rel.unfiltered();
+        let Node::Scan(scan) = &rel.node else { return false };
+        conditions.iter().all(|condition| repeats_varchar_key(scan, condition))
     }
 
     /// Locks rows one region after the other. Gateways that each began with the nearest region would deadlock.
@@ -256,6 +272,28 @@ impl ChangePlan {
         }
         Ok(())
     }
+}
+
+/// Whether a condition only equates a `varchar` column with the value that a point scan looks up. The planner keeps such a
+/// condition because of its cast to `text`.
+fn repeats_varchar_key(scan: &Scan, condition: &Expr) -> bool {
+    if condition.op != Op::Compare(Comparison::Equal) || !scan.access.is_point(&scan.table) {
+        return false;
+    }
+
+    let path = &scan.access.paths[0];
+    path.equal.iter().zip(&path.index_in(&scan.table).columns).any(|(equal, part)| {
+        let is_key = |side: &Expr| {
+            matches!(side.op, Op::Cast(_))
+                && side.ty.base == PgType::Text
+                && side.ty.typmod < 0
+                && side.args[0].ty.base == PgType::Varchar
+                && scan.is_column(part.column_id, &side.args[0])
+        };
+        part.collation.equality().is_none()
+            && condition.args.iter().any(is_key)
+            && matches!(equal, Equal::Value(value) if condition.args.contains(value))
+    })
 }
 
 /// Whether a scan looks for several complete keys in several regions. Locking as it reads would also lock absent keys, in
