@@ -84,7 +84,7 @@ use std::collections::BTreeSet;
 use sql_error::SqlError;
 use sql_functions::FunctionContext;
 use sql_parser::{Annotations, Statement};
-use sql_types::PgType;
+use sql_types::{Field, PgType};
 use sqlparser::tokenizer::Location;
 
 use params::ParamTypes;
@@ -159,6 +159,8 @@ pub struct Binder<'a> {
     constant_growth: std::sync::atomic::AtomicIsize,
     /// See [`Binder::may_have_read_clock`].
     has_complex_constants: std::sync::atomic::AtomicBool,
+    /// See [`Binder::function_row_type`].
+    function_rows: Vec<std::sync::Arc<[Field]>>,
     constraints: domain::KnownConstraints,
 }
 
@@ -195,6 +197,7 @@ impl<'a> Binder<'a> {
             default_depth: 0,
             hides_user_operators: false,
             has_complex_constants: false.into(),
+            function_rows: Vec::new(),
             scopes: vec![Scope::default()],
             named: Vec::new(),
             subplans: 0,

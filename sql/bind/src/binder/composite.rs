@@ -6,6 +6,7 @@ use sql_error::{SqlError, code};
 use sql_types::{CastContext, Datum, Field, PgType, Type};
 
 use super::expression::{fields_of, row};
+use super::scope::Item;
 use super::{Binder, Result, fail};
 use crate::tree::{Expr, Op};
 
@@ -41,11 +42,11 @@ impl Binder<'_> {
         Type { fields: fields.or_else(|| ty.fields.clone()), ..ty.clone() }
     }
 
-    /// Gives a whole-row reference its relation's row type. It stays a record if aliases rename its columns, or if the
+    /// Gives a whole-row reference its item's row type. It stays a record if aliases rename its columns, or if the
     /// relation is still being defined.
-    pub(super) fn with_row_type(&self, mut row: Expr, relation: Option<u32>) -> Expr {
-        let Some(relation) = relation else { return row };
-        let declared = self.with_fields(&PgType::row_of(relation).into());
+    pub(super) fn with_row_type(&self, mut row: Expr, item: &Item) -> Expr {
+        let relation_type = item.relation.map(|relation| self.with_fields(&PgType::row_of(relation).into()));
+        let Some(declared) = relation_type.or_else(|| item.result_type.clone()) else { return row };
 
         let is_alike = |(one, other): (&Field, &Field)| one.name == other.name && one.ty.base == other.ty.base;
         if let (Some(own), Some(fields)) = (&row.ty.fields, &declared.fields)
@@ -55,6 +56,24 @@ impl Binder<'_> {
             row.ty = declared;
         }
         row
+    }
+
+    /// The type of a whole row of a function in FROM. Such a row also converts to other row types by position, as a
+    /// `record` does. Its own copy of the fields identifies it, also outside its subquery.
+    pub(super) fn function_row_type(&mut self, base: PgType) -> Type {
+        let fields = self.context.catalog.user_types().fields(base).map(|fields| fields.iter().cloned().collect());
+        self.function_rows.extend(Option::clone(&fields));
+        Type { fields, ..base.into() }
+    }
+
+    /// `record` for a [function's row](Binder::function_row_type), and `record[]` for an array of them. Other types are unchanged.
+    pub(super) fn convertible_type(&self, ty: &Type) -> PgType {
+        let is_function_row = |fields| self.function_rows.iter().any(|known| std::sync::Arc::ptr_eq(known, fields));
+        match ty.fields.as_ref().is_some_and(is_function_row) {
+            true if ty.base.is_row() => PgType::Record,
+            true => PgType::RecordArray,
+            false => ty.base,
+        }
     }
 
     /// The row type among those of `values` that all the others derive from.

@@ -79,6 +79,8 @@ pub(super) struct Item {
     pub is_present: Option<ColumnId>,
     /// The OID of the table or the view that it is.
     pub relation: Option<u32>,
+    /// The named row type that it returns, if it is a function.
+    pub result_type: Option<Type>,
     /// Its range entry, within a definition that is being resolved or used.
     pub range: Option<RangeId>,
     /// The numbers by which that definition refers to `columns`.
@@ -279,7 +281,7 @@ impl Binder<'_> {
             return item.columns[0].expr.clone();
         }
 
-        let row = self.with_row_type(Output::row(item.columns.clone()), item.relation);
+        let row = self.with_row_type(Output::row(item.columns.clone()), item);
         let mut row = self.if_present(item, row.with_declared_names(&item.field_names));
         self.record_reference(&mut row, || item.range.map(NodeKind::WholeRow));
         row
