@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use clock::TimeSlice;
+use shortcuts::Shortcut;
 use sql_catalog::{IndexDescriptor, KeyFormatter, Table};
 use sql_context::Row;
 use sql_error::SqlError;
@@ -42,10 +43,11 @@ pub async fn check_table(running: &Running, table: &Arc<Table>) -> Result<Vec<Ro
     let partition = PartitionConstraint::bind(table, running.functions())?;
     let mut check = Check { running, table, rules, partition, problems: Vec::new(), slice: TimeSlice::begin() };
     for index in table.all_indexes() {
+        let mut requested_bytes = 0;
         let (start, end) = table.index_span(index);
-        let mut request =
-            ScanRequest { max_rows: PAGE_ROWS, max_bytes: PAGE_BYTES as u64, ..ScanRequest::over(start, end) };
+        let mut request = ScanRequest { max_rows: PAGE_ROWS, ..ScanRequest::over(start, end) };
         loop {
+            request.max_bytes = Shortcut::VerificationPages.next_page_bytes(PAGE_BYTES, &mut requested_bytes);
             let page = running.transaction.scan(&request).await?;
             if index.index_id == table.primary.index_id {
                 check.rows(&page.rows).await?;

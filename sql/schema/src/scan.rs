@@ -61,16 +61,8 @@ impl<'a> Pages<'a> {
     /// Like [`Pages::next`], with a row limit unless that is 0.
     pub async fn next_up_to(&mut self, max_rows: u64) -> Result<Option<Vec<KeyValue>>, SqlError> {
         let Some(Span { start, end }) = self.rest.take() else { return Ok(None) };
-        let max_bytes = Shortcut::SchemaScanPages.page_bytes(PAGE_BYTES, self.requested_bytes);
-        Shortcut::SchemaScanPages.reached_if(self.requested_bytes > 0);
-        self.requested_bytes += max_bytes;
-
-        let request = ScanRequest {
-            max_rows,
-            max_bytes: max_bytes as u64,
-            kind: ReadKind::Unverified,
-            ..ScanRequest::over(start, end)
-        };
+        let max_bytes = Shortcut::SchemaScanPages.next_page_bytes(PAGE_BYTES, &mut self.requested_bytes);
+        let request = ScanRequest { max_rows, max_bytes, kind: ReadKind::Unverified, ..ScanRequest::over(start, end) };
 
         let page = self.running.transaction.scan(&request).await?;
         self.rest = page.resume;

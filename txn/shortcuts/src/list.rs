@@ -80,6 +80,12 @@ shortcuts! {
     ContentionQueue = "contention-queue",
     /// A large temporary table moves from memory to the ranges.
     TemporaryTableOverflow = "temporary-table-overflow",
+    /// A cursor's query reads on by itself, between fetches.
+    StreamingCursors = "streaming-cursors",
+    /// A historical read reuses the verdict of the present policies for equal values.
+    PolicyVerdicts = "policy-verdicts",
+    /// The notifications of several transactions move to the queue together.
+    NotificationBatches = "notification-batches",
 
     // Routines and functions
     /// The query of a set-returning SQL function replaces its call.
@@ -228,6 +234,8 @@ shortcuts! {
     BackfillChunks = "backfill-chunks",
     /// A schema change reads its table in pages.
     SchemaScanPages = "schema-scan-pages",
+    /// CHECK TABLE, the search for duplicates across regions and the comparison of guard tables read pages.
+    VerificationPages = "verification-pages",
 
     // Backups
     /// A backup divides an index into pages and files.

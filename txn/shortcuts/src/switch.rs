@@ -62,6 +62,15 @@ impl Shortcut {
         self.limit(bytes, FORCED_BYTES, earlier_bytes)
     }
 
+    /// The limit on a scan's next page, which is added to `requested_bytes`. A second page counts as reaching the shortcut.
+    #[inline]
+    pub fn next_page_bytes(self, bytes: usize, requested_bytes: &mut usize) -> u64 {
+        let limit = self.page_bytes(bytes, *requested_bytes);
+        self.reached_if(*requested_bytes > 0);
+        *requested_bytes += limit;
+        limit as u64
+    }
+
     /// The limit on each part of some work whose `total` size is known. Several parts count as reaching the shortcut.
     #[inline]
     pub fn part_size(self, size: usize, total: usize) -> usize {

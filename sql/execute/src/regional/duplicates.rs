@@ -1,5 +1,6 @@
 //! Finds unique values that occur in several regions, by one merged scan of their index.
 
+use shortcuts::Shortcut;
 use sql_catalog::{IndexDescriptor, Table};
 use sql_error::SqlError;
 use txn::{KeyValue, ReadKind};
@@ -10,13 +11,14 @@ use crate::index_scan::IndexScan;
 use crate::mutation::{self, Mutant};
 
 /// The size of all regions' pages together.
-const PAGE_BYTES: u64 = 2 << 20;
+const PAGE_BYTES: usize = 2 << 20;
 
 /// A scan for the duplicates of one index. Its reads are not verified at the commit.
 pub(crate) struct Duplicates<'a> {
     table: &'a Table,
     index: &'a IndexDescriptor,
     scan: IndexScan,
+    requested_bytes: usize,
     page: std::vec::IntoIter<KeyValue>,
     previous: Option<KeyValue>,
 }
@@ -43,6 +45,7 @@ impl<'a> Duplicates<'a> {
             table,
             index,
             scan: scan_all(table, index, &[], ReadKind::Unverified),
+            requested_bytes: 0,
             page: Vec::new().into_iter(),
             previous: None,
         })
@@ -62,7 +65,8 @@ impl<'a> Duplicates<'a> {
             }
 
             tokio::task::coop::consume_budget().await;
-            self.page = self.scan.next(&running.transaction, 0, PAGE_BYTES).await?.into_iter();
+            let max_bytes = Shortcut::VerificationPages.next_page_bytes(PAGE_BYTES, &mut self.requested_bytes);
+            self.page = self.scan.next(&running.transaction, 0, max_bytes).await?.into_iter();
         }
     }
 

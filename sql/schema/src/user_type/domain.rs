@@ -15,19 +15,16 @@ use sql_parser::ddl::{ColumnOption, ColumnOptionDef};
 use sql_parser::{Statement, TypeChange};
 use sql_types::Datum;
 use sqlparser::ast::{self, DataType, Ident, ObjectName};
-use txn::{ReadKind, ScanRequest};
 
 use super::is_pseudo_type;
 use crate::context::Ddl;
 use crate::definitions::{functions, resolve_expression};
 use crate::index_definition::refuse_unenforced;
 use crate::names::free_name;
+use crate::scan::Pages;
 use crate::type_change::Alteration;
 
 const ROUTINES_IN_CHECKS: Feature = Feature::catalog_v5("a procedural function in a domain constraint");
-
-/// Bytes of rows that are verified at a time.
-const CHUNK_BYTES: u64 = 1 << 20;
 
 pub(super) async fn new_domain(
     ddl: &mut Ddl<'_>,
@@ -161,15 +158,17 @@ async fn verify_stored(
         }
     }
 
-    let transaction = ddl.host.transaction();
+    let reader = ddl.running(Arc::from([]));
     for table in &alteration.tables {
         let places: Vec<usize> = (0..table.columns.len()).filter(|at| is_of_domain(&table.columns[*at])).collect();
-        let (codec, (start, end)) = (table.codec.only(|at| places.contains(&at)), table.index_span(&table.primary));
-        let first = ScanRequest { max_bytes: CHUNK_BYTES, kind: ReadKind::Unverified, ..ScanRequest::over(start, end) };
-        let mut next = (!places.is_empty()).then_some(first);
-        while let Some(request) = next {
-            let page = transaction.scan(&request).await?;
-            let mut rows = page.rows.iter().map(|found| codec.decode(&found.value)).collect::<Result<Vec<_>, _>>()?;
+        if places.is_empty() {
+            continue;
+        }
+
+        let codec = table.codec.only(|at| places.contains(&at));
+        let mut pages = Pages::new(&reader, table, &table.primary);
+        while let Some(page) = pages.next().await? {
+            let mut rows = page.iter().map(|found| codec.decode(&found.value)).collect::<Result<Vec<_>, _>>()?;
             for &at in &places {
                 let is_refused = match condition {
                     Some(condition) => {
@@ -185,7 +184,6 @@ async fn verify_stored(
                     return Err(violation(table, &table.columns[at].name, condition.is_some()));
                 }
             }
-            next = page.resume.map(|rest| request.resumed(rest));
         }
     }
     Ok(())

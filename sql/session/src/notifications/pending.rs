@@ -10,6 +10,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use shortcuts::Shortcut;
 use sql_error::{RetryScope, SqlError};
 use txn::{Database, ScanRequest, Timestamp, Transaction, TxnOptions};
 
@@ -17,7 +18,7 @@ use super::queue::{append_from, pending_key};
 use crate::mutation::{self, Mutant};
 
 /// Limits on the entries that one transaction moves.
-const BATCH_ENTRIES: u64 = 1_000;
+const BATCH_ENTRIES: usize = 1_000;
 const BATCH_BYTES: u64 = 256 << 10;
 
 /// How long a scan waits for an unfinished commit. That commit may be waiting for a lock of the scan's caller.
@@ -51,7 +52,8 @@ async fn try_move_batch(database: &Database, through: Timestamp) -> Result<(Opti
     transaction.set_non_blocking(true);
 
     let span = ScanRequest::over(pending_key(Timestamp::MIN, &[]), pending_key(through.next(), &[]));
-    let mut request = ScanRequest { max_rows: BATCH_ENTRIES, max_bytes: BATCH_BYTES, ..span };
+    let max_rows = Shortcut::NotificationBatches.batch_rows(BATCH_ENTRIES) as u64;
+    let mut request = ScanRequest { max_rows, max_bytes: BATCH_BYTES, ..span };
     let mut page = transaction.scan(&request).await?;
     while let Some(rest) = page.resume.take_if(|_| page.rows.is_empty()) {
         request = request.resumed(rest);
@@ -60,6 +62,8 @@ async fn try_move_batch(database: &Database, through: Timestamp) -> Result<(Opti
     if page.rows.is_empty() {
         return Ok((None, false));
     }
+
+    Shortcut::NotificationBatches.reached_if(page.rows.len() > 1);
 
     // For its commit wait: a client that hears of a transaction finds its rows on any node.
     transaction.commit().await?;

@@ -25,6 +25,7 @@ mod rows;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use shortcuts::Shortcut;
 use sql_bind::normalize;
 use sql_context::Column;
 use sql_context::activity::{Activity, OpenCursor};
@@ -166,7 +167,7 @@ impl Session {
         let streaming = self.open.cursors.values().filter(|cursor| cursor.rows.is_streaming()).count();
         let may_wait = may_suspend && streaming < STREAMING_MAX;
         // A query must not read on while its routine executes other statements.
-        let streams = may_wait && !planned.is_eager && !self.calls.is_within();
+        let streams = may_wait && !planned.is_eager && !self.calls.is_within() && Shortcut::StreamingCursors.is_taken();
         let limit = RowLimit::Resumable(0);
         let is_locking = planned.locks_rows() && !options.is_holdable;
         let only_skips = is_locking && !executor::reads_after_locking(query);

@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use shortcuts::Shortcut;
 use sql_catalog::{Catalog, EnabledRoles, Table};
 use sql_context::SessionBase;
 use sql_error::{RetryScope, SqlError, code};
@@ -19,7 +20,7 @@ use super::reader_id;
 use crate::shared::Shared;
 
 /// Bytes of a guard table that are compared at a time.
-const PAGE_BYTES: u64 = 1 << 20;
+const PAGE_BYTES: usize = 1 << 20;
 
 /// The access state of a historical transaction.
 pub(in crate::session) struct HistoricalAccess {
@@ -263,20 +264,26 @@ async fn has_same_rows(shared: &Shared, past: &Transaction, table: &Table) -> Re
 struct RowReader<'a> {
     transaction: &'a Transaction,
     request: Option<ScanRequest>,
+    requested_bytes: usize,
     page: std::vec::IntoIter<KeyValue>,
 }
 
 impl<'a> RowReader<'a> {
     fn new(transaction: &'a Transaction, table: &Table) -> Self {
         let (start, end) = table.index_span(&table.primary);
-        let request = ScanRequest { max_bytes: PAGE_BYTES, ..ScanRequest::over(start, end) };
-        RowReader { transaction, request: Some(request), page: Vec::new().into_iter() }
+        RowReader {
+            transaction,
+            request: Some(ScanRequest::over(start, end)),
+            requested_bytes: 0,
+            page: Vec::new().into_iter(),
+        }
     }
 
     async fn next(&mut self) -> Result<Option<KeyValue>, SqlError> {
         while self.page.as_slice().is_empty()
-            && let Some(request) = self.request.take()
+            && let Some(mut request) = self.request.take()
         {
+            request.max_bytes = Shortcut::VerificationPages.next_page_bytes(PAGE_BYTES, &mut self.requested_bytes);
             let page = self.transaction.scan(&request).await?;
             self.request = page.resume.map(|rest| request.resumed(rest));
             self.page = page.rows.into_iter();

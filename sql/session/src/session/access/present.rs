@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use shortcuts::Shortcut;
 use sql_bind::Binder;
 use sql_bind::tree::RoutineCall;
 use sql_catalog::{Catalog, Table};
@@ -51,7 +52,7 @@ impl PolicyTester {
     /// Whether a role may read a row. `args` are the OIDs of the table and the role, and the row as `past` lays it out.
     pub async fn passes(&mut self, past: &Catalog, args: &[Datum]) -> Result<bool, SqlError> {
         let key = packed(args);
-        if let Some(known) = self.verdicts.get(&key) {
+        if let Some(known) = self.verdicts.get(&key).filter(|_| Shortcut::PolicyVerdicts.is_taken()) {
             return Ok(*known);
         }
 
