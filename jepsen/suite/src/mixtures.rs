@@ -25,6 +25,11 @@ const EXTREMES: [&str; 2] = ["off", "forced"];
 /// The selection of the third round. Forcing the shortcuts that it excepts keeps others from applying.
 const UNMASKED: &str = "forced,write-spill=default,untracked-locks=default,vectorized-plan=default,merged-spans=off";
 
+const CORPUS: &str = "../sql/tests/corpus";
+
+/// The simulated workloads whose shortcuts no other test reaches.
+const REQUIRED_WORKLOADS: [&str; 2] = ["backup", "notify"];
+
 const SIMULATIONS_PER_ROUND: usize = 3;
 
 /// `jepsen mixtures`
@@ -78,10 +83,10 @@ async fn run_rounds(bed: &TestBed, random: &Random, time: Duration) -> Result<()
         failures.extend(run_round(bed, &selection, &random.fork(&selection), time).await?);
     }
 
-    let reached = bed.reached_shortcuts()?;
-    let names = Shortcut::ALL.iter().map(|shortcut| shortcut.name());
-    let unreached = names.filter(|name| !reached.lines().any(|line| line == *name));
-    failures.extend(unreached.map(|name| format!("no test reached the shortcut {name}")));
+    if !bed.unreached_shortcuts().is_empty() {
+        failures.extend(reach_remaining(bed, time / 3).await?);
+    }
+    failures.extend(bed.unreached_shortcuts().iter().map(|name| format!("no test reached the shortcut {name}")));
 
     ensure!(failures.is_empty(), "{} failures:\n{}", failures.len(), failures.join("\n"));
     println!("no difference in {} s; all {} shortcuts were reached", begun.elapsed().as_secs(), Shortcut::ALL.len());
@@ -90,17 +95,14 @@ async fn run_rounds(bed: &TestBed, random: &Random, time: Duration) -> Result<()
 
 /// Gives each kind of test a share of the whole run's `time`. Returns the commands that reproduce its failures.
 async fn run_round(bed: &TestBed, selection: &str, random: &Random, time: Duration) -> Result<Vec<String>> {
-    let mut files = files_in("../sql/tests/corpus")?;
+    let mut files = files_in(CORPUS)?;
     files.sort_by_cached_key(|_| random.next_u64());
     let is_extreme = EXTREMES.contains(&selection);
     let corpus_time = if is_extreme { time / 5 } else { time / 180 };
 
     let workloads = workload::simulated_names();
     let simulation = |seed: u64| Test::Simulation { seed, workload: workloads[seed as usize % workloads.len()] };
-    // No other test reaches the shortcuts of backup and restore.
-    let backup = round::seeds(random).take(usize::from(is_extreme));
-    let backup = backup.map(|seed| Test::Simulation { seed, workload: "backup" });
-    let simulations: Vec<_> = backup.chain(round::seeds(random).map(simulation)).take(SIMULATIONS_PER_ROUND).collect();
+    let simulations: Vec<_> = round::seeds(random).map(simulation).take(SIMULATIONS_PER_ROUND).collect();
 
     let mut round = bed.start(selection, None).await?;
     let mut failures = Vec::new();
@@ -109,7 +111,25 @@ async fn run_round(bed: &TestBed, selection: &str, random: &Random, time: Durati
     failures.extend(run_for(&round, "corpus files", files.into_iter().map(Test::Corpus), corpus_time).await?);
     round.stop_cluster(!failures.is_empty());
 
+    if is_extreme {
+        let required = round::seeds(random).zip(REQUIRED_WORKLOADS);
+        let required = required.map(|(seed, workload)| Test::Simulation { seed, workload });
+        failures.extend(run_for(&round, "required simulations", required, Duration::MAX).await?);
+    }
     failures.extend(run_for(&round, "simulations", simulations.into_iter(), time / 180).await?);
+    Ok(failures)
+}
+
+/// Runs corpus files, the shortest first, until every shortcut has been reached. A round samples too few to be sure of that.
+async fn reach_remaining(bed: &TestBed, time: Duration) -> Result<Vec<String>> {
+    println!("{}={UNMASKED}, to reach {}", shortcuts::VARIABLE, bed.unreached_shortcuts().join(", "));
+    let mut files = files_in(CORPUS)?;
+    files.sort_by_cached_key(|file| file.metadata().map_or(0, |metadata| metadata.len()));
+    let tests = files.into_iter().map(Test::Corpus).take_while(|_| !bed.unreached_shortcuts().is_empty());
+
+    let mut round = bed.start(UNMASKED, None).await?;
+    let failures = run_for(&round, "corpus files", tests, time).await?;
+    round.stop_cluster(!failures.is_empty());
     Ok(failures)
 }
 

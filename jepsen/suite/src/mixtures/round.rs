@@ -7,6 +7,7 @@ use anyhow::{Context, Result};
 use clock::Random;
 use jepsen_harness::cluster::{Cluster, ClusterConfig, child_command};
 use jepsen_harness::postgres::{self, Server};
+use shortcuts::Shortcut;
 use tempfile::TempDir;
 
 use crate::differential::gateways;
@@ -102,9 +103,11 @@ impl TestBed {
         Ok(Round { bed: self, environment, gateways, cluster: Some((cluster, directory)) })
     }
 
-    /// The names of the shortcuts that any process has reached, one on each line.
-    pub fn reached_shortcuts(&self) -> Result<String> {
-        std::fs::read_to_string(self.reached_file()).context("no process reported a shortcut")
+    /// The names of the shortcuts that no process has reported.
+    pub fn unreached_shortcuts(&self) -> Vec<&'static str> {
+        let reached = std::fs::read_to_string(self.reached_file()).unwrap_or_default();
+        let names = Shortcut::ALL.iter().map(|shortcut| shortcut.name());
+        names.filter(|name| !reached.lines().any(|line| line == *name)).collect()
     }
 
     fn reached_file(&self) -> PathBuf {
