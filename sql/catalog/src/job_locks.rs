@@ -154,6 +154,11 @@ impl JobStep {
         self.writer.lock_gathered(&self.transaction, false).await.map_err(retry_waits)
     }
 
+    /// Keeps other transactions from changing these objects until the step ends.
+    pub async fn keep_unchanged(&mut self, ids: &[u32]) -> Result<(), SqlError> {
+        self.writer.keep_unchanged(&self.transaction, ids).await.map_err(retry_waits)
+    }
+
     /// Removes an object.
     pub async fn delete(&mut self, id: u32) -> Result<(), SqlError> {
         self.writer.delete(&self.transaction, id).await.map_err(retry_waits)

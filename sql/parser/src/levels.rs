@@ -138,7 +138,7 @@ impl Measure {
     fn step(&mut self, step: Step<'_>) -> ControlFlow<()> {
         match step {
             Step::Query(query) => self.enter(1 + set_operations(&query.body)),
-            Step::TableFactor => self.enter(1),
+            Step::TableFactor(_) => self.enter(1),
             Step::Expr(expr) => self.enter_expression(expr),
             Step::Leave => self.leave(),
             Step::Relation(_) => ControlFlow::Continue(()),

@@ -90,10 +90,10 @@ pub use schema_object_statement::{MappingChange, ObjectChange, ObjectOption, Sch
 pub use session_statement::{Execute, Explain, Explained, Set, TransactionMode};
 pub use statement::{
     ChannelStatement, Maintained, Partitioning, SessionsStatement, Statement, StatementKind, TwoPhaseAction,
-    ZoneChange, ZoneTarget,
+    ZoneChange, ZoneTarget, walk_statement,
 };
 pub use table_statement::{
     ExclusionConstraint, KeptQuery, NewRelation, TableChange, TableElement, TableStatement, TuningChange,
 };
 pub use type_statement::{AttributeChange, TypeChange, TypeStatement};
-pub use visit::{count_relations, for_each_expression};
+pub use visit::{Step, count_relations, for_each_expression};

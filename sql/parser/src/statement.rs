@@ -1,5 +1,6 @@
 //! A parsed statement: sqlparser's tree, or a node of ours for what only Meridian has (`ALTER TABLE … SPLIT AT`, `SHOW RANGES`, …).
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use sql_context::memory::Hold;
@@ -11,6 +12,7 @@ use crate::copy_statement::CopyStatement;
 use crate::cursor_statement::{CursorOptions, CursorStatement};
 use crate::dml::{Body, Command, Dml, Preparable};
 use crate::session_statement::{Execute, Explain, Set, TransactionMode};
+use crate::visit::{Step, walk};
 
 /// One parsed statement.
 #[derive(Clone, Debug)]
@@ -388,4 +390,24 @@ impl Statement {
     pub fn begins_transaction(&self) -> bool {
         matches!(&**self.kind, StatementKind::Begin { .. })
     }
+}
+
+/// Calls `visit` for each step of the query or the DML that a statement executes. The written table is not a step.
+pub fn walk_statement(statement: &Statement, visit: &mut dyn FnMut(Step<'_>)) {
+    let _ = with_room(statement.levels(), || {
+        let visit: &mut dyn FnMut(Step<'_>) -> ControlFlow<()> = &mut |step| {
+            visit(step);
+            ControlFlow::Continue(())
+        };
+        match &**statement.kind {
+            StatementKind::Sql(tree) => walk(tree, visit),
+            StatementKind::Dml(tree) => walk(tree, visit),
+            StatementKind::Cursor(CursorStatement::Declare { query, .. }) => walk(query, visit),
+            StatementKind::Table(table) => match &**table {
+                crate::TableStatement::CreateAs { query: Preparable::Query(query), .. } => walk(query, visit),
+                _ => ControlFlow::Continue(()),
+            },
+            _ => ControlFlow::Continue(()),
+        }
+    });
 }

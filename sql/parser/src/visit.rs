@@ -7,12 +7,16 @@ use std::ops::ControlFlow;
 use sqlparser::ast::{Expr, ObjectName, Query, TableFactor, Visit, Visitor};
 
 /// What a walk meets, in the order of the text.
-pub(crate) enum Step<'a> {
+pub enum Step<'a> {
+    /// A query or a subquery.
     Query(&'a Query),
-    TableFactor,
+    /// An item of a FROM clause.
+    TableFactor(&'a TableFactor),
+    /// An expression.
     Expr(&'a Expr),
     /// The end of the innermost query, table factor or expression.
     Leave,
+    /// The name of a relation, or of a WITH query.
     Relation(&'a ObjectName),
 }
 
@@ -54,8 +58,8 @@ impl Visitor for Walker<'_> {
         self.0(Step::Leave)
     }
 
-    fn pre_visit_table_factor(&mut self, _: &TableFactor) -> ControlFlow<()> {
-        self.0(Step::TableFactor)
+    fn pre_visit_table_factor(&mut self, factor: &TableFactor) -> ControlFlow<()> {
+        self.0(Step::TableFactor(factor))
     }
 
     fn post_visit_table_factor(&mut self, _: &TableFactor) -> ControlFlow<()> {

@@ -47,6 +47,12 @@ pub(crate) struct RestoredTable {
     pub new: Arc<Table>,
     /// Whether their databases have different locales.
     pub changes_locale: bool,
+    /// The IDs of the index expressions and generated columns that may have other values in this cluster.
+    pub stale_columns: BTreeSet<u32>,
+    /// The new OIDs of the checks that may have other results in this cluster.
+    pub stale_checks: BTreeSet<u32>,
+    /// Whether its rows may break a check, a domain or a partition bound, or have a stale generated column.
+    pub needs_validation: bool,
 }
 
 fn locale_of(catalog: &Catalog, schema_id: u32) -> Option<&sql_catalog::Locale> {
@@ -110,7 +116,14 @@ impl Plan {
             match (old, catalog.table(new.id())) {
                 (Descriptor::Table(old), Some(new)) if new.kind().has_storage() => {
                     let changes_locale = locale_of(source, old.schema_id) != locale_of(&catalog, new.schema_id);
-                    tables.push(RestoredTable { old: Table::new(*old), new: new.clone(), changes_locale });
+                    tables.push(RestoredTable {
+                        old: Table::new(*old),
+                        new: new.clone(),
+                        changes_locale,
+                        stale_columns: BTreeSet::new(),
+                        stale_checks: BTreeSet::new(),
+                        needs_validation: false,
+                    });
                 }
                 (Descriptor::Sequence(old), _) => sequences.push((old.id, new.id())),
                 _ => {}
