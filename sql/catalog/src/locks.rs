@@ -212,8 +212,16 @@ impl Wait<'_> {
 }
 
 pub(crate) fn waits_of(locks: &[LockReport], backend_pid: u32) -> impl Iterator<Item = Wait<'_>> {
+    waits_where(locks, move |lock| lock.backend_pid == Some(backend_pid))
+}
+
+/// The waits of the requests that `is_own` selects.
+pub fn waits_where(
+    locks: &[LockReport],
+    is_own: impl Fn(&LockReport) -> bool + Copy,
+) -> impl Iterator<Item = Wait<'_>> {
     by_key(locks).flat_map(move |of_key| {
-        let own = of_key.iter().enumerate().filter(move |(_, lock)| lock.backend_pid == Some(backend_pid));
+        let own = of_key.iter().enumerate().filter(move |(_, lock)| is_own(lock));
         own.flat_map(|(place, waiter)| blockers(of_key, place).map(|blocker| Wait { waiter, blocker }))
     })
 }

@@ -64,8 +64,9 @@ pub struct Entry {
 /// The stored form of a [`PreparedTxn`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordRef {
+    /// The transaction's ID, as lock reports have it.
     #[serde(rename = "id")]
-    pub(crate) id: [u8; 16],
+    pub id: [u8; 16],
     #[serde(rename = "anchor")]
     pub(crate) anchor: Vec<u8>,
     /// When the transaction began to prepare, in nanoseconds since the Unix epoch.

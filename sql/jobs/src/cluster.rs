@@ -5,6 +5,8 @@ use bytes::Bytes;
 use sql_error::SqlError;
 use txn::Span;
 
+use crate::record::JobId;
+
 /// The cluster state that jobs depend on.
 #[async_methods]
 pub trait JobCluster: Send + Sync {
@@ -22,4 +24,8 @@ pub trait JobCluster: Send + Sync {
     /// # Errors
     /// When the range directory is unavailable.
     async fn range_starts(&self, span: Span) -> Result<Vec<Bytes>, SqlError>;
+
+    /// Describes the holder of a lock that a job on this node waits for. Requests without a session count as the job's
+    /// if they wait within `spans`.
+    async fn blocker(&self, job: JobId, spans: Vec<Span>) -> Option<String>;
 }

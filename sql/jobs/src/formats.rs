@@ -14,6 +14,7 @@ fn jobs() {
     golden.bytes("active job", store::key(store::ACTIVE, id));
     golden.bytes("finished job", store::key(store::FINISHED, id));
     golden.bytes("job payload", store::key(store::PAYLOAD, id));
+    golden.bytes("job wait", store::key(store::WAIT, id));
     golden.bytes("job ID counter", store::ID_COUNTER);
     golden.bytes("protected timestamp", kv_types::keys::protection(id.0));
 

@@ -36,6 +36,7 @@ mod registry;
 mod store;
 #[cfg(test)]
 mod tests;
+mod waits;
 mod worker;
 
 pub use cluster::JobCluster;
@@ -45,4 +46,5 @@ pub use progress::{Progress, SpanSet};
 pub use record::{IndexBuild, JobId, JobRecord, JobStatus, NewJob};
 pub use registry::Jobs;
 pub use store::list;
+pub use waits::{Waiting, waiting_for};
 pub use worker::JobCounts;

@@ -152,6 +152,9 @@ pub struct JobRecord {
     /// When its protected timestamp expires, if it has one.
     #[serde(rename = "protected_until_ns")]
     pub protected_until_ns: Option<u64>,
+    /// The reason why it waits. Only a [listing](crate::list) of all jobs has it.
+    #[serde(skip)]
+    pub waiting_for: Option<String>,
     /// False after the point of no return.
     #[serde(rename = "is_revertible")]
     pub(crate) is_revertible: bool,
@@ -177,6 +180,7 @@ impl JobRecord {
             modified_ns: now_ns,
             retried_error: None,
             protected_until_ns: None,
+            waiting_for: None,
             is_revertible: true,
             failure: None,
         }

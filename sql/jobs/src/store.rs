@@ -5,6 +5,7 @@
 //!   \x03 q \x7f c         the counter of IDs
 //!   \x03 q \x7f f <id>    the record of a finished job
 //!   \x03 q \x7f p <id>    the payload of an unfinished job, in JSON
+//!   \x03 q \x7f w <id>    the epoch and the reason of its last reported wait, in JSON
 //!   \x03 p <id>           its protected timestamp, which `kv` reads
 //! ```
 //!
@@ -24,6 +25,7 @@ pub(crate) const ACTIVE: &[u8] = b"\x03q\x7fa";
 pub(crate) const ID_COUNTER: &[u8] = b"\x03q\x7fc";
 pub(crate) const FINISHED: &[u8] = b"\x03q\x7ff";
 pub(crate) const PAYLOAD: &[u8] = b"\x03q\x7fp";
+pub(crate) const WAIT: &[u8] = b"\x03q\x7fw";
 
 /// How often a transaction is retried after conflicts before the error is returned.
 const RETRIES_MAX: u32 = 8;
@@ -37,11 +39,23 @@ pub async fn list(database: &Database, include_finished: bool) -> Result<Vec<Job
         transaction.set_non_blocking(true);
         let mut records = scan(&transaction, ACTIVE).await?;
         if include_finished {
+            read_waits(&transaction, &mut records).await?;
             records.extend(scan(&transaction, FINISHED).await?);
         }
         Ok(records)
     })
     .await
+}
+
+/// Adds the reasons that their current claims have reported to the records of unfinished jobs.
+async fn read_waits(transaction: &Transaction, records: &mut [JobRecord]) -> Result<(), SqlError> {
+    for record in records.iter_mut().filter(|record| record.node.is_some()) {
+        if let Some(value) = transaction.get(key(WAIT, record.id), LockStrength::None).await? {
+            let (epoch, reason): (u64, Option<String>) = decode(&value)?;
+            record.waiting_for = reason.filter(|_| epoch == record.epoch);
+        }
+    }
+    Ok(())
 }
 
 pub(crate) fn key(prefix: &[u8], id: JobId) -> Bytes {
@@ -155,6 +169,7 @@ pub(crate) async fn delete_finished(database: &Database, before_ns: u64) -> Resu
         for record in scan(&transaction, FINISHED).await? {
             if record.modified_ns < before_ns {
                 transaction.delete(key(FINISHED, record.id)).await?;
+                transaction.delete(key(WAIT, record.id)).await?;
             }
         }
         Ok(())

@@ -268,6 +268,10 @@ impl JobKind for Script {
 
 #[async_methods]
 impl JobCluster for Script {
+    async fn blocker(&self, _: crate::JobId, _: Vec<Span>) -> Option<String> {
+        None
+    }
+
     fn require_jobs(&self) -> Result<(), SqlError> {
         Ok(())
     }

@@ -24,7 +24,7 @@ use crate::cluster::JobCluster;
 use crate::failure::is_transient;
 use crate::job::{Job, JobKind, PROTECTION_LIFETIME};
 use crate::record::{JobId, JobRecord, JobStatus};
-use crate::store;
+use crate::{store, waits};
 
 /// How often a node looks for jobs to adopt, and a worker for requests from other nodes.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -81,7 +81,7 @@ impl Worker {
             let result = tokio::select! {
                 biased;
                 () = self.interrupted(&job) => continue,
-                result = contained_async(0, step) => result,
+                result = waits::observe(&job, contained_async(0, step)) => result,
             };
 
             let Some(record) = self.record_result(&job, &result).await? else { continue };

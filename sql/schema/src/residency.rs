@@ -120,6 +120,7 @@ pub async fn wait_for_placement(
     cluster: &dyn ClusterView,
     tables: &[(u32, IndexZones)],
 ) -> Result<Option<SqlError>, SqlError> {
+    let _wait = sql_jobs::waiting_for("new ranges to move to the nodes that their constraints allow");
     let mut base = cluster.base_zone()?;
     for (name, value) in NamedZone::Default.read(&*database.begin(TxnOptions::default())?).await? {
         base.set(&name, &value)?;

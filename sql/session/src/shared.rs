@@ -144,11 +144,12 @@ impl Shared {
         let (memory_bytes, cache) = (settings.query_memory_bytes, &settings.column_cache);
         let resources =
             Resources::new(database.clone(), peers.clone(), tasks.clone(), query_tasks, memory_bytes, cache)?;
+        let job_cluster = job_cluster::Adapter::new(&cluster, &database, &manager, &peers, &sessions);
         let backups = Arc::new(sql_backup::Node {
             database: database.clone(),
             cluster: cluster.clone(),
             manager: manager.clone(),
-            jobs: Jobs::new(database.clone(), Arc::new(job_cluster::Adapter(cluster.clone()))),
+            jobs: Jobs::new(database.clone(), Arc::new(job_cluster)),
             resources: Arc::new(resources),
             destinations,
             random: random.clone(),

@@ -244,7 +244,7 @@ impl LockState {
         self.queue.iter().for_each(|waiter| waiter.changed.notify_one());
     }
 
-    /// The holders, then the transactions that wait, in order.
+    /// The holders, then the waiters, in order. A read outside any transaction, such as an export, has the ID zero.
     pub fn list(&self, key: &Bytes, now: Timestamp) -> impl Iterator<Item = LockInfo> {
         let info = move |txn, strength, granted, since| LockInfo { key: key.clone(), txn, strength, granted, since };
         let held = self.holders.iter().map(move |holder| {
@@ -253,7 +253,9 @@ impl LockState {
         });
         let waiting = self.queue.iter().filter(|waiter| waiter.turn != Turn::Go);
         held.chain(waiting.filter_map(move |waiter| {
-            Some(info(waiter.txn_id()?, waiter.access.strength(), false, waiter.since.elapsed()))
+            let strength = waiter.access.strength();
+            let anonymous = (strength == LockStrength::None).then(|| TxnId::from_bytes([0; 16]));
+            Some(info(waiter.txn_id().or(anonymous)?, strength, false, waiter.since.elapsed()))
         }))
     }
 }

@@ -91,10 +91,12 @@ pub fn pg_stat_progress_create_index(table: &SystemTable, context: &Context, job
 }
 
 fn running_status(job: &JobRecord) -> Option<String> {
-    match &job.retried_error {
+    let status = match &job.retried_error {
         Some(error) => Some(format!("retrying after an error: {error}")),
         None => Some(job.progress.phase.clone()).filter(|phase| !phase.is_empty()),
-    }
+    };
+    let wait = job.waiting_for.as_ref().map(|reason| format!("waiting for {reason}"));
+    status.into_iter().chain(wait).reduce(|status, wait| format!("{status}; {wait}"))
 }
 
 fn fraction_completed(job: &JobRecord) -> f64 {

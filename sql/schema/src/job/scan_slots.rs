@@ -35,6 +35,7 @@ impl ScanSlots {
     }
 
     pub async fn acquire(&self, manager: &CatalogManager, process: u32) -> ScanSlot<'_> {
+        let _wait = sql_jobs::waiting_for(format!("one of the node's {SLOTS} slots for table scans"));
         let mut freed = pin!(self.free.acquire());
         let permit = loop {
             if let Ok(permit) = timeout(CHECK_INTERVAL, &mut freed).await {

@@ -154,6 +154,7 @@ impl JobKind for Migration {
         let total = job.progress().await?.done + pending.len() as u64;
 
         let session = self.context(self.manager.current()).await?.session;
+        session.activity.state.lock().application_name = format!("job {}", job.id());
         let mut locks = JobLocks::new(&self.manager, &session.activity, &[sql_catalog::job_lock_id(job.id().0)]);
 
         for batch in pending.chunks(BATCH_SIZE) {
