@@ -118,7 +118,7 @@ shortcuts! {
     LimitPushdown = "limit-pushdown",
     /// An expensive join is ordered by dynamic programming.
     JoinOrderSearch = "join-order-search",
-    /// Partitions that the conditions exclude are not read.
+    /// Partitions and generated regions that the conditions exclude are not read.
     PartitionPruning = "partition-pruning",
     /// Conditions are served by a secondary index.
     SecondaryIndexes = "secondary-indexes",

@@ -141,8 +141,11 @@ impl Binder<'_> {
             column.generated.as_ref().ok_or_else(|| SqlError::internal("a virtual column has no expression"))?;
 
         let mut binder = Binder::new(FunctionContext { session, ..self.context }, "", &[]).for_stored_text();
-        binder.applies_collations = column.applies_collations;
-        binder.orders_like_queries = table.text_rules.orders_like_queries;
+        // Only index expressions keep older rules. Writers compute a stored column by today's.
+        if column.is_virtual() {
+            binder.applies_collations = column.applies_collations;
+            binder.orders_like_queries = table.text_rules.orders_like_queries;
+        }
         binder.inlines = inlines;
         binder.columns = std::mem::take(&mut self.columns);
         binder.scope().items.push(Item { name: Some(table.name.clone()), ..item.clone() });

@@ -2,6 +2,7 @@
 //!
 //! A plan does not name the gateway's region. The executor orders the regions each time that it starts a scan.
 
+use shortcuts::Shortcut;
 use sql_bind::tree::{ColumnId, Equal, Expr, Op, Path, Scan};
 use sql_catalog::IndexColumn;
 use sql_types::CastContext;
@@ -49,7 +50,7 @@ fn derive(scan: &Scan, conditions: &[&Expr]) -> Option<Expr> {
             None => is_complete = false,
         }
     });
-    is_complete.then_some(region)
+    (is_complete && Shortcut::PartitionPruning.is_taken()).then_some(region)
 }
 
 /// The constant, parameter or outer column that a condition equates a column with, in the column's type.
