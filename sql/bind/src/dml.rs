@@ -37,5 +37,5 @@ pub use partition_key::BoundPartitionKey;
 pub use row_exprs::RowExprs;
 pub use rules::{BoundRowCheck, BoundRules};
 pub use statement::{BoundBody, BoundStatement, BoundStep, resolve_statement};
-pub use target::written;
+pub use target::load_target;
 pub use triggers::BoundTriggers;

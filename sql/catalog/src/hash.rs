@@ -1,21 +1,32 @@
 //! The hashes of values, equal to those of PostgreSQL on a little-endian machine.
 //!
 //! They decide which hash partition stores a row, so they must never change. They match PostgreSQL's because pg_dump
-//! loads each partition directly. Enums are the exception: PostgreSQL hashes their OIDs, and dumps them through the root.
+//! loads each partition directly. [`crate::partition_dump`] handles the exceptions.
 //!
 //! Source: Bob Jenkins, "lookup3" (2006).
 
+use sql_error::stack::level;
 use sql_error::{SqlError, code};
-use sql_types::{Datum, Encoding, Numeric, PgType, UserKind, char_byte, encode_binary};
+use sql_types::{Datum, Encoding, JsonKind, JsonbRef, Numeric, PgType, Span, UserKind, char_byte, encode_binary};
 
 const PARTITION_SEED: u64 = 0x7A5B_2236_7996_DCFD;
+const JSON_ARRAY: u64 = 0x4000_0000_4000_0000;
+const JSON_OBJECT: u64 = 0x2000_0000_2000_0000;
 const MICROS_PER_DAY: i64 = 86_400_000_000;
 
 /// Whether a type can be part of a hash partition key.
 pub fn is_hashable(ty: PgType) -> bool {
+    let scalar = ty.element().unwrap_or(ty);
+    is_hashable_in_version_5(ty)
+        || matches!(scalar, PgType::Jsonb | PgType::Tid | PgType::Xid8)
+        || (scalar.range().is_some() && scalar.user_oid().is_none())
+}
+
+/// Whether nodes of cluster version 5 can hash it too.
+pub fn is_hashable_in_version_5(ty: PgType) -> bool {
     use PgType::{Bool, Bytea, Cidr, Float4, Float8, Inet, Interval, QChar, Uuid};
     match ty.element() {
-        Some(element) => is_hashable(element),
+        Some(element) => is_hashable_in_version_5(element),
         None => {
             ty.is_integer()
                 || ty.is_oid()
@@ -77,12 +88,66 @@ pub fn hash_value(value: &Datum, ty: PgType, seed: u64) -> Result<u64, SqlError>
         Datum::Array(array) => array.values.iter().try_fold(1, |combined: u64, element| {
             hash_value(element, array.element, seed).map(|hash| combined.wrapping_mul(31).wrapping_add(hash))
         })?,
+        Datum::Jsonb(json) if json.root().is_scalar() => add_json(JSON_ARRAY, json.root(), seed)?,
+        Datum::Jsonb(json) if json.root().count() == 0 => seed,
+        Datum::Jsonb(json) => add_json(0, json.root(), seed)?,
+        Datum::Range(range) if ty.is_multirange() => range.spans.iter().try_fold(1, |combined: u64, span| {
+            hash_range(Some(span), ty, seed).map(|hash| combined.wrapping_mul(31).wrapping_add(hash))
+        })?,
+        Datum::Range(range) => hash_range(range.spans.first(), ty, seed)?,
+        _ if ty == PgType::Tid => hash_bytes(&little_endian_pairs(&binary()?), seed),
         // The binary format counts from PostgreSQL's epoch. That of timetz has two integers.
-        _ if ty.category() == 'D' || ty == PgType::Lsn => {
+        _ if ty.category() == 'D' || matches!(ty, PgType::Lsn | PgType::Xid8) => {
             binary()?.chunks(8).fold(0, |combined, part| combined ^ hash_integer(big_endian(part), seed))
         }
         _ => hash_bytes(&binary()?, seed),
     })
+}
+
+/// Mixes the containers, keys and scalars of a document into a hash, in their stored order.
+fn add_json(hash: u64, json: JsonbRef<'_>, seed: u64) -> Result<u64, SqlError> {
+    let scalar = match json.kind() {
+        JsonKind::Array => {
+            return json
+                .elements()
+                .try_fold(hash ^ JSON_ARRAY, |hash, element| level(|| add_json(hash, element, seed)));
+        }
+        JsonKind::Object => {
+            return json.members().try_fold(hash ^ JSON_OBJECT, |hash, (key, value)| {
+                level(|| add_json(rotate_halves(hash) ^ hash_bytes(key.as_bytes(), seed), value, seed))
+            });
+        }
+        JsonKind::Null => seed.wrapping_add(1),
+        JsonKind::String => hash_bytes(json.as_str().unwrap_or_default().as_bytes(), seed),
+        JsonKind::Number => hash_value(&json.as_number().map_or(Datum::Null, Datum::Numeric), PgType::Numeric, seed)?,
+        JsonKind::Bool => match (json.as_bool() == Some(true), seed) {
+            (true, 0) => 2,
+            (false, 0) => 4,
+            (value, _) => hash_integer(value.into(), seed),
+        },
+    };
+    Ok(rotate_halves(hash) ^ scalar)
+}
+
+/// Hashes the flags of a range's binary format, and its bounds. `None` is the empty range.
+fn hash_range(span: Option<&Span>, ty: PgType, seed: u64) -> Result<u64, SqlError> {
+    let Some(span) = span else { return Ok(rotate_halves(hash_integer(1, seed))) };
+    let Span { lower, upper } = span;
+    let bits = [span.includes_lower(), span.includes_upper(), lower.value().is_none(), upper.value().is_none()];
+    let flags: i64 = bits.into_iter().zip([2_i64, 4, 8, 16]).map(|(is_set, bit)| i64::from(is_set) * bit).sum();
+
+    let bound =
+        |value: Option<&Datum>| value.zip(ty.subtype()).map_or(Ok(0), |(value, ty)| hash_value(value, ty, seed));
+    Ok(rotate_halves(hash_integer(flags, seed) ^ bound(lower.value())?) ^ bound(upper.value())?)
+}
+
+fn rotate_halves(hash: u64) -> u64 {
+    u64::from(((hash >> 32) as u32).rotate_left(1)) << 32 | u64::from((hash as u32).rotate_left(1))
+}
+
+/// Converts big-endian 16-bit integers.
+fn little_endian_pairs(bytes: &[u8]) -> Vec<u8> {
+    bytes.chunks(2).flat_map(|pair| [pair[1], pair[0]]).collect()
 }
 
 fn big_endian(bytes: &[u8]) -> i64 {
@@ -106,7 +171,7 @@ fn hash_float(value: f64, seed: u64) -> u64 {
 
 /// Hashes the digits and the weight in the binary format of a finite numeric, which has no leading or trailing zeros.
 fn hash_numeric(binary: &[u8], seed: u64) -> u64 {
-    let digits = Vec::from_iter(binary[8..].chunks(2).flat_map(|digit| [digit[1], digit[0]]));
+    let digits = little_endian_pairs(&binary[8..]);
     if digits.is_empty() {
         return seed.wrapping_sub(1);
     }

@@ -64,6 +64,7 @@ pub mod locks;
 mod manager;
 pub mod mutation;
 mod operator_class;
+pub mod partition_dump;
 pub mod partition_map;
 pub mod peer_message;
 pub mod pg_catalog;

@@ -7,12 +7,14 @@ use std::ops::Bound::{self, Excluded, Included, Unbounded};
 use std::sync::Arc;
 
 use sql_error::SqlError;
-use sql_types::{Datum, Folding, KeyCollation, PgType, compare};
+use sql_types::{Datum, KeyCollation, PgType, compare};
 
 use crate::definition::Constant;
 use crate::hash::hash_partition_key;
 use crate::string_order::{OrderRules, StringOrder};
-use crate::{Catalog, ColumnDescriptor, PartitionBound, PartitionStrategy, RangeDatum, Table, TableDescriptor};
+use crate::{
+    Catalog, ColumnDescriptor, PartitionBound, PartitionStrategy, RangeDatum, Table, TableDescriptor, TextRules,
+};
 
 /// The decoded bounds of a table's direct partitions. A partition is identified by its index in [`Self::partitions`].
 #[derive(Debug)]
@@ -21,7 +23,7 @@ pub struct PartitionMap {
     columns: Vec<ColumnDescriptor>,
     /// Bounds and ranges hold the sort keys of a column that has an order.
     orders: Vec<Option<StringOrder>>,
-    folding: Folding,
+    rules: TextRules,
     /// In the order of their bounds, with the default partition last.
     partitions: Vec<(Arc<Table>, Keys)>,
     /// All listed values in order, each with its partition.
@@ -112,7 +114,7 @@ impl PartitionMap {
             columns: parent.partition_columns().cloned().collect(),
             partitions: Vec::new(),
             orders: key_orders(catalog, parent)?,
-            folding: parent.text_rules.folding,
+            rules: parent.text_rules,
             listed: Vec::new(),
             hashed: BTreeMap::new(),
         };
@@ -148,7 +150,7 @@ impl PartitionMap {
     /// # Errors
     /// As [`Catalog::constant_value`].
     pub fn bound_key(&self, catalog: &Catalog, column: usize, value: &Constant) -> Result<Datum, SqlError> {
-        let value = catalog.constant_value(value, self.columns[column].ty, self.folding)?;
+        let value = catalog.constant_value(value, self.columns[column].ty, self.rules.folding)?;
         match self.order(column) {
             Some(order) => order.key(&value, None),
             None => Ok(value),
@@ -165,13 +167,7 @@ impl PartitionMap {
     /// # Errors
     /// 42883 if the key cannot be hashed.
     pub fn find(&self, key: &[Datum]) -> Result<Option<&Arc<Table>>, SqlError> {
-        let mut key = Cow::Borrowed(key);
-        for (at, order) in self.orders.iter().enumerate() {
-            let Some(order) = order else { continue };
-            let sort_key = order.key(&key[at], None)?;
-            key.to_mut()[at] = sort_key;
-        }
-        Ok(self.index_of(&key)?.map(|index| &self.partitions[index].0))
+        Ok(self.index_of(&self.sort_keys(key)?)?.map(|index| &self.partitions[index].0))
     }
 
     /// Whether a partition may hold a key whose columns are in these ranges.
@@ -200,6 +196,42 @@ impl PartitionMap {
         }
     }
 
+    /// The hash whose remainder selects the partition of a key.
+    ///
+    /// # Errors
+    /// As [`PartitionMap::find`].
+    pub fn hash(&self, key: &[Datum]) -> Result<u64, SqlError> {
+        self.hash_sort_keys(&self.sort_keys(key)?)
+    }
+
+    fn sort_keys<'k>(&self, key: &'k [Datum]) -> Result<Cow<'k, [Datum]>, SqlError> {
+        let mut key = Cow::Borrowed(key);
+        for (at, order) in self.orders.iter().enumerate() {
+            let Some(order) = order else { continue };
+            let sort_key = order.key(&key[at], None)?;
+            key.to_mut()[at] = sort_key;
+        }
+        Ok(key)
+    }
+
+    fn hash_sort_keys(&self, key: &[Datum]) -> Result<u64, SqlError> {
+        let mut key = Cow::Borrowed(key);
+        let mut types = Vec::from_iter(self.columns.iter().map(|column| column.ty));
+
+        for (at, ty) in types.iter_mut().enumerate() {
+            let is_sort_key = self.order(at).is_some();
+            let is_vector = matches!(*ty, PgType::OidVector | PgType::OidVectorArray);
+            if self.rules.hashes_like_postgresql && (is_sort_key || is_vector) {
+                let bytes = hashed_bytes(&key[at], *ty)?;
+                key.to_mut()[at] = bytes;
+            } else if !is_sort_key {
+                continue;
+            }
+            *ty = if matches!(key[at], Datum::Array(_)) { PgType::ByteaArray } else { PgType::Bytea };
+        }
+        hash_partition_key(key.iter().zip(types))
+    }
+
     fn index_of(&self, key: &[Datum]) -> Result<Option<usize>, SqlError> {
         let found = match self.strategy {
             PartitionStrategy::List => {
@@ -214,12 +246,7 @@ impl PartitionMap {
                 matches!(self.partitions.get(index), Some((_, Keys::Range(from, _))) if precedes(from)).then_some(index)
             }
             PartitionStrategy::Hash => {
-                let types = self.columns.iter().enumerate().map(|(at, column)| match self.order(at) {
-                    Some(_) if column.ty.is_array() => PgType::ByteaArray,
-                    Some(_) => PgType::Bytea,
-                    None => column.ty,
-                });
-                let hash = hash_partition_key(key.iter().zip(types))?;
+                let hash = self.hash_sort_keys(key)?;
                 self.hashed.iter().find_map(|(modulus, partitions)| partitions.get(&(hash % modulus)).copied())
             }
         };
@@ -349,6 +376,20 @@ impl ValueRange {
         };
         (cut(&self.lower, false), cut(&self.upper, true))
     }
+}
+
+/// The bytes that PostgreSQL hashes for an `oidvector` or a sort key, or for each one in an array.
+fn hashed_bytes(value: &Datum, ty: PgType) -> Result<Datum, SqlError> {
+    Ok(match value {
+        Datum::Array(vector) if ty == PgType::OidVector => {
+            let oids = vector.values.iter().filter_map(Datum::as_i64);
+            Datum::Bytea(oids.flat_map(|oid| (oid as u32).to_le_bytes()).collect())
+        }
+        Datum::Array(array) => array.map(PgType::Bytea, |element| hashed_bytes(element, array.element))?,
+        // ICU's C library ends a sort key with a zero byte.
+        Datum::Bytea(key) => Datum::Bytea(key.iter().copied().chain([0]).collect()),
+        other => other.clone(),
+    })
 }
 
 /// Whether a value is within a bound, which rejects the values that compare as `outside` with it.

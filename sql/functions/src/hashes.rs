@@ -1,7 +1,8 @@
 //! `hashtext` and the other hash support functions, and `satisfies_hash_partition`.
 
 use sql_catalog::PartitionStrategy;
-use sql_catalog::hash::{hash_partition_key, hash_value};
+use sql_catalog::hash::hash_value;
+use sql_catalog::partition_map::PartitionMap;
 use sql_error::{SqlError, code};
 use sql_types::{Datum, PgType};
 
@@ -86,5 +87,6 @@ fn satisfies(call: &Call<'_>, args: &[Datum]) -> Result<Datum, SqlError> {
             return invalid(&format!("{expected}, but supplied value is of type {given}"));
         }
     }
-    Ok(Datum::Bool(hash_partition_key(key.iter().zip(types))? % *modulus as u64 == *remainder as u64))
+    let hash = PartitionMap::of_some(call.context.catalog, table, [])?.hash(key)?;
+    Ok(Datum::Bool(hash % *modulus as u64 == *remainder as u64))
 }

@@ -31,7 +31,7 @@ pub(crate) fn new_text_rules(context: &Context, cluster: &dyn ClusterView) -> Re
         return Ok(TextRules::default());
     }
     let collator = context.catalog.collator(context.session.database_id, Collation::Default)?;
-    Ok(TextRules { folding, orders_like_queries: true, collator })
+    Ok(TextRules { folding, orders_like_queries: true, hashes_like_postgresql: true, collator })
 }
 
 /// The locale that the options of CREATE DATABASE ask for. `LC_COLLATE` and `LC_CTYPE` override `LOCALE`.

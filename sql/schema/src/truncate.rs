@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use sql_bind::{find_table, name_parts};
+use sql_catalog::partition_dump::loading_root;
 use sql_catalog::{Command, Descriptor, EnabledRoles, Privileges, SequenceDescriptor, Table};
 use sql_error::{SqlError, code};
 use sql_execute::Running;
@@ -25,6 +26,9 @@ pub(crate) async fn truncate(ddl: &mut Ddl<'_>, truncate: &ast::Truncate) -> Res
         if target.only && table.is_partitioned() {
             return Err(SqlError::new(code::WRONG_OBJECT_TYPE, "cannot truncate only a partitioned table")
                 .hint("Omit ONLY, or truncate the partitions."));
+        }
+        if target.only && is_parallel_restore(ddl, &table)? {
+            return done("TRUNCATE TABLE");
         }
 
         // Descendants need no privilege of their own.
@@ -59,6 +63,20 @@ pub(crate) async fn truncate(ddl: &mut Ddl<'_>, truncate: &ast::Truncate) -> Res
         ddl.put_emptied(descriptor).await?;
     }
     fire_for_truncation(ddl, &tables, false).await.and(done("TRUNCATE TABLE"))
+}
+
+/// A parallel pg_restore truncates each table that it has created, only to load it faster. That must not erase the rows
+/// that other workers have routed to a partition through its [`loading_root`].
+fn is_parallel_restore(ddl: &Ddl<'_>, table: &Table) -> Result<bool, SqlError> {
+    let context = ddl.context();
+    if loading_root(&context.catalog, &context.session, table).is_none() {
+        return Ok(false);
+    }
+    if context.session.settings.show("application_name")? == "pg_restore" {
+        return Ok(true);
+    }
+    Err(SqlError::unsupported(format!("TRUNCATE ONLY of the partition \"{}\" while loading a dump", table.name))
+        .hint("Omit ONLY, or restore without --jobs."))
 }
 
 /// Locks the sequences that the tables own, in one round, and returns their IDs.

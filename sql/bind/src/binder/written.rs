@@ -230,6 +230,11 @@ impl Binder<'_> {
         Ok(written)
     }
 
+    /// Whether the statement is, or is becoming, a part of a routine's stored body.
+    pub(crate) fn is_in_definition(&self) -> bool {
+        self.recording.is_some() || self.pinned.is_some()
+    }
+
     /// Whether a written table's descendants are excluded by ONLY. The innermost view decides that, if there is one.
     pub(crate) fn writes_only(&mut self, written: &Written, in_statement: bool) -> Result<bool> {
         match written.views().last().and_then(|(view, _)| Some((view.id, view.view.as_ref()?))) {

@@ -16,7 +16,7 @@ use super::conflict;
 use super::defaults::{default_of, refuse_generated};
 use super::row_exprs::RowExprs;
 use super::rules::BoundRules;
-use super::target::{Target, select_if, written};
+use super::target::{Target, load_target, select_if, written};
 use crate::binder::{Binder, Clause, Query, Source, Written, is_bare, is_default};
 use crate::tree::{Expr, Node, Rel};
 
@@ -71,7 +71,10 @@ pub fn copy_condition(table: &Arc<Table>, condition: &ast::Expr, mut binder: Bin
 }
 
 pub(super) fn bind(write: &Write, insert: &Insert, binder: &mut Binder<'_>) -> Result<BoundWrite, SqlError> {
-    let written = written(&write.table, Command::Insert, binder)?;
+    let written = match write.returning {
+        None => load_target(&write.table, !insert.columns.targets.is_empty(), binder)?,
+        Some(_) => written(&write.table, Command::Insert, binder)?,
+    };
     let table = written.table().clone();
     let mut input = match &insert.source {
         Some(query) if !matches!(binder.source, Source::Pending) => {

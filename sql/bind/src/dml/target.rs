@@ -1,6 +1,9 @@
 //! The relation that a statement writes, and its RETURNING clause.
 
-use sql_catalog::Command;
+use std::sync::Arc;
+
+use sql_catalog::partition_dump::loading_root;
+use sql_catalog::{Command, Table};
 use sql_error::SqlError;
 use sql_types::Field;
 use sqlparser::ast;
@@ -82,9 +85,29 @@ impl Target {
 }
 
 /// Resolves a statement's target, and records it as used.
-pub fn written(name: &ast::ObjectName, command: Command, binder: &mut Binder<'_>) -> Result<Written, SqlError> {
+pub(super) fn written(name: &ast::ObjectName, command: Command, binder: &mut Binder<'_>) -> Result<Written, SqlError> {
     let named = binder.find_target(name)?;
-    let mut written = binder.written(name, &named, command)?;
+    use_target(name, &named, command, binder)
+}
+
+/// The same for COPY or a plain INSERT. A dump's rows for a partition may go to its [`loading_root`] instead.
+pub fn load_target(name: &ast::ObjectName, lists_columns: bool, binder: &mut Binder<'_>) -> Result<Written, SqlError> {
+    let named = binder.find_target(name)?;
+    let names =
+        |table: &Table| Vec::from_iter(table.visible_positions.iter().map(|at| table.columns[*at].name.clone()));
+    let root = loading_root(binder.context.catalog, binder.context.session, &named)
+        .filter(|root| !binder.is_in_definition() && (lists_columns || names(root) == names(&named)))
+        .cloned();
+    use_target(name, &root.unwrap_or(named), Command::Insert, binder)
+}
+
+fn use_target(
+    name: &ast::ObjectName,
+    named: &Arc<Table>,
+    command: Command,
+    binder: &mut Binder<'_>,
+) -> Result<Written, SqlError> {
+    let mut written = binder.written(name, named, command)?;
     if command == Command::Insert && written.table().is_partitioned() {
         include_descendants(&mut written, false, binder);
     }

@@ -30,6 +30,9 @@ pub struct TextRules {
     /// Whether its partition key and index expressions order rows, jsonb and tsquery exactly as queries do.
     #[serde(rename = "orders_like_queries")]
     pub orders_like_queries: bool,
+    /// Whether its partition key hashes sort keys and `oidvector` as PostgreSQL does.
+    #[serde(rename = "hashes_like_postgresql", default, skip_serializing_if = "std::ops::Not::not")]
+    pub hashes_like_postgresql: bool,
     /// The default collation within its partition key. It stays if the table is restored into another database.
     #[serde(rename = "collator", default, skip_serializing_if = "Option::is_none")]
     pub collator: Option<Collator>,

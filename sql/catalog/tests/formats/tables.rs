@@ -125,7 +125,8 @@ fn text_rules(golden: &mut Golden) {
     golden.json("Locale, with folding", Locale { folding, ..Locale::default() });
 
     let collator = sql_types::Collator::new("sv", true).ok();
-    let text_rules = golden.json("TextRules", TextRules { folding, orders_like_queries: true, collator });
+    let text_rules = golden
+        .json("TextRules", TextRules { folding, orders_like_queries: true, hashes_like_postgresql: true, collator });
     golden.json("TableDescriptor, with text rules", TableDescriptor { text_rules, ..TableDescriptor::default() });
 }
 

@@ -1,13 +1,17 @@
 //! `pg_inherits` and `pg_partitioned_table`.
 
+use sql_catalog::partition_dump::has_portable_routing;
 use sql_catalog::pg_catalog::context::{attribute_number, collation_id, shown_indexes};
 use sql_catalog::pg_catalog::{Context, OperatorClass, SystemTable};
-use sql_catalog::{ColumnDescriptor, IndexMethod};
+use sql_catalog::{ColumnDescriptor, IndexMethod, PartitionStrategy, TableDescriptor};
 use sql_context::Row;
 use sql_types::{Datum, PgType};
 
 use super::{Rows, int2, int4, oid, optional, text};
 use crate::Printer;
+
+/// The hash operator class `enum_ops`.
+const ENUM_HASH_CLASS: u32 = 10_070;
 
 pub(super) fn pg_inherits(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows = Rows::new(table, ["inhrelid", "inhparent", "inhseqno", "inhdetachpending"]);
@@ -42,12 +46,27 @@ pub(super) fn pg_partitioned_table(table: &SystemTable, context: &Context) -> Ve
             int2(key.columns.len()),
             oid(context.catalog.default_partition(user.id).map_or(0, |default| default.id)),
             vector(PgType::Int2, |column| int2(attribute_number(column))),
-            vector(PgType::Oid, |column| {
-                oid(OperatorClass::find(IndexMethod::Btree, column.ty, None).map_or(0, |class| class.id))
-            }),
+            Datum::vector(PgType::Oid, key_classes(context, user).into_iter().map(oid).collect()),
             vector(PgType::Oid, |column| oid(collation_id(&column.full_type()))),
             optional((!expressions.is_empty()).then(|| expressions.join(", "))),
         ]);
     }
     rows.finish()
+}
+
+/// pg_dump loads a table through its root only if it finds [`ENUM_HASH_CLASS`] here. Other tables that need this list the
+/// class after those of their keys.
+fn key_classes(context: &Context, table: &TableDescriptor) -> Vec<u32> {
+    let is_hash = table.partition_key.as_ref().is_some_and(|key| key.strategy == PartitionStrategy::Hash);
+    let mut classes = Vec::from_iter(table.partition_columns().map(|column| match column.ty.category() {
+        'E' if is_hash => ENUM_HASH_CLASS,
+        _ => OperatorClass::find(IndexMethod::Btree, column.ty, None).map_or(0, |class| class.id),
+    }));
+
+    if !classes.contains(&ENUM_HASH_CLASS)
+        && !has_portable_routing(&context.catalog, context.session.database_id, table)
+    {
+        classes.push(ENUM_HASH_CLASS);
+    }
+    classes
 }

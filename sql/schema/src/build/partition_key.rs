@@ -2,10 +2,10 @@
 
 use sql_bind::{Site, name_parts, normalize};
 use sql_catalog::definition::{NodeKind, StoredDefinition};
-use sql_catalog::hash::is_hashable;
+use sql_catalog::hash::{is_hashable, is_hashable_in_version_5};
 use sql_catalog::partition_map::key_orders;
 use sql_catalog::pg_catalog::OperatorClass;
-use sql_catalog::{ColumnDescriptor, IndexMethod, PartitionKey, PartitionStrategy};
+use sql_catalog::{ColumnDescriptor, IndexMethod, PartitionKey, PartitionStrategy, TextRules};
 use sql_error::{SqlError, code};
 use sql_parser::PartitionByClause;
 use sql_types::{KeyCollation, PgType};
@@ -42,7 +42,7 @@ impl TableBuilder<'_> {
         for key in &clause.keys {
             let id = self.partition_column(&key.column.expr, columns.len() + 1)?;
             let column = self.table.column_by_id(id).expect("the column was just found or added");
-            check_type(column, strategy, key.operator_class.as_ref())?;
+            check_type(column, strategy, key.operator_class.as_ref(), self.table.text_rules)?;
             columns.push(id);
 
             // Lists and hashes depend only on equality.
@@ -110,6 +110,7 @@ fn check_type(
     column: &ColumnDescriptor,
     strategy: PartitionStrategy,
     class: Option<&ObjectName>,
+    rules: TextRules,
 ) -> Result<(), SqlError> {
     let method = if strategy == PartitionStrategy::Hash { IndexMethod::Hash } else { IndexMethod::Btree };
     if let Some(class) = class
@@ -121,12 +122,13 @@ fn check_type(
         return Err(OperatorClass::missing(method, column.ty, None));
     }
 
+    let has_hash =
+        if rules.hashes_like_postgresql { is_hashable(column.ty) } else { is_hashable_in_version_5(column.ty) };
+
     // RESTORE gives objects new OIDs, which would sort and hash differently.
     let element = column.ty.element().unwrap_or(column.ty);
     let names_objects = element.is_oid() && element != PgType::Oid;
-    if (names_objects && strategy != PartitionStrategy::List)
-        || (method == IndexMethod::Hash && !is_hashable(column.ty))
-    {
+    if (names_objects && strategy != PartitionStrategy::List) || (method == IndexMethod::Hash && !has_hash) {
         return Err(SqlError::unsupported(format!("{} partitioning by type {}", strategy.name(), column.ty)));
     }
     Ok(())

@@ -4,7 +4,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use sql_bind::dml::{copy_condition, find_column, lock_referenced, written as written_relation};
+use sql_bind::dml::{copy_condition, find_column, load_target, lock_referenced};
 use sql_bind::{Binder, find_table, name_parts, normalize};
 use sql_catalog::{Command, Privileges, RelationRef, Table};
 use sql_context::{CancelToken, Column, Deadline};
@@ -46,7 +46,7 @@ impl Session {
         let running = self.running(Arc::from([]));
         let (table, used, key_locks) = {
             let mut binder = Binder::new(running.functions(), "", &[]);
-            let table = written_relation(name, Command::Insert, &mut binder)?.table().clone();
+            let table = load_target(name, !columns.is_empty(), &mut binder)?.table().clone();
             lock_referenced(&table, &mut binder);
             (table, Vec::from_iter(binder.tables), Vec::from_iter(binder.key_locks))
         };
