@@ -66,7 +66,7 @@ pub use constraints::{Announcement, CheckMark, Recheck, RowKeys};
 pub use leaf::{LeafInput, LeafOutput};
 pub use leased::{COMMIT_WINDOW, Expiration, LeasedReads};
 pub use lock::{HeldLocks, WaitPolicy};
-pub use nested::{NestedStatement, StatementView};
+pub use nested::{NestedStatement, ReadOn, StatementView};
 pub use read::{GetOptions, OwnWrites, Page, ReadKind, Revalidated, ScanRequest};
 pub use savepoint::{LockMark, Savepoint, StillHeld};
 
@@ -228,19 +228,6 @@ enum Phase {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StatementMark {
     statement: u64,
-}
-
-/// A statement whose rows are not all read yet, though others may come before them; see [`Transaction::read_on`].
-#[derive(Debug)]
-#[must_use = "it ends when it is dropped"]
-pub struct ReadOn(Weak<Transaction>);
-
-impl Drop for ReadOn {
-    fn drop(&mut self) {
-        if let Some(transaction) = self.0.upgrade() {
-            transaction.state.lock().reading_on -= 1;
-        }
-    }
 }
 
 impl Transaction {

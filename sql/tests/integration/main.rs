@@ -38,6 +38,7 @@ mod scans;
 mod scripts;
 mod sessions;
 mod silent;
+mod snapshot_moves;
 mod statement_help;
 mod statistics;
 #[path = "../support/mod.rs"]

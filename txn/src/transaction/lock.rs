@@ -83,6 +83,9 @@ impl Transaction {
             match self.send(header, keys.iter().map(acquire).collect()).await {
                 Ok(response) => {
                     self.state.lock().absorb(&response);
+                    if skip_if_written_after.is_some() {
+                        self.state.lock().note_revocable_locks(keys, self.gateway.settings.read_span_bytes);
+                    }
                     // The last holder may have committed in the future, and the next snapshot must see its writes.
                     self.wait_to_read_at(response.observed_timestamp).await?;
                     std::mem::forget(unanswered);
@@ -212,6 +215,14 @@ impl State {
         for key in keys.into_iter().take_while(|_| lock != LockStrength::None) {
             self.vacant_locks.remove(key);
             self.granted.extend([key], lock, self.meta.sequence);
+        }
+    }
+
+    /// A serializable SKIP LOCKED query relies on its locks instead of read spans. That is not enough if a partial
+    /// rollback can release them, so the rows then count as read.
+    fn note_revocable_locks(&mut self, keys: &[Bytes], cap_bytes: usize) {
+        if self.is_serializable() && self.buffer.can_be_undone_in_part() {
+            keys.iter().for_each(|key| self.statement_reads.insert(point(key.clone()), cap_bytes));
         }
     }
 

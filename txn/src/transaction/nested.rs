@@ -21,12 +21,12 @@
 //!
 //! Source: PostgreSQL's command IDs, subtransactions and stack of active snapshots.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use clock::Timestamp;
 use kv_types::api::Isolation;
 
-use super::{ReadOn, State, Transaction};
+use super::{State, Transaction};
 use crate::Error;
 use crate::buffer::WriteBuffer;
 use crate::checks::{CheckKind, Checked};
@@ -45,6 +45,11 @@ pub struct NestedStatement {
     /// Tells it from later ones at that depth: a failed query may drop it late, on its own thread.
     serial: u64,
 }
+
+/// A statement whose rows are not all read yet, though others may come before them; see [`Transaction::read_on`].
+#[derive(Debug)]
+#[must_use = "it ends when it is dropped"]
+pub struct ReadOn(Weak<Transaction>);
 
 /// The data that a statement sees, saved while other statements run.
 #[derive(Debug)]
@@ -189,6 +194,20 @@ impl Drop for NestedStatement {
         let is_running = state.enclosing.get(self.depth - 1).is_some_and(|caller| caller.nested == self.serial);
         if state.statement == self.statement && is_running {
             state.unnest(self.depth - 1);
+        }
+    }
+}
+
+impl Drop for ReadOn {
+    fn drop(&mut self) {
+        let Some(transaction) = self.0.upgrade() else { return };
+        let mut guard = transaction.state.lock();
+        let state = &mut *guard;
+        state.reading_on -= 1;
+
+        // Its last reads were recorded for a later statement. A retry of that statement must not forget them.
+        if state.shares_reads && state.meta.isolation() != Isolation::ReadCommitted {
+            state.reads.take_from(&mut state.statement_reads, transaction.gateway.settings.read_span_bytes);
         }
     }
 }

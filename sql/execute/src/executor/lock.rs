@@ -3,9 +3,8 @@
 //! If one has changed since the snapshot, the transaction moves on and the statement is executed again, with the locks that it has: so
 //! it gives the newest rows, and only such as satisfy it.
 //!
-//! SKIP LOCKED passes over such a row instead, as it would have a moment earlier. It sees no state that the table ever had, so of what
-//! it reads nothing is verified at the commit: the rows that it gives are kept by their locks, and the workers of a queue do not
-//! conflict at any level.
+//! SKIP LOCKED passes over such a row instead, as it would have a moment earlier. No commit verifies the rows that it has
+//! passed over, so the workers of a queue do not conflict at any level.
 
 mod requalify;
 
@@ -38,10 +37,11 @@ pub(super) fn open<'p>(
     wanted: &'p [Expr],
     run: &mut Execution<'p>,
 ) -> Result<Opened<'p>> {
+    let isolation = run.running.transaction.isolation();
     let requalifies = tables[0].phase != LockPhase::Recheck
         && rows_requested(run.running).is_some()
-        && run.running.transaction.isolation() == Isolation::ReadCommitted;
-    for locked in tables.iter().filter(|locked| requalifies || locked.wait == LockWait::SkipLocked) {
+        && isolation == Isolation::ReadCommitted;
+    for locked in tables.iter().filter(|locked| requalifies || relies_on_locks(locked, isolation)) {
         rel.walk(&mut |below| {
             if let Node::Scan(scan) = &below.node
                 && is_scan_of(scan, locked)
@@ -76,6 +76,18 @@ pub(super) fn open<'p>(
         locked: Vec::new().into_iter(),
         left_off_at: Vec::new(),
     }))
+}
+
+/// Whether the scans of a table go unverified, because locks keep the returned rows as they are.
+fn relies_on_locks(locked: &LockedTable, isolation: Isolation) -> bool {
+    match isolation {
+        _ if locked.wait != LockWait::SkipLocked => false,
+        Isolation::ReadCommitted => true,
+        // Its commit verifies no reads, so they only keep the snapshot from moving.
+        Isolation::RepeatableRead => false,
+        // A key share lock lets the other columns change.
+        Isolation::Serializable => !matches!(locked.strength, RowLock::KeyShare),
+    }
 }
 
 /// Whether a scan reads the rows of a locked table, or those of one of its descendants.
