@@ -1,8 +1,8 @@
 //! Cursors that lock rows as they fetch them.
 
-use sql::Session;
+use sql::{Session, SqlSettings};
 
-use crate::support::{in_runtime, run, session, two_nodes};
+use crate::support::{self, in_runtime, run, session, two_nodes};
 
 const TABLES: [&str; 3] = [
     "CREATE TABLE jobs (id int PRIMARY KEY, state text, n int); CREATE INDEX ON jobs (state, id)",
@@ -138,5 +138,49 @@ fn rejected_rows_do_not_keep_a_cursor_searching() {
 
         run(&mut other, "INSERT INTO jobs VALUES (9, 'new', 9)").await.expect("inserted");
         assert!(numbers(&mut worker, "FETCH ALL c").await.is_empty());
+    });
+}
+
+#[test]
+fn the_search_for_moved_rows_spills_to_disk() {
+    in_runtime(async {
+        let nodes = support::nodes(2, 23, SqlSettings { query_memory_bytes: 1 << 20, ..SqlSettings::default() }).await;
+        let (mut worker, mut other) = (session(&nodes[0]).await, session(&nodes[1]).await);
+        run(&mut worker, &format!("{}; DROP INDEX jobs_state_id_idx", TABLES[0])).await.expect("created");
+
+        let open = "BEGIN ISOLATION LEVEL READ COMMITTED;
+            DECLARE c CURSOR FOR SELECT n, state FROM jobs WHERE pg_try_advisory_xact_lock(1) = (n > 0) FOR UPDATE; FETCH c";
+        let change = "UPDATE jobs SET id = 9 WHERE id = 2;
+            INSERT INTO jobs SELECT i, repeat('x', 10000), i FROM generate_series(10, 49) i";
+        for (limit, expected) in [(-1, Ok(45)), (0, Err("53400"))] {
+            run(&mut worker, &format!("{ROWS}; SET temp_file_limit = {limit}")).await.expect(ROWS);
+            run(&mut worker, open).await.expect(open);
+            run(&mut other, change).await.expect(change);
+
+            let fetched = run(&mut worker, "FETCH ALL c").await;
+            assert_eq!(fetched.map(|rows| rows.len()).map_err(|error| error.code), expected);
+            run(&mut worker, "ROLLBACK").await.expect("rolled back");
+        }
+    });
+}
+
+/// PostgreSQL refuses the DDL, but release 0.3 allowed it.
+#[test]
+fn a_cursor_keeps_its_rows_when_its_table_is_replaced() {
+    in_runtime(async {
+        let nodes = two_nodes().await;
+        let mut worker = session(&nodes[0]).await;
+        run(&mut worker, &format!("{}; {ROWS}", TABLES[0])).await.expect("created");
+
+        for ddl in ["ALTER TABLE jobs ALTER id TYPE int USING 7 - id", "TRUNCATE jobs"] {
+            for wait in ["", "SKIP LOCKED"] {
+                let open = format!("BEGIN; DECLARE c CURSOR FOR SELECT id FROM jobs ORDER BY id FOR UPDATE {wait}");
+                assert_eq!(numbers(&mut worker, &format!("{open}; FETCH c; {ddl}; FETCH 2 c")).await, [2, 3]);
+
+                let error = run(&mut worker, "DELETE FROM jobs WHERE CURRENT OF c").await.expect_err(ddl);
+                assert_eq!(error.code, "24000");
+                run(&mut worker, "ROLLBACK").await.expect("rolled back");
+            }
+        }
     });
 }

@@ -10,8 +10,6 @@
 //!
 //! Source: PostgreSQL's EvalPlanQual. There the unlocked tables of a join keep their old rows, while here they are read again.
 
-use std::collections::BTreeSet;
-
 use bytes::Bytes;
 use sql_bind::tree::{Access, Columns, Equal, Expr, LockWait, LockedTable, Node, Path, Rel, Scan};
 use sql_error::stack::level;
@@ -21,7 +19,7 @@ use sql_types::Datum;
 use txn::{GetOptions, ReadKind, Timestamp};
 
 use super::{is_scan_of, lock_batch, row_keys};
-use crate::executor::buffer::RowBuffer;
+use crate::executor::buffer::{KeyTable, RowBuffer};
 use crate::executor::cursor::Cursor;
 use crate::executor::{Execution, Result, aside_async};
 
@@ -34,13 +32,14 @@ pub(super) struct Requalifier<'p> {
     if_unchanged: Vec<LockedTable>,
     snapshot: Timestamp,
     /// The keys whose current rows have all been returned. A join may bring them up again.
-    requalified: BTreeSet<Vec<Bytes>>,
+    requalified: KeyTable,
     /// The keys that the cursor has locked. Empty with SKIP LOCKED, which does not search for moved rows.
-    visited: BTreeSet<Vec<Bytes>>,
+    visited: KeyTable,
     /// A row has changed since the last search for moved rows.
     may_have_lost_row: bool,
-    /// The rest of what that search has found.
-    arrivals: std::vec::IntoIter<Vec<Datum>>,
+    /// The rows that this search has found, and the places of those that are left.
+    arrivals: RowBuffer,
+    arrivals_left: std::ops::Range<usize>,
 }
 
 impl<'p> Requalifier<'p> {
@@ -52,10 +51,11 @@ impl<'p> Requalifier<'p> {
             tables,
             if_unchanged,
             snapshot,
-            requalified: BTreeSet::new(),
-            visited: BTreeSet::new(),
+            requalified: KeyTable::default(),
+            visited: KeyTable::default(),
             may_have_lost_row: false,
-            arrivals: Vec::new().into_iter(),
+            arrivals: RowBuffer::default(),
+            arrivals_left: 0..0,
         }
     }
 
@@ -79,63 +79,65 @@ impl<'p> Requalifier<'p> {
         let may_skip = self.tables.iter().all(|table| table.wait == LockWait::SkipLocked);
         for at in locked {
             if !may_skip {
-                self.visited.insert(keys[at].clone());
+                self.visited.insert(&joined(&keys[at]), run)?;
                 self.may_have_lost_row |= !unchanged.contains(&at);
             }
 
-            let current = if self.requalified.contains(&keys[at]) {
-                Vec::new()
-            } else if unchanged.contains(&at) {
-                vec![batch.get(at)?]
-            } else {
-                batch.load(at, &self.rel.columns, &mut run.row)?;
-                self.requalify(&keys[at], run).await?
-            };
-            for row in current {
-                run.spend(rows.push(&row))?;
-                returned_keys.push(keys[at].clone());
+            if self.requalified.get(&joined(&keys[at]))?.is_some() {
+                continue;
             }
+
+            batch.load(at, &self.rel.columns, &mut run.row)?;
+            if unchanged.contains(&at) {
+                run.keep(&self.rel.columns, &mut rows)?;
+            } else {
+                let current = self.requalify(&keys[at], run).await?;
+                for place in 0..current.len() {
+                    current.load(place, &self.rel.columns, &mut run.row)?;
+                    run.keep(&self.rel.columns, &mut rows)?;
+                }
+            }
+            returned_keys.resize(rows.len(), keys[at].clone());
         }
         Ok((rows, returned_keys))
     }
 
     /// After the end of the input: locks and returns the next rows that may be vanished ones under a new key.
     pub async fn next_arrival(&mut self, run: &mut Execution<'p>) -> Result<(RowBuffer, Vec<Vec<Bytes>>)> {
-        let mut rows = RowBuffer::default();
         loop {
-            if self.arrivals.as_slice().is_empty() && std::mem::take(&mut self.may_have_lost_row) {
+            if self.arrivals_left.is_empty() && std::mem::take(&mut self.may_have_lost_row) {
                 let found = self.find_arrivals(run).await?;
-                self.arrivals = found.into_iter();
+                self.arrivals_left = 0..found.len();
+                self.arrivals = found;
             }
-            let Some(arrival) = self.arrivals.next() else { return Ok((rows, Vec::new())) };
+            let Some(at) = self.arrivals_left.next() else { return Ok((RowBuffer::default(), Vec::new())) };
 
+            let arrival = self.arrivals.get(at)?;
             let keys = self.load(&arrival, run)?;
-            if !self.visited.insert(keys.clone())
+            if !self.visited.insert(&joined(&keys), run)?
                 || self.lock_latest(std::slice::from_ref(&keys), run).await?.is_empty()
             {
                 continue;
             }
             let current = self.requalify(&keys, run).await?;
-            if !self.may_have_lost_row && !current.contains(&arrival) {
+            if !self.may_have_lost_row && !contains(&current, &arrival)? {
                 // A row that only fails a condition with side effects has not moved, and calls for no further search.
                 let mut rel = self.rel.inputs[0].clone();
                 drop_effectful_conditions(&mut rel);
                 restrict(&mut rel, self.tables, &run.row)?;
                 let candidates = self.current_rows(rel, run).await?;
-                self.may_have_lost_row = !candidates.contains(&arrival);
+                self.may_have_lost_row = !contains(&candidates, &arrival)?;
             }
 
-            for row in &current {
-                run.spend(rows.push(row))?;
-            }
-            if !current.is_empty() {
-                return Ok((rows, vec![keys; current.len()]));
+            let returned_keys = vec![keys; current.len()];
+            if !returned_keys.is_empty() {
+                return Ok((current, returned_keys));
             }
         }
     }
 
     /// The input's current rows that other transactions have written since the snapshot.
-    async fn find_arrivals(&self, run: &mut Execution<'p>) -> Result<Vec<Vec<Datum>>> {
+    async fn find_arrivals(&self, run: &mut Execution<'p>) -> Result<RowBuffer> {
         let mut rel = self.rel.inputs[0].clone();
         drop_effectful_conditions(&mut rel);
         if rel.traits().has_side_effects() || run.running.transaction.read_timestamp() != self.snapshot {
@@ -143,20 +145,22 @@ impl<'p> Requalifier<'p> {
             return Err(SqlError::new(code::SERIALIZATION_FAILURE, message));
         }
 
-        let mut arrivals = Vec::new();
+        let mut arrivals = RowBuffer::default();
         let current = self.current_rows(rel, run).await?;
-        for rows in current.chunks(super::BATCH_ROWS) {
+        for start in (0..current.len()).step_by(super::BATCH_ROWS) {
+            let places = start..current.len().min(start + super::BATCH_ROWS);
             let mut keys = Vec::new();
-            for row in rows {
-                keys.extend(self.load(row, run)?);
+            for at in places.clone() {
+                keys.extend(self.load(&current.get(at)?, run)?);
             }
             let old = values_of(&keys, ReadKind::Unverified, run).await?;
             let new = values_of(&keys, ReadKind::Newest, run).await?;
             let versions = old.chunks(self.tables.len()).zip(new.chunks(self.tables.len()));
-            for (row, (old, new)) in rows.iter().zip(versions) {
+            for (at, (old, new)) in places.zip(versions) {
                 // A row that is already gone may have moved once more. Locking it finds that out.
                 if old != new || new.contains(&None) {
-                    arrivals.push(row.clone());
+                    current.load(at, &self.rel.columns, &mut run.row)?;
+                    run.keep(&self.rel.columns, &mut arrivals)?;
                 }
             }
         }
@@ -199,28 +203,28 @@ impl<'p> Requalifier<'p> {
     }
 
     /// The rows that the input now has for the keys in the current row.
-    async fn requalify(&mut self, keys: &[Bytes], run: &mut Execution<'p>) -> Result<Vec<Vec<Datum>>> {
+    async fn requalify(&mut self, keys: &[Bytes], run: &mut Execution<'p>) -> Result<RowBuffer> {
         let mut rel = self.rel.inputs[0].clone();
         restrict(&mut rel, self.tables, &run.row)?;
         let rows = self.current_rows(rel, run).await?;
 
-        self.requalified.insert(keys.to_vec());
+        self.requalified.insert(&joined(keys), run)?;
         Ok(rows)
     }
 
     /// Runs a variant of the input at a new snapshot.
-    async fn current_rows(&self, rel: Rel, run: &mut Execution<'p>) -> Result<Vec<Vec<Datum>>> {
+    async fn current_rows(&self, rel: Rel, run: &mut Execution<'p>) -> Result<RowBuffer> {
         let plan = QueryPlan { rel, outputs: Vec::new(), columns: run.plan.columns.clone(), traits: run.plan.traits };
 
         loop {
             let statement = run.running.transaction.nest_with_snapshot();
             let mut inner = Execution { account: run.account.clone(), ..Execution::new(run.running, &plan) };
             let mut cursor = Cursor::new(&plan.rel);
-            let mut rows = Vec::new();
+            let mut rows = RowBuffer::default();
             let error = loop {
                 let found = cursor.next(&mut inner).await;
                 match found {
-                    Ok(true) => rows.push(Vec::from_iter(inner.values(&self.rel.columns).cloned())),
+                    Ok(true) => inner.keep(&self.rel.columns, &mut rows)?,
                     Ok(false) => return Ok(rows),
                     Err(error) => break error,
                 }
@@ -233,6 +237,20 @@ impl<'p> Requalifier<'p> {
             statement.rewind()?;
         }
     }
+}
+
+/// One key for the keys of a row's tables.
+fn joined(keys: &[Bytes]) -> Vec<u8> {
+    keys.iter().flat_map(|key| key.len().to_le_bytes().into_iter().chain(key.iter().copied())).collect()
+}
+
+fn contains(rows: &RowBuffer, row: &[Datum]) -> Result<bool> {
+    for at in 0..rows.len() {
+        if rows.get(at)? == row {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 async fn values_of(keys: &[Bytes], kind: ReadKind, run: &mut Execution<'_>) -> Result<Vec<Option<Bytes>>> {
