@@ -141,7 +141,7 @@ impl DeferredChecks {
 
     /// Whether the commit has checks that it can repeat.
     pub fn has_logged_checks(&self) -> bool {
-        self.log.lock().mark() > 0
+        !self.log.lock().subjects.is_empty()
     }
 
     /// The transaction has ended.

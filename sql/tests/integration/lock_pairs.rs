@@ -265,6 +265,38 @@ fn a_commit_reports_a_violation_that_no_lock_has_prevented() {
 }
 
 #[test]
+fn an_unrelated_child_fails_no_commit_that_changes_the_foreign_key() {
+    with_sessions("children", async |statements, mut one, mut other| {
+        let replace = "DROP CONSTRAINT kept_p_fkey, ADD CONSTRAINT kept_p_fkey FOREIGN KEY (p) REFERENCES p (tens)";
+        for change in ["ALTER p TYPE bigint", replace, &format!("{replace} NOT VALID")] {
+            run(&mut one, statements["reset"]).await.expect("reset");
+            run(&mut one, "BEGIN ISOLATION LEVEL READ COMMITTED; DELETE FROM p WHERE id = 1").await.expect("deleted");
+            run(&mut other, "INSERT INTO kept VALUES (3)").await.expect("inserted");
+            assert_eq!(outcome(&mut one, &format!("ALTER TABLE kept {change}; COMMIT")).await, "ok", "{change}");
+        }
+    });
+}
+
+#[test]
+fn a_commit_checks_whole_tables_if_its_keys_exceed_the_disk_limit() {
+    with_sessions("children", async |statements, mut one, mut other| {
+        let tables = "CREATE TABLE words (word text PRIMARY KEY); INSERT INTO words VALUES (repeat('x', 30000));
+            CREATE TABLE uses (word text REFERENCES words, n serial UNIQUE DEFERRABLE); SET temp_file_limit = 0";
+        run(&mut one, tables).await.expect("created");
+        run(&mut other, "SET session_replication_role = replica").await.expect("set");
+
+        let writes = "BEGIN ISOLATION LEVEL READ COMMITTED;
+            INSERT INTO uses SELECT word FROM words, generate_series(1, 40); DELETE FROM p WHERE id = 1";
+        for (parent, expected) in [(3, "ok"), (1, "40001")] {
+            run(&mut one, statements["reset"]).await.expect("reset");
+            run(&mut one, writes).await.expect("written");
+            run(&mut other, &format!("INSERT INTO kept VALUES ({parent})")).await.expect("inserted");
+            assert_eq!(outcome(&mut one, "SELECT FROM p; COMMIT").await, expected);
+        }
+    });
+}
+
+#[test]
 fn a_deferred_check_accepts_a_parent_that_is_newer_than_the_snapshot() {
     with_sessions("children", async |statements, mut one, mut other| {
         let table = "CREATE TABLE late (id int REFERENCES p INITIALLY DEFERRED, tens int REFERENCES p (tens) INITIALLY DEFERRED)";

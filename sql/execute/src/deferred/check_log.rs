@@ -33,10 +33,10 @@ pub(crate) struct CheckLog {
     records: PagedBytes,
     /// The start and end of each run of records whose writes were undone.
     undone: BTreeMap<usize, usize>,
-    /// There was no room on disk. That matters only if the checks must be repeated.
-    is_lost: bool,
-    /// The transaction has used ON CONFLICT, for which a conflict may be no violation.
-    pub(crate) has_upsert: bool,
+    /// There was no room on disk, so only the subjects are known.
+    pub(crate) is_lost: bool,
+    /// The tables that ON CONFLICT was used on, in which a conflict may be no violation.
+    pub(crate) upserted: BTreeSet<u32>,
 }
 
 impl CheckLog {
@@ -48,13 +48,12 @@ impl CheckLog {
         catalog: &Arc<Catalog>,
         space: impl FnOnce() -> SpillSpace,
     ) {
-        if self.is_lost {
-            return;
-        }
-
         let position = *self.positions.entry(subject).or_insert(self.subjects.len());
         if position == self.subjects.len() {
             self.subjects.push((subject, catalog.clone()));
+        }
+        if self.is_lost {
+            return;
         }
 
         let start = self.mark();
@@ -65,7 +64,8 @@ impl CheckLog {
 
         let space = (self.records.tail.len() > PAGE_BYTES).then(space);
         if completed.and_then(|()| self.records.spill(space.as_ref())).is_err() {
-            *self = CheckLog { is_lost: true, ..CheckLog::default() };
+            self.records = PagedBytes::default();
+            self.is_lost = true;
         }
     }
 

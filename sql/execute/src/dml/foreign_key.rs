@@ -132,7 +132,7 @@ impl<'c> ForeignKey<'c> {
     }
 
     /// The key that a row refers to; none if it has NULLs.
-    fn key_of(&self, running: &Running, row: &[Datum]) -> Result<Option<Row>, SqlError> {
+    pub(super) fn key_of(&self, running: &Running, row: &[Datum]) -> Result<Option<Row>, SqlError> {
         match self.positions.iter().filter(|position| row[**position].is_null()).count() {
             0 => self.referencing_values(running, row).map(Some),
             nulls if nulls == self.positions.len() || !self.descriptor.is_match_full => Ok(None),

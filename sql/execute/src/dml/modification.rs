@@ -123,7 +123,7 @@ impl Modification {
         match self {
             Modification::Insert(plan) => {
                 if plan.conflict.is_some() {
-                    running.deferred.log.lock().has_upsert = true;
+                    running.deferred.log.lock().upserted.insert(plan.table.id);
                 }
                 plan.execute(running, pending).boxed().await
             }
