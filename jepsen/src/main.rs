@@ -42,6 +42,8 @@ enum Command {
     Differential(jepsen_suite::differential::DifferentialArguments),
     /// Run random programs, the corpus and the simulator with shortcuts off, forced and mixed.
     Mixtures(jepsen_suite::mixtures::MixtureArguments),
+    /// Replace the database of corpus files and random programs with a restored, templated or dumped copy, and carry on.
+    Copies(jepsen_suite::copies::CopyArguments),
     /// Run PostgreSQL's regression scripts on a fresh cluster and on PostgreSQL, and print how many statements end alike.
     Regress(jepsen_suite::regress::RegressArguments),
     /// Run PostgreSQL's isolation specs on three nodes and on PostgreSQL, and print how many permutations agree.
@@ -152,6 +154,7 @@ async fn obey(command: Command) -> Result<()> {
         Command::Mixtures(arguments) => {
             jepsen_suite::mixtures::run(&arguments, &jepsen_sim::mutants::shortcut_mutants()).await
         }
+        Command::Copies(arguments) => jepsen_suite::copies::run(&arguments).await,
         Command::Regress(arguments) => jepsen_suite::regress::run(&arguments).await,
         Command::Specs(arguments) => jepsen_suite::specs::run(&arguments).await,
         Command::Control(arguments) => control::run(&arguments).await,

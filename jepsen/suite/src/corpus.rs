@@ -91,15 +91,7 @@ async fn run_file(
     mut fails: impl FnMut(String),
 ) -> Result<usize> {
     connect(port).await?.batch_execute(&format!("CREATE DATABASE {database}")).await?;
-    let client = Arc::new(connect_to_database(([127, 0, 0, 1], port).into(), database).await?);
-    client.batch_execute("SET TimeZone = 'UTC'").await?;
-    let mut connection = Some(Connection(client.clone()));
-    let mut runner = Runner::new(|| std::future::ready(Ok(connection.take().expect("a file uses one connection"))));
-    runner.add_label(server);
-    // A record that asserts a shortcut's saving is marked `skipif NAME=off`.
-    for shortcut in Shortcut::ALL.iter().filter(|shortcut| !shortcut.is_enabled()) {
-        runner.add_label(&format!("{}=off", shortcut.name()));
-    }
+    let mut session = FileSession::connect(server, port, database).await?;
 
     let mut count = 0;
     for record in sqllogictest::parse_file(file)? {
@@ -110,19 +102,50 @@ async fn run_file(
             };
             count += usize::from(conditions.iter().all(is_meant));
         }
-        if let Err(error) = runner.run_async(record).await {
-            fails(error.to_string());
+        if let Some(failure) = session.run(record).await {
+            fails(failure);
         }
     }
 
     if server == "meridian" {
-        check_tables(&client).await?.iter().for_each(|problem| fails(format!("{}: {problem}", file.display())));
+        check_tables(&session.client).await?.iter().for_each(|problem| fails(format!("{}: {problem}", file.display())));
     }
     Ok(count)
 }
 
+type Connector = Box<dyn FnMut() -> std::future::Ready<Result<Connection, QueryError>> + Send>;
+
+/// The connection in which a file's records run.
+pub(crate) struct FileSession {
+    pub client: Arc<Client>,
+    runner: Runner<Connection, Connector>,
+}
+
+impl FileSession {
+    pub async fn connect(server: &str, port: u16, database: &str) -> Result<Self> {
+        let client = Arc::new(connect_to_database(([127, 0, 0, 1], port).into(), database).await?);
+        client.batch_execute("SET TimeZone = 'UTC'").await?;
+
+        let mut connection = Some(Connection(client.clone()));
+        let connector: Connector =
+            Box::new(move || std::future::ready(Ok(connection.take().expect("a file uses one connection"))));
+        let mut runner = Runner::new(connector);
+        runner.add_label(server);
+        // A record that asserts a shortcut's saving is marked `skipif NAME=off`.
+        for shortcut in Shortcut::ALL.iter().filter(|shortcut| !shortcut.is_enabled()) {
+            runner.add_label(&format!("{}=off", shortcut.name()));
+        }
+        Ok(Self { client, runner })
+    }
+
+    /// Runs a record if it is meant for the server, and describes its failure.
+    pub async fn run(&mut self, record: Record<DefaultColumnType>) -> Option<String> {
+        self.runner.run_async(record).await.err().map(|error| error.to_string())
+    }
+}
+
 /// Checks the indexes and constraints of all tables that a file has left. Returns the problems.
-async fn check_tables(client: &Client) -> Result<Vec<String>> {
+pub(crate) async fn check_tables(client: &Client) -> Result<Vec<String>> {
     client.batch_execute("ROLLBACK; RESET SESSION AUTHORIZATION; RESET ALL").await?;
 
     let mut problems = Vec::new();

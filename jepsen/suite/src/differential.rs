@@ -2,7 +2,7 @@
 //!
 //! The statements, and why some of their answers differ, are in `jepsen/differential`. Random ones follow, none of whose answers may differ.
 
-mod programs;
+pub(crate) mod programs;
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};

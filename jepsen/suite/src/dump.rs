@@ -41,14 +41,28 @@ async fn load_and_dump(port: u16, database: &str, script: &Path, folder: &Path) 
     connect(port).await?.batch_execute(&format!("CREATE DATABASE {database}")).await?;
     let dump = folder.join(database).with_extension("sql");
     for (program, options, file) in [("psql", &["-X", "-v", "ON_ERROR_STOP=1"][..], script), ("pg_dump", &[], &dump)] {
-        let mut command = child_command(program);
-        command.args(["-h", "127.0.0.1", "-U", "postgres", "-p", &port.to_string(), "-d", database]);
-        let output = command.args(options).arg("-f").arg(file).output().await;
-        let output = output.with_context(|| format!("{program} cannot be run; .ci/tools installs it"))?;
-        let complaints = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success() && complaints.is_empty(), "{program} on {database}: {complaints}");
+        let warnings = run_tool(program, options, port, database, file).await?;
+        ensure!(warnings.is_empty(), "{program} on {database}: {warnings}");
     }
     Ok(dump)
+}
+
+/// Runs `psql` from a file, or `pg_dump` into one. Returns its warnings.
+pub(crate) async fn run_tool(
+    program: &str,
+    options: &[&str],
+    port: u16,
+    database: &str,
+    file: &Path,
+) -> Result<String> {
+    let mut command = child_command(program);
+    command.args(["-h", "127.0.0.1", "-U", "postgres", "-p", &port.to_string(), "-d", database]);
+    let output = command.args(options).arg("-f").arg(file).output().await;
+    let output = output.with_context(|| format!("{program} cannot be run; .ci/tools installs it"))?;
+
+    let complaints = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{program} on {database}: {complaints}");
+    Ok(complaints.into_owned())
 }
 
 /// Fails unless two dumps have the same lines, but for the key that each gets at random. Answers how many.

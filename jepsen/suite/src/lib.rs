@@ -4,6 +4,7 @@
 #![allow(clippy::disallowed_methods, reason = "tests of real processes use the real world")]
 
 mod clients;
+pub mod copies;
 pub mod corpus;
 mod deadlock;
 mod definitions;

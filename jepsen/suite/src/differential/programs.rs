@@ -23,13 +23,13 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 
-use self::database::Server;
+pub(crate) use self::database::{DATABASE, Database, Server};
 use self::generate::generate;
 use self::grammar::Grammar;
-use self::outcome::{Difference, RowOrder};
+pub(crate) use self::outcome::{Difference, Outcome, RowOrder};
 use self::shrink::shrink;
-use self::step::Step;
-use self::turn::Dialect;
+pub(crate) use self::step::Step;
+pub(crate) use self::turn::Dialect;
 
 /// Runs programs on a pair of servers.
 pub(super) struct Programs {
@@ -61,7 +61,12 @@ struct Divergence {
 
 /// The program of a seed, as a script. `grammar` is a directory that replaces `jepsen/programs`.
 pub(super) fn script(grammar: Option<&Path>, seed: u64) -> Result<String> {
-    Ok(step::script(&generate(&load_grammar(grammar)?, seed, row_order(seed))?))
+    Ok(step::script(&steps(grammar, seed)?))
+}
+
+/// The same program, as steps.
+pub(crate) fn steps(grammar: Option<&Path>, seed: u64) -> Result<Vec<Step>> {
+    generate(&load_grammar(grammar)?, seed, row_order(seed))
 }
 
 impl Programs {
@@ -205,7 +210,7 @@ impl fmt::Display for Totals {
     }
 }
 
-fn row_order(seed: u64) -> RowOrder {
+pub(crate) fn row_order(seed: u64) -> RowOrder {
     if seed.is_multiple_of(2) { RowOrder::Specified } else { RowOrder::Unspecified }
 }
 

@@ -16,7 +16,7 @@ use super::session::Session;
 use super::step::Step;
 use super::turn::{self, Dialect, Turn, Waiting};
 
-const DATABASE: &str = "jepsen_program";
+pub(crate) const DATABASE: &str = "jepsen_program";
 
 /// The roles that the grammar may create.
 const ROLES: &str = r#"jepsen_ann, "jepsen.Bob", jepsen_staff"#;
@@ -24,7 +24,8 @@ const ROLES: &str = r#"jepsen_ann, "jepsen.Bob", jepsen_staff"#;
 const STEP_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-pub(super) struct Server {
+#[derive(Clone)]
+pub(crate) struct Server {
     pub dialect: Dialect,
     /// Sessions connect to these in turn.
     pub ports: Vec<u16>,
@@ -32,8 +33,8 @@ pub(super) struct Server {
     pub settings: &'static [&'static str],
 }
 
-pub(super) struct Database<'a> {
-    server: &'a Server,
+pub(crate) struct Database {
+    server: Server,
     admin: Client,
     /// Never empty. Further sessions connect at their first turn.
     sessions: Vec<Session>,
@@ -50,14 +51,24 @@ impl Server {
         Ok(())
     }
 
-    pub async fn create_database(&self) -> Result<Database<'_>> {
+    pub async fn create_database(&self) -> Result<Database> {
+        self.create_empty_database().await?;
+        self.open_database().await
+    }
+
+    pub async fn create_empty_database(&self) -> Result<()> {
         self.clean_up().await?;
         let admin = connect(self.ports[0]).await?;
         execute(&admin, &format!("CREATE DATABASE {DATABASE}")).await?;
         for setting in self.settings {
             execute(&admin, &format!("ALTER DATABASE {DATABASE} SET {setting}")).await?;
         }
+        Ok(())
+    }
 
+    /// Connects the first session, and installs the schema `observer`.
+    pub async fn open_database(&self) -> Result<Database> {
+        let admin = connect(self.ports[0]).await?;
         let open = async {
             let mut first = Session::connect(self.ports[0], DATABASE).await?;
             first.query(&self.dialect.apply(include_str!("observer.sql"))).await??;
@@ -67,11 +78,11 @@ impl Server {
             first.answers.clear();
             anyhow::Ok(first)
         };
-        Ok(Database { server: self, admin, sessions: vec![bounded(open).await?] })
+        Ok(Database { server: self.clone(), admin, sessions: vec![bounded(open).await?] })
     }
 }
 
-impl Database<'_> {
+impl Database {
     /// Runs a step, and then, if asked to, reads all tables in the first session.
     pub async fn observe(&mut self, step: &Step, reads_tables: bool) -> Outcome {
         let observe = async {
@@ -105,6 +116,16 @@ impl Database<'_> {
         Ok(rows(&lines).next().map(|sql| Step { sql: sql.to_owned(), simplifications: Vec::new() }))
     }
 
+    pub fn session_count(&self) -> usize {
+        self.sessions.len()
+    }
+
+    /// Runs one statement between two steps, and returns its rows in sorted order. Sessions are counted from 0.
+    pub async fn query(&mut self, session: usize, sql: &str) -> Result<Vec<String>> {
+        let lines = self.session(session).await?.query(sql).await??;
+        Ok(sorted(rows(&lines)))
+    }
+
     async fn run(&mut self, step: &Step) -> Result<Vec<(String, Answer)>> {
         if step.sql.trim() == "\\check" {
             return Ok(vec![("check".to_owned(), self.check_tables().await?)]);
@@ -128,13 +149,16 @@ impl Database<'_> {
         Ok(results)
     }
 
-    async fn take_turn(&mut self, turn: &Turn<'_>) -> Result<()> {
-        while self.sessions.len() <= turn.session {
+    async fn session(&mut self, index: usize) -> Result<&mut Session> {
+        while self.sessions.len() <= index {
             let port = self.server.ports[self.sessions.len() % self.server.ports.len()];
             self.sessions.push(Session::connect(port, DATABASE).await?);
         }
+        Ok(&mut self.sessions[index])
+    }
 
-        let session = &mut self.sessions[turn.session];
+    async fn take_turn(&mut self, turn: &Turn<'_>) -> Result<()> {
+        let session = self.session(turn.session).await?;
         session.send(&turn.request).await?;
         if turn.waiting == Waiting::Never {
             session.finish().await?;

@@ -15,31 +15,32 @@ const MAX_LINES_SHOWN: usize = 8;
 
 /// Whether the statements of a program process their rows in a specified order.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum RowOrder {
+pub(crate) enum RowOrder {
     Specified,
     /// A statement with several bad rows may report the error of any of them.
     Unspecified,
 }
 
 /// Column names, rows and row counts, as sorted lines.
-pub(super) type Answer = Result<Vec<String>, Failure>;
+pub(crate) type Answer = Result<Vec<String>, Failure>;
 
-#[derive(Debug, thiserror::Error)]
+#[derive(Clone, Debug, thiserror::Error)]
 #[error("{state} {message}")]
-pub(super) struct Failure {
+pub(crate) struct Failure {
     /// The SQLSTATE; empty if the server did not answer.
     pub state: String,
     pub message: String,
 }
 
-pub(super) struct Outcome {
+#[derive(Clone)]
+pub(crate) struct Outcome {
     /// The answers of the step's statements, and whether its turns waited, each with a label.
     pub results: Vec<(String, Answer)>,
     /// The contents of all tables after the step.
     pub tables: Answer,
 }
 
-pub(super) struct Difference {
+pub(crate) struct Difference {
     pub expected: Outcome,
     pub actual: Outcome,
 }

@@ -6,7 +6,7 @@ use super::turn;
 
 /// The unit of comparison and shrinking: a query message, or the turns of several sessions.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Step {
+pub(crate) struct Step {
     pub sql: String,
     /// Byte ranges of `sql`, each with a shorter text that the grammar allows there. Ranges are nested or disjoint, and
     /// listed in post-order: left to right, inner before outer.

@@ -2,7 +2,7 @@
 
 /// The kind of server that a step is sent to.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Dialect {
+pub(crate) enum Dialect {
     Meridian,
     Postgres,
 }
