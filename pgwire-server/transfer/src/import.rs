@@ -9,6 +9,8 @@ mod encoding;
 mod load;
 mod mapping;
 mod numbers;
+mod parquet_file;
+mod parquet_scan;
 mod parquet_source;
 mod values;
 

@@ -2,7 +2,10 @@
 
 use anyhow::{Result, anyhow};
 use tokio_postgres::Client;
-use tokio_postgres::types::Type;
+use tokio_postgres::types::{Kind, Type};
+
+/// The name of pgvector's type, whose OID varies.
+pub(crate) const VECTOR: &str = "vector";
 
 /// A table or view.
 pub(crate) struct Table {
@@ -15,7 +18,7 @@ pub(crate) struct Table {
 #[derive(Clone)]
 pub(crate) struct Column {
     pub name: String,
-    /// The type under any domains. User-defined types count as text.
+    /// The type under any domains. User-defined types count as text, except arrays and `vector`.
     pub ty: Type,
     pub is_generated: bool,
 }
@@ -40,12 +43,26 @@ impl Table {
     }
 }
 
-async fn base_type(client: &Client, mut oid: u32) -> Result<Type> {
-    while oid != 0 && Type::from_oid(oid).is_none() {
-        let row = client.query_one("SELECT typbasetype FROM pg_catalog.pg_type WHERE oid = $1", &[&oid]).await;
-        oid = row.map_err(describe)?.get(0);
+async fn base_type(client: &Client, oid: u32) -> Result<Type> {
+    const TYPE: &str =
+        "SELECT typname::text, typbasetype, typelem, typtype = 'b' FROM pg_catalog.pg_type WHERE oid = $1";
+    if let Some(built_in) = Type::from_oid(oid) {
+        return Ok(built_in);
     }
-    Ok(Type::from_oid(oid).unwrap_or(Type::TEXT))
+
+    let row = client.query_one(TYPE, &[&oid]).await.map_err(describe)?;
+    let name: String = row.get(0);
+    match (row.get::<_, u32>(1), row.get::<_, u32>(2)) {
+        (0, 0) if name == VECTOR && row.get::<_, bool>(3) => Ok(Type::new(name, oid, Kind::Simple, String::new())),
+        (0, 0) => Ok(Type::TEXT),
+        (0, element) => Box::pin(base_type(client, element)).await.map(array_of),
+        (base, _) => Box::pin(base_type(client, base)).await,
+    }
+}
+
+/// An array type for converting values. It has no OID.
+pub(crate) fn array_of(element: Type) -> Type {
+    Type::new(format!("_{}", element.name()), 0, Kind::Array(element), String::new())
 }
 
 /// Whether values of a type are written as plain numbers.

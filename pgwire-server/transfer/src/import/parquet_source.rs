@@ -1,15 +1,12 @@
 //! The rows of a Parquet file.
 
 use std::fs::File;
-use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
 use arrow::array::{Array, RecordBatch};
-use arrow::datatypes::{DataType, Schema, TimeUnit};
+use arrow::datatypes::TimeUnit;
 use parquet::arrow::ProjectionMask;
-use parquet::arrow::arrow_reader::{
-    ArrowReaderMetadata, ArrowReaderOptions, ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder,
-};
+use parquet::arrow::arrow_reader::{ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder};
 use parquet::basic::Type as PhysicalType;
 use tokio_postgres::types::Type;
 
@@ -17,15 +14,23 @@ use super::arrow_text::texts;
 use super::load::Source;
 use super::mapping::{ColumnFlags, Mapping};
 use super::numbers::{self, DecimalMark};
-use super::values::{Place, ValueFlags, Values};
+use super::parquet_file::{ParquetFile, decoding, value_type};
+use super::parquet_scan::LeafScan;
+use super::values::{Place, ValueFlags, Values, is_text};
 use crate::copy_text::Row;
 use crate::server::{Column, Table, is_number};
 
 const BATCH_ROWS: usize = 256;
-const DAMAGED: &str = "the Parquet file is damaged or incomplete";
+/// A batch has fewer rows if it could exceed this size when decoded, but at least one.
+const BATCH_BYTES: usize = 8 << 20;
 
 pub(super) struct ParquetSource {
-    batches: ParquetRecordBatchReader,
+    file: ParquetFile,
+    /// A bound on the decoded size of a row, by row group.
+    row_bytes_max: Vec<usize>,
+    next_group: usize,
+    /// The rest of the current row group.
+    batches: Option<ParquetRecordBatchReader>,
     mapping: Mapping,
     values: Values,
     /// The rest of the current batch.
@@ -35,31 +40,85 @@ pub(super) struct ParquetSource {
 }
 
 impl ParquetSource {
-    /// Reads the file's footer.
+    /// Verifies the columns that will be imported.
     pub fn open(file: File, table: &Table, columns: &ColumnFlags, values: ValueFlags) -> Result<Self> {
-        let metadata = read_metadata(&file).context(DAMAGED)?;
-        let names = Vec::from_iter(metadata.schema().fields().iter().map(|field| field.name().clone()));
-        let mapping = Mapping::new(table, &names, columns)?;
+        let file = ParquetFile::open(file)?;
+        let mapping = Mapping::new(table, &file.names(), columns)?;
         ensure!(mapping.unnamed.is_empty(), "a column has no name; pass --columns or --ignore-unknown-columns");
 
-        let rows_in_file = metadata.metadata().file_metadata().num_rows().cast_unsigned();
-        let projection = ProjectionMask::roots(metadata.parquet_schema(), mapping.positions.iter().copied());
-        let builder = ParquetRecordBatchReaderBuilder::new_with_metadata(file, metadata);
-        Ok(ParquetSource {
-            batches: builder.with_projection(projection).with_batch_size(BATCH_ROWS).build().context(DAMAGED)?,
+        let mut source = ParquetSource {
+            rows_in_file: file.footer.metadata().file_metadata().num_rows().cast_unsigned(),
+            row_bytes_max: vec![0; file.footer.metadata().num_row_groups()],
+            file,
+            next_group: 0,
+            batches: None,
             mapping,
             values: Values::new(values, true),
             ready: Vec::new().into_iter(),
             rows_read: 0,
-            rows_in_file,
-        })
+        };
+        source.scan()?;
+        Ok(source)
+    }
+
+    /// Measures the rows, and chooses units in which INT96 timestamps do not wrap around.
+    fn scan(&mut self) -> Result<()> {
+        let schema = self.file.footer.parquet_schema();
+        let mut units = vec![None; schema.num_columns()];
+
+        for (&position, Column { name, ty, .. }) in self.mapping.positions.iter().zip(&self.mapping.columns) {
+            ensure!(!self.file.has_variant(position), "column {name:?}: VARIANT is not supported; write it as JSON");
+            let wants_nanoseconds = is_text(ty) || self.file.fields()[position].data_type().is_nested();
+
+            for leaf in self.file.leaf_ranges[position].clone() {
+                let scan = LeafScan::run(&self.file, leaf)?;
+                for (total, bytes) in self.row_bytes_max.iter_mut().zip(&scan.row_bytes_max) {
+                    *total += *bytes;
+                }
+                if schema.column(leaf).physical_type() != PhysicalType::INT96 {
+                    continue;
+                }
+
+                let keeps_nanoseconds = wants_nanoseconds && scan.fits_nanoseconds();
+                units[leaf] = Some(if keeps_nanoseconds { TimeUnit::Nanosecond } else { TimeUnit::Microsecond });
+                if scan.has_nanoseconds && !keeps_nanoseconds {
+                    self.mapping.notes.push(format!("truncated the timestamps of column {name:?} to microseconds"));
+                }
+            }
+        }
+        self.file.set_time_units(&units)
+    }
+
+    fn next_batch(&mut self) -> Result<Option<RecordBatch>> {
+        loop {
+            if let Some(batch) = self.batches.as_mut().and_then(Iterator::next) {
+                return Ok(Some(batch?));
+            }
+            let Some(&row_bytes) = self.row_bytes_max.get(self.next_group) else {
+                ensure!(self.rows_read == self.rows_in_file, "found {} of {} rows", self.rows_read, self.rows_in_file);
+                return Ok(None);
+            };
+
+            let ParquetFile { file, footer, leaf_ranges } = &self.file;
+            let leaves = self.mapping.positions.iter().flat_map(|position| leaf_ranges[*position].clone());
+            let builder = ParquetRecordBatchReaderBuilder::new_with_metadata(file.try_clone()?, footer.clone())
+                .with_projection(ProjectionMask::leaves(footer.parquet_schema(), leaves))
+                .with_row_groups(vec![self.next_group])
+                .with_batch_size((BATCH_BYTES / row_bytes).clamp(1, BATCH_ROWS));
+            self.batches = Some(builder.build()?);
+            self.next_group += 1;
+        }
     }
 
     fn convert(&mut self, batch: &RecordBatch) -> Result<Vec<Row>> {
         let mut rows = vec![Row::new(); batch.num_rows()];
-        for (array, column) in batch.columns().iter().zip(&self.mapping.columns) {
-            let is_typed_number = array.data_type().is_numeric() && (is_number(&column.ty) || column.ty == Type::MONEY);
-            let texts = texts(array, &column.ty).with_context(|| format!("column {:?}", column.name))?;
+        for ((array, column), position) in
+            batch.columns().iter().zip(&self.mapping.columns).zip(&self.mapping.positions)
+        {
+            let is_typed_number =
+                value_type(array.data_type()).is_numeric() && (is_number(&column.ty) || column.ty == Type::MONEY);
+            let texts = texts(array, &column.ty, &mut self.file.leaves(*position).iter())
+                .with_context(|| format!("column {:?}", column.name))?;
 
             for ((row, text), number) in rows.iter_mut().zip(texts).zip(self.rows_read + 1..) {
                 row.push(match text {
@@ -76,42 +135,16 @@ impl ParquetSource {
     }
 }
 
-/// Reads Spark's INT96 timestamps as microseconds. As nanoseconds, years after 2262 would wrap around.
-fn read_metadata(file: &File) -> Result<ArrowReaderMetadata> {
-    let stored = ArrowReaderMetadata::load(file, ArrowReaderOptions::new())?;
-    let roots = stored.parquet_schema().root_schema().get_fields();
-    let fields =
-        Vec::from_iter(stored.schema().fields().iter().zip(roots).map(|(field, root)| match field.data_type() {
-            DataType::Timestamp(_, zone) if root.get_physical_type() == PhysicalType::INT96 => {
-                Arc::new((**field).clone().with_data_type(DataType::Timestamp(TimeUnit::Microsecond, zone.clone())))
-            }
-            _ => field.clone(),
-        }));
-    if fields[..] == stored.schema().fields()[..] {
-        return Ok(stored);
-    }
-
-    let options = ArrowReaderOptions::new().with_schema(Arc::new(Schema::new(fields)));
-    Ok(ArrowReaderMetadata::try_new(stored.metadata().clone(), options)?)
-}
-
 impl Source for ParquetSource {
     fn columns(&self) -> &[Column] {
         &self.mapping.columns
     }
 
     fn next_row(&mut self) -> Result<Option<Row>> {
-        while self.ready.as_slice().is_empty() {
-            let Some(batch) = self.batches.next() else {
-                ensure!(
-                    self.rows_read == self.rows_in_file,
-                    "{DAMAGED}: found {} of {} rows",
-                    self.rows_read,
-                    self.rows_in_file
-                );
-                break;
-            };
-            self.ready = self.convert(&batch.context(DAMAGED)?)?.into_iter();
+        while self.ready.as_slice().is_empty()
+            && let Some(batch) = decoding(|| self.next_batch())?
+        {
+            self.ready = self.convert(&batch)?.into_iter();
         }
         Ok(self.ready.next())
     }
