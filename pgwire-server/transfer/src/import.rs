@@ -6,6 +6,7 @@ mod csv_records;
 mod csv_source;
 mod dates;
 mod encoding;
+mod input;
 mod load;
 mod mapping;
 mod numbers;
@@ -15,10 +16,9 @@ mod parquet_source;
 mod values;
 
 use std::fs::File;
-use std::io::{self, Read, Seek};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use clap::Args;
 use meridian_client::ConnectionFlags;
 
@@ -35,7 +35,7 @@ use values::ValueFlags;
 /// The arguments of `meridian import`.
 #[derive(Debug, Args)]
 pub struct Import {
-    /// CSV or Parquet file, or - for standard input.
+    /// CSV or Parquet file, optionally compressed with gzip, or - for standard input.
     file: PathBuf,
     /// Existing table that gets the rows, written as in SQL.
     #[arg(long, short, value_name = "NAME")]
@@ -65,7 +65,7 @@ impl Import {
     /// # Errors
     /// When the file is unreadable or ambiguous, or the server rejects a row.
     pub async fn run(&self) -> Result<()> {
-        let file = open(&self.file).with_context(|| format!("cannot read {:?}", self.file))?;
+        let file = input::open(&self.file).with_context(|| format!("cannot read {:?}", self.file))?;
         let client = self.connection.connect().await?;
         let table = Table::find(&client, &self.table).await?;
         server::set(&client, "DateStyle", self.values.dates.date_style()).await?;
@@ -78,43 +78,19 @@ impl Import {
         for note in source.notes() {
             eprintln!("note: {note}");
         }
+        for warning in source.warnings() {
+            eprintln!("warning: {warning}");
+        }
         println!("Imported {} into {}.", counted(rows, "row"), printable(&table.name));
         Ok(())
     }
 
     fn source(&self, mut file: File, table: &Table) -> Result<Box<dyn Source>> {
-        let head = encoding::head(&mut file)?;
-        let format = match (self.format, &head[..]) {
-            (_, []) => bail!("the file is empty"),
-            (Some(format), _) => format,
-            (_, [b'P', b'A', b'R', b'1', ..]) => Format::Parquet,
-            (_, [b'P', b'K', 3, 4, ..] | [0xD0, 0xCF, 0x11, 0xE0, ..]) => {
-                bail!("the file is a workbook or a ZIP archive; save the sheet as CSV, or unpack the archive")
-            }
-            (_, [0x1F, 0x8B, ..] | [0x28, 0xB5, 0x2F, 0xFD, ..] | [0xFD, b'7', b'z', b'X', b'Z', ..]) => {
-                bail!("the file is compressed; decompress it first")
-            }
-            _ => Format::of_path(&self.file),
-        };
-
+        let format = input::detect_format(&mut file, &self.file, self.format)?;
         if format == Format::Csv {
             return Ok(Box::new(CsvSource::open(file, table, &self.csv, &self.columns, self.values)?));
         }
         ensure!(self.csv == CsvFlags::default(), "the CSV options do not apply to a Parquet file");
         Ok(Box::new(ParquetSource::open(file, table, &self.columns, self.values)?))
     }
-}
-
-/// Both formats are read more than once, so a pipe is copied to a temporary file.
-fn open(path: &Path) -> io::Result<File> {
-    let mut input: Box<dyn Read> = match path.to_str() {
-        Some("-") => Box::new(io::stdin()),
-        _ if path.is_file() => return File::open(path),
-        _ => Box::new(File::open(path)?),
-    };
-
-    let mut copy = tempfile::tempfile()?;
-    io::copy(&mut input, &mut copy)?;
-    copy.rewind()?;
-    Ok(copy)
 }

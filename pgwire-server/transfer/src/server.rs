@@ -70,6 +70,26 @@ pub(crate) fn is_number(ty: &Type) -> bool {
     matches!(*ty, Type::INT2 | Type::INT4 | Type::INT8 | Type::FLOAT4 | Type::FLOAT8 | Type::NUMERIC)
 }
 
+/// Whether spaces and the empty string are values of a type.
+pub(crate) fn is_text(ty: &Type) -> bool {
+    matches!(
+        *ty,
+        Type::TEXT
+            | Type::VARCHAR
+            | Type::BPCHAR
+            | Type::NAME
+            | Type::CHAR
+            | Type::XML
+            | Type::BYTEA
+            | Type::VARBIT
+            | Type::TS_VECTOR
+            | Type::TSQUERY
+            | Type::REFCURSOR
+            | Type::INT2_VECTOR
+            | Type::OID_VECTOR
+    )
+}
+
 /// Changes a setting of the session.
 pub(crate) async fn set(client: &Client, name: &str, value: &str) -> Result<()> {
     client.execute("SELECT pg_catalog.set_config($1, $2, false)", &[&name, &value]).await.map(drop).map_err(describe)

@@ -5,12 +5,13 @@ use std::io::{self, Write};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use tokio_postgres::Column;
+use tokio_postgres::types::Type;
 
 use super::output::Writer;
 use crate::copy_text::Row;
 use crate::format::parse_delimiter;
 use crate::progress::counted;
-use crate::server::is_number;
+use crate::server::{is_number, is_text};
 
 const FORMULA_STARTS: [char; 8] = ['=', '+', '-', '@', '＝', '＋', '－', '＠'];
 const WRITE_FAILED: &str = "cannot write the CSV file";
@@ -41,8 +42,10 @@ pub(super) struct CsvWriter {
     null: String,
     escapes_formulas: bool,
     /// By column.
-    are_numbers: Vec<bool>,
+    types: Vec<Type>,
     blank_rows: u64,
+    /// Values that are spelled like NULL, in columns where an import disregards quotes.
+    null_lookalikes: u64,
 }
 
 impl CsvWriter {
@@ -53,8 +56,9 @@ impl CsvWriter {
             delimiter: flags.delimiter.unwrap_or(default_delimiter),
             null: flags.null.clone().unwrap_or_default(),
             escapes_formulas: flags.escape_formulas,
-            are_numbers: vec![false; columns.len()],
+            types: vec![Type::TEXT; columns.len()],
             blank_rows: 0,
+            null_lookalikes: 0,
         };
         ensure!(
             !writer.needs_quotes(&writer.null),
@@ -67,7 +71,8 @@ impl CsvWriter {
         if !flags.no_header {
             writer.write(&columns.iter().map(|column| Some(column.name().to_owned())).collect())?;
         }
-        writer.are_numbers = columns.iter().map(|column| is_number(column.type_())).collect();
+        writer.types =
+            columns.iter().map(|column| Type::from_oid(column.type_().oid()).unwrap_or(Type::TEXT)).collect();
         Ok(writer)
     }
 
@@ -75,7 +80,8 @@ impl CsvWriter {
         self.blank_rows += u64::from(self.null.is_empty() && row.iter().all(Option::is_none));
         for (position, value) in row.iter().enumerate() {
             let end = if position + 1 == row.len() { b'\n' } else { self.delimiter };
-            self.write_field(value.as_deref(), self.are_numbers[position]).context(WRITE_FAILED)?;
+            self.null_lookalikes += u64::from(value.as_ref() == Some(&self.null) && !is_text(&self.types[position]));
+            self.write_field(value.as_deref(), is_number(&self.types[position])).context(WRITE_FAILED)?;
             self.output.write_all(&[end]).context(WRITE_FAILED)?;
         }
         Ok(())
@@ -84,8 +90,14 @@ impl CsvWriter {
     pub fn finish(mut self) -> Result<()> {
         if self.blank_rows > 0 {
             eprintln!(
-                "note: `meridian import` would skip {} with only NULLs; to keep such rows, pass --null to both commands",
+                "note: `meridian import` would skip {} with only NULLs; to keep such rows, import with --keep-blank-rows",
                 counted(self.blank_rows, "row")
+            );
+        }
+        if self.null_lookalikes > 0 {
+            eprintln!(
+                "warning: `meridian import` would take {} for NULL; choose a --null that is not in the data",
+                counted(self.null_lookalikes, "value")
             );
         }
         self.output.flush().context(WRITE_FAILED)

@@ -35,6 +35,9 @@ pub(super) struct CsvFlags {
     /// Remove spaces around unquoted text.
     #[arg(long)]
     pub trim: bool,
+    /// Import lines without values as rows of NULLs, instead of skipping them.
+    #[arg(long)]
+    pub keep_blank_rows: bool,
 }
 
 /// Where a file's table starts.
@@ -54,7 +57,8 @@ impl Layout {
         for _ in 0..flags.skip_lines.unwrap_or(0).max(declared.is_some().into()) {
             records.next_line()?.context("--skip-lines goes beyond the file, or beyond its first 256 KiB")?;
         }
-        while records.clone().next_line()?.is_some_and(|line| line.trim_ascii().is_empty()) {
+        let starts_with_row = flags.no_header && flags.keep_blank_rows;
+        while !starts_with_row && records.clone().next_line()?.is_some_and(|line| line.trim_ascii().is_empty()) {
             records.next_line()?;
         }
 

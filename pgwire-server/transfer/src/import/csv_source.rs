@@ -4,17 +4,17 @@ use std::fs::File;
 use std::io::BufReader;
 
 use anyhow::{Context, Result, bail, ensure};
-use encoding_rs::WINDOWS_1252;
+use encoding_rs::{UTF_8, WINDOWS_1252};
 
 use super::csv_layout::{CsvFlags, Layout};
 use super::csv_records::{Field, Records};
 use super::encoding;
 use super::load::Source;
 use super::mapping::{ColumnFlags, Mapping};
-use super::values::{Place, ValueFlags, Values, is_text};
+use super::values::{Place, ValueFlags, Values};
 use crate::copy_text::Row;
 use crate::progress::counted;
-use crate::server::{Column, Table};
+use crate::server::{Column, Table, is_text};
 
 pub(super) struct CsvSource {
     records: Records<BufReader<File>>,
@@ -45,7 +45,8 @@ impl CsvSource {
         let file_bytes = file.metadata()?.len();
         let all_names = || Vec::from_iter(table.columns.iter().map(|column| column.name.clone()));
         let by_position = columns.columns.clone().or_else(|| flags.no_header.then(all_names));
-        let layout = Layout::detect(&encoding::head(&mut file)?, table, flags, by_position.as_ref().map(Vec::len))?;
+        let head = encoding::head(&mut file)?;
+        let layout = Layout::detect(&head, table, flags, by_position.as_ref().map(Vec::len))?;
 
         let mut records = Records::new(BufReader::new(file), layout.delimiter)?;
         for _ in 1..layout.first_line {
@@ -75,12 +76,16 @@ impl CsvSource {
             mapping.notes.push("read the file as Windows-1252; for another encoding, pass --encoding".to_owned());
         }
 
+        // Programs, `meridian export` among them, write decimal points. Spreadsheets follow their locale, and mostly
+        // show themselves by semicolons, CRLF or another encoding.
+        let is_from_program = layout.delimiter != b';' && encoding == UTF_8 && !has_cr_line_ends(&head);
+
         Ok(CsvSource {
             records,
             file_bytes,
             flags: flags.clone(),
             mapping,
-            values: Values::new(values, layout.delimiter == b','),
+            values: Values::new(values, layout.delimiter == b',' || is_from_program),
             width: names.len(),
             is_indented,
             rows: 0,
@@ -129,6 +134,12 @@ impl CsvSource {
     }
 }
 
+/// Looks at the first line end outside quotes.
+fn has_cr_line_ends(head: &[u8]) -> bool {
+    let mut unquoted = head.split(|byte| *byte == b'"').step_by(2).flatten();
+    unquoted.find(|byte| matches!(**byte, b'\r' | b'\n')) == Some(&b'\r')
+}
+
 impl Source for CsvSource {
     fn columns(&self) -> &[Column] {
         &self.mapping.columns
@@ -138,7 +149,8 @@ impl Source for CsvSource {
         loop {
             let line = self.records.line;
             let Some(fields) = self.records.next_record()? else { return Ok(None) };
-            if fields.iter().all(Field::is_blank) {
+            let keeps_blank = self.flags.keep_blank_rows && fields.len() == self.width;
+            if !keeps_blank && fields.iter().all(Field::is_blank) {
                 self.blank_lines += 1;
                 continue;
             }
@@ -161,9 +173,18 @@ impl Source for CsvSource {
         (self.records.offset, self.file_bytes)
     }
 
+    fn warnings(&self) -> Vec<String> {
+        self.values.warnings()
+    }
+
     fn notes(&self) -> Vec<String> {
-        let blank =
-            (self.blank_lines > 0).then(|| format!("skipped {} without values", counted(self.blank_lines, "line")));
-        self.mapping.notes.iter().cloned().chain(blank).collect()
+        let blank = (self.blank_lines > 0).then(|| {
+            format!(
+                "skipped {} without values; --keep-blank-rows imports rows of only NULLs",
+                counted(self.blank_lines, "line")
+            )
+        });
+        let presumption = self.values.presumption().filter(|_| self.records.delimiter != b',');
+        self.mapping.notes.iter().cloned().chain(blank).chain(presumption).collect()
     }
 }

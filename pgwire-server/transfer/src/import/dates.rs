@@ -75,6 +75,14 @@ impl DateFlags {
     }
 }
 
+/// Whether the day precedes the month, if the date itself shows that, as 31/01/2024 and 01/31/2024 do.
+pub(super) fn is_day_first(text: &str) -> Option<bool> {
+    let ([first, second, _], _) =
+        split_date(text).filter(|([first, _, year], _)| first.len() <= 2 && year.len() > 2)?;
+    let (first, second): (u32, u32) = (first.parse().ok()?, second.parse().ok()?);
+    (first.max(second) > 12).then_some(first > 12)
+}
+
 /// Splits off three numbers, of which the second may be a month's abbreviation.
 fn split_date(text: &str) -> Option<([&str; 3], &str)> {
     const SEPARATORS: [char; 4] = ['/', '.', '-', ' '];

@@ -32,6 +32,9 @@ pub(super) trait Source {
 
     /// Everything that was skipped or assumed.
     fn notes(&self) -> Vec<String>;
+
+    /// Signs that the values may not mean what they were read as.
+    fn warnings(&self) -> Vec<String>;
 }
 
 /// Returns the number of rows that were committed.

@@ -16,9 +16,9 @@ use super::mapping::{ColumnFlags, Mapping};
 use super::numbers::{self, DecimalMark};
 use super::parquet_file::{ParquetFile, decoding, value_type};
 use super::parquet_scan::LeafScan;
-use super::values::{Place, ValueFlags, Values, is_text};
+use super::values::{Place, ValueFlags, Values};
 use crate::copy_text::Row;
-use crate::server::{Column, Table, is_number};
+use crate::server::{Column, Table, is_number, is_text};
 
 const BATCH_ROWS: usize = 256;
 /// A batch has fewer rows if it could exceed this size when decoded, but at least one.
@@ -155,6 +155,10 @@ impl Source for ParquetSource {
 
     fn progress(&self) -> (u64, u64) {
         (self.rows_read, self.rows_in_file)
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        self.values.warnings()
     }
 
     fn notes(&self) -> Vec<String> {

@@ -1,14 +1,15 @@
 //! Rewrites a value for its column's type, or refuses it if it has two readings.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use tokio_postgres::types::Type;
 
-use super::dates::DateFlags;
+use super::dates::{DateFlags, is_day_first};
 use super::numbers::{self, DecimalMark};
-use crate::server::{Column, is_number};
+use crate::server::{Column, is_number, is_text};
 
 const DECIMAL_HINT: &str = "pass --decimal point or --decimal comma";
 
@@ -45,11 +46,22 @@ pub(super) struct Values {
     /// The first number that relied on that, and the first that contradicts it.
     presumed: Option<(Place, String)>,
     contradicting: Option<(Place, String)>,
+    /// Whether a number such as 1.5 supports the presumption.
+    has_point: bool,
+    /// By column, the first date that starts with its month, and the first that starts with its day.
+    date_orders: BTreeMap<String, [Option<String>; 2]>,
 }
 
 impl Values {
     pub fn new(flags: ValueFlags, presumes_point: bool) -> Self {
-        Values { flags, presumes_point, presumed: None, contradicting: None }
+        Values {
+            flags,
+            presumes_point,
+            presumed: None,
+            contradicting: None,
+            has_point: false,
+            date_orders: BTreeMap::new(),
+        }
     }
 
     /// The text for the server; `None` for NULL.
@@ -60,11 +72,38 @@ impl Values {
             _ if trimmed.is_empty() => return Ok(None),
             _ if is_number(&column.ty) => self.number(trimmed, &column.ty, place),
             Type::MONEY => self.number(trimmed.replacen('$', "", 1).trim(), &column.ty, place),
-            Type::DATE | Type::TIMESTAMP | Type::TIMESTAMPTZ => self.flags.dates.normalize(trimmed),
+            Type::DATE | Type::TIMESTAMP | Type::TIMESTAMPTZ => self.date(trimmed, column, place),
             Type::JSON => Ok(text),
             _ => Ok(trimmed.to_owned()),
         };
         normalized.map(Some).with_context(|| format!("{place}, column {:?}", column.name))
+    }
+
+    /// Describes each column whose dates come in both orders.
+    pub fn warnings(&self) -> Vec<String> {
+        let mixed = self.date_orders.iter().filter_map(|(column, [month_first, day_first])| {
+            let (month_first, day_first) = (month_first.as_ref()?, day_first.as_ref()?);
+            Some(format!(
+                "column {column:?} mixes date orders: {day_first} has the day first, and {month_first} the month"
+            ))
+        });
+        mixed.collect()
+    }
+
+    /// Describes a decimal point that was presumed with no support from other numbers.
+    pub fn presumption(&self) -> Option<String> {
+        let (place, text) = self.presumed.as_ref().filter(|_| !self.has_point)?;
+        Some(format!(
+            "read {text:?} in {place} as a decimal fraction; if the point marks thousands, pass --decimal comma"
+        ))
+    }
+
+    fn date(&mut self, text: &str, column: &Column, place: Place) -> Result<String> {
+        if let Some(is_day_first) = is_day_first(text) {
+            let examples = self.date_orders.entry(column.name.clone()).or_default();
+            examples[usize::from(is_day_first)].get_or_insert_with(|| format!("{text:?} in {place}"));
+        }
+        self.flags.dates.normalize(text)
     }
 
     fn number(&mut self, text: &str, ty: &Type, place: Place) -> Result<String> {
@@ -88,7 +127,10 @@ impl Values {
                 self.presumed.get_or_insert_with(|| (place, text.to_owned()));
                 point
             }
-            (Some(point), _) => point,
+            (Some(point), comma) => {
+                self.has_point |= comma.is_none();
+                point
+            }
             (None, Some(comma)) => {
                 self.contradicting.get_or_insert_with(|| (place, text.to_owned()));
                 comma
@@ -100,21 +142,4 @@ impl Values {
         }
         Ok(number)
     }
-}
-
-/// Whether spaces and the empty string are values of a type.
-pub(super) fn is_text(ty: &Type) -> bool {
-    matches!(
-        *ty,
-        Type::TEXT
-            | Type::VARCHAR
-            | Type::BPCHAR
-            | Type::NAME
-            | Type::CHAR
-            | Type::XML
-            | Type::BYTEA
-            | Type::VARBIT
-            | Type::TS_VECTOR
-            | Type::TSQUERY
-    )
 }
