@@ -2,6 +2,7 @@
 
 use anyhow::{Result, anyhow};
 use tokio_postgres::Client;
+use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{Kind, Type};
 
 /// The name of pgvector's type, whose OID varies.
@@ -24,6 +25,15 @@ pub(crate) struct Column {
 }
 
 impl Table {
+    /// Whether a name that is written as in SQL refers to a relation.
+    pub async fn exists(client: &Client, name: &str) -> Result<bool> {
+        let row = client.query_one("SELECT $1::text::regclass::oid", &[&name]).await;
+        match row {
+            Err(error) if error.code() == Some(&SqlState::UNDEFINED_TABLE) => Ok(false),
+            other => other.map(|_| true).map_err(describe),
+        }
+    }
+
     /// Looks up a name that is written as in SQL.
     pub async fn find(client: &Client, name: &str) -> Result<Table> {
         const TABLE: &str = "SELECT oid, oid::regclass::text, reltuples::int8 FROM pg_catalog.pg_class
@@ -88,6 +98,11 @@ pub(crate) fn is_text(ty: &Type) -> bool {
             | Type::INT2_VECTOR
             | Type::OID_VECTOR
     )
+}
+
+/// A name as an SQL identifier.
+pub(crate) fn quoted(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
 }
 
 /// Changes a setting of the session.

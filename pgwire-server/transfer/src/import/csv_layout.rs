@@ -1,6 +1,7 @@
 //! Finds a CSV file's delimiter and header, by trying which choice names most of the table's columns.
+//! For a new table, the shape of the first lines decides.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use encoding_rs::Encoding;
 
@@ -50,22 +51,86 @@ pub(super) struct Layout {
 impl Layout {
     /// Examines the start of a file. `width` is the number of fields, if columns are matched by position.
     pub fn detect(head: &[u8], table: &Table, flags: &CsvFlags, width: Option<usize>) -> Result<Layout> {
-        let mut records = Records::new(head, b',')?;
-        let declared = records.clone().next_line()?.and_then(|line| declared_delimiter(&line));
-        let delimiters = flags.delimiter.or(declared).map_or(DELIMITERS.to_vec(), |only| vec![only]);
-
-        for _ in 0..flags.skip_lines.unwrap_or(0).max(declared.is_some().into()) {
-            records.next_line()?.context("--skip-lines goes beyond the file, or beyond its first 256 KiB")?;
-        }
-        let starts_with_row = flags.no_header && flags.keep_blank_rows;
-        while !starts_with_row && records.clone().next_line()?.is_some_and(|line| line.trim_ascii().is_empty()) {
-            records.next_line()?;
-        }
-
+        let (records, delimiters) = skip_preamble(head, flags)?;
         match width {
             Some(width) => by_width(&records, &delimiters, width),
             None => by_names(records, &delimiters, table, if flags.skip_lines.is_some() { 1 } else { SEARCHED_LINES }),
         }
+    }
+}
+
+/// Reads the names for a new table from the first line with values, and records its place and delimiter in `flags`.
+pub(super) fn read_header(head: &[u8], flags: &mut CsvFlags) -> Result<Vec<String>> {
+    ensure!(!flags.no_header, "--create with --no-header needs --columns");
+    let (records, delimiters) = skip_preamble(head, flags)?;
+    let line = records.line;
+    let delimiter = if let [only] = delimiters[..] { only } else { by_shape(&records)? };
+
+    let mut header = records;
+    header.delimiter = delimiter;
+    let fields = header.next_record()?.context("the file has no header")?;
+    let names = Vec::from_iter(fields.into_iter().map(|field| field.text));
+
+    let is_value = |name: &String| name.contains(char::is_numeric) && !name.contains(char::is_alphabetic);
+    ensure!(
+        flags.skip_lines.is_some() || !names.iter().any(is_value),
+        "line {line}: the header has a number or date, so it may be data; \
+         pass --no-header and --columns, or --skip-lines with the number of lines above the header"
+    );
+
+    flags.delimiter = Some(delimiter);
+    flags.skip_lines = Some(line - 1);
+    Ok(names)
+}
+
+/// Passes a `sep=` line, skipped lines and blank lines. Returns the rest, and the possible delimiters.
+fn skip_preamble<'h>(head: &'h [u8], flags: &CsvFlags) -> Result<(Records<&'h [u8]>, Vec<u8>)> {
+    let mut records = Records::new(head, b',')?;
+    let declared = records.clone().next_line()?.and_then(|line| declared_delimiter(&line));
+    let delimiters = flags.delimiter.or(declared).map_or(DELIMITERS.to_vec(), |only| vec![only]);
+
+    for _ in 0..flags.skip_lines.unwrap_or(0).max(declared.is_some().into()) {
+        records.next_line()?.context("--skip-lines goes beyond the file, or beyond its first 256 KiB")?;
+    }
+    let starts_with_row = flags.no_header && flags.keep_blank_rows;
+    while !starts_with_row && records.clone().next_line()?.is_some_and(|line| line.trim_ascii().is_empty()) {
+        records.next_line()?;
+    }
+
+    Ok((records, delimiters))
+}
+
+/// The delimiter that splits the first record, and most of the following ones alike.
+fn by_shape(records: &Records<&[u8]>) -> Result<u8> {
+    let line = records.line;
+    let mut candidates = Vec::new();
+    let mut has_wide_rows = false;
+
+    for delimiter in DELIMITERS {
+        let mut sample = records.clone();
+        sample.delimiter = delimiter;
+        let rows = std::iter::from_fn(|| sample.next_record().ok().flatten()).take(SEARCHED_LINES);
+        let widths = Vec::from_iter(rows.filter(|row| !row.iter().all(Field::is_blank)).map(|row| row.len()));
+        let Some((&header, below)) = widths.split_first() else { continue };
+
+        if header > 1 {
+            candidates.push((below.iter().filter(|width| **width == header).count(), delimiter));
+        }
+        has_wide_rows |= below.windows(2).any(|pair| pair[0] > header && pair[0] == pair[1]);
+    }
+
+    candidates.sort_unstable();
+    match candidates[..] {
+        [] | [.., (0, _)] if has_wide_rows => {
+            bail!(
+                "line {line} has fewer fields than the lines below; pass --skip-lines if it is a title, or --delimiter"
+            )
+        }
+        [.., (second, _), (best, _)] if second == best => {
+            bail!("line {line}: several delimiters fit; pass --delimiter")
+        }
+        [.., (_, delimiter)] => Ok(delimiter),
+        [] => Ok(b','),
     }
 }
 

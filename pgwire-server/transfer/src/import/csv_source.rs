@@ -108,7 +108,8 @@ impl CsvSource {
         for position in &self.mapping.unnamed {
             if fields.get(*position).is_some_and(|field| !field.text.trim().is_empty()) {
                 bail!(
-                    "line {line}: field {} has a value but no name in the header; pass --columns or --ignore-unknown-columns",
+                    "line {line}: field {} has a value but no name in the header; pass --columns, --ignore-unknown-columns, \
+                     or --skip-lines if the header is further down",
                     position + 1
                 );
             }

@@ -23,6 +23,10 @@ enum DateOrder {
 }
 
 impl DateFlags {
+    pub fn has_order(self) -> bool {
+        self.date_order.is_some()
+    }
+
     /// The `DateStyle` for dates that are not rewritten, as in arrays. Under YMD the server rejects 01/02/2024.
     pub fn date_style(self) -> &'static str {
         match self.date_order {

@@ -11,7 +11,7 @@ use tokio_postgres::error::{DbError, SqlState};
 
 use crate::copy_text::{self, Row};
 use crate::progress::{self, counted};
-use crate::server::{Column, Table, describe};
+use crate::server::{Column, Table, describe, quoted};
 
 pub(super) const NOTHING_IMPORTED: &str = "nothing was imported";
 const OUTCOME_UNKNOWN: &str = "the import may or may not have been committed; check the table before you repeat it";
@@ -37,12 +37,12 @@ pub(super) trait Source {
     fn warnings(&self) -> Vec<String>;
 }
 
-/// Returns the number of rows that were committed.
-pub(super) async fn load(client: &Client, table: &Table, source: &mut dyn Source, truncates: bool) -> Result<u64> {
+/// Runs the statement `preparation` and the `COPY` in one transaction. Returns the number of rows that were committed.
+pub(super) async fn load(client: &Client, table: &Table, source: &mut dyn Source, preparation: &str) -> Result<u64> {
     let bar = progress::bar(Some(source.progress().1));
 
     // The driver does not wait for the implicit commit of a COPY, and would miss its failure.
-    let begin = if truncates { format!("BEGIN; TRUNCATE {}", table.name) } else { "BEGIN".to_owned() };
+    let begin = format!("BEGIN; {preparation}");
     client.batch_execute(&begin).await.map_err(describe).context(NOTHING_IMPORTED)?;
     let rows = copy(client, table, source, &bar).await.context(NOTHING_IMPORTED)?;
 
@@ -53,8 +53,7 @@ pub(super) async fn load(client: &Client, table: &Table, source: &mut dyn Source
 }
 
 async fn copy(client: &Client, table: &Table, source: &mut dyn Source, bar: &ProgressBar) -> Result<u64> {
-    let names =
-        Vec::from_iter(source.columns().iter().map(|column| format!("\"{}\"", column.name.replace('"', "\"\""))));
+    let names = Vec::from_iter(source.columns().iter().map(|column| quoted(&column.name)));
     let statement = format!("COPY {} ({}) FROM STDIN", table.name, names.join(", "));
     // Dropping the sink before `finish` aborts the statement.
     let mut sink = pin!(client.copy_in::<_, Bytes>(&statement).await.map_err(describe)?);

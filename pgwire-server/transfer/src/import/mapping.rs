@@ -70,7 +70,8 @@ pub(super) fn find_column<'t>(table: &'t Table, name: &str) -> Option<&'t Column
         name.chars().filter(|c| !c.is_whitespace() && !matches!(c, '_' | '-' | '\u{feff}')).flat_map(char::to_lowercase)
     }
 
-    table.columns.iter().find(|column| column.name == name).or_else(|| {
+    let exactly = |name: &str| table.columns.iter().find(|column| column.name == name);
+    exactly(name).or_else(|| exactly(name.trim())).or_else(|| {
         let mut similar = table.columns.iter().filter(|column| folded(&column.name).eq(folded(name)));
         similar.next().filter(|_| similar.next().is_none())
     })
