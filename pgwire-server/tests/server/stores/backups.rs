@@ -1,6 +1,6 @@
 //! Restores backups written by earlier releases.
 //!
-//! Each archive in `tests/backups` has the collections `cluster` and `encrypted`, the `contents` of the cluster, and a
+//! Each `format` archive in `tests/backups` has the collections `cluster` and `encrypted`, the `contents` of the cluster, and a
 //! `time` within the revision history of the encrypted collection.
 
 use std::fs;
@@ -24,6 +24,38 @@ async fn backups_of_every_format_restore() -> Result<()> {
         check(&archive).await.with_context(|| format!("backup format {format}"))?;
     }
     Ok(())
+}
+
+/// `tests/backups/release-0.3.sql` shows what the archive contains.
+#[tokio::test]
+async fn backups_of_release_0_3_restore() -> Result<()> {
+    const SOURCE: &str = "from latest in 'nodelocal://1/shop'";
+    let data = tempfile::tempdir()?;
+    let node = Node::start(data.path()).await?;
+    let root = data.path().join("extern");
+    fs::create_dir_all(&root)?;
+    tar(&root, "-xf", &Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/backups/release-0.3.tar.xz"), &[])?;
+
+    let client = node.connect().await?;
+    rows(&client, &format!("show backup {SOURCE} with check_files")).await?;
+    rows(&client, &format!("restore {SOURCE}")).await?;
+    let shop = node.connect_to("shop").await?;
+    let earlier = format!("{SOURCE} as of system time '{}'", rows(&shop, "table marks").await?.concat());
+    rows(&client, &format!("restore database shop {earlier} with new_db_name = 'earlier'")).await?;
+
+    for (database, totals) in [("shop", "12.00"), ("earlier", "11.00 20.00")] {
+        let session = node.connect_to(database).await?;
+        assert_eq!(rows(&session, "select total from orders order by id").await?.join(" "), totals);
+        for statement in statements("../backups/release-0.3-read.sql")? {
+            assert_eq!(rows(&session, &statement).await.context(statement.clone())?, ["t"], "{database}: {statement}");
+        }
+    }
+
+    rows(&shop, &format!("restore table drafts {earlier}")).await?;
+    assert_eq!(rows(&shop, "table drafts").await?, ["dropped later"]);
+    rows(&client, &format!("restore table shop.public.pages {SOURCE} with into_db = 'postgres'")).await?;
+    assert_eq!(rows(&client, "select id from pages where lower(plain(body)) = 'cafes'").await?, ["1"]);
+    read_everything(&node).await.map(drop)
 }
 
 async fn check(archive: &Path) -> Result<()> {
