@@ -11,26 +11,28 @@ use object_store::path::Path;
 use sql_error::{SqlError, code};
 
 use crate::request::{FILE_BYTES_MAX, FileRequest, FileResponse, Operation};
+use crate::retry::{Failure, RETRY_TIME, SHORT_RETRY_TIME, retrying};
+use crate::s3::Bucket;
 
-/// The pause doubles with each retry, so these last 25 s.
-const RETRIES: u32 = 8;
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
+/// The store of a destination.
+#[derive(Clone)]
+pub(crate) enum Storage {
+    Node(Arc<dyn Backend>),
+    Bucket(Arc<Bucket>),
+}
 
-/// Statements begin by listing a directory, and should report a wrong address promptly.
-const LISTING_RETRIES: u32 = 3;
-
-/// A bucket, or the root directory of a node.
+/// The root directory of a node.
 pub(crate) trait Backend: Send + Sync {
     fn execute<'a>(&'a self, request: &'a FileRequest) -> BoxFuture<'a, Result<FileResponse, SqlError>>;
 }
 
 /// A directory of files, whose names are relative to it. It displays as its URL without credentials.
 ///
-/// Operations fail with 22023 for an invalid name, 42501 if the store denies access, 58030 for an I/O error that
-/// outlasts the retries, and 58000 if the node that has the directory does not answer.
+/// Operations fail with 22023 for an invalid name, 42501 if the store denies access, 58030 for other lasting errors,
+/// and 58000 if the bucket or node is unavailable for longer than the caller's [`Patience`](crate::Patience).
 #[derive(Clone)]
 pub struct Destination {
-    pub(crate) backend: Arc<dyn Backend>,
+    pub(crate) storage: Storage,
     /// The scheme and host of its URL.
     pub(crate) origin: String,
     pub(crate) prefix: Path,
@@ -52,6 +54,16 @@ impl Destination {
     /// 22023 for an invalid name.
     pub fn child(&self, directory: &str) -> Result<Destination, SqlError> {
         Ok(Destination { prefix: self.resolve(directory)?, ..self.clone() })
+    }
+
+    /// Identifies its bucket or node.
+    pub fn store_name(&self) -> String {
+        match &self.storage {
+            Storage::Node(_) => self.origin.clone(),
+            Storage::Bucket(bucket) => {
+                format!("{} at {}", self.origin, bucket.config.endpoint.as_deref().unwrap_or("AWS"))
+            }
+        }
     }
 
     /// Creates or replaces a file, atomically and durably.
@@ -101,6 +113,7 @@ impl Destination {
     pub async fn children(&self, directory: &str) -> Result<Listing, SqlError> {
         let mut response = self.send(self.request(Operation::ListChildren, &[directory])?).await?;
         response.directories.sort();
+        response.directories.dedup();
         Ok(Listing {
             files: response.sizes.keys().map(|path| self.relative(path)).collect(),
             directories: response.directories.iter().map(|path| self.relative(path)).collect(),
@@ -123,29 +136,43 @@ impl Destination {
         Ok(FileRequest { operation: operation.into(), paths: paths.collect::<Result<_, _>>()?, data: Bytes::new() })
     }
 
-    async fn send(&self, request: FileRequest) -> Result<FileResponse, SqlError> {
-        let (verb, retries) = match request.operation() {
-            Operation::Get => ("read", RETRIES),
-            Operation::Put => ("write", RETRIES),
-            Operation::Delete => ("delete", RETRIES),
-            Operation::ListAll => ("list", RETRIES),
-            Operation::ListChildren => ("list", LISTING_RETRIES),
-        };
+    fn send(&self, request: FileRequest) -> BoxFuture<'_, Result<FileResponse, SqlError>> {
+        Box::pin(async move {
+            let name = self.to_string();
+            let result = match &self.storage {
+                Storage::Node(backend) => ask_node(&name, &**backend, &request).await,
+                Storage::Bucket(bucket) => bucket.execute(&name, &request).await,
+            };
 
-        let mut result = self.backend.execute(&request).await;
-        for retry in 0..retries {
-            if !result.as_ref().is_err_and(|error| error.code == code::IO_ERROR) {
-                break;
-            }
-            tokio::time::sleep(FIRST_PAUSE * (1 << retry)).await;
-            result = self.backend.execute(&request).await;
-        }
-
-        result.map_err(|error| {
-            let message = format!("could not {verb} \"{}/{}\": {}", self.origin, request.paths[0], error.message);
-            SqlError::new(error.code, message)
+            let verb = match request.operation() {
+                Operation::Get => "read",
+                Operation::Put => "write",
+                Operation::Delete => "delete",
+                Operation::ListAll | Operation::ListChildren => "list",
+            };
+            result.map_err(|Failure { error, .. }| {
+                let message = format!("could not {verb} \"{}/{}\": {}", self.origin, request.paths[0], error.message);
+                SqlError::new(error.code, message)
+            })
         })
     }
+}
+
+fn ask_node<'a>(
+    name: &'a str,
+    backend: &'a dyn Backend,
+    request: &'a FileRequest,
+) -> BoxFuture<'a, Result<FileResponse, Failure>> {
+    let failure = move |error: SqlError| {
+        let retry_time = match (error.code, request.operation()) {
+            // Statements begin by listing a directory, and should report a wrong path promptly.
+            (code::IO_ERROR, Operation::ListChildren) => SHORT_RETRY_TIME,
+            (code::IO_ERROR, _) => RETRY_TIME,
+            _ => Duration::ZERO,
+        };
+        Failure { retry_time, ..Failure::from(error) }
+    };
+    Box::pin(retrying(name, move || async move { backend.execute(request).await.map_err(failure) }))
 }
 
 impl fmt::Display for Destination {

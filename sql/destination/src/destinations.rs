@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use prost::Message;
 use sql_error::SqlError;
 
-use crate::destination::{Backend, Destination};
+use crate::destination::{Backend, Destination, Storage};
 use crate::directory::Directory;
 use crate::location::{Location, Place};
 use crate::memory::MemoryStore;
@@ -60,12 +60,12 @@ impl Destinations {
     /// 22023 for an invalid URL.
     pub fn open(&self, url: &str) -> Result<Destination, SqlError> {
         let Location { place, origin, prefix } = Location::parse(url)?;
-        let backend: Arc<dyn Backend> = match place {
-            Place::Node(id) if id == self.node_id => self.local.clone(),
-            Place::Node(id) => Arc::new(OtherNode { id, call: self.call_node.clone() }),
-            Place::S3(config) => self.bucket(config)?,
+        let storage = match place {
+            Place::Node(id) if id == self.node_id => Storage::Node(self.local.clone()),
+            Place::Node(id) => Storage::Node(Arc::new(OtherNode { id, call: self.call_node.clone() })),
+            Place::S3(config) => Storage::Bucket(self.bucket(*config)?),
         };
-        Ok(Destination { backend, origin, prefix })
+        Ok(Destination { storage, origin, prefix })
     }
 
     /// Runs another node's request in this node's root.

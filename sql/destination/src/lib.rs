@@ -18,13 +18,16 @@ mod location;
 mod memory;
 mod privilege;
 mod request;
+mod retry;
 mod s3;
 
 pub use destination::{Destination, Listing};
 pub use destinations::{CallNode, Destinations, Root};
 pub use encryption::{Key, SEAL_OVERHEAD, is_sealed};
+pub use location::needs_version_6;
 pub use memory::MemoryStore;
 pub use privilege::{Usage, authorize};
+pub use retry::Patience;
 
 #[cfg(test)]
 mod formats;

@@ -18,7 +18,7 @@ pub(crate) struct Location {
 
 pub(crate) enum Place {
     Node(u64),
-    S3(S3Config),
+    S3(Box<S3Config>),
 }
 
 impl Location {
@@ -27,6 +27,11 @@ impl Location {
             SqlError::new(code::INVALID_PARAMETER_VALUE, format!("invalid destination URL: {reason}")).hint(FORMS)
         })
     }
+}
+
+/// Whether a URL has a parameter that nodes before cluster version 6 refuse.
+pub fn needs_version_6(url: &str) -> bool {
+    matches!(parse(url), Ok(Location { place: Place::S3(config), .. }) if config.needs_version_6())
 }
 
 fn parse(text: &str) -> Result<Location, String> {
@@ -48,7 +53,7 @@ fn parse(text: &str) -> Result<Location, String> {
     let place = match url.scheme() {
         "nodelocal" if url.query().is_some() => return Err("nodelocal takes no parameters".to_owned()),
         "nodelocal" => Place::Node(host.parse().map_err(|_| "nodelocal needs a node ID, as in nodelocal://1/backups")?),
-        "s3" => Place::S3(S3Config::parse(&url)?),
+        "s3" => Place::S3(Box::new(S3Config::parse(&url)?)),
         scheme => return Err(format!("scheme \"{scheme}\" is not supported")),
     };
     Ok(Location { place, origin: format!("{}://{host}", url.scheme()), prefix })

@@ -98,9 +98,9 @@ pub(crate) fn sql_error(error: Error) -> SqlError {
     }
 }
 
-async fn get(store: &dyn ObjectStore, path: &Path) -> Result<Option<Bytes>, Error> {
+pub(crate) async fn get(store: &dyn ObjectStore, path: &Path) -> Result<Option<Bytes>, Error> {
     let file = match store.get(path).await {
-        Err(Error::NotFound { .. }) => return Ok(None),
+        Err(Error::NotFound { source, .. }) if !source.to_string().contains("<Code>NoSuchBucket<") => return Ok(None),
         file => file?,
     };
     if file.meta.size > FILE_BYTES_MAX {

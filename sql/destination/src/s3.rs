@@ -1,147 +1,205 @@
-//! S3 and compatible stores, with CockroachDB's URL parameters.
+//! S3 and compatible stores.
+//!
+//! Each HTTP request is retried by itself, so a long listing or deletion advances while the store throttles it.
 
+mod config;
+mod errors;
+
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures::future::BoxFuture;
-use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey};
-use object_store::{ClientOptions, RetryConfig};
+use bytes::Bytes;
+use futures::future::{BoxFuture, try_join_all};
+use futures::{StreamExt, stream};
+use http::{Method, StatusCode};
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey, AwsAuthorizer, Checksum};
+use object_store::client::{HttpClient, HttpConnector, HttpRequestBody, ReqwestConnector};
+use object_store::list::{PaginatedListOptions, PaginatedListStore};
+use object_store::path::Path;
+use object_store::signer::Signer;
+use object_store::{Error, ObjectStore, PutOptions};
+use parking_lot::Mutex;
 use sql_error::{SqlError, code};
-use url::Url;
 
-use crate::destination::Backend;
-use crate::request::{FileRequest, FileResponse, sql_error};
+pub(crate) use self::config::S3Config;
+use self::errors::{Cause, STATUS_PREFIX};
+use crate::request::{self, FileRequest, FileResponse, Operation};
+use crate::retry::{Failure, retrying};
 
-const PARAMETERS: [&str; 6] =
-    ["AUTH", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_REGION", "AWS_ENDPOINT"];
-
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// The settings in a URL. It has no `Debug`, so that it cannot be logged.
-#[derive(PartialEq)]
-pub(crate) struct S3Config {
-    bucket: String,
-    region: Option<String>,
-    pub endpoint: Option<String>,
-    /// `None` only with `AUTH=implicit`: without them, the client asks the cloud's metadata service.
-    pub credentials: Option<Credentials>,
-}
-
-#[derive(PartialEq)]
-pub(crate) struct Credentials {
-    key_id: String,
-    secret: String,
-    token: Option<String>,
-}
-
-impl S3Config {
-    pub fn parse(url: &Url) -> Result<S3Config, String> {
-        let [auth, key_id, secret, token, region, endpoint] = parameters(url)?;
-        let credentials = match (auth.as_deref().unwrap_or("specified"), key_id, secret, token) {
-            ("specified", Some(key_id), Some(secret), token) => Some(Credentials { key_id, secret, token }),
-            ("specified", ..) => {
-                return Err("it needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AUTH=implicit".to_owned());
-            }
-            ("implicit", None, None, None) => None,
-            ("implicit", ..) => return Err("AUTH=implicit cannot be combined with credentials".to_owned()),
-            _ => return Err("AUTH must be \"specified\" or \"implicit\"".to_owned()),
-        };
-
-        let bucket =
-            url.host_str().filter(|name| is_name(name, "-._")).ok_or("its bucket name is missing or invalid")?;
-        // The region becomes part of the host name.
-        if region.as_ref().is_some_and(|name| !is_name(name, "-_")) {
-            return Err("AWS_REGION is not a region name".to_owned());
-        }
-        let endpoint = endpoint.map(|text| endpoint_url(&text).ok_or("AWS_ENDPOINT must be http(s)://HOST[:PORT]"));
-        Ok(S3Config { bucket: bucket.to_owned(), region, endpoint: endpoint.transpose()?, credentials })
-    }
-
-    /// `ambient` supplies the machine's own settings, and is called only for `AUTH=implicit`.
-    pub fn builder(&self, ambient: fn() -> AmazonS3Builder) -> AmazonS3Builder {
-        let mut builder = match &self.credentials {
-            Some(own) => AmazonS3Builder::new().with_access_key_id(&own.key_id).with_secret_access_key(&own.secret),
-            None => ambient(),
-        };
-        let optional = [
-            (AmazonS3ConfigKey::Token, self.credentials.as_ref().and_then(|own| own.token.as_ref())),
-            (AmazonS3ConfigKey::Region, self.region.as_ref()),
-            (AmazonS3ConfigKey::S3Endpoint, self.endpoint.as_ref()),
-        ];
-        for (key, value) in optional {
-            if let Some(value) = value {
-                builder = builder.with_config(key, value);
-            }
-        }
-
-        let is_http = self.endpoint.as_ref().is_some_and(|endpoint| endpoint.starts_with("http:"));
-        builder
-            .with_bucket_name(&self.bucket)
-            .with_client_options(ClientOptions::new().with_timeout(REQUEST_TIMEOUT).with_allow_http(is_http))
-            // `Destination` retries.
-            .with_retry(RetryConfig { max_retries: 0, ..RetryConfig::default() })
-    }
-
-    /// Reduces the response in an error to its code, because S3 echoes the credentials of a request that it rejects.
-    pub fn redact(&self, error: &SqlError) -> SqlError {
-        let text = &error.message;
-        let reason = text.split_once("<Code>").and_then(|(_, rest)| rest.split_once('<')).map_or("", |(code, _)| code);
-        let mut message = format!("{}{reason}", text.split(['<', '{', '\n']).next().unwrap_or_default());
-        for secret in self.credentials.iter().flat_map(|own| own.token.iter().chain([&own.secret, &own.key_id])) {
-            message = message.replace(secret, "<redacted>");
-        }
-
-        // `object_store` does not classify the errors of listings.
-        let code = if text.contains("403 Forbidden") { code::INSUFFICIENT_PRIVILEGE } else { error.code };
-        SqlError::new(code, message)
-    }
-}
-
-/// The values of [`PARAMETERS`].
-fn parameters(url: &Url) -> Result<[Option<String>; 6], String> {
-    let mut values: [Option<String>; 6] = Default::default();
-    for (number, (name, value)) in (1..).zip(url.query_pairs()) {
-        let unknown = || format!("parameter number {number} is not one of {}", PARAMETERS.join(", "));
-        let index = PARAMETERS.iter().position(|known| *known == name).ok_or_else(unknown)?;
-
-        // Keys often contain a plus sign, which decodes as a space unless it was escaped.
-        let value = value.replace(' ', "+");
-        if value.is_empty() || !value.bytes().all(|byte| byte.is_ascii_graphic()) {
-            return Err(format!("{name} is empty or has an invalid character"));
-        }
-        if values[index].replace(value).is_some() {
-            return Err(format!("{name} is given twice"));
-        }
-    }
-    Ok(values)
-}
-
-fn is_name(text: &str, punctuation: &str) -> bool {
-    text.starts_with(|first: char| first.is_ascii_alphanumeric())
-        && text.chars().all(|character| character.is_ascii_alphanumeric() || punctuation.contains(character))
-}
-
-fn endpoint_url(text: &str) -> Option<String> {
-    let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"))?;
-    let plain = format!("{}{}", url.origin().ascii_serialization(), url.path());
-    (plain == url.as_str() && is_name(&plain, "-._:/[]")).then_some(plain)
-}
+const CONCURRENT_DELETES: usize = 8;
 
 /// A client for one bucket.
 pub(crate) struct Bucket {
     pub config: S3Config,
-    client: AmazonS3,
+    client: Mutex<Client>,
+    /// Whether a request has succeeded, which shows that the address is right.
+    has_answered: AtomicBool,
+}
+
+#[derive(Clone)]
+struct Client {
+    store: AmazonS3,
+    region: String,
+    sends_checksums: bool,
+}
+
+impl Client {
+    fn new(config: &S3Config, sends_checksums: bool) -> Result<Client, Error> {
+        let mut builder = config.builder(AmazonS3Builder::from_env)?;
+        if sends_checksums {
+            builder = builder.with_checksum_algorithm(Checksum::SHA256);
+        }
+
+        let region = builder.get_config_value(&AmazonS3ConfigKey::Region).unwrap_or_else(|| "us-east-1".to_owned());
+        Ok(Client { store: builder.build()?, region, sends_checksums })
+    }
+
+    async fn put(&self, path: &Path, data: &Bytes) -> Result<(), Error> {
+        self.store.put_opts(path, data.clone().into(), PutOptions::default()).await.map(drop)
+    }
+
+    async fn delete_batch(&self, paths: &[Path]) -> Result<(), Error> {
+        let paths: Vec<Result<Path, Error>> = paths.iter().cloned().map(Ok).collect();
+        let mut results = self.store.delete_stream(stream::iter(paths).boxed());
+        while let Some(result) = results.next().await {
+            match result {
+                Err(error) if !Cause::of(&error).is_missing_key() => return Err(error),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends DeleteObject. `object_store` uses DeleteObjects even for one file.
+    async fn delete_one(&self, connections: &HttpClient, path: &Path) -> Result<(), Error> {
+        // Only a signed URL reveals the object's address. The signature belongs in a header, which is not logged.
+        let mut url = self.store.signed_url(Method::DELETE, path, Duration::ZERO).await?;
+        url.set_query(None);
+        let credential = self.store.credentials().get_credential().await?;
+        let mut request = http::Request::delete(url.as_str()).body(HttpRequestBody::empty()).map_err(generic)?;
+        AwsAuthorizer::new(&credential, "s3", &self.region).authorize(&mut request, None);
+
+        let response = connections.execute(request).await.map_err(generic)?;
+        let status = response.status();
+        let body = response.into_body().bytes().await.map_err(generic)?;
+        if status.is_success() || status == StatusCode::NOT_FOUND {
+            return Ok(());
+        }
+        Err(generic(format!("{STATUS_PREFIX}{status}: {}", String::from_utf8_lossy(&body))))
+    }
 }
 
 impl Bucket {
     pub fn new(config: S3Config) -> Result<Bucket, SqlError> {
         let client =
-            config.builder(AmazonS3Builder::from_env).build().map_err(|error| config.redact(&sql_error(error)))?;
-        Ok(Bucket { config, client })
+            Client::new(&config, true).map_err(|error| Cause::of(&error).failure(&config.secrets(), false).error)?;
+        Ok(Bucket { config, client: Mutex::new(client), has_answered: AtomicBool::new(false) })
+    }
+
+    /// Runs a request for the destination with this name.
+    pub async fn execute(&self, name: &str, request: &FileRequest) -> Result<FileResponse, Failure> {
+        let client = self.client.lock().clone();
+        let path = request.path().map_err(|error| self.failure(&error))?;
+
+        let mut response = FileResponse::default();
+        match request.operation() {
+            Operation::Get => response.data = self.send(name, || request::get(&client.store, &path)).await?,
+            Operation::Put => self.put(name, &client, &path, &request.data).await?,
+            Operation::Delete => self.delete(name, &client, &request.paths).await?,
+            Operation::ListAll => response = self.list(name, &client, &path, false).await?,
+            Operation::ListChildren => response = self.list(name, &client, &path, true).await?,
+        }
+        Ok(response)
+    }
+
+    /// Object Lock requires a checksum header, but some compatible stores reject it. Keeps the form that works.
+    async fn put(&self, name: &str, client: &Client, path: &Path, data: &Bytes) -> Result<(), Failure> {
+        let refusal = match self.send(name, || client.put(path, data)).await {
+            Err(failure) if failure.may_be_unsupported => failure,
+            result => return result,
+        };
+
+        let other = Client::new(&self.config, !client.sends_checksums).map_err(|error| self.failure(&error))?;
+        let result = self.send(name, || other.put(path, data)).await;
+        result.map_err(|failure| first_unless_final(refusal, failure))?;
+        *self.client.lock() = other;
+        Ok(())
+    }
+
+    async fn delete(&self, name: &str, client: &Client, paths: &[String]) -> Result<(), Failure> {
+        let paths: Result<Vec<Path>, _> = paths.iter().map(Path::parse).collect();
+        let paths = paths.map_err(SqlError::internal)?;
+        let refusal = match self.send(name, || client.delete_batch(&paths)).await {
+            Err(failure) if failure.may_be_unsupported => failure,
+            result => return result,
+        };
+
+        let connections = ReqwestConnector::default().connect(&self.config.client_options());
+        let connections = &connections.map_err(|error| self.failure(&error))?;
+        for some in paths.chunks(CONCURRENT_DELETES) {
+            if let Err(failure) = self.delete_each(name, client, connections, some).await {
+                return Err(first_unless_final(refusal, failure));
+            }
+        }
+        Ok(())
+    }
+
+    fn delete_each<'a>(
+        &'a self,
+        name: &'a str,
+        client: &'a Client,
+        connections: &'a HttpClient,
+        paths: &'a [Path],
+    ) -> BoxFuture<'a, Result<Vec<()>, Failure>> {
+        Box::pin(try_join_all(paths.iter().map(|path| self.send(name, move || client.delete_one(connections, path)))))
+    }
+
+    async fn list(&self, name: &str, client: &Client, path: &Path, is_shallow: bool) -> Result<FileResponse, Failure> {
+        let prefix = (*path != Path::default()).then(|| format!("{path}/"));
+        let mut options = PaginatedListOptions { delimiter: is_shallow.then_some("/".into()), ..Default::default() };
+
+        let mut response = FileResponse::default();
+        loop {
+            let page = self.send(name, || client.store.list_paginated(prefix.as_deref(), options.clone())).await?;
+            response.sizes.extend(page.result.objects.into_iter().map(|file| (file.location.to_string(), file.size)));
+            response.directories.extend(page.result.common_prefixes.into_iter().map(String::from));
+
+            options.page_token = page.page_token.filter(|token| !token.is_empty());
+            if options.page_token.is_none() {
+                return Ok(response);
+            }
+        }
+    }
+
+    fn send<'a, T, F>(
+        &'a self,
+        name: &'a str,
+        attempt: impl Fn() -> F + Send + Sync + 'a,
+    ) -> BoxFuture<'a, Result<T, Failure>>
+    where
+        T: Send + 'a,
+        F: Future<Output = Result<T, Error>> + Send + 'a,
+    {
+        Box::pin(retrying(name, move || self.observe(attempt())))
+    }
+
+    async fn observe<T>(&self, attempt: impl Future<Output = Result<T, Error>>) -> Result<T, Failure> {
+        let value = attempt.await.map_err(|error| self.failure(&error))?;
+        self.has_answered.store(true, Ordering::Relaxed);
+        Ok(value)
+    }
+
+    fn failure(&self, error: &Error) -> Failure {
+        Cause::of(error).failure(&self.config.secrets(), self.has_answered.load(Ordering::Relaxed))
     }
 }
 
-impl Backend for Bucket {
-    fn execute<'a>(&'a self, request: &'a FileRequest) -> BoxFuture<'a, Result<FileResponse, SqlError>> {
-        Box::pin(async move { request.run(&self.client).await.map_err(|error| self.config.redact(&sql_error(error))) })
-    }
+/// Chooses the error of an operation that has failed in both of its forms.
+fn first_unless_final(first: Failure, second: Failure) -> Failure {
+    let is_denied = second.error.code == code::INSUFFICIENT_PRIVILEGE;
+    if second.may_be_unsupported && !is_denied { first } else { second }
+}
+
+fn generic(source: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Error {
+    Error::Generic { store: "S3", source: source.into() }
 }

@@ -3,7 +3,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use clock::{Random, Tasks};
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
-use sql_error::{SqlError, code};
+use sql_error::code;
 
 use super::*;
 use crate::location::Location;
@@ -100,7 +100,8 @@ fn invalid_urls_are_refused_without_being_quoted() {
 #[test]
 fn ambient_credentials_are_used_only_on_request() {
     let secret_of = |query| {
-        let builder = s3(query).builder(|| AmazonS3Builder::new().with_secret_access_key("ambient").with_token("t"));
+        let builder =
+            s3(query).builder(|| AmazonS3Builder::new().with_secret_access_key("ambient").with_token("t")).unwrap();
         [AmazonS3ConfigKey::SecretAccessKey, AmazonS3ConfigKey::Token].map(|key| builder.get_config_value(&key))
     };
     assert_eq!(secret_of("AWS_ACCESS_KEY_ID=i&AWS_SECRET_ACCESS_KEY=a+b%2Fc"), [Some("a+b/c".to_owned()), None]);
@@ -108,14 +109,19 @@ fn ambient_credentials_are_used_only_on_request() {
 }
 
 #[test]
-fn echoed_credentials_are_removed_from_errors() {
-    let config = s3("AWS_ACCESS_KEY_ID=ID1&AWS_SECRET_ACCESS_KEY=KEY2");
-    let text =
-        "KEY2: 403 Forbidden: <Error><Code>SignatureDoesNotMatch</Code><Key>ID1</Key><Bytes>49 44</Bytes></Error>";
+fn the_bucket_moves_into_the_host_name_on_request() {
+    for (endpoint, path_style, expected) in [
+        ("http://localhost:9", "true", ["http://localhost:9/", "false"]),
+        ("http://localhost:9", "false", ["http://bucket.localhost:9", "true"]),
+        ("http://127.0.0.1:9", "false", ["http://127.0.0.1:9/", "false"]),
+    ] {
+        let keys = "AWS_ACCESS_KEY_ID=i&AWS_SECRET_ACCESS_KEY=k";
+        let config = s3(&format!("{keys}&AWS_ENDPOINT={endpoint}&AWS_USE_PATH_STYLE={path_style}"));
+        let builder = config.builder(AmazonS3Builder::new).unwrap();
 
-    let error = config.redact(&SqlError::new(code::IO_ERROR, text));
-    assert_eq!(error.message, "<redacted>: 403 Forbidden: SignatureDoesNotMatch");
-    assert_eq!(error.code, code::INSUFFICIENT_PRIVILEGE);
+        let settings = [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::VirtualHostedStyleRequest];
+        assert_eq!(settings.map(|key| builder.get_config_value(&key).unwrap()), expected);
+    }
 }
 
 #[test]

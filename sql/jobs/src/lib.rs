@@ -46,5 +46,5 @@ pub use progress::{Progress, SpanSet};
 pub use record::{IndexBuild, JobId, JobRecord, JobStatus, NewJob};
 pub use registry::Jobs;
 pub use store::list;
-pub use waits::{Waiting, waiting_for};
+pub use waits::{Waiting, Waits, waiting_for};
 pub use worker::JobCounts;

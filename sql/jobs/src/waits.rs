@@ -36,13 +36,13 @@ struct Wait {
     since: Instant,
 }
 
-/// The declared waits of one attempt, oldest first.
+/// The declared waits of one attempt or task, oldest first.
 #[derive(Clone, Default)]
-struct Waits(Arc<Mutex<Vec<Weak<Wait>>>>);
+pub struct Waits(Arc<Mutex<Vec<Weak<Wait>>>>);
 
 /// Declares that the current job waits. The reason completes "waiting for", and must have no secrets.
 ///
-/// It has no effect outside a job's own task. Of several waits that have lasted a second, the newest is shown.
+/// It has no effect outside a [`Waits::scope`]. Of several waits that have lasted a second, the newest is shown.
 pub fn waiting_for(reason: impl Into<String>) -> Waiting {
     let wait = Arc::new(Wait { reason: reason.into(), since: Instant::now() });
     let _ = CURRENT.try_with(|waits| {
@@ -58,25 +58,31 @@ pub(crate) async fn observe<T>(job: &Job, step: impl Future<Output = T>) -> T {
     let waits = Waits::default();
     tokio::select! {
         biased;
-        result = CURRENT.scope(waits.clone(), step) => result,
+        result = waits.scope(step) => result,
         never = Box::pin(waits.report(job)) => match never {},
     }
 }
 
 impl Waits {
+    /// Collects the waits that a future declares.
+    pub fn scope<F: Future>(&self, future: F) -> impl Future<Output = F::Output> + use<F> {
+        CURRENT.scope(self.clone(), future)
+    }
+
     async fn report(&self, job: &Job) -> Infallible {
         let mut reported = None;
         loop {
             sleep(REPORT_DELAY).await;
             let blocker = find_blocker(job).await.unwrap_or_default();
-            let reason = blocker.or_else(|| self.newest());
+            let reason = blocker.or_else(|| self.current());
             if reason != reported && write(job, reason.as_deref()).await.is_ok() {
                 reported = reason;
             }
         }
     }
 
-    fn newest(&self) -> Option<String> {
+    /// The reason to show, if a wait has lasted long enough.
+    pub fn current(&self) -> Option<String> {
         let waits = self.0.lock();
         let wait = waits.iter().rev().filter_map(Weak::upgrade).find(|wait| wait.since.elapsed() >= REPORT_DELAY)?;
         Some(shortened(&wait.reason, REASON_CHARACTERS_MAX))
