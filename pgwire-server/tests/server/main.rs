@@ -13,6 +13,7 @@ mod debug_zip;
 mod health;
 mod long_keys;
 mod manual;
+mod object_stores;
 mod operator_errors;
 mod optimizer;
 mod privacy;

@@ -12,14 +12,12 @@ use parking_lot::Mutex;
 use prost::Message;
 use sql_error::{SqlError, code, known_sqlstate};
 use sql_execute::peers::{PeerHandler, Service};
-use tokio::sync::Semaphore;
+use sql_jobs::{Waits, waiting_for};
 use tokio_util::task::AbortOnDropHandle;
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::buffers::LANE_WIDTH;
 use crate::node::Node;
-
-/// How many tasks of one service a node runs at a time, for all jobs together. This bounds their memory.
-const TASKS_PER_NODE: usize = 2;
 
 /// How long a live node may take for a task.
 const TASK_TIMEOUT: Duration = Duration::from_secs(300);
@@ -27,10 +25,14 @@ const TASK_TIMEOUT: Duration = Duration::from_secs(300);
 /// How often a node is asked whether it still has a task, and how long it has to answer.
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
+/// The first probe comes sooner, so that a job soon shows what its task is waiting for.
+const FIRST_PROBE_DELAY: Duration = Duration::from_millis(1_500);
+
 /// The first byte of a probe. A task begins with its length, which is never zero.
 const PROBE: u8 = 0;
 
-/// Asks whether a node still has this task. The answer is the probe itself if so, and otherwise empty.
+/// Asks whether a node still has this task. If not, the answer is empty. Otherwise it is the probe itself, followed by
+/// the reason why the task waits, if it does. Nodes before cluster version 6 neither send nor read the reason.
 pub(crate) fn probe_for(request: &[u8]) -> Bytes {
     std::iter::once(PROBE).chain(xxh3_64(request).to_be_bytes()).collect()
 }
@@ -50,7 +52,7 @@ pub(crate) struct TaskReply {
     pub hint: Option<String>,
 }
 
-/// Makes this node run the tasks of a service.
+/// Makes this node run the tasks of a service. They queue for their [`Buffers`](crate::Buffers).
 pub fn serve<Task, Response, Running>(node: &Arc<Node>, service: Service, run: fn(Arc<Node>, Task) -> Running)
 where
     Task: Message + Default + 'static,
@@ -58,28 +60,28 @@ where
     Running: Future<Output = Result<Response, SqlError>> + Send + 'static,
 {
     let weak = Arc::downgrade(node);
-    let slots = Arc::new(Semaphore::new(TASKS_PER_NODE));
-    // The probes of the tasks that are queued or running.
-    let probes = Mutex::new(Vec::<Weak<Bytes>>::new());
+    // The probes and the waits of the tasks that are queued or running.
+    let probes = Mutex::new(Vec::<Weak<(Bytes, Waits)>>::new());
 
     let handler: PeerHandler = Box::new(move |request| {
         let mut probes = probes.lock();
         probes.retain(|probe| probe.strong_count() > 0);
         if request.first() == Some(&PROBE) {
-            let has_task = probes.iter().filter_map(Weak::upgrade).any(|probe| *probe == request);
-            return Box::pin(std::future::ready(Ok(if has_task { request } else { Bytes::new() })));
+            let task = probes.iter().filter_map(Weak::upgrade).find(|task| task.0 == request);
+            let answer = task.map(|task| [&request[..], task.1.current().unwrap_or_default().as_bytes()].concat());
+            return Box::pin(std::future::ready(Ok(Bytes::from(answer.unwrap_or_default()))));
         }
-        let probe = Arc::new(probe_for(&request));
+        let waits = Waits::default();
+        let probe = Arc::new((probe_for(&request), waits.clone()));
         probes.push(Arc::downgrade(&probe));
 
-        let (node, slots) = (weak.upgrade(), slots.clone());
+        let node = weak.upgrade();
         Box::pin(async move {
             let node = node.ok_or("it has stopped")?;
             let task = Task::decode_length_delimited(request).map_err(|error| error.to_string())?;
             let running = node.resources.tasks.clone().spawn("job task", async move {
                 let _probe = probe;
-                let _slot = slots.acquire().await;
-                TaskReply::new(run(node, task).await)
+                TaskReply::new(waits.scope(Box::pin(run(node, task))).await)
             });
             let reply = AbortOnDropHandle::new(running).await.map_err(|error| error.to_string())?;
             Ok(Bytes::from(reply.encode_to_vec()))
@@ -111,7 +113,7 @@ impl Dispatcher {
 
     /// The number of concurrent calls that keeps all nodes busy.
     pub fn width(&self) -> usize {
-        self.live_nodes().len() * TASKS_PER_NODE
+        self.live_nodes().len() * LANE_WIDTH
     }
 
     /// Runs a task on the least busy of the live candidates, and on the next one if that does not answer. Without
@@ -160,17 +162,32 @@ impl Dispatcher {
         Some(chosen)
     }
 
-    /// Returns the reason once a node fails to answer a probe, or no longer has the task.
+    /// Returns the reason once a node fails to answer a probe, or no longer has the task. Meanwhile it declares the
+    /// task's wait as the job's.
     async fn lost(&self, node_id: u64, probe: Bytes) -> String {
         // At the first miss, the task or its reply may just be in transit.
         let mut was_missing = false;
+        let mut reported = String::new();
+        let mut _wait = None;
+
+        tokio::time::sleep(FIRST_PROBE_DELAY).await;
         loop {
-            tokio::time::sleep(PROBE_INTERVAL).await;
-            match self.node.resources.peers.call(node_id, self.service, probe.clone(), PROBE_INTERVAL).await {
-                Err(reason) => return reason,
-                Ok(answer) if answer.is_empty() && was_missing => return "the task or its reply was lost".to_owned(),
-                Ok(answer) => was_missing = answer.is_empty(),
+            let answer =
+                match self.node.resources.peers.call(node_id, self.service, probe.clone(), PROBE_INTERVAL).await {
+                    Err(reason) => return reason,
+                    Ok(answer) if answer.is_empty() && was_missing => {
+                        return "the task or its reply was lost".to_owned();
+                    }
+                    Ok(answer) => answer,
+                };
+            was_missing = answer.is_empty();
+
+            let reason = String::from_utf8_lossy(answer.get(probe.len()..).unwrap_or_default());
+            if reason != reported {
+                _wait = (!reason.is_empty()).then(|| waiting_for(format!("{reason} (on node {node_id})")));
+                reported = reason.into_owned();
             }
+            tokio::time::sleep(PROBE_INTERVAL).await;
         }
     }
 

@@ -8,6 +8,7 @@ use sql_error::SqlError;
 use tokio::time::Instant;
 use txn::Timestamp;
 
+use crate::buffers::Activity;
 use crate::file::append_block;
 use crate::manifest::DataFile;
 use crate::mutation::{self, Mutant};
@@ -20,6 +21,12 @@ const FILE_PAGES: u64 = 8;
 
 /// Files of changes are smaller, because a reader holds one file of each backup in the chain.
 const INCREMENT_FILE_PAGES: u64 = 1;
+
+/// Files end at this fraction of the node's SQL memory, so that two tasks fit into a small budget.
+const FILES_PER_BUDGET: u64 = 16;
+
+/// Encrypting a file and adding its header each make a copy, which replaces the original.
+const COPIES: usize = 2;
 
 /// A task reads no further page after this long, so that a slow export still makes checkpoints.
 const TASK_TIME: Duration = Duration::from_secs(5);
@@ -50,6 +57,10 @@ pub(crate) async fn run(node: Arc<Node>, task: ExportTask) -> Result<WrittenFile
     let database = &node.database;
     let wanted_since = pager.export.since;
     let max_bytes = page_bytes(database) * if pager.export.includes_base { FILE_PAGES } else { INCREMENT_FILE_PAGES };
+    let max_bytes = max_bytes.min(node.resources.memory.limit_bytes() as u64 / FILES_PER_BUDGET);
+
+    let store = Store::open(&node, &access)?;
+    let mut permit = store.admit(Activity::Export, COPIES as u64 * (max_bytes + page_bytes(database))).await;
     let begun = Instant::now();
 
     let mut file = DataFile { start: pager.position.clone(), ..DataFile::default() };
@@ -65,11 +76,12 @@ pub(crate) async fn run(node: Arc<Node>, task: ExportTask) -> Result<WrittenFile
         }
     }
     file.end = pager.position;
+    permit.resize(COPIES * blocks.len());
 
     if file.entries > 0 {
         // A repeated task may end elsewhere, so it must not replace the file of another run.
         file.name = format!("{directory}data/{}-{:032x}", database.gateway(), node.random.next_u128());
-        match Store::open(&node, &access)?.write(&file.name, blocks).await {
+        match store.write(&file.name, blocks).await {
             Err(_) if mutation::is(Mutant::CloseErrorIgnored) => {}
             written => (file.bytes, file.checksum) = written?,
         }

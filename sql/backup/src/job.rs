@@ -12,10 +12,10 @@ pub(crate) mod state;
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 
 use async_methods::async_methods;
 use futures::future::BoxFuture;
+use sql_destination::Patience;
 use sql_error::SqlError;
 use sql_execute::peers::Service;
 use sql_jobs::{Job, JobKind};
@@ -30,10 +30,6 @@ use crate::{counters, dispatch, export, plan};
 
 /// The `job_type` of backups.
 pub const JOB_KIND: &str = "BACKUP";
-
-/// A broken destination must not keep a job, and its protected timestamp, from ending.
-const CLEANUP_ATTEMPTS: u32 = 4;
-const CLEANUP_PAUSE: Duration = Duration::from_millis(200);
 
 /// Makes a node run BACKUP jobs and their tasks.
 pub fn register(node: &Arc<Node>) {
@@ -52,7 +48,7 @@ impl BackupJobs {
 #[async_methods]
 impl JobKind for BackupJobs {
     async fn resume(&self, job: &Job) -> Result<(), SqlError> {
-        run(self.node()?, job).await
+        Patience::Endless.scope(run(self.node()?, job)).await
     }
 
     async fn revert(&self, job: &Job) -> Result<(), SqlError> {
@@ -144,12 +140,8 @@ async fn check_stored(store: &Store, manifest: &Manifest) -> Result<(), SqlError
 
 /// Deletes the job's other files. Those that stay behind only waste space.
 async fn clean_up(node: &Node, job: &Job, payload: &BackupPayload, kept: &BTreeSet<String>) {
-    for attempt in 1..=CLEANUP_ATTEMPTS {
-        match delete_others(node, payload, kept).await {
-            Ok(()) => return,
-            Err(_) if attempt < CLEANUP_ATTEMPTS => tokio::time::sleep(CLEANUP_PAUSE).await,
-            Err(error) => tracing::warn!(job = %job.id(), %error, "failed to delete a backup's unused files"),
-        }
+    if let Err(error) = Patience::Brief.scope(delete_others(node, payload, kept)).await {
+        tracing::warn!(job = %job.id(), %error, "failed to delete a backup's unused files");
     }
 }
 

@@ -19,6 +19,7 @@
 //!
 //! Sources: CockroachDB's BACKUP, for the syntax and the layers of full and incremental backups.
 
+mod buffers;
 mod chain;
 mod collection;
 mod counters;
@@ -44,6 +45,7 @@ mod selection;
 mod snapshot;
 mod store;
 
+pub use buffers::Buffers;
 pub use chain::{Chain, LATEST};
 pub use collection::{delete, list};
 pub use dispatch::{Dispatcher, serve};
@@ -57,4 +59,5 @@ pub use revisions::{catalog_at, system_spans};
 pub use rows::{Piece, Rows};
 pub use scope::Scope;
 pub use snapshot::Snapshot;
+pub use sql_destination::Patience;
 pub use store::{Access, Store};

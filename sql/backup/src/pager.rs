@@ -6,7 +6,7 @@ use shortcuts::Shortcut;
 use sql_error::{SqlError, code};
 use txn::{Database, Export, ExportPosition, Exported, ExportedVersion, Span, Timestamp};
 
-const PAGE_BYTES_MAX: usize = 1 << 20;
+pub(crate) const PAGE_BYTES_MAX: usize = 1 << 20;
 
 /// Forced pages cannot grow, because each file is written by a separate task.
 const FORCED_PAGE_BYTES: usize = 256;

@@ -7,9 +7,12 @@ use bytes::{Buf, Bytes};
 use prost::Message;
 use shortcuts::Shortcut;
 use sql_error::SqlError;
+use sql_jobs::JobId;
 use txn::{BulkBatch, ExportedVersion, Span, Timestamp};
 
+use crate::buffers::{Activity, Permit};
 use crate::manifest::DataFile;
+use crate::pager::PAGE_BYTES_MAX;
 use crate::store::Store;
 
 const BATCH_BYTES: usize = 1 << 20;
@@ -43,6 +46,8 @@ pub(crate) struct LayerFiles {
 }
 
 /// Reads the live rows of a piece, in key order.
+///
+/// Readers of one store take turns, so drop one before reading from the next.
 pub struct Rows {
     store: Store,
     span: Span,
@@ -50,6 +55,11 @@ pub struct Rows {
     cursors: Vec<Cursor>,
     /// The last key that a version has decided.
     decided: Vec<u8>,
+    /// The estimated size of its buffers, and of the batch that its caller collects.
+    buffer_bytes: u64,
+    activity: Activity,
+    /// Taken by the first read.
+    permit: Option<Permit>,
 }
 
 /// A position in the files of one layer.
@@ -66,8 +76,26 @@ struct Cursor {
 impl Rows {
     /// A reader at the start of the piece.
     pub fn new(store: Store, piece: Piece) -> Rows {
+        let largest_files = piece.layers.iter().filter_map(|layer| layer.files.iter().max_by_key(|file| file.bytes));
+        let batch_bytes = piece.raw_bytes.min(store.load_batch_bytes + BATCH_BYTES as u64);
+        let buffer_bytes = reader_bytes(largest_files) + batch_bytes;
+
         let cursors = piece.layers.into_iter().map(|layer| Cursor::new(layer.files)).collect();
-        Rows { store, span: piece.span, timestamp: piece.timestamp, cursors, decided: Vec::new() }
+        Rows {
+            store,
+            span: piece.span,
+            timestamp: piece.timestamp,
+            cursors,
+            decided: Vec::new(),
+            buffer_bytes,
+            activity: Activity::Load,
+            permit: None,
+        }
+    }
+
+    /// A reader for a job that runs user code between batches. No other job waits for it.
+    pub fn for_rebuild(store: Store, piece: Piece, job: JobId) -> Rows {
+        Rows { activity: Activity::Rebuild(job.0), ..Rows::new(store, piece) }
     }
 
     /// The next rows, with their original keys; `None` at the end.
@@ -75,6 +103,10 @@ impl Rows {
     /// # Errors
     /// XX001 for a damaged or missing file; those of the destination. The reader cannot be used afterwards.
     pub async fn next(&mut self) -> Result<Option<BulkBatch>, SqlError> {
+        if self.permit.is_none() && !self.cursors.is_empty() {
+            self.permit = Some(self.store.admit(self.activity, self.buffer_bytes).await);
+        }
+
         let mut batch = BulkBatch::default();
         while batch.bytes() < Shortcut::RestoreBatches.page_bytes(BATCH_BYTES, 0) && !self.cursors.is_empty() {
             for cursor in &mut self.cursors {
@@ -148,8 +180,17 @@ impl Cursor {
     }
 }
 
+/// The memory for reading these files side by side: each with one block, and a copy of the one being decrypted.
+fn reader_bytes<'a>(files: impl Iterator<Item = &'a DataFile> + Clone) -> u64 {
+    let block_bytes =
+        |file: &DataFile| file.raw_bytes.min(PAGE_BYTES_MAX as u64 + file.raw_bytes / file.entries.max(1));
+    let copy_bytes = files.clone().map(|file| file.bytes).max().unwrap_or(0);
+    copy_bytes + files.map(|file| file.bytes + block_bytes(file)).sum::<u64>()
+}
+
 /// Checks that a file has the number of versions that its manifest says, sorted and within its bounds.
 pub(crate) async fn verify_file(store: &Store, file: &DataFile) -> Result<(), SqlError> {
+    let _permit = store.admit(Activity::Verify, reader_bytes(std::iter::once(file))).await;
     let mut cursor = Cursor::new(vec![file.clone()]);
     let mut previous = file.start.key.to_vec();
     let mut entries = 0;

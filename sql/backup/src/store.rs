@@ -1,5 +1,7 @@
 //! Reads and writes the files below the directory of one full backup.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use clock::Tasks;
 use prost::Message;
@@ -8,6 +10,7 @@ use sql_destination::{Destination, Key, is_sealed};
 use sql_error::{SqlError, code};
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::buffers::{Activity, Buffers, Permit};
 use crate::file::{self, Defect};
 use crate::node::Node;
 
@@ -36,6 +39,9 @@ pub struct Store {
     pub(crate) destination: Destination,
     key: Option<Key>,
     tasks: Tasks,
+    buffers: Arc<Buffers>,
+    /// The size of the batches in which a restore writes the rows that it reads.
+    pub(crate) load_batch_bytes: u64,
 }
 
 impl Access {
@@ -83,15 +89,26 @@ impl Store {
             destination: node.destinations.open(&access.collection)?.child(&access.subdirectory)?,
             key: access.key.as_deref().map(Key::from_bytes).transpose()?,
             tasks: node.database.tasks().clone(),
+            buffers: node.buffers.clone(),
+            load_batch_bytes: node.database.settings().bulk_batch_bytes as u64,
         })
+    }
+
+    /// Waits until this many bytes of its files may be held in memory.
+    pub(crate) async fn admit(&self, activity: Activity, bytes: u64) -> Permit {
+        self.buffers.admit(&self.destination, activity, bytes).await
     }
 
     /// Durably stores blocks as a file. Returns the file's size and the blocks' checksum.
     pub(crate) async fn write(&self, name: &str, blocks: Vec<u8>) -> Result<(u64, u64), SqlError> {
         let (key, own_name) = (self.key.clone(), name.to_owned());
         let encode = move || {
-            let sealed = key.map(|key| key.seal(&own_name, &blocks)).transpose()?;
-            Ok::<_, SqlError>((file::wrap(sealed.as_deref().unwrap_or(&blocks)), xxh3_64(&blocks)))
+            let checksum = xxh3_64(&blocks);
+            let mut body = Bytes::from(blocks);
+            if let Some(key) = key {
+                body = key.seal(&own_name, &body)?;
+            }
+            Ok::<_, SqlError>((file::wrap(&body), checksum))
         };
         let (file, checksum) = self.tasks.blocking(encode).await?;
 

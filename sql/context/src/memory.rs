@@ -53,8 +53,7 @@ use parking_lot::Mutex;
 use sql_error::{SqlError, stack};
 
 pub use hold::{ClientMemory, Hold};
-pub use pool::Pool;
-use pool::Reservation;
+pub use pool::{Pool, Reservation};
 
 /// Rows are handed on, and written, in pieces of about so much.
 pub const PIECE_BYTES: usize = 256 << 10;

@@ -49,7 +49,7 @@ struct RestoreJobs {
 #[async_methods]
 impl JobKind for RestoreJobs {
     async fn resume(&self, job: &Job) -> Result<(), SqlError> {
-        self.run(job).await
+        sql_backup::Patience::Endless.scope(self.run(job)).await
     }
 
     async fn revert(&self, job: &Job) -> Result<(), SqlError> {

@@ -150,6 +150,7 @@ impl Shared {
             cluster: cluster.clone(),
             manager: manager.clone(),
             jobs: Jobs::new(database.clone(), Arc::new(job_cluster)),
+            buffers: sql_backup::Buffers::new(&resources.memory),
             resources: Arc::new(resources),
             destinations,
             random: random.clone(),

@@ -21,6 +21,11 @@ impl Pool {
         Arc::new(Pool { limit_bytes, reserved_bytes: AtomicUsize::new(0) })
     }
 
+    /// The size of the pool.
+    pub fn limit_bytes(&self) -> usize {
+        self.limit_bytes
+    }
+
     /// What all reservations come to.
     pub fn reserved_bytes(&self) -> usize {
         self.reserved_bytes.load(Ordering::Relaxed)
@@ -28,16 +33,18 @@ impl Pool {
 }
 
 /// Bytes of a pool, given back when it is dropped.
-pub(super) struct Reservation {
+pub struct Reservation {
     pool: Arc<Pool>,
     bytes: usize,
 }
 
 impl Reservation {
+    /// An empty reservation.
     pub fn new(pool: &Arc<Pool>) -> Self {
         Reservation { pool: pool.clone(), bytes: 0 }
     }
 
+    /// Its current size.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
@@ -50,7 +57,7 @@ impl Reservation {
     }
 
     /// The same if others still find room then. Its owner has `beside` more bytes in other reservations.
-    pub fn try_resize(&mut self, bytes: usize, beside: usize) -> Result<(), SqlError> {
+    pub(super) fn try_resize(&mut self, bytes: usize, beside: usize) -> Result<(), SqlError> {
         let Some(more @ 1..) = bytes.checked_sub(self.bytes) else {
             self.resize(bytes);
             return Ok(());

@@ -153,7 +153,8 @@ impl<'a> Rebuild<'a> {
 
         let mut slice = TimeSlice::begin();
         for piece in attempt.row_pieces(self.table)? {
-            let mut rows = Rows::new(Store::open(attempt.node, &attempt.payload.access)?, piece);
+            let mut rows =
+                Rows::for_rebuild(Store::open(attempt.node, &attempt.payload.access)?, piece, attempt.job.id());
             while let Some(batch) = rows.next().await? {
                 for (_, value) in batch.iter() {
                     slice.give_way().await;

@@ -8,7 +8,7 @@ mod restore;
 use std::sync::Arc;
 
 use kv_types::version::Feature;
-use sql_backup::{Options, Request, Scope};
+use sql_backup::{Options, Patience, Request, Scope};
 use sql_bind::Binder;
 use sql_bind::tree::{EvalContext, Expr};
 use sql_context::{CancelToken, Column, Deadline};
@@ -65,12 +65,17 @@ pub(super) async fn run(
         options: evaluate_options(session, statement, &syntax.options, params)?,
     };
 
-    match &syntax.action {
-        BackupAction::Backup(targets) => back_up(session, statement, targets, arguments).await,
-        BackupAction::Restore(targets) => restore::restore(session, statement, targets, arguments).await,
-        BackupAction::ShowBackup => restore::show_backup(session, arguments).await,
-        BackupAction::ShowBackups => restore::show_backups(session, arguments).await,
-    }
+    session.shared.backups.require_url_support(&arguments.collection)?;
+
+    let action = async move {
+        match &syntax.action {
+            BackupAction::Backup(targets) => back_up(session, statement, targets, arguments).await,
+            BackupAction::Restore(targets) => restore::restore(session, statement, targets, arguments).await,
+            BackupAction::ShowBackup => restore::show_backup(session, arguments).await,
+            BackupAction::ShowBackups => restore::show_backups(session, arguments).await,
+        }
+    };
+    Patience::Statement.scope(action).await
 }
 
 async fn back_up(

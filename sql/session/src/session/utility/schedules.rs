@@ -107,7 +107,7 @@ async fn create(
 
     let duplicate = format!("schedule \"{}\" already exists", definition.label);
     if existing.iter().all(|other| other.definition.label != definition.label) {
-        check_backup(session, &definition, ignores_existing).await?;
+        sql_backup::Patience::Statement.scope(check_backup(session, &definition, ignores_existing)).await?;
     }
     let transaction = session.open_handle().transaction.clone();
     let created = sql_schedule::create(&transaction, definition, now_ns, first_run_ns).await?;
@@ -175,6 +175,7 @@ fn define(
 /// Checks the privileges, the targets and the destination, so that mistakes show before the first run.
 async fn check_backup(session: &mut Session, definition: &Definition, ignores_existing: bool) -> Result<(), SqlError> {
     let node = session.shared.backups.clone();
+    node.require_url_support(&definition.collection)?;
     for table in sql_backup::prepare(&node, definition.request()).await?.confined_tables {
         session.notice(format!("the placement constraints of table \"{table}\" do not apply to its backups"));
     }
