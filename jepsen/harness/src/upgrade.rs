@@ -30,7 +30,11 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// The statements that need each cluster version.
 const GATED: [(u32, &[&str]); 2] = [(5, GATED_BY_5), (6, GATED_BY_6)];
 
-const GATED_BY_6: &[&str] = &["CREATE VIEW live_rows AS SELECT pg_stat_get_live_tuples('s1.items'::regclass)"];
+const GATED_BY_6: &[&str] = &[
+    "CREATE OPERATOR === (function = int4eq, leftarg = int, rightarg = int);
+     CREATE VIEW any_equal AS SELECT 1 === ANY (ARRAY[1])",
+    "CREATE VIEW live_rows AS SELECT pg_stat_get_live_tuples('s1.items'::regclass)",
+];
 
 const GATED_BY_5: &[&str] = &[
     "CREATE FUNCTION head(VARIADIC a int[]) RETURNS int LANGUAGE sql AS 'SELECT a[1]';

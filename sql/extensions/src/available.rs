@@ -87,6 +87,15 @@ impl Extension {
         EXTENSIONS.iter().find(|extension| extension.pg_types().any(|own| own == ty))
     }
 
+    /// The type for which an extension overloads the built-in aggregate of this name.
+    pub fn aggregated_type(aggregate: &str) -> Option<PgType> {
+        match aggregate {
+            "min" | "max" => Some(PgType::Citext),
+            "avg" | "sum" => Some(PgType::PgVector),
+            _ => None,
+        }
+    }
+
     /// Whether roles other than superusers may create it.
     pub fn is_trusted(&self) -> bool {
         !matches!(self.name, Extension::PG_STAT_STATEMENTS | "bloom" | "earthdistance")

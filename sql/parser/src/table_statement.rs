@@ -115,6 +115,8 @@ pub struct ExclusionConstraint {
     /// The parameters of each element's operator class.
     pub class_options: Vec<Vec<SqlOption>>,
     pub operators: Vec<String>,
+    /// The schema of each operator, as written.
+    pub operator_schemas: Vec<Option<String>>,
     pub include: Vec<Ident>,
     pub options: Vec<SqlOption>,
     pub predicate: Option<Expr>,

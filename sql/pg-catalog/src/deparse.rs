@@ -8,22 +8,26 @@
 //! ```
 //!
 //! Invariant: under the search path and settings that it was printed for, the text resolves to a definition with the same
-//! meaning.
+//! meaning, here and in PostgreSQL.
 //!
 //! Source: the output of PostgreSQL 15's `pg_get_expr` and `pg_get_viewdef`.
 
 mod call;
+mod column_types;
 mod constant;
 mod expression;
 mod from;
+mod implied_operators;
 mod layout;
 mod merged_columns;
 mod names;
 mod normalize;
 mod overloads;
 mod precedence;
+mod qualifier;
 mod query;
 mod scope;
+mod using_joins;
 mod write;
 
 use sql_catalog::definition::{Body, Constant, NodeKind, Root, Tree};
@@ -33,6 +37,7 @@ use sql_types::PgType;
 
 pub(crate) use expression::sort_order;
 use names::Namespace;
+pub(crate) use qualifier::operator_name;
 use query::ColumnNames;
 use scope::Scope;
 pub(crate) use scope::Style;
@@ -106,7 +111,9 @@ fn print(
     let mut tree = tree.clone();
     merged_columns::replace_with_inputs(&mut tree, &context.catalog);
     if style != Style::Source {
+        using_joins::convert(&mut tree, context);
         normalize::normalize(&mut tree, &context.catalog);
+        normalize::rewrite(&mut tree, |tree, node| implied_operators::wrap_operands(tree, node, context));
     }
 
     let names = Namespace::outermost(&tree, owner);

@@ -230,7 +230,8 @@ async fn apply_to_table(
             add_constraint(ddl, statement, &table, constraint, *not_valid).await?
         }
         TableChange::AddExclusion(exclusion) => {
-            add_index(ddl, statement, &table, IndexDefinition::of_exclusion(exclusion)?).await?
+            let definition = IndexDefinition::of_exclusion(exclusion, &ddl.context())?;
+            add_index(ddl, statement, &table, definition).await?
         }
         TableChange::Identity(column, change) => {
             alter_identity(ddl, statement, &table, &normalize(column), change).await?

@@ -115,7 +115,8 @@ impl TableBuilder<'_> {
             match element {
                 TableElement::Constraint(constraint) => self.add_constraint(constraint).await?,
                 TableElement::Exclusion(exclusion) => {
-                    self.add_index(IndexDefinition::of_exclusion(exclusion)?).await?;
+                    let definition = IndexDefinition::of_exclusion(exclusion, &self.context)?;
+                    self.add_index(definition).await?;
                 }
                 _ => {}
             }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kv_types::version::Feature;
-use sql_catalog::definition::{Callee, NodeKind};
+use sql_catalog::definition::{CallSyntax, Callee, NodeKind};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::released_names::VERSION_5;
 use sql_catalog::{Catalog, CatalogManager, EnabledRoles, LockMode, Table};
@@ -20,7 +20,7 @@ use crate::host::Host;
 use crate::state::DdlState;
 
 /// Older nodes could not evaluate the definition.
-const NEW_BUILT_INS: Feature = Feature::v6("storing a call of this built-in function");
+const NEW_BUILT_INS: Feature = Feature::v6("storing this call of a function or operator");
 
 /// PostgreSQL's command tag, such as `CREATE TABLE`.
 pub(crate) type CommandTag = String;
@@ -83,13 +83,14 @@ impl<'a> Ddl<'a> {
         gates.find(|gate| self.node.cluster.require(*gate).is_ok()).map(|gate| gate.since.0)
     }
 
-    /// Refuses to store a call of a function that nodes of version 5 lack, while there may be any.
+    /// Refuses to store a call that nodes of version 5 cannot bind, while there may be any.
     pub(crate) fn check_built_ins(&self, descriptor: &sql_catalog::Descriptor) -> Result<(), SqlError> {
         let Err(gated) = self.node.cluster.require(NEW_BUILT_INS) else { return Ok(()) };
         let is_new = |node: &sql_catalog::definition::Node| match &node.kind {
             NodeKind::Call(call) if let Callee::BuiltIn(name) = &call.callee => {
                 sql_bind::is_built_in(name) && !VERSION_5.has_function(name, node.args.len())
             }
+            NodeKind::Call(call) => matches!(call.syntax, CallSyntax::Any | CallSyntax::All),
             _ => false,
         };
 

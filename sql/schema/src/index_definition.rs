@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use sql_bind::normalize;
 use sql_catalog::definition::StoredDefinition;
 use sql_catalog::pg_catalog::{Context, OperatorClass};
-use sql_catalog::{Deferrability, Exclusion, IndexDescriptor, IndexMethod, Table};
+use sql_catalog::{Deferrability, Exclusion, Extension, IndexDescriptor, IndexMethod, Table};
 use sql_context::activity::Activity;
 use sql_error::{SqlError, code};
 use sql_parser::ExclusionConstraint;
@@ -97,7 +97,8 @@ impl IndexDefinition {
     }
 
     /// The index of an EXCLUDE constraint.
-    pub fn of_exclusion(exclusion: &ExclusionConstraint) -> Result<Self, SqlError> {
+    pub fn of_exclusion(exclusion: &ExclusionConstraint, context: &Context) -> Result<Self, SqlError> {
+        check_operator_schemas(exclusion, context)?;
         let method = method_named(exclusion.method.as_ref())?.name().to_owned();
         // Conflicts are checked only from the newer row, so the operators must be commutative.
         let commutative: &[&str] = match &*method {
@@ -203,6 +204,25 @@ pub(crate) fn check_class_schemas(columns: &[ast::IndexColumn], context: &Contex
         let schema_of = |class| context.extension_of_class(class).map(|extension| extension.schema_id);
         if !OperatorClass::all().any(|class| class.name == *name && schema_of(class) == named) {
             return Err(SqlError::new(code::UNDEFINED_OBJECT, format!("operator class \"{class}\" does not exist")));
+        }
+    }
+    Ok(())
+}
+
+/// A qualified operator must be built in, or belong to an extension in that schema.
+fn check_operator_schemas(exclusion: &ExclusionConstraint, context: &Context) -> Result<(), SqlError> {
+    for (schema, symbol) in exclusion.operator_schemas.iter().zip(&exclusion.operators) {
+        let Some(written) = schema else { continue };
+        let schema = sql_types::identifiers::qualified_name(written)?.concat();
+
+        let installed =
+            context.extensions().filter(|own| context.schema_name_of(own.schema_id) == Some(schema.as_str()));
+        let mut functions = installed.filter_map(|own| Extension::named(&own.name)).flat_map(Extension::functions);
+        if schema != "pg_catalog" && !functions.any(|function| function.operators.contains(&symbol.as_str())) {
+            return Err(SqlError::new(
+                code::UNDEFINED_FUNCTION,
+                format!("operator does not exist: {written}.{symbol}"),
+            ));
         }
     }
     Ok(())

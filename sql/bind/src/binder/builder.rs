@@ -4,6 +4,7 @@ mod call;
 mod expression;
 mod query;
 mod range;
+mod wrapped_operands;
 mod write;
 
 use std::collections::BTreeMap;

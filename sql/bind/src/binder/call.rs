@@ -103,7 +103,7 @@ const PARAMETERS: [(&str, &[Parameter]); 6] = {
 
 impl Binder<'_> {
     pub(super) fn function(&mut self, function: &ast::Function) -> Result<Expr> {
-        let (name, filter) = (function_name(&function.name)?, function.filter.as_deref());
+        let (name, filter) = (self.called_name(function)?, function.filter.as_deref());
         let mut call = CallSyntax { name, filter, within_group: &function.within_group, ..CallSyntax::default() };
         match &function.args {
             FunctionArguments::None => {}
@@ -137,6 +137,24 @@ impl Binder<'_> {
             _ => error,
         })?;
         self.place_set_function(bound)
+    }
+
+    /// The name of a called function. An extension's overload of a built-in aggregate loses its schema.
+    fn called_name(&mut self, function: &ast::Function) -> Result<String> {
+        let (catalog, database_id) = (self.context.catalog, self.context.session.database_id);
+        if function.name.0.len() == 2
+            && let [schema, name] = &name_parts(&function.name)?[..]
+            && let Some(ty) = Extension::aggregated_type(name)
+            && let Some(installed) = Extension::of_type(ty).and_then(|own| catalog.extension(database_id, own.name))
+            && catalog.schema(database_id, schema).is_some_and(|schema| schema.id == installed.schema_id)
+            && let FunctionArguments::List(list) = &function.args
+            && list.args.first().is_some_and(|first| positional(first).is_ok())
+            && matches!(&self.trial_arguments(&list.args)?[..], [(_, only)] if only.ty.base == ty)
+        {
+            self.record_extension_aggregate(function, name);
+            return Ok(name.clone());
+        }
+        function_name(&function.name)
     }
 
     /// Replaces a call that returns a set by the column of its values.

@@ -74,7 +74,9 @@ impl Binder<'_> {
             Ast::IsNotDistinctFrom(left, right) => (self.is_distinct(left, right), true),
             Ast::Between { expr, negated, low, high } => (self.between(expr, low, high), *negated),
             Ast::InList { expr, list, negated } => (self.in_list(expr, list, *negated), *negated),
-            Ast::InSubquery { expr, subquery, negated } => (self.quantified_rows(expr, "=", subquery, false), *negated),
+            Ast::InSubquery { expr, subquery, negated } => {
+                (self.quantified_rows(expr, None, subquery, false), *negated)
+            }
             Ast::Exists { subquery, negated } => (self.subquery(SubqueryKind::Exists, subquery), *negated),
             Ast::AnyOp { left, compare_op, right, .. } => return self.quantified(left, compare_op, right, false),
             Ast::AllOp { left, compare_op, right } => return self.quantified(left, compare_op, right, true),

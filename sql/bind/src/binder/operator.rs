@@ -14,7 +14,7 @@ use sqlparser::ast::{self, Expr as Ast};
 use super::expression::{row, unnested};
 use super::literal::signed_number;
 use super::sort_keys::Compared;
-use super::user_operator::qualifier_of;
+use super::user_operator::{misplaced, qualifier_of};
 use super::{Binder, Result, fail, refuse_any};
 use crate::tree::{Comparison, Expr, Op};
 
@@ -253,13 +253,10 @@ impl Binder<'_> {
     pub(super) fn quantified(&mut self, left: &Ast, op: &ast::BinaryOperator, right: &Ast, all: bool) -> Result<Expr> {
         let symbol = symbol_of(op);
         if let Ast::Subquery(query) = unnested(right) {
-            if let qualifier @ [_, ..] = &qualifier_of(op)[..] {
-                self.refuse_user_operator(qualifier, &symbol, &[&Type::from(PgType::Unknown); 2])?;
-            }
-            return self.quantified_rows(left, &symbol, query, all);
+            return self.quantified_rows(left, Some(op), query, all);
         }
         let (mut value, mut array) = (self.bind(left)?, self.bind(right)?);
-        if let Some(operator) = self.user_operator(&qualifier_of(op), &symbol, &[&value.ty, &element_of(&array)?])? {
+        if let Some(operator) = self.quantified_operator(op, &[&value.ty, &element_of(&array)?])? {
             return self.quantified_by(operator, value, array, all);
         }
         if symbol == if all { "<>" } else { "=" } {
@@ -282,8 +279,25 @@ impl Binder<'_> {
         self.not_if(all, Expr::test(Op::Any, vec![value, array, test]))
     }
 
+    /// The user-defined operator before ANY or ALL, if it is one.
+    pub(super) fn quantified_operator(
+        &self,
+        op: &ast::BinaryOperator,
+        operands: &[&Type],
+    ) -> Result<Option<Arc<RoutineDescriptor>>> {
+        if self.pinned.is_some() {
+            return self.pinned_routine(&vec![ast::Ident::new(symbol_of(op))].into());
+        }
+        let Some(operator) = self.user_operator(&qualifier_of(op), &symbol_of(op), operands)? else { return Ok(None) };
+        if operator.returns_set {
+            return Err(misplaced(&operator));
+        }
+        self.record_routine(op, operator.id);
+        Ok(Some(operator))
+    }
+
     /// ANY or ALL of an array, with a user-defined operator.
-    fn quantified_by(
+    pub(super) fn quantified_by(
         &mut self,
         operator: Arc<RoutineDescriptor>,
         mut value: Expr,
@@ -299,7 +313,7 @@ impl Binder<'_> {
             value = self.coerce(value, declared(0).unwrap_or(element.base))?;
         }
 
-        let test = self.implied_operator(operator, vec![operand(0, &value.ty), operand(1, &element)])?;
+        let test = self.operator_call(operator, vec![operand(0, &value.ty), operand(1, &element)])?;
         if test.ty.base != PgType::Bool {
             return fail(code::WRONG_OBJECT_TYPE, "op ANY/ALL requires operator to yield boolean");
         }

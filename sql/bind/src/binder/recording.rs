@@ -31,6 +31,8 @@ pub(super) struct Recording {
     pub types: BySyntax<Type>,
     /// The OIDs of user-defined aggregates, operators and computed fields.
     pub routines: BySyntax<u32>,
+    /// The built-in name of each aggregate that is called by the schema of an extension.
+    pub extension_aggregates: BySyntax<String>,
     /// The columns of each `*`.
     pub stars: BySyntax<Vec<Output>>,
     /// The result column that a key of ORDER BY, GROUP BY or DISTINCT ON names.
@@ -256,6 +258,12 @@ impl Binder<'_> {
     pub(super) fn record_routine<S: 'static>(&self, syntax: &S, id: u32) {
         if let Some(mut recording) = self.recorder() {
             recording.routines.insert(syntax, id);
+        }
+    }
+
+    pub(super) fn record_extension_aggregate(&self, syntax: &ast::Function, name: &str) {
+        if let Some(mut recording) = self.recorder() {
+            recording.extension_aggregates.insert(syntax, name.to_owned());
         }
     }
 

@@ -10,7 +10,8 @@ use sqlparser::ast;
 
 use super::expression::{fields_of, row};
 use super::literal::null;
-use super::operator::{is_constructor, operand};
+use super::operator::{is_constructor, operand, symbol_of};
+use super::user_operator::qualifier_of;
 use super::{Binder, Clause, Output, Query, Result, fail};
 use crate::tree::{Expr, Op, Subquery, SubqueryKind};
 
@@ -34,17 +35,35 @@ impl Binder<'_> {
         Ok(self.enclose(kind, source, query, Vec::new(), sql_types::Type { has_explicit_collation: false, ..ty }))
     }
 
-    /// `op ANY (SELECT …)`, `op ALL (SELECT …)`, and IN, which is `= ANY`.
+    /// `op ANY (SELECT …)`, `op ALL (SELECT …)`, and without an operator IN, which is `= ANY`.
     pub(super) fn quantified_rows(
         &mut self,
         left: &ast::Expr,
-        symbol: &str,
+        op: Option<&ast::BinaryOperator>,
         source: &ast::Query,
         all: bool,
     ) -> Result<Expr> {
         let value = self.bind(left)?;
         let values = if value.op == Op::Row && is_constructor(left) { value.args } else { vec![value] };
         let mut query = self.query_of_width(source, values.len())?;
+        let symbol = &*op.map_or_else(|| "=".to_owned(), symbol_of);
+        let qualifier = op.map(qualifier_of).unwrap_or_default();
+
+        if let (Some(op), [value], [output]) = (op, &values[..], &query.outputs[..])
+            && (self.recording.is_some() || !qualifier.is_empty())
+            && !output.expr.ty.base.is_array()
+            && let Some(operator) = self.quantified_operator(op, &[&value.ty, &output.expr.ty])?
+        {
+            let ty = output.expr.ty.array()?;
+            let array = self.enclose(SubqueryKind::Array, source, query, Vec::new(), ty);
+            return self.quantified_by(operator, value.clone(), array, all);
+        }
+        if !qualifier.is_empty() {
+            for (value, output) in values.iter().zip(&query.outputs) {
+                self.refuse_user_operator(&qualifier, symbol, &[&value.ty, &output.expr.ty])?;
+            }
+        }
+
         let kind = if symbol == if all { "<>" } else { "=" } { SubqueryKind::In } else { SubqueryKind::Any };
         let mut args = Vec::new();
         for (mut value, output) in values.into_iter().zip(&mut query.outputs) {

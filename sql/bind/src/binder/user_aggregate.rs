@@ -58,7 +58,7 @@ impl Binder<'_> {
     }
 
     /// Binds arguments only for their types, and forgets the calls among them that operators would compute.
-    fn trial_arguments(&mut self, args: &[ast::FunctionArg]) -> Result<Vec<Argument>> {
+    pub(super) fn trial_arguments(&mut self, args: &[ast::FunctionArg]) -> Result<Vec<Argument>> {
         sql_context::interrupt::check()?;
         let first_new = self.columns.len();
         let args = self.named_arguments(args);

@@ -132,7 +132,7 @@ impl Binder<'_> {
         self.user_operator(qualifier, symbol, operands)?.map_or(Ok(()), |operator| Err(misplaced(&operator)))
     }
 
-    fn operator_call(&mut self, operator: Arc<RoutineDescriptor>, operands: Vec<Expr>) -> Result<Expr> {
+    pub(super) fn operator_call(&mut self, operator: Arc<RoutineDescriptor>, operands: Vec<Expr>) -> Result<Expr> {
         let places = (0..operands.len()).collect();
         self.routine_call((operator, places), operands.into_iter().map(|operand| (None, operand)).collect())
     }
@@ -151,7 +151,7 @@ fn built_in_signatures(symbol: &str) -> Vec<Vec<PgType>> {
         .collect()
 }
 
-fn misplaced(operator: &RoutineDescriptor) -> SqlError {
+pub(super) fn misplaced(operator: &RoutineDescriptor) -> SqlError {
     SqlError::unsupported(format!("the user-defined operator {} in this construct", operator.name))
         .hint("Apply the operator directly to two values, or call its function.")
 }

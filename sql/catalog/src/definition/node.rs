@@ -285,6 +285,12 @@ pub enum CallSyntax {
     /// `rtrim`. The arguments are in the function's order.
     #[serde(rename = "standard")]
     Standard,
+    /// `value operator ANY (array)` with a user-defined operator. Needs cluster version 6.
+    #[serde(rename = "any")]
+    Any,
+    /// The same with `ALL`.
+    #[serde(rename = "all")]
+    All,
 }
 
 /// An entry of ORDER BY.

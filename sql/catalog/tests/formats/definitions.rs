@@ -106,7 +106,7 @@ fn call(golden: &mut Golden) -> Call {
     golden.json_variants(
         variants! { Callee: BuiltIn("abs".into()), Extension(1, "similarity".into()), Routine(2), Constructor(3) },
     );
-    golden.json_variants(variants! { CallSyntax: Plain, Star, Keyword, Standard });
+    golden.json_variants(variants! { CallSyntax: Plain, Star, Keyword, Standard, Any, All });
 
     let call = Call {
         callee: Callee::Routine(2),

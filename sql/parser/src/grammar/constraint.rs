@@ -96,18 +96,11 @@ impl Grammar<'_, '_> {
         let pairs = self.tuple(|grammar| {
             let element = grammar.index_element()?;
             grammar.expect("with")?;
-            match &grammar.operator_name()?[..] {
-                [symbol] => Ok((element, symbol.clone())),
-                [schema, symbol] if schema.trim_matches('"').eq_ignore_ascii_case("pg_catalog") => {
-                    Ok((element, symbol.clone()))
-                }
-                parts => Err(SqlError::new(
-                    code::UNDEFINED_FUNCTION,
-                    format!("operator does not exist: {}", parts.join(".")),
-                )),
-            }
+            let mut parts = grammar.operator_name()?;
+            let symbol = parts.pop().unwrap_or_default();
+            Ok((element, (parts.pop(), symbol)))
         })?;
-        let ((elements, class_options), operators) = pairs.into_iter().unzip();
+        let ((elements, class_options), (operator_schemas, operators)) = pairs.into_iter().unzip();
         let include = self.behind("include", |grammar| grammar.tuple(Self::name))?.unwrap_or_default();
         let options = self.behind("with", Self::storage_parameters)?.unwrap_or_default();
         self.behind("using index tablespace", Self::default_tablespace)?;
@@ -118,6 +111,7 @@ impl Grammar<'_, '_> {
             elements,
             class_options,
             operators,
+            operator_schemas,
             include,
             options,
             predicate,

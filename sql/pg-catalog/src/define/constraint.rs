@@ -1,13 +1,13 @@
 //! Table and domain constraints, as they follow `CONSTRAINT name`.
 
 use sql_catalog::pg_catalog::Context;
-use sql_catalog::pg_catalog::context::{Relation, shown_indexes};
+use sql_catalog::pg_catalog::context::{Relation, index_columns, shown_indexes};
 use sql_catalog::{CheckDescriptor, ForeignKeyDescriptor, IndexDescriptor, ReferentialAction, Table, TableDescriptor};
 
 use super::index::{include_clause, keys, nulls_clause, predicate};
 use super::{column_names, with_clause};
 use crate::Printer;
-use crate::deparse::Style;
+use crate::deparse::{Style, operator_name};
 
 /// The constraint with this OID. A key constraint has the OID of its index.
 pub(crate) fn definition(context: &Context, id: u32, style: Style) -> Option<String> {
@@ -62,7 +62,11 @@ fn key(context: &Context, table: &Table, index: &IndexDescriptor, style: Style) 
         return format!("{kind}{} ({}){clauses}", nulls_clause(index), keys.join(", "));
     };
 
-    let elements = keys.iter().zip(&exclusion.operators).map(|(key, operator)| format!("{key} WITH {operator}"));
+    let elements = keys
+        .iter()
+        .zip(&exclusion.operators)
+        .zip(index_columns(table, index))
+        .map(|((key, symbol), column)| format!("{key} WITH {}", operator_name(context, symbol, &[column.ty; 2])));
     let condition = predicate(table, index).map(|condition| Printer(context).styled(condition, Some(table), style));
     format!(
         "EXCLUDE USING {} ({}){}{}{}{deferral}",

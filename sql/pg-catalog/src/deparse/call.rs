@@ -11,6 +11,7 @@ use super::layout::{comma_separated, parenthesize, when};
 use super::names::MISSING;
 use super::overloads::{Parameter, choose};
 use super::precedence::needs_parentheses;
+use super::qualifier;
 use super::scope::Scope;
 
 /// Constructs that are written like calls, but whose names are keywords.
@@ -61,26 +62,13 @@ pub(super) fn is_keyword(call: &Call) -> bool {
         || matches!(&call.callee, Callee::BuiltIn(name) if KEYWORD_CALLS.contains(&name.as_str()))
 }
 
-/// The quoted schema of an extension, unless it is on the search path.
-pub(super) fn extension_qualifier(scope: Scope<'_>, id: u32) -> Option<String> {
-    let context = scope.context;
-    let schema_id = context.catalog.extensions().find(|extension| extension.id == id)?.schema_id;
-    let is_hidden = !context.function_schemas().contains(&schema_id);
-    context.schema_name_of(schema_id).filter(|_| is_hidden).map(quote_identifier)
-}
-
-/// The same for the extension whose overload of an operator or a built-in function this node uses. Without it, PostgreSQL
-/// would restore a comparison of citext as one of text.
-pub(super) fn overload_qualifier(scope: Scope<'_>, name: &str, node: &Node) -> Option<String> {
-    node.args.iter().find(|arg| scope.tree[**arg].ty.base.is_from_extension())?;
-
-    let mut types = Vec::from_iter(node.args.iter().map(|arg| scope.tree[*arg].ty.clone()));
-    if let NodeKind::Any(_) | NodeKind::All(_) = node.kind {
-        types[1].base = types[1].base.element()?;
+/// The schema of the extension that provides a call with a built-in name, unless it is on the search path.
+fn overload_qualifier(scope: Scope<'_>, name: &str, node: &Node) -> Option<String> {
+    // Meridian needs no schema, and resolving one would add a dependency on the extension.
+    if scope.is_source() && node.args.is_empty() {
+        return None;
     }
-
-    let extension = sql_functions::resolve(name.trim_start_matches('!'), &types).ok()?.extension()?;
-    extension_qualifier(scope, scope.context.catalog.extension(scope.context.session.database_id, extension)?.id)
+    qualifier::of_overload(scope.context, name, &scope.base_types(&node.args))
 }
 
 fn function_name(scope: Scope<'_>, node: &Node, call: &Call) -> String {
@@ -97,7 +85,7 @@ fn function_name(scope: Scope<'_>, node: &Node, call: &Call) -> String {
             context.name_in_schema(extension.schema_id, name)
         }
         Callee::BuiltIn(name) => Vec::from_iter(name.split('.').map(quote_identifier)).join("."),
-        Callee::Extension(id, name) => match extension_qualifier(scope, *id) {
+        Callee::Extension(id, name) => match qualifier::of_extension(context, *id) {
             Some(schema) => format!("{schema}.{}", quote_identifier(name)),
             None => quote_identifier(name),
         },
@@ -129,16 +117,22 @@ pub(super) fn user_operator<'c>(context: &'c Context, call: &Call) -> Option<&'c
     context.catalog.routine(id).map(|routine| &**routine).filter(|routine| routine.operator.is_some())
 }
 
+/// Its symbol, with its schema if the search path needs that.
+pub(super) fn user_operator_name(context: &Context, call: &Call) -> Option<String> {
+    let operator = user_operator(context, call)?;
+    let name = context.routine_display_name(operator);
+    Some(if name == operator.name { name } else { format!("OPERATOR({name})") })
+}
+
 /// A user-defined operator. It keeps its parentheses in every style, because it is stored as a call.
 fn operator_notation(scope: Scope<'_>, node: &Node, call: &Call, args: &[String]) -> Option<String> {
-    let operator = user_operator(scope.context, call)?;
-    let name = scope.context.routine_display_name(operator);
+    let name = user_operator_name(scope.context, call)?;
 
     let operand = |(position, text): (usize, &String)| {
         parenthesize(scope.is_pretty() && needs_parentheses(scope.tree, node, position), text.clone())
     };
     let mut words = Vec::from_iter(args.iter().enumerate().map(operand));
-    words.insert(args.len() - 1, if name == operator.name { name } else { format!("OPERATOR({name})") });
+    words.insert(args.len() - 1, name);
     Some(format!("({})", words.join(" ")))
 }
 

@@ -1,17 +1,19 @@
 //! Prints expressions.
 
 use sql_catalog::definition::{
-    Call, Callee, FieldRef, Frame, FrameBound, FrameExclusion, FrameUnits, Node, NodeId, NodeKind, QueryId, RangeId,
-    SortKey, SubqueryKind, Subscript, Test, Window,
+    Call, CallSyntax, Callee, FieldRef, Frame, FrameBound, FrameExclusion, FrameUnits, Node, NodeId, NodeKind, QueryId,
+    RangeId, SortKey, SubqueryKind, Subscript, Test, Window,
 };
 use sql_context::names::quote_identifier;
 use sql_error::stack::level;
 
-use super::call::{extension_qualifier, invocation, is_keyword, overload_qualifier};
+use super::call::{invocation, is_keyword, user_operator_name};
+use super::column_types::output_base;
 use super::constant;
 use super::layout::{comma_separated, parenthesize, when};
 use super::names::MISSING;
 use super::precedence::{compares_rows, is_function_cast, left_chain, needs_parentheses, without_implicit_casts};
+use super::qualifier::operator_name;
 use super::scope::Scope;
 
 /// A longer chain such as `a + b + c` gets no inner parentheses. They count towards the depth limit when it is restored.
@@ -110,7 +112,7 @@ fn operation(scope: Scope<'_>, node: &Node) -> String {
         NodeKind::DomainValue => "VALUE".to_owned(),
         NodeKind::Cast | NodeKind::ImplicitCast => cast(scope, node),
         NodeKind::Collate(collation) => scope.group(operand(0) + &scope.context.collate_clause(*collation)),
-        NodeKind::Operator { symbol, extension } => operator(scope, node, symbol, *extension),
+        NodeKind::Operator { symbol, .. } => operator(scope, node, symbol),
         NodeKind::And => joined(" AND "),
         NodeKind::Or => joined(" OR "),
         NodeKind::Distinct => joined(" IS DISTINCT FROM "),
@@ -181,7 +183,7 @@ fn cast(scope: Scope<'_>, node: &Node) -> String {
     format!("{value}::{}", scope.type_name(&node.ty))
 }
 
-fn operator(scope: Scope<'_>, node: &Node, symbol: &str, extension: Option<u32>) -> String {
+fn operator(scope: Scope<'_>, node: &Node, symbol: &str) -> String {
     let chain = left_chain(scope.tree, node);
     if let [_, .., (first, _)] = chain[..]
         && (scope.is_source() || chain.len() > NESTED_CHAIN_MAX)
@@ -190,13 +192,7 @@ fn operator(scope: Scope<'_>, node: &Node, symbol: &str, extension: Option<u32>)
         return scope.group(operand(scope, first, 0) + &String::from_iter(steps));
     }
 
-    let symbol = match extension
-        .and_then(|id| extension_qualifier(scope, id))
-        .or_else(|| overload_qualifier(scope, symbol, node))
-    {
-        Some(schema) => format!("OPERATOR({schema}.{symbol})"),
-        None => symbol.to_owned(),
-    };
+    let symbol = operator_name(scope.context, symbol, &scope.base_types(&node.args));
     let [left, right] = node.args[..] else { return scope.group(format!("{symbol} {}", operand(scope, node, 0))) };
 
     if let (NodeKind::Row, NodeKind::Subquery(..)) = (&scope.tree[left].kind, &scope.tree[right].kind) {
@@ -214,8 +210,13 @@ fn quantified(scope: Scope<'_>, node: &Node, symbol: &str, quantifier: &str) -> 
     if matches!(right.kind, NodeKind::Subquery(SubqueryKind::Scalar, _)) {
         array += &format!("::{}", scope.type_name(&right.ty));
     }
-    let symbol = overload_qualifier(scope, symbol, node)
-        .map_or(symbol.to_owned(), |schema| format!("OPERATOR({schema}.{symbol})"));
+    let symbol = match &node.kind {
+        NodeKind::Call(_) => symbol.to_owned(),
+        _ => {
+            let element = right.ty.base.element().unwrap_or(right.ty.base);
+            operator_name(scope.context, symbol, &[scope.tree[node.args[0]].ty.base, element])
+        }
+    };
     scope.group(format!("{} {symbol} {quantifier} ({array})", operand(scope, node, 0)))
 }
 
@@ -228,14 +229,18 @@ fn tuple(scope: Scope<'_>, id: NodeId) -> String {
 }
 
 fn subquery(scope: Scope<'_>, args: &[NodeId], kind: &SubqueryKind, query: QueryId) -> String {
+    let name = |symbol: &str| match output_base(scope.tree, query, 0) {
+        Some(output) => operator_name(scope.context, symbol, &[scope.tree[args[0]].ty.base, output]),
+        None => symbol.to_owned(),
+    };
     let query = (scope.print_query)(scope, query, false);
     let comparison = match kind {
         SubqueryKind::Exists => return format!("(EXISTS ({query}))"),
         SubqueryKind::Scalar => return format!("({query})"),
         SubqueryKind::Array => return format!("ARRAY({query})"),
-        SubqueryKind::Any(symbol) if symbol == "=" => "IN".to_owned(),
-        SubqueryKind::Any(symbol) => format!("{symbol} ANY"),
-        SubqueryKind::All(symbol) => format!("{symbol} ALL"),
+        SubqueryKind::Any(symbol) if name(symbol) == "=" => "IN".to_owned(),
+        SubqueryKind::Any(symbol) => format!("{} ANY", name(symbol)),
+        SubqueryKind::All(symbol) => format!("{} ALL", name(symbol)),
     };
 
     // PostgreSQL's pretty style omits these parentheses, which changes the meaning of `(a OR b) IN (…)`.
@@ -264,6 +269,12 @@ fn case(scope: Scope<'_>, args: &[NodeId], has_operand: bool) -> String {
 }
 
 fn call(scope: Scope<'_>, node: &Node, call: &Call) -> String {
+    if let CallSyntax::Any | CallSyntax::All = call.syntax {
+        let symbol = user_operator_name(scope.context, call).unwrap_or_else(|| MISSING.to_owned());
+        let quantifier = if call.syntax == CallSyntax::All { "ALL" } else { "ANY" };
+        return parenthesize(scope.is_pretty(), quantified(scope, node, &symbol, quantifier));
+    }
+
     // Casts select the overload of a user's function, so every style prints them. Version 4 cannot name row types, though.
     let argument = |id: &NodeId| match (&call.callee, &scope.tree[*id]) {
         (Callee::Routine(_), value) if value.kind == NodeKind::ImplicitCast && !value.ty.base.is_row() => {

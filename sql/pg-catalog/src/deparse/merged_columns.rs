@@ -1,10 +1,10 @@
 //! Columns merged by USING have no table to qualify them. Most equal one of their inputs, which is printed instead.
 
+use sql_catalog::Catalog;
 use sql_catalog::definition::{ColumnRef, JoinKind, NodeKind, RangeKind, Tree};
-use sql_catalog::{Catalog, pg_catalog};
 use sql_types::Type;
 
-use super::normalize::output_type;
+use super::column_types::column_type;
 
 /// Replaces each reference to a merged column with an input column that has the same value and type.
 pub(super) fn replace_with_inputs(tree: &mut Tree, catalog: &Catalog) {
@@ -31,29 +31,4 @@ fn equal_input(tree: &Tree, catalog: &Catalog, column: ColumnRef, ty: &Type) -> 
         JoinKind::Full => &[],
     };
     candidates.iter().find_map(|input| equal_input(tree, catalog, *input, ty))
-}
-
-fn column_type(tree: &Tree, catalog: &Catalog, column: ColumnRef) -> Option<Type> {
-    let range = &tree[column.range];
-    let index = column.column as usize - 1;
-
-    match &range.kind {
-        RangeKind::Relation { id, .. } => Some(catalog.table(*id)?.column_by_id(column.column)?.full_type()),
-        RangeKind::System { schema, name } => {
-            let mut columns = pg_catalog::table(schema, name)?.columns.iter();
-            Some(columns.find(|known| known.name == range.columns[index])?.ty.into())
-        }
-        RangeKind::Subquery { query, .. } => output_type(tree, *query, index),
-        RangeKind::Cte(name) => {
-            let mut named = tree.queries.iter().flat_map(|query| &query.with).filter(|cte| cte.name == *name);
-            let only = named.next().filter(|_| named.next().is_none())?;
-            output_type(tree, only.query, index)
-        }
-        RangeKind::Functions { calls, outputs, .. } => {
-            let output = outputs.get(index).filter(|output| output.field.is_none())?;
-            Some(tree[calls[output.call]].ty.clone())
-        }
-        RangeKind::AliasedJoin { inputs, .. } => column_type(tree, catalog, *inputs.get(index)?),
-        RangeKind::Owner | RangeKind::Join(_) => None,
-    }
 }

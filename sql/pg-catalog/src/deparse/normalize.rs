@@ -1,13 +1,12 @@
 //! Rewrites a tree into the shape in which PostgreSQL stores it: BETWEEN, IN and row equality are expanded, redundant casts
 //! are gone, and every operand has exactly the type that its operator declares.
 
-use sql_catalog::definition::{
-    Body, Callee, ColumnRef, Constant, Node, NodeId, NodeKind, QueryId, RangeId, SubqueryKind, Test, Tree,
-};
+use sql_catalog::definition::{Callee, ColumnRef, Constant, Node, NodeId, NodeKind, RangeId, SubqueryKind, Test, Tree};
 use sql_catalog::{Catalog, ParameterMode};
 use sql_error::stack::level;
 use sql_types::{PgType, Type, common_type};
 
+use super::column_types::output_type;
 use super::overloads::{Parameter, choose};
 use super::precedence::{compares_rows, without_implicit_casts};
 
@@ -16,10 +15,11 @@ pub(super) fn normalize(tree: &mut Tree, catalog: &Catalog) {
         rewrite(tree, pass);
     }
     rewrite(tree, |tree, node| cast_routine_arguments(tree, node, catalog));
+    rewrite(tree, |tree, node| cast_sort_keys(tree, node));
 }
 
 /// Replaces each node for which `pass` returns another. Also visits the nodes that the pass adds.
-fn rewrite(tree: &mut Tree, pass: impl Fn(&mut Tree, Node) -> Option<Node>) {
+pub(super) fn rewrite(tree: &mut Tree, pass: impl Fn(&mut Tree, Node) -> Option<Node>) {
     let mut next = 0;
     while let Some(node) = tree.nodes.get(next).cloned() {
         if let Some(replacement) = pass(tree, node) {
@@ -201,7 +201,7 @@ fn chain(tree: &mut Tree, connective: &NodeKind, tests: Vec<NodeId>) -> Option<N
     tests.into_iter().reduce(|left, right| tree.add(connective.clone(), vec![left, right], PgType::Bool))
 }
 
-fn operator(symbol: &str) -> NodeKind {
+pub(super) fn operator(symbol: &str) -> NodeKind {
     NodeKind::Operator { symbol: symbol.to_owned(), extension: None }
 }
 
@@ -263,6 +263,22 @@ fn cast_routine_arguments(tree: &mut Tree, mut node: Node, catalog: &Catalog) ->
     Some(node)
 }
 
+/// An aggregate's sort key that repeats an argument sorts by that argument after its implicit cast.
+fn cast_sort_keys(tree: &Tree, mut node: Node) -> Option<Node> {
+    let NodeKind::Call(call) = &mut node.kind else { return None };
+    for sort in &mut call.order_by {
+        let repeated = node.args.iter().find(|arg| is_same(tree, without_implicit_casts(tree, **arg), sort.key));
+        sort.key = repeated.copied().unwrap_or(sort.key);
+    }
+    Some(node)
+}
+
+pub(super) fn is_same(tree: &Tree, one: NodeId, other: NodeId) -> bool {
+    let (one, other) = (&tree[one], &tree[other]);
+    (&one.kind, &one.ty, one.args.len()) == (&other.kind, &other.ty, other.args.len())
+        && level(|| one.args.iter().zip(&other.args).all(|(one, other)| is_same(tree, *one, *other)))
+}
+
 fn cast_arguments(tree: &mut Tree, name: &str, args: &[NodeId]) -> Option<Vec<NodeId>> {
     let given = Vec::from_iter(uncast_all(tree, args).into_iter().map(|arg| tree[arg].ty.base));
     let parameters = choose(name, &given)?.parameters();
@@ -303,23 +319,7 @@ fn operand_types(symbol: &str, left: PgType, right: PgType) -> Option<[PgType; 2
     }
 }
 
-/// The type of a query's result column, where the tree shows it without type resolution.
-pub(super) fn output_type(tree: &Tree, query: QueryId, index: usize) -> Option<Type> {
-    level(|| match &tree[query].body {
-        Body::Select(select) => Some(tree[select.targets.get(index)?.value].ty.clone()),
-        Body::Values(rows) => {
-            let first = &tree[*rows.first()?.get(index)?].ty;
-            rows.iter().all(|row| tree[row[index]].ty == *first).then(|| first.clone())
-        }
-        Body::SetOperation { left, right, .. } => {
-            output_type(tree, *left, index).filter(|ty| Some(ty) == output_type(tree, *right, index).as_ref())
-        }
-        Body::Write(write) => Some(tree[write.returning.as_ref()?.get(index)?.1].ty.clone()),
-        Body::Nested(inner) => output_type(tree, *inner, index),
-    })
-}
-
-fn cast_to(tree: &mut Tree, id: NodeId, ty: PgType) -> NodeId {
+pub(super) fn cast_to(tree: &mut Tree, id: NodeId, ty: PgType) -> NodeId {
     let id = without_implicit_casts(tree, id);
     match &tree[id].kind {
         _ if tree[id].ty.declared() == ty => id,

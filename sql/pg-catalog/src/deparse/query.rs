@@ -10,6 +10,7 @@ use sql_error::stack::level;
 use super::expression::{self, list_entry, sort_keys, uncast};
 use super::from;
 use super::layout::{QUERY_INDENT, append_wrapped, comma_separated, identifiers, is_multiline, parenthesize, when};
+use super::normalize::is_same;
 use super::precedence::without_implicit_casts;
 use super::scope::Scope;
 
@@ -164,12 +165,6 @@ fn key(scope: Scope<'_>, select: &Select, columns: ColumnNames<'_>, key: Key) ->
         Some(position) => position.to_string(),
         None => format!("({text})::{}", scope.type_name(&node.ty)),
     }
-}
-
-fn is_same(tree: &Tree, one: NodeId, other: NodeId) -> bool {
-    let (one, other) = (&tree[one], &tree[other]);
-    (&one.kind, &one.ty, one.args.len()) == (&other.kind, &other.ty, other.args.len())
-        && level(|| one.args.iter().zip(&other.args).all(|(one, other)| is_same(tree, *one, *other)))
 }
 
 fn grouping(element: &Grouping, is_in_sets: bool, key: &dyn Fn(Key) -> String) -> String {

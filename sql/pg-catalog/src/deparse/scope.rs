@@ -1,9 +1,9 @@
 //! The state that the printing functions pass down the tree.
 
 use sql_catalog::RoutineDescriptor;
-use sql_catalog::definition::{QueryId, Tree};
+use sql_catalog::definition::{NodeId, QueryId, Tree};
 use sql_catalog::pg_catalog::Context;
-use sql_types::Type;
+use sql_types::{PgType, Type};
 
 use super::layout::{line, parenthesize};
 use super::names::Namespace;
@@ -68,6 +68,10 @@ impl Scope<'_> {
     /// Adds the parentheses that only the pretty style omits.
     pub fn group(self, text: String) -> String {
         parenthesize(!self.is_pretty(), text)
+    }
+
+    pub fn base_types(self, ids: &[NodeId]) -> Vec<PgType> {
+        ids.iter().map(|id| self.tree[*id].ty.base).collect()
     }
 
     pub fn type_name(self, ty: &Type) -> String {

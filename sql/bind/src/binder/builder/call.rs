@@ -23,7 +23,10 @@ impl<'a> Builder<'a> {
             }
         };
 
-        let name = function_name(&syntax.name)?;
+        let name = match self.recording.extension_aggregates.find(syntax) {
+            Some(name) => name.clone(),
+            None => function_name(&syntax.name)?,
+        };
         let user_aggregate = self.recording.routines.find(syntax).copied().map(Callee::Routine);
         let is_aggregate =
             user_aggregate.is_some() || sql_functions::is_aggregate(&name) || !syntax.within_group.is_empty();

@@ -8,7 +8,7 @@ use sql_parser::syntax::is_absent_operand;
 use sql_types::{PgType, Type};
 use sqlparser::ast::{self, AccessExpr, BinaryOperator, Expr as Ast};
 
-use super::Builder;
+use super::{Builder, wrapped_operands};
 use crate::binder::expression::unnested;
 use crate::binder::operator::symbol_of;
 use crate::binder::recording::{Value, unrecorded};
@@ -54,6 +54,7 @@ impl<'a> Builder<'a> {
         }
 
         let node = if value.literal.is_some() { self.literal(value)? } else { self.operation(syntax, value)? };
+        wrapped_operands::restore(&mut self.tree, node);
         Ok(match coerced_type(value).filter(|to| is_coerced && *to != self.tree[node].ty.base) {
             Some(to) => self.tree.add(NodeKind::ImplicitCast, vec![node], to),
             None => node,
@@ -112,6 +113,11 @@ impl<'a> Builder<'a> {
                 user_operator(id),
                 self.operands([&**left, right].into_iter().filter(|side| !is_absent_operand(side)))?,
             ),
+            Ast::AnyOp { left, compare_op, right, .. } | Ast::AllOp { left, compare_op, right }
+                if let Some(&id) = self.recording.routines.find(compare_op) =>
+            {
+                self.quantified_call(syntax, id, left, right)?
+            }
             Ast::UnaryOp { op, expr } => (operator(op.to_string()), vec![self.operand(expr)?]),
             Ast::BinaryOp { left, op, right } => self.binary(left, op, right)?,
             Ast::Case { operand, conditions, else_result, .. } => {
@@ -126,6 +132,24 @@ impl<'a> Builder<'a> {
             other => return self.predicate(other, ty),
         };
         Ok(self.tree.add(kind, args, ty.clone()))
+    }
+
+    /// ANY or ALL with the user-defined operator `id`. A subquery becomes an array.
+    fn quantified_call(
+        &mut self,
+        whole: &Ast,
+        id: u32,
+        left: &'a Ast,
+        right: &'a Ast,
+    ) -> Result<(NodeKind, Vec<NodeId>)> {
+        let value = self.operand(left)?;
+        let array = match unnested(right) {
+            Ast::Subquery(query) => self.subquery(SubqueryKind::Array, None, query, &PgType::AnyArray.into())?,
+            _ => self.operand(right)?,
+        };
+
+        let syntax = if matches!(whole, Ast::AllOp { .. }) { CallSyntax::All } else { CallSyntax::Any };
+        Ok((NodeKind::Call(Box::new(Call::new(Callee::Routine(id), syntax))), vec![value, array]))
     }
 
     /// An explicit cast. It is omitted where it only gives a literal its type.
@@ -219,6 +243,7 @@ impl<'a> Builder<'a> {
 
         let args = self.operands(args)?;
         let test = self.tree.add(kind, args, PgType::Bool);
+        wrapped_operands::restore(&mut self.tree, test);
         Ok(self.not_if(matches!(syntax, Ast::IsNotDistinctFrom(..)), test))
     }
 

@@ -83,7 +83,11 @@ impl Expander<'_> {
             NodeKind::All(symbol) => all(self.boxed(args[0]), symbol, self.expression(args[1])),
             NodeKind::Subquery(kind, query) => self.subquery(kind, *query, args),
             NodeKind::Case { has_operand, .. } => self.case(args, *has_operand),
-            NodeKind::Call(call) => Ast::Function(self.call(id, call)),
+            NodeKind::Call(call) => match call.syntax {
+                CallSyntax::Any => any(self.boxed(args[0]), &pin(id.0).value, self.expression(args[1])),
+                CallSyntax::All => all(self.boxed(args[0]), &pin(id.0).value, self.expression(args[1])),
+                _ => Ast::Function(self.call(id, call)),
+            },
             NodeKind::Array => Ast::Array(ast::Array { elem: self.expressions(args), named: true }),
             NodeKind::Row => syntax::call_of(quoted("row"), self.expressions(args)),
             NodeKind::Field(_) => Ast::CompoundFieldAccess {
