@@ -45,6 +45,11 @@ pub async fn check_table(running: &Running, table: &Arc<Table>) -> Result<Vec<Ro
     for index in table.all_indexes() {
         let mut requested_bytes = 0;
         let (start, end) = table.index_span(index);
+        if index.is_invalid {
+            check.report("invalid_index", &start, format!("index \"{}\" needs REINDEX", index.name));
+            continue;
+        }
+
         let mut request = ScanRequest { max_rows: PAGE_ROWS, ..ScanRequest::over(start, end) };
         loop {
             request.max_bytes = Shortcut::VerificationPages.next_page_bytes(PAGE_BYTES, &mut requested_bytes);
@@ -136,7 +141,7 @@ impl Check<'_> {
     /// Checks the constraints between these rows and others.
     async fn relations(&mut self, rows: Vec<(Bytes, Row)>) -> Result<(), SqlError> {
         let (running, table) = (self.running, self.table);
-        for index in table.indexes.iter().filter(|index| index.is_checked_afterwards()) {
+        for index in table.indexes.iter().filter(|index| index.is_checked_afterwards() && !index.is_invalid) {
             let (exclusion, mut rest) = (ExclusionCheck::bind(self.rules, index, running.functions())?, &rows[..]);
             while let Some((at, error)) = exclusion.first_violation(running, rest.to_vec()).await? {
                 self.report("constraint_violation", &rest[at].0, error.message.clone());

@@ -188,9 +188,13 @@ pub struct Entry {
     pub is_exclusive: bool,
 }
 
-/// Whether an index has an entry for a row, as any has that is not partial. REQUIRES: the row's virtual columns are computed.
+/// Whether an index has an entry for a row, as any has that is valid and not partial. REQUIRES: the row's virtual columns are computed.
 pub fn is_indexed(table: &Table, index: &IndexDescriptor, row: &[Datum]) -> bool {
-    index.predicate.and_then(|id| table.position_of_id(id)).is_none_or(|position| row[position] == Datum::Bool(true))
+    !index.is_invalid
+        && index
+            .predicate
+            .and_then(|id| table.position_of_id(id))
+            .is_none_or(|position| row[position] == Datum::Bool(true))
 }
 
 /// A row's entries in an index, which may be the primary one, in the order of their keys. REQUIRES: its virtual columns are computed.

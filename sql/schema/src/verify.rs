@@ -76,7 +76,7 @@ pub(crate) async fn verify_exclusions_of(
     rules: &Rules,
     rows: &[(Bytes, Row)],
 ) -> Result<(), SqlError> {
-    for index in rules.table.indexes.iter().filter(|index| index.is_checked_afterwards()) {
+    for index in rules.table.indexes.iter().filter(|index| index.is_checked_afterwards() && !index.is_invalid) {
         let exclusion = ExclusionCheck::bind(rules, index, running.functions())?;
         if let Some((_, error)) = exclusion.first_violation(running, rows.to_vec()).await? {
             return Err(duplicate_error(index).detail(error.detail.clone().unwrap_or_default()));

@@ -64,7 +64,7 @@ impl Binder<'_> {
         let session = self.context.session;
 
         let mut expressions = Vec::new();
-        for column in table.columns.iter().filter(|column| column.is_virtual()) {
+        for column in table.columns.iter().filter(|column| column.is_virtual() && !table.is_of_invalid_index(column)) {
             if column.function_settings.is_empty() {
                 let writers = session.in_default_style();
                 let value = self.virtual_column(table, item, column, &writers, true)?;
@@ -92,7 +92,7 @@ impl Binder<'_> {
         let (table, session) = (&scan.table, self.context.session);
         let mut expressions = scan.virtual_columns.to_vec();
         for column in table.columns.iter().filter(|column| column.is_virtual() && column.function_settings.is_empty()) {
-            if scan.virtual_column(column.id).next().is_none() {
+            if scan.virtual_column(column.id).next().is_none() && !table.is_of_invalid_index(column) {
                 let item = self.item_of(table, &Vec::from_iter(scan.first..scan.first + table.columns.len()));
                 expressions
                     .push((column.id, self.virtual_column(table, &item, column, &session.in_default_style(), true)?));

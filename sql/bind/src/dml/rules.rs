@@ -93,7 +93,7 @@ impl BoundRules {
         let session = &*context.session.in_default_style();
         let mut binder = Binder::new(FunctionContext { session, ..context }, "", &[]).for_stored_text();
         let Node::Scan(scan) = binder.add_table(table)?.node else { unreachable!("a table is scanned") };
-        for (position, column) in table.columns.iter().enumerate() {
+        for (position, column) in table.columns.iter().enumerate().filter(|(_, own)| !table.is_of_invalid_index(own)) {
             let is_predicate = || table.indexes.iter().any(|index| index.predicate == Some(column.id));
             let indexed = match column.function_settings.is_empty() {
                 true => scan.virtual_column(column.id).next().cloned(),

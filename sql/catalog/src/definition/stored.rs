@@ -32,6 +32,14 @@ impl StoredDefinition {
         let references = self.resolved().into_iter().flat_map(|tree| tree.references());
         references.filter_map(|found| if let Reference::OwnColumn(id) = found { Some(id) } else { None }).collect()
     }
+
+    /// Whether it may depend on the column of its own table with this ID.
+    pub fn may_read(&self, column_id: u32) -> bool {
+        self.resolved().is_none_or(|tree| {
+            let references = tree.references();
+            references.contains(&Reference::OwnColumn(column_id)) || references.contains(&Reference::OwnRow)
+        })
+    }
 }
 
 impl From<Definition> for StoredDefinition {

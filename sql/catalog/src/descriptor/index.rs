@@ -66,6 +66,10 @@ pub struct IndexDescriptor {
     /// REPLICA IDENTITY USING INDEX has named it.
     #[serde(rename = "is_replica_identity", default, skip_serializing_if = "std::ops::Not::not")]
     pub is_replica_identity: bool,
+    /// A restore or a template copy could not compute its expressions, so it has no entries until it is rebuilt. An index
+    /// without expressions or a predicate is never invalid, so primary and foreign keys need not check this.
+    #[serde(rename = "is_invalid", default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_invalid: bool,
     /// What an EXCLUDE constraint forbids.
     #[serde(rename = "exclusion", default, skip_serializing_if = "Option::is_none")]
     pub exclusion: Option<Exclusion>,

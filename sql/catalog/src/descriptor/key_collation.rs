@@ -66,6 +66,7 @@ impl IndexDescriptor {
     /// Moves it to an empty key span, whose keys will have the current collation version.
     pub fn move_to(&mut self, index_id: u32, table_columns: &[ColumnDescriptor]) {
         self.index_id = index_id;
+        self.is_invalid = false;
         self.record_versions(table_columns);
     }
 

@@ -41,7 +41,13 @@ impl Catalog {
 
     /// Whether an index covers all rows of its table. One made with ON ONLY does once every partition has an attached index.
     pub fn is_index_valid(&self, table: &TableDescriptor, index: &IndexDescriptor) -> bool {
-        !table.is_partitioned() || self.part_tree(table.id, index.id).len() == self.table_tree(table.id).len()
+        if !table.is_partitioned() {
+            return !index.is_invalid;
+        }
+
+        let parts = self.part_tree(table.id, index.id);
+        parts.len() == self.table_tree(table.id).len()
+            && !parts.iter().any(|(table, id)| table.indexes.iter().any(|own| own.id == *id && own.is_invalid))
     }
 
     /// The OIDs of a constraint and of its copies in partitions.

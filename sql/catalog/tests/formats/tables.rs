@@ -200,6 +200,7 @@ fn index(golden: &mut Golden) -> IndexDescriptor {
         parent: None,
         is_clustered: false,
         is_replica_identity: false,
+        is_invalid: false,
         deferrability: Deferrability::InitiallyDeferred,
         exclusion: Some(golden.json("Exclusion", Exclusion { method: "gist".into(), operators: vec!["&&".into()] })),
         predicate: Some(5),
@@ -219,6 +220,7 @@ fn index(golden: &mut Golden) -> IndexDescriptor {
         ..Default::default()
     };
     golden.json("IndexDescriptor, marked", marked);
+    golden.json("IndexDescriptor, invalid", IndexDescriptor { is_invalid: true, ..Default::default() });
     golden.json("IndexDescriptor, attached", IndexDescriptor { parent: Some(6), ..Default::default() });
     let full = TableDescriptor { replica_identity: Some('f'), ..Default::default() };
     golden.json("TableDescriptor, with a replica identity", full);

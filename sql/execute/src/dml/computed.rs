@@ -11,6 +11,7 @@ use txn::LockStrength;
 use crate::Running;
 use crate::codec::{index_entries, is_indexed};
 use crate::executor::Projection;
+use crate::row_lock::are_identical;
 
 /// A column that is computed from the others in its row.
 #[derive(Debug)]
@@ -42,6 +43,20 @@ impl Computed {
         };
         Ok(())
     }
+}
+
+/// Refuses a new or changed row that could violate the constraint of an invalid index.
+pub(super) fn check_enforceable(table: &Table, old: Option<&[Datum]>, new: &[Datum]) -> Result<(), SqlError> {
+    for index in table.indexes.iter().filter(|index| index.is_invalid && (index.unique || index.exclusion.is_some())) {
+        let mut inputs = (0..table.columns.len()).filter(|at| table.index_reads(index, table.columns[*at].id));
+        if old.is_none_or(|old| inputs.any(|at| !are_identical(&old[at], &new[at]))) {
+            let message =
+                format!("cannot check a row of table \"{}\": index \"{}\" is invalid", table.name, index.name);
+            return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+                .hint("REINDEX the index, or drop it. Rows can still be deleted."));
+        }
+    }
+    Ok(())
 }
 
 /// Checks that the recomputed entries of locked rows are those in the index. Otherwise, changing the rows would leave

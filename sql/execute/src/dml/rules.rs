@@ -12,7 +12,7 @@ use sql_functions::FunctionContext;
 use sql_types::Datum;
 use txn::Rival;
 
-use super::computed::{Computed, verify_entries};
+use super::computed::{Computed, check_enforceable, verify_entries};
 use super::partition_key::PartitionConstraint;
 use super::pending::Pending;
 use super::policies::RowCheck;
@@ -187,6 +187,7 @@ impl Rules {
             Box::pin(policies.verify(running, row)).await?;
         }
         self.verify(running, row).await?;
+        check_enforceable(&self.table, old, row)?;
         if self.table.is_plain_view() {
             // Its INSTEAD OF triggers have written the row.
             self.verify_check_options(running, row).await?;
@@ -247,7 +248,7 @@ impl Rules {
 
     /// Whether a new entry of an index can conflict with entries that have other keys.
     pub(super) fn searches_for_conflicts(&self, index: &IndexDescriptor) -> bool {
-        index.is_checked_afterwards() || self.checks_other_regions(index)
+        !index.is_invalid && (index.is_checked_afterwards() || self.checks_other_regions(index))
     }
 
     /// Whether an index has an expression or a predicate.

@@ -94,7 +94,10 @@ impl OnConflict {
     ) -> Result<Option<Row>, SqlError> {
         let Some((old_key, old)) = self.find_conflict(running, rules, &row).await? else {
             let exclusions = Vec::from_iter(
-                self.table.indexes.iter().filter(|index| index.exclusion.is_some() && self.is_arbiter(index)),
+                self.table
+                    .indexes
+                    .iter()
+                    .filter(|index| index.exclusion.is_some() && !index.is_invalid && self.is_arbiter(index)),
             );
             for index in &exclusions {
                 let check = ExclusionCheck::bind(rules, index, running.functions())?;

@@ -65,7 +65,7 @@ pub(super) fn pg_index(table: &SystemTable, context: &Context, selection: &Selec
                 Datum::Bool(index.is_clustered),
                 Datum::Bool(index.is_replica_identity),
                 Datum::Bool(context.catalog.is_index_valid(user, index)),
-                TRUE,
+                Datum::Bool(!index.is_invalid),
                 TRUE,
                 Datum::vector(PgType::Int2, columns.iter().map(|column| int2(attribute_number(column))).collect()),
                 Datum::vector(

@@ -141,7 +141,7 @@ pub(super) fn rows_by_index(scan: &Scan, conditions: &[&Expr]) -> Option<f64> {
 fn best_path(scan: &Scan, conditions: &[&Expr]) -> (Path, Vec<usize>) {
     let usable = (0..scan.table.indexes.len()).filter(|index| scan.is_covered(&scan.table.indexes[*index], conditions));
     let secondary = usable.filter_map(|index| match scan.table.indexes[index].is_inverted() {
-        _ if scan.table.indexes[index].has_outdated_keys() => None,
+        _ if scan.table.indexes[index].has_outdated_keys() || scan.table.indexes[index].is_invalid => None,
         true if scan.table.has_deep_jsonb(&scan.table.indexes[index]) => None,
         true => search::path(scan, index, conditions).map(|path| (path, Vec::new())),
         false => Some(path_along(scan, Some(index), conditions)),

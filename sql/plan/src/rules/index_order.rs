@@ -267,7 +267,10 @@ fn gives(scan: &Scan, path: &Path, reverse: bool, keys: &[Key], need: Need) -> b
     let is_fixed = |(at, _): &(usize, &IndexColumn)| matches!(path.equal.get(*at), Some(Equal::Value(_) | Equal::Null));
     // Regions are merged by the rest of their keys. Those may tie if the index was declared with the region.
     let (index, is_merged) = (path.index_in(&scan.table), path.spans_regions(&scan.table));
-    if [index, &scan.table.primary].into_iter().any(|one| scan.table.has_deep_jsonb(one) || one.has_outdated_keys()) {
+    if [index, &scan.table.primary]
+        .into_iter()
+        .any(|one| scan.table.has_deep_jsonb(one) || one.has_outdated_keys() || one.is_invalid)
+    {
         return false;
     }
     let has_ties = is_merged && index.implicit_columns == 0;

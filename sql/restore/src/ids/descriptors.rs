@@ -46,7 +46,7 @@ visit_fields! {
     IndexDescriptor {
         ids: [id: Own, index_id: Own, parent: Reference],
         nested: [columns],
-        plain: [is_secondary_primary, is_clustered, is_replica_identity,
+        plain: [is_secondary_primary, is_clustered, is_replica_identity, is_invalid,
             name, implicit_columns, included, method, operator_classes, class_options, unique, nulls_not_distinct,
             constraint, deferrability, exclusion, predicate, bucket_count, options, partitions, zone]
     }

@@ -222,7 +222,9 @@ impl<'c> ForeignKey<'c> {
             .indexes
             .iter()
             .filter(|index| {
-                index.predicate.is_none() && (!index.is_inverted() || self.table.term_kind(index, 0).is_ordered())
+                index.predicate.is_none()
+                    && !index.is_invalid
+                    && (!index.is_inverted() || self.table.term_kind(index, 0).is_ordered())
             })
             .map(with_places);
         let rank = |(index, places): &(&IndexDescriptor, Vec<usize>)| (places.len(), !index.is_inverted());

@@ -211,7 +211,11 @@ fn guess_rows<'e>(item: &Item, conditions: &[&'e Expr]) -> (f64, Option<f64>) {
         rows = INDEXED_ROWS;
     }
     if let Some(scan) = scan_below(&item.rel) {
-        for index in scan.table.all_indexes().filter(|index| index.predicate.is_none() && !index.is_inverted()) {
+        for index in scan
+            .table
+            .all_indexes()
+            .filter(|index| index.predicate.is_none() && !index.is_inverted() && !index.is_invalid)
+        {
             let is_fixed = |part: &&IndexColumn| equal.clone().any(|expr| scan.is_column(part.column_id, expr));
             let fixed = index.declared_columns().iter().take_while(is_fixed).count();
             let by_index = if fixed == index.declared_columns().len() && index.unique { 1.0 } else { INDEXED_ROWS };
