@@ -40,6 +40,10 @@ pub trait DetachedSession: Send + Sync {
     /// The context for expressions. They can call routines only within [`DetachedSession::serve`].
     fn running(&self) -> Running;
 
+    /// Makes the bodies of routines find their names in that context's catalog too, instead of the node's newest one.
+    /// REQUIRES: the transaction is not historical, and the catalog's version is 0, so that no cached plan fits it.
+    fn lend_catalog_to_routines(&mut self);
+
     /// Runs work on the rows of `table`, and executes the routines that it calls. Those may not use that table (55006),
     /// nor execute DDL or NOTIFY (25006).
     fn serve<'a>(

@@ -29,6 +29,10 @@ fn jobs() {
     let mut spans = SpanSet::default();
     spans.insert(&Span { start: "a".into(), end: "b".into() });
     let spans = golden.json("SpanSet", spans);
-    golden.json("Progress", Progress { phase: "p".into(), spans, done: 1, total: 2, state: 3.into() });
+    golden.json(
+        "Progress",
+        Progress { phase: "p".into(), spans, done: 1, total: 2, state: 3.into(), warnings: Vec::new() },
+    );
+    golden.json("Progress, with warnings", Progress { warnings: vec!["w".into()], ..Progress::default() });
     golden.json("JobRecord", JobRecord::new(id, &NewJob { kind: "K", owner: 10, ..NewJob::default() }, 1, 2));
 }

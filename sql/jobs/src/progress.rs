@@ -22,6 +22,9 @@ pub struct Progress {
     /// State that only the job's kind interprets.
     #[serde(rename = "state")]
     pub state: serde_json::Value,
+    /// The shortcomings of the job's result. They are kept if it succeeds.
+    #[serde(rename = "warnings", default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// A set of keys, as sorted spans `[start, end)` that neither overlap nor touch.

@@ -214,7 +214,9 @@ impl JobRecord {
             (JobStatus::Reverting, None) => JobStatus::Canceled,
             _ => JobStatus::Succeeded,
         };
-        self.progress = Progress { done: self.progress.done, total: self.progress.total, ..Progress::default() };
+        let Progress { done, total, warnings, .. } = std::mem::take(&mut self.progress);
+        let warnings = if self.status == JobStatus::Succeeded { warnings } else { Vec::new() };
+        self.progress = Progress { done, total, warnings, ..Progress::default() };
         self.retried_error = None;
         self.protected_until_ns = None;
     }

@@ -5,9 +5,11 @@
 
 mod definitions;
 mod descriptors;
+mod entries;
 mod map;
 mod objects;
 mod visit;
 
+pub(crate) use entries::entries_depend_on_ids;
 pub(crate) use map::{IdMap, holds_object_ids};
 pub(crate) use visit::defined_ids;

@@ -6,15 +6,16 @@
 mod attempt;
 mod copy;
 mod counters;
+mod domains;
 #[cfg(test)]
 mod formats;
 mod loader;
 mod publish;
 mod rebuild;
+mod scan;
 mod spans;
 pub(crate) mod state;
-
-pub(crate) use rebuild::needs_rebuild;
+mod validate;
 
 use std::sync::{Arc, Weak};
 
@@ -80,20 +81,30 @@ impl RestoreJobs {
             assert!(is_unseen, "restore_is_unseen: a table is public while it is being loaded");
 
             let attempt = Attempt::begin(&node, job, &payload, catalog).await?;
-            spans::place(&attempt).await?;
             if mutation::is(Mutant::PublishedEarly) {
                 publish::publish(&attempt, &self.activities, &mut state).await?;
             }
 
-            copy::copy_indexes(&attempt, &mut state).await?;
-            rebuild::rebuild_indexes(&attempt, &*self.sessions, &mut state).await?;
-            spans::settle_splits(&attempt).await?;
+            load(&attempt, &*self.sessions, &mut state).await?;
             if !state.is_published {
                 publish::publish(&attempt, &self.activities, &mut state).await?;
             }
             apply_settings(&node, &payload).await
         })
     }
+}
+
+/// All steps before the publication.
+async fn load(
+    attempt: &Attempt<'_>,
+    sessions: &dyn DetachedSessions,
+    state: &mut RestoreState,
+) -> Result<(), SqlError> {
+    spans::place(attempt).await?;
+    copy::copy_indexes(attempt, state).await?;
+    rebuild::rebuild_indexes(attempt, sessions, state).await?;
+    validate::validate_tables(attempt, sessions).await?;
+    spans::settle_splits(attempt).await
 }
 
 /// Cluster settings are not transactional, so they follow the publication.

@@ -8,8 +8,7 @@ use sql_error::SqlError;
 use sql_schema::IdTranslation;
 use sql_types::{Datum, PgType};
 
-use crate::ids::{IdMap, defined_ids};
-use crate::job::needs_rebuild;
+use crate::ids::{IdMap, defined_ids, entries_depend_on_ids};
 
 /// Allocates the OIDs for copying a database's objects into `new_database`. Roles keep theirs.
 pub async fn translate_ids(
@@ -40,6 +39,6 @@ impl IdTranslation for IdMap {
     }
 
     fn changes_entries(&self, catalog: &Catalog, table: &Table, index: &IndexDescriptor) -> bool {
-        needs_rebuild(catalog, table, index)
+        entries_depend_on_ids(catalog, table, index)
     }
 }

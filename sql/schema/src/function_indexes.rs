@@ -131,8 +131,8 @@ fn check_still_immutable(before: &Catalog, catalog: &Catalog, id: u32) -> Result
         return Ok(());
     };
 
-    // An index accepted it because of its body, which has not changed.
-    if before.routine(id).is_some_and(|old| {
+    // An index accepted it because of its body, which has not changed, or was copied from a template with the index.
+    if before.routine(id).is_none_or(|old| {
         old.volatility == routine.volatility
             && old.is_security_definer == routine.is_security_definer
             && old.computes_same_as(routine)

@@ -9,6 +9,7 @@ use sql_catalog::{
 use sql_context::{SessionBase, SessionView, User};
 use sql_error::SqlError;
 use sql_execute::Running;
+use sql_execute::detached::DetachedSessions;
 use sql_execute::routines::Routines;
 use sql_parser::Statement;
 use sql_types::{Datum, PgType, Type};
@@ -159,6 +160,9 @@ pub trait Host: Send + Sync {
         objects: &'a [Descriptor],
         new_database: u32,
     ) -> BoxFuture<'a, Result<Box<dyn IdTranslation>, SqlError>>;
+
+    /// Opens sessions in other databases.
+    fn detached_sessions(&self) -> Arc<dyn DetachedSessions>;
 
     /// Announces a temporary object. Fails in a security-restricted operation.
     fn use_temporary_schema(&mut self) -> Result<(), SqlError>;

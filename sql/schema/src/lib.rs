@@ -22,6 +22,7 @@ pub mod cluster;
 mod collation;
 mod comment;
 mod context;
+pub mod copied_index;
 mod create;
 mod database;
 mod definitions;

@@ -157,7 +157,7 @@ impl Template {
                 ddl.mark_created(new_id);
                 ddl.begin_indexes(new).await?;
                 place_new_indexes(ddl, new_id, None).await?;
-                Box::pin(rows::copy_table(&ddl.running([].into()), &*ids, old, new)).await?;
+                Box::pin(rows::copy_table(ddl, &*ids, old, new)).await?;
             }
         }
         create_regions(ddl, &database, regions).await
@@ -177,6 +177,7 @@ async fn write_descriptors(
     writer.gather_locks();
     for mut object in objects {
         if let Descriptor::Table(table) = &mut object {
+            table.discard_pending_change();
             table.lock = None;
         }
         writer.put(&transaction, object).await?;

@@ -96,7 +96,8 @@ fn running_status(job: &JobRecord) -> Option<String> {
         None => Some(job.progress.phase.clone()).filter(|phase| !phase.is_empty()),
     };
     let wait = job.waiting_for.as_ref().map(|reason| format!("waiting for {reason}"));
-    status.into_iter().chain(wait).reduce(|status, wait| format!("{status}; {wait}"))
+    let warnings = job.progress.warnings.iter().map(|warning| format!("warning: {warning}"));
+    status.into_iter().chain(wait).chain(warnings).reduce(|status, more| format!("{status}; {more}"))
 }
 
 fn fraction_completed(job: &JobRecord) -> f64 {

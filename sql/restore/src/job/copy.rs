@@ -50,8 +50,7 @@ pub(super) async fn copy_indexes(attempt: &Attempt<'_>, state: &mut RestoreState
     let layout = tasks.iter().fold(0, |sum, task| crc32c::crc32c_append(sum, &task.piece.span.start));
     if (state.pieces, state.layout) != (tasks.len(), layout) {
         // This is the first attempt, or another release or a concurrent incremental backup has changed the pieces.
-        *state =
-            RestoreState { pieces: tasks.len(), layout, is_published: state.is_published, ..RestoreState::default() };
+        *state = RestoreState { pieces: tasks.len(), layout, copied: 0, rebuilt: 0, rows: 0, ..state.clone() };
     }
     let total = attempt.plan.tables.iter().map(|table| attempt.estimated_rows(table)).sum::<Result<u64, _>>()?;
     attempt.job.checkpoint(move |progress| progress.total = total).await?;
@@ -74,15 +73,15 @@ pub(super) async fn copy_indexes(attempt: &Attempt<'_>, state: &mut RestoreState
             Some(Err(error)) => {
                 // Otherwise the other tasks could still write while the job reverts.
                 while running.next().await.is_some() {}
-                return attempt.checkpoint(*state).await.and(Err(error));
+                return attempt.checkpoint(state.clone()).await.and(Err(error));
             }
-            None => return attempt.checkpoint(*state).await,
+            None => return attempt.checkpoint(state.clone()).await,
         };
 
         state.rows += if tasks[state.copied].is_primary { entries } else { 0 };
         state.copied += 1;
         if saved_at.elapsed() >= CHECKPOINT_INTERVAL {
-            attempt.checkpoint(*state).await?;
+            attempt.checkpoint(state.clone()).await?;
             saved_at = Instant::now();
         }
     }

@@ -30,8 +30,9 @@ fn restore_job() {
     golden.json("RestorePayload", payload);
     golden.json(
         "RestoreState",
-        RestoreState { pieces: 1, layout: 5, copied: 2, rebuilt: 3, rows: 4, is_published: true },
+        RestoreState { pieces: 1, layout: 5, copied: 2, rebuilt: 3, rows: 4, is_published: true, ..Default::default() },
     );
+    golden.json("RestoreState, invalid", RestoreState { invalid: vec![(1, "w".into())], ..Default::default() });
 
     golden.field::<CopyTask>("CopyTask.job", |task| task.job = 1);
     golden.field::<CopyTask>("CopyTask.access", |task| task.access.subdirectory = "d".into());

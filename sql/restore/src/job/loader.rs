@@ -12,7 +12,7 @@ pub(super) struct Loader<'a> {
     node: &'a Node,
     job: JobId,
     /// A historical transaction at the entries' timestamp.
-    pub transaction: Arc<Transaction>,
+    transaction: Arc<Transaction>,
     pub batch: BulkBatch,
 }
 

@@ -33,10 +33,10 @@ pub(super) fn publish<'a>(
         activity.state.lock().application_name = format!("job {}", job.id());
         let mut locks = JobLocks::new(&node.manager, &activity, &[sql_catalog::job_lock_id(job.id().0)]);
         let mut step = locks.begin().await?;
-        write_objects(attempt, &mut step, row_id_floor_ns).await?;
+        write_objects(attempt, &mut step, state, row_id_floor_ns).await?;
 
         state.is_published = true;
-        let published = *state;
+        let published = state.clone();
         job.checkpoint_in(&step.transaction, move |progress| published.store(progress)).await?;
         job.forbid_cancel(&step.transaction).await?;
         locks.commit(step).await?;
@@ -49,7 +49,12 @@ pub(super) fn publish<'a>(
     })
 }
 
-async fn write_objects(attempt: &Attempt<'_>, step: &mut JobStep, row_id_floor_ns: u64) -> Result<(), SqlError> {
+async fn write_objects(
+    attempt: &Attempt<'_>,
+    step: &mut JobStep,
+    state: &RestoreState,
+    row_id_floor_ns: u64,
+) -> Result<(), SqlError> {
     let Attempt { node, payload, snapshot, .. } = attempt;
     let mut plan = payload.plan_again(node, snapshot, step.catalog().clone()).await?;
 
@@ -57,6 +62,7 @@ async fn write_objects(attempt: &Attempt<'_>, step: &mut JobStep, row_id_floor_n
     for object in &mut plan.descriptors {
         if let Descriptor::Table(table) = object {
             table.row_id_floor_ns = Some(row_id_floor_ns);
+            table.indexes.iter_mut().for_each(|index| index.is_invalid = state.is_invalid(index.id));
         }
     }
     for id in &plan.removed {

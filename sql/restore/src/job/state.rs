@@ -35,7 +35,7 @@ pub(crate) struct RestorePayload {
 }
 
 /// The job's checkpoint. It has counts rather than keys, which would put column values into the system ranges.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct RestoreState {
     /// The number of pieces to copy.
     #[serde(rename = "pieces")]
@@ -54,6 +54,9 @@ pub(crate) struct RestoreState {
     pub rows: u64,
     #[serde(rename = "is_published")]
     pub is_published: bool,
+    /// The OIDs of the indexes that could not be built, each with its warning. Empty before cluster version 6.
+    #[serde(rename = "invalid", default, skip_serializing_if = "Vec::is_empty")]
+    pub invalid: Vec<(u32, String)>,
 }
 
 impl RestorePayload {
@@ -90,10 +93,26 @@ impl RestoreState {
         Ok(Option::<RestoreState>::deserialize(&progress.state).map_err(SqlError::internal)?.unwrap_or_default())
     }
 
-    pub fn store(self, progress: &mut Progress) {
+    pub fn is_invalid(&self, index: u32) -> bool {
+        self.invalid.iter().any(|(id, _)| *id == index)
+    }
+
+    pub fn invalidate(&mut self, index: u32, warning: String) {
+        if !self.is_invalid(index) {
+            self.invalid.push((index, warning));
+        }
+    }
+
+    pub fn store(&self, progress: &mut Progress) {
+        for (_, warning) in &self.invalid {
+            if !progress.warnings.contains(warning) {
+                progress.warnings.push(warning.clone());
+            }
+        }
+
         progress.phase = if self.is_published { "published" } else { "loading" }.to_owned();
         progress.done = self.rows;
         progress.total = if self.is_published { self.rows } else { progress.total.max(self.rows) };
-        progress.state = serde_json::to_value(self).expect("it has only numbers and booleans");
+        progress.state = serde_json::to_value(self).expect("it has only numbers, booleans and strings");
     }
 }

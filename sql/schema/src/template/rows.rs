@@ -1,26 +1,39 @@
 //! Copies the rows of one table of a template.
 
-use std::sync::Arc;
-
-use sql_catalog::{IndexDescriptor, Table};
+use sql_catalog::{Descriptor, IndexDescriptor, Table};
 use sql_error::{SqlError, code};
 use sql_execute::codec::{Entry, decode_row, index_entries_as};
-use sql_execute::dml::rules::Rules;
 use sql_execute::{IndexLoad, Running};
 use sql_types::JsonbForm;
 
+use crate::context::Ddl;
+use crate::copied_index::{IndexBuilder, excuse_failure, invalid_index_warning, open_as_owner};
 use crate::host::IdTranslation;
 use crate::scan::Pages;
 
 /// Fills the indexes of `new`, which correspond by position to those of `old`.
 pub(super) async fn copy_table(
-    running: &Running,
+    ddl: &mut Ddl<'_>,
     ids: &dyn IdTranslation,
     old: &Table,
-    new: &Arc<Table>,
+    new: &Table,
 ) -> Result<(), SqlError> {
+    let running = &ddl.running([].into());
     for (from, to) in Vec::from_iter(old.all_indexes().zip(new.all_indexes())) {
+        if to.is_invalid {
+            ddl.warning(SqlError::new(code::WARNING, invalid_index_warning(new, to, "it is invalid in the template")));
+            continue;
+        }
+
         let entries = match ids.changes_entries(&running.catalog, new, to) {
+            true if new.has_expressions(to) => {
+                if let Err(error) = Box::pin(compute_index(ddl, running, new, to)).await {
+                    let warning = excuse_failure(&*ddl.node.cluster, new, to, error)?;
+                    invalidate(ddl, new.id, to).await?;
+                    ddl.warning(SqlError::new(code::WARNING, warning));
+                }
+                continue;
+            }
             true => Box::pin(rebuild_index(running, ids, old, new, to)).await?,
             false => copy_index(running, (old, from), (new, to)).await?,
         };
@@ -66,19 +79,9 @@ async fn rebuild_index(
     running: &Running,
     ids: &dyn IdTranslation,
     old: &Table,
-    new: &Arc<Table>,
+    new: &Table,
     index: &IndexDescriptor,
 ) -> Result<usize, SqlError> {
-    let has_expressions = new.columns.iter().any(|column| column.is_virtual() && index.needs_column(column.id));
-    if has_expressions && new.function_index_columns().next().is_some() {
-        let what = format!(
-            "copying table \"{}\", whose indexes use both object identifiers and user-defined functions,",
-            new.name
-        );
-        return Err(SqlError::unsupported(what).hint("Use BACKUP and RESTORE."));
-    }
-    let rules = has_expressions.then(|| Rules::bind(new, running.functions())).transpose()?;
-
     // Rows that lack an added column must read its value from before the translation.
     let mut stored = new.descriptor().clone();
     stored.columns.iter_mut().zip(&old.columns).for_each(|(column, old)| column.missing.clone_from(&old.missing));
@@ -92,15 +95,47 @@ async fn rebuild_index(
         for found in page {
             let mut row = decode_row(&stored, &found.value)?;
             row.iter_mut().zip(&new.columns).for_each(|(value, column)| ids.translate_value(value, column.ty));
-            if let Some(rules) = &rules {
-                rules.compute_virtual(running, &mut row).await?;
-            }
             for entry in index_entries_as(new, index, &row, JsonbForm::Binary)? {
                 load.put(running, &entry).await?.map_or(Ok(()), |_| Err(collision(index)))?;
             }
         }
     }
     load.flush(running).await?.map_or(Ok(count), |_| Err(collision(index)))
+}
+
+/// Builds an index that has expressions. REQUIRES: the rows are copied.
+async fn compute_index(
+    ddl: &Ddl<'_>,
+    running: &Running,
+    table: &Table,
+    index: &IndexDescriptor,
+) -> Result<(), SqlError> {
+    let sessions = ddl.host.detached_sessions();
+    let session = open_as_owner(&*sessions, &ddl.node.database, &running.catalog, table).await?;
+    let mut builder = IndexBuilder::new(session, running.transaction.clone(), table, index);
+
+    let mut load = IndexLoad::new(running, table.id, index, 1, &[]);
+    while let Some(entries) = builder.next_entries().await? {
+        for entry in entries {
+            load.put(running, &entry).await?.map_or(Ok(()), |_| Err(collision(index)))?;
+        }
+    }
+    load.flush(running).await?.map_or(Ok(()), |_| Err(collision(index)))?;
+    builder.verify(running.transaction.clone()).await
+}
+
+/// Marks an index invalid, and abandons the span with the entries that were loaded.
+async fn invalidate(ddl: &mut Ddl<'_>, table_id: u32, index: &IndexDescriptor) -> Result<(), SqlError> {
+    let mut table = ddl.table_by_id(table_id).expect("the statement has created it").descriptor().clone();
+    let index_id = ddl.node.manager.allocate_id().await?;
+    for own in table.indexes.iter_mut().filter(|own| own.id == index.id) {
+        own.index_id = index_id;
+        own.is_invalid = true;
+    }
+
+    ddl.mark_stale(table_id, index.index_id);
+    let transaction = ddl.host.transaction();
+    ddl.state()?.writer.put(&transaction, Descriptor::Table(Box::new(table))).await
 }
 
 fn collision(index: &IndexDescriptor) -> SqlError {

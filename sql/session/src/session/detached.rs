@@ -3,6 +3,7 @@
 use std::sync::{Arc, Weak};
 
 use futures::future::BoxFuture;
+use sql_catalog::FrozenCatalog;
 use sql_error::stack::contained_async;
 use sql_error::{SqlError, code};
 use sql_execute::Running;
@@ -23,6 +24,7 @@ struct Opener(Weak<Shared>);
 struct Detached {
     session: Session,
     running: Running,
+    frozen: Option<FrozenCatalog>,
 }
 
 impl DetachedSessions for Opener {
@@ -67,13 +69,20 @@ impl Detached {
 
         let view = Arc::new(session.settings.view(begin_micros, &catalog));
         let running = Running { catalog, view, routines: Some(Arc::default()), ..session.running(Arc::from([])) };
-        Ok(Detached { session, running })
+        Ok(Detached { session, running, frozen: None })
     }
 }
 
 impl DetachedSession for Detached {
     fn running(&self) -> Running {
         self.running.clone()
+    }
+
+    fn lend_catalog_to_routines(&mut self) {
+        let handle = self.session.open.handle.as_mut().expect("opening has begun the transaction");
+        self.frozen.get_or_insert_with(|| handle.pin.freeze());
+        handle.catalog = self.running.catalog.clone();
+        handle.view = self.running.view.clone();
     }
 
     fn serve<'a>(

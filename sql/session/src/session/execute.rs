@@ -135,7 +135,8 @@ impl Session {
         match self.schema_jobs.take().filter(|jobs| !jobs.is_empty() && has_succeeded) {
             Some(jobs) => Box::pin(self.wait_for_jobs(&jobs, prepared, options)).await.and(result),
             None if let Some(job) = created_job => {
-                Box::pin(job.finish(self.shared.jobs.clone(), &options.cancel, self.deadline(options))).await
+                let deadline = self.deadline(options);
+                Box::pin(job.finish(self, &options.cancel, deadline)).await
             }
             None => result,
         }

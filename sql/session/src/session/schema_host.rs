@@ -7,6 +7,7 @@ use sql_catalog::{Catalog, DatabaseDescriptor, Descriptor, FrozenCatalog, Locker
 use sql_context::{SessionBase, SessionView};
 use sql_error::{SqlError, code};
 use sql_execute::Running;
+use sql_execute::detached::DetachedSessions;
 use sql_execute::dml::insert::InsertPlan;
 use sql_execute::dml::modification::Modification;
 use sql_execute::routines::Routines;
@@ -18,6 +19,7 @@ use txn::Transaction;
 use super::Session;
 use super::plan::{Plan, Planned};
 use super::settings::{RoutineSettings, SettingsMark};
+use crate::shared::Shared;
 
 /// A session as the host of one DDL statement.
 pub(super) struct SchemaHost<'a> {
@@ -225,6 +227,10 @@ impl Host for SchemaHost<'_> {
             objects,
             new_database,
         ))
+    }
+
+    fn detached_sessions(&self) -> Arc<dyn DetachedSessions> {
+        Shared::detached_sessions(Arc::downgrade(&self.session.shared))
     }
 
     fn use_temporary_schema(&mut self) -> Result<(), SqlError> {

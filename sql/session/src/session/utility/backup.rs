@@ -14,7 +14,7 @@ use sql_bind::tree::{EvalContext, Expr};
 use sql_context::{CancelToken, Column, Deadline};
 use sql_error::{SqlError, code};
 use sql_execute::RowStream;
-use sql_jobs::{JobId, Jobs};
+use sql_jobs::JobId;
 use sql_parser::{BackupAction, BackupOption, BackupStatement, BackupTargets, Statement, Subdirectory};
 use sql_types::{Datum, PgType};
 use sqlparser::ast;
@@ -174,12 +174,13 @@ impl CreatedJob {
     /// Starts the committed job. Unless it is detached, waits for its result, and cancels it if that is interrupted.
     pub(crate) async fn finish(
         self,
-        jobs: Arc<Jobs>,
+        session: &mut Session,
         cancel: &CancelToken,
         mut deadline: Deadline,
     ) -> Result<Outcome, SqlError> {
         let CreatedJob { id, tag, is_detached } = self;
         let mut row = vec![Datum::Int8(id.0.cast_signed())];
+        let jobs = session.shared.jobs.clone();
         jobs.start(id);
 
         if !is_detached {
@@ -188,6 +189,9 @@ impl CreatedJob {
                 error.hint(format!("Job {id} may still complete. See SHOW JOBS."))
             })?;
             record.error().map_or(Ok(()), Err)?;
+            for warning in record.progress.warnings {
+                session.warning(SqlError::new(code::WARNING, warning));
+            }
 
             let rows = Datum::Int8(record.progress.done.cast_signed());
             row.extend([Datum::Text(record.status.name().into()), Datum::Float8(1.0), rows]);

@@ -1,0 +1,36 @@
+//! Reads an index that the job has loaded.
+
+use std::sync::Arc;
+
+use sql_backup::Node;
+use sql_catalog::{IndexDescriptor, Table};
+use sql_error::SqlError;
+use txn::{KeyValue, ScanRequest, Transaction, TxnOptions};
+
+const PAGE_BYTES: u64 = 256 << 10;
+
+/// A transaction that sees the job's loads, and keeps no record of its reads.
+pub(super) fn begin_reader(node: &Node) -> Result<Arc<Transaction>, SqlError> {
+    Ok(node.database.begin(TxnOptions { as_of: Some(node.database.now()?), ..TxnOptions::default() })?)
+}
+
+/// A scan of one index, page by page.
+pub(super) struct IndexScan {
+    transaction: Arc<Transaction>,
+    request: Option<ScanRequest>,
+}
+
+impl IndexScan {
+    pub fn new(node: &Node, table: &Table, index: &IndexDescriptor) -> Result<Self, SqlError> {
+        let (start, end) = table.index_span(index);
+        let request = ScanRequest { max_bytes: PAGE_BYTES, ..ScanRequest::over(start, end) };
+        Ok(IndexScan { transaction: begin_reader(node)?, request: Some(request) })
+    }
+
+    pub async fn next_page(&mut self) -> Result<Option<Vec<KeyValue>>, SqlError> {
+        let Some(request) = self.request.take() else { return Ok(None) };
+        let page = self.transaction.scan(&request).await?;
+        self.request = page.resume.map(|rest| request.resumed(rest));
+        Ok(Some(page.rows))
+    }
+}
