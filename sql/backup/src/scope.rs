@@ -53,6 +53,11 @@ impl Scope {
         self.targets.is_empty()
     }
 
+    /// Whether it includes any part of a database.
+    pub fn overlaps(&self, database: &str) -> bool {
+        self.is_cluster() || self.targets.iter().any(|target| target.path.first().is_some_and(|name| name == database))
+    }
+
     /// Checks that every target exists.
     pub(crate) fn check(&self, catalog: &Catalog) -> Result<(), SqlError> {
         self.targets.iter().try_for_each(|target| target.check(catalog))

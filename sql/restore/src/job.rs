@@ -33,7 +33,7 @@ use self::state::{RestorePayload, RestoreState};
 use crate::mutation::{self, Mutant};
 
 /// The `job_type` in SHOW JOBS.
-pub(crate) const JOB_KIND: &str = "RESTORE";
+pub const JOB_KIND: &str = "RESTORE";
 
 /// Makes a node run RESTORE jobs and their tasks.
 pub fn register(node: &Arc<Node>, sessions: Arc<dyn DetachedSessions>, activities: Arc<Sessions>) {
@@ -66,7 +66,9 @@ impl RestoreJobs {
     fn run<'a>(&'a self, job: &'a Job) -> BoxFuture<'a, Result<(), SqlError>> {
         Box::pin(async move {
             let node = self.node()?;
-            let payload: RestorePayload = job.payload()?;
+            let mut payload: RestorePayload = job.payload()?;
+            // REASSIGN OWNED may have changed it.
+            payload.request.role = job.owner();
 
             // Read before the progress, so that it cannot include a publication by a later claim.
             node.manager.refresh().await?;

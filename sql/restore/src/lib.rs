@@ -24,7 +24,7 @@ mod select;
 mod show;
 mod template;
 
-pub use job::register;
+pub use job::{JOB_KIND, register};
 pub use prepare::{RestoreOptions, prepare};
 pub use show::{BACKUP_COLUMNS, describe_backup};
 pub use template::translate_ids;

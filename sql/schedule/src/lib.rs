@@ -27,4 +27,4 @@ mod store;
 pub use recurrence::Recurrence;
 pub use schedule::{Definition, OnFailure, Schedule};
 pub use scheduler::{BackupHealth, Scheduler};
-pub use store::{create, list, lock, remove, write};
+pub use store::{create, freeze_owners, list, lock, remove, set_owner, write};

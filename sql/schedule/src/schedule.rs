@@ -13,7 +13,7 @@ const RETAINED_MAX: usize = 2_000;
 const ERROR_CHARACTERS_MAX: usize = 1_024;
 const RETRY_DELAY_NS: u64 = 60 * SECOND_NS;
 
-/// The immutable part of a schedule. It holds secrets.
+/// The settings of a schedule. It holds secrets.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(Debug))]
 pub struct Definition {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   \x03 q \x7f s <id>      a schedule, in JSON
-//!   \x03 q \x7f t           the last ID, in JSON. Its lock keeps labels unique.
+//!   \x03 q \x7f t           the last ID, in JSON. Its lock keeps labels unique, and owners from being dropped.
 //!   \x03 p <2^63 + id>      the schedule's protected timestamp, apart from those of jobs
 //! ```
 
@@ -67,6 +67,28 @@ pub async fn create(
     transaction.put(Bytes::from_static(LAST_ID), id.to_string().into()).await?;
     write(transaction, &schedule).await?;
     Ok(Some(schedule))
+}
+
+/// Keeps other transactions from giving any role a schedule, until this one ends.
+///
+/// # Errors
+/// As any lock.
+pub async fn freeze_owners(transaction: &Transaction) -> Result<(), SqlError> {
+    Ok(transaction.get(Bytes::from_static(LAST_ID), LockStrength::Share).await.map(drop)?)
+}
+
+/// Gives a schedule to another role. REQUIRES: [`lock`].
+///
+/// # Errors
+/// As any write.
+pub async fn set_owner(transaction: &Transaction, mut schedule: Schedule, owner: u32) -> Result<(), SqlError> {
+    // The write makes a later `freeze_owners` notice that its snapshot is out of date.
+    if let Some(last) = transaction.get(Bytes::from_static(LAST_ID), LockStrength::Exclusive).await? {
+        transaction.put(Bytes::from_static(LAST_ID), last).await?;
+    }
+
+    schedule.definition.owner = owner;
+    write(transaction, &schedule).await
 }
 
 /// Stores a schedule. REQUIRES: [`lock`].

@@ -44,6 +44,23 @@ pub struct SubmittedJob {
     pub(crate) lock_mode: sql_catalog::LockMode,
 }
 
+/// An action on the backup schedules and unfinished jobs of roles.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum OwnedWork {
+    /// Lists them. No role gets another schedule until the transaction ends.
+    List,
+    /// Transfers the schedules, backups and restores.
+    Reassign {
+        /// The OID of the new owner.
+        to: u32,
+    },
+    /// Drops schedules, and cancels the backups and restores.
+    Drop {
+        /// Schedules that back up nothing of this database stay.
+        database_id: u32,
+    },
+}
+
 /// Maps the OIDs of a database's objects to those of their copies.
 pub trait IdTranslation: Send + Sync {
     /// An object with its own OIDs and its references replaced.
@@ -163,6 +180,13 @@ pub trait Host: Send + Sync {
 
     /// Opens sessions in other databases.
     fn detached_sessions(&self) -> Arc<dyn DetachedSessions>;
+
+    /// Acts on the schedules and jobs of roles, and names those that it applied to. REQUIRES: the transaction has begun.
+    fn owned_work<'a>(
+        &'a mut self,
+        roles: &'a [u32],
+        action: OwnedWork,
+    ) -> BoxFuture<'a, Result<Vec<String>, SqlError>>;
 
     /// Announces a temporary object. Fails in a security-restricted operation.
     fn use_temporary_schema(&mut self) -> Result<(), SqlError>;

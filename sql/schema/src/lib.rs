@@ -95,7 +95,7 @@ pub use context::{Ddl, Node};
 pub use create::name_to_create;
 pub use definitions::summarize;
 pub use dispatch::execute;
-pub use host::{Host, IdTranslation, Scope, SubmittedJob, Work};
+pub use host::{Host, IdTranslation, OwnedWork, Scope, SubmittedJob, Work};
 pub use job::{register_schema_changes, wait_for_jobs};
 pub use lock_table::lock_tables;
 pub use migration::start_migration;

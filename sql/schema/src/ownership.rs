@@ -15,6 +15,7 @@ use sqlparser::ast::Owner;
 
 use crate::context::{CommandTag, Ddl, done};
 use crate::dependents::drop_descriptors;
+use crate::host::OwnedWork;
 
 /// Resolves a role specification.
 pub(crate) fn role_of(ddl: &Ddl<'_>, role: &Owner) -> Result<Arc<RoleDescriptor>, SqlError> {
@@ -112,6 +113,12 @@ pub(crate) async fn reassign_owned(ddl: &mut Ddl<'_>, roles: &[Owner], to: &Owne
             put_with_owner(ddl, object, new).await?;
         }
     }
+
+    let catalog = ddl.catalog();
+    let reassigned = ddl.host.owned_work(&ids, OwnedWork::Reassign { to: new }).await?;
+    for name in reassigned {
+        ddl.notice(format!("{name} now runs with the privileges of role \"{}\"", catalog.role_name(new)));
+    }
     done("REASSIGN OWNED")
 }
 
@@ -125,6 +132,12 @@ pub(crate) async fn drop_owned(ddl: &mut Ddl<'_>, roles: &[Owner], cascade: bool
             ids.iter().try_for_each(|role| take_away(ddl, &mut object, *role))?;
             ddl.put_descriptor(object).await?;
         }
+    }
+
+    let action = OwnedWork::Drop { database_id: ddl.activity.database_id };
+    let stopped = ddl.host.owned_work(&ids, action).await?;
+    for name in stopped {
+        ddl.warning(SqlError::new(code::WARNING, format!("DROP OWNED ends {name}")));
     }
     done("DROP OWNED")
 }

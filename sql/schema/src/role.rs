@@ -11,6 +11,7 @@ use sql_types::{Datum, PgType, parse_text};
 use sqlparser::ast::{Ident, Owner};
 
 use crate::context::{CommandTag, Ddl, done};
+use crate::host::OwnedWork;
 use crate::ownership::{objects_in, role_of};
 use crate::password::Verifier;
 use crate::schema::{database_named, database_to_change};
@@ -198,6 +199,8 @@ async fn check_role_can_go(ddl: &mut Ddl<'_>, role: &RoleDescriptor) -> Result<(
             );
         }
     }
+    let work = ddl.host.owned_work(&[role.id], OwnedWork::List).await?;
+    lines.extend(work.iter().map(|name| format!("owner of {name}")));
     lines.truncate(LISTED_MAX);
     let message = format!("role \"{}\" cannot be dropped because some objects depend on it", role.name);
     if lines.is_empty() { Ok(()) } else { Err(needed(message).detail(lines.join("\n"))) }

@@ -19,6 +19,7 @@ mod nested;
 mod notify;
 mod outage;
 mod outcome;
+mod owned_work;
 mod pipeline;
 mod plan;
 mod planning;

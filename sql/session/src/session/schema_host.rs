@@ -12,7 +12,7 @@ use sql_execute::dml::insert::InsertPlan;
 use sql_execute::dml::modification::Modification;
 use sql_execute::routines::Routines;
 use sql_parser::Statement;
-use sql_schema::{DdlState, Host, IdTranslation, Scope, TemporaryStore, Work};
+use sql_schema::{DdlState, Host, IdTranslation, OwnedWork, Scope, TemporaryStore, Work};
 use sql_types::{Datum, PgType, Type};
 use txn::Transaction;
 
@@ -231,6 +231,16 @@ impl Host for SchemaHost<'_> {
 
     fn detached_sessions(&self) -> Arc<dyn DetachedSessions> {
         Shared::detached_sessions(Arc::downgrade(&self.session.shared))
+    }
+
+    fn owned_work<'a>(
+        &'a mut self,
+        roles: &'a [u32],
+        action: OwnedWork,
+    ) -> BoxFuture<'a, Result<Vec<String>, SqlError>> {
+        let transaction = self.transaction();
+        let node = self.session.shared.backups.clone();
+        Box::pin(async move { super::owned_work::apply(&node, &transaction, roles, action).await })
     }
 
     fn use_temporary_schema(&mut self) -> Result<(), SqlError> {

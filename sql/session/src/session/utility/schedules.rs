@@ -13,6 +13,7 @@ use sql_schedule::{Definition, OnFailure, Recurrence, Schedule};
 use sql_types::{Datum, Interval, PgType, interval, parse_text};
 
 use super::backup::{evaluate_options, evaluate_text};
+use crate::session::owned_work::require_role;
 use crate::session::{Outcome, RowsTag, Session};
 
 const COLUMNS: [(&str, PgType); 13] = [
@@ -111,10 +112,10 @@ async fn create(
     }
     let transaction = session.open_handle().transaction.clone();
     let created = sql_schedule::create(&transaction, definition, now_ns, first_run_ns).await?;
-    match created {
+    match &created {
         None if syntax.if_not_exists => session.notice(format!("{duplicate}, skipping")),
         None => return Err(SqlError::new(code::DUPLICATE_OBJECT, duplicate)),
-        Some(_) => {}
+        Some(schedule) => require_role(&session.shared.backups, schedule.definition.owner).await?,
     }
     Ok(created)
 }

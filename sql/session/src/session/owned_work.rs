@@ -1,0 +1,88 @@
+//! A role's schedules and unfinished jobs, for REASSIGN OWNED, DROP OWNED and DROP ROLE.
+
+use sql_backup::Node;
+use sql_error::{SqlError, code};
+use sql_jobs::JobStatus;
+use sql_schema::OwnedWork;
+use txn::Transaction;
+
+/// Applies an action to the schedules and jobs of some roles, and names those that it applied to.
+pub(super) async fn apply(
+    node: &Node,
+    transaction: &Transaction,
+    roles: &[u32],
+    action: OwnedWork,
+) -> Result<Vec<String>, SqlError> {
+    let mut names = apply_to_schedules(node, transaction, roles, action).await?;
+
+    // Outside the transaction, which would otherwise conflict with the checkpoints of every job.
+    for job in sql_jobs::list(&node.database, false).await? {
+        // A schema change evaluates its owner's expressions, which must not gain another role's privileges.
+        let is_movable = [sql_backup::JOB_KIND, sql_restore::JOB_KIND].contains(&job.kind.as_str());
+        if !roles.contains(&job.owner) || !(is_movable || action == OwnedWork::List) {
+            continue;
+        }
+
+        let job = sql_jobs::lock(transaction, job.id).await?;
+        let needs_owner = matches!(job.status, JobStatus::Running | JobStatus::PauseRequested | JobStatus::Paused);
+        if needs_owner && roles.contains(&job.owner) {
+            let name = format!("job {}", job.id);
+            let has_applied = match action {
+                OwnedWork::List => true,
+                OwnedWork::Reassign { to } => sql_jobs::set_owner(transaction, job, to).await.map(|()| true)?,
+                OwnedWork::Drop { .. } => sql_jobs::cancel(transaction, job).await?,
+            };
+            names.extend(has_applied.then_some(name));
+        }
+    }
+    Ok(names)
+}
+
+async fn apply_to_schedules(
+    node: &Node,
+    transaction: &Transaction,
+    roles: &[u32],
+    action: OwnedWork,
+) -> Result<Vec<String>, SqlError> {
+    let catalog = node.manager.current();
+    if action == OwnedWork::List {
+        sql_schedule::freeze_owners(transaction).await?;
+    }
+
+    let mut names = Vec::new();
+    for listed in sql_schedule::list(transaction).await? {
+        if !roles.contains(&listed.definition.owner) {
+            continue;
+        }
+        let Some(schedule) = sql_schedule::lock(transaction, listed.id).await? else { continue };
+
+        match action {
+            OwnedWork::List => {}
+            OwnedWork::Reassign { to } => {
+                sql_schedule::set_owner(transaction, schedule, to).await?;
+                // Otherwise this transaction has created the role.
+                if catalog.role(to).is_some() {
+                    require_role(node, to).await?;
+                }
+            }
+            OwnedWork::Drop { database_id } => {
+                let database = catalog.database_by_id(database_id);
+                if !database.is_some_and(|database| schedule.definition.scope.overlaps(&database.name)) {
+                    continue;
+                }
+                sql_schedule::remove(transaction, schedule.id).await?;
+            }
+        }
+        names.push(format!("schedule {}", listed.definition.label));
+    }
+    Ok(names)
+}
+
+/// Checks that a role was not dropped while the transaction waited to give it a schedule.
+pub(super) async fn require_role(node: &Node, role: u32) -> Result<(), SqlError> {
+    node.manager.refresh().await?;
+    if node.manager.current().role(role).is_none() {
+        return Err(SqlError::new(code::UNDEFINED_OBJECT, format!("role {role} was concurrently dropped")));
+    }
+    Ok(())
+}
