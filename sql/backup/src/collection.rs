@@ -50,7 +50,7 @@ pub async fn list(node: &Node, collection: &str) -> Result<Vec<String>, SqlError
 ///
 /// # Panics
 /// If the subdirectory is the collection itself.
-pub async fn delete(node: &Node, collection: &str, subdirectory: &str) -> Result<(), SqlError> {
+pub(crate) async fn delete(node: &Node, collection: &str, subdirectory: &str) -> Result<(), SqlError> {
     assert!(!subdirectory.trim_matches('/').is_empty(), "a backup to be deleted has no name");
     let destination = node.destinations.open(collection)?.child(subdirectory)?;
 

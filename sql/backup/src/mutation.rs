@@ -7,4 +7,6 @@ clock::mutants! {
     CloseErrorIgnored = "close-error-ignored",
     /// Sequence counters are read at the backup's timestamp.
     CountersAtSnapshot = "counters-at-snapshot",
+    /// Retention deletes a backup that a restore is reading.
+    RetentionIgnoresReaders = "retention-ignores-readers",
 }

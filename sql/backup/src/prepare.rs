@@ -182,7 +182,7 @@ fn table_spans(scope: &Scope, tables: &[u32]) -> Vec<Span> {
 }
 
 /// Other clusters use the same OIDs for other tables, so they must not continue this cluster's backups.
-async fn cluster_id(node: &Node) -> Result<Vec<u8>, SqlError> {
+pub async fn cluster_id(node: &Node) -> Result<Vec<u8>, SqlError> {
     let transaction = node.database.begin(TxnOptions::default())?;
     if let Some(id) = transaction.get(Bytes::from_static(CLUSTER_ID_KEY), LockStrength::None).await? {
         return Ok(id.to_vec());

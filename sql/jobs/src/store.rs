@@ -47,6 +47,24 @@ pub async fn list(database: &Database, include_finished: bool) -> Result<Vec<Job
     .await
 }
 
+/// The payloads of the unfinished jobs. They hold secrets.
+///
+/// # Errors
+/// As any read.
+pub async fn payloads(database: &Database) -> Result<Vec<serde_json::Value>, SqlError> {
+    transact(database, |transaction| async move {
+        transaction.set_non_blocking(true);
+        let mut payloads = Vec::new();
+        for record in scan(&transaction, ACTIVE).await? {
+            if let Some(value) = transaction.get(key(PAYLOAD, record.id), LockStrength::None).await? {
+                payloads.push(decode::<serde_json::Value>(&value)?);
+            }
+        }
+        Ok(payloads)
+    })
+    .await
+}
+
 /// Adds the reasons that their current claims have reported to the records of unfinished jobs.
 async fn read_waits(transaction: &Transaction, records: &mut [JobRecord]) -> Result<(), SqlError> {
     for record in records.iter_mut().filter(|record| record.node.is_some()) {

@@ -9,6 +9,7 @@ mod counters;
 mod domains;
 #[cfg(test)]
 mod formats;
+mod leased;
 mod loader;
 mod publish;
 mod rebuild;
@@ -38,7 +39,8 @@ pub const JOB_KIND: &str = "RESTORE";
 /// Makes a node run RESTORE jobs and their tasks.
 pub fn register(node: &Arc<Node>, sessions: Arc<dyn DetachedSessions>, activities: Arc<Sessions>) {
     sql_backup::serve(node, Service::Restore, copy::run_task);
-    node.jobs.register(JOB_KIND, Arc::new(RestoreJobs { node: Arc::downgrade(node), sessions, activities }));
+    let restores = Box::new(RestoreJobs { node: Arc::downgrade(node), sessions, activities });
+    node.jobs.register(JOB_KIND, Arc::new(leased::Leased { node: Arc::downgrade(node), restores }));
 }
 
 struct RestoreJobs {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use kv_types::version::{ClusterVersion, Feature};
-use sql_backup::{Chain, Node, Options};
+use sql_backup::{Chain, Node, Options, ReadLease};
 use sql_context::SessionBase;
 use sql_context::names::truncated;
 use sql_error::{SqlError, code};
@@ -91,7 +91,7 @@ pub fn prepare<'a>(
         };
 
         node.manager.refresh().await?;
-        let plan = payload.plan(node, &snapshot, node.manager.current()).await?;
+        let mut plan = payload.plan(node, &snapshot, node.manager.current()).await?;
         let named_zones = Vec::from_iter(snapshot.zones.iter().filter(|_| is_cluster).map(|(_, zone)| zone));
         placement::check_cluster(
             &*node.cluster,
@@ -99,6 +99,13 @@ pub fn prepare<'a>(
             &named_zones,
             !payload.request.has(SKIP_LOCALITIES),
         )?;
+
+        // The job may be paused before it starts.
+        let lease = ReadLease::new(node, &payload.access, payload.first_id).await?;
+        if let Err(error) = lease.renew().await {
+            plan.notices
+                .push(format!("a schedule in another cluster could delete this backup meanwhile: {}", error.message));
+        }
 
         payload.indexes = plan.indexes();
         let payload = serde_json::to_value(&payload).map_err(SqlError::internal)?;

@@ -130,20 +130,28 @@ async fn finish(node: &Node, schedule: &mut Schedule, result: Result<Backup, Sql
     }
 }
 
+/// A backup that is being restored stays until a later run.
 async fn delete_expired(node: &Node, schedule: &mut Schedule, now_ns: u64) -> Result<(), SqlError> {
     let expired = schedule.expired(now_ns);
-    if expired == 0 {
+    let Schedule { definition, retained, .. } = schedule;
+    let mut unused = Vec::new();
+    for backup in &retained[..expired] {
+        if !sql_backup::is_busy(node, &definition.collection, &backup.subdirectory).await? {
+            unused.push(backup.subdirectory.clone());
+        }
+    }
+    if unused.is_empty() {
         return Ok(());
     }
 
-    let Schedule { definition, retained, .. } = schedule;
     let replacement = &retained[expired].subdirectory;
     let chain = Chain::open(node, &definition.collection, replacement, definition.passphrase.as_deref()).await?;
     chain.verify().await?;
 
-    for _ in 0..expired {
-        sql_backup::delete(node, &definition.collection, &retained[0].subdirectory).await?;
-        retained.remove(0);
+    for subdirectory in unused {
+        if sql_backup::delete_unless_used(node, &definition.collection, &subdirectory).await? {
+            retained.retain(|backup| backup.subdirectory != subdirectory);
+        }
     }
     Ok(())
 }

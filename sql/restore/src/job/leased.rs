@@ -1,0 +1,69 @@
+//! Holds a lease on a restore's backup until its job ends (`retention_spares_readers`).
+
+use std::sync::Weak;
+use std::time::Duration;
+
+use async_methods::async_methods;
+use sql_backup::{Node, ReadLease};
+use sql_error::SqlError;
+use sql_jobs::{Job, JobKind};
+use tokio::time::sleep;
+
+use super::state::{RestorePayload, RestoreState};
+
+/// The time until the next renewal, after one that succeeded and after one that failed.
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(3_600);
+const RETRY_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Wraps the code of RESTORE jobs. A paused job keeps its lease.
+pub(super) struct Leased {
+    pub node: Weak<Node>,
+    pub restores: Box<dyn JobKind>,
+}
+
+#[async_methods]
+impl JobKind for Leased {
+    async fn resume(&self, job: &Job) -> Result<(), SqlError> {
+        let node = self.node.upgrade().ok_or_else(SqlError::terminated)?;
+        let lease = lease_of(&node, job).await?;
+
+        let mut is_held = lease.renew().await.is_ok();
+        let is_published = RestoreState::of(&job.progress().await?)?.is_published;
+        if !is_published {
+            lease.wait_for_deleters().await?;
+        }
+
+        let mut restore = self.restores.resume(job);
+        loop {
+            let pause = if is_held { RENEWAL_INTERVAL } else { RETRY_INTERVAL };
+            let renewal = async {
+                sleep(pause).await;
+                lease.renew().await.is_ok()
+            };
+            tokio::select! {
+                biased;
+                result = &mut restore => break result?,
+                is_renewed = renewal => is_held = is_renewed,
+            }
+        }
+
+        lease.release().await;
+        Ok(())
+    }
+
+    async fn revert(&self, job: &Job) -> Result<(), SqlError> {
+        self.restores.revert(job).await?;
+
+        // A destination that can no longer be opened must not keep the job from ending.
+        let node = self.node.upgrade().ok_or_else(SqlError::terminated)?;
+        if let Ok(lease) = lease_of(&node, job).await {
+            lease.release().await;
+        }
+        Ok(())
+    }
+}
+
+async fn lease_of<'a>(node: &'a Node, job: &Job) -> Result<ReadLease<'a>, SqlError> {
+    let payload: RestorePayload = job.payload()?;
+    ReadLease::new(node, &payload.access, payload.first_id).await
+}
