@@ -7,7 +7,7 @@ use sql_error::{SqlError, code};
 use txn::Timestamp;
 
 use crate::collection::{self, MANIFEST};
-use crate::manifest::Manifest;
+use crate::manifest::{DataFile, Manifest};
 use crate::node::Node;
 use crate::pager::format_time;
 use crate::rows::verify_file;
@@ -16,6 +16,10 @@ use crate::store::{Access, Store};
 
 /// Stands for the subdirectory of a collection's newest full backup.
 pub const LATEST: &str = "LATEST";
+
+/// How much [`Chain::check_base`] reads, and how much a small file counts as.
+const SAMPLE_BYTES: u64 = 256 << 20;
+const SAMPLED_FILE_BYTES_MIN: u64 = 256 << 10;
 
 /// The manifests in one subdirectory of a collection.
 pub struct Chain {
@@ -99,6 +103,45 @@ impl Chain {
         Ok(())
     }
 
+    /// Checks that an incremental backup can build on the newest one. Every file must exist with its size. Reading a large
+    /// chain each time would cost more than a full backup, so the checksums are those of a sample that `seed` chooses.
+    pub(crate) async fn check_base(&self, seed: u64) -> Result<(), SqlError> {
+        self.check()?;
+        let mut files = self.stored_files(self.layers.last()).await?;
+        let first = seed.checked_rem(files.len() as u64).unwrap_or(0);
+        files.rotate_left(first as usize);
+
+        let mut bytes = 0;
+        for file in files {
+            verify_file(&self.store, file).await?;
+            bytes += file.bytes.max(SAMPLED_FILE_BYTES_MIN);
+            if bytes >= SAMPLE_BYTES {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that the backups that an unpublished one builds on are still there.
+    pub(crate) async fn check_ancestors(&self, manifest: &Manifest) -> Result<(), SqlError> {
+        self.stored_files(self.required_parent(manifest)?).await.map(drop)
+    }
+
+    /// The data files of a backup and its ancestors. Fails unless the destination lists each with its size.
+    async fn stored_files<'a>(&'a self, newest: Option<&'a Manifest>) -> Result<Vec<&'a DataFile>, SqlError> {
+        let sizes = self.store.destination.sizes("").await?;
+        let ancestors = std::iter::successors(newest, |layer| self.parent_of(layer));
+        let files = Vec::from_iter(ancestors.flat_map(Manifest::files));
+        for file in &files {
+            match sizes.get(&file.name) {
+                Some(size) if *size == file.bytes => {}
+                Some(_) => return Err(self.store.damaged(&file.name, "its size differs from the manifest's")),
+                None => return Err(self.store.damaged(&file.name, "it is missing")),
+            }
+        }
+        Ok(files)
+    }
+
     /// The state at a timestamp; by default, at the end of the newest backup.
     ///
     /// # Errors
@@ -142,6 +185,13 @@ impl Chain {
         self.layers.iter().rfind(|layer| manifest.parent.as_ref() == Some(&layer.directory))
     }
 
+    fn required_parent(&self, manifest: &Manifest) -> Result<Option<&Manifest>, SqlError> {
+        match (&manifest.parent, self.parent_of(manifest)) {
+            (Some(missing), None) => Err(self.store.damaged(&format!("{missing}{MANIFEST}"), "it is missing")),
+            (_, parent) => Ok(parent),
+        }
+    }
+
     async fn load(&mut self, directory: &str) -> Result<(), SqlError> {
         let name = format!("{directory}{MANIFEST}");
         let manifest: Manifest = self.store.read_message(&name).await?;
@@ -149,10 +199,7 @@ impl Chain {
             return Err(SqlError::unsupported(format!("a backup of cluster version {}", manifest.cluster_version)));
         }
 
-        let parent = self.parent_of(&manifest);
-        if let Some(missing) = manifest.parent.as_ref().filter(|_| parent.is_none()) {
-            return Err(self.store.damaged(&format!("{missing}{MANIFEST}"), "it is missing"));
-        }
+        let parent = self.required_parent(&manifest)?;
         if manifest.directory != directory || !manifest.continues(parent) {
             return Err(self.store.damaged(&name, "it belongs to another backup"));
         }

@@ -21,6 +21,7 @@ use sql_execute::peers::Service;
 use sql_jobs::{Job, JobKind};
 
 use self::state::{BackupPayload, BackupState};
+use crate::chain::Chain;
 use crate::collection::{COMPLETE, MANIFEST};
 use crate::manifest::Manifest;
 use crate::mutation::{self, Mutant};
@@ -111,6 +112,9 @@ async fn write_draft(
     counters::read(node, &selection, &mut manifest).await?;
 
     check_stored(store, &manifest).await?;
+    if parent.is_some() {
+        Chain::reopen(node, payload.access.clone()).await?.check_ancestors(&manifest).await?;
+    }
     store.write_message(&payload.draft_name(job.epoch()), &manifest).await?;
 
     state.chosen_draft = Some(job.epoch());

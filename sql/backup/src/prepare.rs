@@ -47,6 +47,8 @@ pub struct Request {
 pub struct Prepared {
     /// The directory of its full backup, as SHOW BACKUPS lists it.
     pub subdirectory: String,
+    /// The timestamp of the backup that it continues; `MIN` for a full backup.
+    pub start: Timestamp,
     /// Its timestamp.
     pub end: Timestamp,
     /// The spans that it reads.
@@ -100,6 +102,7 @@ pub fn prepare(node: &Node, request: Request) -> BoxFuture<'_, Result<Prepared, 
 
         Ok(Prepared {
             subdirectory: payload.access.subdirectory.clone(),
+            start: manifest.start,
             end: manifest.end,
             spans: [system_spans(), table_spans(&request.scope, &tables)].concat(),
             confined_tables: confined.map(|table| table.name.clone()).collect(),
@@ -122,7 +125,10 @@ async fn locate(node: &Node, request: &Request) -> Result<(BackupPayload, Option
     let (mut access, parent) = match &request.append_to {
         Some(subdirectory) => {
             let mut chain = Chain::open(node, &request.collection, subdirectory, passphrase).await?;
-            chain.check()?;
+            chain.check_base(node.random.next_u64()).await.map_err(|error| match error.code {
+                code::DATA_CORRUPTED => error.hint("Take a full backup."),
+                _ => error,
+            })?;
             (chain.access, chain.layers.pop())
         }
         None => {

@@ -209,11 +209,13 @@ impl Schedule {
         self.report("backup failed", error);
         match self.definition.on_failure {
             OnFailure::Reschedule => {}
-            OnFailure::Retry => {
-                self.next_run_ns = Some(self.next_run_ns.unwrap_or(u64::MAX).min(now_ns + RETRY_DELAY_NS))
-            }
+            OnFailure::Retry => self.retry_soon(now_ns),
             OnFailure::Pause => self.is_paused = true,
         }
+    }
+
+    pub(crate) fn retry_soon(&mut self, now_ns: u64) {
+        self.next_run_ns = Some(self.next_run_ns.unwrap_or(u64::MAX).min(now_ns + RETRY_DELAY_NS));
     }
 
     pub(crate) fn report(&mut self, problem: &str, error: &SqlError) {

@@ -53,24 +53,35 @@ pub(crate) async fn take(node: &Node, before: &Schedule) -> Result<(), SqlError>
 async fn prepare(node: &Node, schedule: &mut Schedule, now_ns: u64) -> Result<Option<Prepared>, SqlError> {
     schedule.advance(now_ns);
 
-    let base = schedule.base(now_ns);
-    let mut prepared = sql_backup::prepare(node, request(schedule, base)).await;
-    if let (Err(error), Some(_)) = (&prepared, base) {
-        tracing::warn!(
-            schedule = schedule.id,
-            error = error.message.as_str(),
-            "cannot take an incremental backup; trying a full one"
-        );
-        prepared = sql_backup::prepare(node, request(schedule, None)).await;
-    }
-
-    match prepared {
+    match prepare_either(node, schedule, now_ns).await {
         Err(error) if error.retry == RetryScope::None => {
             schedule.record_failure(&error, now_ns);
+            if error.code == code::SYSTEM_ERROR {
+                schedule.retry_soon(now_ns);
+            }
             Ok(None)
         }
         prepared => prepared.map(Some),
     }
+}
+
+/// Prepares an incremental backup if one is due and its chain is intact, and otherwise a full one.
+async fn prepare_either(node: &Node, schedule: &Schedule, now_ns: u64) -> Result<Prepared, SqlError> {
+    let mut full = request(schedule, None);
+    if let Some(base) = schedule.base(now_ns) {
+        let error = match sql_backup::prepare(node, request(schedule, Some(base))).await {
+            Ok(prepared) if Some(prepared.start.wall_ns) >= schedule.last_success_ns => return Ok(prepared),
+            Ok(_) => SqlError::new(code::DATA_CORRUPTED, "the previous incremental backup is missing"),
+            // An outage says nothing about the chain.
+            Err(error) if error.code == code::SYSTEM_ERROR || error.retry != RetryScope::None => return Err(error),
+            Err(error) => error,
+        };
+
+        let reason = error.message.as_str();
+        tracing::warn!(schedule = schedule.id, error = reason, "cannot take an incremental backup; trying a full one");
+        full.description = format!("{} ({reason})", full.description);
+    }
+    sql_backup::prepare(node, full).await
 }
 
 fn request(schedule: &Schedule, base: Option<&Backup>) -> Request {
