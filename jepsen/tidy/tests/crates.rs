@@ -94,7 +94,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "sql-destination",
         ],
     ),
-    ("sql-schedule", &["kv-types", "txn", "sql-jobs", "sql-backup"]),
+    ("sql-schedule", &["kv-types", "txn", "sql-jobs", "sql-catalog", "sql-backup", "sql-restore"]),
     (
         "sql-restore",
         &[

@@ -102,7 +102,11 @@ fn jobs() {
     golden.bytes("cluster ID", prepare::CLUSTER_ID_KEY);
     golden.bytes("last successful backup", crate::last_success::KEY);
     golden.json("Target", Target { path: vec!["d".into()] });
-    golden.json("BackupState", BackupState { lists: vec![(1, 2)], chosen_draft: Some(3), is_published: true });
+    golden.json(
+        "BackupState",
+        BackupState { lists: vec![(1, 2)], chosen_draft: Some(3), is_published: true, trials: Vec::new() },
+    );
+    golden.json("BackupState, verifying", BackupState { trials: vec![sql_jobs::JobId(4)], ..BackupState::default() });
 
     let payload = BackupPayload {
         access: golden.json("Access", access()),
@@ -113,10 +117,12 @@ fn jobs() {
         scope: golden.json("Scope", scope()),
         end: (3, 4),
         history_start: Some((1, 2)),
+        verifies_restore: false,
     };
     golden.text("list of files", &payload.list_name(1, 2));
     golden.text("draft manifest", &payload.draft_name(1));
-    golden.json("BackupPayload", payload);
+    let payload = golden.json("BackupPayload", payload);
+    golden.json("BackupPayload, verifying", BackupPayload { verifies_restore: true, ..payload });
 }
 
 #[test]

@@ -8,6 +8,7 @@
 //! picks one draft, and every later attempt publishes that one.
 
 mod coordinator;
+mod proof;
 pub(crate) mod state;
 
 use std::collections::BTreeSet;
@@ -20,6 +21,7 @@ use sql_error::SqlError;
 use sql_execute::peers::Service;
 use sql_jobs::{Job, JobKind};
 
+pub use self::proof::TrialPlanner;
 use self::state::{BackupPayload, BackupState};
 use crate::chain::Chain;
 use crate::collection::{COMPLETE, MANIFEST};
@@ -33,30 +35,34 @@ use crate::{counters, dispatch, export, plan};
 pub const JOB_KIND: &str = "BACKUP";
 
 /// Makes a node run BACKUP jobs and their tasks.
-pub fn register(node: &Arc<Node>) {
+pub fn register(node: &Arc<Node>, planner: TrialPlanner) {
     dispatch::serve(node, Service::Backup, export::run);
-    node.jobs.register(JOB_KIND, Arc::new(BackupJobs(Arc::downgrade(node))));
+    node.jobs.register(JOB_KIND, Arc::new(BackupJobs { node: Arc::downgrade(node), planner }));
 }
 
-struct BackupJobs(Weak<Node>);
+struct BackupJobs {
+    node: Weak<Node>,
+    planner: TrialPlanner,
+}
 
 impl BackupJobs {
     fn node(&self) -> Result<Arc<Node>, SqlError> {
-        self.0.upgrade().ok_or_else(SqlError::terminated)
+        self.node.upgrade().ok_or_else(SqlError::terminated)
     }
 }
 
 #[async_methods]
 impl JobKind for BackupJobs {
     async fn resume(&self, job: &Job) -> Result<(), SqlError> {
-        Patience::Endless.scope(run(self.node()?, job)).await
+        Patience::Endless.scope(run(self.node()?, job)).await?;
+        proof::run(&*self.node()?, job, self.planner).await
     }
 
     async fn revert(&self, job: &Job) -> Result<(), SqlError> {
         // The manifest may exist or still be on its way, so its files must stay. Forbidding cancellation instead would
         // leave the job running forever if its destination is lost.
         if BackupState::of(&job.progress().await?)?.chosen_draft.is_some() {
-            return Ok(());
+            return proof::cancel(&*self.node()?, job).await;
         }
 
         let payload: BackupPayload = job.payload()?;
@@ -81,7 +87,9 @@ fn run(node: Arc<Node>, job: &Job) -> BoxFuture<'_, Result<(), SqlError>> {
         if !state.is_published {
             store.write_message(&manifest_name, &manifest).await?;
             store.write(&marker_name, Vec::new()).await?;
-            crate::last_success::record(&node.database, manifest.end).await?;
+            if !payload.verifies_restore {
+                crate::last_success::record(&node.database, manifest.end).await?;
+            }
             state.is_published = true;
             job.checkpoint(|progress| state.store(progress)).await?;
         }

@@ -23,6 +23,8 @@ use crate::store::Access;
 /// Holds random bytes from the cluster's first backup on. No backup includes it.
 pub(crate) const CLUSTER_ID_KEY: &[u8] = b"\x03q\x7fi";
 
+const VERIFY_RESTORE: Feature = Feature::v6("the option verify_restore");
+
 /// A backup to be taken.
 pub struct Request {
     /// Its targets.
@@ -35,6 +37,8 @@ pub struct Request {
     pub as_of: Option<Timestamp>,
     /// The option `revision_history`.
     pub has_history: bool,
+    /// The option `verify_restore`.
+    pub verifies_restore: bool,
     /// The option `encryption_passphrase`.
     pub passphrase: Option<String>,
     /// The OID of the role whose privileges it needs.
@@ -92,6 +96,11 @@ pub fn prepare(node: &Node, request: Request) -> BoxFuture<'_, Result<Prepared, 
         }
         let selection = plan(&node.database, &mut manifest, parent.as_ref()).await?;
         crate::privileges::authorize(&node.manager, &selection, manifest.end, request.owner).await?;
+        if request.verifies_restore {
+            node.cluster.require(VERIFY_RESTORE)?;
+            sql_destination::authorize(&roles, &request.collection, sql_destination::Usage::Read)?;
+            crate::privileges::authorize_trial(&catalog, &selection, request.owner)?;
+        }
 
         // The job must not reach further back, to tables that were not authorized.
         payload.history_start = manifest.history_start.map(|start| (start.wall_ns, start.logical));
@@ -155,6 +164,7 @@ async fn locate(node: &Node, request: &Request) -> Result<(BackupPayload, Option
         scope: request.scope.clone(),
         end: (end.wall_ns, end.logical),
         history_start: request.has_history.then_some((start.wall_ns, start.logical)),
+        verifies_restore: request.verifies_restore,
     };
     Ok((payload, parent))
 }

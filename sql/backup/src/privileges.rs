@@ -2,7 +2,7 @@
 //!
 //! SELECT on a table is not enough, because stored rows still have the values of dropped columns.
 
-use sql_catalog::{CatalogManager, Descriptor, Privileges};
+use sql_catalog::{Catalog, CatalogManager, Descriptor, Privileges};
 use sql_error::SqlError;
 use txn::Timestamp;
 
@@ -63,4 +63,20 @@ pub(crate) async fn authorize(
         }
     }
     Ok(())
+}
+
+/// Refuses `verify_restore` before anything is written, if the role plainly could not restore the backup. The trial
+/// itself makes all the checks of RESTORE.
+pub(crate) fn authorize_trial(catalog: &Catalog, selection: &Selection, role: u32) -> Result<(), SqlError> {
+    let roles = catalog.enabled_roles(role, 0);
+    let explain = |error: SqlError| error.detail("The option verify_restore needs the privileges of RESTORE.");
+
+    for database in selection.whole_databases.iter().filter_map(|id| catalog.database_by_id(*id)) {
+        if !catalog.role(role).is_some_and(|role| role.is_superuser || role.creates_databases) {
+            return Err(explain(SqlError::denied("permission denied to create database")));
+        }
+        roles.require_ownership(database.securable()).map_err(explain)?;
+    }
+    let mut tables = selection.objects.keys().filter_map(|id| catalog.table(*id));
+    tables.try_for_each(|table| roles.require_ownership(table.securable())).map_err(explain)
 }

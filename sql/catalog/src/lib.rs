@@ -42,6 +42,7 @@
 //!
 //! Sources: Rae et al., "Online, Asynchronous Schema Change in F1", VLDB 2013, for leases and the two-versions rule.
 
+pub mod backup_proofs;
 mod built_in_trigger;
 mod deadlock;
 pub mod definition;

@@ -33,7 +33,7 @@ pub(crate) use attribute::default_id;
 use attribute::has_default;
 pub use cluster::{pg_prepared_xacts, pg_stat_activity, pg_stat_ssl};
 pub use counters::ObjectCounts;
-pub use jobs::{pg_jobs, pg_stat_progress_create_index};
+pub use jobs::{pg_backup_proofs, pg_jobs, pg_stat_progress_create_index};
 pub use locks::pg_locks;
 
 use std::borrow::Cow;

@@ -4,6 +4,7 @@
 //! A worker that has lost its claim then cannot hide a client's write, or bring back a deleted row.
 
 mod attempt;
+mod comparison;
 mod copy;
 mod counters;
 mod domains;
@@ -16,7 +17,10 @@ mod rebuild;
 mod scan;
 mod spans;
 pub(crate) mod state;
+mod trial;
 mod validate;
+
+pub use trial::{TRIAL_KIND, plan_trials};
 
 use std::sync::{Arc, Weak};
 
@@ -39,6 +43,9 @@ pub const JOB_KIND: &str = "RESTORE";
 /// Makes a node run RESTORE jobs and their tasks.
 pub fn register(node: &Arc<Node>, sessions: Arc<dyn DetachedSessions>, activities: Arc<Sessions>) {
     sql_backup::serve(node, Service::Restore, copy::run_task);
+    node.jobs
+        .register(TRIAL_KIND, Arc::new(trial::TrialJobs { node: Arc::downgrade(node), sessions: sessions.clone() }));
+
     let restores = Box::new(RestoreJobs { node: Arc::downgrade(node), sessions, activities });
     node.jobs.register(JOB_KIND, Arc::new(leased::Leased { node: Arc::downgrade(node), restores }));
 }

@@ -1,4 +1,4 @@
-//! RESTORE and SHOW BACKUP.
+//! RESTORE, SHOW BACKUP and the verification of backups.
 //!
 //! ```text
 //!   statement   read the manifests ─▶ select objects ─▶ allocate OIDs ─▶ plan, to refuse early ─▶ create the job
@@ -19,12 +19,14 @@ mod job;
 pub mod mutation;
 mod plan;
 mod prepare;
+mod rehearsal;
 mod request;
 mod select;
 mod show;
 mod template;
 
-pub use job::{JOB_KIND, register};
+pub use job::{JOB_KIND, TRIAL_KIND, plan_trials, register};
 pub use prepare::{RestoreOptions, prepare};
+pub use rehearsal::verify;
 pub use show::{BACKUP_COLUMNS, describe_backup};
 pub use template::translate_ids;

@@ -27,8 +27,10 @@ fn schedules() {
         retention_ns: Some(1),
         on_failure: OnFailure::Retry,
         skips_missed: true,
+        verifies_restore: false,
     };
     let mut schedule = Schedule::new(2, golden.json("Definition", definition), 3, 4);
     schedule.record_success(golden.json("Backup", Backup { job: JobId(5), subdirectory: "/d".into(), end_ns: 6 }));
-    golden.json("Schedule", schedule);
+    let definition = golden.json("Schedule", schedule).definition;
+    golden.json("Definition, verifying", Definition { verifies_restore: true, ..definition });
 }

@@ -53,6 +53,9 @@ pub struct Definition {
     /// Whether a backup that comes due during the previous one is skipped, rather than delayed.
     #[serde(rename = "skips_missed")]
     pub skips_missed: bool,
+    /// The option `verify_restore`.
+    #[serde(rename = "verifies_restore", default, skip_serializing_if = "std::ops::Not::not")]
+    pub verifies_restore: bool,
 }
 
 /// The reaction to a failed backup.
@@ -127,6 +130,7 @@ impl Definition {
             append_to: None,
             as_of: None,
             has_history: self.has_history,
+            verifies_restore: self.verifies_restore,
             passphrase: self.passphrase.clone(),
             owner: self.owner,
             description: self.command.clone(),

@@ -1,12 +1,14 @@
 //! The loop in which every node reads the schedules, and one advances them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use kv_types::version::Feature;
 use parking_lot::Mutex;
 use sql_backup::Node;
+use sql_catalog::FIRST_USER_ID;
+use sql_catalog::backup_proofs::{self, BackupProof};
 use sql_error::SqlError;
 use sql_error::stack::contained_async;
 use txn::TxnOptions;
@@ -25,12 +27,14 @@ pub struct Scheduler {
 }
 
 /// The cluster's backups, as of a node's last poll.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct BackupHealth {
     /// The age of the newest successful backup, scheduled or not.
     pub age: Option<Duration>,
     /// The number of schedules whose latest run failed, or whose next is an hour late.
     pub failing_schedules: u64,
+    /// The name of each database, and the age of its newest proven backup if it has one. Empty built-in ones are left out.
+    pub proven_ages: Vec<(String, Option<Duration>)>,
 }
 
 #[derive(Default)]
@@ -38,6 +42,8 @@ struct State {
     /// The schedules that have a task on this node.
     stepping: BTreeSet<u64>,
     last_success_ns: Option<u64>,
+    /// `None` until the first poll.
+    proofs: Option<BTreeMap<u32, BackupProof>>,
     failing_schedules: u64,
 }
 
@@ -54,7 +60,21 @@ impl Scheduler {
         let state = self.state.lock();
         let times = state.last_success_ns.zip(self.node.database.now().ok());
         let age = times.map(|(then_ns, now)| Duration::from_nanos(now.wall_ns.saturating_sub(then_ns)));
-        BackupHealth { age, failing_schedules: state.failing_schedules }
+        let proven_ages = state.proofs.as_ref().map(|proofs| self.proven_ages(proofs)).unwrap_or_default();
+        BackupHealth { age, failing_schedules: state.failing_schedules, proven_ages }
+    }
+
+    fn proven_ages(&self, proofs: &BTreeMap<u32, BackupProof>) -> Vec<(String, Option<Duration>)> {
+        let Ok(now) = self.node.database.now() else { return Vec::new() };
+        let age = |proof: &BackupProof| Duration::from_nanos(now.wall_ns.saturating_sub(proof.backup_ns));
+
+        let catalog = self.node.manager.current();
+        let has_objects = |id: u32| {
+            let mut schemas = catalog.schemas().filter(|schema| schema.database_id == id);
+            schemas.any(|schema| !catalog.is_temporary(schema.id) && catalog.contents_of(schema.id).next().is_some())
+        };
+        let databases = catalog.databases().filter(|database| database.id >= FIRST_USER_ID || has_objects(database.id));
+        databases.map(|database| (database.name.clone(), proofs.get(&database.id).map(age))).collect()
     }
 
     /// Returns the time until the next poll.
@@ -65,8 +85,10 @@ impl Scheduler {
         transaction.set_non_blocking(true);
         let schedules = store::list(&transaction).await?;
         let last_success_ns = sql_backup::last_success_ns(&transaction).await?;
+        let proofs = backup_proofs::list(database).await?;
 
         let mut state = self.state.lock();
+        state.proofs = Some(proofs);
         state.last_success_ns = last_success_ns;
         state.failing_schedules = schedules.iter().filter(|schedule| schedule.is_failing(now.wall_ns)).count() as u64;
         drop(state);

@@ -3,6 +3,7 @@
 use kv_types::keys;
 use kv_types::protection::ProtectionRecord;
 use sql_backup::{Chain, Node, Prepared, Request};
+use sql_catalog::backup_proofs;
 use sql_error::{RetryScope, SqlError, code};
 use txn::{Span, Timestamp, TxnOptions};
 
@@ -76,6 +77,10 @@ async fn prepare_either(node: &Node, schedule: &Schedule, now_ns: u64) -> Result
             Err(error) if error.code == code::SYSTEM_ERROR || error.retry != RetryScope::None => return Err(error),
             Err(error) => error,
         };
+
+        if matches!(error.code, code::DATA_CORRUPTED | code::UNDEFINED_FILE) {
+            backup_proofs::withdraw(&node.database, &base.subdirectory).await?;
+        }
 
         let reason = error.message.as_str();
         tracing::warn!(schedule = schedule.id, error = reason, "cannot take an incremental backup; trying a full one");
@@ -157,10 +162,11 @@ async fn delete_expired(node: &Node, schedule: &mut Schedule, now_ns: u64) -> Re
 
     let replacement = &retained[expired].subdirectory;
     let chain = Chain::open(node, &definition.collection, replacement, definition.passphrase.as_deref()).await?;
-    chain.verify().await?;
+    sql_restore::verify(node, &chain).await?;
 
     for subdirectory in unused {
         if sql_backup::delete_unless_used(node, &definition.collection, &subdirectory).await? {
+            backup_proofs::withdraw(&node.database, &subdirectory).await?;
             retained.retain(|backup| backup.subdirectory != subdirectory);
         }
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kv_types::version::Feature;
-use sql_catalog::definition::{CallSyntax, Callee, NodeKind};
+use sql_catalog::definition::{CallSyntax, Callee, NodeKind, Range, RangeKind};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::released_names::VERSION_5;
 use sql_catalog::{Catalog, CatalogManager, EnabledRoles, LockMode, Table};
@@ -93,9 +93,15 @@ impl<'a> Ddl<'a> {
             NodeKind::Call(call) => matches!(call.syntax, CallSyntax::Any | CallSyntax::All),
             _ => false,
         };
+        let is_new_view =
+            |range: &Range| matches!(&range.kind, RangeKind::System { name, .. } if name == "pg_backup_proofs");
 
         let mut trees = descriptor.stored_definitions().into_iter().filter_map(|definition| definition.resolved());
-        if trees.any(|tree| tree.nodes.iter().any(is_new)) { Err(gated) } else { Ok(()) }
+        if trees.any(|tree| tree.nodes.iter().any(is_new) || tree.ranges.iter().any(is_new_view)) {
+            Err(gated)
+        } else {
+            Ok(())
+        }
     }
 
     /// The catalog and settings that names are resolved in.

@@ -193,7 +193,7 @@ impl Shared {
         }
         sql_restore::register(&shared.backups, detached.clone(), shared.sessions.clone());
         sql_schema::register_schema_changes(&shared.schema_node(), detached, shared.sessions.clone());
-        sql_backup::register(&shared.backups);
+        sql_backup::register(&shared.backups, sql_restore::plan_trials);
         garbage::start(&shared);
         statistics::start(&shared);
         Ok(shared)

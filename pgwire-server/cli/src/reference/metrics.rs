@@ -40,6 +40,7 @@ fn sample_exposition() -> String {
         relayed_links: vec![raft_groups::network::RelayedLink { peer: 2.into(), relay: 3.into() }],
         checks: [("sample", 1); 3],
         gateway,
+        backups: sql::BackupHealth { proven_ages: vec![("sample".to_owned(), None)], ..Default::default() },
         ..Readings::default()
     })
 }

@@ -14,7 +14,12 @@ use sql::BackupHealth;
 pub(super) struct BackupMetrics {
     age_seconds: OptionalGauge,
     failing_schedules: Gauge<u64, AtomicU64>,
+    proven_age_seconds: DatabaseGauge,
 }
+
+/// A gauge with a sample for each database. All are replaced at once, so that no scrape misses one.
+#[derive(Clone, Debug, Default)]
+struct DatabaseGauge(Arc<Mutex<Vec<(String, f64)>>>);
 
 /// A gauge that has no sample while its value is unknown.
 #[derive(Clone, Debug, Default)]
@@ -32,11 +37,33 @@ impl BackupMetrics {
             "Backup schedules whose latest run failed, or whose next is an hour late",
             self.failing_schedules.clone(),
         );
+        registry.register(
+            "backup_proven_age_seconds",
+            "Age of a database's newest backup that passed a trial restore; infinite if there is none",
+            self.proven_age_seconds.clone(),
+        );
     }
 
     pub fn set(&self, health: BackupHealth) {
         *self.age_seconds.0.lock() = health.age.map(|age| age.as_secs_f64());
         self.failing_schedules.set(health.failing_schedules);
+
+        let ages = health.proven_ages.into_iter();
+        *self.proven_age_seconds.0.lock() =
+            ages.map(|(name, age)| (name, age.map_or(f64::INFINITY, |age| age.as_secs_f64()))).collect();
+    }
+}
+
+impl EncodeMetric for DatabaseGauge {
+    fn encode(&self, mut encoder: MetricEncoder<'_>) -> std::fmt::Result {
+        for (name, value) in self.0.lock().iter() {
+            encoder.encode_family(&[("database", name.as_str())])?.encode_gauge(value)?;
+        }
+        Ok(())
+    }
+
+    fn metric_type(&self) -> MetricType {
+        MetricType::Gauge
     }
 }
 

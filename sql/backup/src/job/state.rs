@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use sql_error::SqlError;
-use sql_jobs::Progress;
+use sql_jobs::{JobId, Progress};
 use txn::Timestamp;
 
 use crate::manifest::Manifest;
@@ -29,6 +29,8 @@ pub(crate) struct BackupPayload {
     pub end: (u64, u32),
     #[serde(rename = "history_start")]
     pub history_start: Option<(u64, u32)>,
+    #[serde(rename = "verifies_restore", default, skip_serializing_if = "std::ops::Not::not")]
+    pub verifies_restore: bool,
 }
 
 /// The job's checkpoint. Lists of files are too long for its record, and their keys hold column values, so they are
@@ -44,6 +46,9 @@ pub(crate) struct BackupState {
     /// Whether the manifest is durable, so that the draft may be deleted.
     #[serde(rename = "is_published")]
     pub is_published: bool,
+    /// The jobs that restore it on trial.
+    #[serde(rename = "trials", default, skip_serializing_if = "Vec::is_empty")]
+    pub trials: Vec<JobId>,
 }
 
 impl BackupPayload {
@@ -79,7 +84,12 @@ impl BackupState {
     }
 
     pub fn store(&self, progress: &mut Progress) {
-        progress.phase = if self.chosen_draft.is_some() { "writing the manifest" } else { "exporting" }.to_owned();
+        let phase = match self.chosen_draft {
+            None => "exporting",
+            Some(_) if self.trials.is_empty() => "writing the manifest",
+            Some(_) => "verifying",
+        };
+        phase.clone_into(&mut progress.phase);
         progress.state = serde_json::to_value(self).expect("it has only numbers and booleans");
     }
 }

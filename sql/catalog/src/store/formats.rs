@@ -1,6 +1,7 @@
 //! Golden bytes of the catalog's keys, leases and table locks. Descriptors are pinned in `tests/formats`.
 
 use super::*;
+use crate::backup_proofs::{self, BackupProof};
 use crate::keys::Namespace;
 use crate::lease::{Lease, OlderPin};
 use crate::prepared::{Entry, RecordRef};
@@ -68,6 +69,8 @@ fn leases_and_locks() {
     let pin = golden.json("OlderPin", OlderPin(16_384, 4, LockMode::RowExclusive));
     golden.json("Lease", Lease { incarnation: 2, version: 5, expiration_ns: 6, pins: vec![pin] });
 
+    golden.bytes("backup proof", backup_proofs::key(258));
+    golden.json("BackupProof", BackupProof { database_id: 1, backup_ns: 2, subdirectory: "/d".into(), job: 3 });
     let record = golden.json("RecordRef", RecordRef { id: [7; 16], anchor: vec![4, 255], since_ns: 8 });
     let (tables, advisory_record) = (vec![(16_384, LockMode::RowExclusive)], Some(record.clone()));
     let row_changes = Vec::new();

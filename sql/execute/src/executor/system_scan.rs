@@ -71,6 +71,11 @@ async fn build(table: &SystemTable, selection: &Selection, run: &mut Execution<'
             let unfinished = sql_jobs::list(&run.running.resources.database, false).await?;
             pg_stat_progress_create_index(table, &context, &unfinished)
         }
+        "pg_backup_proofs" => {
+            let database = &run.running.resources.database;
+            let proofs = Box::pin(sql_catalog::backup_proofs::list(database)).await?;
+            sql_pg_catalog::pg_backup_proofs(table, &context, &proofs, database.now()?.wall_ns)
+        }
         "pg_stat_ssl" => sql_pg_catalog::pg_stat_ssl(table, &context, peers.sessions(&context.session.activity).await),
         _ if let Some((request, make)) = sql_pg_catalog::statistics_view(table, &context) => {
             make(table, &context, super::counters::fetch(run.running, request).await)

@@ -1,9 +1,12 @@
-//! `pg_jobs` and `pg_stat_progress_create_index`.
+//! `pg_jobs`, `pg_backup_proofs` and `pg_stat_progress_create_index`.
 
+use std::collections::BTreeMap;
+
+use sql_catalog::backup_proofs::BackupProof;
 use sql_catalog::pg_catalog::{Context, SystemTable};
 use sql_context::Row;
 use sql_jobs::{JobRecord, JobStatus};
-use sql_types::Datum;
+use sql_types::{Datum, Interval};
 
 use super::{Rows, oid, optional, text};
 
@@ -88,6 +91,33 @@ pub fn pg_stat_progress_create_index(table: &SystemTable, context: &Context, job
         Some(row)
     };
     jobs.iter().filter_map(row).collect()
+}
+
+/// The rows of `pg_backup_proofs`: one for each database, with nulls unless it has a proven backup.
+pub fn pg_backup_proofs(
+    table: &SystemTable,
+    context: &Context,
+    proofs: &BTreeMap<u32, BackupProof>,
+    now_ns: u64,
+) -> Vec<Row> {
+    let age = |proof: &BackupProof| {
+        let micros = (now_ns.saturating_sub(proof.backup_ns) / 1_000).cast_signed();
+        Datum::Interval(Interval { months: 0, days: 0, micros })
+    };
+
+    let mut rows = Rows::new(table, ["datid", "datname", "backup_time", "age", "subdirectory", "job_id"]);
+    for database in context.catalog.databases() {
+        let proof = proofs.get(&database.id);
+        rows.push([
+            oid(database.id),
+            text(&database.name),
+            proof.map_or(Datum::Null, |proof| timestamp(proof.backup_ns)),
+            proof.map_or(Datum::Null, age),
+            optional(proof.map(|proof| &proof.subdirectory)),
+            proof.map_or(Datum::Null, |proof| int8(proof.job)),
+        ]);
+    }
+    rows.finish()
 }
 
 fn running_status(job: &JobRecord) -> Option<String> {

@@ -83,7 +83,8 @@ async fn clear(node: &Node, job: &Job, span: &Span) -> Result<(), SqlError> {
     let has_failed = node.jobs.get(job.id()).await?.error().is_some_and(|error| error.code != code::QUERY_CANCELED);
     loop {
         node.database.clear_span(span.clone(), Timestamp::MIN).await?;
-        if !has_failed {
+        // The first claim has no predecessor.
+        if !has_failed && job.epoch() > 1 {
             tokio::time::sleep(SETTLE_TIME).await;
         }
         if is_empty(node, span).await? {

@@ -18,7 +18,8 @@ pub(super) async fn apply(
     // Outside the transaction, which would otherwise conflict with the checkpoints of every job.
     for job in sql_jobs::list(&node.database, false).await? {
         // A schema change evaluates its owner's expressions, which must not gain another role's privileges.
-        let is_movable = [sql_backup::JOB_KIND, sql_restore::JOB_KIND].contains(&job.kind.as_str());
+        let is_movable =
+            [sql_backup::JOB_KIND, sql_restore::JOB_KIND, sql_restore::TRIAL_KIND].contains(&job.kind.as_str());
         if !roles.contains(&job.owner) || !(is_movable || action == OwnedWork::List) {
             continue;
         }

@@ -86,6 +86,7 @@ async fn back_up(
 ) -> Result<Outcome, SqlError> {
     let is_detached = take_detached(session, &mut options, "BACKUP")?;
     let has_history = options.flag("revision_history")?;
+    let verifies_restore = options.flag("verify_restore")?;
     let passphrase = options.text("encryption_passphrase")?;
     options.finish()?;
 
@@ -100,6 +101,7 @@ async fn back_up(
         append_to: subdirectory,
         as_of,
         has_history,
+        verifies_restore,
         passphrase,
         owner: session.view().user().id,
         description: sql_parser::redacted_statement(statement).into_owned(),

@@ -155,6 +155,7 @@ fn define(
         collection: text(&syntax.collection)?,
         passphrase: backup_options.text("encryption_passphrase")?,
         has_history: backup_options.flag("revision_history")?,
+        verifies_restore: backup_options.flag("verify_restore")?,
         recurrence,
         full_recurrence,
         retention_ns: options.text("retention")?.map(|period| retention_ns(&period, &view)).transpose()?,

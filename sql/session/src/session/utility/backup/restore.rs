@@ -40,7 +40,8 @@ pub(super) async fn show_backup(session: &mut Session, mut arguments: Arguments)
     let checks_files = arguments.options.flag("check_files")?;
     let chain = open_chain(session, arguments).await?;
     if checks_files {
-        chain.verify().await?;
+        let notices = sql_restore::verify(&session.shared.backups, &chain).await?;
+        notices.into_iter().for_each(|notice| session.notice(format!("in a restore: {notice}")));
     }
 
     let rows = session.shared.tasks.blocking(move || sql_restore::describe_backup(&chain)).await?;
