@@ -33,3 +33,4 @@ mod transfer;
 mod undo;
 #[cfg(target_os = "linux")]
 mod vanished_clients;
+mod verification;
