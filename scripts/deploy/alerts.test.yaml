@@ -219,6 +219,19 @@ tests:
         eval_time: 1h
         exp_samples: [{labels: '{instance="bad"}', value: 1}]
 
+  - interval: 5m
+    input_series:
+      - {series: 'meridian_backup_proven_age_seconds{database="recent"}', values: 90000+0x12}
+      - {series: 'meridian_backup_proven_age_seconds{database="old"}', values: 97000+0x12}
+      - {series: 'meridian_backup_proven_age_seconds{database="never"}', values: Inf+0x12}
+    promql_expr_test:
+      - expr: count by (database) (ALERTS{alertname="MeridianProvenBackupTooOld",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{labels: '{database="old"}', value: 1}]
+      - expr: count by (database) (ALERTS{alertname="MeridianNoProvenBackup",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{labels: '{database="never"}', value: 1}]
+
   - interval: 1m
     input_series:
       - {series: 'meridian_backup_schedules_failing{instance="good"}', values: 0+0x60}

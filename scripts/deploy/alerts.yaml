@@ -180,6 +180,22 @@ groups:
           summary: "{{ $labels.instance }}: The last run of a backup schedule failed"
           runbook: docs/operations/runbook.md#backupschedulefailing
 
+      - alert: MeridianProvenBackupTooOld
+        expr: meridian_backup_proven_age_seconds > 26 * 3600 < +Inf
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: The newest proven backup of {{ $labels.database }} is over 26 hours old"
+          runbook: docs/operations/runbook.md#provenbackuptooold
+
+      - alert: MeridianNoProvenBackup
+        expr: meridian_backup_proven_age_seconds == +Inf
+        for: 45m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: Database {{ $labels.database }} has no proven backup"
+          runbook: docs/operations/runbook.md#noprovenbackup
+
       - alert: MeridianTimeZoneRulesDiffer
         expr: meridian_time_zone_rules_mismatches > 0
         for: 30m

@@ -33,6 +33,7 @@ pub(crate) fn statement(name: &str, argument: &str) -> Result<String, Error> {
         "pause-job" => with_id("PAUSE JOB")?,
         "resume-job" => with_id("RESUME JOB")?,
         "cancel-job" => with_id("CANCEL JOB")?,
+        "backup-proofs" => "SELECT * FROM pg_catalog.pg_backup_proofs ORDER BY datname".to_owned(),
         "schedules" => "SHOW SCHEDULES".to_owned(),
         _ => return Err(Error::Invalid(format!("unknown query {name:?}"))),
     })

@@ -28,6 +28,7 @@ export function loadProblems(cluster) {
     ...NODE_CHECKS.map((check) => checkNodes(check, cluster)),
     failedJobs(rows("Jobs", pollQuery("jobs", 20)), cluster),
     missingBackups(cluster.local?.report?.gauges ?? {}),
+    oldProofs(rows("Proven backups", pollQuery("backup-proofs", 20))),
   ].filter(Boolean);
   problems.sort((a, b) => (b.tone === "bad") - (a.tone === "bad"));
   return { problems, skipped, isLoading };
@@ -105,5 +106,17 @@ function missingBackups({ backup_age_seconds: age, backup_schedules_failing: fai
     title: failing > 0 ? `${format.count(failing, "backup schedule")} failed` : "The newest backup is old",
     details: [age === undefined ? "No backup has succeeded" : `The newest backup is ${format.seconds(age)} old`],
     action: "Find failing or paused schedules on the Jobs page. Check the destination and its credentials, then run `BACKUP`.",
+  };
+}
+
+function oldProofs(databases) {
+  const old = databases.filter(({ age }) => age > BACKUP_AGE_MAX);
+
+  return old.length > 0 && {
+    alert: "ProvenBackupTooOld",
+    tone: "warn",
+    title: `No recent proven backup of ${format.count(old.length, "database")}`,
+    details: old.slice(0, 3).map(({ datname, age }) => `${datname}: ${format.seconds(age)} old`),
+    action: "Look for failed trial restores on the Jobs page, then run `BACKUP` with `verify_restore`.",
   };
 }

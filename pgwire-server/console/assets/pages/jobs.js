@@ -10,6 +10,7 @@ import { badge, bar, choice, facts, heading, loaded, notice, panel } from "../ui
 
 const jobState = { ...tableState(), type: null };
 const scheduleState = tableState();
+const proofState = tableState();
 
 const TYPES = [[null, "All"], ["BACKUP", "Backups"], ["RESTORE", "Restores"], ["SCHEMA CHANGE", "Schema changes"]];
 const TONES = { running: "busy", succeeded: "good", failed: "bad", paused: "warn", reverting: "warn" };
@@ -39,6 +40,13 @@ const SCHEDULE_COLUMNS = [
   numberColumn("Next run", "next_run", format.dateTime),
 ];
 
+const PROOF_COLUMNS = [
+  column("Database", "datname"),
+  column("Age", "age", ({ age }) => (age === null ? badge("never proven", "warn") : format.seconds(age))),
+  numberColumn("Backup taken", "backup_time", format.dateTime),
+  column("Subdirectory", "subdirectory"),
+];
+
 export const jobsPage = () => [
   heading("Jobs and backups", "Background work of the roles whose privileges you have.",
     filterInput(jobState, "Filter jobs"), choice("Type", jobState, "type", TYPES)),
@@ -58,6 +66,9 @@ export const jobsPage = () => [
       key: (job) => job.job_id,
       detail: jobDetail,
     }))),
+  panel("Proven backups", "Each database's newest backup that passed verify_restore",
+    loaded(pollQuery("backup-proofs", 5), ({ rows }) =>
+      table(proofState, { rows, columns: PROOF_COLUMNS, emptyText: "No databases." }))),
 ];
 
 function actions({ job_id: id, status, description: statement }) {

@@ -19,7 +19,9 @@ impl Scrape {
         let mut scrape = Scrape { gauges: BTreeMap::new(), counters: BTreeMap::new(), taken: Instant::now() };
 
         let mut is_gauge = false;
-        for (head, last_word) in text.lines().filter_map(|line| line.rsplit_once(' ')) {
+        // Reports go to every node, so they must not grow with the number of databases.
+        let lines = text.lines().filter(|line| !line.contains("{database="));
+        for (head, last_word) in lines.filter_map(|line| line.rsplit_once(' ')) {
             if head.starts_with("# TYPE ") {
                 is_gauge = last_word == "gauge";
             } else if let (Some(series), Ok(value)) = (head.strip_prefix("meridian_"), last_word.parse::<f64>()) {

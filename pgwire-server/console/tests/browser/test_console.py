@@ -149,6 +149,7 @@ class ConsoleTest(unittest.TestCase):
         self.page.get_by_role("button", name="Backups").click()
         expect(self.panel("Jobs")).to_contain_text("succeeded")
         self.shows("The newest backup is")
+        expect(self.panel("Proven backups")).to_contain_text("never proven")
         self.assertNotIn("sesame", self.page.content())
 
         self.visit("Problems")
