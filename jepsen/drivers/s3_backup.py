@@ -1,8 +1,13 @@
 """Backs a demo cluster up to a real S3 server, SeaweedFS, and restores it. Both run on loopback."""
 
 import argparse
+import hashlib
+import http.client
+import http.server
 import json
+import subprocess
 import tempfile
+import threading
 import time
 import urllib.parse
 import urllib.request
@@ -40,16 +45,55 @@ class Seaweed:
             flags += [f"-{name}.port={port}", f"-{name}.port.grpc={port + 1}"]
         return [binary, "server", *flags]
 
-    def url(self, path: str, secret: str = SECRET) -> str:
+    def url(self, path: str, secret: str = SECRET, **parameters: str) -> str:
         endpoint = f"http://127.0.0.1:{self.ports['s3']}"
         query = {"AWS_ACCESS_KEY_ID": KEY_ID, "AWS_SECRET_ACCESS_KEY": secret, "AWS_ENDPOINT": endpoint}
-        return f"'s3://{path}?{urllib.parse.urlencode(query)}'"
+        return f"'s3://{path}?{urllib.parse.urlencode(query | parameters)}'"
 
     def request(self, method: str, path: str, data: bytes | None = None) -> bytes:
         url = f"http://127.0.0.1:{self.ports['filer']}{path}"
         request = urllib.request.Request(url, data, {"Accept": "application/json"}, method=method)
         with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=30) as response:
             return bytes(response.read())
+
+    def signed(self, method: str, path: str, header: str = "Accept: */*", body: str = "") -> str:
+        """Returns the headers and the body of the answer to an S3 request."""
+        command = ["curl", "-sSi", "--fail-with-body", "--noproxy", "*", "-X", method, "-H", header]
+        command += ["--aws-sigv4", "aws:amz:us-east-1:s3", "--user", f"{KEY_ID}:{SECRET}"]
+        command += ["-H", f"x-amz-content-sha256: {hashlib.sha256(body.encode()).hexdigest()}"]
+        command += ["-H", "Content-Type: application/xml", "--data-binary", body] if body else []
+        url = f"http://127.0.0.1:{self.ports['s3']}/{path}"
+        return subprocess.check_output([*command, url], timeout=30).decode(errors="replace")
+
+
+class Gateway(http.server.BaseHTTPRequestHandler):
+    """Forwards requests with their signatures. It has no batch deletion, and throttles on demand."""
+
+    target_port = 0
+    throttled = threading.Event()
+
+    def log_message(self, *_: object) -> None:
+        pass
+
+    def forward(self) -> None:
+        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        if self.command == "POST":
+            status, answer = 501, b""
+        elif self.throttled.is_set() and "/data/" in self.path:
+            status, answer = 503, b"<Error><Code>SlowDown</Code><Message>Not so fast</Message></Error>"
+        else:
+            target = http.client.HTTPConnection("127.0.0.1", self.target_port, timeout=30)
+            target.request(self.command, self.path, body, dict(self.headers))
+            response = target.getresponse()
+            status, answer = response.status, response.read()
+
+        self.send_response(status)
+        self.send_header("Content-Length", str(len(answer)))
+        self.send_header("ETag", '"1"')
+        self.end_headers()
+        self.wfile.write(answer)
+
+    do_GET = do_PUT = do_POST = do_DELETE = forward
 
 
 def refused(db: Connection, sql: str, sqlstate: str, words: str) -> None:
@@ -88,6 +132,50 @@ def check_schedule(db: Connection, url: str) -> None:
         time.sleep(0.2)
     db.execute(f"DROP SCHEDULE {row[0]}")
     db.execute(f"SHOW BACKUP FROM LATEST IN {url} WITH check_files")
+
+
+def check_bucket_options(db: Connection, s3: Seaweed) -> None:
+    rule = "<Rule><DefaultRetention><Mode>COMPLIANCE</Mode><Days>1</Days></DefaultRetention></Rule>"
+    lock = f"<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled>{rule}</ObjectLockConfiguration>"
+    s3.signed("PUT", "locked", "x-amz-bucket-object-lock-enabled: true")
+    s3.signed("PUT", "locked?object-lock=", body=lock)
+
+    for path, parameters, header in [
+        ("locked/all", {"AWS_USE_PATH_STYLE": "true"}, "x-amz-object-lock-mode: compliance"),
+        ("backups/encrypted", {"AWS_SERVER_ENC_MODE": "AES256"}, "x-amz-server-side-encryption: aes256"),
+    ]:
+        url = s3.url(path, **parameters)
+        check_round_trip(db, url, "")
+        [(subdirectory,)] = db.execute(f"SHOW BACKUPS IN {url}").fetchall()
+        assert header in s3.signed("GET", f"{path}{subdirectory}/MANIFEST").lower(), header
+
+
+def check_outage(db: Connection, url: str) -> None:
+    for statement in [
+        f"BACKUP TABLE t INTO {url} WITH detached",
+        f"RESTORE TABLE t FROM LATEST IN {url} WITH new_table_name = 'late', detached",
+    ]:
+        Gateway.throttled.set()
+        [(job,)] = db.execute(statement).fetchall()
+        deadline = time.monotonic() + 120
+        while "Not so fast" not in (shown := str(db.execute(f"SHOW JOB {job}").fetchall())):
+            assert time.monotonic() < deadline, shown
+            time.sleep(0.2)
+
+        Gateway.throttled.clear()
+        (finished,) = db.execute(f"SHOW JOB WHEN COMPLETE {job}")
+        assert "succeeded" in finished, finished
+    assert db.execute("TABLE t EXCEPT TABLE late").fetchall() == []
+
+
+def check_gateway(db: Connection, s3: Seaweed) -> None:
+    Gateway.target_port = s3.ports["s3"]
+    server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Gateway)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+
+    endpoint = f"http://127.0.0.1:{server.server_port}"
+    check_outage(db, s3.url("backups/throttled", AWS_ENDPOINT=endpoint))
+    check_schedule(db, s3.url("backups/one%20by%20one", AWS_ENDPOINT=endpoint))
 
 
 def check_refusals(db: Connection, s3: Seaweed) -> None:
@@ -135,6 +223,8 @@ def check(db: Connection, s3: Seaweed, log: Path) -> None:
     check_round_trip(db, s3.url("backups/plain"), "")
     check_round_trip(db, s3.url("backups/sealed"), f"WITH {PASSPHRASE}")
     check_schedule(db, s3.url("backups/scheduled"))
+    check_bucket_options(db, s3)
+    check_gateway(db, s3)
     check_refusals(db, s3)
     check_damage(db, s3)
     check_secrecy(db, log)
