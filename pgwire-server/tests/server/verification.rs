@@ -114,7 +114,11 @@ async fn a_schedule_replaces_a_lost_base_and_spares_another_clusters_restore() -
     let first = root.join(format!("s{}", text(&client, "SHOW BACKUPS IN 'nodelocal://1/s'").await?));
 
     // The open transaction holds the table's name, so the restore cannot finish.
-    let other = Node::start_with(other_data.path(), &["--external-io-dir", &root.to_string_lossy()]).await?;
+    let other = Node::start_with(
+        other_data.path(),
+        &["start-single-node", "--insecure", "--external-io-dir", &root.to_string_lossy()],
+    )
+    .await?;
     let (blocker, restorer) = (other.connect().await?, other.connect().await?);
     blocker.batch_execute("BEGIN; CREATE TABLE t ()").await?;
     restorer.batch_execute("RESTORE TABLE t FROM LATEST IN 'nodelocal://1/s' WITH detached").await?;
