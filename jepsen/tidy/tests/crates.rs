@@ -104,6 +104,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "sql-jobs",
             "sql-catalog",
             "sql-bind",
+            "sql-pg-catalog",
             "sql-execute",
             "sql-schema",
             "sql-backup",

@@ -63,6 +63,7 @@ pub(crate) async fn plan(
         manifest.spans.extend(spans);
     }
     manifest.revisions.extend(configuration);
+    manifest.revisions.extend(selection.neighbor_revisions(manifest.cluster_version)?);
     manifest.whole_databases.clone_from(&selection.whole_databases);
 
     assert!(manifest.continues(parent), "new_span_is_whole: a backup does not continue its parent");

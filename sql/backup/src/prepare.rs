@@ -197,6 +197,8 @@ fn table_spans(scope: &Scope, tables: &[u32]) -> Vec<Span> {
     }
 }
 
+/// The ID in this cluster's manifests.
+///
 /// Other clusters use the same OIDs for other tables, so they must not continue this cluster's backups.
 pub async fn cluster_id(node: &Node) -> Result<Vec<u8>, SqlError> {
     let transaction = node.database.begin(TxnOptions::default())?;

@@ -9,6 +9,9 @@ use txn::{Database, Span, Timestamp};
 use crate::manifest::Revision;
 use crate::pager::Pager;
 
+/// Precedes the keys of neighbors among a manifest's revisions. It sorts after all system keys.
+pub(crate) const NEIGHBOR_PREFIX: &[u8] = b"neighbor/";
+
 /// The system keys that a backup reads. They must stay readable from its start.
 pub fn system_spans() -> Vec<Span> {
     let counters = Span { start: sequence_key(0), end: sequence_key(u32::MAX) };
@@ -58,6 +61,11 @@ pub(crate) fn descriptors_at(revisions: &[Revision], timestamp: Timestamp) -> Re
         .filter(|(key, _)| key.starts_with(&prefix))
         .map(|(_, value)| decode(value))
         .collect()
+}
+
+pub(crate) fn neighbors_at(revisions: &[Revision], timestamp: Timestamp) -> Result<Vec<Descriptor>, SqlError> {
+    let neighbors = visible_at(revisions, timestamp).filter(|(key, _)| key.starts_with(NEIGHBOR_PREFIX));
+    neighbors.map(|(_, value)| decode(value)).collect()
 }
 
 pub(crate) fn catalog_of(descriptors: impl IntoIterator<Item = Descriptor>) -> Catalog {

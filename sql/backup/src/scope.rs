@@ -58,6 +58,11 @@ impl Scope {
         self.is_cluster() || self.targets.iter().any(|target| target.path.first().is_some_and(|name| name == database))
     }
 
+    /// Whether the object with this full name, its schema or its database is a target.
+    pub fn has_target_on(&self, path: &[String]) -> bool {
+        self.targets.iter().any(|target| path.starts_with(&target.path))
+    }
+
     /// Checks that every target exists.
     pub(crate) fn check(&self, catalog: &Catalog) -> Result<(), SqlError> {
         self.targets.iter().try_for_each(|target| target.check(catalog))

@@ -6,14 +6,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use sql_catalog::{Descriptor, RoutineDescriptor};
+use kv_types::version::Feature;
+use sql_catalog::Descriptor;
 use sql_context::names::{is_named, is_temporary_schema};
 use sql_error::SqlError;
 use txn::Timestamp;
 
 use crate::manifest::Revision;
-use crate::revisions::decode;
+use crate::needs::Needs;
+use crate::revisions::{NEIGHBOR_PREFIX, decode};
 use crate::scope::Scope;
+
+/// Older nodes would ignore them.
+const NEIGHBORS: Feature = Feature::v6("saving the definitions of a table's neighbors");
 
 /// The revisions of one object, newest first. `None` is its deletion.
 pub(crate) struct ObjectHistory {
@@ -24,6 +29,8 @@ pub(crate) struct ObjectHistory {
 /// The objects of a backup, by OID.
 pub(crate) struct Selection {
     pub objects: BTreeMap<u32, ObjectHistory>,
+    /// The objects whose definitions a restore needs to connect the selected ones to an existing database.
+    neighbors: Vec<ObjectHistory>,
     pub whole_databases: Vec<u32>,
 }
 
@@ -36,7 +43,7 @@ impl ObjectHistory {
 impl Selection {
     /// Selects from the revisions of all descriptors.
     pub fn new(scope: &Scope, revisions: &[Revision]) -> Result<Selection, SqlError> {
-        let mut all = Selection { objects: BTreeMap::new(), whole_databases: Vec::new() };
+        let mut all = Selection { objects: BTreeMap::new(), neighbors: Vec::new(), whole_databases: Vec::new() };
         for of_key in revisions.chunk_by(|one, next| one.key == next.key) {
             let mut object = ObjectHistory { key: of_key[0].key.clone(), revisions: Vec::new() };
             for revision in of_key {
@@ -60,13 +67,46 @@ impl Selection {
         };
         all.whole_databases = Vec::from_iter(&targets & &all.matching(|one| matches!(one, Descriptor::Database(_))));
 
-        let selected = all.with_dependencies(targets);
-        all.objects.retain(|id, _| selected.contains(id));
+        let mut selected = &targets | &all.matching(|one| matches!(one, Descriptor::Role(_)));
+        let mut neighbors = BTreeSet::new();
+        let containers = all.parents_of(&(&targets | &all.parents_of(&targets)));
+        for database in &(&containers - &targets) & &all.matching(|one| matches!(one, Descriptor::Database(_))) {
+            let (saved, near) = all.part_of(database, &targets);
+            selected.extend(saved);
+            neighbors.extend(all.parents_of(&near).into_iter().chain(near));
+        }
+
+        for (id, object) in std::mem::take(&mut all.objects) {
+            if selected.contains(&id) {
+                all.objects.insert(id, object);
+            } else if neighbors.contains(&id) {
+                all.neighbors.push(object);
+            }
+        }
         Ok(all)
     }
 
     pub fn descriptors(&self) -> impl Iterator<Item = &Descriptor> {
         self.objects.values().flat_map(ObjectHistory::descriptors)
+    }
+
+    /// The neighbors as a manifest of this cluster version stores them.
+    pub fn neighbor_revisions(&self, cluster_version: u32) -> Result<Vec<Revision>, SqlError> {
+        let mut revisions = Vec::new();
+        for object in self.neighbors.iter().filter(|_| cluster_version >= NEIGHBORS.since.0) {
+            let key = Bytes::from([NEIGHBOR_PREFIX, &object.key[..]].concat());
+            for (timestamp, mut descriptor) in object.revisions.clone() {
+                if let Some(Descriptor::Table(table)) = &mut descriptor {
+                    table.discard_pending_change();
+                    table.lock = None;
+                    // The backup's role may have no right to these values.
+                    table.columns.iter_mut().for_each(|column| column.missing = None);
+                }
+                let value = descriptor.as_ref().map(serde_json::to_vec).transpose().map_err(SqlError::internal)?;
+                revisions.push(Revision { key: key.clone(), timestamp, value: value.map(Bytes::from) });
+            }
+        }
+        Ok(revisions)
     }
 
     fn matching(&self, is_wanted: impl Fn(&Descriptor) -> bool) -> BTreeSet<u32> {
@@ -101,55 +141,69 @@ impl Selection {
         }
     }
 
-    /// Adds all roles, and whatever the objects need except other tables.
-    fn with_dependencies(&self, targets: BTreeSet<u32>) -> BTreeSet<u32> {
-        let tables = self.matching(|one| matches!(one, Descriptor::Table(_)));
-        let mut selected = self.matching(|one| matches!(one, Descriptor::Role(_)));
-        let mut pending = Vec::from_iter(targets);
+    /// The objects to save from a database of which only `targets` were asked for, and their neighbors.
+    fn part_of(&self, database: u32, targets: &BTreeSet<u32>) -> (BTreeSet<u32>, BTreeSet<u32>) {
+        let contents = self.with_contents(BTreeSet::from([database]));
+        let needs = Needs::new(self.revisions_of(&contents).into_iter().cloned());
+        let targets = targets & &contents;
+        let roots = self.revisions_of(&targets);
 
+        // Dynamic SQL may use any extension.
+        let implied = self.revisions_of(&contents).into_iter().filter_map(|one| match one {
+            Descriptor::Extension(extension) => Some(extension.id),
+            Descriptor::Database(database) => database.regions.as_ref().map(|regions| regions.type_id),
+            _ => None,
+        });
+        let needed = needs.of_objects(&roots, &Vec::from_iter(implied.chain([database])), &|_| true);
+        let saved = self.without_other_relations(&needed, &targets);
+
+        if roots.iter().any(|one| matches!(one, Descriptor::Table(table) if Needs::are_in_rows(table))) {
+            return (saved, contents);
+        }
+        let near = &(&needed - &saved) | &self.dependents(&contents, &targets);
+        (saved, needs.of_objects(&self.revisions_of(&near), &[], &|_| true))
+    }
+
+    /// Removes the tables that are not targets. A sequence that only a routine's body names stays if it has the schema
+    /// and the owner of a target, so that the backup needs no further privilege.
+    fn without_other_relations(&self, needed: &BTreeSet<u32>, targets: &BTreeSet<u32>) -> BTreeSet<u32> {
+        let home = |one: &Descriptor| (one.schema_id(), one.securable().map(|object| object.owner));
+        let homes = BTreeSet::from_iter(self.revisions_of(targets).into_iter().map(home));
+
+        let mut kept = self.revisions_of(needed);
+        kept.retain(|one| targets.contains(&one.id()) || !matches!(one, Descriptor::Table(_)));
+        let recorded =
+            BTreeSet::from_iter(kept.iter().flat_map(|one| one.edges()).map(|edge| edge.referenced.descriptor));
+        kept.retain(|one| !is_relation(one) || recorded.contains(&one.id()) || homes.contains(&home(one)));
+        kept.into_iter().map(Descriptor::id).collect()
+    }
+
+    /// The objects among `contents` that DROP … CASCADE of the targets would drop or change.
+    fn dependents(&self, contents: &BTreeSet<u32>, targets: &BTreeSet<u32>) -> BTreeSet<u32> {
+        let mut referrers: BTreeMap<u32, Vec<&Descriptor>> = BTreeMap::new();
+        for one in self.revisions_of(&(contents - targets)) {
+            one.edges().iter().for_each(|edge| referrers.entry(edge.referenced.descriptor).or_default().push(one));
+        }
+
+        let mut found = BTreeSet::new();
+        let mut pending = Vec::from_iter(targets.iter().copied());
         while let Some(id) = pending.pop() {
-            if let Some(object) = self.objects.get(&id).filter(|_| selected.insert(id)) {
-                pending
-                    .extend(object.descriptors().flat_map(|one| self.needed_by(one)).filter(|id| !tables.contains(id)));
+            for one in referrers.remove(&id).unwrap_or_default() {
+                let survives = matches!(one, Descriptor::Table(table) if !table.kind().has_query());
+                if found.insert(one.id()) && !survives {
+                    pending.push(one.id());
+                }
             }
         }
-        selected
+        found
     }
 
-    fn needed_by(&self, object: &Descriptor) -> Vec<u32> {
-        let mut needed = Vec::from_iter(object.edges().iter().map(|edge| edge.referenced.descriptor));
-        needed.extend(parent(object));
-
-        match object {
-            Descriptor::Table(table) => needed.extend(table.types.iter().map(|ty| ty.id)),
-            Descriptor::Routine(routine) => needed.extend(self.mentioned_by(routine)),
-            Descriptor::Database(database) => {
-                // Indexes and routine bodies use extensions without naming their OIDs.
-                let schemas = self.matching(|one| parent(one) == Some(database.id));
-                needed.extend(self.matching(
-                    |one| matches!(one, Descriptor::Extension(extension) if schemas.contains(&extension.schema_id)),
-                ));
-                needed.extend(database.regions.as_ref().map(|regions| regions.type_id));
-            }
-            _ => {}
-        }
-        needed
+    fn revisions_of(&self, ids: &BTreeSet<u32>) -> Vec<&Descriptor> {
+        ids.iter().filter_map(|id| self.objects.get(id)).flat_map(ObjectHistory::descriptors).collect()
     }
 
-    /// The routines and types whose names occur in a routine's body, which has no recorded dependencies.
-    fn mentioned_by(&self, routine: &RoutineDescriptor) -> BTreeSet<u32> {
-        let database_of = |schema_id: u32| self.objects.get(&schema_id)?.descriptors().find_map(parent);
-        let database = database_of(routine.schema_id);
-        if database.is_some_and(|id| self.whole_databases.contains(&id)) {
-            return BTreeSet::new();
-        }
-
-        let body = routine.body.to_lowercase();
-        self.matching(|one| {
-            matches!(one, Descriptor::Routine(_) | Descriptor::Type(_))
-                && one.schema_id().and_then(database_of) == database
-                && one.securable().is_some_and(|object| body.contains(&object.name.to_lowercase()))
-        })
+    fn parents_of(&self, ids: &BTreeSet<u32>) -> BTreeSet<u32> {
+        self.revisions_of(ids).into_iter().filter_map(parent).collect()
     }
 }
 

@@ -11,7 +11,7 @@ use sql_error::{SqlError, code};
 use txn::{ExportPosition, Span, Timestamp};
 
 use crate::manifest::{DataFile, Manifest};
-use crate::revisions::{catalog_of, descriptors_at, visible_at};
+use crate::revisions::{catalog_of, descriptors_at, neighbors_at, visible_at};
 use crate::rows::{LayerFiles, Piece};
 use crate::scope::Scope;
 
@@ -30,6 +30,9 @@ pub struct Snapshot {
     pub descriptors: Vec<Descriptor>,
     /// The same objects, with the built-in roles.
     pub catalog: Catalog,
+    /// In a backup of tables, the definitions of other objects that those refer to or that depend on them. It has no
+    /// rows or positions of these.
+    pub neighbors: Vec<Descriptor>,
     /// The names and values of a cluster's stored settings.
     pub settings: Vec<(String, String)>,
     /// A cluster's configured named zones.
@@ -71,6 +74,7 @@ impl Snapshot {
             whole_databases: newest.whole_databases.clone(),
             catalog: catalog_of(descriptors.iter().cloned()),
             descriptors,
+            neighbors: neighbors_at(&newest.revisions, timestamp)?,
             settings,
             zones,
             counters,

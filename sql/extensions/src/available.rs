@@ -50,9 +50,7 @@ static EXTENSIONS: [Extension; 17] = [
 static BY_FUNCTION: LazyLock<BTreeMap<&str, &Extension>> = LazyLock::new(|| {
     let mut all = BTreeMap::new();
     for extension in &EXTENSIONS {
-        let names =
-            extension.functions().map(|function| function.name).chain(extension.other_functions.split_whitespace());
-        all.extend(names.map(|name| (name, extension)));
+        all.extend(extension.function_names().map(|name| (name, extension)));
     }
     all
 });

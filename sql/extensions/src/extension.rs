@@ -83,6 +83,11 @@ impl Extension {
         self.function_groups.iter().copied().flatten()
     }
 
+    /// The names of all its functions, wherever they are implemented.
+    pub fn function_names(&self) -> impl Iterator<Item = &'static str> + use<> {
+        self.functions().map(|function| function.name).chain(self.other_functions.split_whitespace())
+    }
+
     /// Whether no user's function in its schema may have this signature. Earlier releases allowed that for their extensions.
     pub fn reserves(&self, name: &str, args: &[PgType]) -> bool {
         self.needs_version_5 && self.functions().any(|function| function.name == name && function.args == args)

@@ -26,6 +26,7 @@ mod row_cache;
 mod rows;
 mod selection;
 
+pub use define::partition::bound as partition_bound;
 pub use define::table::create_statement;
 pub use functions::print;
 pub use object_description::describe_object;

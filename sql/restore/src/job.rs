@@ -5,9 +5,11 @@
 
 mod attempt;
 mod comparison;
+mod connect;
 mod copy;
 mod counters;
 mod domains;
+mod foreign_keys;
 #[cfg(test)]
 mod formats;
 mod leased;
@@ -86,7 +88,7 @@ impl RestoreJobs {
             if state.is_published {
                 node.manager.refresh().await?;
                 node.manager.wait_until_known().await?;
-                return apply_settings(&node, &payload).await;
+                return self.finish(&node, job, &payload, state).await;
             }
             let is_unseen = payload.indexes.iter().all(|(table_id, _)| catalog.table(*table_id).is_none());
             assert!(is_unseen, "restore_is_unseen: a table is public while it is being loaded");
@@ -100,8 +102,20 @@ impl RestoreJobs {
             if !state.is_published {
                 publish::publish(&attempt, &self.activities, &mut state).await?;
             }
-            apply_settings(&node, &payload).await
+            self.finish(&node, job, &payload, state).await
         })
+    }
+
+    /// All steps after the publication.
+    async fn finish(
+        &self,
+        node: &Node,
+        job: &Job,
+        payload: &RestorePayload,
+        mut state: RestoreState,
+    ) -> Result<(), SqlError> {
+        Box::pin(foreign_keys::validate(node, job, &*self.sessions, &self.activities, &mut state)).await?;
+        apply_settings(node, payload).await
     }
 }
 

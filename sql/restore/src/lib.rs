@@ -23,6 +23,7 @@ mod rehearsal;
 mod request;
 mod select;
 mod show;
+mod surroundings;
 mod template;
 
 pub use job::{JOB_KIND, TRIAL_KIND, plan_trials, register};

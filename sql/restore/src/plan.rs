@@ -4,15 +4,22 @@
 //!   match existing objects by name ─▶ add or skip dependencies ─▶ new OIDs ─▶ owners and grants ─▶ regions ─▶ names
 //! ```
 //!
+//! Tables are planned with their recorded dependencies first, and then again with as many `extras` as pass the same checks.
+//!
 //! A plan is a pure function of the request and the two catalogs. The job plans again in the transaction that publishes,
 //! which repeats every check against the newest catalog.
 
+mod additions;
+mod counterparts;
 mod dependencies;
 mod draft;
+mod extras;
+pub(crate) mod links;
 mod matching;
 mod names;
 pub(crate) mod placement;
 mod privileges;
+mod staleness;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,6 +28,9 @@ use sql_catalog::{Catalog, Descriptor, Table};
 use sql_error::SqlError;
 
 use self::draft::Draft;
+use self::extras::{Extra, Extras};
+use self::links::Links;
+use self::staleness::Staleness;
 use crate::ids::{IdMap, defined_ids};
 use crate::request::{RestoreRequest, SCHEMA_ONLY, Selection};
 
@@ -37,6 +47,8 @@ pub(crate) struct Plan {
     /// The OID of each sequence in the backup and in this cluster.
     pub sequences: Vec<(u32, u32)>,
     pub ids: IdMap,
+    pub links: Links,
+    pub staleness: Staleness,
     /// One sentence for each difference from the backup.
     pub notices: Vec<String>,
 }
@@ -67,70 +79,35 @@ impl Plan {
 
     /// Plans restoring from the catalog `source` into `target`, with the OIDs from `first_id` on.
     pub fn new(source: &Catalog, target: &Catalog, request: &RestoreRequest, first_id: u32) -> Result<Plan, SqlError> {
-        let mut draft = Draft::new(source, target, request, first_id);
-        privileges::check_request(&draft)?;
-        matching::match_existing(&mut draft)?;
-        let reused = dependencies::complete(&mut draft)?;
-        privileges::check_objects(&draft, &reused)?;
+        let with = |extras: &[Extra]| Candidate::new(Draft::new(source, target, request, first_id), extras, first_id);
+        let mut best = with(&[])?;
+        let Extras { wanted, mut left_out } = Extras::of(&best.draft);
 
-        assign_ids(&mut draft, first_id);
-        matching::check_compatible(&draft, &reused)?;
-        matching::check_range_pairs(&draft, &reused)?;
-
-        let mut objects = Vec::from_iter(std::mem::take(&mut draft.objects).into_values());
-        objects.sort_by_key(creation_order);
-        let removed = matching::replaced_schemas(&draft);
-        let mut catalog = target.clone();
-        catalog.version = 0;
-        removed.iter().for_each(|id| catalog.remove(*id));
-
-        let mut descriptors = Vec::new();
-        for old in &objects {
-            let mut new = draft.ids.descriptor(old.clone());
-            reset_state(&mut new, request);
-            privileges::adjust(&mut draft, &catalog, &mut new)?;
-            placement::adjust(&mut draft, &catalog, &mut new)?;
-            names::assign(&mut draft, &catalog, old.id(), &mut new)?;
-            catalog.insert(new.clone());
-            descriptors.push(new);
-        }
-
-        // Tables hold copies of their types, and those may be existing ones.
-        for new in &mut descriptors {
-            if let Descriptor::Table(table) = new
-                && let Some(locale) = locale_of(&catalog, table.schema_id)
-            {
-                table.text_rules.folding = locale.folding;
-            }
-            sql_schema::summarize(new, &catalog);
-            catalog.insert(new.clone());
-        }
-        for table in descriptors.iter().filter_map(|new| catalog.table(new.id())) {
-            crate::folding::check_bounds(&catalog, table)?;
-        }
-        matching::check_function_indexes(&draft, &objects, &catalog)?;
-
-        let mut tables = Vec::new();
-        let mut sequences = Vec::new();
-        for (old, new) in objects.into_iter().zip(&descriptors).filter(|_| !request.has(SCHEMA_ONLY)) {
-            match (old, catalog.table(new.id())) {
-                (Descriptor::Table(old), Some(new)) if new.kind().has_storage() => {
-                    let changes_locale = locale_of(source, old.schema_id) != locale_of(&catalog, new.schema_id);
-                    tables.push(RestoredTable {
-                        old: Table::new(*old),
-                        new: new.clone(),
-                        changes_locale,
-                        stale_columns: BTreeSet::new(),
-                        stale_checks: BTreeSet::new(),
-                        needs_validation: false,
-                    });
+        // Bisection finds the extras that fail. Those are tried again, since they may have needed a later one.
+        let mut accepted: Vec<Extra> = Vec::new();
+        let mut rest = Vec::from_iter(wanted);
+        while !rest.is_empty() {
+            let mut failed = Vec::new();
+            let mut groups = vec![&rest[..]];
+            while let Some(group) = groups.pop() {
+                let tried = [&accepted[..], group].concat();
+                match with(&tried) {
+                    Ok(better) => (best, accepted) = (better, tried),
+                    Err(error) if group.len() == 1 => failed.push((group[0].clone(), error.message.clone())),
+                    Err(_) => groups.extend(group.chunks(group.len().div_ceil(2)).rev()),
                 }
-                (Descriptor::Sequence(old), _) => sequences.push((old.id, new.id())),
-                _ => {}
             }
+
+            if failed.len() == rest.len() {
+                left_out.extend(failed.drain(..).map(|(extra, reason)| (extra.describe(source), reason)));
+            }
+            rest = failed.into_iter().map(|(extra, _)| extra).collect();
         }
-        let Draft { ids, notices, .. } = draft;
-        Ok(Plan { descriptors, removed, catalog: Arc::new(catalog), tables, sequences, ids, notices })
+
+        accepted.retain(|extra| !matches!(extra, Extra::Object(id) if !best.draft.objects.contains_key(id)));
+        best.draft.notices.extend(accepted.iter().map(|extra| format!("also restoring {}", extra.describe(source))));
+        best.draft.notices.extend(left_out.iter().map(|(name, reason)| format!("leaving out {name}: {reason}")));
+        Ok(best.into_plan())
     }
 
     /// The table and index IDs of the spans to load.
@@ -140,14 +117,133 @@ impl Plan {
     }
 }
 
-/// The OIDs of everything that the restore could create. They do not depend on this cluster's catalog.
-fn replaceable_ids(source: &Catalog, selection: &Selection) -> BTreeSet<u32> {
-    let mut objects = draft::selected_objects(source, selection);
-    let databases = BTreeSet::from_iter(objects.iter().filter_map(|id| draft::database_of(source, *id)));
-    for database in databases {
-        objects.extend(draft::contents_of(source, database).filter(|id| !draft::is_relation(source, *id)));
+/// A restore that has passed all checks with one choice of extras.
+struct Candidate<'a> {
+    draft: Draft<'a>,
+    descriptors: Vec<Descriptor>,
+    removed: Vec<u32>,
+    catalog: Catalog,
+    staleness: Staleness,
+}
+
+impl<'a> Candidate<'a> {
+    fn new(mut draft: Draft<'a>, extras: &[Extra], first_id: u32) -> Result<Self, SqlError> {
+        let source = draft.source;
+        privileges::check_request(&draft)?;
+        matching::match_existing(&mut draft)?;
+        for extra in extras {
+            if let Extra::Object(id) = extra {
+                draft.objects.extend(source.descriptor(*id).map(|object| (*id, object)));
+            }
+        }
+        let reused = dependencies::complete(&mut draft)?;
+        privileges::check_objects(&draft, &reused)?;
+
+        assign_ids(&mut draft, first_id);
+        matching::check_compatible(&draft, &reused)?;
+        matching::check_range_pairs(&draft, &reused)?;
+        counterparts::connect(&mut draft)?;
+
+        let removed = matching::replaced_schemas(&draft);
+        let mut catalog = draft.target.clone();
+        catalog.version = 0;
+        removed.iter().for_each(|id| catalog.remove(*id));
+        let descriptors = translate(&mut draft, &mut catalog)?;
+
+        for extra in extras {
+            match extra {
+                Extra::ForeignKey { table, key } if let Some(old) = source.table(*table) => {
+                    additions::add_key(&mut draft, &catalog, old, *key)?;
+                }
+                Extra::Policies { table, policies } if let Some(old) = source.table(*table) => {
+                    policies.iter().try_for_each(|id| additions::add_policy(&mut draft, old, *id))?;
+                }
+                _ => {}
+            }
+        }
+
+        let staleness = Staleness::of(&draft, &catalog)?;
+        Ok(Candidate { draft, descriptors, removed, catalog, staleness })
     }
-    objects.into_iter().filter_map(|id| source.descriptor(id)).flat_map(|object| defined_ids(&object)).collect()
+
+    fn into_plan(self) -> Plan {
+        let Candidate { draft, descriptors, removed, catalog, staleness } = self;
+        let Draft { source, request, objects, ids, links, mut notices, .. } = draft;
+
+        let mut tables = Vec::new();
+        let mut sequences = Vec::new();
+        for (id, old) in objects.into_iter().filter(|_| !request.has(SCHEMA_ONLY)) {
+            match (old, catalog.table(ids.object(id))) {
+                (Descriptor::Table(old), Some(new)) if new.kind().has_storage() => {
+                    let stale = staleness.tables.get(&new.id).cloned().unwrap_or_default();
+                    for column in new.columns.iter().filter(|own| !own.is_virtual() && stale.columns.contains(&own.id))
+                    {
+                        notices.push(format!("recomputing column \"{}\" of table \"{}\"", column.name, new.name));
+                    }
+                    tables.push(RestoredTable {
+                        changes_locale: locale_of(source, old.schema_id) != locale_of(&catalog, new.schema_id),
+                        old: Table::new(*old),
+                        new: new.clone(),
+                        stale_columns: stale.columns,
+                        stale_checks: stale.checks,
+                        needs_validation: staleness.needs_validation(&catalog, new),
+                    });
+                }
+                (Descriptor::Sequence(_), _) => sequences.push((id, ids.object(id))),
+                _ => {}
+            }
+        }
+        Plan { descriptors, removed, catalog: Arc::new(catalog), tables, sequences, ids, links, staleness, notices }
+    }
+}
+
+/// Gives the draft's objects their final form, and adds them to `catalog`.
+fn translate(draft: &mut Draft<'_>, catalog: &mut Catalog) -> Result<Vec<Descriptor>, SqlError> {
+    let mut objects = Vec::from_iter(draft.objects.values().cloned());
+    objects.sort_by_key(creation_order);
+
+    let mut descriptors = Vec::new();
+    for old in objects {
+        let old_id = old.id();
+        let mut new = draft.ids.descriptor(old);
+        reset_state(&mut new, draft.request);
+        privileges::adjust(draft, catalog, &mut new)?;
+        placement::adjust(draft, catalog, &mut new)?;
+        names::assign(draft, catalog, old_id, &mut new)?;
+        catalog.insert(new.clone());
+        descriptors.push(new);
+    }
+
+    // Tables hold copies of their types, and those may be existing ones.
+    for new in &mut descriptors {
+        if let Descriptor::Table(table) = new
+            && let Some(locale) = locale_of(catalog, table.schema_id)
+        {
+            table.text_rules.folding = locale.folding;
+        }
+        sql_schema::summarize(new, catalog);
+        catalog.insert(new.clone());
+    }
+    for table in descriptors.iter().filter_map(|new| catalog.table(new.id())) {
+        crate::folding::check_bounds(catalog, table)?;
+    }
+    Ok(descriptors)
+}
+
+/// The OIDs of everything that the restore could create. They do not depend on this cluster's catalog.
+fn replaceable_ids(source: &Catalog, selection: &Selection) -> Vec<u32> {
+    let mut objects = draft::selected_objects(source, selection);
+    let mut relations = BTreeSet::new();
+    for database in BTreeSet::from_iter(objects.iter().filter_map(|id| draft::database_of(source, *id))) {
+        objects.extend(draft::contents_of(source, database).filter(|id| !draft::is_relation(source, *id)));
+        relations.extend(draft::contents_of(source, database).filter(|id| draft::is_without_rows(source, *id)));
+    }
+
+    // Views and sequences outside the selection come last, because nodes of version 5 number only the rest.
+    let defined = |ids: &BTreeSet<u32>| {
+        BTreeSet::from_iter(ids.iter().filter_map(|id| source.descriptor(*id)).flat_map(|object| defined_ids(&object)))
+    };
+    defined(&objects).into_iter().chain(defined(&(&relations - &objects))).collect()
 }
 
 /// New OIDs keep the order of the old ones, so a type's three OIDs stay consecutive.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use kv_types::version::{ClusterVersion, Feature};
 use sql_backup::{Chain, Node, Options, ReadLease};
-use sql_context::SessionBase;
+use sql_context::SessionView;
 use sql_context::names::truncated;
 use sql_error::{SqlError, code};
 use sql_jobs::NewJob;
@@ -18,6 +18,7 @@ use crate::job::state::RestorePayload;
 use crate::plan::{Plan, placement};
 use crate::request::{FLAGS, RestoreRequest, SKIP_LOCALITIES, Selection};
 use crate::select::select;
+use crate::surroundings;
 
 /// This setting fits a cluster's number of nodes, not its data. A single node's value would remove all redundancy.
 const KEPT_SETTING: &str = "cluster.replication_factor";
@@ -58,7 +59,7 @@ impl RestoreOptions {
 /// 42501 for a missing privilege, 42704 for a missing dependency, and those of a name that is unknown or taken.
 pub fn prepare<'a>(
     node: &'a Node,
-    session: &'a SessionBase,
+    session: &'a SessionView,
     chain: Chain,
     targets: &'a BackupTargets,
     as_of: Option<Timestamp>,
@@ -81,11 +82,15 @@ pub fn prepare<'a>(
         let is_cluster = selection == Selection::Cluster;
         let settings = snapshot.settings.iter().filter(|(name, _)| is_cluster && name != KEPT_SETTING);
         let settings = Vec::from_iter(settings.cloned());
+        let mut request =
+            RestoreRequest { selection, new_name, into_database, flags, role: session.user().id, connections: None };
+        request.connections = surroundings::connections(node, &chain, &snapshot, &request).await?;
+        let source = request.source(&snapshot);
         let mut payload = RestorePayload {
             access: chain.access,
             timestamp: (snapshot.timestamp.wall_ns, snapshot.timestamp.logical),
-            first_id: node.manager.allocate_ids(Plan::id_count(&snapshot.catalog, &selection)).await?,
-            request: RestoreRequest { selection, new_name, into_database, flags, role: session.user().id },
+            first_id: node.manager.allocate_ids(Plan::id_count(&source, &request.selection)).await?,
+            request,
             indexes: Vec::new(),
             settings,
         };
@@ -99,6 +104,13 @@ pub fn prepare<'a>(
             &named_zones,
             !payload.request.has(SKIP_LOCALITIES),
         )?;
+
+        if let Some(connections) = &mut payload.request.connections {
+            surroundings::check_sequences(node, &snapshot, &plan, connections.is_same_cluster).await?;
+            connections.stale_checksum = plan.staleness.checksum;
+            let notices = surroundings::attach_notices(source, &plan, session);
+            plan.notices.extend(notices);
+        }
 
         // The job may be paused before it starts.
         let lease = ReadLease::new(node, &payload.access, payload.first_id).await?;

@@ -59,6 +59,7 @@ pub(crate) fn requests(snapshot: &Snapshot, role: u32) -> Vec<RestoreRequest> {
         into_database: None,
         flags: flags.iter().copied().map(str::to_owned).collect(),
         role,
+        connections: None,
     };
     if snapshot.scope.is_cluster() {
         return vec![request(Selection::Cluster, &[])];

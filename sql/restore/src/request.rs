@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
+use sql_backup::Snapshot;
+use sql_catalog::Catalog;
 
 /// A RESTORE statement, with its names resolved in the backup.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -21,6 +23,26 @@ pub(crate) struct RestoreRequest {
     /// The OID of the role that restores.
     #[serde(rename = "role")]
     pub role: u32,
+    /// `None` if the restored objects stay apart from existing relations, as they do before cluster version 6.
+    #[serde(rename = "connections", default, skip_serializing_if = "Option::is_none")]
+    pub connections: Option<Connections>,
+}
+
+/// The facts that are needed to fit restored tables into an existing database. OIDs are the backup's.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Connections {
+    /// Whether this cluster wrote the backup, so that an OID means the same object in both.
+    #[serde(rename = "is_same_cluster")]
+    pub is_same_cluster: bool,
+    /// The objects that `regtype` and similar values in the rows name.
+    #[serde(rename = "named_by_values")]
+    pub named_by_values: Vec<u32>,
+    /// The sequences whose positions the backup lacks.
+    #[serde(rename = "unsaved_sequences")]
+    pub unsaved_sequences: Vec<u32>,
+    /// The checksum of the first plan's stale expressions. Rebuilt indexes are valid only while it stays the same.
+    #[serde(rename = "stale_checksum")]
+    pub stale_checksum: u32,
 }
 
 /// The objects to restore, by their OIDs in the backup.
@@ -63,5 +85,14 @@ pub(crate) const FLAGS: [&str; 10] = [
 impl RestoreRequest {
     pub fn has(&self, flag: &str) -> bool {
         self.flags.contains(flag)
+    }
+
+    /// The catalog to plan from.
+    pub fn source(&self, snapshot: &Snapshot) -> Catalog {
+        let mut catalog = snapshot.catalog.clone();
+        if self.connections.is_some() {
+            snapshot.neighbors.iter().for_each(|object| catalog.insert(object.clone()));
+        }
+        catalog
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use sql_backup::Snapshot;
 use sql_bind::{name_parts, normalize};
-use sql_catalog::{Catalog, RelationRef};
+use sql_catalog::RelationRef;
 use sql_context::SessionBase;
 use sql_error::{SqlError, code};
 use sql_parser::{BackupTargets, TablePattern};
@@ -29,7 +29,7 @@ pub(crate) fn select(
         BackupTargets::Tables(patterns) => {
             let mut ids = BTreeSet::new();
             for pattern in patterns {
-                ids.extend(relations(&snapshot.catalog, pattern, session)?);
+                ids.extend(relations(snapshot, pattern, session)?);
             }
             Ok(Selection::Relations(ids))
         }
@@ -46,7 +46,8 @@ fn whole_database(snapshot: &Snapshot, name: &str) -> Result<u32, SqlError> {
     Ok(database.id)
 }
 
-fn relations(catalog: &Catalog, pattern: &TablePattern, session: &SessionBase) -> Result<Vec<u32>, SqlError> {
+fn relations(snapshot: &Snapshot, pattern: &TablePattern, session: &SessionBase) -> Result<Vec<u32>, SqlError> {
+    let catalog = &snapshot.catalog;
     let (TablePattern::Named(written) | TablePattern::AllIn(written)) = pattern;
     let parts = name_parts(written)?;
     let (name, qualifier) = match (pattern, parts.split_last()) {
@@ -74,14 +75,28 @@ fn relations(catalog: &Catalog, pattern: &TablePattern, session: &SessionBase) -
         RelationRef::Table(id) | RelationRef::Sequence(id) => Some(id),
         RelationRef::Index { .. } | RelationRef::Composite(_) => None,
     };
-    let found = match name {
+    let mut found = match name {
         Some(name) => Vec::from_iter(schemas.iter().find_map(|id| catalog.relation(*id, name)).and_then(id_of)),
         None => schemas.iter().flat_map(|id| catalog.relations_in(*id)).filter_map(|(_, found)| id_of(found)).collect(),
     };
+    found.retain(|id| name.is_some() || !is_incidental(snapshot, *id));
     if found.is_empty() {
         return Err(absent(code::UNDEFINED_TABLE, if name.is_some() { "table" } else { "table in" }, &parts.join(".")));
     }
     Ok(found)
+}
+
+/// Whether it is a sequence that the backup has only because a routine's body names it.
+fn is_incidental(snapshot: &Snapshot, id: u32) -> bool {
+    let catalog = &snapshot.catalog;
+    let Some(sequence) = catalog.sequence(id) else { return false };
+    let Some(schema) = catalog.schema_by_id(sequence.schema_id) else { return false };
+    let Some(database) = catalog.database_by_id(schema.database_id) else { return false };
+
+    !snapshot.whole_databases.contains(&database.id)
+        && !snapshot.scope.has_target_on(&[database.name.clone(), schema.name.clone(), sequence.name.clone()])
+        && sequence.owned_by.is_none_or(|(table, _)| catalog.table(table).is_none())
+        && catalog.referrers(id).is_empty()
 }
 
 fn absent(code: &'static str, kind: &str, name: &str) -> SqlError {

@@ -91,7 +91,7 @@ fn check_kinds(ddl: &mut Ddl<'_>, table: &Table, referenced: &Table) -> Result<(
 }
 
 /// Refuses a foreign key whose actions would write a generated column.
-pub(crate) fn check_actions(key: &ForeignKeyDescriptor, table: &TableDescriptor) -> Result<(), SqlError> {
+pub fn check_actions(key: &ForeignKeyDescriptor, table: &TableDescriptor) -> Result<(), SqlError> {
     let sets = key.on_update.writes() || (key.on_delete.writes() && key.on_delete != ReferentialAction::Cascade);
     if sets && key.columns.iter().filter_map(|id| table.column_by_id(*id)).any(|column| column.generated.is_some()) {
         return Err(SqlError::syntax("invalid action for foreign key constraint containing generated column"));
@@ -157,7 +157,7 @@ fn referenced_key<'t>(
 }
 
 /// Whether these are an index's columns in any order, with or without its implicit region column.
-pub(crate) fn is_key_of(index: &IndexDescriptor, ids: &[u32]) -> bool {
+pub fn is_key_of(index: &IndexDescriptor, ids: &[u32]) -> bool {
     // The index would find values that its column tells apart.
     if index.columns.iter().any(|part| part.collation.declared.is_some() && part.collation.equality().is_some()) {
         return false;

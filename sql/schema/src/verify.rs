@@ -34,7 +34,8 @@ pub(crate) async fn verify_rows(
     Ok(())
 }
 
-pub(crate) async fn verify_foreign_key(
+/// Validates the rows of one table, without those of its partitions.
+pub async fn verify_foreign_key(
     running: &Running,
     table: &Table,
     key: &ForeignKeyDescriptor,

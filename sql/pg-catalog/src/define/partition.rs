@@ -17,7 +17,7 @@ pub(crate) fn key(context: &Context, table: &Table) -> Option<String> {
 }
 
 /// `FOR VALUES …` or `DEFAULT`.
-pub(crate) fn bound(context: &Context, table: &Table) -> Option<String> {
+pub fn bound(context: &Context, table: &Table) -> Option<String> {
     let types = Vec::from_iter(context.catalog.partition_parent(table)?.partition_columns().map(|column| column.ty));
     let tuple = |datums: &[RangeDatum]| {
         list(datums.iter().zip(&types).map(|(datum, ty)| match datum {

@@ -5,7 +5,7 @@ use txn::Timestamp;
 
 use super::copy::CopyTask;
 use super::state::{RestorePayload, RestoreState};
-use crate::request::{FLAGS, RestoreRequest, Selection};
+use crate::request::{Connections, FLAGS, RestoreRequest, Selection};
 
 #[test]
 fn restore_job() {
@@ -18,6 +18,14 @@ fn restore_job() {
         into_database: Some("shop".into()),
         flags: FLAGS.map(str::to_owned).into(),
         role: 3,
+        connections: None,
+    };
+    let connections =
+        Connections { is_same_cluster: true, named_by_values: vec![1], unsaved_sequences: vec![2], stale_checksum: 3 };
+    let connected = RestoreRequest {
+        flags: [].into(),
+        connections: Some(golden.json("Connections", connections)),
+        ..request.clone()
     };
     let payload = RestorePayload {
         access: Access::default(),
@@ -33,6 +41,8 @@ fn restore_job() {
         RestoreState { pieces: 1, layout: 5, copied: 2, rebuilt: 3, rows: 4, is_published: true, ..Default::default() },
     );
     golden.json("RestoreState, invalid", RestoreState { invalid: vec![(1, "w".into())], ..Default::default() });
+    golden.json("RestoreState, unvalidated", RestoreState { unvalidated: vec![(1, 2)], ..Default::default() });
+    golden.json("RestoreRequest, connected", connected);
 
     golden.field::<CopyTask>("CopyTask.job", |task| task.job = 1);
     golden.field::<CopyTask>("CopyTask.access", |task| task.access.subdirectory = "d".into());

@@ -8,6 +8,7 @@ use sql_context::activity::{Activity, Sessions};
 use sql_error::SqlError;
 
 use super::attempt::Attempt;
+use super::connect::LockedTables;
 use super::counters;
 use super::state::RestoreState;
 use crate::mutation::{self, Mutant};
@@ -32,8 +33,9 @@ pub(super) fn publish<'a>(
         let activity = Activity::open(activities, node.database.gateway(), 0, owner.user(), 0)?;
         activity.state.lock().application_name = format!("job {}", job.id());
         let mut locks = JobLocks::new(&node.manager, &activity, &[sql_catalog::job_lock_id(job.id().0)]);
+        let locked = Box::pin(LockedTables::acquire(node, &mut locks, &plan.links)).await?;
         let mut step = locks.begin().await?;
-        write_objects(attempt, &mut step, state, row_id_floor_ns).await?;
+        write_objects(attempt, &mut step, &locked, state, row_id_floor_ns).await?;
 
         state.is_published = true;
         let published = state.clone();
@@ -52,7 +54,8 @@ pub(super) fn publish<'a>(
 async fn write_objects(
     attempt: &Attempt<'_>,
     step: &mut JobStep,
-    state: &RestoreState,
+    locked: &LockedTables,
+    state: &mut RestoreState,
     row_id_floor_ns: u64,
 ) -> Result<(), SqlError> {
     let Attempt { node, payload, snapshot, .. } = attempt;
@@ -69,6 +72,8 @@ async fn write_objects(
         step.delete(*id).await?;
     }
     step.put_all(std::mem::take(&mut plan.descriptors)).await?;
+    step.keep_unchanged(&Vec::from_iter(plan.staleness.basis.clone())).await?;
+    state.unvalidated = Box::pin(locked.write(node, step, &plan.links)).await?;
     counters::write_sequences(attempt, &plan, &step.transaction).await?;
 
     if payload.request.selection == Selection::Cluster {

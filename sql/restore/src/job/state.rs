@@ -57,16 +57,19 @@ pub(crate) struct RestoreState {
     /// The OIDs of the indexes that could not be built, each with its warning. Empty before cluster version 6.
     #[serde(rename = "invalid", default, skip_serializing_if = "Vec::is_empty")]
     pub invalid: Vec<(u32, String)>,
+    /// The table and the OID of each published foreign key that awaits validation. Empty before cluster version 6.
+    #[serde(rename = "unvalidated", default, skip_serializing_if = "Vec::is_empty")]
+    pub unvalidated: Vec<(u32, u32)>,
 }
 
 impl RestorePayload {
     /// Plans the restore into a catalog.
     pub async fn plan(&self, node: &Node, snapshot: &Arc<Snapshot>, target: Arc<Catalog>) -> Result<Plan, SqlError> {
         let (snapshot, request, first_id) = (snapshot.clone(), self.request.clone(), self.first_id);
-        node.database.tasks().blocking(move || Plan::new(&snapshot.catalog, &target, &request, first_id)).await
+        node.database.tasks().blocking(move || Plan::new(&request.source(&snapshot), &target, &request, first_id)).await
     }
 
-    /// Like [`RestorePayload::plan`], and fails unless the plan still has the job's indexes.
+    /// Like [`RestorePayload::plan`], and fails unless the plan still has the job's indexes, with the same meaning.
     pub async fn plan_again(
         &self,
         node: &Node,
@@ -74,7 +77,10 @@ impl RestorePayload {
         target: Arc<Catalog>,
     ) -> Result<Plan, SqlError> {
         let plan = self.plan(node, snapshot, target).await?;
-        if plan.indexes() != self.indexes {
+        let connections = self.request.connections.as_ref();
+        if plan.indexes() != self.indexes
+            || connections.is_some_and(|known| known.stale_checksum != plan.staleness.checksum)
+        {
             let message = "objects that the restore depends on were changed while it ran";
             return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint("Run the statement again."));
         }

@@ -1,7 +1,7 @@
-//! Makes the set of restored objects self-contained.
+//! Satisfies the recorded dependencies of the restored objects.
 //!
-//! Schemas, types, routines and extensions are reused if they exist, and restored otherwise. Relations are restored only
-//! if they were selected: an existing one has other rows, and an existing sequence another position.
+//! An object is reused if it exists, and restored otherwise, unless it has rows. A `skip_missing` option drops the parts
+//! that depend on a relation outside the selection, even if that relation exists.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,6 @@ use sql_catalog::{Descriptor, FIRST_USER_ID, TableDescriptor, TypeDefinition};
 use sql_error::{SqlError, code};
 
 use super::draft::{Draft, contents_of, database_of, describe, is_relation};
-use super::matching::stored_functions;
 use crate::ids::defined_ids;
 use crate::request::{
     SKIP_FOREIGN_KEYS, SKIP_POLICIES, SKIP_ROUTINES, SKIP_SEQUENCE_OWNERS, SKIP_SEQUENCES, SKIP_VIEWS, Selection,
@@ -55,7 +54,7 @@ fn add_supporting_objects(draft: &mut Draft<'_>) -> Result<BTreeSet<u32>, SqlErr
     // A `regtype` constant may name an array type, which has no descriptor of its own.
     let mut supporting = BTreeMap::new();
     for database in BTreeSet::from_iter(draft.objects.keys().filter_map(|id| database_of(source, *id))) {
-        let others = contents_of(source, database).filter(|id| !is_relation(source, *id));
+        let others = contents_of(source, database).filter(|id| !is_relation(source, *id) || draft.can_bring(*id));
         for object in others.filter_map(|id| source.descriptor(id)) {
             supporting.extend(defined_ids(&object).into_iter().map(|id| (id, object.id())));
         }
@@ -74,7 +73,18 @@ fn add_supporting_objects(draft: &mut Draft<'_>) -> Result<BTreeSet<u32>, SqlErr
             }
         } else {
             pending.extend(needed_by(draft, &object));
+            if is_relation(source, object.id()) {
+                draft.notices.push(format!("also restoring {}", describe(&object)));
+            }
             draft.objects.insert(object.id(), object);
+        }
+    }
+
+    for object in draft.objects.values_mut() {
+        if let Descriptor::Sequence(sequence) = object
+            && !draft.selected.contains(&sequence.id)
+        {
+            sequence.owned_by = None;
         }
     }
 
@@ -89,14 +99,27 @@ fn add_supporting_objects(draft: &mut Draft<'_>) -> Result<BTreeSet<u32>, SqlErr
 }
 
 fn needed_by(draft: &Draft<'_>, object: &Descriptor) -> Vec<u32> {
-    let mut needed = Vec::from_iter(
-        object.edges().iter().map(|edge| draft.source.provider(object.id(), edge.referenced.descriptor)),
-    );
-    needed.extend(stored_functions(draft, object));
+    let edges = object.edges().into_iter().filter(|edge| !is_cut(draft, object, edge));
+    let mut needed = Vec::from_iter(edges.map(|edge| draft.source.provider(object.id(), edge.referenced.descriptor)));
+
+    // A row type that a column stores consists of further types.
+    if let Descriptor::Table(table) = object {
+        needed.extend(draft.source.with_dependencies(table.columns.iter().filter_map(|column| column.ty.user_oid())));
+    }
     if let Descriptor::Type(ty) = object {
         needed.extend(ty.pg_type().multirange().map(sql_types::PgType::oid));
     }
     needed
+}
+
+/// Whether a dependency on a relation outside the selection counts as missing, whether or not that relation exists.
+fn is_cut(draft: &Draft<'_>, object: &Descriptor, edge: &Edge) -> bool {
+    let id = edge.referenced.descriptor;
+    let is_other = id != object.id() && (is_relation(draft.source, id) || draft.counterparts.contains_key(&id));
+    is_other
+        && !draft.selected.contains(&id)
+        && remove(&mut object.clone(), edge.dependent.part, false)
+            .is_some_and(|skip| skip.option == SKIP_SEQUENCE_OWNERS || draft.request.has(skip.option))
 }
 
 /// Skips the objects and parts that lack a dependency. Returns whether there were any, since others may depend on them.
@@ -107,7 +130,9 @@ fn skip_unsatisfied(draft: &mut Draft<'_>) -> Result<bool, SqlError> {
         id >= FIRST_USER_ID && !restored.contains(&id) && !draft.ids.objects.contains_key(&id)
     };
     let broken =
-        Vec::from_iter(draft.objects.values().filter_map(|object| object.edges().into_iter().find(is_missing)));
+        Vec::from_iter(draft.objects.values().filter_map(|object| {
+            object.edges().into_iter().find(|edge| is_missing(edge) || is_cut(draft, object, edge))
+        }));
 
     for Edge { dependent, referenced, .. } in &broken {
         let Some(mut object) = draft.objects.remove(&dependent.descriptor) else { continue };

@@ -1,15 +1,13 @@
 //! Matches the backup's objects with existing ones by name, and checks that those can stand in for them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use sql_bind::index_functions::Reachable;
-use sql_catalog::{
-    Catalog, Descriptor, RelationRef, RoutineDescriptor, TableDescriptor, TypeDefinition, TypeDescriptor,
-};
+use sql_catalog::{Descriptor, RelationRef, RoutineDescriptor, RoutineVolatility, TypeDefinition, TypeDescriptor};
+use sql_context::ObjectClass;
 use sql_error::{SqlError, code};
 
-use super::draft::{Draft, contents_of, database_of, describe};
-use crate::request::Selection;
+use super::draft::{Counterpart, Draft, contents_of, database_of, describe};
+use crate::request::{SKIP_ROUTINES, Selection};
 
 /// Adds the existing objects to the draft's OID map.
 pub(super) fn match_existing(draft: &mut Draft<'_>) -> Result<(), SqlError> {
@@ -74,13 +72,15 @@ pub(super) fn replaced_schemas(draft: &Draft<'_>) -> Vec<u32> {
 
 fn match_database(draft: &mut Draft<'_>, old_id: u32, new_id: u32) {
     let Draft { source, target, .. } = *draft;
+    let members = member_schemas(draft, new_id);
     let ids = &mut draft.ids;
     ids.objects.insert(old_id, new_id);
 
     let mut routines = Vec::new();
     for object in contents_of(source, old_id).filter_map(|id| source.descriptor(id)) {
         let id = object.id();
-        match (object.schema_id().and_then(|schema| ids.objects.get(&schema).copied()), object) {
+        let schema = members.get(&id).or_else(|| ids.objects.get(&object.schema_id()?)).copied();
+        match (schema, object) {
             (_, Descriptor::Schema(old)) => {
                 ids.objects.extend(target.schema(new_id, &old.name).map(|new| (id, new.id)))
             }
@@ -105,12 +105,70 @@ fn match_database(draft: &mut Draft<'_>, old_id: u32, new_id: u32) {
         }
     }
 
+    // With that option, a routine whose signature names another relation is skipped rather than matched.
+    let skips_routines = draft.request.has(SKIP_ROUTINES);
+    if !skips_routines {
+        match_relations(draft, old_id, new_id);
+    }
+
     // Signatures can be compared only once all types are matched.
+    let ids = &mut draft.ids;
     for (schema, old) in routines {
         let signature = Vec::from_iter(old.inputs().map(|input| ids.pg_type(input.ty.pg_type())));
         let mut overloads = target.overloads_of(&[schema], &old).into_iter();
         let existing = overloads.find(|new| new.inputs().map(|input| input.ty.pg_type()).eq(signature.iter().copied()));
         ids.objects.extend(existing.map(|new| (old.id, new.id)));
+    }
+    for old in source.user_casts(old_id) {
+        let existing = target.user_cast(new_id, ids.pg_type(old.source), ids.pg_type(old.target));
+        ids.objects.extend(existing.map(|new| (old.id, new.id)));
+    }
+
+    if skips_routines {
+        match_relations(draft, old_id, new_id);
+    }
+}
+
+/// The schema that has each member of the backup's extensions in an existing database.
+fn member_schemas(draft: &Draft<'_>, database_id: u32) -> BTreeMap<u32, u32> {
+    let mut schemas = BTreeMap::new();
+    for old in draft.source.extensions() {
+        if let Some(new) = draft.target.extension(database_id, &old.name) {
+            schemas.extend(old.members.iter().map(|id| (*id, new.schema_id)));
+        }
+    }
+    schemas
+}
+
+/// Finds the existing relations for those that are not restored: by name, or else by OID if they were renamed.
+fn match_relations(draft: &mut Draft<'_>, old_database: u32, new_database: u32) {
+    let Draft { source, target, request, .. } = *draft;
+    let Some(is_same_cluster) = request.connections.as_ref().map(|known| known.is_same_cluster) else { return };
+
+    // Backups of tables from before cluster version 6 have only the OIDs of other tables.
+    let mut ids = BTreeSet::from_iter(contents_of(source, old_database));
+    let referenced = Vec::from_iter(ids.iter().flat_map(|id| source.referenced_ids(*id)));
+    ids.extend(referenced);
+
+    for id in &ids - &draft.selected {
+        let original = Some(id).filter(|_| is_same_cluster && old_database == new_database);
+        if source.sequence(id).is_some() {
+            let existing = draft.ids.namesakes.get(&id).copied().or(original).and_then(|id| target.sequence(id));
+            draft.ids.objects.extend(existing.map(|new| (id, new.id)));
+        }
+
+        let home = if source.table(id).is_none() && is_same_cluster { target } else { source };
+        let Some(old) = home.table(id) else { continue };
+        let schema = home.schema_by_id(old.schema_id).and_then(|schema| target.schema(new_database, &schema.name));
+        let existing = match schema.and_then(|schema| target.relation(schema.id, &old.name)) {
+            Some(RelationRef::Table(namesake)) => Some(namesake),
+            _ => original,
+        };
+        if let Some(new) = existing.and_then(|id| target.table(id)) {
+            let is_same = is_same_cluster && new.id == id;
+            draft.ids.objects.insert(id, new.id);
+            draft.counterparts.insert(id, Counterpart { old: old.clone(), new: new.clone(), is_same });
+        }
     }
 }
 
@@ -121,20 +179,32 @@ fn type_ids(old: &TypeDescriptor, new: &TypeDescriptor) -> Vec<(u32, u32)> {
     (0..TypeDescriptor::OIDS).map(|offset| (old.id + offset, new.id + offset)).chain(labels).collect()
 }
 
-/// The routines whose results are stored in the table's generated columns or indexes.
-pub(super) fn stored_functions(draft: &Draft<'_>, object: &Descriptor) -> Vec<u32> {
-    let Descriptor::Table(table) = object else { return Vec::new() };
-    table.columns.iter().flat_map(|column| Reachable::of(draft.source, column).functions.into_keys()).collect()
+/// Whether an existing object gives expressions the same values as a translated one of the backup.
+pub(super) fn has_same_meaning(old: &Descriptor, new: &Descriptor) -> bool {
+    match (old, new) {
+        (Descriptor::Routine(old), Descriptor::Routine(new)) => old.computes_same_as(new) && old.result == new.result,
+        (Descriptor::Object(old), Descriptor::Object(new)) => old.definition == new.definition,
+        (Descriptor::Type(old), Descriptor::Type(new)) => {
+            type_difference(old, new).is_none() && old.stored_definitions().eq(new.stored_definitions())
+        }
+        _ => true,
+    }
 }
 
-/// Refuses an existing type or routine that would change the meaning of restored rows or definitions.
+/// The routines that a table's generated columns and indexes call directly.
+fn stored_functions(object: &Descriptor) -> Vec<u32> {
+    let Descriptor::Table(table) = object else { return Vec::new() };
+    table.columns.iter().flat_map(|column| column.called_functions()).collect()
+}
+
+/// Refuses an existing object that cannot stand in for the backup's, even after a rebuild and a validation.
 pub(super) fn check_compatible(draft: &Draft<'_>, reused: &BTreeSet<u32>) -> Result<(), SqlError> {
-    let stored = BTreeSet::from_iter(draft.objects.values().flat_map(|object| stored_functions(draft, object)));
+    let stored = BTreeSet::from_iter(draft.objects.values().flat_map(stored_functions));
 
     for &id in reused {
         let Some((old, existing)) = draft.source.descriptor(id).zip(draft.existing(id)) else { continue };
         let difference = match (&draft.ids.descriptor(old), &existing) {
-            (Descriptor::Object(old), Descriptor::Object(new)) => {
+            (Descriptor::Object(old), Descriptor::Object(new)) if old.class() == ObjectClass::Collation => {
                 (old.definition != new.definition).then(|| "Its definition differs.".into())
             }
             (Descriptor::Type(old), Descriptor::Type(new)) => type_difference(old, new),
@@ -145,37 +215,6 @@ pub(super) fn check_compatible(draft: &Draft<'_>, reused: &BTreeSet<u32>) -> Res
             let message = format!("existing {} is incompatible with the one in the backup", describe(&existing));
             return Err(SqlError::new(code::DATATYPE_MISMATCH, message)
                 .detail(difference)
-                .hint("Restore into an empty database with the option into_db."));
-        }
-    }
-    Ok(())
-}
-
-/// Refuses a restore after which the names in an index's functions would find other functions than those that built it.
-/// `restored` has the backup's OIDs, and `after` is the resulting catalog.
-pub(super) fn check_function_indexes(
-    draft: &Draft<'_>,
-    restored: &[Descriptor],
-    after: &Catalog,
-) -> Result<(), SqlError> {
-    let reached = |catalog: &Catalog, table: &TableDescriptor| -> BTreeSet<u32> {
-        table.function_index_columns().flat_map(|column| Reachable::of(catalog, column).functions.into_keys()).collect()
-    };
-
-    let existing = draft.target.tables_with_function_indexes();
-    let mut expected = Vec::from_iter(existing.map(|table| (table.id, reached(draft.target, table.descriptor()))));
-    for object in restored {
-        if let Descriptor::Table(old) = object {
-            let functions = reached(draft.source, old).into_iter().map(|id| draft.ids.object(id));
-            expected.push((draft.ids.object(old.id), functions.collect()));
-        }
-    }
-
-    for (id, functions) in expected {
-        if let Some(table) = after.table(id).filter(|table| reached(after, table.descriptor()) != functions) {
-            let message =
-                format!("the restore would change the functions that an index of table \"{}\" calls", table.name);
-            return Err(SqlError::new(code::DATATYPE_MISMATCH, message)
                 .hint("Restore into an empty database with the option into_db."));
         }
     }
@@ -207,13 +246,8 @@ fn type_difference(old: &TypeDescriptor, new: &TypeDescriptor) -> Option<String>
             (!is_same).then(|| "The attributes differ.".to_owned())
         }
         (TypeDefinition::Domain(old), TypeDefinition::Domain(new)) => {
-            if old.over != new.over || (new.not_null && !old.not_null) {
-                return Some("The base types or the NOT NULL constraints differ.".to_owned());
-            }
-            let mut valid = new.checks.iter().filter(|check| !check.not_valid);
-            let added =
-                valid.find(|new| old.checks.iter().all(|old| old.not_valid || old.expression != new.expression))?;
-            Some(format!("The backup's rows may violate constraint \"{}\".", added.name))
+            let is_stricter = old.over != new.over || (new.not_null && !old.not_null);
+            is_stricter.then(|| "The base types or the NOT NULL constraints differ.".to_owned())
         }
         (TypeDefinition::Range(_), TypeDefinition::Range(_))
         | (TypeDefinition::Multirange(_), TypeDefinition::Multirange(_)) => {
@@ -235,6 +269,6 @@ fn routine_difference(old: &RoutineDescriptor, new: &RoutineDescriptor, has_stor
     }
 
     let is_same = old.computes_same_as(new) && old.volatility == new.volatility;
-    (has_stored_results && !is_same)
-        .then(|| "An index or a generated column stores results of the old definition.".to_owned())
+    (has_stored_results && !is_same && new.volatility != RoutineVolatility::Immutable)
+        .then(|| "An index or a generated column calls it, but it is not IMMUTABLE.".to_owned())
 }

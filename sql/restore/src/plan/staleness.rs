@@ -1,0 +1,189 @@
+//! Finds the expressions of restored tables that may have other values in this cluster than in the backup.
+//!
+//! An expression is stale if it depends on a locale that differs, if its names lead to other objects, or if one of those
+//! has another definition.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use sql_backup::Needs;
+use sql_bind::index_functions::Reachable;
+use sql_catalog::definition::StoredDefinition;
+use sql_catalog::{Catalog, ColumnDescriptor, Descriptor, Table, TableDescriptor};
+use sql_error::{SqlError, code};
+use sql_types::PgType;
+
+use super::draft::{Draft, database_of, is_relation, needs_of};
+use super::matching::has_same_meaning;
+
+/// All OIDs are this cluster's.
+#[derive(Default)]
+pub(crate) struct Staleness {
+    /// By table.
+    pub(super) tables: BTreeMap<u32, StaleParts>,
+    /// The existing objects that decide the values of the tables' expressions.
+    pub basis: BTreeSet<u32>,
+    /// A checksum of the stale parts, and of the definitions that they are rebuilt or validated with.
+    pub checksum: u32,
+}
+
+#[derive(Clone, Default)]
+pub(super) struct StaleParts {
+    pub columns: BTreeSet<u32>,
+    /// Those of the table and of its domains.
+    pub checks: BTreeSet<u32>,
+}
+
+impl Staleness {
+    /// `after` has the restored objects.
+    ///
+    /// # Errors
+    /// 42804 if those would make the index of an existing table stale.
+    pub(super) fn of(draft: &Draft<'_>, after: &Catalog) -> Result<Staleness, SqlError> {
+        let mut result = Staleness::default();
+        for (old_id, objects) in draft.tables_by_database() {
+            let new_id = draft.ids.object(old_id);
+            let locale = |catalog: &Catalog, id: u32| catalog.database_by_id(id).map(|found| found.locale.clone());
+            let mut comparison = Comparison {
+                draft,
+                after,
+                old_needs: needs_of(draft.source, old_id),
+                new_needs: needs_of(after, new_id),
+                changes_locale: locale(draft.source, old_id) != locale(after, new_id),
+                result: &mut result,
+            };
+
+            comparison.check_existing_indexes(new_id)?;
+            for object in objects {
+                if let (Descriptor::Table(old), Some(new)) = (object, after.table(draft.ids.object(object.id()))) {
+                    comparison.table(old, new);
+                }
+            }
+        }
+        Ok(result)
+    }
+
+    /// Whether a table's rows must be checked.
+    pub(super) fn needs_validation(&self, after: &Catalog, table: &Table) -> bool {
+        let is_stale = |table: &Table, column: &ColumnDescriptor| {
+            self.tables.get(&table.id).is_some_and(|stale| stale.columns.contains(&column.id))
+        };
+        let mut ancestors = after.partition_ancestors(table).into_iter();
+
+        self.tables.get(&table.id).is_some_and(|stale| !stale.checks.is_empty())
+            || table.columns.iter().any(|column| !column.is_virtual() && is_stale(table, column))
+            || ancestors.any(|parent| parent.partition_columns().any(|column| is_stale(parent, column)))
+    }
+}
+
+/// Compares one database of the backup with the one that gets its tables.
+struct Comparison<'a> {
+    draft: &'a Draft<'a>,
+    after: &'a Catalog,
+    old_needs: Needs,
+    new_needs: Needs,
+    changes_locale: bool,
+    result: &'a mut Staleness,
+}
+
+impl Comparison<'_> {
+    fn table(&mut self, old: &TableDescriptor, new: &Table) {
+        let schema_id = old.schema_id;
+        let mut stale = StaleParts::default();
+        for (old, new) in old.columns.iter().zip(&new.columns) {
+            if let Some(expression) = &new.generated
+                && self.is_stale(schema_id, old.generated.as_ref(), expression, &new.function_settings)
+            {
+                stale.columns.insert(new.id);
+            }
+        }
+        for (old, new) in old.checks.iter().zip(&new.checks) {
+            if !new.not_valid && self.is_stale(schema_id, Some(&old.expression), &new.expression, &[]) {
+                stale.checks.insert(new.id);
+            }
+        }
+
+        for ty in &old.types {
+            let translated = self.draft.ids.descriptor(Descriptor::Type(ty.clone()));
+            let Descriptor::Type(translated) = translated else { continue };
+            let current = new.types.iter().find(|own| own.id == translated.id).and_then(|own| own.domain());
+            let (Some(saved), Some(translated), Some(current)) = (ty.domain(), translated.domain(), current) else {
+                continue;
+            };
+
+            for check in current.checks.iter().filter(|check| !check.not_valid) {
+                let same =
+                    translated.checks.iter().position(|own| !own.not_valid && own.expression == check.expression);
+                let former = same.map(|position| &saved.checks[position].expression);
+                if self.is_stale(schema_id, former, &check.expression, &[]) {
+                    stale.checks.insert(check.id);
+                }
+            }
+        }
+        self.result.tables.insert(new.id, stale);
+    }
+
+    /// `old` and `schema_id` are the backup's. An expression that the backup lacks is stale.
+    fn is_stale(
+        &mut self,
+        schema_id: u32,
+        old: Option<&StoredDefinition>,
+        new: &StoredDefinition,
+        settings: &[(String, String)],
+    ) -> bool {
+        let Draft { source, target, ids, .. } = self.draft;
+        let current = definitions(self.after, self.new_needs.of_expression(ids.object(schema_id), new, settings));
+        self.result.basis.extend(current.keys().filter(|id| target.descriptor(**id).is_some()));
+
+        let is_same = old.is_some_and(|old| {
+            let former = definitions(source, self.old_needs.of_expression(schema_id, old, settings));
+            former.len() == current.len()
+                && former.into_iter().all(|(id, old)| {
+                    current.get(&ids.object(id)).is_some_and(|new| has_same_meaning(&ids.descriptor(old), new))
+                })
+        });
+        if is_same && !(self.changes_locale && depends_on_locale(new)) {
+            return false;
+        }
+
+        let bytes = serde_json::to_vec(&(new, &current)).expect("descriptors are stored as JSON");
+        self.result.checksum = crc32c::crc32c_append(self.result.checksum, &bytes);
+        true
+    }
+
+    /// A restored overload could take over a call in the function of an existing index.
+    fn check_existing_indexes(&self, database_id: u32) -> Result<(), SqlError> {
+        let target = self.draft.target;
+        let is_affected = |table: &Table, column: &ColumnDescriptor| {
+            let mut added = Reachable::of(self.after, column).functions;
+            added.retain(|id, _| target.routine(*id).is_none());
+            column.generated.as_ref().filter(|_| !added.is_empty()).is_some_and(|expression| {
+                let needed = self.new_needs.of_expression(table.schema_id, expression, &column.function_settings);
+                added.keys().any(|id| needed.contains(id))
+            })
+        };
+
+        for table in target.tables_with_function_indexes() {
+            if database_of(target, table.schema_id) == Some(database_id)
+                && table.function_index_columns().any(|column| is_affected(table, column))
+            {
+                let message =
+                    format!("the restore would change the functions that an index of table \"{}\" calls", table.name);
+                return Err(SqlError::new(code::DATATYPE_MISMATCH, message)
+                    .hint("Restore into an empty database with the option into_db."));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The routines, types, collations, text search objects and extensions among these objects.
+fn definitions(catalog: &Catalog, ids: BTreeSet<u32>) -> BTreeMap<u32, Descriptor> {
+    let ids = ids.into_iter().filter(|id| !is_relation(catalog, *id) && catalog.schema_by_id(*id).is_none());
+    ids.filter_map(|id| Some((id, catalog.descriptor(id)?))).collect()
+}
+
+/// Applies the rule for index expressions to any expression.
+fn depends_on_locale(expression: &StoredDefinition) -> bool {
+    let column = ColumnDescriptor::new(0, "", &PgType::Bool.into());
+    ColumnDescriptor { hidden: true, generated: Some(expression.clone()), ..column }.depends_on_locale()
+}
