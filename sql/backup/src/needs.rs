@@ -74,6 +74,11 @@ impl Needs {
             .any(|ty| matches!(ty, Regclass | Regnamespace | Regoperator | Regproc | Regprocedure | Regtype))
     }
 
+    /// Whether a table's rows can name text search configurations or dictionaries.
+    pub fn has_configurations(table: &TableDescriptor) -> bool {
+        stored_types(table).any(is_text_search)
+    }
+
     fn mentions(&self, routine: &RoutineDescriptor) -> Rc<Mentions> {
         let parse = || Rc::new(Mentions::of(routine.language, &routine.body));
         self.parsed.borrow_mut().entry(routine.body.clone()).or_insert_with(parse).clone()
@@ -162,7 +167,7 @@ impl<'a> Search<'a> {
 
     fn table(&mut self, table: &TableDescriptor) {
         self.add(table.types.iter().map(|ty| ty.id));
-        if stored_types(table).any(is_text_search) {
+        if Needs::has_configurations(table) {
             self.any_configuration();
         }
 

@@ -37,6 +37,9 @@ pub(crate) struct Connections {
     /// The objects that `regtype` and similar values in the rows name.
     #[serde(rename = "named_by_values")]
     pub named_by_values: Vec<u32>,
+    /// The text search objects that values name, and that the backup lacks.
+    #[serde(rename = "unsaved_configurations")]
+    pub unsaved_configurations: Vec<u32>,
     /// The sequences whose positions the backup lacks.
     #[serde(rename = "unsaved_sequences")]
     pub unsaved_sequences: Vec<u32>,

@@ -8,7 +8,7 @@ use kv_types::version::Feature;
 use sql_backup::{Chain, Needs, Node, Rows, Snapshot, Store};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::sequence_counter::{CounterRecord, SequenceState};
-use sql_catalog::{Catalog, Descriptor, Table};
+use sql_catalog::{Catalog, Descriptor, FIRST_USER_ID, Table};
 use sql_context::SessionView;
 use sql_error::{SqlError, code};
 use sql_execute::codec::decode_row;
@@ -22,6 +22,9 @@ use crate::request::{Connections, RestoreRequest, SCHEMA_ONLY, SKIP_SEQUENCES, S
 /// An older node that took the job over would publish the tables alone, or leave their foreign keys unvalidated.
 const CONNECTIONS: Feature = Feature::v6("connecting restored tables to existing ones");
 
+/// Bounds the size of the job's payload, since a value can be any number.
+const UNKNOWN_MAX: usize = 1_000;
+
 /// `None` unless the request is for tables, and the cluster can connect them.
 pub(crate) async fn connections(
     node: &Node,
@@ -34,32 +37,41 @@ pub(crate) async fn connections(
         return Ok(None);
     }
 
+    // Older backups of tables do not have the text search objects that only values name.
+    let lacks_configurations = snapshot.catalog.databases().any(|one| !snapshot.whole_databases.contains(&one.id))
+        && chain.layers.iter().any(|layer| layer.cluster_version < CONNECTIONS.since.0);
+
     let mut named = BTreeSet::new();
     let tables = Vec::from_iter(ids.iter().flat_map(|id| snapshot.catalog.table_tree(*id)));
     for table in tables {
-        if table.kind().has_storage() && Needs::are_in_rows(table) && !request.has(SCHEMA_ONLY) {
+        let may_lack = Needs::are_in_rows(table) || (lacks_configurations && Needs::has_configurations(table));
+        if table.kind().has_storage() && may_lack && !request.has(SCHEMA_ONLY) {
             named.extend(named_objects(node, chain, snapshot, table).await?);
         }
     }
+
+    let known = known_ids(snapshot);
+    let (named_by_values, unsaved_configurations) = named.into_iter().partition(|id| known.contains(id));
 
     let cluster_id = sql_backup::cluster_id(node).await?;
     let unsaved = snapshot.neighbors.iter().filter(|object| matches!(object, Descriptor::Sequence(_)));
     Ok(Some(Connections {
         is_same_cluster: chain.layers.iter().all(|layer| layer.cluster_id == cluster_id),
-        named_by_values: Vec::from_iter(named),
+        named_by_values,
+        unsaved_configurations,
         unsaved_sequences: unsaved.map(Descriptor::id).collect(),
         stale_checksum: 0,
     }))
 }
 
-/// The objects of the backup that the `regtype` and similar values of a table name.
+/// The objects of the backup that the `regtype` and similar values of a table name, and unknown text search objects.
 async fn named_objects(
     node: &Node,
     chain: &Chain,
     snapshot: &Snapshot,
     table: &Table,
 ) -> Result<BTreeSet<u32>, SqlError> {
-    let known = BTreeSet::from_iter(snapshot.descriptors.iter().chain(&snapshot.neighbors).flat_map(defined_ids));
+    let known = known_ids(snapshot);
     let mut named = BTreeSet::new();
     let mut slice = TimeSlice::begin();
 
@@ -69,7 +81,13 @@ async fn named_objects(
             for (_, row) in batch.iter() {
                 slice.give_way().await;
                 for (column, value) in table.columns.iter().zip(&decode_row(table, row)?) {
-                    visit_aliases(value, column.ty, &mut |oid| named.extend(known.get(&oid).copied()));
+                    visit_aliases(value, column.ty, &mut |ty, oid| {
+                        let is_text_search = matches!(ty, PgType::Regconfig | PgType::Regdictionary);
+                        if known.contains(&oid) || (is_text_search && oid >= FIRST_USER_ID && named.len() < UNKNOWN_MAX)
+                        {
+                            named.insert(oid);
+                        }
+                    });
                 }
             }
         }
@@ -77,9 +95,13 @@ async fn named_objects(
     Ok(named)
 }
 
-fn visit_aliases(value: &Datum, ty: PgType, visit: &mut dyn FnMut(u32)) {
+fn known_ids(snapshot: &Snapshot) -> BTreeSet<u32> {
+    snapshot.descriptors.iter().chain(&snapshot.neighbors).flat_map(defined_ids).collect()
+}
+
+fn visit_aliases(value: &Datum, ty: PgType, visit: &mut dyn FnMut(PgType, u32)) {
     match value {
-        Datum::Oid(oid) if !matches!(ty, PgType::Oid | PgType::Xid) => visit(*oid),
+        Datum::Oid(oid) if !matches!(ty, PgType::Oid | PgType::Xid) => visit(ty, *oid),
         Datum::Array(array) => array.values.iter().for_each(|element| visit_aliases(element, array.element, visit)),
         Datum::Record(record) => {
             for (field, value) in record.fields.iter().zip(&record.values) {

@@ -20,8 +20,13 @@ fn restore_job() {
         role: 3,
         connections: None,
     };
-    let connections =
-        Connections { is_same_cluster: true, named_by_values: vec![1], unsaved_sequences: vec![2], stale_checksum: 3 };
+    let connections = Connections {
+        is_same_cluster: true,
+        named_by_values: vec![1],
+        unsaved_configurations: vec![4],
+        unsaved_sequences: vec![2],
+        stale_checksum: 3,
+    };
     let connected = RestoreRequest {
         flags: [].into(),
         connections: Some(golden.json("Connections", connections)),

@@ -78,6 +78,11 @@ impl<'a> Draft<'a> {
         is_without_rows(self.source, id) && !known.unsaved_sequences.contains(&id)
     }
 
+    /// The objects that values in the rows name.
+    pub fn named_by_values(&self) -> &'a [u32] {
+        self.request.connections.as_ref().map(|known| known.named_by_values.as_slice()).unwrap_or_default()
+    }
+
     /// The relations of a RESTORE TABLE, by their database in the backup. Other restores have none.
     pub fn tables_by_database(&self) -> BTreeMap<u32, Vec<&Descriptor>> {
         let mut databases: BTreeMap<u32, Vec<&Descriptor>> = BTreeMap::new();

@@ -61,7 +61,7 @@ impl Extras {
     }
 
     fn add_needed(&mut self, draft: &Draft<'_>, database_id: u32, objects: &[&Descriptor]) {
-        let named = draft.request.connections.as_ref().map_or(&[][..], |known| &known.named_by_values[..]);
+        let named = draft.named_by_values();
         // An existing object that was redefined has other needs, which are not the restore's concern.
         let follows = |id: u32| {
             let both = draft.source.descriptor(id).zip(draft.existing(id));

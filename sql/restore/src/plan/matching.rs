@@ -37,6 +37,7 @@ pub(super) fn match_existing(draft: &mut Draft<'_>) -> Result<(), SqlError> {
                         .hint("Create it, or name another with the option into_db.")
                 })?;
                 match_database(draft, database.id, existing.id);
+                match_unsaved_configurations(draft, existing.id);
             }
         }
     }
@@ -172,6 +173,22 @@ fn match_relations(draft: &mut Draft<'_>, old_database: u32, new_database: u32) 
     }
 }
 
+/// Only the cluster that wrote the backup can know the name of an object that the backup lacks.
+fn match_unsaved_configurations(draft: &mut Draft<'_>, database_id: u32) {
+    let Draft { target, request, .. } = *draft;
+    let Some(known) = &request.connections else { return };
+    for &id in &known.unsaved_configurations {
+        let existing = target.object(id).filter(|_| known.is_same_cluster).and_then(|original| {
+            let schema = target.schema(database_id, &target.schema_by_id(original.schema_id)?.name)?;
+            target.object_in(schema.id, original.class(), &original.name)
+        });
+        match existing {
+            Some(new) => _ = draft.ids.namesakes.insert(id, new.id),
+            None => draft.notices.push(format!("some values name text search object {id}, which the backup lacks")),
+        }
+    }
+}
+
 fn type_ids(old: &TypeDescriptor, new: &TypeDescriptor) -> Vec<(u32, u32)> {
     let labels = old.labels().iter().filter_map(|label| {
         new.labels().iter().find(|other| other.label == label.label).map(|other| (label.id, other.id))
@@ -246,8 +263,7 @@ fn type_difference(old: &TypeDescriptor, new: &TypeDescriptor) -> Option<String>
             (!is_same).then(|| "The attributes differ.".to_owned())
         }
         (TypeDefinition::Domain(old), TypeDefinition::Domain(new)) => {
-            let is_stricter = old.over != new.over || (new.not_null && !old.not_null);
-            is_stricter.then(|| "The base types or the NOT NULL constraints differ.".to_owned())
+            (old.over != new.over).then(|| "The base types differ.".to_owned())
         }
         (TypeDefinition::Range(_), TypeDefinition::Range(_))
         | (TypeDefinition::Multirange(_), TypeDefinition::Multirange(_)) => {

@@ -31,6 +31,8 @@ pub(super) struct StaleParts {
     pub columns: BTreeSet<u32>,
     /// Those of the table and of its domains.
     pub checks: BTreeSet<u32>,
+    /// Whether one of its domains has become NOT NULL.
+    forbids_nulls: bool,
 }
 
 impl Staleness {
@@ -69,7 +71,7 @@ impl Staleness {
         };
         let mut ancestors = after.partition_ancestors(table).into_iter();
 
-        self.tables.get(&table.id).is_some_and(|stale| !stale.checks.is_empty())
+        self.tables.get(&table.id).is_some_and(|stale| stale.forbids_nulls || !stale.checks.is_empty())
             || table.columns.iter().any(|column| !column.is_virtual() && is_stale(table, column))
             || ancestors.any(|parent| parent.partition_columns().any(|column| is_stale(parent, column)))
     }
@@ -89,9 +91,13 @@ impl Comparison<'_> {
     fn table(&mut self, old: &TableDescriptor, new: &Table) {
         let schema_id = old.schema_id;
         let mut stale = StaleParts::default();
+        let connections = self.draft.request.connections.as_ref();
+        let has_unknown_values =
+            Needs::has_configurations(old) && connections.is_some_and(|known| !known.unsaved_configurations.is_empty());
         for (old, new) in old.columns.iter().zip(&new.columns) {
             if let Some(expression) = &new.generated
-                && self.is_stale(schema_id, old.generated.as_ref(), expression, &new.function_settings)
+                && (self.is_stale(schema_id, old.generated.as_ref(), expression, &new.function_settings)
+                    || (has_unknown_values && new.is_virtual()))
             {
                 stale.columns.insert(new.id);
             }
@@ -110,6 +116,7 @@ impl Comparison<'_> {
                 continue;
             };
 
+            stale.forbids_nulls |= current.not_null && !saved.not_null;
             for check in current.checks.iter().filter(|check| !check.not_valid) {
                 let same =
                     translated.checks.iter().position(|own| !own.not_valid && own.expression == check.expression);
@@ -118,6 +125,9 @@ impl Comparison<'_> {
                     stale.checks.insert(check.id);
                 }
             }
+        }
+        if stale.forbids_nulls {
+            self.result.checksum = crc32c::crc32c_append(self.result.checksum, &new.id.to_be_bytes());
         }
         self.result.tables.insert(new.id, stale);
     }
