@@ -165,6 +165,26 @@ async fn a_hung_bucket_stops_only_its_own_jobs() -> Result<()> {
     eventually(async || metric(&node, "sql_memory_bytes").await.is_ok_and(|bytes| bytes == 0.0)).await
 }
 
+#[tokio::test]
+#[ignore = "slow"]
+async fn a_backup_that_waits_for_a_lock_stops_no_other() -> Result<()> {
+    let (_data, _node, client) = start().await?;
+    for statement in [
+        "CREATE TABLE other AS SELECT 1 AS n",
+        "BEGIN; TABLE other; DELETE FROM t WHERE id = 1; PREPARE TRANSACTION 'forgotten'",
+        "UPDATE other SET n = 2",
+    ] {
+        client.batch_execute(statement).await?;
+    }
+    let job = detach(&client, "BACKUP TABLE t INTO 'nodelocal://1/t' WITH").await?;
+    await_job(&client, job, "running_status LIKE '%forgotten%'").await?;
+
+    let other = detach(&client, "BACKUP TABLE other INTO 'nodelocal://1/other' WITH").await?;
+    await_job(&client, other, "status = 'succeeded'").await?;
+    client.batch_execute("COMMIT PREPARED 'forgotten'").await?;
+    await_job(&client, job, "status = 'succeeded'").await
+}
+
 /// A node with little memory, and a table `t` that takes three files.
 async fn start() -> Result<(TempDir, Node, Client)> {
     let data = tempfile::tempdir()?;

@@ -49,6 +49,10 @@ struct Lane {
 pub(crate) struct Permit {
     buffers: Arc<Buffers>,
     bytes: usize,
+    place: Option<Place>,
+}
+
+struct Place {
     _lane: Arc<Lane>,
     _slot: OwnedSemaphorePermit,
     _overdraft: Option<OwnedMutexGuard<()>>,
@@ -73,7 +77,8 @@ impl Buffers {
             overdraft = Some(lane.overdraft.clone().lock_owned().await);
             self.change(&mut self.usage.lock(), 0, bytes);
         }
-        Permit { buffers: self.clone(), bytes, _lane: lane, _slot: slot, _overdraft: overdraft }
+        let place = Some(Place { _lane: lane, _slot: slot, _overdraft: overdraft });
+        Permit { buffers: self.clone(), bytes, place }
     }
 
     fn lane(&self, store: String, activity: Activity) -> Arc<Lane> {
@@ -110,6 +115,11 @@ impl Buffers {
 }
 
 impl Permit {
+    /// Lets the next in the lane start. The memory stays charged.
+    pub fn leave_lane(&mut self) {
+        drop(self.place.take());
+    }
+
     /// Replaces the estimate, without waiting.
     pub fn resize(&mut self, bytes: usize) {
         self.buffers.change(&mut self.buffers.usage.lock(), self.bytes, bytes);

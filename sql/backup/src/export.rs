@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use prost::Message;
 use sql_error::SqlError;
-use tokio::time::Instant;
-use txn::Timestamp;
+use tokio::time::{Instant, timeout};
+use txn::{Database, Exported, Timestamp};
 
-use crate::buffers::Activity;
+use crate::buffers::{Activity, Permit};
 use crate::file::append_block;
 use crate::manifest::DataFile;
 use crate::mutation::{self, Mutant};
@@ -65,7 +65,7 @@ pub(crate) async fn run(node: Arc<Node>, task: ExportTask) -> Result<WrittenFile
 
     let mut file = DataFile { start: pager.position.clone(), ..DataFile::default() };
     let mut blocks = Vec::new();
-    while let Some(page) = pager.next(database).await? {
+    while let Some(page) = next_page(&mut pager, database, &mut permit).await? {
         if page.count > 0 {
             file.entries += page.count;
             file.raw_bytes += page.versions.len() as u64;
@@ -89,4 +89,16 @@ pub(crate) async fn run(node: Arc<Node>, task: ExportTask) -> Result<WrittenFile
 
     let history_start = if pager.export.since > wanted_since { pager.export.since } else { Timestamp::MIN };
     Ok(WrittenFiles { files: vec![file], history_start })
+}
+
+/// A page may wait indefinitely for a lock or a range, and other backups must not queue behind it. Such a page is the
+/// task's last one.
+async fn next_page(pager: &mut Pager, database: &Database, permit: &mut Permit) -> Result<Option<Exported>, SqlError> {
+    let mut page = Box::pin(pager.next(database));
+    if let Ok(page) = timeout(TASK_TIME, &mut page).await {
+        return page;
+    }
+
+    permit.leave_lane();
+    page.await
 }
