@@ -1,12 +1,17 @@
 //! Reads the sequence counters of a backup.
 //!
-//! Invariant (`counters_cover_rows`): a backup has the furthest state of each counter from the restored time until
-//! after the rows were read. Neither end of that interval would do alone:
+//! Invariant (`counters_cover_rows`): for each restorable time, a backup has the furthest value that was drawn from then
+//! until after the rows were read. Neither end of that interval would do alone:
 //!
 //! ```text
 //!   a transaction begins at 5 ─▶ nextval at 12 ─▶ it commits at 5 ─▶ the snapshot at 10 has the row, not the increment
 //!   snapshot at 10 ─▶ setval(1) at 15 ─▶ the current counter is below the snapshot's rows
 //! ```
+//!
+//! A later `setval`, restart or exhaustion may be the mistake that a restore is meant to undo. So the backup also has the
+//! state before that jump, and the restore looks in the rows for values beyond it.
+
+mod history;
 
 use std::collections::BTreeMap;
 
@@ -16,6 +21,7 @@ use sql_catalog::{Descriptor, SequenceDescriptor, sequence_key};
 use sql_error::SqlError;
 use txn::{Span, Timestamp};
 
+use self::history::{History, Step};
 use crate::manifest::{CounterValue, Manifest};
 use crate::mutation::{self, Mutant};
 use crate::node::Node;
@@ -25,16 +31,10 @@ use crate::selection::Selection;
 
 const CONCURRENT_READS: usize = 16;
 
-/// The highest position of a counter, and the last timestamp at which it was written.
-type Peak = Option<(i64, Timestamp)>;
-
 struct Counter<'a> {
     /// The newest definition that uses it.
     sequence: &'a SequenceDescriptor,
-    since_end: Peak,
-    since_history_start: Peak,
-    /// Whether the version at the backup's end has been seen. Versions arrive newest first.
-    has_passed_end: bool,
+    history: History,
 }
 
 /// Adds the counters to a manifest whose rows have been exported.
@@ -44,24 +44,28 @@ pub(crate) async fn read(node: &Node, selection: &Selection, manifest: &mut Mani
     let mut counters = BTreeMap::new();
     for descriptor in selection.descriptors() {
         if let Descriptor::Sequence(sequence) = descriptor {
-            let counter = Counter { sequence, since_end: None, since_history_start: None, has_passed_end: false };
-            counters.entry(sequence_key(sequence.counter().id)).or_insert(counter);
+            let id = sequence.counter().id;
+            counters.entry(sequence_key(id)).or_insert_with(|| Counter { sequence, history: History::new(id) });
         }
     }
     let Some((first, last)) = counters.keys().next().zip(counters.keys().next_back()) else { return Ok(()) };
 
-    let span = Span { start: first.clone(), end: kv_types::keys::next(last) };
+    let prefix_len = first.len();
+    let span = Span { start: first.clone(), end: kv_types::keys::prefix_end(last) };
     let pager = Pager::history(span, manifest.covered_since(), since_max(manifest), node.database.now()?);
-    let end = manifest.end;
     let observe = |key: &[u8], timestamp, value: Option<&[u8]>| {
-        if let Some(counter) = counters.get_mut(key) {
-            counter.observe(timestamp, value, end);
+        if let Some(prefix) = key.get(..prefix_len)
+            && let Some(counter) = counters.get_mut(prefix)
+            && let Some(value) = value
+        {
+            counter.history.observe(key, timestamp, value);
         }
     };
     manifest.raise_history_start(pager.for_each(&node.database, observe).await?);
 
+    let (start, end) = (manifest.covered_since(), manifest.end);
     for some in Vec::from_iter(counters.into_values()).chunks(CONCURRENT_READS) {
-        let reads = Vec::from_iter(some.iter().map(|counter| counter.values(node, end, manifest.history_start)));
+        let reads = Vec::from_iter(some.iter().map(|counter| counter.values(node, start, end)));
         let values = try_join_all(reads).await?;
         manifest.counters.extend(values.into_iter().flatten());
     }
@@ -69,46 +73,72 @@ pub(crate) async fn read(node: &Node, selection: &Selection, manifest: &mut Mani
 }
 
 impl Counter<'_> {
-    fn observe(&mut self, timestamp: Timestamp, value: Option<&[u8]>, end: Timestamp) {
-        // A retired counter has no position.
-        let position = value.and_then(|value| value.try_into().ok()).map(i64::from_be_bytes);
-        self.since_history_start = self.since_history_start.max(position.map(|position| (position, timestamp)));
-        if !self.has_passed_end {
-            self.since_end = self.since_history_start;
+    /// Its values for the times in `[start, end]`, newest first.
+    async fn values(&self, node: &Node, start: Timestamp, end: Timestamp) -> Result<Vec<CounterValue>, SqlError> {
+        let mut steps = self.history.steps(self.sequence)?;
+        let mut successor = None;
+        match CounterRecord::read(&node.database, self.sequence.counter().id).await? {
+            Some(current) => self.add_current(node, &mut steps, current).await,
+            None => successor = self.successor_value(node).await?,
         }
-        self.has_passed_end = timestamp <= end;
-    }
 
-    /// Its values for the end and for the history, in that order.
-    async fn values(
-        &self,
-        node: &Node,
-        end: Timestamp,
-        history_start: Option<Timestamp>,
-    ) -> Result<Vec<CounterValue>, SqlError> {
-        let counter_id = self.sequence.counter().id;
-        let current = CounterRecord::read(&node.database, counter_id).await?;
-        let successor = if current.is_none() { self.successor_value(node).await? } else { None };
-
-        let mut values = Vec::new();
-        for (since, peak) in [(Some(end), self.since_end), (history_start, self.since_history_start)] {
-            let Some(since) = since else { continue };
-            let record = match peak {
-                _ if mutation::is(Mutant::CountersAtSnapshot) => {
-                    CounterRecord::read_as_of(&node.database, counter_id, end).await?
-                }
-                Some((position, timestamp)) if current.is_none_or(|current| current.end < position) => {
-                    CounterRecord::read_as_of(&node.database, counter_id, timestamp.max(since)).await?
-                }
-                _ => current,
-            };
-
-            let SequenceState { last_value, is_called } = record.unwrap_or_default().state(self.sequence);
-            let further = successor.filter(|value| value.cmp(&last_value) != 0.cmp(&self.sequence.increment));
-            let is_called = is_called || further.is_some();
-            values.push(CounterValue { counter_id, since, last_value: further.unwrap_or(last_value), is_called });
+        let mut values: Vec<CounterValue> = Vec::new();
+        for (at, step) in steps.iter().enumerate().rev().filter(|(_, step)| step.since <= end) {
+            let later = if mutation::is(Mutant::CountersAtSnapshot) { &steps[at..=at] } else { &steps[at..] };
+            let value = self.value(later, successor);
+            values.pop_if(|newer| CounterValue { since: value.since, ..*newer } == value);
+            values.push(value);
+            if step.since <= start {
+                break;
+            }
         }
         Ok(values)
+    }
+
+    /// Adds the newest increment, which only a locking read is sure to see, less the values that are still cached.
+    async fn add_current(&self, node: &Node, steps: &mut Vec<Step>, mut record: CounterRecord) {
+        let set_at = steps.last().and_then(|last| last.set_at);
+        let since = steps.pop_if(|last| last.record == record).map_or(Timestamp::MAX, |last| last.since);
+        if self.sequence.cache == 0 && record.has_moved() {
+            record.end =
+                node.resources.peers.first_unused_position(self.sequence.counter().id, record.end, false).await;
+        }
+        steps.push(Step { since, set_at, record });
+    }
+
+    /// The value for the time of the first step.
+    fn value(&self, steps: &[Step], successor: Option<i64>) -> CounterValue {
+        let (sequence, first) = (self.sequence, &steps[0]);
+        let further = |peak: CounterRecord, step: &Step| if step.record.end > peak.end { step.record } else { peak };
+        let with_successor = |record: CounterRecord| {
+            let state = record.state(sequence);
+            let beyond = successor.filter(|value| value.cmp(&state.last_value) != 0.cmp(&sequence.increment));
+            beyond.map_or(state, |last_value| SequenceState { last_value, is_called: true })
+        };
+
+        let draws = steps.windows(2).filter(|pair| {
+            let is_refused = pair[0].set_at == pair[1].set_at && self.is_exhausted(pair[0].record);
+            pair[1].record.has_moved() && !is_refused
+        });
+        let drawn = with_successor(draws.map(|pair| &pair[1]).fold(first.record, further));
+        let furthest = with_successor(steps.iter().fold(first.record, further));
+
+        let until_set = steps.iter().take_while(|step| step.set_at == first.set_at).fold(first.record, further);
+        let before = if self.is_exhausted(until_set) { first.record } else { until_set };
+        let before = Some(before.state(sequence)).filter(|before| *before != furthest);
+        CounterValue {
+            counter_id: sequence.counter().id,
+            since: first.since,
+            last_value: drawn.last_value,
+            is_called: drawn.is_called,
+            before_jump: before.map(|before| before.last_value),
+            was_called: before.is_some_and(|before| before.is_called),
+            after_jump: before.map_or(0, |_| furthest.last_value),
+        }
+    }
+
+    fn is_exhausted(&self, mut record: CounterRecord) -> bool {
+        record.advance(self.sequence).is_none()
     }
 
     /// The last value of the counter that has replaced a retired one. Older transactions draw from it too.

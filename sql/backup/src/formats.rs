@@ -60,7 +60,10 @@ fn manifests() {
         Scope { targets: vec![Target::default()] }
         Target { path: vec!["d".into()] }
         Revision { key: blob(), timestamp: TIMESTAMP, value: Some(blob()) }
-        CounterValue { counter_id: U32, since: TIMESTAMP, last_value: I64, is_called: true }
+        CounterValue {
+            counter_id: U32, since: TIMESTAMP, last_value: I64, is_called: true, before_jump: Some(I64),
+            was_called: true, after_jump: I64,
+        }
         IndexSpan {
             table_id: U32, index_id: U32, is_primary: true, is_whole: true, since: TIMESTAMP, until: TIMESTAMP,
             files: vec![DataFile::default()],

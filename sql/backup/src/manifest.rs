@@ -39,7 +39,7 @@ pub struct Manifest {
     /// Descriptors, cluster settings and named zones: by key, then newest first.
     #[prost(message, repeated, tag = "10")]
     pub(crate) revisions: Vec<Revision>,
-    /// The states of its sequences.
+    /// The states of its sequences, each newest first.
     #[prost(message, repeated, tag = "11")]
     pub(crate) counters: Vec<CounterValue>,
     /// Its indexes, in key order.
@@ -59,7 +59,7 @@ pub(crate) struct Revision {
     pub value: Option<Bytes>,
 }
 
-/// The furthest state that a sequence's counter had between a timestamp and the end of the export.
+/// The state of a sequence's counter for restores from a timestamp on. It lies beyond all values that were drawn later.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct CounterValue {
     #[prost(uint32, tag = "1")]
@@ -70,6 +70,15 @@ pub(crate) struct CounterValue {
     pub last_value: i64,
     #[prost(bool, tag = "4")]
     pub is_called: bool,
+    /// If the sequence was later set, restarted or exhausted: its `last_value` before that.
+    #[prost(sint64, optional, tag = "5")]
+    pub before_jump: Option<i64>,
+    /// The `is_called` of that state.
+    #[prost(bool, tag = "6")]
+    pub was_called: bool,
+    /// With `before_jump`, the furthest value afterwards, drawn or not.
+    #[prost(sint64, tag = "7")]
+    pub after_jump: i64,
 }
 
 /// The versions of one index in `(since, until]`.

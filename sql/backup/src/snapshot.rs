@@ -10,7 +10,7 @@ use sql_catalog::{Catalog, Descriptor, NamedZone, SequenceDescriptor};
 use sql_error::{SqlError, code};
 use txn::{ExportPosition, Span, Timestamp};
 
-use crate::manifest::{DataFile, Manifest};
+use crate::manifest::{CounterValue, DataFile, Manifest};
 use crate::revisions::{catalog_of, descriptors_at, neighbors_at, visible_at};
 use crate::rows::{LayerFiles, Piece};
 use crate::scope::Scope;
@@ -37,7 +37,7 @@ pub struct Snapshot {
     pub settings: Vec<(String, String)>,
     /// A cluster's configured named zones.
     pub zones: Vec<(NamedZone, ZoneOptions)>,
-    counters: BTreeMap<u32, SequenceState>,
+    counters: BTreeMap<u32, CounterValue>,
     /// The stored files of each table and index ID, newest backup first.
     files: BTreeMap<(u32, u32), Vec<Vec<DataFile>>>,
 }
@@ -62,8 +62,7 @@ impl Snapshot {
 
         let mut counters = BTreeMap::new();
         for value in newest.counters.iter().filter(|value| value.since <= timestamp) {
-            let state = SequenceState { last_value: value.last_value, is_called: value.is_called };
-            counters.entry(value.counter_id).or_insert(state);
+            counters.entry(value.counter_id).or_insert(*value);
         }
 
         let spans = newest.spans.iter().filter(|span| (span.since..=span.until).contains(&timestamp));
@@ -82,13 +81,21 @@ impl Snapshot {
         })
     }
 
-    /// A state of one of its sequences that is at or beyond every value in its rows.
+    /// A state of one of its sequences that is at or beyond every value that its rows have drawn.
     ///
     /// # Errors
     /// XX001 if the backup lacks it.
     pub fn sequence_state(&self, sequence: &SequenceDescriptor) -> Result<SequenceState, SqlError> {
-        let state = self.counters.get(&sequence.counter().id).copied();
+        let value = self.counters.get(&sequence.counter().id);
+        let state = value.map(|value| SequenceState { last_value: value.last_value, is_called: value.is_called });
         state.ok_or_else(|| lacks(&format!("the value of sequence \"{}\"", sequence.name)))
+    }
+
+    /// If a sequence was later set, restarted or exhausted: its state before that, and its furthest value afterwards.
+    /// The rows of a transaction that was open at the time may have values between the two.
+    pub fn sequence_jump(&self, sequence: &SequenceDescriptor) -> Option<(SequenceState, i64)> {
+        let value = self.counters.get(&sequence.counter().id)?;
+        Some((SequenceState { last_value: value.before_jump?, is_called: value.was_called }, value.after_jump))
     }
 
     /// Divides an index into pieces that tile it. There are none if it has no versions.

@@ -56,24 +56,21 @@ impl CounterRecord {
         Self::read_locked(&transaction, counter, LockStrength::Share).await
     }
 
-    /// Reads a counter as it was at a timestamp.
-    pub async fn read_as_of(
-        database: &txn::Database,
-        counter: u32,
-        timestamp: txn::Timestamp,
-    ) -> Result<Option<Self>, SqlError> {
-        let transaction = database.begin(txn::TxnOptions { as_of: Some(timestamp), ..txn::TxnOptions::default() })?;
-        Self::read_locked(&transaction, counter, LockStrength::None).await
-    }
-
     async fn read_locked(
         transaction: &Transaction,
         counter: u32,
         lock: LockStrength,
     ) -> Result<Option<Self>, SqlError> {
-        let keys =
-            vec![keys::sequence_key(counter), keys::sequence_offset_key(counter), keys::sequence_set_key(counter)];
-        let values = transaction.get_many(keys, lock).await?;
+        Self::decode(&transaction.get_many(Self::keys(counter).to_vec(), lock).await?)
+    }
+
+    /// The keys of a counter, in order: its position, its offset, and the mark of the last `setval`.
+    pub fn keys(counter: u32) -> [Bytes; 3] {
+        [keys::sequence_key(counter), keys::sequence_offset_key(counter), keys::sequence_set_key(counter)]
+    }
+
+    /// Decodes the values of those three keys; `None` if the counter is retired.
+    pub fn decode(values: &[Option<Bytes>]) -> Result<Option<Self>, SqlError> {
         if values[0].as_ref().is_some_and(|value| value == RETIRED) {
             return Ok(None);
         }

@@ -28,7 +28,7 @@ impl Peers {
     }
 
     /// The first unused position of the block that ends at `end`. If its node does not answer, it counts as used up.
-    pub(crate) async fn first_unused_position(&self, counter: u32, end: i64, revoke: bool) -> i64 {
+    pub async fn first_unused_position(&self, counter: u32, end: i64, revoke: bool) -> i64 {
         let start_of = |block: Option<(i64, i64)>| block.filter(|block| block.1 == end).map(|block| block.0);
         if let Some(start) = start_of(self.manager.sequence_cache.unused(counter, revoke)) {
             return start;

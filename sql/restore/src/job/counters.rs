@@ -3,14 +3,16 @@
 use std::time::Duration;
 
 use kv_types::keys::prefix_end;
-use sql_catalog::Table;
-use sql_catalog::sequence_counter::CounterRecord;
+use sql_catalog::definition::{Constant, NodeKind};
+use sql_catalog::sequence_counter::{CounterRecord, SequenceState};
+use sql_catalog::{SequenceDescriptor, Table};
 use sql_context::RowIds;
 use sql_error::{SqlError, code};
 use sql_execute::codec::decode_row;
 use txn::{ScanRequest, Transaction, TxnOptions};
 
 use super::attempt::Attempt;
+use super::scan::IndexScan;
 use crate::plan::Plan;
 
 /// How far restored row IDs may be ahead of this cluster's clock.
@@ -25,9 +27,69 @@ pub(super) async fn write_sequences(
     for (old_id, new_id) in &plan.sequences {
         let both = attempt.snapshot.catalog.sequence(*old_id).zip(plan.catalog.sequence(*new_id));
         let (old, new) = both.expect("a plan lists only the sequences that it restores");
-        CounterRecord::at(new, attempt.snapshot.sequence_state(old)?)?.write(transaction, new.counter().id).await?;
+        let state = match attempt.snapshot.sequence_jump(old) {
+            Some(jump) if let Some(columns) = numbered_columns(plan, new) => {
+                Box::pin(state_by_rows(attempt, new, jump, &columns)).await?
+            }
+            _ => attempt.snapshot.sequence_state(old)?,
+        };
+        CounterRecord::at(new, state)?.write(transaction, new.counter().id).await?;
     }
     Ok(())
+}
+
+/// The tables and positions of the columns that a sequence numbers. `None` if there are none, or if a default disguises
+/// its values.
+fn numbered_columns<'a>(plan: &'a Plan, sequence: &SequenceDescriptor) -> Option<Vec<(&'a Table, usize)>> {
+    let mention = NodeKind::Constant(Constant::Object(sequence.id));
+    let mut columns: Vec<(&Table, usize)> = Vec::new();
+    for table in &plan.tables {
+        for column in &table.new.columns {
+            let default = column.default.as_ref().and_then(|stored| stored.resolved());
+            let default = default.filter(|tree| tree.nodes.iter().any(|node| node.kind == mention));
+            if default.is_none() && sequence.owned_by != Some((table.new.id, column.id)) {
+                continue;
+            }
+
+            // A plain default has only the call of nextval and its argument.
+            let nodes = default.into_iter().flat_map(|tree| &tree.nodes);
+            let operations = nodes.filter(|node| !matches!(node.kind, NodeKind::Cast | NodeKind::ImplicitCast));
+            if !column.ty.is_integer() || operations.count() > 2 {
+                return None;
+            }
+            for member in plan.catalog.table_tree(table.new.id) {
+                columns.extend(member.position(&column.name).map(|position| (&**member, position)));
+            }
+        }
+    }
+
+    columns.sort_by_key(|(table, position)| (table.id, *position));
+    columns.dedup_by_key(|(table, position)| (table.id, *position));
+    (!columns.is_empty()).then_some(columns)
+}
+
+/// Undoes a [jump](sql_backup::Snapshot::sequence_jump), as far as the restored rows have no values from it.
+async fn state_by_rows(
+    attempt: &Attempt<'_>,
+    sequence: &SequenceDescriptor,
+    (mut state, furthest): (SequenceState, i64),
+    columns: &[(&Table, usize)],
+) -> Result<SequenceState, SqlError> {
+    let rank = |value: i64| i128::from(value) * i128::from(sequence.increment.signum());
+    for &(table, position) in columns {
+        let codec = table.codec.only(|at| at == position);
+        let mut scan = IndexScan::new(attempt.node, table, &table.primary)?;
+        while let Some(page) = scan.next_page().await? {
+            for row in page {
+                if let Some(value) = codec.decode(&row.value)?[position].as_i64()
+                    && (rank(state.last_value)..=rank(furthest)).contains(&rank(value))
+                {
+                    state = SequenceState { last_value: value, is_called: true };
+                }
+            }
+        }
+    }
+    Ok(state)
 }
 
 /// A time from which row IDs are above all restored ones. Returns once it has passed: a node counts from its clock again
