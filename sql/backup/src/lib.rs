@@ -45,6 +45,7 @@ mod rows;
 mod scope;
 mod selection;
 mod snapshot;
+mod standalone;
 mod store;
 
 pub use buffers::Buffers;

@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 
-use sql_catalog::{Descriptor, RoleDescriptor};
+use sql_catalog::Descriptor;
 use sql_error::SqlError;
 use txn::{Database, Timestamp};
 
@@ -18,6 +18,7 @@ use crate::mutation::{self, Mutant};
 use crate::pager::Pager;
 use crate::revisions::{self, catalog_of, configuration_spans, descriptor_span, descriptors_at};
 use crate::selection::{ObjectHistory, Selection};
+use crate::standalone::{inherit_zones, sanitize};
 
 /// Adds the catalog and the spans to a manifest that has its scope and timestamps.
 ///
@@ -47,14 +48,19 @@ pub(crate) async fn plan(
     let (scope, end) = (manifest.scope.clone(), manifest.end);
     let select = move || {
         scope.check(&catalog_of(descriptors_at(&all, end)?))?;
-        Selection::new(&scope, &all)
+        let mut selection = Selection::new(&scope, &all)?;
+        inherit_zones(&mut selection, &all).map(|()| selection)
     };
     let selection = database.tasks().blocking(select).await?;
+    manifest.whole_databases.clone_from(&selection.whole_databases);
 
     for object in selection.objects.values() {
         tokio::task::coop::consume_budget().await;
         for (timestamp, descriptor) in &object.revisions {
-            let stored = descriptor.clone().map(|one| sanitized(one, manifest.scope.is_cluster()));
+            let mut stored = descriptor.clone();
+            if let Some(stored) = &mut stored {
+                sanitize(database, manifest, *timestamp, stored).await?;
+            }
             let value =
                 stored.as_ref().map(serde_json::to_vec).transpose().map_err(SqlError::internal)?.map(Into::into);
             manifest.revisions.push(Revision { key: object.key.clone(), timestamp: *timestamp, value });
@@ -64,7 +70,6 @@ pub(crate) async fn plan(
     }
     manifest.revisions.extend(configuration);
     manifest.revisions.extend(selection.neighbor_revisions(manifest.cluster_version)?);
-    manifest.whole_databases.clone_from(&selection.whole_databases);
 
     assert!(manifest.continues(parent), "new_span_is_whole: a backup does not continue its parent");
     Ok(selection)
@@ -73,19 +78,6 @@ pub(crate) async fn plan(
 /// See [`Pager::since_max`].
 pub(crate) fn since_max(manifest: &Manifest) -> Timestamp {
     if manifest.parent.is_none() { manifest.end } else { manifest.start }
-}
-
-/// Removes unfinished schema changes and, unless the whole cluster is backed up, all of a role but its name.
-fn sanitized(mut descriptor: Descriptor, is_cluster: bool) -> Descriptor {
-    match &mut descriptor {
-        Descriptor::Table(table) => {
-            table.discard_pending_change();
-            table.lock = None;
-        }
-        Descriptor::Role(role) if !is_cluster => *role = RoleDescriptor::new(role.id, &role.name),
-        _ => {}
-    }
-    descriptor
 }
 
 /// The indexes of a table that were public at some covered time.

@@ -46,7 +46,12 @@ impl Snapshot {
     /// REQUIRES: the first layer covers the timestamp, and each layer continues the next.
     pub(crate) fn new(layers: &[&Manifest], timestamp: Timestamp) -> Result<Snapshot, SqlError> {
         let newest = layers[0];
-        let descriptors = descriptors_at(&newest.revisions, timestamp)?;
+        let mut descriptors = descriptors_at(&newest.revisions, timestamp)?;
+        for descriptor in &mut descriptors {
+            if let Descriptor::Table(table) = descriptor {
+                table.discard_pending_change();
+            }
+        }
 
         let (mut settings, mut zones) = (Vec::new(), Vec::new());
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();

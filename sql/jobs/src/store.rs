@@ -17,7 +17,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use sql_error::{RetryScope, SqlError, code};
-use txn::{Database, LockStrength, ScanRequest, Transaction, TxnOptions};
+use txn::{Database, LockStrength, ScanRequest, Timestamp, Transaction, TxnOptions};
 
 use crate::record::{JobId, JobRecord};
 
@@ -29,6 +29,22 @@ pub(crate) const WAIT: &[u8] = b"\x03q\x7fw";
 
 /// How often a transaction is retried after conflicts before the error is returned.
 const RETRIES_MAX: u32 = 8;
+
+/// The payload of a job that was unfinished at a timestamp; `None` also once that time is garbage collected.
+///
+/// # Errors
+/// As any read.
+pub async fn payload_at<T: DeserializeOwned>(
+    database: &Database,
+    id: JobId,
+    timestamp: Timestamp,
+) -> Result<Option<T>, SqlError> {
+    let transaction = database.begin(TxnOptions { as_of: Some(timestamp), ..TxnOptions::default() })?;
+    match transaction.get(key(PAYLOAD, id), LockStrength::None).await {
+        Err(txn::Error::BelowGcThreshold { .. }) => Ok(None),
+        read => read?.map(|value| decode(&value)).transpose(),
+    }
+}
 
 /// The records of the unfinished jobs and, if asked for, the finished ones. Each group is ordered newest first.
 ///

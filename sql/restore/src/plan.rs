@@ -209,6 +209,7 @@ fn translate(draft: &mut Draft<'_>, catalog: &mut Catalog) -> Result<Vec<Descrip
         reset_state(&mut new, draft.request);
         privileges::adjust(draft, catalog, &mut new)?;
         placement::adjust(draft, catalog, &mut new)?;
+        placement::report_lost_confinement(draft, catalog, old_id, &new);
         names::assign(draft, catalog, old_id, &mut new)?;
         catalog.insert(new.clone());
         descriptors.push(new);
@@ -227,6 +228,8 @@ fn translate(draft: &mut Draft<'_>, catalog: &mut Catalog) -> Result<Vec<Descrip
     for table in descriptors.iter().filter_map(|new| catalog.table(new.id())) {
         crate::folding::check_bounds(catalog, table)?;
     }
+
+    descriptors.extend(privileges::roles_with_settings(draft));
     Ok(descriptors)
 }
 
@@ -279,7 +282,6 @@ fn creation_order(object: &Descriptor) -> u8 {
 fn reset_state(object: &mut Descriptor, request: &RestoreRequest) {
     let Descriptor::Table(table) = object else { return };
     table.version = 1;
-    table.discard_pending_change();
     table.lock = None;
     table.row_id_floor_ns = None;
     table.prune_comments();

@@ -64,11 +64,18 @@ impl TableDescriptor {
             && self.foreign_keys.iter().any(|key| key.id == constraint && key.not_valid)
     }
 
-    /// Removes the reservation, and everything that its job has not published.
+    /// Removes the reservation, everything that its job has not published, and the first half of a concurrent detach.
     pub fn discard_pending_change(&mut self) {
         if let Some(pending) = self.pending.take() {
             self.foreign_keys.retain(|key| !(key.not_valid && pending.provisional_keys.contains(&key.id)));
         }
+        self.is_detach_pending = false;
+
+        // Backups of cluster version 5 may have an unmarked key beside the constraint that it was going to replace.
+        let names = Vec::from_iter(self.constraints().map(|(id, name, _)| (id, name.to_owned())));
+        self.foreign_keys.retain(|key| {
+            !(key.not_valid && key.parent.is_none() && names.iter().any(|(id, name)| *id < key.id && *name == key.name))
+        });
     }
 
     /// The indexes that hold data but are not public.

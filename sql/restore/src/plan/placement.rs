@@ -1,7 +1,7 @@
 //! Checks that restored regions and zones fit their database and this cluster's nodes.
 
 use kv_types::locality::Locality;
-use kv_types::zone::{Zone, ZoneOptions};
+use kv_types::zone::{CONSTRAINTS, Zone, ZoneOptions};
 use sql_catalog::{Catalog, Descriptor, TableDescriptor, TableLocality};
 use sql_error::{SqlError, code};
 use sql_schema::cluster::ClusterView;
@@ -34,6 +34,25 @@ pub(super) fn adjust(draft: &mut Draft<'_>, catalog: &Catalog, object: &mut Desc
         _ => {}
     }
     Ok(())
+}
+
+/// A table takes the placement of the database that it is restored into. Says so if its own database confined it.
+pub(super) fn report_lost_confinement(draft: &mut Draft<'_>, catalog: &Catalog, old_id: u32, object: &Descriptor) {
+    let (Some(old), Descriptor::Table(new)) = (draft.source.table(old_id), object) else { return };
+    let Some((before, after)) = draft.source.zones_of(old).zip(catalog.zones_of(new)) else { return };
+
+    let [from, to] = [before.database, after.database].map(|database| match &database.regions {
+        Some(regions) => regions.zone(&old.locality).remove(CONSTRAINTS),
+        None => database.zone.get(CONSTRAINTS).cloned(),
+    });
+    let has_own = old.zone.contains_key(CONSTRAINTS) || draft.request.has(REMOVE_REGIONS);
+    if before.is_confined()
+        && !has_own
+        && from != to
+        && let Some(from) = from
+    {
+        draft.notices.push(format!("table \"{}\" loses the constraints {from} of its former database", new.name));
+    }
 }
 
 fn locality_obstacle(catalog: &Catalog, table: &TableDescriptor) -> Option<String> {

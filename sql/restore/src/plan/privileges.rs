@@ -96,7 +96,11 @@ pub(super) fn adjust(draft: &mut Draft<'_>, catalog: &Catalog, object: &mut Desc
 
     match object {
         Descriptor::Database(database) => {
-            database.default_privileges.retain(|entry| may_act_for(entry.role));
+            if database.default_privileges.extract_if(.., |entry| !may_act_for(entry.role)).count() > 0 {
+                draft
+                    .notices
+                    .push(format!("skipping other roles' default privileges in database \"{}\"", database.name));
+            }
             database.default_privileges.iter_mut().for_each(|entry| entry.items.retain(is_complete));
         }
         Descriptor::Table(table) => {
@@ -112,6 +116,48 @@ pub(super) fn adjust(draft: &mut Draft<'_>, catalog: &Catalog, object: &mut Desc
         Some(feature) => roles.require_superuser(&format!("restore {}, which {feature}", describe(object))),
         None => Ok(()),
     }
+}
+
+/// The existing roles that get settings in the restored databases, as far as the restoring role could ALTER them.
+pub(super) fn roles_with_settings(draft: &mut Draft<'_>) -> Vec<Descriptor> {
+    let Draft { source, target, request, .. } = *draft;
+    let (Selection::Databases(databases), Some(actor)) = (&request.selection, target.role(request.role)) else {
+        return Vec::new();
+    };
+
+    let mut changed = Vec::new();
+    for old in source.roles() {
+        let existing = draft.ids.roles.get(&old.id).and_then(|id| target.role(*id));
+        let mut added = Vec::new();
+        for (database, name, value) in old.settings.iter().filter(|(database, ..)| databases.contains(database)) {
+            let reason = match existing {
+                None => "the role does not exist",
+                Some(role) if !may_configure(actor, role, name) => "permission denied",
+                Some(_) => {
+                    added.push((draft.ids.object(*database), name.clone(), value.clone()));
+                    continue;
+                }
+            };
+            draft.notices.push(format!("skipping setting {name} of role \"{}\": {reason}", old.name));
+        }
+
+        if let Some(role) = existing.filter(|_| !added.is_empty()) {
+            let mut role = RoleDescriptor::clone(role);
+            role.settings.extend(added);
+            changed.push(Descriptor::Role(role));
+        }
+    }
+    changed
+}
+
+fn may_configure(actor: &RoleDescriptor, role: &RoleDescriptor, setting: &str) -> bool {
+    let may_alter = actor.id == role.id || (actor.creates_roles && !role.is_superuser);
+    actor.is_superuser || (may_alter && !is_restricted(setting))
+}
+
+/// Whether only a superuser may restore a stored value of a setting.
+fn is_restricted(name: &str) -> bool {
+    names_user(name) || definition(name).is_some_and(|known| known.context.starts_with("superuser"))
 }
 
 /// Whether CREATE DATABASE would give the object the same owner.
@@ -159,9 +205,6 @@ fn keep_access(draft: &Draft<'_>, role: &mut RoleDescriptor) {
 /// A property of the object that only a superuser can declare.
 fn superuser_feature(object: &Descriptor) -> Option<String> {
     let restricted = |settings: &[(String, String)]| {
-        let is_restricted = |name: &str| {
-            names_user(name) || definition(name).is_some_and(|known| known.context.starts_with("superuser"))
-        };
         settings.iter().find(|(name, _)| is_restricted(name)).map(|(name, _)| format!("sets {name}"))
     };
     match object {

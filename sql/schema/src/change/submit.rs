@@ -54,8 +54,7 @@ pub(super) async fn submit(
     let uses = used_objects(&after, &payload.plan, dependencies.objects);
     let mut pending = PendingChange { job: id.0, uses, shadow: None, provisional_keys: Vec::new() };
     if ddl.node.cluster.require(PROVISIONAL_KEYS).is_ok() {
-        let added = payload.foreign_keys.iter().filter(|key| payload.plan.adds_foreign_key(key));
-        pending.provisional_keys.extend(added.map(|key| key.id));
+        pending.provisional_keys = payload.added_keys();
     }
     for table_id in &payload.tables {
         let mut table = ddl.locked_table(*table_id).await?.descriptor().clone();

@@ -104,6 +104,11 @@ impl Payload {
         !self.others.is_empty() || !self.plan.versions_can_coexist()
     }
 
+    /// The OIDs of the foreign keys that vanish if the job fails.
+    pub fn added_keys(&self) -> Vec<u32> {
+        self.foreign_keys.iter().filter(|key| self.plan.adds_foreign_key(key)).map(|key| key.id).collect()
+    }
+
     /// The new state of each object; `None` for a dropped one. Those come first, to free their names.
     pub fn results(&self) -> Vec<(u32, Option<Descriptor>)> {
         let table = (self.plan.target.id, Some(Descriptor::Table(Box::new(self.plan.target.clone()))));
