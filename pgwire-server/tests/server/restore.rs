@@ -53,6 +53,64 @@ async fn every_reference_follows_its_object_into_another_cluster() -> Result<()>
     Ok(())
 }
 
+/// Runs lines of the form `databases: statements => rows`. A result that starts with `…` is only a part of the rows.
+#[tokio::test]
+async fn copies_have_the_state_of_their_time_whatever_functions_do() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let node = start(&directory, "node").await?;
+    let script = std::fs::read_to_string(repository().join("pgwire-server/tests/server/restore/state.txt"))?;
+
+    let mut time = String::new();
+    for line in script.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+        let (databases, step) = line.split_once(": ").context("a line names its databases")?;
+        let (sql, expected) = step.split_once(" => ").unwrap_or((step, "… "));
+        for database in databases.split(' ') {
+            let result = rows(&node.connect_to(database).await?, &sql.replace("$time", &time)).await;
+            match expected.split_once(' ') {
+                Some(("ERROR", code)) => {
+                    let error: tokio_postgres::Error = result.expect_err(line).downcast()?;
+                    assert_eq!(error.code().map(SqlState::code), Some(code), "{line}");
+                }
+                Some(("…", part)) => assert!(result?.concat().contains(part), "{line}"),
+                _ if expected == "$time" => time = result?.concat(),
+                _ => assert_eq!(result?.join("; "), expected, "{line}"),
+            }
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_backup_has_no_half_of_a_schema_change() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let node = start(&directory, "node").await?;
+    let (client, reader) = (node.connect().await?, node.connect().await?);
+    rows(&client, "CREATE TABLE t (n int) PARTITION BY LIST (n); CREATE TABLE one PARTITION OF t FOR VALUES IN (1)")
+        .await?;
+    rows(&client, "CREATE TABLE u (id int PRIMARY KEY, up int CONSTRAINT link REFERENCES u)").await?;
+    rows(&client, "INSERT INTO t VALUES (1); INSERT INTO u VALUES (1, 1); SET online_ddl_min_rows = 1").await?;
+
+    // Both changes wait for the reader, after their first commit.
+    rows(&reader, "BEGIN; TABLE t; LOCK u IN ROW EXCLUSIVE MODE").await?;
+    let (detacher, observer) = (node.connect().await?, node.connect().await?);
+    let back_up = async {
+        let both = "SELECT FROM pg_inherits, pg_jobs WHERE inhdetachpending AND running_status LIKE '%validation%'";
+        eventually(async || rows(&observer, both).await.is_ok_and(|found| !found.is_empty())).await?;
+        rows(&observer, &format!("BACKUP DATABASE postgres INTO {COLLECTION}")).await?;
+        rows(&reader, "COMMIT").await
+    };
+    tokio::try_join!(
+        rows(&detacher, "ALTER TABLE t DETACH PARTITION one CONCURRENTLY"),
+        rows(&client, "ALTER TABLE u DROP CONSTRAINT link, ADD CONSTRAINT other FOREIGN KEY (up) REFERENCES u"),
+        back_up,
+    )?;
+
+    rows(&client, &format!("RESTORE DATABASE postgres FROM LATEST IN {COLLECTION} WITH new_db_name = 'copy'")).await?;
+    let copy = node.connect_to("copy").await?;
+    assert_eq!(rows(&copy, "TABLE t; SELECT conname FROM pg_constraint WHERE contype = 'f'").await?, ["1", "link"]);
+    Ok(())
+}
+
 #[tokio::test]
 async fn a_damaged_or_missing_file_is_named_and_changes_nothing() -> Result<()> {
     let directory = tempfile::tempdir()?;
