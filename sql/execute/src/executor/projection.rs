@@ -97,7 +97,7 @@ impl Projection {
     }
 
     /// Whether it is not volatile, and all routines that it calls are IMMUTABLE.
-    pub fn calls_only_immutable(&self) -> bool {
+    pub(crate) fn calls_only_immutable(&self) -> bool {
         let mut is_immutable = !self.plan.traits.has(Traits::VOLATILE);
         for output in &self.plan.outputs {
             output.walk(&mut |part| {

@@ -18,12 +18,12 @@ use crate::plan::Plan;
 /// How far restored row IDs may be ahead of this cluster's clock.
 const CLOCK_WAIT_MAX: Duration = Duration::from_secs(3_600);
 
-/// Sets the counters of the restored sequences.
-pub(super) async fn write_sequences(
+/// The IDs and records of the restored sequences' counters. It may scan tables.
+pub(super) async fn sequence_counters(
     attempt: &Attempt<'_>,
     plan: &Plan,
-    transaction: &Transaction,
-) -> Result<(), SqlError> {
+) -> Result<Vec<(u32, CounterRecord)>, SqlError> {
+    let mut counters = Vec::new();
     for (old_id, new_id) in &plan.sequences {
         let both = attempt.snapshot.catalog.sequence(*old_id).zip(plan.catalog.sequence(*new_id));
         let (old, new) = both.expect("a plan lists only the sequences that it restores");
@@ -33,9 +33,9 @@ pub(super) async fn write_sequences(
             }
             _ => attempt.snapshot.sequence_state(old)?,
         };
-        CounterRecord::at(new, state)?.write(transaction, new.counter().id).await?;
+        counters.push((new.counter().id, CounterRecord::at(new, state)?));
     }
-    Ok(())
+    Ok(counters)
 }
 
 /// The tables and positions of the columns that a sequence numbers. `None` if there are none, or if a default disguises

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use sql_bind::Binder;
-use sql_catalog::{CheckDescriptor, Descriptor, DomainDefinition, Table};
+use sql_catalog::Table;
 use sql_error::{SqlError, code};
 use sql_execute::Running;
 use sql_execute::executor::Projection;
@@ -30,24 +30,17 @@ impl DomainChecks {
     pub fn bind(running: &Running, ids: &IdMap, table: &RestoredTable) -> Result<Self, SqlError> {
         let mut bound = DomainChecks::default();
         for (id, domain) in table.new.types.iter().filter_map(|ty| Some((ty.id, ty.domain()?))) {
-            let old = backed_up_domain(ids, table, id);
-            if domain.not_null && !old.as_ref().is_some_and(|old| old.not_null) {
+            let old = table.old.types.iter().find(|old| ids.object(old.id) == id).and_then(|old| old.domain());
+            if domain.not_null && !old.is_some_and(|old| old.not_null) {
                 bound.not_null.insert(id);
             }
 
-            for check in domain.checks.iter().filter(|check| !check.not_valid) {
+            for check in domain.checks.iter().filter(|check| table.stale_checks.contains(&check.id)) {
                 let mut binder = Binder::new(running.functions(), "", &[]);
                 binder.unchecked_input(&domain.over);
                 let condition = binder.domain_check(&check.expression, &domain.over)?;
                 let condition = Projection::new(vec![0], vec![condition], &binder.columns);
-
-                // A mutable check held when the value was written, and need not hold now.
-                let mut old_checks = old.iter().flat_map(|old| &old.checks);
-                let is_new = !old_checks.any(|old| !old.not_valid && old.expression == check.expression);
-                let is_immutable = condition.calls_only_immutable() && !reads_clock_or_session(check);
-                if is_new || is_immutable || table.stale_checks.contains(&check.id) {
-                    bound.checks.push(DomainCheck { domain: id, name: check.name.clone(), condition });
-                }
+                bound.checks.push(DomainCheck { domain: id, name: check.name.clone(), condition });
             }
         }
         Ok(bound)
@@ -96,20 +89,4 @@ impl DomainChecks {
         }
         Ok(())
     }
-}
-
-/// The backup's definition of the domain that has this OID now.
-fn backed_up_domain(ids: &IdMap, table: &RestoredTable, id: u32) -> Option<DomainDefinition> {
-    let old = table.old.types.iter().find(|old| ids.object(old.id) == id)?;
-    let Descriptor::Type(translated) = ids.descriptor(Descriptor::Type(old.clone())) else { return None };
-    translated.domain().cloned()
-}
-
-fn reads_clock_or_session(check: &CheckDescriptor) -> bool {
-    let mut calls = check.expression.resolved().into_iter().flat_map(|tree| tree.built_in_calls());
-    calls.any(|name| {
-        name.starts_with("current_")
-            || name.starts_with("localtime")
-            || matches!(name, "now" | "age" | "statement_timestamp" | "transaction_timestamp" | "session_user" | "user")
-    })
 }

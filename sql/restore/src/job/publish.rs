@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use sql_catalog::sequence_counter::CounterRecord;
 use sql_catalog::{Descriptor, JobLocks, JobStep, provisional_zones};
 use sql_context::activity::{Activity, Sessions};
 use sql_error::SqlError;
@@ -28,6 +29,7 @@ pub(super) fn publish<'a>(
             "restore_is_unseen: rows are missing at publication"
         );
         let row_id_floor_ns = counters::row_id_floor_ns(attempt).await?;
+        let sequences = counters::sequence_counters(attempt, plan).await?;
 
         let owner = plan.catalog.role(job.owner()).expect("planning needs the restoring role");
         let activity = Activity::open(activities, node.database.gateway(), 0, owner.user(), 0)?;
@@ -35,7 +37,7 @@ pub(super) fn publish<'a>(
         let mut locks = JobLocks::new(&node.manager, &activity, &[sql_catalog::job_lock_id(job.id().0)]);
         let locked = Box::pin(LockedTables::acquire(node, &mut locks, &plan.links)).await?;
         let mut step = locks.begin().await?;
-        write_objects(attempt, &mut step, &locked, state, row_id_floor_ns).await?;
+        write_objects(attempt, &mut step, &locked, state, row_id_floor_ns, sequences).await?;
 
         state.is_published = true;
         let published = state.clone();
@@ -57,6 +59,7 @@ async fn write_objects(
     locked: &LockedTables,
     state: &mut RestoreState,
     row_id_floor_ns: u64,
+    mut sequences: Vec<(u32, CounterRecord)>,
 ) -> Result<(), SqlError> {
     let Attempt { node, payload, snapshot, .. } = attempt;
     let mut plan = payload.plan_again(node, snapshot, step.catalog().clone()).await?;
@@ -74,7 +77,14 @@ async fn write_objects(
     step.put_all(std::mem::take(&mut plan.descriptors)).await?;
     step.keep_unchanged(&Vec::from_iter(plan.staleness.basis.clone())).await?;
     state.unvalidated = Box::pin(locked.write(node, step, &plan.links)).await?;
-    counters::write_sequences(attempt, &plan, &step.transaction).await?;
+
+    // A sequence that a table needs may have been created or dropped meanwhile.
+    if plan.sequences != attempt.plan.sequences {
+        sequences = counters::sequence_counters(attempt, &plan).await?;
+    }
+    for (counter_id, record) in sequences {
+        record.write(&step.transaction, counter_id).await?;
+    }
 
     if payload.request.selection == Selection::Cluster {
         for (zone, options) in &snapshot.zones {
