@@ -78,8 +78,7 @@ impl RestoreJobs {
         Box::pin(async move {
             let node = self.node()?;
             let mut payload: RestorePayload = job.payload()?;
-            // REASSIGN OWNED may have changed it.
-            payload.request.role = job.owner();
+            payload.request.set_role(job.owner());
 
             // Read before the progress, so that it cannot include a publication by a later claim.
             node.manager.refresh().await?;

@@ -1,6 +1,6 @@
 //! Checks a RESTORE statement and makes its job.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
@@ -82,8 +82,15 @@ pub fn prepare<'a>(
         let is_cluster = selection == Selection::Cluster;
         let settings = snapshot.settings.iter().filter(|(name, _)| is_cluster && name != KEPT_SETTING);
         let settings = Vec::from_iter(settings.cloned());
-        let mut request =
-            RestoreRequest { selection, new_name, into_database, flags, role: session.user().id, connections: None };
+        let mut request = RestoreRequest {
+            selection,
+            new_name,
+            into_database,
+            flags,
+            role: session.user().id,
+            connections: None,
+            roles: BTreeMap::new(),
+        };
         request.connections = surroundings::connections(node, &chain, &snapshot, &request).await?;
         let source = request.source(&snapshot);
         let mut payload = RestorePayload {
@@ -119,6 +126,9 @@ pub fn prepare<'a>(
                 .push(format!("a schedule in another cluster could delete this backup meanwhile: {}", error.message));
         }
 
+        if !is_cluster {
+            payload.request.roles.clone_from(&plan.ids.roles);
+        }
         payload.indexes = plan.indexes();
         let payload = serde_json::to_value(&payload).map_err(SqlError::internal)?;
         Ok((NewJob { kind: JOB_KIND, owner: session.user().id, payload, ..NewJob::default() }, plan.notices))

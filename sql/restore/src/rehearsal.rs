@@ -60,6 +60,7 @@ pub(crate) fn requests(snapshot: &Snapshot, role: u32) -> Vec<RestoreRequest> {
         flags: flags.iter().copied().map(str::to_owned).collect(),
         role,
         connections: None,
+        roles: snapshot.catalog.roles().map(|role| (role.id, role.id)).collect(),
     };
     if snapshot.scope.is_cluster() {
         return vec![request(Selection::Cluster, &[])];
@@ -88,17 +89,12 @@ pub(crate) fn whole_databases(snapshot: &Snapshot) -> BTreeSet<u32> {
 
 /// A catalog with only what an operator would create before the restore: the roles and, for tables, their databases.
 ///
-/// Roles have the privileges of `current`, but the backup's names, by which a restore matches them.
+/// The roles that `current` has keep its privileges.
 pub(crate) fn empty_cluster(snapshot: &Snapshot, current: &Catalog, request: &RestoreRequest) -> Arc<Catalog> {
     let source = &snapshot.catalog;
     let mut target = Catalog::empty(0);
-    for role in source.roles() {
-        let newest: &RoleDescriptor = current.role(role.id).unwrap_or(role);
-        target.insert(Descriptor::Role(RoleDescriptor { name: role.name.clone(), ..newest.clone() }));
-    }
-    for role in current.roles().filter(|role| source.role(role.id).is_none()) {
-        let name = if source.role_named(&role.name).is_ok() { String::new() } else { role.name.clone() };
-        target.insert(Descriptor::Role(RoleDescriptor { name, ..RoleDescriptor::clone(role) }));
+    for role in source.roles().chain(current.roles()) {
+        target.insert(Descriptor::Role(RoleDescriptor::clone(role)));
     }
 
     for old in source.databases().filter(|_| matches!(request.selection, Selection::Relations(_))) {

@@ -1,6 +1,6 @@
 //! The objects and options of a RESTORE.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use sql_backup::Snapshot;
@@ -26,6 +26,10 @@ pub(crate) struct RestoreRequest {
     /// `None` if the restored objects stay apart from existing relations, as they do before cluster version 6.
     #[serde(rename = "connections", default, skip_serializing_if = "Option::is_none")]
     pub connections: Option<Connections>,
+    /// The roles that the first plan matched, by their OIDs in the backup and here, so that they may be renamed meanwhile.
+    /// Older nodes match them by name again.
+    #[serde(rename = "roles", default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub roles: BTreeMap<u32, u32>,
 }
 
 /// The facts that are needed to fit restored tables into an existing database. OIDs are the backup's.
@@ -88,6 +92,14 @@ pub(crate) const FLAGS: [&str; 10] = [
 impl RestoreRequest {
     pub fn has(&self, flag: &str) -> bool {
         self.flags.contains(flag)
+    }
+
+    /// Follows REASSIGN OWNED. If the former owner is then dropped, the new one gets its restored objects too.
+    pub fn set_role(&mut self, owner: u32) {
+        if self.role != owner {
+            self.role = owner;
+            self.flags.insert(SKIP_ROLES.to_owned());
+        }
     }
 
     /// The catalog to plan from.

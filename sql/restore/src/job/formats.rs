@@ -19,6 +19,7 @@ fn restore_job() {
         flags: FLAGS.map(str::to_owned).into(),
         role: 3,
         connections: None,
+        roles: [].into(),
     };
     let connections = Connections {
         is_same_cluster: true,
@@ -30,6 +31,7 @@ fn restore_job() {
     let connected = RestoreRequest {
         flags: [].into(),
         connections: Some(golden.json("Connections", connections)),
+        roles: [(1, 2)].into(),
         ..request.clone()
     };
     let payload = RestorePayload {

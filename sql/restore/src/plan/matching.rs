@@ -14,6 +14,7 @@ pub(super) fn match_existing(draft: &mut Draft<'_>) -> Result<(), SqlError> {
     let Draft { source, target, request, .. } = *draft;
     for role in source.roles() {
         let existing = if role.is_built_in() { target.role(role.id) } else { target.role_named(&role.name).ok() };
+        let existing = request.roles.get(&role.id).and_then(|id| target.role(*id)).or(existing);
         draft.ids.roles.extend(existing.map(|existing| (role.id, existing.id)));
     }
 
