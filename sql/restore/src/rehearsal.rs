@@ -10,7 +10,8 @@ use sql_error::SqlError;
 
 use crate::ids::defined_ids;
 use crate::plan::{Plan, placement};
-use crate::request::{self, RestoreRequest, Selection};
+use crate::request::{self, Connections, RestoreRequest, Selection};
+use crate::surroundings;
 
 /// A backup of some tables need not have the relations that they refer to.
 const TABLE_FLAGS: [&str; 6] = [
@@ -31,16 +32,22 @@ pub fn verify<'a>(node: &'a Node, chain: &'a Chain) -> BoxFuture<'a, Result<Vec<
         chain.verify().await?;
 
         let snapshot = chain.snapshot(None)?;
+        let requests = requests(node, chain, &snapshot, SUPERUSER_OID).await?;
         let cluster = node.cluster.clone();
         let plan_all = move || -> Result<Vec<String>, SqlError> {
-            let first_id =
-                snapshot.descriptors.iter().flat_map(defined_ids).fold(FIRST_USER_ID, u32::max).saturating_add(1);
+            let first_id = snapshot
+                .descriptors
+                .iter()
+                .chain(&snapshot.neighbors)
+                .flat_map(defined_ids)
+                .fold(FIRST_USER_ID, u32::max)
+                .saturating_add(1);
             let zones = Vec::from_iter(snapshot.zones.iter().map(|(_, zone)| zone));
 
             let mut notices = Vec::new();
-            for request in requests(&snapshot, SUPERUSER_OID) {
+            for request in requests {
                 let target = empty_cluster(&snapshot, &Catalog::empty(0), &request);
-                let plan = Plan::new(&snapshot.catalog, &target, &request, first_id)?;
+                let plan = Plan::new(&request.source(&snapshot), &target, &request, first_id)?;
                 placement::check_cluster(&*cluster, &plan.descriptors, &zones, false)?;
                 check_contents(&snapshot, &plan)?;
                 notices.extend(plan.notices);
@@ -52,7 +59,21 @@ pub fn verify<'a>(node: &'a Node, chain: &'a Chain) -> BoxFuture<'a, Result<Vec<
 }
 
 /// The restores that together cover a backup.
-pub(crate) fn requests(snapshot: &Snapshot, role: u32) -> Vec<RestoreRequest> {
+pub(crate) async fn requests(
+    node: &Node,
+    chain: &Chain,
+    snapshot: &Snapshot,
+    role: u32,
+) -> Result<Vec<RestoreRequest>, SqlError> {
+    let mut requests = unconnected_requests(snapshot, role);
+    for request in &mut requests {
+        let connections = surroundings::connections(node, chain, snapshot, request).await?;
+        request.connections = connections.map(|found| Connections { is_same_cluster: false, ..found });
+    }
+    Ok(requests)
+}
+
+fn unconnected_requests(snapshot: &Snapshot, role: u32) -> Vec<RestoreRequest> {
     let request = |selection: Selection, flags: &[&str]| RestoreRequest {
         selection,
         new_name: None,

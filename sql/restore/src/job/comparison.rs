@@ -11,14 +11,13 @@ use sql_error::{SqlError, code};
 use sql_execute::codec::decode_row;
 use sql_types::{Datum, TypeSettings, to_text};
 use tokio::time::Instant;
-use txn::{ScanRequest, Timestamp, TxnOptions};
+use txn::{Timestamp, TxnOptions};
 
 use super::attempt::Attempt;
 use super::rebuild::is_rebuilt;
+use super::scan::IndexScan;
 use crate::ids::IdMap;
 use crate::plan::RestoredTable;
-
-const PAGE_BYTES: u64 = 256 << 10;
 
 /// Checkpoints save no work here, but they renew the protected timestamps.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(10);
@@ -115,22 +114,19 @@ impl Comparison<'_> {
         transaction.set_non_blocking(true);
 
         let prefix_bytes = table.keys(index).prefix().len();
-        let (start, end) = table.index_span(index);
-        let mut next = Some(ScanRequest { max_bytes: PAGE_BYTES, ..ScanRequest::over(start, end) });
+        let mut scan = IndexScan::within(transaction, table, index);
         let mut fingerprint = Fingerprint::default();
-        while let Some(request) = next {
+        while let Some(page) = scan.next_page().await? {
             if self.checkpoint_due <= Instant::now() {
                 job.checkpoint(|progress| "comparing".clone_into(&mut progress.phase)).await?;
                 self.checkpoint_due = Instant::now() + CHECKPOINT_INTERVAL;
             }
 
-            let page = transaction.scan(&request).await?;
-            for entry in &page.rows {
+            for entry in &page {
                 let digest = content.digest(table, &entry.key[prefix_bytes..], &entry.value)?;
                 fingerprint.sum = fingerprint.sum.wrapping_add(digest);
                 fingerprint.entries += 1;
             }
-            next = page.resume.map(|rest| request.resumed(rest));
             tokio::task::yield_now().await;
         }
         Ok(fingerprint)

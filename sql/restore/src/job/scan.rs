@@ -22,9 +22,13 @@ pub(super) struct IndexScan {
 
 impl IndexScan {
     pub fn new(node: &Node, table: &Table, index: &IndexDescriptor) -> Result<Self, SqlError> {
+        Ok(IndexScan::within(begin_reader(node)?, table, index))
+    }
+
+    pub fn within(transaction: Arc<Transaction>, table: &Table, index: &IndexDescriptor) -> Self {
         let (start, end) = table.index_span(index);
         let request = ScanRequest { max_bytes: PAGE_BYTES, ..ScanRequest::over(start, end) };
-        Ok(IndexScan { transaction: begin_reader(node)?, request: Some(request) })
+        IndexScan { transaction, request: Some(request) }
     }
 
     pub async fn next_page(&mut self) -> Result<Option<Vec<KeyValue>>, SqlError> {

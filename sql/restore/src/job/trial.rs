@@ -43,13 +43,15 @@ pub fn plan_trials(
     owner: u32,
 ) -> BoxFuture<'_, Result<Vec<NewJob>, SqlError>> {
     Box::pin(async move {
-        let snapshot = Arc::new(Chain::reopen(node, access.clone()).await?.snapshot(Some(end))?);
+        let chain = Chain::reopen(node, access.clone()).await?;
+        let snapshot = Arc::new(chain.snapshot(Some(end))?);
         node.manager.refresh().await?;
 
         let mut jobs = Vec::new();
-        for request in rehearsal::requests(&snapshot, owner) {
+        for request in rehearsal::requests(node, &chain, &snapshot, owner).await? {
             let target = rehearsal::empty_cluster(&snapshot, &node.manager.current(), &request);
-            let first_id = node.manager.allocate_ids(Plan::id_count(&snapshot.catalog, &request.selection)).await?;
+            let id_count = Plan::id_count(&request.source(&snapshot), &request.selection);
+            let first_id = node.manager.allocate_ids(id_count).await?;
             let mut payload = RestorePayload {
                 access: access.clone(),
                 timestamp: (end.wall_ns, end.logical),
@@ -63,6 +65,9 @@ pub fn plan_trials(
             placement::check_cluster(&*node.cluster, &plan.descriptors, &[], true)?;
             rehearsal::check_contents(&snapshot, &plan)?;
 
+            if let Some(connections) = &mut payload.request.connections {
+                connections.stale_checksum = plan.staleness.checksum;
+            }
             payload.indexes = plan.indexes();
             let payload = serde_json::to_value(&payload).map_err(SqlError::internal)?;
             jobs.push(NewJob { kind: TRIAL_KIND, owner, payload, ..NewJob::default() });
