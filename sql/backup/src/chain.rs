@@ -3,6 +3,7 @@
 //! Each manifest names its parent. Concurrent incremental backups may share one, and each of them can be restored.
 
 use kv_types::version::ClusterVersion;
+use sql_catalog::backup_proofs;
 use sql_error::{SqlError, code};
 use txn::Timestamp;
 
@@ -18,8 +19,8 @@ use crate::store::{Access, Store};
 pub const LATEST: &str = "LATEST";
 
 /// How much [`Chain::check_base`] reads, and how much a small file counts as.
-const SAMPLE_BYTES: u64 = 256 << 20;
-const SAMPLED_FILE_BYTES_MIN: u64 = 256 << 10;
+const SAMPLE_BYTES: u64 = 64 << 20;
+const SAMPLED_FILE_BYTES_MIN: u64 = 128 << 10;
 
 /// The manifests in one subdirectory of a collection.
 pub struct Chain {
@@ -56,7 +57,8 @@ impl Chain {
             let message = format!("backup \"{subdirectory}\" does not exist or is incomplete");
             return Err(SqlError::new(code::UNDEFINED_FILE, message).hint("SHOW BACKUPS lists the completed backups."));
         }
-        Chain::reopen(node, access.unlock(node, MANIFEST, passphrase).await?).await
+        let read = async { Chain::reopen(node, access.unlock(node, MANIFEST, passphrase).await?).await };
+        note_damage(node, &subdirectory, read.await).await
     }
 
     /// Reads the manifests again. A timestamp gives the same catalog and rows, whatever has been appended since.
@@ -95,7 +97,11 @@ impl Chain {
     ///
     /// # Errors
     /// XX001, naming the first damaged or missing file.
-    pub async fn verify(&self) -> Result<(), SqlError> {
+    pub async fn verify(&self, node: &Node) -> Result<(), SqlError> {
+        note_damage(node, &self.access.subdirectory, self.verify_files().await).await
+    }
+
+    async fn verify_files(&self) -> Result<(), SqlError> {
         self.check()?;
         for file in Vec::from_iter(self.layers.iter().flat_map(Manifest::files)) {
             verify_file(&self.store, file).await?;
@@ -113,7 +119,11 @@ impl Chain {
 
         let mut bytes = 0;
         for file in files {
-            verify_file(&self.store, file).await?;
+            match verify_file(&self.store, file).await {
+                // The file may be in an archival storage class, which refuses reads.
+                Err(error) if error.code == code::INSUFFICIENT_PRIVILEGE => {}
+                verified => verified?,
+            }
             bytes += file.bytes.max(SAMPLED_FILE_BYTES_MIN);
             if bytes >= SAMPLE_BYTES {
                 break;
@@ -210,4 +220,18 @@ impl Chain {
         self.layers.push(manifest);
         Ok(())
     }
+}
+
+/// Withdraws the proofs of a chain if a check has found it damaged, and returns the check's result.
+pub(crate) async fn note_damage<T>(
+    node: &Node,
+    subdirectory: &str,
+    result: Result<T, SqlError>,
+) -> Result<T, SqlError> {
+    if result.as_ref().is_err_and(|error| error.code == code::DATA_CORRUPTED)
+        && let Err(error) = backup_proofs::withdraw(&node.database, subdirectory).await
+    {
+        tracing::warn!(%error, subdirectory, "failed to withdraw the proofs of a damaged backup");
+    }
+    result
 }

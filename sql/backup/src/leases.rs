@@ -125,12 +125,16 @@ pub async fn delete_unless_used(node: &Node, collection: &str, subdirectory: &st
     let destination = &directory.destination;
 
     // The backup is whole without this file. A store that refuses deletions fails here, before it has a lease to keep.
+    let marker = destination.get(COMPLETE).await.unwrap_or_default();
     destination.delete(vec![COMPLETE.to_owned()]).await?;
 
     let deadline = Instant::now() + DELETE_LEASE / 2;
     let lease = directory.announce(DELETING, DELETE_LEASE, node.random.next_u64()).await?;
     let is_used = is_in_use(node, collection, subdirectory).await?;
     if (is_used && !mutation::is(Mutant::RetentionIgnoresReaders)) || Instant::now() >= deadline {
+        if let Some(marker) = marker {
+            destination.put(COMPLETE, marker).await?;
+        }
         return destination.delete(vec![lease]).await.map(|()| false);
     }
 

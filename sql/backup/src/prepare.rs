@@ -8,7 +8,7 @@ use sql_error::{SqlError, code};
 use sql_jobs::{JobId, NewJob};
 use txn::{LockStrength, Span, Timestamp, Transaction, TxnOptions};
 
-use crate::chain::Chain;
+use crate::chain::{Chain, note_damage};
 use crate::collection::{full_name, incremental_name};
 use crate::job::JOB_KIND;
 use crate::job::state::BackupPayload;
@@ -134,7 +134,8 @@ async fn locate(node: &Node, request: &Request) -> Result<(BackupPayload, Option
     let (mut access, parent) = match &request.append_to {
         Some(subdirectory) => {
             let mut chain = Chain::open(node, &request.collection, subdirectory, passphrase).await?;
-            chain.check_base(node.random.next_u64()).await.map_err(|error| match error.code {
+            let checked = chain.check_base(node.random.next_u64()).await;
+            note_damage(node, &chain.access.subdirectory, checked).await.map_err(|error| match error.code {
                 code::DATA_CORRUPTED => error.hint("Take a full backup."),
                 _ => error,
             })?;

@@ -29,7 +29,7 @@ const TABLE_FLAGS: [&str; 6] = [
 /// XX001, naming the first damaged or missing file; the error with which RESTORE would refuse.
 pub fn verify<'a>(node: &'a Node, chain: &'a Chain) -> BoxFuture<'a, Result<Vec<String>, SqlError>> {
     Box::pin(async move {
-        chain.verify().await?;
+        chain.verify(node).await?;
 
         let snapshot = chain.snapshot(None)?;
         let requests = requests(node, chain, &snapshot, SUPERUSER_OID).await?;

@@ -23,7 +23,7 @@ pub(crate) async fn take(node: &Node, before: &Schedule) -> Result<(), SqlError>
         None => prepare(node, &mut schedule, now_ns).await?,
         Some(backup) => {
             let Some(result) = result_of(node, &backup).await? else { return Ok(()) };
-            finish(node, &mut schedule, result.map(|()| backup), now_ns).await;
+            finish(node, &mut schedule, backup, result, now_ns).await?;
             None
         }
     };
@@ -56,9 +56,11 @@ async fn prepare(node: &Node, schedule: &mut Schedule, now_ns: u64) -> Result<Op
 
     match prepare_either(node, schedule, now_ns).await {
         Err(error) if error.retry == RetryScope::None => {
-            schedule.record_failure(&error, now_ns);
             if error.code == code::SYSTEM_ERROR {
+                schedule.report("backup is delayed", &error);
                 schedule.retry_soon(now_ns);
+            } else {
+                schedule.record_failure(&error, now_ns);
             }
             Ok(None)
         }
@@ -126,30 +128,41 @@ async fn result_of(node: &Node, backup: &Backup) -> Result<Option<Result<(), Sql
     }
 }
 
-async fn finish(node: &Node, schedule: &mut Schedule, result: Result<Backup, SqlError>, now_ns: u64) {
+async fn finish(
+    node: &Node,
+    schedule: &mut Schedule,
+    backup: Backup,
+    result: Result<(), SqlError>,
+    now_ns: u64,
+) -> Result<(), SqlError> {
     if schedule.definition.skips_missed {
         schedule.advance(now_ns);
     }
 
     match result {
-        Ok(backup) => {
+        Ok(()) => {
             schedule.record_success(backup);
             if let Err(error) = delete_expired(node, schedule, now_ns).await {
                 schedule.report("expired backups were not deleted", &error);
             }
         }
         Err(error) => {
+            if error.code == code::DATA_CORRUPTED {
+                backup_proofs::withdraw(&node.database, &backup.subdirectory).await?;
+            }
+
             // The history since the last successful backup is no longer protected.
             schedule.next_full_ns = 0;
             schedule.record_failure(&error, now_ns);
         }
     }
+    Ok(())
 }
 
 /// A backup that is being restored stays until a later run.
 async fn delete_expired(node: &Node, schedule: &mut Schedule, now_ns: u64) -> Result<(), SqlError> {
     let expired = schedule.expired(now_ns);
-    let Schedule { definition, retained, .. } = schedule;
+    let Schedule { definition, retained, next_full_ns, .. } = schedule;
     let mut unused = Vec::new();
     for backup in &retained[..expired] {
         if !sql_backup::is_busy(node, &definition.collection, &backup.subdirectory).await? {
@@ -162,13 +175,25 @@ async fn delete_expired(node: &Node, schedule: &mut Schedule, now_ns: u64) -> Re
 
     let replacement = &retained[expired].subdirectory;
     let chain = Chain::open(node, &definition.collection, replacement, definition.passphrase.as_deref()).await?;
-    sql_restore::verify(node, &chain).await?;
+    if let Err(error) = sql_restore::verify(node, &chain).await {
+        if error.code == code::DATA_CORRUPTED && expired + 1 == retained.len() {
+            *next_full_ns = 0;
+        }
+        return Err(error);
+    }
 
+    // One backup that the store refuses to delete, as under a legal hold, must not keep the later ones.
+    let mut refusal = None;
     for subdirectory in unused {
-        if sql_backup::delete_unless_used(node, &definition.collection, &subdirectory).await? {
-            backup_proofs::withdraw(&node.database, &subdirectory).await?;
-            retained.retain(|backup| backup.subdirectory != subdirectory);
+        match sql_backup::delete_unless_used(node, &definition.collection, &subdirectory).await {
+            Ok(false) => {}
+            Ok(true) => {
+                backup_proofs::withdraw(&node.database, &subdirectory).await?;
+                retained.retain(|backup| backup.subdirectory != subdirectory);
+            }
+            Err(error) if error.code == code::INSUFFICIENT_PRIVILEGE => refusal = refusal.or(Some(error)),
+            Err(error) => return Err(error),
         }
     }
-    Ok(())
+    refusal.map_or(Ok(()), Err)
 }
