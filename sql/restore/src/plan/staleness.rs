@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sql_backup::Needs;
 use sql_bind::index_functions::Reachable;
-use sql_catalog::definition::StoredDefinition;
-use sql_catalog::{Catalog, ColumnDescriptor, Descriptor, Table, TableDescriptor};
+use sql_catalog::definition::{Callee, Constant, NodeKind, StoredDefinition, Tree};
+use sql_catalog::{Acl, Catalog, ColumnDescriptor, Descriptor, RoutineVolatility, Table, TableDescriptor};
 use sql_error::{SqlError, code};
 use sql_types::PgType;
 
@@ -151,10 +151,11 @@ impl Comparison<'_> {
                     current.get(&ids.object(id)).is_some_and(|new| has_same_meaning(&ids.descriptor(old), new))
                 })
         });
-        if is_same && !(self.changes_locale && depends_on_locale(new)) {
+        if is_same && !(self.changes_locale && depends_on_locale(self.after, new)) {
             return false;
         }
 
+        let current = Vec::from_iter(current.into_values().map(without_annotations));
         let bytes = serde_json::to_vec(&(new, &current)).expect("descriptors are stored as JSON");
         self.result.checksum = crc32c::crc32c_append(self.result.checksum, &bytes);
         true
@@ -192,8 +193,35 @@ fn definitions(catalog: &Catalog, ids: BTreeSet<u32>) -> BTreeMap<u32, Descripto
     ids.filter_map(|id| Some((id, catalog.descriptor(id)?))).collect()
 }
 
-/// Applies the rule for index expressions to any expression.
-fn depends_on_locale(expression: &StoredDefinition) -> bool {
+/// Grants and comments may change while a restore runs.
+fn without_annotations(mut object: Descriptor) -> Descriptor {
+    object.acls_mut().into_iter().for_each(|acl| *acl = Acl::default());
+    if let Descriptor::Routine(routine) = &mut object {
+        routine.comment = None;
+    }
+    object
+}
+
+/// Applies the rule for index expressions to the operations that can see strings. The others may depend on the time or on
+/// other tables, so that rows which passed a check need not pass it again.
+fn depends_on_locale(catalog: &Catalog, expression: &StoredDefinition) -> bool {
+    let Some(tree) = expression.resolved() else { return true };
+    let is_immutable = |id: u32| catalog.routine(id).is_some_and(|own| own.volatility == RoutineVolatility::Immutable);
+
+    let mut textual = Tree::clone(tree);
+    for node in &mut textual.nodes {
+        let is_operation = match &node.kind {
+            NodeKind::Call(call) => !matches!(call.callee, Callee::Routine(id) if is_immutable(id)),
+            kind => matches!(kind, NodeKind::Operator { .. } | NodeKind::Between { .. }),
+        };
+        // Booleans, numbers, times and intervals.
+        let mut types = node.args.iter().map(|id| tree[*id].ty.base).chain([node.ty.base]);
+        if is_operation && types.all(|ty| matches!(ty.category(), 'B' | 'N' | 'D' | 'T')) {
+            node.kind = NodeKind::Constant(Constant::Null);
+        }
+    }
+
     let column = ColumnDescriptor::new(0, "", &PgType::Bool.into());
-    ColumnDescriptor { hidden: true, generated: Some(expression.clone()), ..column }.depends_on_locale()
+    let generated = Some(StoredDefinition::Resolved(textual.into()));
+    ColumnDescriptor { hidden: true, generated, ..column }.depends_on_locale()
 }
