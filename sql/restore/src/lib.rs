@@ -7,6 +7,7 @@
 //!
 //! Invariants:
 //! - `restore_is_unseen`: no descriptor names a restored span before all of its rows are durable.
+//! - `restored_key_holds`: a foreign key from or to an existing table is valid only after its rows were checked.
 //! - `counters_cover_rows`: sequences and row IDs are published with the rows, and lie beyond them.
 //!
 //! Knows nothing of the file format, and of sessions.

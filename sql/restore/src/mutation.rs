@@ -3,4 +3,6 @@
 clock::mutants! {
     /// A restore publishes its descriptors before it loads the rows.
     PublishedEarly = "published-early",
+    /// A restore adds foreign keys without waiting for the writers of existing tables.
+    ConnectedUnlocked = "connected-unlocked",
 }

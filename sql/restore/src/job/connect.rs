@@ -13,6 +13,7 @@ use sql_catalog::{
 };
 use sql_error::{SqlError, code};
 
+use crate::mutation::{self, Mutant};
 use crate::plan::links::{Addition, Links};
 
 /// For how long clients may queue behind a lock that the job does not have yet. After that it tries again later.
@@ -29,7 +30,7 @@ impl LockedTables {
     pub async fn acquire(node: &Node, locks: &mut JobLocks, links: &Links) -> Result<Self, SqlError> {
         let catalog = node.manager.current();
         let tables = LockedTables::of(&catalog, links);
-        if !tables.ids.is_empty() {
+        if !tables.ids.is_empty() && !mutation::is(Mutant::ConnectedUnlocked) {
             require_unreserved(&catalog, &tables.ids)?;
             let names = Vec::from_iter(tables.ids.iter().filter_map(|id| catalog.relation_name(*id)));
             let _wait = sql_jobs::waiting_for(format!("a lock on \"{}\"", names.join("\", \"")));
@@ -48,6 +49,13 @@ impl LockedTables {
 
         let mut tables =
             BTreeMap::from_iter(self.ids.iter().filter_map(|id| Some((*id, catalog.table(*id)?.descriptor().clone()))));
+        for (table, id) in &links.unvalidated {
+            let is_unproven = catalog
+                .table(*table)
+                .is_some_and(|table| table.foreign_keys.iter().any(|key| key.id == *id && key.not_valid));
+            assert!(is_unproven, "restored_key_holds: a foreign key to an existing table is published as valid");
+        }
+
         let mut unvalidated = links.unvalidated.clone();
         for key in &links.keys {
             let first_id = node.manager.allocate_ids(catalog.with_partitions(key.table_id).len() as u32).await?;
