@@ -23,7 +23,7 @@ use crate::differential::files_in;
 const EXTREMES: [&str; 2] = ["off", "forced"];
 
 /// The selection of the third round. Forcing the shortcuts that it excepts keeps others from applying.
-const UNMASKED: &str = "forced,write-spill=default,untracked-locks=default,vectorized-plan=default,merged-spans=off";
+const UNMASKED: &str = "forced,write-spill=default,untracked-locks=default,vectorized-plan=default,planning-thread=default,merged-spans=off";
 
 const CORPUS: &str = "../sql/tests/corpus";
 
