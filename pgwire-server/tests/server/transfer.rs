@@ -181,13 +181,13 @@ async fn csv_is_read_as_people_save_it_or_refused_whole() -> Result<()> {
 #[tokio::test]
 async fn exports_import_unchanged() -> Result<()> {
     let setup = Setup::new(ALL_TYPES).await?;
-    for flags in ["--format parquet", "--delimiter tab --null NULL", "--null NULL --no-header"] {
+    for flags in ["--format parquet", "--null NULL --no-header"] {
         setup.run("export", &format!("--table source --overwrite {flags}")).await?;
         setup.run("import", &format!("--table t --truncate {flags}")).await?;
         assert!(setup.rows("t").await? == setup.rows("source").await?, "{flags}");
     }
 
-    setup.run("export", "--table source --overwrite").await?;
+    setup.run("export", "--table source --overwrite --delimiter tab").await?;
     setup.run("import", "--table t --truncate --keep-blank-rows").await?;
     assert!(setup.rows("t").await? == setup.rows("source").await?);
     setup.node.kill().await

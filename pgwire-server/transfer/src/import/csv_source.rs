@@ -175,7 +175,8 @@ impl Source for CsvSource {
     }
 
     fn warnings(&self) -> Vec<String> {
-        self.values.warnings()
+        let presumption = self.values.presumption().filter(|_| self.records.delimiter != b',');
+        self.values.warnings().into_iter().chain(presumption).collect()
     }
 
     fn notes(&self) -> Vec<String> {
@@ -185,7 +186,6 @@ impl Source for CsvSource {
                 counted(self.blank_lines, "line")
             )
         });
-        let presumption = self.values.presumption().filter(|_| self.records.delimiter != b',');
-        self.mapping.notes.iter().cloned().chain(blank).chain(presumption).collect()
+        self.mapping.notes.iter().cloned().chain(blank).collect()
     }
 }

@@ -18,25 +18,51 @@ use crate::server::is_number;
 /// Longer values are text. This keeps numbers well inside the limits of `numeric`.
 const TYPED_BYTES_MAX: usize = 1000;
 
-/// Reads a source of text columns to its end.
+/// Reads a source of text columns to its end. Prints a note for each column of mixed types, as a row of totals causes.
 pub(super) fn infer(source: &mut dyn Source, flags: ValueFlags) -> Result<Vec<ColumnType>> {
     let bar = progress::bar(Some(source.progress().1)).with_message("choosing column types");
-    let mut types: Vec<Option<Type>> = vec![None; source.columns().len()];
+    let mut guesses = vec![Guess::default(); source.columns().len()];
 
+    let mut row_number = 0;
     while let Some(row) = source.next_row()? {
-        for (common, value) in types.iter_mut().zip(row) {
-            let Some(text) = value.filter(|_| *common != Some(Type::TEXT)) else { continue };
-            let own = type_of(&text, flags);
-            *common = Some(match common.take() {
-                None => own,
-                Some(earlier) if earlier == own => own,
-                Some(earlier) if is_number(&earlier) && is_number(&own) => Type::NUMERIC,
-                Some(_) => Type::TEXT,
-            });
+        row_number += 1;
+        for (guess, value) in guesses.iter_mut().zip(row) {
+            if let Some(text) = value {
+                guess.add(type_of(&text, flags), row_number);
+            }
         }
         bar.set_position(source.progress().0);
     }
-    Ok(types.into_iter().map(|ty| ColumnType::new(ty.unwrap_or(Type::TEXT))).collect())
+    drop(bar);
+
+    let mut types = Vec::new();
+    for (guess, column) in guesses.into_iter().zip(source.columns()) {
+        if let (Some(ty), Some(row)) = (&guess.ty, guess.first_misfit) {
+            eprintln!("note: column {:?} is text rather than {ty}, because of {}", column.name, source.locate(row));
+        }
+        let ty = if guess.first_misfit.is_some() { None } else { guess.ty };
+        types.push(ColumnType::new(ty.unwrap_or(Type::TEXT)));
+    }
+    Ok(types)
+}
+
+#[derive(Clone, Default)]
+struct Guess {
+    /// The type of the first value that is not text, widened for later numbers.
+    ty: Option<Type>,
+    /// The first row with text, or with another type.
+    first_misfit: Option<u64>,
+}
+
+impl Guess {
+    fn add(&mut self, ty: Type, row: u64) {
+        match &self.ty {
+            None if ty != Type::TEXT => self.ty = Some(ty),
+            Some(earlier) if *earlier == ty => {}
+            Some(earlier) if is_number(earlier) && is_number(&ty) => self.ty = Some(Type::NUMERIC),
+            _ => self.first_misfit = self.first_misfit.or(Some(row)),
+        }
+    }
 }
 
 fn type_of(text: &str, flags: ValueFlags) -> Type {
