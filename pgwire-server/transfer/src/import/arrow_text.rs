@@ -11,7 +11,7 @@ use serde_json::Value;
 use tokio_postgres::types::{Kind, Type};
 
 use super::numbers::{is_integer, is_special};
-use super::parquet_file::list_item;
+use super::parquet_file::{list_item, value_type};
 use crate::server::VECTOR;
 
 /// The values of one column; `None` is NULL.
@@ -147,8 +147,8 @@ fn durations(array: &dyn Array, unit: TimeUnit, ty: &Type) -> Result<Texts> {
 
 fn vectors(array: &dyn Array, leaves: &mut Leaves<'_>) -> Result<Texts> {
     let list = array.as_list::<i64>();
-    let item = list.value_type();
-    ensure!(item.is_numeric() || item == DataType::Null, "a vector column needs a list of numbers");
+    let item = value_type(list.values().data_type());
+    ensure!(item.is_numeric() || *item == DataType::Null, "a vector column needs a list of numbers");
 
     // The server rejects a NULL item, and names its row.
     let items = texts(list.values(), &Type::FLOAT4, leaves)?;
@@ -195,7 +195,7 @@ fn json_of_structs(array: &dyn Array, leaves: &mut Leaves<'_>) -> Result<Texts> 
 
 /// Values inside a JSON document.
 fn json_values(array: &dyn Array, leaves: &mut Leaves<'_>) -> Result<Vec<String>> {
-    let ty = array.data_type();
+    let ty = value_type(array.data_type());
     let is_bare = ty.is_nested() || ty.is_numeric() || *ty == DataType::Boolean;
     let values = texts(array, &Type::JSON, leaves)?.into_iter().map(|value| match value {
         // JSON has no such numbers, so they become strings, as in `to_json`.
