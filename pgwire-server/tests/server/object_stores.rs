@@ -19,6 +19,7 @@ async fn stores_with_other_rules_work_or_say_why_not() -> Result<()> {
     let (_data, _node, client) = start().await?;
     uploads_adapt_to_the_store(&client).await?;
     deletions_adapt_to_the_store(&client).await?;
+    an_error_page_is_not_an_empty_directory(&client).await?;
     refusals_keep_the_message_without_secrets(&client).await
 }
 
@@ -40,19 +41,29 @@ async fn uploads_adapt_to_the_store(client: &Client) -> Result<()> {
 }
 
 async fn deletions_adapt_to_the_store(client: &Client) -> Result<()> {
+    let s3 = MockS3::start().await?;
     for (fault, is_deleted) in [
         (Fault::Status(501, "NotImplemented"), true),
         (Fault::Status(404, "NotFound"), true),
         (Fault::Status(200, "NoResults"), true),
         (Fault::EachKey("AccessDenied"), false),
     ] {
-        let s3 = MockS3::start().await?;
         s3.script(move |request| (request.method == "POST").then_some(fault));
 
         client.batch_execute(&format!("BACKUP TABLE t INTO {}", s3.url(""))).await?;
         assert_eq!(s3.names("/work/").is_empty(), is_deleted);
-        assert_eq!(s3.names("MANIFEST").len(), 1);
     }
+    assert_eq!(s3.names("MANIFEST").len(), 4);
+    Ok(())
+}
+
+async fn an_error_page_is_not_an_empty_directory(client: &Client) -> Result<()> {
+    let s3 = MockS3::start().await?;
+    client.batch_execute(&format!("BACKUP TABLE t INTO {}", s3.url(""))).await?;
+
+    let mut fault = Some(Fault::Status(200, "InternalError"));
+    s3.script(move |_| fault.take());
+    assert_eq!(client.query(&format!("SHOW BACKUPS IN {}", s3.url("")), &[]).await?.len(), 1);
     Ok(())
 }
 

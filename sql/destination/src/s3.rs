@@ -4,7 +4,9 @@
 
 mod config;
 mod errors;
+mod listing_check;
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -23,6 +25,7 @@ use sql_error::{SqlError, code};
 
 pub(crate) use self::config::S3Config;
 use self::errors::{Cause, STATUS_PREFIX};
+use self::listing_check::CheckingConnector;
 use crate::request::{self, FileRequest, FileResponse, Operation};
 use crate::retry::{Failure, retrying};
 
@@ -32,6 +35,8 @@ const CONCURRENT_DELETES: usize = 8;
 pub(crate) struct Bucket {
     pub config: S3Config,
     client: Mutex<Client>,
+    /// For a store without batch deletion. Building a client loads the root certificates, which is slow.
+    deletion_client: OnceLock<HttpClient>,
     /// Whether a request has succeeded, which shows that the address is right.
     has_answered: AtomicBool,
 }
@@ -45,7 +50,7 @@ struct Client {
 
 impl Client {
     fn new(config: &S3Config, sends_checksums: bool) -> Result<Client, Error> {
-        let mut builder = config.builder(AmazonS3Builder::from_env)?;
+        let mut builder = config.builder(AmazonS3Builder::from_env)?.with_http_connector(CheckingConnector);
         if sends_checksums {
             builder = builder.with_checksum_algorithm(Checksum::SHA256);
         }
@@ -93,7 +98,12 @@ impl Bucket {
     pub fn new(config: S3Config) -> Result<Bucket, SqlError> {
         let client =
             Client::new(&config, true).map_err(|error| Cause::of(&error).failure(&config.secrets(), false).error)?;
-        Ok(Bucket { config, client: Mutex::new(client), has_answered: AtomicBool::new(false) })
+        Ok(Bucket {
+            config,
+            client: Mutex::new(client),
+            deletion_client: OnceLock::new(),
+            has_answered: AtomicBool::new(false),
+        })
     }
 
     /// Runs a request for the destination with this name.
@@ -134,14 +144,21 @@ impl Bucket {
             result => return result,
         };
 
-        let connections = ReqwestConnector::default().connect(&self.config.client_options());
-        let connections = &connections.map_err(|error| self.failure(&error))?;
+        let connections = self.deletion_client().map_err(|error| self.failure(&error))?;
         for some in paths.chunks(CONCURRENT_DELETES) {
             if let Err(failure) = self.delete_each(name, client, connections, some).await {
                 return Err(first_unless_final(refusal, failure));
             }
         }
         Ok(())
+    }
+
+    fn deletion_client(&self) -> Result<&HttpClient, Error> {
+        if let Some(client) = self.deletion_client.get() {
+            return Ok(client);
+        }
+        let client = ReqwestConnector::default().connect(&self.config.client_options())?;
+        Ok(self.deletion_client.get_or_init(|| client))
     }
 
     fn delete_each<'a>(

@@ -140,7 +140,7 @@ fn root_message(error: &(dyn Error + 'static)) -> String {
 }
 
 /// The code and the message of an error. Other fields are dropped, because S3 echoes a rejected request in them.
-fn parse_body(body: &str) -> (String, String) {
+pub(super) fn parse_body(body: &str) -> (String, String) {
     if let Ok(json) = serde_json::from_str::<serde_json::Value>(body) {
         let field =
             |paths: &[&str]| paths.iter().find_map(|path| json.pointer(path)?.as_str()).unwrap_or_default().to_owned();
