@@ -19,6 +19,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ops::Bound;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use clock::Timestamp;
@@ -33,7 +34,8 @@ const COMMAND_BYTES_MAX: usize = 16 << 20;
 /// Buffered writes; see the module.
 #[derive(Debug, Default)]
 pub(crate) struct WriteBuffer {
-    entries: BTreeMap<AbbreviatedKey, Write>,
+    /// Copied on the next write if [`WriteBuffer::share`] has shared them.
+    entries: Arc<BTreeMap<AbbreviatedKey, Write>>,
     undo: Layer,
     enclosing: Vec<Layer>,
     savepoints: Vec<Layer>,
@@ -160,7 +162,7 @@ impl WriteBuffer {
     pub fn write(&mut self, key: Bytes, value: Option<Bytes>, sequence: u32, condition: Condition) {
         let mut write = Write { value, sequence, condition };
         self.bytes += cost(&key, &write);
-        let former = match self.entries.entry(key.clone().into()) {
+        let former = match Arc::make_mut(&mut self.entries).entry(key.clone().into()) {
             Entry::Vacant(place) => {
                 place.insert(write);
                 None
@@ -180,7 +182,9 @@ impl WriteBuffer {
     /// Changes the conditions of a key's writes in the current statement and those around it.
     pub fn change_conditions(&mut self, key: &[u8], change: impl Fn(&mut Condition)) {
         let layers = self.enclosing.iter_mut().chain([&mut self.undo]);
-        for write in layers.filter_map(|layer| layer.replaced.get_mut(key)).chain(self.entries.get_mut(key)) {
+        for write in
+            layers.filter_map(|layer| layer.replaced.get_mut(key)).chain(Arc::make_mut(&mut self.entries).get_mut(key))
+        {
             change(&mut write.condition);
         }
     }
@@ -196,14 +200,19 @@ impl WriteBuffer {
         self.as_seen(&key.bytes, write, before_statement).map(|(_, write)| write.value.clone())
     }
 
-    /// A copy of the writes, or of those that were buffered when the current statement began.
-    pub fn copy_for_reading(&self, before_statement: bool) -> WriteBuffer {
-        let seen = self.writes().filter_map(|(key, write)| self.as_seen(key, write, before_statement));
+    /// A copy of the writes that were buffered when the current statement began.
+    pub fn copy_for_reading(&self) -> WriteBuffer {
+        let seen = self.writes().filter_map(|(key, write)| self.as_seen(key, write, true));
         WriteBuffer {
-            entries: seen.map(|(key, write)| (key.clone().into(), write.clone())).collect(),
+            entries: Arc::new(seen.map(|(key, write)| (key.clone().into(), write.clone())).collect()),
             undo: Layer::after(self.latest),
             ..WriteBuffer::default()
         }
+    }
+
+    /// A read-only view of all writes so far, in constant time.
+    pub fn share(&self) -> WriteBuffer {
+        WriteBuffer { entries: self.entries.clone(), undo: Layer::after(self.latest), ..WriteBuffer::default() }
     }
 
     /// Starts a statement: what was written so far will not be undone by a rewind.
@@ -282,9 +291,9 @@ impl WriteBuffer {
             let undone = match former {
                 Some(write) => {
                     self.bytes += cost(&key, &write);
-                    self.entries.insert(key.clone().into(), write)
+                    Arc::make_mut(&mut self.entries).insert(key.clone().into(), write)
                 }
-                None => self.entries.remove(&key[..]),
+                None => Arc::make_mut(&mut self.entries).remove(&key[..]),
             };
             if let Some(undone) = undone {
                 self.bytes -= cost(&key, &undone);
@@ -314,7 +323,7 @@ impl WriteBuffer {
 
     /// Removes the writes of some keys, and returns the last value of each.
     pub fn extract(&mut self, matches: impl Fn(&[u8]) -> bool) -> Vec<(Bytes, Option<Bytes>)> {
-        let extracted: Vec<_> = self.entries.extract_if(.., |key, _| matches(&key.bytes)).collect();
+        let extracted: Vec<_> = Arc::make_mut(&mut self.entries).extract_if(.., |key, _| matches(&key.bytes)).collect();
         self.bytes -= extracted.iter().map(|(key, write)| cost(&key.bytes, write)).sum::<usize>();
         if !extracted.is_empty() {
             self.prune_layers(0);
@@ -324,7 +333,7 @@ impl WriteBuffer {
 
     /// Forgets every write at or below a sequence number: it became an intent.
     pub fn forget_through(&mut self, sequence: u32) {
-        let entries = &mut self.entries;
+        let entries = Arc::make_mut(&mut self.entries);
         // Mostly nothing is left, and a map is sooner made anew than emptied key by key.
         *entries = std::mem::take(entries).into_iter().filter(|(_, write)| write.sequence > sequence).collect();
         self.bytes = entries.iter().map(|(key, write)| cost(&key.bytes, write)).sum();

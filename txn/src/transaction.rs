@@ -30,6 +30,7 @@ mod commit;
 mod concurrent;
 mod constraints;
 mod fence;
+mod fork;
 mod global;
 mod insert;
 mod isolation;
@@ -105,6 +106,8 @@ pub struct TxnOptions {
 pub struct Transaction {
     gateway: Arc<Gateway>,
     this: Weak<Transaction>,
+    /// Set if this is a [`fork`] of that transaction.
+    root: OnceLock<Weak<Transaction>>,
     /// Reads a past snapshot: no locks, no writes, nothing to refresh.
     historical: bool,
     state: Mutex<State>,
@@ -289,6 +292,7 @@ impl Transaction {
         Arc::new_cyclic(|this| Transaction {
             gateway,
             this: this.clone(),
+            root: OnceLock::new(),
             historical,
             state: Mutex::new(state),
             moving: tokio::sync::Mutex::default(),
@@ -351,12 +355,14 @@ impl Transaction {
         // Outside of the future, which would else hold the header twice, and have each of its callers copy that.
         let sent = self.traced(self.gateway.send(header, requests));
         async move {
-            let (round, begun) = (self.rounds().saturating_add(1), self.cost());
+            let root = self.root();
+            let payer = root.as_deref().unwrap_or(self);
+            let (round, begun) = (payer.rounds().saturating_add(1), payer.cost());
             let abandoned = Abandoned(self);
             let answer = sent.await;
             std::mem::forget(abandoned);
-            self.rounds.fetch_max(round, Ordering::Relaxed);
-            answer.inspect(|response| self.cost.lock().add(begun, response.cost))
+            payer.rounds.fetch_max(round, Ordering::Relaxed);
+            answer.inspect(|response| payer.cost.lock().add(begun, response.cost))
         }
     }
 

@@ -1,4 +1,4 @@
-//! Above READ COMMITTED, a snapshot never moves past a change to rows that the client gets.
+//! A snapshot never moves past a change to rows that the client gets.
 
 use sql::Session;
 
@@ -66,6 +66,25 @@ fn the_workers_of_a_queue_do_not_conflict() {
                 run(worker, &format!("UPDATE jobs SET n = n + 1 WHERE id = {id}; COMMIT")).await.expect(level);
             }
         }
+    });
+}
+
+#[test]
+fn a_read_committed_cursor_keeps_its_snapshot_to_itself() {
+    with_jobs(async |mut reader, mut writer| {
+        run(&mut reader, "CREATE TEMP TABLE extra AS SELECT 100 AS n").await.expect("created");
+        let total = "SELECT sum(n) FROM (SELECT n FROM jobs UNION ALL TABLE extra) every_row";
+        let open = format!(
+            "BEGIN ISOLATION LEVEL READ COMMITTED; INSERT INTO jobs VALUES (3, 10);
+            DECLARE c CURSOR FOR SELECT 0 FROM generate_series(1, 20000) UNION ALL {total}; FETCH c"
+        );
+        run(&mut reader, &open).await.expect("declared");
+        run(&mut writer, "UPDATE jobs SET n = 1 WHERE id = 1").await.expect("updated");
+
+        for (query, expected) in [(total, 111), ("MOVE 19999 c; FETCH c", 110)] {
+            assert_eq!(run(&mut reader, query).await.expect(query)[0][0].as_i64(), Some(expected), "{query}");
+        }
+        run(&mut reader, "COMMIT").await.expect("committed");
     });
 }
 

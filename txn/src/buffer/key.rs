@@ -5,7 +5,7 @@ use std::borrow::Borrow;
 use bytes::Bytes;
 
 /// Sorts as its bytes do.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct AbbreviatedKey {
     /// The first bytes, padded with zeros.
     head: u128,

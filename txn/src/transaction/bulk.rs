@@ -165,7 +165,8 @@ impl Transaction {
 
     /// Whether it has put or deleted a key in `[start, end)`, or has forgotten that it did not. What it has loaded does not count.
     pub fn may_have_written(&self, start: &[u8], end: &[u8]) -> bool {
-        let state = self.state.lock();
+        let root = self.root();
+        let state = root.as_deref().unwrap_or(self).state.lock();
         let overlaps = |(from, to): (Bytes, Bytes)| from < end && start < to;
         state.buffer.has_any((start, end)) || state.intents.to_sorted().iter().map(kv_types::keys::bounds).any(overlaps)
     }

@@ -128,6 +128,7 @@ impl Transaction {
                 state.statement_reads.insert(read, self.gateway.settings.read_span_bytes);
             }
         }
+        self.report_to_root(&state)?;
         Ok(Some(result))
     }
 

@@ -56,6 +56,17 @@ impl Transaction {
         self.local.get_or_init(|| Local { tables: tables.clone(), time, changes: Mutex::default() });
     }
 
+    /// Lets a fork read the tables that are local now.
+    pub(super) fn share_local(&self, fork: &Transaction) {
+        let Some(local) = self.local.get() else { return };
+        let changes = Changes { moved: local.changes.lock().moved.clone(), ..Changes::default() };
+        fork.local.get_or_init(|| Local {
+            tables: local.tables.clone(),
+            time: local.time,
+            changes: Mutex::new(changes),
+        });
+    }
+
     /// Whether a table's rows are read at the gateway.
     pub fn is_local(&self, table: u32) -> bool {
         self.local.get().is_some_and(|local| {

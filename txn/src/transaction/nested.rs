@@ -102,7 +102,7 @@ impl Transaction {
     pub fn suspend(&self) -> StatementView {
         let mut state = self.state.lock();
         state.has_suspended = true;
-        let writes = state.frozen_writes.clone().unwrap_or_else(|| Arc::new(state.buffer.copy_for_reading(true)));
+        let writes = state.frozen_writes.clone().unwrap_or_else(|| Arc::new(state.buffer.copy_for_reading()));
         StatementView {
             sequence: state.statement_sequence,
             snapshot: self.save_snapshot(&mut state),

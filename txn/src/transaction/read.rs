@@ -445,6 +445,7 @@ impl Transaction {
                     let mut state = self.state.lock();
                     state.check_active()?;
                     state.absorb(&response);
+                    self.report_to_root(&state)?;
                     if locks {
                         super::merge_ranges(&mut state.lock_ranges, &response.ranges);
                     }

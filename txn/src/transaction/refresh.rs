@@ -79,7 +79,8 @@ impl Transaction {
         let is_changed_row =
             conflict.reason != RetryReason::CommitPushed && decode_index_prefix(&conflict.key).is_some();
         let must_stay = is_changed_row && self.state.lock().shares_snapshot();
-        if self.historical || !may_go_on || must_stay || self.state.lock().is_leaf {
+        let is_bound = self.state.lock().is_leaf && self.root.get().is_none();
+        if self.historical || !may_go_on || must_stay || is_bound {
             return Err(self.fail(Error::Retry(Box::new(conflict))));
         }
         self.advance(conflict, moves).await

@@ -10,7 +10,8 @@
 //! - A cursor gives the rows as they were when it was declared. A query that reads on would see what later statements of its transaction
 //!   write, so it is read to its end before one of them may change a table that it reads.
 //! - Nothing is begun anew beneath a cursor. DECLARE counts as a statement, after which the transaction is not; while its query
-//!   reads on no statement is ([`txn::Transaction::read_on`]); and FETCH itself never is.
+//!   reads on no statement is ([`txn::Transaction::read_on`]); and FETCH itself never is. At READ COMMITTED the query reads in a
+//!   [fork](txn::Transaction::fork) instead.
 //!
 //! As in PostgreSQL, going back to a savepoint undoes neither FETCH nor CLOSE, and a cursor in which FETCH has failed can only be
 //! closed. For queries that lock rows or call volatile routines, see [`super::row_limit`].
@@ -163,7 +164,7 @@ impl Session {
     ) -> Result<Outcome, SqlError> {
         let CursorPlan { options, query, columns, targets, .. } = plan;
         self.check_cursor_name(name)?;
-        let running = Running { cursors: Vec::new(), ..self.running_plan(planned, params) };
+        let mut running = Running { cursors: Vec::new(), ..self.running_plan(planned, params) };
         let streaming = self.open.cursors.values().filter(|cursor| cursor.rows.is_streaming()).count();
         let may_wait = may_suspend && streaming < STREAMING_MAX;
         // A query must not read on while its routine executes other statements.
@@ -178,6 +179,8 @@ impl Session {
             }
             Ok(self.start_suspended(query, running, &planned.tables, planned.query_writes.is_some(), 0).await?)
         } else {
+            planned.fork_for(limit, &mut running).await?;
+
             // From before its first read: the query goes on by itself, and cannot be retried after a conflict.
             let read_on = streams.then(|| running.transaction.read_on());
             let begun = Box::pin(async {

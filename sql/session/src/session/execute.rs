@@ -356,7 +356,7 @@ impl Session {
             && self.modes().isolation.runs_as == txn::Isolation::ReadCommitted
             && (planned.locks_or_calls() || planned.writes(&prepared.statement).is_some())
         {
-            // The snapshot stays while a cursor reads on. A query can live with that; a write or a lock cannot.
+            // A query that streams without a fork keeps the snapshot from moving, which a write or a lock needs.
             deadline.hold(&options.cancel, Box::pin(self.read_cursors_ahead(|_| true))).await?;
         }
         let reread = prepared.reread(params, || self.view())?;
@@ -566,6 +566,7 @@ pub(super) async fn read_or_write(
         }
         _ => return Err(SqlError::internal("a plan neither reads nor writes")),
     };
+    planned.fork_for(limit, &mut running).await?;
     let demand = planned.demand(limit, source);
     let mut rows = match planned.with.is_empty() {
         true => sql_execute::executor::execute_for(source, &running, demand).await?,

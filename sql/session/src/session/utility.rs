@@ -28,6 +28,7 @@ use sqlparser::ast::{self, Expr};
 
 use super::conflict::of_whole_transaction;
 use super::plan::is_missing;
+use super::row_limit::RowLimit;
 use super::{Outcome, Prepared, Session};
 
 /// What the rows of a utility statement consist of; `None` when it has none.
@@ -308,7 +309,11 @@ impl Session {
         self.handle().await?;
         let planned = self.plan_to_run(&prepared.statement, &prepared.given).await?;
         self.use_planned(&planned).await?;
-        self.run(&planned, &prepared.statement, &params.into()).await
+
+        // The rows may stream from a portal while later statements run.
+        let may_stream = self.open.explicit && !self.calls.is_within() && planned.only_reads();
+        let limit = if may_stream { RowLimit::Resumable(usize::MAX) } else { RowLimit::None };
+        self.run_limited(&planned, &prepared.statement, &params.into(), limit).await
     }
 }
 

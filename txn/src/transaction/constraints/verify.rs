@@ -123,7 +123,7 @@ impl Transaction {
             state.recheck_reader = Arc::downgrade(&reader);
             leaf.is_leaf = true;
             leaf.non_blocking = true;
-            leaf.buffer = state.buffer.copy_for_reading(false);
+            leaf.buffer = state.buffer.share();
             leaf.statement_sequence = state.meta.sequence;
             leaf.lock_timeout = state.lock_timeout;
             leaf.visible_at = state.visible_at;
