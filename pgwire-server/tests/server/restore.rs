@@ -30,7 +30,7 @@ async fn every_reference_follows_its_object_into_another_cluster() -> Result<()>
     let shop = source.connect_to("shop").await?;
     run_file(&shop, "objects.sql").await?;
     let last_row_id: i64 = from.query_one("SELECT unique_rowid()", &[]).await?.get(0);
-    rows(&from, &format!("BACKUP INTO {COLLECTION}")).await?;
+    rows(&from, &format!("BACKUP INTO {COLLECTION} WITH verify_restore")).await?;
     let expected = run_file(&shop, "probes.sql").await?;
 
     rows(&to, "CREATE ROLE other; CREATE ROLE bob").await?;
