@@ -86,7 +86,8 @@ async fn read_waits(transaction: &Transaction, records: &mut [JobRecord]) -> Res
     for record in records.iter_mut().filter(|record| record.node.is_some()) {
         if let Some(value) = transaction.get(key(WAIT, record.id), LockStrength::None).await? {
             let (epoch, reason): (u64, Option<String>) = decode(&value)?;
-            record.waiting_for = reason.filter(|_| epoch == record.epoch);
+            let is_retried = record.retried_error.is_some() && epoch + 1 == record.epoch;
+            record.waiting_for = reason.filter(|_| epoch == record.epoch || is_retried);
         }
     }
     Ok(())

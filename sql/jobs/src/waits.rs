@@ -21,6 +21,9 @@ use crate::store;
 const REPORT_DELAY: Duration = Duration::from_secs(1);
 const REASON_CHARACTERS_MAX: usize = 1_024;
 
+/// A reason stays until it was missed this often in a row, because a request that times out soon waits again.
+const MISSES_MAX: u32 = 3;
+
 tokio::task_local! {
     static CURRENT: Waits;
 }
@@ -70,12 +73,20 @@ impl Waits {
     }
 
     async fn report(&self, job: &Job) -> Infallible {
-        let mut reported = None;
+        // After a retried error, the previous claim's reason is shown until it is replaced.
+        let mut reported = job.claimed.retried_error.as_ref().map(|_| String::new());
+        let mut misses = 0;
         loop {
             sleep(REPORT_DELAY).await;
             let blocker = find_blocker(job).await.unwrap_or_default();
-            let reason = blocker.or_else(|| self.current());
-            if reason != reported && write(job, reason.as_deref()).await.is_ok() {
+            let reason =
+                blocker.into_iter().chain(self.current()).reduce(|lock, other| format!("{lock}, and for {other}"));
+
+            misses = if reason.is_some() { 0 } else { MISSES_MAX.min(misses + 1) };
+            if reason != reported
+                && (reason.is_some() || misses == MISSES_MAX)
+                && write(job, reason.as_deref()).await.is_ok()
+            {
                 reported = reason;
             }
         }
