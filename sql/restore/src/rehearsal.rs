@@ -54,7 +54,11 @@ pub fn verify<'a>(node: &'a Node, chain: &'a Chain) -> BoxFuture<'a, Result<Vec<
             }
             Ok(notices)
         };
-        node.database.tasks().blocking(plan_all).await
+        node.database
+            .tasks()
+            .blocking(plan_all)
+            .await
+            .map_err(|error| error.context("planning a restore of the backup into an empty cluster"))
     })
 }
 

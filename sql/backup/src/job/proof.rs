@@ -17,8 +17,13 @@ use crate::store::Access;
 /// How often the protected timestamp is renewed while a trial makes progress.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(600);
 
+/// Bounds the job's record.
+const WARNINGS_MAX: usize = 20;
+
 /// Makes the jobs that restore a chain's backup of a timestamp on trial, as the role with the given OID.
-pub type TrialPlanner = for<'a> fn(&'a Node, Access, Timestamp, u32) -> BoxFuture<'a, Result<Vec<NewJob>, SqlError>>;
+/// Also returns the notices of those restores.
+pub type TrialPlanner =
+    for<'a> fn(&'a Node, Access, Timestamp, u32) -> BoxFuture<'a, Result<(Vec<NewJob>, Vec<String>), SqlError>>;
 
 /// Proves a published backup, if it has the option.
 pub(super) async fn run(node: &Node, job: &Job, planner: TrialPlanner) -> Result<(), SqlError> {
@@ -31,14 +36,19 @@ pub(super) async fn run(node: &Node, job: &Job, planner: TrialPlanner) -> Result
     let context = format!("trial restore of backup \"{}\", whose files were kept", payload.access.subdirectory);
     let mut state = BackupState::of(&job.progress().await?)?;
     if state.trials.is_empty() {
-        let trials =
+        let (trials, notices) =
             planner(node, payload.access, end, job.owner()).await.map_err(|error| error.context(context.clone()))?;
         let transaction = node.database.begin(TxnOptions::default())?;
         for trial in trials {
             let description = format!("trial restore for job {}", job.id());
             state.trials.push(node.jobs.create(&transaction, NewJob { description, ..trial }).await?);
         }
-        job.checkpoint_in(&transaction, |progress| state.store(progress)).await?;
+        job.checkpoint_in(&transaction, |progress| {
+            state.store(progress);
+            progress.warnings =
+                notices.iter().take(WARNINGS_MAX).map(|notice| format!("in the trial restore: {notice}")).collect();
+        })
+        .await?;
         transaction.commit().await?;
     }
 

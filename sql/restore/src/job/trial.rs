@@ -41,13 +41,14 @@ pub fn plan_trials(
     access: Access,
     end: Timestamp,
     owner: u32,
-) -> BoxFuture<'_, Result<Vec<NewJob>, SqlError>> {
+) -> BoxFuture<'_, Result<(Vec<NewJob>, Vec<String>), SqlError>> {
     Box::pin(async move {
         let chain = Chain::reopen(node, access.clone()).await?;
         let snapshot = Arc::new(chain.snapshot(Some(end))?);
         node.manager.refresh().await?;
 
         let mut jobs = Vec::new();
+        let mut notices = Vec::new();
         for request in rehearsal::requests(node, &chain, &snapshot, owner).await? {
             let target = rehearsal::empty_cluster(&snapshot, &node.manager.current(), &request);
             let id_count = Plan::id_count(&request.source(&snapshot), &request.selection);
@@ -71,8 +72,9 @@ pub fn plan_trials(
             payload.indexes = plan.indexes();
             let payload = serde_json::to_value(&payload).map_err(SqlError::internal)?;
             jobs.push(NewJob { kind: TRIAL_KIND, owner, payload, ..NewJob::default() });
+            notices.extend(plan.notices);
         }
-        Ok(jobs)
+        Ok((jobs, notices))
     })
 }
 
