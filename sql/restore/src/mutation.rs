@@ -5,4 +5,6 @@ clock::mutants! {
     PublishedEarly = "published-early",
     /// A restore adds foreign keys without waiting for the writers of existing tables.
     ConnectedUnlocked = "connected-unlocked",
+    /// The first entry of each piece is loaded under another key.
+    EntryMisplaced = "restored-entry-misplaced",
 }

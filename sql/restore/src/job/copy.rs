@@ -18,6 +18,7 @@ use super::attempt::Attempt;
 use super::loader::Loader;
 use super::rebuild::is_rebuilt;
 use super::state::RestoreState;
+use crate::mutation::{self, Mutant};
 
 const CHECKPOINT_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -99,6 +100,9 @@ pub(super) async fn run_task(node: Arc<Node>, mut task: CopyTask) -> Result<u64,
             let misplaced = || SqlError::new(code::DATA_CORRUPTED, "the backup has an entry outside its index");
             key.truncate(task.new_prefix.len());
             key.extend_from_slice(old_key.strip_prefix(&task.old_prefix[..]).ok_or_else(misplaced)?);
+            if entries == 0 && mutation::is(Mutant::EntryMisplaced) {
+                key.push(0);
+            }
             loader.batch.push(&key, value);
             entries += 1;
 
