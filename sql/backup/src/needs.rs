@@ -17,7 +17,7 @@ use std::rc::Rc;
 
 use sql_catalog::definition::{Constant, NodeKind, Reference, StoredDefinition};
 use sql_catalog::pg_catalog::OperatorClass;
-use sql_catalog::{BuiltInTrigger, Descriptor, Language, RoutineDescriptor, TableDescriptor};
+use sql_catalog::{Descriptor, Language, RoutineDescriptor, TableDescriptor};
 use sql_types::PgType;
 use sql_types::identifiers::name_list;
 
@@ -94,7 +94,7 @@ struct Search<'a> {
     found: BTreeSet<u32>,
     visited: BTreeSet<(u32, Vec<String>)>,
     pending: Vec<(u32, Vec<String>)>,
-    /// Operators and casts, which are needed only if their types are.
+    /// Operators, casts and computed fields, which are needed only if their types are.
     conditional: BTreeSet<(u32, Vec<String>)>,
 }
 
@@ -177,12 +177,10 @@ impl<'a> Search<'a> {
             self.add(keys.filter_map(|column| Some(OperatorClass::of_column(index, column).ok()?.id)));
         }
 
-        for trigger in &table.triggers {
-            if let Some(name) = trigger.arguments.get(1)
-                && trigger.function == BuiltInTrigger::TsvectorUpdate as u32
-            {
-                self.string(Kind::TextSearch, name);
-            }
+        // The arguments of a trigger often name a sequence, a table or a configuration.
+        for argument in table.triggers.iter().flat_map(|trigger| &trigger.arguments) {
+            self.string(Kind::Relation, argument);
+            self.string(Kind::TextSearch, argument);
         }
     }
 
@@ -245,7 +243,7 @@ impl<'a> Search<'a> {
     fn mention(&mut self, mention: &Mention) {
         let ids = self.directory.resolve(mention, &self.path);
         match mention.kind {
-            Kind::Operator => self.conditional.extend(ids.into_iter().map(|id| (id, self.path.clone()))),
+            Kind::Operator | Kind::Field => self.conditional.extend(ids.into_iter().map(|id| (id, self.path.clone()))),
             _ => self.add(ids),
         }
     }

@@ -160,7 +160,18 @@ impl Selection {
         if roots.iter().any(|one| matches!(one, Descriptor::Table(table) if Needs::are_in_rows(table))) {
             return (saved, contents);
         }
-        let near = &(&needed - &saved) | &self.dependents(&contents, &targets);
+
+        // Dropping a partition also drops the foreign keys to its parent.
+        let parents = roots.iter().filter_map(|one| match one {
+            Descriptor::Table(table) if table.is_partition() => table.parents.first().copied(),
+            _ => None,
+        });
+        let parents = BTreeSet::from_iter(parents);
+        let mut near = self.matching(|one| {
+            matches!(one, Descriptor::Table(table) if table.foreign_keys.iter().any(|key| parents.contains(&key.referenced_table)))
+        });
+        near.extend(&needed - &saved);
+        near.extend(self.dependents(&contents, &targets));
         (saved, needs.of_objects(&self.revisions_of(&near), &[], &|_| true))
     }
 

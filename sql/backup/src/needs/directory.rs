@@ -9,6 +9,9 @@ use sql_types::PgType;
 
 use super::mentions::{Kind, Mention};
 
+/// The engine implements these, so they are not among the members of `pg_trgm`.
+const TRIGRAM_OPERATORS: [&str; 10] = ["%", "<%", "%>", "<<%", "%>>", "<->", "<<->", "<->>", "<<<->", "<->>>"];
+
 #[derive(Default)]
 pub(super) struct Directory {
     revisions: BTreeMap<u32, Vec<Descriptor>>,
@@ -84,6 +87,9 @@ fn names_of(object: &Descriptor) -> Vec<(Kind, &str)> {
         // A call can be a cast, or the constructor of a range.
         Descriptor::Type(ty) => (vec![Kind::Type, Kind::Routine], &ty.name),
         Descriptor::Routine(routine) if routine.operator.is_some() => (vec![Kind::Operator], &routine.name),
+        Descriptor::Routine(routine) if routine.inputs().next().is_some_and(|input| input.ty.pg_type().is_row()) => {
+            (vec![Kind::Routine, Kind::Field], &routine.name)
+        }
         Descriptor::Routine(routine) => (vec![Kind::Routine], &routine.name),
         Descriptor::Object(object) if object.class() == ObjectClass::Collation => (vec![Kind::Collation], &object.name),
         Descriptor::Object(object) => (vec![Kind::TextSearch], &object.name),
@@ -99,11 +105,16 @@ fn member_names(extension: &'static Extension) -> Vec<(Kind, &'static str)> {
     // The dictionary of an extension has the extension's name.
     let mut names = vec![(Kind::TextSearch, extension.name)];
     names.extend(extension.pg_types().map(|ty| (Kind::Type, ty.typname())));
-    names.extend(
-        extension.function_names().filter(|name| !sql_bind::is_built_in(name)).map(|name| (Kind::Routine, name)),
-    );
 
-    // An operator on the extension's types is needed only where one of those is.
+    // The overloads of built-in functions for its types are needed only where one of those is.
+    let functions =
+        extension.function_names().filter(|name| extension.types.is_empty() || !sql_bind::is_built_in(name));
+    names.extend(functions.map(|name| (Kind::Routine, name)));
+    if extension.name == Extension::PG_TRGM {
+        names.extend(TRIGRAM_OPERATORS.map(|symbol| (Kind::Operator, symbol)));
+    }
+
+    // Likewise the operators on its types.
     let is_own = |oid: &u32| extension.pg_types().any(|ty| ty.oid() == *oid);
     for member in extension.members() {
         if member.operator_of.is_some() && !member.args.iter().any(is_own) {

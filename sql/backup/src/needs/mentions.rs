@@ -4,15 +4,15 @@
 
 use std::collections::BTreeSet;
 
-use sql_bind::name_parts;
+use sql_bind::{name_parts, normalize};
 use sql_catalog::Language;
 use sql_parser::dml::{Body, WithItem};
 use sql_parser::plpgsql::{Action, Block, CursorAction, CursorQuery, Declaration, Iteration, Source};
 use sql_parser::{Statement, StatementKind, Step, TypeSyntax};
 use sql_types::identifiers::qualified_name;
 use sqlparser::ast::{
-    self, ArrayElemTypeDef, BinaryOperator, DataType, Expr, FunctionArg, FunctionArgExpr, FunctionArguments,
-    ObjectName, TableFactor,
+    self, AccessExpr, ArrayElemTypeDef, BinaryOperator, DataType, Expr, FunctionArg, FunctionArgExpr,
+    FunctionArguments, ObjectName, TableFactor,
 };
 
 /// Stands for a computed part of dynamic SQL. It parses as a name and as a value.
@@ -22,6 +22,8 @@ const COMPUTED: &str = "__computed";
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
     Routine,
+    /// `row.name`, which calls a function if the row has no such field.
+    Field,
     Operator,
     Type,
     Relation,
@@ -79,6 +81,7 @@ impl Mentions {
 
     /// Adds the declarations and the dynamic SQL of a PL/pgSQL body.
     fn program(&mut self, outermost: &Block, statements: &[Statement]) {
+        let mut is_dynamic = false;
         let mut pending = self.block(outermost);
         while let Some(step) = pending.pop() {
             match &step.action {
@@ -94,11 +97,14 @@ impl Mentions {
             | Action::ReturnQuery(source)
             | Action::Loop { iteration: Iteration::Rows(_, source), .. }
             | Action::Cursor(_, CursorAction::Open(CursorQuery { source, .. })) = &step.action
-                && let Source::Execute(text, _) = source
-                && let Some(text) = sql_bind::only_expression(&statements[*text])
             {
-                self.sql(&dynamic_text(text));
+                is_dynamic |= matches!(source, Source::Execute(..));
             }
+        }
+
+        // The text may pass through a variable, so any expression can be it.
+        for text in statements.iter().filter(|_| is_dynamic).filter_map(sql_bind::only_expression) {
+            self.sql(&dynamic_text(text));
         }
     }
 
@@ -152,6 +158,14 @@ impl Mentions {
             Expr::Function(call) => self.call(&call.name, arguments(call)),
             Expr::Cast { expr, data_type, .. } => self.cast(data_type, literal(expr)),
             Expr::TypedString(typed) => self.cast(&typed.data_type, typed.value.clone().into_string()),
+            Expr::CompoundIdentifier(parts) => parts.iter().skip(1).for_each(|name| self.field(name)),
+            Expr::CompoundFieldAccess { access_chain, .. } => {
+                for access in access_chain {
+                    if let AccessExpr::Dot(Expr::Identifier(name)) = access {
+                        self.field(name);
+                    }
+                }
+            }
             Expr::Collate { collation, .. } => self.add(Kind::Collation, collation),
             Expr::BinaryOp { op, .. } | Expr::AnyOp { compare_op: op, .. } | Expr::AllOp { compare_op: op, .. } => {
                 self.binary_operator(op);
@@ -179,6 +193,10 @@ impl Mentions {
             | ("json_to_tsvector" | "jsonb_to_tsvector" | "ts_headline", 3..) => self.string(Kind::TextSearch, first),
             _ => {}
         }
+    }
+
+    fn field(&mut self, name: &ast::Ident) {
+        self.names.extend(Mention::new(Kind::Field, vec![normalize(name)]));
     }
 
     fn cast(&mut self, ty: &DataType, text: Option<String>) {
