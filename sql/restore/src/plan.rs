@@ -106,7 +106,9 @@ impl Plan {
 
         accepted.retain(|extra| !matches!(extra, Extra::Object(id) if !best.draft.objects.contains_key(id)));
         best.draft.notices.extend(accepted.iter().map(|extra| format!("also restoring {}", extra.describe(source))));
-        best.draft.notices.extend(left_out.iter().map(|(name, reason)| format!("leaving out {name}: {reason}")));
+        let left_out = Vec::from_iter(left_out.iter().map(|(name, reason)| format!("leaving out {name}: {reason}")));
+        best.draft.notices.extend_from_slice(&left_out);
+        best.draft.links.left_out = left_out;
         Ok(best.into_plan())
     }
 

@@ -50,6 +50,9 @@ pub(crate) struct Connections {
     /// The checksum of the first plan's stale expressions. Rebuilt indexes are valid only while it stays the same.
     #[serde(rename = "stale_checksum")]
     pub stale_checksum: u32,
+    /// How many objects the statement has reported as left out.
+    #[serde(rename = "left_out")]
+    pub left_out: usize,
 }
 
 /// The objects to restore, by their OIDs in the backup.

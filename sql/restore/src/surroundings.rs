@@ -61,6 +61,7 @@ pub(crate) async fn connections(
         unsaved_configurations,
         unsaved_sequences: unsaved.map(Descriptor::id).collect(),
         stale_checksum: 0,
+        left_out: 0,
     }))
 }
 

@@ -27,6 +27,7 @@ fn restore_job() {
         unsaved_configurations: vec![4],
         unsaved_sequences: vec![2],
         stale_checksum: 3,
+        left_out: 5,
     };
     let connected = RestoreRequest {
         flags: [].into(),

@@ -86,6 +86,15 @@ async fn write_objects(
         record.write(&step.transaction, counter_id).await?;
     }
 
+    // DDL since the statement can have made its notices untrue.
+    let left_out = plan.links.left_out.clone();
+    if payload.request.connections.as_ref().is_some_and(|known| known.left_out != left_out.len()) {
+        attempt
+            .job
+            .checkpoint_in(&step.transaction, move |progress| progress.warnings.extend_from_slice(&left_out))
+            .await?;
+    }
+
     if payload.request.selection == Selection::Cluster {
         for (zone, options) in &snapshot.zones {
             zone.lock(&step.transaction).await?;

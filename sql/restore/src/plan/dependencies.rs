@@ -30,8 +30,20 @@ pub(super) fn complete(draft: &mut Draft<'_>) -> Result<BTreeSet<u32>, SqlError>
 /// Makes ordinary tables of the partitions and children whose parents are not restored.
 fn detach_orphans(draft: &mut Draft<'_>) {
     let restored = BTreeSet::from_iter(draft.objects.keys().copied());
+
+    // As after DETACH PARTITION, the clones of the parent's triggers go, at all levels.
+    let source = draft.source;
+    let mut clones = BTreeSet::new();
+    for table in restored.iter().filter_map(|id| source.table(*id)) {
+        let is_orphan = table.parents.iter().any(|id| !restored.contains(id));
+        for trigger in table.triggers.iter().filter(|trigger| is_orphan && trigger.parent.is_some()) {
+            clones.extend(source.part_tree(table.id, trigger.id).into_iter().map(|(_, id)| id));
+        }
+    }
+
     for object in draft.objects.values_mut() {
         let Descriptor::Table(table) = object else { continue };
+        table.triggers.retain(|trigger| !clones.contains(&trigger.id));
         let missing = Vec::from_iter(table.parents.iter().copied().filter(|id| !restored.contains(id)));
         if missing.is_empty() {
             continue;
@@ -41,7 +53,6 @@ fn detach_orphans(draft: &mut Draft<'_>) {
         table.primary.parent = None;
         table.indexes.iter_mut().for_each(|index| index.parent = None);
         table.foreign_keys.iter_mut().for_each(|key| key.parent = None);
-        table.triggers.retain(|trigger| trigger.parent.is_none());
         draft
             .notices
             .push(format!("table \"{}\" is detached from its parent, which is not being restored", table.name));

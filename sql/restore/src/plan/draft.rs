@@ -75,7 +75,19 @@ impl<'a> Draft<'a> {
     /// Whether a relation that was not selected may be restored because it is needed. Those with rows never are.
     pub fn can_bring(&self, id: u32) -> bool {
         let Some(known) = &self.request.connections else { return false };
-        is_without_rows(self.source, id) && !known.unsaved_sequences.contains(&id)
+
+        // A view needs the relations that it reads.
+        let mut seen = BTreeSet::from([id]);
+        let mut pending = vec![id];
+        while let Some(id) = pending.pop() {
+            if !is_without_rows(self.source, id) || known.unsaved_sequences.contains(&id) {
+                return false;
+            }
+            let reads = self.source.table(id).into_iter().flat_map(|table| &table.view).flat_map(|view| &view.reads);
+            let is_missing = |id: &u32| !self.selected.contains(id) && !self.counterparts.contains_key(id);
+            pending.extend(reads.map(|read| read.table).filter(|id| is_missing(id) && seen.insert(*id)));
+        }
+        true
     }
 
     /// The objects that values in the rows name.

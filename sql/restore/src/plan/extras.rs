@@ -78,7 +78,7 @@ impl Extras {
             if !is_relation(draft.source, id) || (draft.can_bring(id) && !draft.request.has(option)) {
                 self.wanted.insert(Extra::Object(id));
             } else {
-                self.leave_out(draft, ObjectAddress::whole(id), "a restored routine or value names it");
+                self.leave_out(draft, ObjectAddress::whole(id), "a restored routine, trigger or value names it");
             }
         }
     }
@@ -159,6 +159,12 @@ fn obstacle(draft: &Draft<'_>, dependent: ObjectAddress) -> Option<String> {
 }
 
 fn describe_part(source: &Catalog, object: ObjectAddress) -> String {
+    if let Some(cast) = source.routine(object.descriptor).and_then(|routine| routine.as_cast()) {
+        let [from, to] = [cast.source, cast.target]
+            .map(|ty| source.type_by_id(ty.oid()).map_or_else(|| ty.to_string(), |own| own.name.clone()));
+        return format!("the cast from {from} to {to}");
+    }
+
     let whole = source.descriptor(object.descriptor).as_ref().map(describe).unwrap_or_default();
     let part = source.table(object.descriptor).and_then(|table| {
         Some(match object.part {

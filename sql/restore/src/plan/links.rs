@@ -13,6 +13,8 @@ pub(crate) struct Links {
     pub unvalidated: Vec<(u32, u32)>,
     pub keys: Vec<Addition<ForeignKeyDescriptor>>,
     pub policies: Vec<Addition<PolicyDescriptor>>,
+    /// The notices about the objects that are left out.
+    pub left_out: Vec<String>,
 }
 
 /// A part that an existing table gets back. Its OID is allocated at publication.
