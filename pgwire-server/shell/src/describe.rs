@@ -35,7 +35,8 @@ const SECTIONS: [(&str, &str); 9] = [
         "SELECT pg_catalog.concat_ws(' ', inhrelid::regclass::text, pg_catalog.pg_get_expr(relpartbound, inhrelid))
             FROM pg_inherits JOIN pg_class c ON c.oid = inhrelid WHERE inhparent = $1",
     ),
-    ("Indexes", "SELECT pg_catalog.pg_get_indexdef(indexrelid) FROM pg_index WHERE $1 IN (indrelid, indexrelid)"),
+    ("Indexes", "SELECT pg_catalog.concat(pg_catalog.pg_get_indexdef(indexrelid), CASE WHEN NOT indisvalid THEN ' INVALID' END)
+            FROM pg_index WHERE $1 IN (indrelid, indexrelid)"),
     (
         "Constraints",
         "SELECT pg_catalog.format('%I %s', conname, pg_catalog.pg_get_constraintdef(oid))
