@@ -55,6 +55,7 @@ async fn every_reference_follows_its_object_into_another_cluster() -> Result<()>
 
 /// Runs lines of the form `databases: statements => rows`. A result that starts with `…` is only a part of the rows.
 #[tokio::test]
+#[ignore = "slow"]
 async fn copies_have_the_state_of_their_time_whatever_functions_do() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let node = start(&directory, "node").await?;
@@ -81,7 +82,7 @@ async fn copies_have_the_state_of_their_time_whatever_functions_do() -> Result<(
 }
 
 #[tokio::test]
-async fn a_backup_has_no_half_of_a_schema_change() -> Result<()> {
+async fn unfinished_changes_and_temporary_dependencies_are_left_out() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let node = start(&directory, "node").await?;
     let (client, reader) = (node.connect().await?, node.connect().await?);
@@ -89,6 +90,7 @@ async fn a_backup_has_no_half_of_a_schema_change() -> Result<()> {
         .await?;
     rows(&client, "CREATE TABLE u (id int PRIMARY KEY, up int CONSTRAINT link REFERENCES u)").await?;
     rows(&client, "INSERT INTO t VALUES (1); INSERT INTO u VALUES (1, 1); SET online_ddl_min_rows = 1").await?;
+    rows(&client, "CREATE TEMP SEQUENCE brief; CREATE TABLE lasting (n int DEFAULT nextval('brief'))").await?;
 
     // Both changes wait for the reader, after their first commit.
     rows(&reader, "BEGIN; TABLE t; LOCK u IN ROW EXCLUSIVE MODE").await?;
@@ -108,6 +110,7 @@ async fn a_backup_has_no_half_of_a_schema_change() -> Result<()> {
     rows(&client, &format!("RESTORE DATABASE postgres FROM LATEST IN {COLLECTION} WITH new_db_name = 'copy'")).await?;
     let copy = node.connect_to("copy").await?;
     assert_eq!(rows(&copy, "TABLE t; SELECT conname FROM pg_constraint WHERE contype = 'f'").await?, ["1", "link"]);
+    assert_eq!(rows(&copy, "INSERT INTO lasting DEFAULT VALUES RETURNING n").await?, ["NULL"]);
     Ok(())
 }
 

@@ -8,7 +8,7 @@ use sql_error::SqlError;
 use sql_schema::IdTranslation;
 use sql_types::{Datum, PgType};
 
-use crate::ids::{IdMap, defined_ids, entries_depend_on_ids};
+use crate::ids::{IdMap, defined_ids, entries_depend_on_ids, routing_warning};
 
 /// Allocates the OIDs for copying a database's objects into `new_database`. Roles keep theirs.
 pub async fn translate_ids(
@@ -36,6 +36,10 @@ impl IdTranslation for IdMap {
 
     fn translate_value(&self, value: &mut Datum, ty: PgType) {
         self.translate(value, ty);
+    }
+
+    fn routing_warning(&self, catalog: &Catalog, table: &Table) -> Option<String> {
+        routing_warning(catalog, table)
     }
 
     fn changes_entries(&self, catalog: &Catalog, table: &Table, index: &IndexDescriptor) -> bool {

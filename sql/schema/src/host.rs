@@ -69,6 +69,9 @@ pub trait IdTranslation: Send + Sync {
     /// Replaces the `regclass` and similar values within a value.
     fn translate_value(&self, value: &mut Datum, ty: PgType);
 
+    /// A warning, if the partition key of a table depends on such values.
+    fn routing_warning(&self, catalog: &Catalog, table: &Table) -> Option<String>;
+
     /// Whether the entries of an index depend on such values.
     fn changes_entries(&self, catalog: &Catalog, table: &Table, index: &IndexDescriptor) -> bool;
 }

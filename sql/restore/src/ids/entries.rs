@@ -2,7 +2,10 @@
 
 use sql_bind::index_functions::Reachable;
 use sql_catalog::definition::{Callee, Constant, Node, NodeKind, Tree};
-use sql_catalog::{Catalog, ColumnDescriptor, FIRST_USER_ID, IndexDescriptor, RoutineDescriptor, Table};
+use sql_catalog::{
+    Catalog, ColumnDescriptor, FIRST_USER_ID, IndexDescriptor, PartitionStrategy, RoutineDescriptor, Table,
+    TableDescriptor,
+};
 use sql_types::PgType;
 
 use super::map::holds_object_ids;
@@ -34,6 +37,17 @@ pub(crate) fn entries_depend_on_ids(catalog: &Catalog, table: &Table, index: &In
         return table.columns.iter().filter(|column| !column.is_virtual()).any(depends);
     }
     index.column_ids().chain(table.primary.column_ids()).filter_map(|id| table.column_by_id(id)).any(depends)
+}
+
+/// The warning for a table whose rows may belong in other partitions once objects have new OIDs.
+pub(crate) fn routing_warning(catalog: &Catalog, table: &TableDescriptor) -> Option<String> {
+    let is_list = table.partition_key.as_ref()?.strategy == PartitionStrategy::List;
+    let depends = table
+        .partition_columns()
+        .any(|column| (!is_list && holds_object_ids(catalog, column.ty)) || expression_observes_ids(catalog, column));
+    depends.then(|| {
+        format!("the partition key of table \"{}\" may depend on OIDs, which change: run CHECK TABLE", table.name)
+    })
 }
 
 fn expression_observes_ids(catalog: &Catalog, column: &ColumnDescriptor) -> bool {

@@ -161,7 +161,8 @@ fn skip_unsatisfied(draft: &mut Draft<'_>) -> Result<bool, SqlError> {
             return Err(refusal(&name).hint("Restore them together."));
         };
         let what = part.as_ref().map_or(name.clone(), |part| format!("{part} of {name}"));
-        if !draft.request.has(option) {
+        // A whole database lacks only temporary objects, whose dependents would have ended with their session too.
+        if matches!(draft.request.selection, Selection::Relations(_)) && !draft.request.has(option) {
             return Err(refusal(&what).hint(format!("Restore them together, or use the option {option}.")));
         }
 

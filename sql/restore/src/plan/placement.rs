@@ -7,7 +7,7 @@ use sql_error::{SqlError, code};
 use sql_schema::cluster::ClusterView;
 
 use super::draft::{Draft, describe};
-use crate::ids::holds_object_ids;
+use crate::ids::{holds_object_ids, routing_warning};
 use crate::request::{REMOVE_REGIONS, SKIP_LOCALITIES};
 
 /// Applies `remove_regions` to a translated object, and checks a table against the regions of its database.
@@ -30,6 +30,7 @@ pub(super) fn adjust(draft: &mut Draft<'_>, catalog: &Catalog, object: &mut Desc
                     .hint("Restore it into a database with the same regions as its own."));
             }
             remove_stale_partitions(draft, catalog, table);
+            draft.notices.extend(routing_warning(catalog, table));
         }
         _ => {}
     }

@@ -19,6 +19,10 @@ pub(super) async fn copy_table(
     new: &Table,
 ) -> Result<(), SqlError> {
     let running = &ddl.running([].into());
+    if let Some(warning) = ids.routing_warning(&running.catalog, new) {
+        ddl.warning(SqlError::new(code::WARNING, warning));
+    }
+
     for (from, to) in Vec::from_iter(old.all_indexes().zip(new.all_indexes())) {
         if to.is_invalid {
             ddl.warning(SqlError::new(code::WARNING, invalid_index_warning(new, to, "it is invalid in the template")));
