@@ -157,8 +157,8 @@ impl<'a> Candidate<'a> {
                 Extra::ForeignKey { table, key } if let Some(old) = source.table(*table) => {
                     additions::add_key(&mut draft, &catalog, old, *key)?;
                 }
-                Extra::Policies { table, policies } if let Some(old) = source.table(*table) => {
-                    policies.iter().try_for_each(|id| additions::add_policy(&mut draft, old, *id))?;
+                Extra::Policy { table, policy } if let Some(old) = source.table(*table) => {
+                    additions::add_policy(&mut draft, old, *policy)?;
                 }
                 _ => {}
             }

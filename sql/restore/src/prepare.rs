@@ -113,7 +113,7 @@ pub fn prepare<'a>(
         )?;
 
         if let Some(connections) = &mut payload.request.connections {
-            surroundings::check_sequences(node, &snapshot, &plan, connections.is_same_cluster).await?;
+            surroundings::check_sequences(node, &snapshot, &plan).await?;
             connections.stale_checksum = plan.staleness.checksum;
             connections.left_out = plan.links.left_out.len();
             let notices = surroundings::attach_notices(source, &plan, session);

@@ -114,12 +114,7 @@ fn visit_aliases(value: &Datum, ty: PgType, visit: &mut dyn FnMut(PgType, u32)) 
 }
 
 /// Refuses an existing sequence that would generate the values of restored rows again.
-pub(crate) async fn check_sequences(
-    node: &Node,
-    snapshot: &Snapshot,
-    plan: &Plan,
-    is_same_cluster: bool,
-) -> Result<(), SqlError> {
+pub(crate) async fn check_sequences(node: &Node, snapshot: &Snapshot, plan: &Plan) -> Result<(), SqlError> {
     let mut used = BTreeSet::new();
     for table in &plan.tables {
         let edges = Descriptor::Table(Box::new(table.old.descriptor().clone())).edges();
@@ -132,7 +127,7 @@ pub(crate) async fn check_sequences(
             continue;
         };
         let saved = snapshot.sequence_state(old)?;
-        if new.cycle || !saved.is_called || (is_same_cluster && new.counter().id == old.counter().id) {
+        if new.cycle || !saved.is_called {
             continue;
         }
 

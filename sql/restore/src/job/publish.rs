@@ -11,7 +11,7 @@ use sql_error::SqlError;
 use super::attempt::Attempt;
 use super::connect::LockedTables;
 use super::counters;
-use super::state::RestoreState;
+use super::state::{RestoreState, dependencies_changed};
 use crate::mutation::{self, Mutant};
 use crate::request::Selection;
 
@@ -63,6 +63,9 @@ async fn write_objects(
 ) -> Result<(), SqlError> {
     let Attempt { node, payload, snapshot, .. } = attempt;
     let mut plan = payload.plan_again(node, snapshot, step.catalog().clone()).await?;
+    if plan.staleness.checksum != attempt.plan.staleness.checksum {
+        return Err(dependencies_changed());
+    }
 
     assert!(row_id_floor_ns <= node.database.now()?.wall_ns, "counters_cover_rows: a restart would repeat row IDs");
     for object in &mut plan.descriptors {

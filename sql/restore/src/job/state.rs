@@ -81,8 +81,7 @@ impl RestorePayload {
         if plan.indexes() != self.indexes
             || connections.is_some_and(|known| known.stale_checksum != plan.staleness.checksum)
         {
-            let message = "objects that the restore depends on were changed while it ran";
-            return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint("Run the statement again."));
+            return Err(dependencies_changed());
         }
         Ok(plan)
     }
@@ -121,4 +120,9 @@ impl RestoreState {
         progress.total = if self.is_published { self.rows } else { progress.total.max(self.rows) };
         progress.state = serde_json::to_value(self).expect("it has only numbers, booleans and strings");
     }
+}
+
+pub(super) fn dependencies_changed() -> SqlError {
+    let message = "objects that the restore depends on were changed while it ran";
+    SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint("Run the statement again.")
 }

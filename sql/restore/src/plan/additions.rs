@@ -33,6 +33,11 @@ pub(super) fn add_key(draft: &mut Draft<'_>, after: &Catalog, old: &Table, id: u
     if !are_comparable(types, referenced, &key.referenced_columns) {
         return Err(obstacle("the types of the columns cannot be compared"));
     }
+    let is_new = |own: &&ForeignKeyDescriptor| old.foreign_keys.iter().all(|saved| saved.name != own.name);
+    let mut added = existing.foreign_keys.iter().filter(is_new);
+    if let Some(successor) = added.find(|own| key.columns.iter().all(|id| own.columns.contains(id))) {
+        return Err(obstacle(&format!("foreign key \"{}\" has taken its place", successor.name)));
+    }
     for table in draft.target.with_partitions(existing.id) {
         if table.constraints().any(|(_, name, _)| name == key.name) {
             return Err(obstacle("its name is taken"));
@@ -59,6 +64,9 @@ pub(super) fn add_policy(draft: &mut Draft<'_>, old: &Table, id: u32) -> Result<
         if existing.row_security.policies.iter().any(|other| other.name == policy.name) {
             return Err(obstacle("its name is taken"));
         }
+        if policy.is_permissive {
+            check_not_wider(draft, old, &existing)?;
+        }
         policy.roles.retain(|role| *role != draft.ids.unused);
         if policy.roles.is_empty() {
             return Err(obstacle("its roles do not exist"));
@@ -68,6 +76,22 @@ pub(super) fn add_policy(draft: &mut Draft<'_>, old: &Table, id: u32) -> Result<
         draft.links.policies.push(Addition { table_id: existing.id, part: policy, comment });
     }
     Ok(())
+}
+
+/// A permissive policy is safe only among the policies that it was written for.
+fn check_not_wider(draft: &Draft<'_>, old: &Table, existing: &Table) -> Result<(), SqlError> {
+    let (saved, current) = (&old.row_security.policies, &existing.row_security.policies);
+    if let Some(new) = current.iter().find(|new| saved.iter().all(|own| own.name != new.name)) {
+        return Err(obstacle(&format!("policy \"{}\" may have taken its place", new.name)));
+    }
+
+    let added = draft.links.policies.iter().filter(|added| added.table_id == existing.id).map(|added| &added.part);
+    let restrictive =
+        BTreeSet::from_iter(current.iter().chain(added).filter(|own| !own.is_permissive).map(|own| &own.name));
+    match saved.iter().find(|own| !own.is_permissive && !restrictive.contains(&own.name)) {
+        Some(missing) => Err(obstacle(&format!("restrictive policy \"{}\" is missing", missing.name))),
+        None => Ok(()),
+    }
 }
 
 /// Checks the privileges and the dependencies of a part, and returns the existing table that is to have it.
@@ -94,6 +118,7 @@ fn check_part(draft: &Draft<'_>, old: &Table, part: Part) -> Result<Arc<Table>, 
         check_edge(draft, &object, edge)?;
         used.insert(id);
     }
+    used.extend(draft.source.with_dependencies(used.clone()));
     check_compatible(draft, &used)?;
     Ok(existing.clone())
 }

@@ -2,6 +2,7 @@
 //!
 //! Columns are matched by name, because the existing table may have been altered or created anew since the backup.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sql_catalog::definition::{ColumnRef, FieldOwner, FieldRef, NodeKind, RangeKind, StoredDefinition, Tree};
@@ -20,19 +21,32 @@ pub(super) fn connect(draft: &mut Draft<'_>) -> Result<(), SqlError> {
         return Ok(());
     }
 
+    let mut namesakes = BTreeSet::new();
     let mut objects = std::mem::take(&mut draft.objects);
     for object in objects.values_mut() {
         for edge in object.edges() {
             check_edge(draft, object, &edge)?;
+            let other = draft.counterparts.get(&edge.referenced.descriptor).filter(|other| !other.is_same);
+            namesakes.extend(
+                other.map(|other| format!("using the existing {} \"{}\"", other.new.kind().name(), other.new.name)),
+            );
         }
         renumber(draft, object);
 
         let Descriptor::Table(table) = object else { continue };
+        for ty in &table.types {
+            let other = ty.pg_type().relation().and_then(|id| draft.counterparts.get(&id));
+            if let Some(other) = other.filter(|other| !has_row_type(draft, other)) {
+                return Err(mismatch(&format!("table \"{}\"", table.name), &other.new, "its columns differ"));
+            }
+        }
+
         let mut keys = std::mem::take(&mut table.foreign_keys);
         keys.iter_mut().try_for_each(|key| connect_key(draft, table, key))?;
         table.foreign_keys = keys;
     }
     draft.objects = objects;
+    draft.notices.extend(namesakes);
     Ok(())
 }
 

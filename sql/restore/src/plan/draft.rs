@@ -90,6 +90,11 @@ impl<'a> Draft<'a> {
         true
     }
 
+    /// Whether the restore may rely on the objects of this role, whoever owned their namesakes in the backup.
+    pub fn trusts(&self, owner: u32) -> bool {
+        owner == self.request.role || self.target.role(owner).is_some_and(|role| role.is_superuser)
+    }
+
     /// The objects that values in the rows name.
     pub fn named_by_values(&self) -> &'a [u32] {
         self.request.connections.as_ref().map(|known| known.named_by_values.as_slice()).unwrap_or_default()

@@ -2,10 +2,10 @@
 //!
 //! These are the objects that only routine bodies or values name, and those that DROP TABLE … CASCADE removes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use sql_catalog::dependency::{ObjectAddress, Part};
-use sql_catalog::{Catalog, Descriptor};
+use sql_catalog::{Catalog, Descriptor, ParameterMode, RoutineDescriptor};
 
 use super::draft::{Draft, database_of, describe, is_relation, needs_of};
 use super::matching::has_same_meaning;
@@ -15,15 +15,8 @@ use crate::request::{SCHEMA_ONLY, SKIP_FOREIGN_KEYS, SKIP_POLICIES, SKIP_ROUTINE
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Extra {
     Object(u32),
-    ForeignKey {
-        table: u32,
-        key: u32,
-    },
-    /// They come back together, because a permissive policy alone may show too much.
-    Policies {
-        table: u32,
-        policies: BTreeSet<u32>,
-    },
+    ForeignKey { table: u32, key: u32 },
+    Policy { table: u32, policy: u32 },
 }
 
 #[derive(Default)]
@@ -39,9 +32,7 @@ impl Extra {
         match self {
             Extra::Object(id) => name(*id, Part::Whole),
             Extra::ForeignKey { table, key } => name(*table, Part::Constraint(*key)),
-            Extra::Policies { table, policies } => {
-                Vec::from_iter(policies.iter().map(|id| name(*table, Part::Policy(*id)))).join(" and ")
-            }
+            Extra::Policy { table, policy } => name(*table, Part::Policy(*policy)),
         }
     }
 }
@@ -68,14 +59,18 @@ impl Extras {
             both.is_none_or(|(old, new)| has_same_meaning(&draft.ids.descriptor(old), &new))
         };
 
-        for id in needs_of(draft.source, database_id).of_objects(objects, named, &follows) {
+        let needs = needs_of(draft.source, database_id);
+        let of_restored = needs.of_objects(objects, named, &|id| draft.existing(id).is_none());
+        for id in needs.of_objects(objects, named, &follows) {
             let is_there = draft.ids.objects.contains_key(&id) || draft.ids.namesakes.contains_key(&id);
             if is_there || (draft.source.schema_by_id(id).is_some() && !named.contains(&id)) {
                 continue;
             }
 
             let option = if draft.source.sequence(id).is_some() { SKIP_SEQUENCES } else { SKIP_VIEWS };
-            if !is_relation(draft.source, id) || (draft.can_bring(id) && !draft.request.has(option)) {
+            if draft.source.routine(id).is_some_and(|routine| may_disturb(draft, routine, of_restored.contains(&id))) {
+                self.leave_out(draft, ObjectAddress::whole(id), "it could change the meaning of existing calls");
+            } else if !is_relation(draft.source, id) || (draft.can_bring(id) && !draft.request.has(option)) {
                 self.wanted.insert(Extra::Object(id));
             } else {
                 self.leave_out(draft, ObjectAddress::whole(id), "a restored routine, trigger or value names it");
@@ -86,7 +81,6 @@ impl Extras {
     fn add_dependents(&mut self, draft: &Draft<'_>, database_id: u32, objects: &[&Descriptor]) {
         let source = draft.source;
         let general = general_obstacle(draft, database_id);
-        let mut policies: BTreeMap<u32, BTreeSet<u32>> = BTreeMap::new();
         let mut seen = BTreeSet::new();
         let mut pending = Vec::from_iter(objects.iter().map(|object| object.id()));
         pending.retain(|id| draft.selected.contains(id));
@@ -111,13 +105,12 @@ impl Extras {
                 }
                 match (general.map(str::to_owned).or_else(|| obstacle(draft, dependent)), dependent.part) {
                     (Some(reason), _) => self.leave_out(draft, dependent, &reason),
-                    (None, Part::Policy(id)) => _ = policies.entry(holder).or_default().insert(id),
+                    (None, Part::Policy(policy)) => _ = self.wanted.insert(Extra::Policy { table: holder, policy }),
                     (None, Part::Constraint(key)) => _ = self.wanted.insert(Extra::ForeignKey { table: holder, key }),
                     (None, _) => _ = self.wanted.insert(Extra::Object(holder)),
                 }
             }
         }
-        self.wanted.extend(policies.into_iter().map(|(table, policies)| Extra::Policies { table, policies }));
     }
 
     fn leave_out(&mut self, draft: &Draft<'_>, object: ObjectAddress, reason: &str) {
@@ -125,6 +118,22 @@ impl Extras {
             self.left_out.insert((describe_part(draft.source, object), reason.to_owned()));
         }
     }
+}
+
+/// Whether a routine may have been replaced or dropped on purpose, so that its return would break other code.
+/// `is_for_restored` is false if only routines that still exist lead to it.
+fn may_disturb(draft: &Draft<'_>, routine: &RoutineDescriptor, is_for_restored: bool) -> bool {
+    if let Some(cast) = routine.as_cast() {
+        let types = [cast.source, cast.target].map(|ty| draft.ids.pg_type(ty).user_oid());
+        return !is_for_restored && types.into_iter().flatten().all(|id| draft.target.type_by_id(id).is_some());
+    }
+
+    let is_flexible = |routine: &RoutineDescriptor| {
+        routine.inputs().any(|input| input.default.is_some() || input.mode == ParameterMode::Variadic)
+    };
+    let mut overloads = draft.target.overloads_of(&[draft.ids.object(routine.schema_id)], routine);
+    overloads.retain(|other| draft.ids.objects.values().all(|id| *id != other.id));
+    overloads.into_iter().any(|other| !is_for_restored || is_flexible(other) || is_flexible(routine))
 }
 
 /// Why the tables of a database get none of their dependents back.
@@ -154,6 +163,19 @@ fn obstacle(draft: &Draft<'_>, dependent: ObjectAddress) -> Option<String> {
 
     if dependent.part != Part::Whole && !draft.counterparts.contains_key(&holder) {
         return Some("its table does not exist".to_owned());
+    }
+    if dependent.part == Part::Whole {
+        let object = draft.source.descriptor(holder)?;
+        let owner = draft.ids.roles.get(&object.securable()?.owner).copied().unwrap_or(draft.ids.unused);
+        if !draft.roles(0).has(owner) {
+            return Some("another role owns it".to_owned());
+        }
+        if !draft.ids.objects.contains_key(&object.schema_id()?) {
+            return Some("its schema does not exist".to_owned());
+        }
+        if option == SKIP_VIEWS && !draft.can_bring(holder) {
+            return Some("it reads a table that does not exist".to_owned());
+        }
     }
     draft.request.has(option).then(|| format!("the option {option} is set"))
 }

@@ -143,6 +143,8 @@ fn member_schemas(draft: &Draft<'_>, database_id: u32) -> BTreeMap<u32, u32> {
 }
 
 /// Finds the existing relations for those that are not restored: by name, or else by OID if they were renamed.
+///
+/// Any role may have taken a free name, and would then decide what a policy shows. So the owner must match too.
 fn match_relations(draft: &mut Draft<'_>, old_database: u32, new_database: u32) {
     let Draft { source, target, request, .. } = *draft;
     let Some(is_same_cluster) = request.connections.as_ref().map(|known| known.is_same_cluster) else { return };
@@ -154,19 +156,26 @@ fn match_relations(draft: &mut Draft<'_>, old_database: u32, new_database: u32) 
 
     for id in &ids - &draft.selected {
         let original = Some(id).filter(|_| is_same_cluster && old_database == new_database);
-        if source.sequence(id).is_some() {
-            let existing = draft.ids.namesakes.get(&id).copied().or(original).and_then(|id| target.sequence(id));
+        if let Some(old) = source.sequence(id) {
+            let namesake = draft.ids.namesakes.get(&id).and_then(|id| target.sequence(*id));
+            let namesake =
+                namesake.filter(|new| draft.trusts(new.owner) || draft.ids.roles.get(&old.owner) == Some(&new.owner));
+            let existing = namesake.or_else(|| target.sequence(original?));
             draft.ids.objects.extend(existing.map(|new| (id, new.id)));
         }
 
         let home = if source.table(id).is_none() && is_same_cluster { target } else { source };
         let Some(old) = home.table(id) else { continue };
         let schema = home.schema_by_id(old.schema_id).and_then(|schema| target.schema(new_database, &schema.name));
-        let existing = match schema.and_then(|schema| target.relation(schema.id, &old.name)) {
-            Some(RelationRef::Table(namesake)) => Some(namesake),
-            _ => original,
+        let namesake = match schema.and_then(|schema| target.relation(schema.id, &old.name)) {
+            Some(RelationRef::Table(namesake)) => target.table(namesake),
+            _ => None,
         };
-        if let Some(new) = existing.and_then(|id| target.table(id)) {
+        let namesake = namesake.filter(|new| {
+            new.kind().has_query() == old.kind().has_query()
+                && (draft.trusts(new.owner) || draft.ids.roles.get(&old.owner) == Some(&new.owner))
+        });
+        if let Some(new) = namesake.or_else(|| target.table(original?)) {
             let is_same = is_same_cluster && new.id == id;
             draft.ids.objects.insert(id, new.id);
             draft.counterparts.insert(id, Counterpart { old: old.clone(), new: new.clone(), is_same });

@@ -12,7 +12,7 @@ use sql_catalog::{Acl, Catalog, ColumnDescriptor, Descriptor, RoutineVolatility,
 use sql_error::{SqlError, code};
 use sql_types::PgType;
 
-use super::draft::{Draft, database_of, is_relation, needs_of};
+use super::draft::{Draft, database_of, describe, is_relation, needs_of};
 use super::matching::has_same_meaning;
 
 /// All OIDs are this cluster's.
@@ -57,7 +57,7 @@ impl Staleness {
             comparison.check_existing_indexes(new_id)?;
             for object in objects {
                 if let (Descriptor::Table(old), Some(new)) = (object, after.table(draft.ids.object(object.id()))) {
-                    comparison.table(old, new);
+                    comparison.table(old, new)?;
                 }
             }
         }
@@ -88,22 +88,22 @@ struct Comparison<'a> {
 }
 
 impl Comparison<'_> {
-    fn table(&mut self, old: &TableDescriptor, new: &Table) {
-        let schema_id = old.schema_id;
+    fn table(&mut self, old: &TableDescriptor, new: &Table) -> Result<(), SqlError> {
+        let table = old;
         let mut stale = StaleParts::default();
         let connections = self.draft.request.connections.as_ref();
         let has_unknown_values =
             Needs::has_configurations(old) && connections.is_some_and(|known| !known.unsaved_configurations.is_empty());
         for (old, new) in old.columns.iter().zip(&new.columns) {
             if let Some(expression) = &new.generated
-                && (self.is_stale(schema_id, old.generated.as_ref(), expression, &new.function_settings)
+                && (self.is_stale(table, old.generated.as_ref(), expression, Some(new))?
                     || (has_unknown_values && new.is_virtual()))
             {
                 stale.columns.insert(new.id);
             }
         }
         for (old, new) in old.checks.iter().zip(&new.checks) {
-            if !new.not_valid && self.is_stale(schema_id, Some(&old.expression), &new.expression, &[]) {
+            if !new.not_valid && self.is_stale(table, Some(&old.expression), &new.expression, None)? {
                 stale.checks.insert(new.id);
             }
         }
@@ -121,7 +121,7 @@ impl Comparison<'_> {
                 let same =
                     translated.checks.iter().position(|own| !own.not_valid && own.expression == check.expression);
                 let former = same.map(|position| &saved.checks[position].expression);
-                if self.is_stale(schema_id, former, &check.expression, &[]) {
+                if self.is_stale(table, former, &check.expression, None)? {
                     stale.checks.insert(check.id);
                 }
             }
@@ -130,35 +130,75 @@ impl Comparison<'_> {
             self.result.checksum = crc32c::crc32c_append(self.result.checksum, &new.id.to_be_bytes());
         }
         self.result.tables.insert(new.id, stale);
+        Ok(())
     }
 
-    /// `old` and `schema_id` are the backup's. An expression that the backup lacks is stale.
+    /// `table` and `old` are the backup's. An expression that the backup lacks is stale. `column` has the expression,
+    /// unless that is a check.
     fn is_stale(
         &mut self,
-        schema_id: u32,
+        table: &TableDescriptor,
         old: Option<&StoredDefinition>,
         new: &StoredDefinition,
-        settings: &[(String, String)],
-    ) -> bool {
+        column: Option<&ColumnDescriptor>,
+    ) -> Result<bool, SqlError> {
         let Draft { source, target, ids, .. } = self.draft;
-        let current = definitions(self.after, self.new_needs.of_expression(ids.object(schema_id), new, settings));
-        self.result.basis.extend(current.keys().filter(|id| target.descriptor(**id).is_some()));
+        let settings = column.map(|column| column.function_settings.as_slice()).unwrap_or_default();
+        let current = definitions(self.after, self.new_needs.of_expression(ids.object(table.schema_id), new, settings));
+        let former = old.map(|old| self.old_needs.of_expression(table.schema_id, old, settings)).unwrap_or_default();
+        let former = Vec::from_iter(definitions(source, former).into_values().map(|object| ids.descriptor(object)));
 
-        let is_same = old.is_some_and(|old| {
-            let former = definitions(source, self.old_needs.of_expression(schema_id, old, settings));
-            former.len() == current.len()
-                && former.into_iter().all(|(id, old)| {
-                    current.get(&ids.object(id)).is_some_and(|new| has_same_meaning(&ids.descriptor(old), new))
-                })
-        });
+        let mut is_same = old.is_some() && former.len() == current.len();
+        for (id, object) in &current {
+            let is_changed = !former.iter().any(|old| old.id() == *id && has_same_meaning(old, object));
+            is_same &= !is_changed;
+            if target.descriptor(*id).is_some() {
+                self.result.basis.insert(*id);
+                if is_changed {
+                    self.check_usable(table, &former, object, column.is_some())?;
+                }
+            }
+        }
         if is_same && !(self.changes_locale && depends_on_locale(self.after, new)) {
-            return false;
+            return Ok(false);
         }
 
         let current = Vec::from_iter(current.into_values().map(without_annotations));
         let bytes = serde_json::to_vec(&(new, &current)).expect("descriptors are stored as JSON");
         self.result.checksum = crc32c::crc32c_append(self.result.checksum, &bytes);
-        true
+        Ok(true)
+    }
+
+    /// Refuses to evaluate an expression with an existing object that differs from the `former` ones, if that is unsafe.
+    fn check_usable(
+        &self,
+        table: &TableDescriptor,
+        former: &[Descriptor],
+        changed: &Descriptor,
+        is_stored: bool,
+    ) -> Result<(), SqlError> {
+        let draft = self.draft;
+        let is_trusted = |owner: u32| {
+            draft.trusts(owner)
+                || draft.ids.roles.get(&table.owner) == Some(&owner)
+                || former.iter().filter_map(Descriptor::securable).any(|object| object.owner == owner)
+        };
+
+        // Without connections, no checksum tells a later attempt that it has changed again.
+        let is_unguarded = is_stored && draft.request.connections.is_none();
+        let gated = "Its results can be recomputed once the upgrade is finalized.";
+        let detail = match changed {
+            Descriptor::Routine(routine) if !is_trusted(routine.owner) => {
+                "It has another owner, and would run as the table's."
+            }
+            Descriptor::Routine(_) if is_unguarded => gated,
+            Descriptor::Object(object) if is_unguarded && former.iter().any(|old| old.id() == object.id) => gated,
+            _ => return Ok(()),
+        };
+        let message = format!("existing {} differs from the backup of table \"{}\"", describe(changed), table.name);
+        Err(SqlError::new(code::DATATYPE_MISMATCH, message)
+            .detail(detail)
+            .hint("Restore into an empty database with the option into_db."))
     }
 
     /// A restored overload could take over a call in the function of an existing index.
