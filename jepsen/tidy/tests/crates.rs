@@ -94,7 +94,6 @@ const EDGES: &[(&str, &[&str])] = &[
             "sql-destination",
         ],
     ),
-    ("sql-schedule", &["kv-types", "txn", "sql-jobs", "sql-catalog", "sql-backup", "sql-restore"]),
     (
         "sql-restore",
         &[
@@ -107,9 +106,11 @@ const EDGES: &[(&str, &[&str])] = &[
             "sql-pg-catalog",
             "sql-execute",
             "sql-schema",
+            "sql-destination",
             "sql-backup",
         ],
     ),
+    ("sql-schedule", &["kv-types", "txn", "sql-jobs", "sql-catalog", "sql-backup", "sql-restore"]),
     (
         "sql-session",
         &[

@@ -64,5 +64,4 @@ pub use revisions::{catalog_at, system_spans};
 pub use rows::{Piece, Rows};
 pub use scope::Scope;
 pub use snapshot::Snapshot;
-pub use sql_destination::Patience;
 pub use store::{Access, Store};

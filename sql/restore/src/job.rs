@@ -30,6 +30,7 @@ use async_methods::async_methods;
 use futures::future::BoxFuture;
 use sql_backup::Node;
 use sql_context::activity::Sessions;
+use sql_destination::Patience;
 use sql_error::{SqlError, code};
 use sql_execute::detached::DetachedSessions;
 use sql_execute::peers::Service;
@@ -61,7 +62,7 @@ struct RestoreJobs {
 #[async_methods]
 impl JobKind for RestoreJobs {
     async fn resume(&self, job: &Job) -> Result<(), SqlError> {
-        sql_backup::Patience::Endless.scope(self.run(job)).await
+        Patience::Endless.scope(self.run(job)).await
     }
 
     async fn revert(&self, job: &Job) -> Result<(), SqlError> {

@@ -12,8 +12,9 @@ use std::sync::{Arc, Weak};
 
 use async_methods::async_methods;
 use futures::future::BoxFuture;
-use sql_backup::{Access, Chain, Node, Patience};
+use sql_backup::{Access, Chain, Node};
 use sql_catalog::backup_proofs::BackupProof;
+use sql_destination::Patience;
 use sql_error::{SqlError, code};
 use sql_execute::detached::DetachedSessions;
 use sql_jobs::{Job, JobKind, NewJob};

@@ -8,10 +8,11 @@ mod restore;
 use std::sync::Arc;
 
 use kv_types::version::Feature;
-use sql_backup::{Options, Patience, Request, Scope};
+use sql_backup::{Options, Request, Scope};
 use sql_bind::Binder;
 use sql_bind::tree::{EvalContext, Expr};
 use sql_context::{CancelToken, Column, Deadline};
+use sql_destination::Patience;
 use sql_error::{SqlError, code};
 use sql_execute::RowStream;
 use sql_jobs::JobId;

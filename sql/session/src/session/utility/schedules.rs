@@ -6,6 +6,7 @@ use kv_types::version::Feature;
 use sql_backup::{Options, Scope};
 use sql_catalog::Catalog;
 use sql_context::{Column, Row, SessionView};
+use sql_destination::Patience;
 use sql_error::{SqlError, code};
 use sql_execute::RowStream;
 use sql_parser::{CreateSchedule, ScheduleStatement, Statement};
@@ -108,7 +109,7 @@ async fn create(
 
     let duplicate = format!("schedule \"{}\" already exists", definition.label);
     if existing.iter().all(|other| other.definition.label != definition.label) {
-        sql_backup::Patience::Statement.scope(check_backup(session, &definition, ignores_existing)).await?;
+        Patience::Statement.scope(check_backup(session, &definition, ignores_existing)).await?;
     }
     let transaction = session.open_handle().transaction.clone();
     let created = sql_schedule::create(&transaction, definition, now_ns, first_run_ns).await?;
