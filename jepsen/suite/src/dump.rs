@@ -32,8 +32,35 @@ pub(super) async fn check(cluster: &mut Cluster) -> Result<String> {
     std::fs::write(&extended, [stand_ins, std::fs::read(&extended)?].concat())?;
     load_and_dump(theirs, "dump_portable", &extended, folder).await?;
 
+    check_meaning(ours, theirs, folder).await?;
+
     postgres.stop().await;
     Ok(format!("{lines} lines are equal after each way"))
+}
+
+/// Copies of a database give the answers that the original gives in PostgreSQL, even where its own dump would not.
+async fn check_meaning(ours: u16, theirs: u16, folder: &Path) -> Result<()> {
+    let script = crate::data_path("dump/meaning.sql");
+    let own = load_and_dump(ours, "meaning_own", &script, folder).await?;
+    let foreign = load_and_dump(theirs, "meaning_expected", &script, folder).await?;
+    let expected = answers(theirs, "meaning_expected").await?;
+
+    for (port, database, dump) in
+        [(ours, "meaning_again", &own), (theirs, "meaning_exported", &own), (ours, "meaning_imported", &foreign)]
+    {
+        load_and_dump(port, database, dump, folder).await?;
+        let found = answers(port, database).await?;
+        ensure!(found == expected, "{database} answers\n{found}\ninstead of\n{expected}");
+    }
+    Ok(())
+}
+
+async fn answers(port: u16, database: &str) -> Result<String> {
+    let mut command = child_command("psql");
+    command.args(["-XAt", "-h", "127.0.0.1", "-U", "postgres", "-p", &port.to_string(), "-d", database]);
+    let output = command.args(["-c", "SELECT line FROM answers ORDER BY line COLLATE ucs_basic"]).output().await?;
+    ensure!(output.status.success(), "psql on {database}: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(String::from_utf8(output.stdout)?)
 }
 
 /// Runs a script in a new database, and dumps that into a file of its name.

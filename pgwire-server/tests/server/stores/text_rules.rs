@@ -7,6 +7,7 @@ use super::{answers, fixtures, read_everything, rows, tar};
 use crate::support::Node;
 
 const FOLDS_ACCENTS: &str = "create extension if not exists citext; select 'É'::citext = 'é'";
+const ANY_CASE: &str = "create collation any_case (provider = icu, locale = 'und-u-ks-level2', deterministic = false)";
 
 #[tokio::test]
 async fn text_rules_change_only_for_new_objects() -> Result<()> {
@@ -20,6 +21,7 @@ async fn text_rules_change_only_for_new_objects() -> Result<()> {
         .await?;
     assert_eq!(partition_of_books(&client, "held").await?, ["held_rest"]);
     assert_eq!(aliased_row(&client, "before").await?, [r#"{"x":null}"#]);
+    run(&client, &[ANY_CASE, &hashed_table("old_hash")]).await?;
 
     run(&client, &["reset cluster setting cluster.preserve_downgrade_option", "set cluster setting version = '6'"])
         .await?;
@@ -34,10 +36,33 @@ async fn text_rules_change_only_for_new_objects() -> Result<()> {
     assert_eq!(rows(&client, "select query from searches where query < 'c' order by 1").await?, ["'d'", "'a'"]);
     assert_eq!(rows(&client, "select pg_stat_get_live_tuples(0::oid)").await?, ["-7"]);
 
+    check_hashes(&client).await?;
     check_restore(&node).await?;
     read_everything(&node).await?;
     drop(client);
     node.stop().await
+}
+
+fn hashed_table(name: &str) -> String {
+    format!(
+        "create table {name} (name text collate any_case) partition by hash (name);
+         create table {name}_0 partition of {name} for values with (modulus 2, remainder 0);
+         create table {name}_1 partition of {name} for values with (modulus 2, remainder 1)"
+    )
+}
+
+/// Older tables keep their routing, and pg_dump is told to load them through their roots.
+async fn check_hashes(client: &Client) -> Result<()> {
+    run(
+        client,
+        &[&hashed_table("new_hash"), "insert into old_hash_0 values ('a')", "insert into new_hash_1 values ('a')"],
+    )
+    .await?;
+
+    let through_root =
+        "select partrelid::regclass::text from pg_partitioned_table where 10070 = any (partclass) order by 1";
+    assert_eq!(rows(client, through_root).await?, ["held", "new_hash", "old_hash", "searches", "shelves"]);
+    Ok(())
 }
 
 async fn aliased_row(client: &Client, name: &str) -> Result<Vec<String>> {
