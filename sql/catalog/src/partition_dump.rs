@@ -9,7 +9,7 @@ use sql_context::SessionBase;
 use sql_types::{Collation, PgType};
 
 use crate::partition_map::key_orders;
-use crate::{Catalog, ColumnDescriptor, PartitionStrategy, Table, TableDescriptor};
+use crate::{Catalog, ColumnDescriptor, Firing, PartitionStrategy, Table, TableDescriptor};
 
 /// Whether a new table with the same definition, here or in PostgreSQL, puts each row in the same partition.
 pub fn has_portable_routing(catalog: &Catalog, database_id: u32, table: &TableDescriptor) -> bool {
@@ -28,12 +28,11 @@ pub fn has_portable_routing(catalog: &Catalog, database_id: u32, table: &TableDe
         return has_current_order(catalog, database_id, table);
     }
 
-    // PostgreSQL hashes the OID of an enum's label, and sort keys change with the version of ICU.
+    // PostgreSQL hashes the OID of an enum's label, and sort keys change with the version of ICU. Tables and dumps of
+    // cluster version 5 have another hash for oidvector.
     table.partition_columns().enumerate().all(|(at, column)| {
         let is_vector = matches!(column.ty, PgType::OidVector | PgType::OidVectorArray);
-        scalar(column).category() != 'E'
-            && table.partition_collation(at).collator.is_none()
-            && (table.text_rules.hashes_like_postgresql || !is_vector)
+        scalar(column).category() != 'E' && table.partition_collation(at).collator.is_none() && !is_vector
     })
 }
 
@@ -42,6 +41,11 @@ pub fn loading_root<'a>(catalog: &'a Catalog, session: &SessionBase, table: &Tab
     if !table.is_partition() || !is_loading_dump(session) {
         return None;
     }
+    // With --disable-triggers, a dump disables only the named partition's triggers. Those of its siblings must not fire.
+    if table.triggers.iter().any(|trigger| trigger.firing == Firing::Disabled) {
+        return None;
+    }
+
     let ancestors = catalog.partition_ancestors(table);
     ancestors.into_iter().rfind(|ancestor| !has_portable_routing(catalog, session.database_id, ancestor))
 }

@@ -27,7 +27,7 @@ pub(crate) async fn truncate(ddl: &mut Ddl<'_>, truncate: &ast::Truncate) -> Res
             return Err(SqlError::new(code::WRONG_OBJECT_TYPE, "cannot truncate only a partitioned table")
                 .hint("Omit ONLY, or truncate the partitions."));
         }
-        if target.only && is_parallel_restore(ddl, &table)? {
+        if target.only && truncate.table_names.len() == 1 && is_parallel_restore(ddl, &table)? {
             return done("TRUNCATE TABLE");
         }
 

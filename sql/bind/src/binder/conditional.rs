@@ -76,7 +76,7 @@ impl Binder<'_> {
                 None => binder.condition(&arm.condition, "CASE/WHEN"),
                 Some(operand) => {
                     let value = binder.bind(&arm.condition)?;
-                    binder.compare(Comparison::Equal, operand.clone(), value)
+                    binder.case_test(operand.clone(), value)
                 }
             })?;
             let is_taken = test.as_const().map(|value| *value == Datum::Bool(true));

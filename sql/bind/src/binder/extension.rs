@@ -36,12 +36,12 @@ impl Binder<'_> {
         found.is_some_and(|(extension, member)| extension.immutable_functions.contains(&member.oid))
     }
 
-    /// The extension's type that `name(value)` casts to, as in `citext('a')`.
+    /// The extension's type that `name(value)` casts to, as in `public.citext('a')`.
     pub(super) fn extension_cast(&self, name: &str, from: PgType) -> Option<PgType> {
+        let parts = Vec::from_iter(name.split('.').map(str::to_owned));
+        let name = parts.last()?.as_str();
         let ty = Extension::all().iter().flat_map(Extension::pg_types).find(|ty| ty.typname() == name)?;
         cast_context(from, ty).filter(|_| !from.is_array())?;
-        find_type_named(self.context.catalog, self.context.session, &[name.to_owned()])
-            .ok()?
-            .filter(|found| *found == ty)
+        find_type_named(self.context.catalog, self.context.session, &parts).ok()?.filter(|found| *found == ty)
     }
 }

@@ -184,6 +184,18 @@ impl Binder<'_> {
         Ok(Expr::connect(connective, tests.collect::<Result<_>>()?))
     }
 
+    /// The test of `CASE value WHEN other`. Rows compare as values there, so NULL fields are equal.
+    pub(super) fn case_test(&mut self, value: Expr, other: Expr) -> Result<Expr> {
+        let [value, other] = [value, other].map(Expr::without_declared_names);
+        // The keys of older tables keep the rule that they were computed with.
+        if value.op != Op::Row || other.op != Op::Row || !self.orders_like_queries {
+            return self.compare(Comparison::Equal, value, other);
+        }
+        let pairs = self.field_pairs("=", value, other)?;
+        let differs = self.for_each_pair(Op::Or, &Op::Distinct, pairs)?;
+        self.not_if(true, differs)
+    }
+
     pub(super) fn is_distinct(&mut self, left: &Ast, right: &Ast) -> Result<Expr> {
         let [left, right] = [self.bind(left)?, self.bind(right)?].map(Expr::without_declared_names);
         let pairs = match (&left.op, &right.op) {

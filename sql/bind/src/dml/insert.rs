@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
+use sql_catalog::partition_dump::loading_root;
 use sql_catalog::{ColumnDescriptor, Command, Privileges, Table};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
@@ -71,18 +72,18 @@ pub fn copy_condition(table: &Arc<Table>, condition: &ast::Expr, mut binder: Bin
 }
 
 pub(super) fn bind(write: &Write, insert: &Insert, binder: &mut Binder<'_>) -> Result<BoundWrite, SqlError> {
+    let listed = dumped_columns(write, insert, binder)?;
+    let columns = listed.as_ref().unwrap_or(&insert.columns);
     let written = match write.returning {
-        None => load_target(&write.table, !insert.columns.targets.is_empty(), binder)?,
+        None => load_target(&write.table, !columns.targets.is_empty(), binder)?,
         Some(_) => written(&write.table, Command::Insert, binder)?,
     };
     let table = written.table().clone();
     let mut input = match &insert.source {
-        Some(query) if !matches!(binder.source, Source::Pending) => {
-            Input::of_query(&insert.columns, &written, query, binder)?
-        }
+        Some(query) if !matches!(binder.source, Source::Pending) => Input::of_query(columns, &written, query, binder)?,
         _ => Input::default(),
     };
-    input.admit(&insert.columns, &written)?;
+    input.admit(columns, &written)?;
 
     let (mut returning, mut conflict, mut reads_table) = (None, None, false);
     if write.returning.is_some() || insert.on_conflict.is_some() {
@@ -105,6 +106,24 @@ pub(super) fn bind(write: &Write, insert: &Insert, binder: &mut Binder<'_>) -> R
 
     let source = BoundQuery { rel: input.rel, outputs: input.values, columns: binder.columns.clone() };
     Ok(BoundWrite { table, source, action: BoundAction::Insert { new_rows, conflict }, returning })
+}
+
+/// The column list that a dump's INSERT into a partition implies, if it goes to a root, whose order may differ.
+fn dumped_columns(write: &Write, insert: &Insert, binder: &Binder<'_>) -> Result<Option<InsertColumns>, SqlError> {
+    if !insert.columns.targets.is_empty() || binder.is_in_definition() {
+        return Ok(None);
+    }
+    let Some(SetExpr::Values(values)) = insert.source.as_ref().map(|query| &*query.body) else { return Ok(None) };
+    let named = binder.find_target(&write.table)?;
+    if loading_root(binder.context.catalog, binder.context.session, &named).is_none() {
+        return Ok(None);
+    }
+
+    let width = values.rows.first().map_or(0, |row| row.len());
+    let names =
+        named.visible_positions.iter().take(width).map(|at| ast::Ident::with_quote('"', &named.columns[*at].name));
+    let targets = names.map(|name| TargetColumn { name, fields: Vec::new(), subscripts: Vec::new() }).collect();
+    Ok(Some(InsertColumns { targets, ..insert.columns.clone() }))
 }
 
 /// The rows that a statement supplies: `values` for the columns at `positions`.

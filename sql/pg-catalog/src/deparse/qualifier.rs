@@ -10,6 +10,13 @@ use sql_types::{PgType, Type};
 
 /// An operator's symbol for operands of these types, as `OPERATOR(schema.symbol)` if the search path needs that.
 pub(crate) fn operator_name(context: &Context, symbol: &str, types: &[PgType]) -> String {
+    // PostgreSQL orders hstore only with `#<#` and the like.
+    if types == [PgType::Hstore; 2]
+        && matches!(symbol, "<" | "<=" | ">" | ">=")
+        && of_overload(context, symbol, types).is_some()
+    {
+        return operator_name(context, &format!("#{symbol}#"), types);
+    }
     of_overload(context, symbol, types)
         .map_or_else(|| symbol.to_owned(), |schema| format!("OPERATOR({schema}.{symbol})"))
 }
