@@ -22,6 +22,7 @@ pub(crate) mod state;
 mod trial;
 mod validate;
 
+pub(crate) use counters::sequence_notices;
 pub use trial::{TRIAL_KIND, plan_trials};
 
 use std::sync::{Arc, Weak};
@@ -128,7 +129,7 @@ async fn load(
     spans::place(attempt).await?;
     copy::copy_indexes(attempt, state).await?;
     rebuild::rebuild_indexes(attempt, sessions, state).await?;
-    validate::validate_tables(attempt, sessions).await?;
+    validate::validate_tables(attempt, sessions, state).await?;
     spans::settle_splits(attempt).await
 }
 

@@ -182,6 +182,12 @@ impl<'a> Candidate<'a> {
                     {
                         notices.push(format!("recomputing column \"{}\" of table \"{}\"", column.name, new.name));
                     }
+                    for name in &stale.kept {
+                        notices.push(format!(
+                            "keeping column \"{name}\" of table \"{}\": its function may read tables",
+                            new.name
+                        ));
+                    }
                     tables.push(RestoredTable {
                         changes_locale: locale_of(source, old.schema_id) != locale_of(&catalog, new.schema_id),
                         old: Table::new(*old),
@@ -231,7 +237,10 @@ fn translate(draft: &mut Draft<'_>, catalog: &mut Catalog) -> Result<Vec<Descrip
         crate::folding::check_bounds(catalog, table)?;
     }
 
-    descriptors.extend(privileges::roles_with_settings(draft));
+    for role in privileges::roles_with_settings(draft) {
+        catalog.insert(role.clone());
+        descriptors.push(role);
+    }
     Ok(descriptors)
 }
 

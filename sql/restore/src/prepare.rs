@@ -120,6 +120,9 @@ pub fn prepare<'a>(
             plan.notices.extend(notices);
         }
 
+        let notices = crate::job::sequence_notices(&snapshot, &plan);
+        plan.notices.extend(notices);
+
         // The job may be paused before it starts.
         let lease = ReadLease::new(node, &payload.access, payload.first_id).await?;
         if let Err(error) = lease.renew().await {

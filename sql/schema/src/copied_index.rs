@@ -21,6 +21,7 @@ use txn::{Database, Span, Transaction, TxnOptions};
 use crate::cluster::ClusterView;
 use crate::host::Work;
 use crate::scan::{Pages, span_of};
+use crate::setting_value::applies_to_jobs;
 use crate::verify::{duplicate_error, verify_exclusions};
 
 /// Older nodes would search the empty index.
@@ -42,12 +43,22 @@ pub async fn open_as_owner(
     let mut catalog = catalog.clone();
     catalog.version = 0;
 
+    // The settings that the owner would log in with.
+    let database_id = catalog.schema_by_id(table.schema_id).map_or(0, |schema| schema.database_id);
+    let mut settings = catalog.database_by_id(database_id).map(|found| found.settings.clone()).unwrap_or_default();
+    for scope in [0, database_id] {
+        let own = catalog.role(table.owner).into_iter().flat_map(|role| &role.settings);
+        settings.extend(own.filter(|(id, ..)| *id == scope).map(|(_, name, value)| (name.clone(), value.clone())));
+    }
+    settings.retain(|(name, _)| applies_to_jobs(name));
+    settings.push(("default_transaction_read_only".to_owned(), "on".to_owned()));
+
     let options = DetachedOptions {
         transaction: database.begin(TxnOptions::default())?,
-        database_id: catalog.schema_by_id(table.schema_id).map_or(0, |schema| schema.database_id),
+        database_id,
         catalog: Arc::new(catalog),
         role: table.owner,
-        settings: vec![("default_transaction_read_only".to_owned(), "on".to_owned())],
+        settings,
     };
     let mut session = sessions.open(options).await?;
     session.lend_catalog_to_routines();

@@ -2,7 +2,7 @@
 
 use sql_bind::normalize;
 use sql_context::names::{is_name_list, quote_identifier};
-use sql_context::settings::definition;
+use sql_context::settings::{definition, names_user};
 use sql_error::{SqlError, code};
 use sqlparser::ast::{self, Expr};
 
@@ -38,4 +38,10 @@ pub(crate) fn parse_connection_limit(text: &str) -> Result<Option<u32>, SqlError
         Ok(limit) if limit >= -1 => Ok(u32::try_from(limit).ok()),
         _ => Err(SqlError::new(code::INVALID_PARAMETER_VALUE, format!("invalid connection limit: {text}"))),
     }
+}
+
+/// Whether a setting may affect the values of expressions, and neither limits a session nor changes its role.
+pub(crate) fn applies_to_jobs(name: &str) -> bool {
+    let limits_session = name.contains("transaction") || name.ends_with("_timeout") || names_user(name);
+    definition(name).map_or(name.contains('.'), |known| known.context == "user" && !limits_session)
 }

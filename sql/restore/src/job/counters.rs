@@ -3,12 +3,14 @@
 use std::time::Duration;
 
 use kv_types::keys::prefix_end;
+use sql_backup::Snapshot;
 use sql_catalog::definition::{Constant, NodeKind};
 use sql_catalog::sequence_counter::{CounterRecord, SequenceState};
 use sql_catalog::{SequenceDescriptor, Table};
 use sql_context::RowIds;
 use sql_error::{SqlError, code};
 use sql_execute::codec::decode_row;
+use sql_types::{Datum, PgType, TypeSettings, to_text};
 use txn::{ScanRequest, Transaction, TxnOptions};
 
 use super::attempt::Attempt;
@@ -38,6 +40,22 @@ pub(super) async fn sequence_counters(
     Ok(counters)
 }
 
+/// A notice for each sequence whose later jump is not undone, because no column shows which values the rows have.
+pub(crate) fn sequence_notices(snapshot: &Snapshot, plan: &Plan) -> Vec<String> {
+    let notice = |&(old_id, new_id): &(u32, u32)| {
+        let (old, new) = snapshot.catalog.sequence(old_id).zip(plan.catalog.sequence(new_id))?;
+        let (before, _) = snapshot.sequence_jump(old)?;
+        let drawn = snapshot.sequence_state(old).ok()?;
+        (drawn != before && numbered_columns(plan, new).is_none()).then(|| {
+            format!(
+                "sequence \"{}\" continues after {}, which was drawn later; before that jump it was at {}",
+                new.name, drawn.last_value, before.last_value
+            )
+        })
+    };
+    plan.sequences.iter().filter_map(notice).collect()
+}
+
 /// The tables and positions of the columns that a sequence numbers. `None` if there are none, or if a default disguises
 /// its values.
 fn numbered_columns<'a>(plan: &'a Plan, sequence: &SequenceDescriptor) -> Option<Vec<(&'a Table, usize)>> {
@@ -45,7 +63,9 @@ fn numbered_columns<'a>(plan: &'a Plan, sequence: &SequenceDescriptor) -> Option
     let mut columns: Vec<(&Table, usize)> = Vec::new();
     for table in &plan.tables {
         for column in &table.new.columns {
-            let default = column.default.as_ref().and_then(|stored| stored.resolved());
+            let inherited =
+                plan.catalog.domains_of(column.full_type().declared()).find_map(|(_, own)| own.default.as_ref());
+            let default = column.default.as_ref().or(inherited).and_then(|stored| stored.resolved());
             let default = default.filter(|tree| tree.nodes.iter().any(|node| node.kind == mention));
             if default.is_none() && sequence.owned_by != Some((table.new.id, column.id)) {
                 continue;
@@ -54,7 +74,7 @@ fn numbered_columns<'a>(plan: &'a Plan, sequence: &SequenceDescriptor) -> Option
             // A plain default has only the call of nextval and its argument.
             let nodes = default.into_iter().flat_map(|tree| &tree.nodes);
             let operations = nodes.filter(|node| !matches!(node.kind, NodeKind::Cast | NodeKind::ImplicitCast));
-            if !column.ty.is_integer() || operations.count() > 2 {
+            if !(column.ty.is_integer() || column.ty == PgType::Numeric) || operations.count() > 2 {
                 return None;
             }
             for member in plan.catalog.table_tree(table.new.id) {
@@ -68,7 +88,7 @@ fn numbered_columns<'a>(plan: &'a Plan, sequence: &SequenceDescriptor) -> Option
     (!columns.is_empty()).then_some(columns)
 }
 
-/// Undoes a [jump](sql_backup::Snapshot::sequence_jump), as far as the restored rows have no values from it.
+/// Undoes a [jump](Snapshot::sequence_jump), as far as the restored rows have no values from it.
 async fn state_by_rows(
     attempt: &Attempt<'_>,
     sequence: &SequenceDescriptor,
@@ -81,7 +101,7 @@ async fn state_by_rows(
         let mut scan = IndexScan::new(attempt.node, table, &table.primary)?;
         while let Some(page) = scan.next_page().await? {
             for row in page {
-                if let Some(value) = codec.decode(&row.value)?[position].as_i64()
+                if let Some(value) = whole_number(&codec.decode(&row.value)?[position], table.columns[position].ty)
                     && (rank(state.last_value)..=rank(furthest)).contains(&rank(value))
                 {
                     state = SequenceState { last_value: value, is_called: true };
@@ -90,6 +110,13 @@ async fn state_by_rows(
         }
     }
     Ok(state)
+}
+
+fn whole_number(value: &Datum, ty: PgType) -> Option<i64> {
+    if ty != PgType::Numeric || value.is_null() {
+        return value.as_i64();
+    }
+    to_text(value, ty, -1, &TypeSettings::default()).split('.').next()?.parse().ok()
 }
 
 /// A time from which row IDs are above all restored ones. Returns once it has passed: a node counts from its clock again

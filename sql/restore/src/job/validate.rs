@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use futures::FutureExt;
-use sql_catalog::{Table, TableDescriptor};
+use sql_catalog::{Catalog, Descriptor, Table, TableDescriptor};
 use sql_error::{RetryScope, SqlError, code};
 use sql_execute::Running;
 use sql_execute::check_table::check_table;
@@ -18,6 +18,7 @@ use super::attempt::Attempt;
 use super::domains::DomainChecks;
 use super::rebuild::recomputed_columns;
 use super::scan::{IndexScan, begin_reader};
+use super::state::RestoreState;
 use crate::folding;
 use crate::plan::RestoredTable;
 
@@ -25,7 +26,11 @@ use crate::plan::RestoredTable;
 const NO_TABLE: u32 = 0;
 
 /// REQUIRES: all tables are loaded.
-pub(super) async fn validate_tables(attempt: &Attempt<'_>, sessions: &dyn DetachedSessions) -> Result<(), SqlError> {
+pub(super) async fn validate_tables(
+    attempt: &Attempt<'_>,
+    sessions: &dyn DetachedSessions,
+    state: &RestoreState,
+) -> Result<(), SqlError> {
     let plan = &attempt.plan;
     let mut affected = Vec::new();
     for table in plan.tables.iter().filter(|table| !recomputed_columns(table).is_empty()) {
@@ -33,12 +38,20 @@ pub(super) async fn validate_tables(attempt: &Attempt<'_>, sessions: &dyn Detach
         affected.extend(plan.catalog.references_to(table.new.id).map(|(referencing, _)| referencing.id));
     }
 
+    // The function of a check must not search an index that could not be built.
+    let mut catalog = Catalog::clone(&plan.catalog);
+    for table in plan.tables.iter().filter(|table| table.new.indexes.iter().any(|index| state.is_invalid(index.id))) {
+        let mut table = table.new.descriptor().clone();
+        table.indexes.iter_mut().for_each(|index| index.is_invalid = state.is_invalid(index.id));
+        catalog.insert(Descriptor::Table(Box::new(table)));
+    }
+
     for table in &plan.tables {
         let may_differ = table.needs_validation
             || affected.contains(&table.new.id)
             || folding::needs_validation(&plan.catalog, &table.old, &table.new);
         if may_differ && !table.new.is_partitioned() {
-            validate(attempt, sessions, table).boxed().await.map_err(|error| refusal(&table.new, error))?;
+            validate(attempt, sessions, &catalog, table).boxed().await.map_err(|error| refusal(&table.new, error))?;
         }
     }
     Ok(())
@@ -47,10 +60,11 @@ pub(super) async fn validate_tables(attempt: &Attempt<'_>, sessions: &dyn Detach
 async fn validate(
     attempt: &Attempt<'_>,
     sessions: &dyn DetachedSessions,
+    catalog: &Catalog,
     restored: &RestoredTable,
 ) -> Result<(), SqlError> {
     let table = Arc::new(Table::new(with_doubtful_constraints(restored)));
-    let mut session = open_as_owner(sessions, &attempt.node.database, &attempt.plan.catalog, &table).await?;
+    let mut session = open_as_owner(sessions, &attempt.node.database, catalog, &table).await?;
     let running = Running { transaction: begin_reader(attempt.node)?, ..session.running() };
 
     let rules = Rules::of_valid(&table, running.functions())?;

@@ -29,6 +29,8 @@ pub(crate) struct Staleness {
 #[derive(Clone, Default)]
 pub(super) struct StaleParts {
     pub columns: BTreeSet<u32>,
+    /// The names of the stored columns that are stale, but keep their values.
+    pub kept: Vec<String>,
     /// Those of the table and of its domains.
     pub checks: BTreeSet<u32>,
     /// Whether one of its domains has become NOT NULL.
@@ -99,7 +101,11 @@ impl Comparison<'_> {
                 && (self.is_stale(table, old.generated.as_ref(), expression, Some(new))?
                     || (has_unknown_values && new.is_virtual()))
             {
-                stale.columns.insert(new.id);
+                if !new.is_virtual() && self.may_read_tables(table.schema_id, old, new) {
+                    stale.kept.push(new.name.clone());
+                } else {
+                    stale.columns.insert(new.id);
+                }
             }
         }
         for (old, new) in old.checks.iter().zip(&new.checks) {
@@ -131,6 +137,19 @@ impl Comparison<'_> {
         }
         self.result.tables.insert(new.id, stale);
         Ok(())
+    }
+
+    /// The values of such a generated column record other rows as they once were, so they cannot be computed again.
+    fn may_read_tables(&self, schema_id: u32, old: &ColumnDescriptor, new: &ColumnDescriptor) -> bool {
+        let reads = |catalog: &Catalog, needs: &Needs, schema_id: u32, column: &ColumnDescriptor| {
+            let needed = column.generated.as_ref().map(|stored| needs.of_expression(schema_id, stored, &[]));
+            let is_dynamic =
+                |id: u32| catalog.routine(id).is_some_and(|own| own.body.to_lowercase().contains("execute"));
+            needed.into_iter().flatten().any(|id| is_relation(catalog, id) || is_dynamic(id))
+        };
+        new.called_functions().next().is_some()
+            && (reads(self.draft.source, &self.old_needs, schema_id, old)
+                || reads(self.after, &self.new_needs, self.draft.ids.object(schema_id), new))
     }
 
     /// `table` and `old` are the backup's. An expression that the backup lacks is stale. `column` has the expression,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use kv_types::version::Feature;
 use sql_catalog::{Catalog, Descriptor, PendingChange};
-use sql_context::settings::{Settings, definition, names_user};
+use sql_context::settings::Settings;
 use sql_error::SqlError;
 use sql_jobs::{IndexBuild, NewJob};
 use sql_parser::Statement;
@@ -15,6 +15,7 @@ use crate::context::Ddl;
 use crate::host::SubmittedJob;
 use crate::job::{Environment, JOB_KIND, ObjectChange, Payload};
 use crate::plan::ChangePlan;
+use crate::setting_value::applies_to_jobs;
 use crate::state::DdlState;
 
 const PROVISIONAL_KEYS: Feature = Feature::v6("hiding a foreign key that is being added");
@@ -117,11 +118,7 @@ async fn payload(
 
 /// The settings that the job's expressions may depend on.
 fn inherited_settings(settings: &Settings) -> Vec<(String, String)> {
-    let is_inherited = |name: &str| {
-        let limits_session = name.contains("transaction") || name.ends_with("_timeout") || names_user(name);
-        definition(name).is_none_or(|known| known.context == "user" && !limits_session)
-    };
-    let inherited = settings.all_changed().filter(|(name, _)| is_inherited(name));
+    let inherited = settings.all_changed().filter(|(name, _)| applies_to_jobs(name));
     inherited.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
