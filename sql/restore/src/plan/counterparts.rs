@@ -98,9 +98,13 @@ fn has_column(draft: &Draft<'_>, object: &Descriptor, edge: &Edge, other: &Count
 
 /// Stored values of a row type identify their fields by column ID.
 fn has_row_type(draft: &Draft<'_>, other: &Counterpart) -> bool {
-    let old = draft.source.descriptor(other.old.id).map(|old| draft.ids.descriptor(old));
-    let Some(Descriptor::Table(old)) = old else { return false };
-    let [old, new] = [old.row_type(), other.new.row_type()];
+    // A backup without the relation still has the copies in the tables that store its rows.
+    let id = PgType::row_of(other.old.id).oid();
+    let copy = || draft.source.tables().flat_map(|table| &table.types).find(|ty| ty.id == id).cloned();
+    let old = draft.source.table(other.old.id).map(|table| table.row_type()).or_else(copy);
+    let Some(Descriptor::Type(old)) = old.map(|old| draft.ids.descriptor(Descriptor::Type(old))) else { return false };
+
+    let new = other.new.row_type();
     old.attributes() == new.attributes() && old.numbered_attributes().eq(new.numbered_attributes())
 }
 
