@@ -83,9 +83,9 @@ impl ClusterView for OneRange {
             bytes: Some(70),
             requests: Some(12),
             build: "0.1.0+test".into(),
-            binary_version: 6,
-            store_version: 5,
-            cluster_version: 4,
+            binary_version: 8,
+            store_version: 7,
+            cluster_version: 6,
         }]
     }
     async fn clocks(&self) -> Vec<sql::ClockView> {
