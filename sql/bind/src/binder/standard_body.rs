@@ -109,6 +109,7 @@ impl Binder<'_> {
                     Some(table) if error.code == code::UNDEFINED_TABLE && !table.is_searched_last() => {
                         SqlError::unsupported(format!("writing to the system catalog \"{}\"", table.name))
                     }
+                    _ if error.code == code::INVALID_SCHEMA_NAME => super::names::undefined_table(&parts.join(".")),
                     _ => error,
                 }
             }),

@@ -120,6 +120,7 @@ impl Session {
         let (catalog, view, parts) =
             (&running.catalog, &running.view, Vec::from_iter(parts.iter().map(String::as_str)));
         let kind = match catalog.resolve_for(view, &parts) {
+            Err(error) if !is_source && error.code == code::INVALID_SCHEMA_NAME => return Err(error),
             Ok(Some(RelationRef::Sequence(_))) => "sequence",
             Ok(Some(RelationRef::Table(id)))
                 if !is_source
