@@ -183,6 +183,8 @@ struct State {
     frozen_writes: Option<Arc<WriteBuffer>>,
     /// A query has been suspended, and may be resumed.
     has_suspended: bool,
+    /// The number of its [forks](fork) that are still in use.
+    forks: u32,
     /// The statement in hand, or one around it or within it, has written intents, which a rewind must ignore.
     statement_spilled: bool,
     /// The statement in hand has loaded rows in bulk, which a rewind cannot undo.
@@ -271,6 +273,7 @@ impl Transaction {
             nested_count: 0,
             frozen_writes: None,
             has_suspended: false,
+            forks: 0,
             statement_spilled: false,
             statement_loaded: false,
             locks: LockSpans::default(),

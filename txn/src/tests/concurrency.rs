@@ -468,3 +468,17 @@ fn lease_bounds_use() {
         }
     });
 }
+
+#[test]
+fn a_fork_prevents_bulk_loads_only_while_it_lives() {
+    run(async {
+        let database = database(12);
+        let options = TxnOptions { isolation: crate::Isolation::ReadCommitted, ..TxnOptions::default() };
+        let root = database.begin(options).expect("the clock answers");
+
+        let fork = root.fork().await.expect("nothing is being loaded");
+        assert!(root.is_reading_on());
+        drop(fork);
+        assert!(!root.is_reading_on());
+    });
+}

@@ -174,7 +174,7 @@ impl Transaction {
     /// Whether an earlier statement may still read. It would see what is loaded now.
     pub fn is_reading_on(&self) -> bool {
         let state = self.state.lock();
-        state.reading_on > 0 || state.has_suspended
+        state.reading_on > 0 || state.forks > 0 || state.has_suspended
     }
 
     /// Before a read of `key`, or of `[key, end)`, sees to it that the rows loaded there are there.

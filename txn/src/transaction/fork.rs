@@ -34,7 +34,7 @@ impl Transaction {
         self.share_local(&fork);
         {
             let (mut state, mut root) = (fork.state.lock(), self.state.lock());
-            root.has_suspended = true;
+            root.forks += 1;
             state.is_leaf = true;
             state.buffer = root.buffer.share();
             state.statement_sequence = root.meta.sequence;

@@ -19,6 +19,10 @@ impl Drop for Transaction {
     /// Whoever held it went away: so do its locks. A commit that was cut short is rolled back, unless the record says that it
     /// happened.
     fn drop(&mut self) {
+        if let Some(root) = self.root() {
+            root.state.lock().forks -= 1;
+        }
+
         let State { phase, is_leaf, .. } = *self.state.get_mut();
         match phase {
             _ if is_leaf => {}
