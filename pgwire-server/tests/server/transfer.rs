@@ -299,7 +299,7 @@ async fn nested_parquet_is_read_exactly_or_refused_whole() -> Result<()> {
     let no_rows_in_file = zeroed(&contents, b"\x16\x02\x19\x1c", 1);
     let damaged = [
         (zeroed(&contents, b"checksummed", 0), "checksum mismatch"),
-        (zeroed(&contents, b"label\x15\x00\x16\x02", 8), "counts 0 values"),
+        (zeroed(&contents, b"element\x15\x00\x16\x02", 10), "counts 0 values"),
         (zeroed(&no_rows_in_file, b"\x16\x02\x26\x08", 1), "counts 0 rows, but the pages"),
         (no_rows_in_file, "counts 0 rows, but its row groups"),
     ];
@@ -308,6 +308,9 @@ async fn nested_parquet_is_read_exactly_or_refused_whole() -> Result<()> {
         assert!(error.contains(part), "{error}");
         assert_eq!(setup.rows("t").await?, ROW);
     }
+
+    let miscounted_but_whole = zeroed(&contents, b"label\x15\x00\x16\x02", 8);
+    assert_eq!(setup.import(&miscounted_but_whole, "--truncate").await?, ROW);
 
     let created = setup.create(&contents, "").await?;
     assert!(created.starts_with("text _float4 _timestamp json float4 date text: (checksummed,"), "{created}");

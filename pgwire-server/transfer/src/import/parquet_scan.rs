@@ -77,8 +77,9 @@ fn measure<T: DataType>(
     declared_rows: usize,
     mut visit: impl FnMut(&T::T),
 ) -> Result<usize> {
-    let can_be_large = chunk.column_descr().max_rep_level() > 0
-        || matches!(chunk.column_type(), PhysicalType::BYTE_ARRAY | PhysicalType::FIXED_LEN_BYTE_ARRAY);
+    let is_repeated = chunk.column_descr().max_rep_level() > 0;
+    let can_be_large =
+        is_repeated || matches!(chunk.column_type(), PhysicalType::BYTE_ARRAY | PhysicalType::FIXED_LEN_BYTE_ARRAY);
     let step_rows = if can_be_large { 1 } else { FIXED_WIDTH_STEP_ROWS };
     // In a fixed-length column, a NULL takes as much memory as a value.
     let slot_bytes = VALUE_OVERHEAD_BYTES + usize::try_from(chunk.column_descr().type_length()).unwrap_or(0);
@@ -109,7 +110,12 @@ fn measure<T: DataType>(
 
     ensure!(rows <= declared_rows, "the footer counts {declared_rows} rows, but the pages have more");
     ensure!(rows == declared_rows, "the footer counts {declared_rows} rows, but the pages have {rows}");
+
+    // Only a list can lose values without losing a row.
     let declared = chunk.num_values();
-    ensure!(usize::try_from(declared) == Ok(slots), "the footer counts {declared} values, but the pages have {slots}");
+    ensure!(
+        !is_repeated || usize::try_from(declared) == Ok(slots),
+        "the footer counts {declared} values, but the pages have {slots}"
+    );
     Ok(row_bytes_max)
 }
