@@ -20,6 +20,7 @@ async fn stores_with_other_rules_work_or_say_why_not() -> Result<()> {
     uploads_adapt_to_the_store(&client).await?;
     deletions_adapt_to_the_store(&client).await?;
     an_error_page_is_not_an_empty_directory(&client).await?;
+    the_answers_of_a_gateway_are_outages(&client).await?;
     refusals_keep_the_message_without_secrets(&client).await
 }
 
@@ -45,6 +46,7 @@ async fn deletions_adapt_to_the_store(client: &Client) -> Result<()> {
     for (fault, is_deleted) in [
         (Fault::Status(501, "NotImplemented"), true),
         (Fault::Status(404, "NotFound"), true),
+        (Fault::Page(404, "page not found"), true),
         (Fault::Status(200, "NoResults"), true),
         (Fault::EachKey("AccessDenied"), false),
     ] {
@@ -53,7 +55,7 @@ async fn deletions_adapt_to_the_store(client: &Client) -> Result<()> {
         client.batch_execute(&format!("BACKUP TABLE t INTO {}", s3.url(""))).await?;
         assert_eq!(s3.names("/work/").is_empty(), is_deleted);
     }
-    assert_eq!(s3.names("MANIFEST").len(), 4);
+    assert_eq!(s3.names("MANIFEST").len(), 5);
     Ok(())
 }
 
@@ -61,10 +63,28 @@ async fn an_error_page_is_not_an_empty_directory(client: &Client) -> Result<()> 
     let s3 = MockS3::start().await?;
     client.batch_execute(&format!("BACKUP TABLE t INTO {}", s3.url(""))).await?;
 
-    let mut fault = Some(Fault::Status(200, "InternalError"));
-    s3.script(move |_| fault.take());
+    let cut_off = Fault::Page(200, "<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>");
+    let mut faults = vec![Fault::Status(200, "InternalError"), cut_off];
+    s3.script(move |_| faults.pop());
     assert_eq!(client.query(&format!("SHOW BACKUPS IN {}", s3.url("")), &[]).await?.len(), 1);
     Ok(())
+}
+
+async fn the_answers_of_a_gateway_are_outages(client: &Client) -> Result<()> {
+    let s3 = MockS3::start().await?;
+    let interrupt = |method: &'static str| {
+        let mut faults = vec![
+            Fault::Page(200, "<html>Maintenance</html>"),
+            Fault::Page(409, ""),
+            Fault::Page(404, "page not found"),
+        ];
+        s3.script(move |request| faults.pop_if(|_| request.method == method && request.target.ends_with("/MANIFEST")));
+    };
+
+    interrupt("PUT");
+    client.batch_execute(&format!("BACKUP TABLE t INTO {}", s3.url(""))).await?;
+    interrupt("GET");
+    restore(client, &s3.url("")).await
 }
 
 async fn refusals_keep_the_message_without_secrets(client: &Client) -> Result<()> {

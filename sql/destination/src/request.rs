@@ -98,16 +98,20 @@ pub(crate) fn sql_error(error: Error) -> SqlError {
     }
 }
 
-pub(crate) async fn get(store: &dyn ObjectStore, path: &Path) -> Result<Option<Bytes>, Error> {
-    let file = match store.get(path).await {
-        Err(Error::NotFound { source, .. }) if !source.to_string().contains("<Code>NoSuchBucket<") => return Ok(None),
-        file => file?,
-    };
+async fn get(store: &dyn ObjectStore, path: &Path) -> Result<Option<Bytes>, Error> {
+    match read(store, path).await {
+        Err(Error::NotFound { .. }) => Ok(None),
+        data => data.map(Some),
+    }
+}
+
+pub(crate) async fn read(store: &dyn ObjectStore, path: &Path) -> Result<Bytes, Error> {
+    let file = store.get(path).await?;
     if file.meta.size > FILE_BYTES_MAX {
         let source = format!("the file has {} bytes, more than any file of a backup", file.meta.size).into();
         return Err(Error::Precondition { path: path.to_string(), source });
     }
-    file.bytes().await.map(Some)
+    file.bytes().await
 }
 
 async fn delete(store: &dyn ObjectStore, paths: Vec<String>) -> Result<(), Error> {

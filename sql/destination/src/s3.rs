@@ -24,7 +24,7 @@ use parking_lot::Mutex;
 use sql_error::{SqlError, code};
 
 pub(crate) use self::config::S3Config;
-use self::errors::{Cause, STATUS_PREFIX};
+use self::errors::{Cause, STATUS_PREFIX, parse_body, unexpected_body};
 use self::listing_check::CheckingConnector;
 use crate::request::{self, FileRequest, FileResponse, Operation};
 use crate::retry::{Failure, retrying};
@@ -59,6 +59,31 @@ impl Client {
         Ok(Client { store: builder.build()?, region, sends_checksums })
     }
 
+    /// A gateway may answer for a store that is down, with a plain 404 or a web page. The listing tells these from a
+    /// missing or damaged file.
+    async fn get(&self, path: &Path) -> Result<Option<Bytes>, Error> {
+        let data = match request::read(&self.store, path).await {
+            Err(error @ Error::NotFound { .. }) => {
+                let cause = Cause::of(&error);
+                let is_listed = cause.is_not_found("") && self.listed_size(path).await?.is_some();
+                return if is_listed || cause.is_not_found("NoSuchBucket") { Err(error) } else { Ok(None) };
+            }
+            data => data?,
+        };
+
+        let is_markup = data.trim_ascii_start().starts_with(b"<");
+        if is_markup && self.listed_size(path).await? != Some(data.len() as u64) {
+            return Err(generic(unexpected_body("the stored file", &String::from_utf8_lossy(&data))));
+        }
+        Ok(Some(data))
+    }
+
+    async fn listed_size(&self, path: &Path) -> Result<Option<u64>, Error> {
+        let prefix: &str = path.as_ref();
+        let page = self.store.list_paginated(Some(prefix), PaginatedListOptions::default()).await?;
+        Ok(page.result.objects.iter().find(|file| file.location == *path).map(|file| file.size))
+    }
+
     async fn put(&self, path: &Path, data: &Bytes) -> Result<(), Error> {
         self.store.put_opts(path, data.clone().into(), PutOptions::default()).await.map(drop)
     }
@@ -68,6 +93,10 @@ impl Client {
         let mut results = self.store.delete_stream(stream::iter(paths).boxed());
         while let Some(result) = results.next().await {
             match result {
+                // Here a plain 404 usually means that the store has no such operation.
+                Err(error) if Cause::of(&error).is_not_found("") => {
+                    return Err(Error::NotSupported { source: Box::new(error) });
+                }
                 Err(error) if !Cause::of(&error).is_missing_key() => return Err(error),
                 _ => {}
             }
@@ -87,10 +116,12 @@ impl Client {
         let response = connections.execute(request).await.map_err(generic)?;
         let status = response.status();
         let body = response.into_body().bytes().await.map_err(generic)?;
-        if status.is_success() || status == StatusCode::NOT_FOUND {
+        let body = String::from_utf8_lossy(&body);
+        let is_from_gateway = !body.is_empty() && parse_body(&body).0.is_empty();
+        if status.is_success() || (status == StatusCode::NOT_FOUND && !is_from_gateway) {
             return Ok(());
         }
-        Err(generic(format!("{STATUS_PREFIX}{status}: {}", String::from_utf8_lossy(&body))))
+        Err(generic(format!("{STATUS_PREFIX}{status}: {body}")))
     }
 }
 
@@ -113,7 +144,7 @@ impl Bucket {
 
         let mut response = FileResponse::default();
         match request.operation() {
-            Operation::Get => response.data = self.send(name, || request::get(&client.store, &path)).await?,
+            Operation::Get => response.data = self.send(name, || client.get(&path)).await?,
             Operation::Put => self.put(name, &client, &path, &request.data).await?,
             Operation::Delete => self.delete(name, &client, &request.paths).await?,
             Operation::ListAll => response = self.list(name, &client, &path, false).await?,

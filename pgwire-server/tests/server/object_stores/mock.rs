@@ -25,6 +25,8 @@ pub struct Request {
 pub enum Fault {
     /// Answers with this status and error code. The message echoes the secret.
     Status(u16, &'static str),
+    /// Answers as a gateway does, with this status and body and no ETag.
+    Page(u16, &'static str),
     /// Answers a batch deletion with this error code for each key.
     EachKey(&'static str),
     /// Executes the request, and closes the connection without an answer.
@@ -95,12 +97,13 @@ impl MockS3 {
 
         let (status, body) = match fault {
             Some(Fault::Status(status, code)) => (status, error(code, "<Bytes>68 75 73 68</Bytes>").into_bytes()),
+            Some(Fault::Page(status, body)) => (status, body.as_bytes().to_vec()),
             Some(Fault::EachKey(code)) => delete_result(&request, |key| error(code, &format!("<Key>{key}</Key>"))),
             _ => self.execute(&request),
         };
         let length = body.len();
-        let head =
-            format!("HTTP/1.1 {status} -\r\nContent-Length: {length}\r\nETag: \"1\"\r\nConnection: close\r\n\r\n");
+        let tag = if matches!(fault, Some(Fault::Page(..))) { "" } else { "ETag: \"1\"\r\n" };
+        let head = format!("HTTP/1.1 {status} -\r\nContent-Length: {length}\r\n{tag}Connection: close\r\n\r\n");
 
         let mut response = [head.into_bytes(), body].concat();
         match fault {

@@ -16,8 +16,10 @@ use crate::retry::{Failure, RETRY_TIME, SHORT_RETRY_TIME};
 pub(super) const STATUS_PREFIX: &str = "Server returned non-2xx status code: ";
 
 /// These are transient whatever their HTTP status is. So is each code that mentions throttling.
-const TRANSIENT_CODES: [&str; 9] = [
+const TRANSIENT_CODES: [&str; 11] = [
     "BadDigest",
+    "ConditionalRequestConflict",
+    "Conflict",
     "IncompleteBody",
     "InternalError",
     "OperationAborted",
@@ -57,6 +59,9 @@ pub(super) enum Cause {
 
 impl Cause {
     pub fn of(error: &object_store::Error) -> Cause {
+        if matches!(error, object_store::Error::NotSupported { .. }) {
+            return Cause::NoBatchResult;
+        }
         if let Some(cause) = sources(error).find_map(Cause::recognize) {
             return cause;
         }
@@ -88,12 +93,20 @@ impl Cause {
             let message = "the response is not a complete S3 listing".to_owned();
             return Some(Cause::Transport { has_connected: true, message });
         }
+        if text == "ETag Header missing from response" {
+            return Some(Cause::Transport { has_connected: true, message: text });
+        }
         text.starts_with("Got invalid DeleteObjects response").then_some(Cause::NoBatchResult)
     }
 
     /// Whether one key of a batch did not exist.
     pub fn is_missing_key(&self) -> bool {
         matches!(self, Cause::Answer { status: None, name, .. } if name == "NoSuchKey")
+    }
+
+    /// Whether it is a 404 with this error code. A gateway's has an empty one.
+    pub fn is_not_found(&self, error_code: &str) -> bool {
+        matches!(self, Cause::Answer { status: Some(StatusCode::NOT_FOUND), name, .. } if name == error_code)
     }
 
     /// An address that has never answered is probably wrong, and is given up sooner.
@@ -106,9 +119,13 @@ impl Cause {
                     || TRANSIENT_CODES.contains(&name.as_str())
                     || name.contains("Throttl");
                 let is_denied = matches!(number, Some(401 | 403)) || name == "AccessDenied";
+                let is_from_gateway = matches!(number, Some(404 | 409)) && name.is_empty();
 
                 let parts = status.map(|status| status.to_string()).into_iter().chain([name, message]);
                 let text = Vec::from_iter(parts.filter(|part| !part.is_empty())).join(": ");
+                if is_from_gateway {
+                    return Cause::Transport { has_connected: true, message: text }.failure(secrets, has_answered);
+                }
                 if is_transient {
                     return Failure { retry_time: RETRY_TIME, ..failure(code::SYSTEM_ERROR, &text) };
                 }
@@ -129,6 +146,14 @@ impl Cause {
             Cause::Other(error) => failure(error.code, &error.message),
         }
     }
+}
+
+/// The outage that a successful response with the wrong content stands for.
+pub(super) fn unexpected_body(expected: &str, body: &str) -> HttpError {
+    let (name, message) = parse_body(body);
+    let mut parts = vec![format!("the response is not {expected}"), name, message];
+    parts.retain(|part| !part.is_empty());
+    HttpError::new(HttpErrorKind::Decode, std::io::Error::other(parts.join(": ")))
 }
 
 fn sources<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {

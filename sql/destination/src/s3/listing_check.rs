@@ -5,10 +5,10 @@
 use async_trait::async_trait;
 use object_store::ClientOptions;
 use object_store::client::{
-    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService, ReqwestConnector,
+    HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService, ReqwestConnector,
 };
 
-use super::errors::parse_body;
+use super::errors::unexpected_body;
 
 /// Makes HTTP clients that check listings.
 #[derive(Debug)]
@@ -41,12 +41,7 @@ impl HttpService for CheckingClient {
 
 /// Compatible stores differ in the namespace of the root element, and in the end of its name.
 fn check(body: &str) -> Result<(), HttpError> {
-    if ["<List", ":ListBucketResult"].iter().any(|root| body.contains(root)) {
-        return Ok(());
-    }
-
-    let (name, message) = parse_body(body);
-    let mut parts = vec!["the response is not an S3 listing".to_owned(), name, message];
-    parts.retain(|part| !part.is_empty());
-    Err(HttpError::new(HttpErrorKind::Decode, std::io::Error::other(parts.join(": "))))
+    let is_listing = ["<List", ":ListBucketResult"].iter().any(|root| body.contains(root));
+    let is_cut_off = body.contains("IsTruncated>true<") && !body.contains("NextContinuationToken>");
+    if is_listing && !is_cut_off { Ok(()) } else { Err(unexpected_body("a complete S3 listing", body)) }
 }
