@@ -216,6 +216,26 @@ async fn a_backup_that_waits_for_a_lock_stops_no_other() -> Result<()> {
     await_job(&client, job, "status = 'succeeded'").await
 }
 
+#[tokio::test]
+#[ignore = "slow"]
+async fn retention_works_although_the_store_keeps_its_leases() -> Result<()> {
+    let (_data, _node, client) = start().await?;
+    let s3 = MockS3::start().await?;
+    s3.script(|request| {
+        String::from_utf8_lossy(&request.body).contains("/DELETING-").then_some(Fault::EachKey("AccessDenied"))
+    });
+
+    let timing = "RECURRING '* * * * * *' FULL BACKUP ALWAYS WITH SCHEDULE OPTIONS retention = '1 ms'";
+    client.batch_execute(&format!("CREATE SCHEDULE s FOR BACKUP TABLE t INTO {} {timing}", s3.url(""))).await?;
+    eventually(async || s3.names("/DELETING-").len() > 1).await?;
+
+    let leases = s3.names("/DELETING-");
+    let (first_backup, _) = leases[0].rsplit_once('/').context("no directory")?;
+    assert!(s3.names(&format!("{first_backup}/data/")).is_empty());
+    assert_eq!(client.query_one("SHOW SCHEDULE s", &[]).await?.get::<_, Option<String>>("state"), None);
+    Ok(())
+}
+
 /// A node with little memory, and a table `t` that takes three files.
 async fn start() -> Result<(TempDir, Node, Client)> {
     let data = tempfile::tempdir()?;

@@ -12,7 +12,7 @@
 
 use futures::future::try_join_all;
 use sql_destination::Destination;
-use sql_error::SqlError;
+use sql_error::{SqlError, code};
 use txn::Timestamp;
 
 use crate::node::Node;
@@ -20,6 +20,8 @@ use crate::pager::utc;
 
 pub(crate) const MANIFEST: &str = "MANIFEST";
 pub(crate) const COMPLETE: &str = "COMPLETE";
+pub(crate) const READING: &str = "READING";
+pub(crate) const DELETING: &str = "DELETING";
 const INCREMENTAL: &str = "incremental";
 
 const CONCURRENT_LISTINGS: usize = 16;
@@ -58,8 +60,16 @@ pub(crate) async fn delete(node: &Node, collection: &str, subdirectory: &str) ->
     for name in [COMPLETE, MANIFEST] {
         destination.delete(vec![name.to_owned()]).await?;
     }
-    let names = destination.sizes("").await?.into_keys().collect();
-    destination.delete(names).await
+    let names = destination.sizes("").await?.into_keys();
+    let (leases, files): (Vec<String>, Vec<String>) =
+        names.partition(|name| name.starts_with(READING) || name.starts_with(DELETING));
+    destination.delete(files).await?;
+
+    // A store that retains new files refuses this every time, because each attempt writes a lease. They are empty.
+    match destination.delete(leases).await {
+        Err(error) if error.code == code::INSUFFICIENT_PRIVILEGE => Ok(()),
+        result => result,
+    }
 }
 
 pub(crate) fn full_name(end: Timestamp, unique: u32) -> String {

@@ -30,8 +30,8 @@ fn access() -> Access {
 fn files() {
     let mut golden = golden::open!("files");
     let end = Timestamp::new(1_800_000_000_123_456_789, 1);
-    golden.text("read lease", &crate::leases::lease_name(crate::leases::READING, 12, 0xabc));
-    golden.text("delete lease", &crate::leases::lease_name(crate::leases::DELETING, 12, 0xabc));
+    golden.text("read lease", &crate::leases::lease_name(collection::READING, 12, 0xabc));
+    golden.text("delete lease", &crate::leases::lease_name(collection::DELETING, 12, 0xabc));
     golden.text("full backup", &collection::full_name(end, 0xabc));
     golden.text("incremental backup", &collection::incremental_name(end, 0xabc));
 

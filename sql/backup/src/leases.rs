@@ -19,14 +19,11 @@ use sql_error::{SqlError, code};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::collection::{self, COMPLETE, MANIFEST};
+use crate::collection::{self, COMPLETE, DELETING, MANIFEST, READING};
 use crate::mutation::{self, Mutant};
 use crate::node::Node;
 use crate::prepare::cluster_id;
 use crate::store::Access;
-
-pub(crate) const READING: &str = "READING";
-pub(crate) const DELETING: &str = "DELETING";
 
 /// Longer than a job can stay paused once it has started.
 const READ_LEASE: Duration = Duration::from_secs(48 * 3_600);

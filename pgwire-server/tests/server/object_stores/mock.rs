@@ -18,7 +18,7 @@ pub struct Request {
     pub target: String,
     /// The header lines, in lowercase.
     pub headers: String,
-    body: Vec<u8>,
+    pub body: Vec<u8>,
 }
 
 #[derive(Clone, Copy)]
