@@ -138,6 +138,24 @@ async fn a_schedule_replaces_a_lost_base_and_spares_another_clusters_restore() -
     Ok(())
 }
 
+#[tokio::test]
+#[ignore = "slow"]
+async fn a_trial_does_not_wait_for_disk_space() -> Result<()> {
+    let data = TempDir::new()?;
+    let node = Node::start(data.path()).await?;
+    node.connect().await?.batch_execute("CREATE TABLE t AS SELECT 7 AS v").await?;
+    node.kill().await?;
+
+    let node =
+        Node::start_with(data.path(), &["start-single-node", "--insecure", "--disk-floor-mib=1000000000"]).await?;
+    let client = node.connect().await?;
+    eventually(async || sqlstate(&client, "INSERT INTO t VALUES (8)").await == "53100").await?;
+
+    client.batch_execute("BACKUP TABLE t INTO 'nodelocal://1/t' WITH verify_restore, detached").await?;
+    let failed = "SELECT count(*)::text FROM pg_jobs WHERE status = 'failed' AND error LIKE '%does not fit%'";
+    eventually(async || text(&client, failed).await.is_ok_and(|count| count == "2")).await
+}
+
 async fn text(client: &Client, query: &str) -> Result<String> {
     Ok(client.query_one(query, &[]).await?.try_get(0)?)
 }

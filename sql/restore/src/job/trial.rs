@@ -90,7 +90,10 @@ impl JobKind for TrialJobs {
         let node = self.node.upgrade().ok_or_else(SqlError::terminated)?;
         let progress = job.progress().await?;
         if progress.state.as_str() != Some(PROVEN) {
-            Patience::Endless.scope(self.prove(&node, job, RestoreState::of(&progress)?)).await?;
+            Patience::Endless
+                .scope(self.prove(&node, job, RestoreState::of(&progress)?))
+                .await
+                .map_err(give_up_if_full)?;
         }
         spans::discard(node, job).await
     }
@@ -128,6 +131,14 @@ impl TrialJobs {
             record(&attempt, databases).await
         })
     }
+}
+
+/// Other jobs wait for disk space. A trial that did would keep the disk full, and so stop the cluster's writes.
+fn give_up_if_full(error: SqlError) -> SqlError {
+    if error.code != code::DISK_FULL {
+        return error;
+    }
+    SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, format!("the trial restore does not fit: {}", error.message))
 }
 
 /// RESTORE goes on without an index that it cannot build, but such a backup does not restore whole.
