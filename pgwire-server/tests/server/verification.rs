@@ -77,6 +77,8 @@ async fn schedules_and_jobs_follow_their_owner(client: &Client) -> Result<()> {
         "DELETE FROM named",
         "SET ROLE leaver",
         "CREATE SCHEDULE s FOR BACKUP INTO 'nodelocal://1/s' RECURRING '@daily' WITH SCHEDULE OPTIONS first_run = '2400-01-01'",
+        "CREATE SCHEDULE part FOR BACKUP TABLE t INTO 'nodelocal://1/part' RECURRING '@daily' \
+         WITH SCHEDULE OPTIONS first_run = '2400-01-01'",
         "BACKUP TABLE t INTO 'nodelocal://1/stuck' WITH detached",
         "RESET ROLE",
     ] {
@@ -91,8 +93,11 @@ async fn schedules_and_jobs_follow_their_owner(client: &Client) -> Result<()> {
     assert_eq!(client.query_one("SHOW SCHEDULE s", &[]).await?.get::<_, String>("owner"), "keeper");
     job_shows("keeper running").await?;
 
-    client.batch_execute("DROP OWNED BY keeper; DROP ROLE keeper").await?;
-    assert!(client.query("SHOW SCHEDULES", &[]).await?.is_empty());
+    // Neither statement may end the backups of the whole cluster.
+    client.batch_execute("DROP OWNED BY keeper; REASSIGN OWNED BY keeper TO reader").await?;
+    assert_eq!(client.query_one("SHOW SCHEDULES", &[]).await?.get::<_, String>("owner"), "keeper");
+    client.batch_execute("DROP SCHEDULE s").await?;
+    client.batch_execute("DROP ROLE keeper").await?;
     job_shows("cancel").await
 }
 

@@ -53,9 +53,9 @@ impl Scope {
         self.targets.is_empty()
     }
 
-    /// Whether it includes any part of a database.
-    pub fn overlaps(&self, database: &str) -> bool {
-        self.is_cluster() || self.targets.iter().any(|target| target.path.first().is_some_and(|name| name == database))
+    /// Whether it includes nothing outside a database.
+    pub fn is_within(&self, database: &str) -> bool {
+        !self.is_cluster() && self.targets.iter().all(|target| target.path.first().is_some_and(|name| name == database))
     }
 
     /// Whether the object with this full name, its schema or its database is a target.

@@ -56,7 +56,7 @@ pub enum OwnedWork {
     },
     /// Drops schedules, and cancels the backups and restores.
     Drop {
-        /// Schedules that back up nothing of this database stay.
+        /// Schedules that back up anything outside this database stay.
         database_id: u32,
     },
 }

@@ -1,19 +1,23 @@
 //! A role's schedules and unfinished jobs, for REASSIGN OWNED, DROP OWNED and DROP ROLE.
 
 use sql_backup::Node;
+use sql_catalog::Catalog;
+use sql_destination::{Usage, authorize};
 use sql_error::{SqlError, code};
 use sql_jobs::JobStatus;
+use sql_schedule::Definition;
 use sql_schema::OwnedWork;
 use txn::Transaction;
 
 /// Applies an action to the schedules and jobs of some roles, and names those that it applied to.
 pub(super) async fn apply(
     node: &Node,
+    catalog: &Catalog,
     transaction: &Transaction,
     roles: &[u32],
     action: OwnedWork,
 ) -> Result<Vec<String>, SqlError> {
-    let mut names = apply_to_schedules(node, transaction, roles, action).await?;
+    let mut names = apply_to_schedules(node, catalog, transaction, roles, action).await?;
 
     // Outside the transaction, which would otherwise conflict with the checkpoints of every job.
     for job in sql_jobs::list(&node.database, false).await? {
@@ -41,11 +45,12 @@ pub(super) async fn apply(
 
 async fn apply_to_schedules(
     node: &Node,
+    catalog: &Catalog,
     transaction: &Transaction,
     roles: &[u32],
     action: OwnedWork,
 ) -> Result<Vec<String>, SqlError> {
-    let catalog = node.manager.current();
+    let committed = node.manager.current();
     if action == OwnedWork::List {
         sql_schedule::freeze_owners(transaction).await?;
     }
@@ -59,16 +64,17 @@ async fn apply_to_schedules(
 
         match action {
             OwnedWork::List => {}
+            OwnedWork::Reassign { to } if !may_run(catalog, to, &schedule.definition) => continue,
             OwnedWork::Reassign { to } => {
                 sql_schedule::set_owner(transaction, schedule, to).await?;
                 // Otherwise this transaction has created the role.
-                if catalog.role(to).is_some() {
+                if committed.role(to).is_some() {
                     require_role(node, to).await?;
                 }
             }
             OwnedWork::Drop { database_id } => {
                 let database = catalog.database_by_id(database_id);
-                if !database.is_some_and(|database| schedule.definition.scope.overlaps(&database.name)) {
+                if !database.is_some_and(|database| schedule.definition.scope.is_within(&database.name)) {
                     continue;
                 }
                 sql_schedule::remove(transaction, schedule.id).await?;
@@ -77,6 +83,13 @@ async fn apply_to_schedules(
         names.push(format!("schedule {}", listed.definition.label));
     }
     Ok(names)
+}
+
+/// Whether a role may write a schedule's kind of backup. Its tables are reassigned separately in each database.
+fn may_run(catalog: &Catalog, role: u32, definition: &Definition) -> bool {
+    let is_superuser = catalog.role(role).is_some_and(|role| role.is_superuser);
+    let may_write = authorize(&catalog.enabled_roles(role, 0), &definition.collection, Usage::Write).is_ok();
+    may_write && (is_superuser || !definition.scope.is_cluster())
 }
 
 /// Checks that a role was not dropped while the transaction waited to give it a schedule.

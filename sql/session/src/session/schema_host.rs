@@ -240,7 +240,8 @@ impl Host for SchemaHost<'_> {
     ) -> BoxFuture<'a, Result<Vec<String>, SqlError>> {
         let transaction = self.transaction();
         let node = self.session.shared.backups.clone();
-        Box::pin(async move { super::owned_work::apply(&node, &transaction, roles, action).await })
+        let catalog = self.session.catalog();
+        Box::pin(async move { super::owned_work::apply(&node, &catalog, &transaction, roles, action).await })
     }
 
     fn use_temporary_schema(&mut self) -> Result<(), SqlError> {
