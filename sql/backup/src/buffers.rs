@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
+use shortcuts::Shortcut;
 use sql_context::memory::{Pool, Reservation};
 use sql_destination::Destination;
 use tokio::sync::{OwnedMutexGuard, OwnedSemaphorePermit, Semaphore};
@@ -87,7 +88,8 @@ impl Buffers {
 
         let known = lanes.entry((store, activity)).or_default();
         known.upgrade().unwrap_or_else(|| {
-            let lane = Arc::new(Lane { slots: Arc::new(Semaphore::new(LANE_WIDTH)), overdraft: Arc::default() });
+            let width = Shortcut::BackupPages.batch_rows(LANE_WIDTH);
+            let lane = Arc::new(Lane { slots: Arc::new(Semaphore::new(width)), overdraft: Arc::default() });
             *known = Arc::downgrade(&lane);
             lane
         })

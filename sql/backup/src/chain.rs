@@ -3,6 +3,7 @@
 //! Each manifest names its parent. Concurrent incremental backups may share one, and each of them can be restored.
 
 use kv_types::version::ClusterVersion;
+use shortcuts::Shortcut;
 use sql_catalog::backup_proofs;
 use sql_error::{SqlError, code};
 use txn::Timestamp;
@@ -125,7 +126,7 @@ impl Chain {
                 verified => verified?,
             }
             bytes += file.bytes.max(SAMPLED_FILE_BYTES_MIN);
-            if bytes >= SAMPLE_BYTES {
+            if bytes >= SAMPLE_BYTES && Shortcut::BackupPages.is_enabled() {
                 break;
             }
         }
