@@ -89,7 +89,7 @@ const COMPATIBILITY_GROUPS: [[&str; 3]; 3] = [
     [
         "Not implemented. Changing it raises a warning.",
         "### Settings that are not implemented",
-        "These PostgreSQL settings ask for diagnostics that Meridian lacks. Changing one raises a warning.",
+        "These PostgreSQL settings ask for diagnostics that Meridian lacks. Those that can be set raise a warning.",
     ],
     [
         "Takes only values that mean what its default does.",
@@ -99,7 +99,7 @@ const COMPATIBILITY_GROUPS: [[&str; 3]; 3] = [
     [
         "Has no effect here.",
         "### Settings without effect",
-        "These PostgreSQL settings are validated, stored and shown so that existing tools work. They change nothing.",
+        "These PostgreSQL settings exist so that tools can read them, and set most of them. They change nothing.",
     ],
 ];
 
@@ -181,6 +181,8 @@ fn values(setting: &Definition) -> String {
     };
 
     match (setting.values(), setting.bounds()) {
+        // The session applies this one to its transaction, so `put` refuses to change it.
+        (Some(values), _) if setting.name == "transaction_priority" => code_list(values),
         (Some(values), _) => code_list(values.filter(is_supported)),
         (_, Some((min, max))) if setting.unit.is_empty() => format!("{min} to {max}"),
         (_, Some((min, max))) => format!("{min} to {max} (unit: {})", setting.unit),
