@@ -16,6 +16,7 @@ mod expansion;
 mod expression;
 mod extension;
 mod from;
+mod function_row;
 mod grouping;
 mod hierarchy;
 mod historical;
@@ -160,7 +161,7 @@ pub struct Binder<'a> {
     /// See [`Binder::may_have_read_clock`].
     has_complex_constants: std::sync::atomic::AtomicBool,
     /// See [`Binder::function_row_type`].
-    function_rows: Vec<std::sync::Arc<[Field]>>,
+    function_rows: Vec<(std::sync::Arc<[Field]>, PgType)>,
     constraints: domain::KnownConstraints,
 }
 

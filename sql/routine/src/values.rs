@@ -182,19 +182,10 @@ fn convert_any(context: &Context, value: Datum, from: &Type, to: &Type) -> Resul
 
     let value = match user_cast_context(context, from, to).or_else(|| cast_context(from.base, to.base)) {
         _ if value.is_null() => Expr::constant(value, PgType::Unknown),
-        // Such rows convert by position, as they do outside arrays.
-        _ if are_arrays_of_unrelated_rows(context, from, to) && user_cast_context(context, from, to).is_none() => {
-            Expr::constant(value, Type { base: PgType::RecordArray, domain: None, ..from.clone() })
-        }
         Some(least) if least <= CastContext::Assignment => Expr::constant(value, from.clone()),
         _ => Expr::constant(Datum::Text(text_of(context, &value, from)?), PgType::Unknown),
     };
     evaluate(context, |binder| binder.assign_to(value, to, String::new))
-}
-
-fn are_arrays_of_unrelated_rows(context: &Context, from: &Type, to: &Type) -> bool {
-    let Some((from, to)) = from.base.element().zip(to.base.element()) else { return false };
-    from != to && from.relation().is_some() && to.relation().is_some() && !context.catalog.is_derived_row_type(from, to)
 }
 
 fn user_cast_context(context: &Context, from: &Type, to: &Type) -> Option<CastContext> {

@@ -250,6 +250,10 @@ impl Binder<'_> {
             ("crosstab", [_, obsolete]) if obsolete.ty.base.is_integer() => self.crosstab(&args[..1]),
             ("crosstab", _) => self.crosstab(&args),
             ("pg_collation_for", [only]) => self.collation_for(only),
+            ("pg_typeof", [only]) if let Some(declared) = self.declared_row_type(&only.ty) => {
+                let row = self.coerce(only.clone(), declared)?;
+                self.call(name, vec![row])
+            }
             ("pg_typeof", [only]) if only.ty.domain.is_some() => {
                 Ok(Expr::constant(Datum::Oid(only.ty.declared().oid()), PgType::Regtype))
             }

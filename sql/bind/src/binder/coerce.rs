@@ -104,7 +104,7 @@ impl Binder<'_> {
 
         let tag = expr.tag;
         // A stored conversion must keep its meaning after DETACH PARTITION or NO INHERIT.
-        if are_different_relations(self.convertible_type(&expr.ty), to.base)
+        if are_different_relations(expr.ty.base, to.base)
             || self.context.catalog.is_derived_row_type(expr.ty.base, to.base)
         {
             self.record_coercion(tag, &mut expr, to.base);
@@ -141,10 +141,6 @@ impl Binder<'_> {
         if !self.can_cast(&expr, to.base, how) {
             return fail(code::CANNOT_COERCE, format!("cannot cast type {} to {}", expr.ty.base, to.base));
         }
-        if cast_context(expr.ty.base, to.base).is_none() && self.convertible_type(&expr.ty) != expr.ty.base {
-            let record = Type { base: self.convertible_type(&expr.ty), ..expr.ty.clone() };
-            expr = self.relabel(expr, record)?;
-        }
         if !self.applies_collations && (expr.ty.base, to.base) == (PgType::Bpchar, PgType::QChar) {
             // An index from cluster version 4 did not see the padding.
             expr = self.coerce(expr, PgType::Text)?;
@@ -159,14 +155,10 @@ impl Binder<'_> {
 
     pub(super) fn can_cast(&self, expr: &Expr, to: PgType, how: CastContext) -> bool {
         let defined = self.user_cast(expr.ty.base, to).map(|cast| cast.context);
-        let built_in = |from: PgType| {
-            // An array's rows would be converted by position.
-            let mixes_rows =
-                from.element().zip(to.element()).is_some_and(|(from, to)| are_different_relations(from, to));
-            cast_context(from, to).is_some_and(|least| least <= how) && !mixes_rows
-        };
-        defined
-            .map_or_else(|| built_in(expr.ty.base) || built_in(self.convertible_type(&expr.ty)), |least| least <= how)
+        // An array's rows would be converted by position.
+        let mixes_rows =
+            expr.ty.base.element().zip(to.element()).is_some_and(|(from, to)| are_different_relations(from, to));
+        defined.or_else(|| cast_context(expr.ty.base, to).filter(|_| !mixes_rows)).is_some_and(|least| least <= how)
     }
 
     /// The cast that resolution has chosen.
@@ -223,9 +215,6 @@ impl Binder<'_> {
     /// Brings values to one type, as CASE, UNION and their like do.
     pub(super) fn unify(&mut self, exprs: Vec<Expr>, construct: &str) -> Result<(Vec<Expr>, Type)> {
         let base = common_type(exprs.iter().map(|expr| expr.ty.base)).or_else(|(one, other)| {
-            if let Ok(base) = common_type(exprs.iter().map(|expr| self.convertible_type(&expr.ty))) {
-                return Ok(base);
-            }
             if one.category() == other.category() {
                 return fail(code::CANNOT_COERCE, format!("{construct} could not convert type {other} to {one}"));
             }

@@ -58,24 +58,6 @@ impl Binder<'_> {
         row
     }
 
-    /// The type of a whole row of a function in FROM. Such a row also converts to other row types by position, as a
-    /// `record` does. Its own copy of the fields identifies it, also outside its subquery.
-    pub(super) fn function_row_type(&mut self, base: PgType) -> Type {
-        let fields = self.context.catalog.user_types().fields(base).map(|fields| fields.iter().cloned().collect());
-        self.function_rows.extend(Option::clone(&fields));
-        Type { fields, ..base.into() }
-    }
-
-    /// `record` for a [function's row](Binder::function_row_type), and `record[]` for an array of them. Other types are unchanged.
-    pub(super) fn convertible_type(&self, ty: &Type) -> PgType {
-        let is_function_row = |fields| self.function_rows.iter().any(|known| std::sync::Arc::ptr_eq(known, fields));
-        match ty.fields.as_ref().is_some_and(is_function_row) {
-            true if ty.base.is_row() => PgType::Record,
-            true => PgType::RecordArray,
-            false => ty.base,
-        }
-    }
-
     /// The row type among those of `values` that all the others derive from.
     pub(super) fn common_ancestor(&self, values: &[Expr], construct: &str) -> Result<Option<PgType>> {
         let mut types = Vec::from_iter(values.iter().map(|value| value.ty.base).filter(|ty| *ty != PgType::Unknown));

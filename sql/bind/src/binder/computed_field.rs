@@ -33,7 +33,8 @@ impl Binder<'_> {
         let mut routines = self.routines_of(&parts)?;
         routines.retain(|routine| !routine.is_procedure && routine.aggregate.is_none());
 
-        let args = vec![(None, value)];
+        let mut args = vec![(None, value)];
+        self.declare_row_arguments(&routines, &mut args)?;
         let Ok(Some(candidate)) = choose(&parts[0], routines, &args, false, self.context) else { return Err(missing) };
         self.record_routine(name, candidate.0.id);
         match self.routine_call(candidate, args) {

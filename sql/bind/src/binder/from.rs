@@ -498,7 +498,8 @@ impl Binder<'_> {
         let has_named_type =
             !is_numbered && !is_scalar && matches!(&calls[..], [(_, call)] if call.ty.base != PgType::Record);
         let field_names = columns.iter().filter(|_| has_named_type).map(|column| column.name.clone()).collect();
-        let result_type = has_named_type.then(|| self.function_row_type(calls[0].1.ty.base));
+        let result_type =
+            has_named_type.then(|| self.function_row_type(Output::row(columns.clone()).ty, calls[0].1.ty.base));
         let item = Item { name, columns, is_scalar, field_names, result_type, ..Item::default() };
         Ok((Rel::leaf(Node::Functions(calls, number)).map(fields), item))
     }

@@ -80,11 +80,7 @@ impl Binder<'_> {
                 return if ty.base.user_oid().is_some() { self.constrained(value, &ty) } else { Ok(value) };
             }
             NodeKind::Column(column) => self.pinned_column(*column).cloned(),
-            NodeKind::WholeRow(range) => self.pinned_item(*range).map(|item| {
-                // A function's row that was stored as a `record` stays one.
-                let result_type = item.result_type.clone().filter(|ty| ty.base == node.ty.base);
-                self.whole_row(&Item { result_type, ..item.clone() })
-            }),
+            NodeKind::WholeRow(range) => self.pinned_item(*range).map(|item| self.whole_row(item)),
             NodeKind::SystemColumn(range, name) => {
                 self.pinned_item(*range).and_then(|item| self.system_column(item, name)).map(|column| column.expr)
             }

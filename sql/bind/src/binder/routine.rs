@@ -104,6 +104,7 @@ impl Binder<'_> {
         let mut args = self.named_arguments(args)?;
         // JDBC sends a parameter of type void in the place of each output, and PostgreSQL passes over those.
         args.retain(|(_, value)| !(matches!(value.op, Op::Param(_)) && value.ty.base == PgType::Void));
+        self.declare_row_arguments(&found, &mut args)?;
         let chosen = match is_built_in || extension.is_some() {
             true => self.choose_beside_built_in(own, found, &args)?,
             false => {
@@ -203,7 +204,8 @@ impl Binder<'_> {
 
     /// A call whose routine is known already.
     fn call_of_routine(&mut self, routine: &Arc<RoutineDescriptor>, args: &[FunctionArg]) -> Result<Expr> {
-        let args = self.named_arguments(args)?;
+        let mut args = self.named_arguments(args)?;
+        self.declare_row_arguments(std::slice::from_ref(routine), &mut args)?;
         let chosen = choose(&routine.name, vec![routine.clone()], &args, false, self.context)?;
 
         let candidate = chosen.ok_or_else(|| no_function(&routine.name, &given(&args)))?;

@@ -79,7 +79,7 @@ pub(super) struct Item {
     pub is_present: Option<ColumnId>,
     /// The OID of the table or the view that it is.
     pub relation: Option<u32>,
-    /// The named row type that it returns, if it is a function.
+    /// The type of its [whole row](super::function_row), if it is a function that returns a named row type.
     pub result_type: Option<Type>,
     /// Its range entry, within a definition that is being resolved or used.
     pub range: Option<RangeId>,
