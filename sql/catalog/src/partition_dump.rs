@@ -11,6 +11,9 @@ use sql_types::{Collation, PgType};
 use crate::partition_map::key_orders;
 use crate::{Catalog, ColumnDescriptor, Firing, PartitionStrategy, Table, TableDescriptor};
 
+/// A transaction-local setting that [`stop_rerouting`] defines.
+const REROUTING: &str = "meridian.reroute_dumped_rows";
+
 /// Whether a new table with the same definition, here or in PostgreSQL, puts each row in the same partition.
 pub fn has_portable_routing(catalog: &Catalog, database_id: u32, table: &TableDescriptor) -> bool {
     let Some(key) = &table.partition_key else { return true };
@@ -38,7 +41,7 @@ pub fn has_portable_routing(catalog: &Catalog, database_id: u32, table: &TableDe
 
 /// The ancestor that must route the rows which a dump has for this partition. `None` unless the session is loading a dump.
 pub fn loading_root<'a>(catalog: &'a Catalog, session: &SessionBase, table: &Table) -> Option<&'a Arc<Table>> {
-    if !table.is_partition() || !is_loading_dump(session) {
+    if !table.is_partition() || !is_loading_dump(session) || session.settings.changed(REROUTING) == Some("off") {
         return None;
     }
     // With --disable-triggers, a dump disables only the named partition's triggers. Those of its siblings must not fire.
@@ -48,6 +51,11 @@ pub fn loading_root<'a>(catalog: &'a Catalog, session: &SessionBase, table: &Tab
 
     let ancestors = catalog.partition_ancestors(table);
     ancestors.into_iter().rfind(|ancestor| !has_portable_routing(catalog, session.database_id, ancestor))
+}
+
+/// Makes [`loading_root`] return `None` for the rest of the transaction.
+pub fn stop_rerouting(session: &SessionBase) {
+    session.asked_settings.ask(REROUTING, "off", true);
 }
 
 /// Whether a session has the settings that every dump starts with.

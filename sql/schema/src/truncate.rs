@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use sql_bind::{find_table, name_parts};
-use sql_catalog::partition_dump::loading_root;
+use sql_catalog::partition_dump::{loading_root, stop_rerouting};
 use sql_catalog::{Command, Descriptor, EnabledRoles, Privileges, SequenceDescriptor, Table};
 use sql_error::{SqlError, code};
 use sql_execute::Running;
@@ -66,7 +66,8 @@ pub(crate) async fn truncate(ddl: &mut Ddl<'_>, truncate: &ast::Truncate) -> Res
 }
 
 /// A parallel pg_restore truncates each table that it has created, only to load it faster. That must not erase the rows
-/// that other workers have routed to a partition through its [`loading_root`].
+/// that other workers have routed to a partition through its [`loading_root`]. Under another application name,
+/// the table is truncated and nothing is rerouted, so misplaced rows fail.
 fn is_parallel_restore(ddl: &Ddl<'_>, table: &Table) -> Result<bool, SqlError> {
     let context = ddl.context();
     if loading_root(&context.catalog, &context.session, table).is_none() {
@@ -75,8 +76,8 @@ fn is_parallel_restore(ddl: &Ddl<'_>, table: &Table) -> Result<bool, SqlError> {
     if context.session.settings.show("application_name")? == "pg_restore" {
         return Ok(true);
     }
-    Err(SqlError::unsupported(format!("TRUNCATE ONLY of the partition \"{}\" while loading a dump", table.name))
-        .hint("Omit ONLY, or restore without --jobs."))
+    stop_rerouting(&context.session);
+    Ok(false)
 }
 
 /// Locks the sequences that the tables own, in one round, and returns their IDs.

@@ -75,7 +75,7 @@ pub(super) fn bind(write: &Write, insert: &Insert, binder: &mut Binder<'_>) -> R
     let listed = dumped_columns(write, insert, binder)?;
     let columns = listed.as_ref().unwrap_or(&insert.columns);
     let written = match write.returning {
-        None => load_target(&write.table, !columns.targets.is_empty(), binder)?,
+        None => load_target(&write.table, columns.targets.len().saturating_sub(default_count(insert)), binder)?,
         Some(_) => written(&write.table, Command::Insert, binder)?,
     };
     let table = written.table().clone();
@@ -106,6 +106,12 @@ pub(super) fn bind(write: &Write, insert: &Insert, binder: &mut Binder<'_>) -> R
 
     let source = BoundQuery { rel: input.rel, outputs: input.values, columns: binder.columns.clone() };
     Ok(BoundWrite { table, source, action: BoundAction::Insert { new_rows, conflict }, returning })
+}
+
+/// The largest number of DEFAULT entries in a row of VALUES.
+fn default_count(insert: &Insert) -> usize {
+    let Some(SetExpr::Values(values)) = insert.source.as_ref().map(|query| &*query.body) else { return 0 };
+    values.rows.iter().map(|row| row.iter().filter(|value| is_default(value)).count()).max().unwrap_or(0)
 }
 
 /// The column list that a dump's INSERT into a partition implies, if it goes to a root, whose order may differ.

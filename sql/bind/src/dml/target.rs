@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use sql_catalog::partition_dump::loading_root;
-use sql_catalog::{Command, Table};
+use sql_catalog::{Command, Privileges, Table};
 use sql_error::SqlError;
 use sql_types::Field;
 use sqlparser::ast;
@@ -90,15 +90,21 @@ pub(super) fn written(name: &ast::ObjectName, command: Command, binder: &mut Bin
     use_target(name, &named, command, binder)
 }
 
-/// The same for COPY or a plain INSERT. A dump's rows for a partition may go to its [`loading_root`] instead.
-pub fn load_target(name: &ast::ObjectName, lists_columns: bool, binder: &mut Binder<'_>) -> Result<Written, SqlError> {
+/// The same for COPY or a plain INSERT with values for `given` columns. A dump's rows for a partition go to its
+/// [`loading_root`] instead, provided that the root's defaults, triggers, policies and privileges make no difference.
+pub fn load_target(name: &ast::ObjectName, given: usize, binder: &mut Binder<'_>) -> Result<Written, SqlError> {
     let named = binder.find_target(name)?;
-    let names =
-        |table: &Table| Vec::from_iter(table.visible_positions.iter().map(|at| table.columns[*at].name.clone()));
-    let root = loading_root(binder.context.catalog, binder.context.session, &named)
-        .filter(|root| !binder.is_in_definition() && (lists_columns || names(root) == names(&named)))
-        .cloned();
-    use_target(name, &root.unwrap_or(named), Command::Insert, binder)
+    let root = loading_root(binder.context.catalog, binder.context.session, &named).filter(|root| {
+        let stored = named.visible_positions.iter().filter(|at| named.columns[**at].generated.is_none());
+        given == stored.count()
+            && !binder.is_in_definition()
+            && binder.roles().may(root.securable(), Privileges::INSERT)
+            && [*root, &named].iter().all(|table| {
+                !binder.roles().is_subject_to_policies(table) && table.triggers.iter().all(|own| own.is_for_each_row)
+            })
+    });
+    let target = root.cloned().unwrap_or(named);
+    use_target(name, &target, Command::Insert, binder)
 }
 
 fn use_target(

@@ -2,7 +2,7 @@
 
 use sql_catalog::Catalog;
 use sql_catalog::definition::{ColumnRef, JoinKind, NodeKind, RangeKind, Tree};
-use sql_types::Type;
+use sql_types::{Collation, PgType, Type};
 
 use super::column_types::column_type;
 
@@ -25,10 +25,20 @@ fn equal_input(tree: &Tree, catalog: &Catalog, column: ColumnRef, ty: &Type) -> 
 
     let inputs = join.using.get(column.column as usize - 1)?;
     let candidates = match join.kind {
-        JoinKind::Inner => &inputs[..],
-        JoinKind::Left => &inputs[..1],
+        JoinKind::Inner if has_one_form(ty) => &inputs[..],
+        JoinKind::Inner | JoinKind::Left => &inputs[..1],
         JoinKind::Right => &inputs[1..],
         JoinKind::Full => &[],
     };
     candidates.iter().find_map(|input| equal_input(tree, catalog, *input, ty))
+}
+
+/// Whether equal values are identical, unlike `1.0` and `1.00`, or `a` and `A` as citext.
+fn has_one_form(ty: &Type) -> bool {
+    match ty.base {
+        PgType::Text | PgType::Varchar | PgType::Name => !matches!(ty.collation, Collation::Other(_)),
+        base => {
+            base.is_integer() || base.is_oid() || base == PgType::Uuid || matches!(base.category(), 'B' | 'D' | 'E')
+        }
+    }
 }

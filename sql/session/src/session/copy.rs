@@ -46,7 +46,7 @@ impl Session {
         let running = self.running(Arc::from([]));
         let (table, used, key_locks) = {
             let mut binder = Binder::new(running.functions(), "", &[]);
-            let table = load_target(name, !columns.is_empty(), &mut binder)?.table().clone();
+            let table = load_target(name, columns.len(), &mut binder)?.table().clone();
             lock_referenced(&table, &mut binder);
             (table, Vec::from_iter(binder.tables), Vec::from_iter(binder.key_locks))
         };
