@@ -30,6 +30,7 @@ mod literal;
 mod lock;
 mod name_literal;
 mod names;
+pub mod oid_dependence;
 mod operator;
 mod order;
 mod params;

@@ -5,11 +5,9 @@
 
 mod definitions;
 mod descriptors;
-mod entries;
 mod map;
 mod objects;
 mod visit;
 
-pub(crate) use entries::{entries_depend_on_ids, routing_warning};
-pub(crate) use map::{IdMap, holds_object_ids};
+pub(crate) use map::IdMap;
 pub(crate) use visit::defined_ids;

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use sql_catalog::{Catalog, CatalogManager, DatabaseDescriptor, Descriptor, IndexDescriptor, Table};
+use sql_catalog::{Catalog, CatalogManager, DatabaseDescriptor, Descriptor};
 use sql_error::SqlError;
 use sql_schema::IdTranslation;
 use sql_types::{Datum, PgType};
 
-use crate::ids::{IdMap, defined_ids, entries_depend_on_ids, routing_warning};
+use crate::ids::{IdMap, defined_ids};
 
 /// Allocates the OIDs for copying a database's objects into `new_database`. Roles keep theirs.
 pub async fn translate_ids(
@@ -36,13 +36,5 @@ impl IdTranslation for IdMap {
 
     fn translate_value(&self, value: &mut Datum, ty: PgType) {
         self.translate(value, ty);
-    }
-
-    fn routing_warning(&self, catalog: &Catalog, table: &Table) -> Option<String> {
-        routing_warning(catalog, table)
-    }
-
-    fn changes_entries(&self, catalog: &Catalog, table: &Table, index: &IndexDescriptor) -> bool {
-        entries_depend_on_ids(catalog, table, index)
     }
 }

@@ -3,9 +3,7 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use sql_catalog::{
-    Catalog, DatabaseDescriptor, Descriptor, IndexDescriptor, Locker, RoutineDescriptor, Table, TableUse,
-};
+use sql_catalog::{Catalog, DatabaseDescriptor, Descriptor, Locker, RoutineDescriptor, Table, TableUse};
 use sql_context::{SessionBase, SessionView, User};
 use sql_error::SqlError;
 use sql_execute::Running;
@@ -68,12 +66,6 @@ pub trait IdTranslation: Send + Sync {
 
     /// Replaces the `regclass` and similar values within a value.
     fn translate_value(&self, value: &mut Datum, ty: PgType);
-
-    /// A warning, if the partition key of a table depends on such values.
-    fn routing_warning(&self, catalog: &Catalog, table: &Table) -> Option<String>;
-
-    /// Whether the entries of an index depend on such values.
-    fn changes_entries(&self, catalog: &Catalog, table: &Table, index: &IndexDescriptor) -> bool;
 }
 
 /// Provides DDL with a transaction, settings and a way to run user code.

@@ -23,6 +23,7 @@ mod collation;
 mod comment;
 mod context;
 pub mod copied_index;
+pub mod copied_partition;
 mod create;
 mod database;
 mod definitions;

@@ -10,6 +10,7 @@ use sql_catalog::{Hierarchy, Table};
 use sql_error::stack::level;
 use sql_types::{Datum, PgType};
 
+use super::oid_dependence::routing_depends_on_ids;
 use super::{Binder, Result};
 use crate::tree::{ColumnId, Comparison, Expr, Membership, Node, Op, PartitionLevel, Rel, Scan, SetKind, SetOperation};
 
@@ -103,6 +104,10 @@ impl Binder<'_> {
             keys.extend((!column.is_virtual()).then(|| (index, self.column(scan.first + position))));
             keys.extend(scan.virtual_column(column.id).map(|form| (index, form.clone())));
         }
+        if routing_depends_on_ids(self.context.catalog, table) {
+            keys.clear();
+        }
+
         let (map, depth) = (Arc::new(PartitionMap::new(self.context.catalog, table)?), levels.len());
         levels.push(PartitionLevel { map: map.clone(), partition: 0, keys, tests: Vec::new() });
 

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use sql_catalog::{Catalog, Descriptor, FIRST_USER_ID, PUBLIC, Table};
+use sql_bind::oid_dependence::names_object;
+use sql_catalog::{Descriptor, FIRST_USER_ID, PUBLIC, Table};
 use sql_types::{Datum, PgType, TypeSettings, to_text};
 
 use super::visit::{IdKind, VisitIds};
@@ -81,17 +82,6 @@ impl IdMap {
     fn value(&self, id: u32) -> u32 {
         [&self.objects, &self.roles, &self.namesakes].into_iter().find_map(|ids| find(ids, id)).unwrap_or(id)
     }
-}
-
-/// Whether stored values of a type can contain OIDs of user objects. Enums and composite values are stored without theirs.
-pub(crate) fn holds_object_ids(catalog: &Catalog, ty: PgType) -> bool {
-    let is_alias = |ty: PgType| names_object(ty.element().unwrap_or(ty));
-    let parts = catalog.with_dependencies(ty.user_oid()).into_iter().filter_map(|id| catalog.type_by_id(id));
-    is_alias(ty) || parts.flat_map(|part| part.attributes()).any(|field| is_alias(field.ty.base))
-}
-
-fn names_object(ty: PgType) -> bool {
-    ty.is_oid() && !matches!(ty, PgType::Oid | PgType::Xid)
 }
 
 /// Also finds a row type and its array type, whose OIDs are derived from their relation's.

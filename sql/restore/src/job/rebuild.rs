@@ -12,6 +12,7 @@ use std::sync::Arc;
 use clock::TimeSlice;
 use futures::FutureExt;
 use sql_backup::{Rows, Store};
+use sql_bind::oid_dependence::entries_depend_on_ids;
 use sql_catalog::{Catalog, ColumnDescriptor, IndexDescriptor, Table, TableDescriptor};
 use sql_error::{SqlError, code};
 use sql_execute::Running;
@@ -27,7 +28,6 @@ use super::loader::Loader;
 use super::scan::{IndexScan, begin_reader};
 use super::state::RestoreState;
 use crate::folding::{Refolder, changes_entries};
-use crate::ids::entries_depend_on_ids;
 use crate::plan::RestoredTable;
 
 /// Whether an index's entries cannot be copied from the backup.

@@ -1,6 +1,6 @@
 //! Checks the loaded rows against the constraints that may mean something else in their new database.
 //!
-//! A whole database keeps its meaning, so its restore validates nothing.
+//! A whole database keeps its meaning, so its restore validates only partition bounds that depend on OIDs.
 
 use std::sync::Arc;
 
@@ -13,6 +13,7 @@ use sql_execute::codec::decode_row;
 use sql_execute::detached::DetachedSessions;
 use sql_execute::dml::rules::Rules;
 use sql_schema::copied_index::{open_as_owner, serve_row};
+use sql_schema::copied_partition::{needs_exact_routing, verify_routing};
 
 use super::attempt::Attempt;
 use super::domains::DomainChecks;
@@ -47,6 +48,12 @@ pub(super) async fn validate_tables(
     }
 
     for table in &plan.tables {
+        if catalog.partition_ancestors(&table.new).iter().any(|parent| needs_exact_routing(&catalog, parent)) {
+            let session = open_as_owner(sessions, &attempt.node.database, &catalog, &table.new).await?;
+            let running = Running { transaction: begin_reader(attempt.node)?, ..session.running() };
+            verify_routing(&running, &table.new).boxed().await?;
+        }
+
         let may_differ = table.needs_validation
             || affected.contains(&table.new.id)
             || folding::needs_validation(&plan.catalog, &table.old, &table.new);

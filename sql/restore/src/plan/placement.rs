@@ -2,12 +2,13 @@
 
 use kv_types::locality::Locality;
 use kv_types::zone::{CONSTRAINTS, Zone, ZoneOptions};
+use sql_bind::oid_dependence::holds_object_ids;
 use sql_catalog::{Catalog, Descriptor, TableDescriptor, TableLocality};
 use sql_error::{SqlError, code};
 use sql_schema::cluster::ClusterView;
+use sql_schema::copied_partition::routing_warning;
 
 use super::draft::{Draft, describe};
-use crate::ids::{holds_object_ids, routing_warning};
 use crate::request::{REMOVE_REGIONS, SKIP_LOCALITIES};
 
 /// Applies `remove_regions` to a translated object, and checks a table against the regions of its database.

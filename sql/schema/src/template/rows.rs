@@ -1,5 +1,6 @@
 //! Copies the rows of one table of a template.
 
+use sql_bind::oid_dependence::entries_depend_on_ids;
 use sql_catalog::{Descriptor, IndexDescriptor, Table};
 use sql_error::{SqlError, code};
 use sql_execute::codec::{Entry, decode_row, index_entries_as};
@@ -8,6 +9,7 @@ use sql_types::JsonbForm;
 
 use crate::context::Ddl;
 use crate::copied_index::{IndexBuilder, excuse_failure, invalid_index_warning, open_as_owner};
+use crate::copied_partition::{routing_warning, verify_routing};
 use crate::host::IdTranslation;
 use crate::scan::Pages;
 
@@ -19,7 +21,7 @@ pub(super) async fn copy_table(
     new: &Table,
 ) -> Result<(), SqlError> {
     let running = &ddl.running([].into());
-    if let Some(warning) = ids.routing_warning(&running.catalog, new) {
+    if let Some(warning) = routing_warning(&running.catalog, new) {
         ddl.warning(SqlError::new(code::WARNING, warning));
     }
 
@@ -29,7 +31,7 @@ pub(super) async fn copy_table(
             continue;
         }
 
-        let entries = match ids.changes_entries(&running.catalog, new, to) {
+        let entries = match entries_depend_on_ids(&running.catalog, new, to) {
             true if new.has_expressions(to) => {
                 if let Err(error) = Box::pin(compute_index(ddl, running, new, to)).await {
                     let warning = excuse_failure(&*ddl.node.cluster, new, to, error)?;
@@ -47,7 +49,7 @@ pub(super) async fn copy_table(
             running.catalog.statistics.count_modified(new.id, entries);
         }
     }
-    Ok(())
+    Box::pin(verify_routing(running, new)).await
 }
 
 /// Gives the entries a new key prefix. Returns their number.

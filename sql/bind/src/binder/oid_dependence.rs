@@ -1,6 +1,5 @@
-//! Decides whether the entries of an index still hold when objects get new OIDs.
+//! Decides whether index entries and partition bounds still hold when a copy of a database gets new OIDs.
 
-use sql_bind::index_functions::Reachable;
 use sql_catalog::definition::{Callee, Constant, Node, NodeKind, Tree};
 use sql_catalog::{
     Catalog, ColumnDescriptor, FIRST_USER_ID, IndexDescriptor, PartitionStrategy, RoutineDescriptor, Table,
@@ -8,7 +7,7 @@ use sql_catalog::{
 };
 use sql_types::PgType;
 
-use super::map::holds_object_ids;
+use super::index_functions::Reachable;
 
 /// The endings of the names of functions that use a configuration or a dictionary, but not its OID.
 const TEXT_SEARCH_CALLS: [&str; 5] = ["to_tsvector", "to_tsquery", "ts_headline", "ts_lexize", "unaccent"];
@@ -28,7 +27,7 @@ const IDENTIFYING_WORDS: [&str; 10] = [
 ];
 
 /// Whether an index must be built again in a copy of its table.
-pub(crate) fn entries_depend_on_ids(catalog: &Catalog, table: &Table, index: &IndexDescriptor) -> bool {
+pub fn entries_depend_on_ids(catalog: &Catalog, table: &Table, index: &IndexDescriptor) -> bool {
     let depends = |column: &ColumnDescriptor| {
         holds_object_ids(catalog, column.ty) || (column.is_virtual() && expression_observes_ids(catalog, column))
     };
@@ -39,15 +38,26 @@ pub(crate) fn entries_depend_on_ids(catalog: &Catalog, table: &Table, index: &In
     index.column_ids().chain(table.primary.column_ids()).filter_map(|id| table.column_by_id(id)).any(depends)
 }
 
-/// The warning for a table whose rows may belong in other partitions once objects have new OIDs.
-pub(crate) fn routing_warning(catalog: &Catalog, table: &TableDescriptor) -> Option<String> {
-    let is_list = table.partition_key.as_ref()?.strategy == PartitionStrategy::List;
-    let depends = table
+/// Whether a copy of a partitioned table may have rows outside their partition's bounds. Such a key never prunes.
+///
+/// Copies keep each row in its partition: another may not exist, and finding it may need user code.
+pub fn routing_depends_on_ids(catalog: &Catalog, table: &TableDescriptor) -> bool {
+    let is_list = table.partition_key.as_ref().is_some_and(|key| key.strategy == PartitionStrategy::List);
+    table
         .partition_columns()
-        .any(|column| (!is_list && holds_object_ids(catalog, column.ty)) || expression_observes_ids(catalog, column));
-    depends.then(|| {
-        format!("the partition key of table \"{}\" may depend on OIDs, which change: run CHECK TABLE", table.name)
-    })
+        .any(|column| (!is_list && holds_object_ids(catalog, column.ty)) || expression_observes_ids(catalog, column))
+}
+
+/// Whether stored values of a type can contain OIDs of user objects. Enums and composite values are stored without theirs.
+pub fn holds_object_ids(catalog: &Catalog, ty: PgType) -> bool {
+    let is_alias = |ty: PgType| names_object(ty.element().unwrap_or(ty));
+    let parts = catalog.with_dependencies(ty.user_oid()).into_iter().filter_map(|id| catalog.type_by_id(id));
+    is_alias(ty) || parts.flat_map(|part| part.attributes()).any(|field| is_alias(field.ty.base))
+}
+
+/// Whether a type is `regclass` or another alias whose values follow their objects.
+pub fn names_object(ty: PgType) -> bool {
+    ty.is_oid() && !matches!(ty, PgType::Oid | PgType::Xid)
 }
 
 fn expression_observes_ids(catalog: &Catalog, column: &ColumnDescriptor) -> bool {
