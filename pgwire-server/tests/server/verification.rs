@@ -18,6 +18,7 @@ async fn backups_are_checked_and_proven() -> Result<()> {
     client.batch_execute("CREATE TABLE t AS SELECT 7 AS v").await?;
 
     increments_need_an_intact_chain(&client, &data.path().join("extern")).await?;
+    a_rollback_releases_the_lease(&client, &data.path().join("extern")).await?;
     a_trial_proves_whole_databases(&client).await?;
     schedules_and_jobs_follow_their_owner(&client).await
 }
@@ -40,6 +41,23 @@ async fn increments_need_an_intact_chain(client: &Client, root: &Path) -> Result
 
     fs::write(&file, intact)?;
     Ok(client.batch_execute(INCREMENT).await?)
+}
+
+async fn a_rollback_releases_the_lease(client: &Client, root: &Path) -> Result<()> {
+    const RESTORE: &str = "RESTORE TABLE t FROM LATEST IN 'nodelocal://1/chain' WITH new_table_name = 'u', detached";
+    let directory = root.join(format!("chain{}", text(client, "SHOW BACKUPS IN 'nodelocal://1/chain'").await?));
+    let is_leased = || {
+        let files = fs::read_dir(&directory).expect("the backup exists");
+        files.flatten().any(|file| file.file_name().to_string_lossy().starts_with("READING"))
+    };
+
+    for end in ["ROLLBACK", "ROLLBACK TO s; COMMIT"] {
+        client.batch_execute(&format!("BEGIN; SAVEPOINT s; {RESTORE}")).await?;
+        assert!(is_leased());
+        client.batch_execute(end).await?;
+        eventually(async || !is_leased()).await?;
+    }
+    Ok(())
 }
 
 async fn a_trial_proves_whole_databases(client: &Client) -> Result<()> {

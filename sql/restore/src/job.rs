@@ -23,6 +23,7 @@ mod trial;
 mod validate;
 
 pub(crate) use counters::sequence_notices;
+pub use leased::create_job;
 pub use trial::{TRIAL_KIND, plan_trials};
 
 use std::sync::{Arc, Weak};

@@ -27,7 +27,7 @@ mod show;
 mod surroundings;
 mod template;
 
-pub use job::{JOB_KIND, TRIAL_KIND, plan_trials, register};
+pub use job::{JOB_KIND, TRIAL_KIND, create_job, plan_trials, register};
 pub use prepare::{RestoreOptions, prepare};
 pub use rehearsal::verify;
 pub use show::{BACKUP_COLUMNS, describe_backup};

@@ -1,19 +1,46 @@
 //! Holds a lease on a restore's backup until its job ends (`retention_spares_readers`).
 
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_methods::async_methods;
 use sql_backup::{Node, ReadLease};
-use sql_error::SqlError;
-use sql_jobs::{Job, JobKind};
+use sql_error::{SqlError, code};
+use sql_jobs::{Job, JobId, JobKind, NewJob};
 use tokio::time::sleep;
+use txn::Transaction;
 
 use super::state::{RestorePayload, RestoreState};
 
 /// The time until the next renewal, after one that succeeded and after one that failed.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(3_600);
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
+
+/// How often to check whether the transaction that creates a job has ended.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Creates a [prepared](crate::prepare()) job. If that is rolled back, its lease is released when the transaction ends.
+///
+/// # Errors
+/// As [`sql_jobs::Jobs::create`].
+pub async fn create_job(node: &Arc<Node>, transaction: &Arc<Transaction>, job: NewJob) -> Result<JobId, SqlError> {
+    let payload: RestorePayload = serde_json::from_value(job.payload.clone()).map_err(SqlError::internal)?;
+    let id = node.jobs.create(transaction, job).await?;
+
+    let (weak_node, transaction) = (Arc::downgrade(node), Arc::downgrade(transaction));
+    node.database.tasks().spawn("release unused backup lease", async move {
+        while transaction.strong_count() > 0 {
+            sleep(POLL_INTERVAL).await;
+        }
+
+        let Some(node) = weak_node.upgrade() else { return };
+        let is_rolled_back = node.jobs.get(id).await.is_err_and(|error| error.code == code::UNDEFINED_OBJECT);
+        if is_rolled_back && let Ok(lease) = ReadLease::new(&node, &payload.access, payload.first_id).await {
+            lease.release().await;
+        }
+    });
+    Ok(id)
+}
 
 /// Wraps the code of RESTORE jobs. A paused job keeps its lease.
 pub(super) struct Leased {

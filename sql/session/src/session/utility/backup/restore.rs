@@ -32,7 +32,7 @@ pub(super) async fn restore(
 
     let description = sql_parser::redacted_statement(statement).into_owned();
     let transaction = session.handle().await?.transaction.clone();
-    let id = node.jobs.create(&transaction, NewJob { description, ..job }).await?;
+    let id = sql_restore::create_job(&node, &transaction, NewJob { description, ..job }).await?;
     Ok(job_created(session, id, "RESTORE", is_detached))
 }
 
