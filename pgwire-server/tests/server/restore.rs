@@ -115,6 +115,51 @@ async fn unfinished_changes_and_temporary_dependencies_are_left_out() -> Result<
 }
 
 #[tokio::test]
+#[ignore = "slow"]
+async fn a_paused_schema_change_is_left_out() -> Result<()> {
+    const JOB: &str = "SELECT job_id FROM pg_jobs WHERE job_type = 'SCHEMA CHANGE' AND finished IS NULL";
+    const STATE: &str = "SHOW CREATE TABLE t; TABLE t; CHECK TABLE t";
+    let directory = tempfile::tempdir()?;
+    let node = start(&directory, "node").await?;
+    let (client, changer, writer) = (node.connect().await?, node.connect().await?, node.connect().await?);
+    let finds = async |sql: &str| rows(&client, sql).await.is_ok_and(|found| !found.is_empty());
+    rows(&changer, "SET online_ddl_min_rows = 1").await?;
+
+    for change in [
+        "ALTER v TYPE text",
+        "ADD added serial",
+        "DROP CONSTRAINT t_pkey, ADD PRIMARY KEY (v)",
+        "ALTER v SET NOT NULL, ADD CHECK (v > 0), ADD UNIQUE (v)",
+    ] {
+        rows(&client, "DROP TABLE IF EXISTS t").await?;
+        rows(&client, "CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 1)").await?;
+        rows(&writer, "BEGIN; INSERT INTO t VALUES (2, 2)").await?;
+        let back_up = async {
+            eventually(async || finds(&format!("{JOB} AND running_status <> ''")).await).await?;
+            rows(&client, &format!("PAUSE JOBS ({JOB})")).await?;
+            eventually(async || finds(&format!("{JOB} AND status = 'paused'")).await).await?;
+            rows(&writer, "COMMIT").await?;
+
+            let expected = rows(&client, STATE).await?;
+            rows(&client, &format!("BACKUP TABLE t INTO {COLLECTION}")).await?;
+            let time = rows(&client, "SELECT clock_timestamp()").await?.concat();
+            rows(&client, &format!("RESUME JOBS ({JOB})")).await?;
+            anyhow::Ok((expected, time))
+        };
+        let alter = format!("ALTER TABLE t {change}");
+        let (_, (expected, time)) = tokio::try_join!(rows(&changer, &alter), back_up)?;
+
+        rows(&client, &format!("BACKUP TABLE t INTO LATEST IN {COLLECTION} WITH revision_history")).await?;
+        rows(&client, "DROP TABLE t").await?;
+        rows(&client, &format!("RESTORE TABLE t FROM LATEST IN {COLLECTION} AS OF SYSTEM TIME '{time}'")).await?;
+        assert_eq!(rows(&client, STATE).await?, expected, "{change}");
+        rows(&client, "INSERT INTO t VALUES (3, NULL), (4, -1), (5, -1); DELETE FROM t WHERE id > 2").await?;
+        rows(&client, &alter).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_damaged_or_missing_file_is_named_and_changes_nothing() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let node = start(&directory, "node").await?;
