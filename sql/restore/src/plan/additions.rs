@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use sql_catalog::dependency::Part;
+use sql_catalog::dependency::{DependencyKind, Part};
 use sql_catalog::{Catalog, Descriptor, FIRST_USER_ID, ForeignKeyDescriptor, Table, TablePart};
 use sql_error::{SqlError, code};
 
@@ -38,8 +38,11 @@ pub(super) fn add_key(draft: &mut Draft<'_>, after: &Catalog, old: &Table, id: u
     if let Some(successor) = added.find(|own| key.columns.iter().all(|id| own.columns.contains(id))) {
         return Err(obstacle(&format!("foreign key \"{}\" has taken its place", successor.name)));
     }
+
+    let namesakes = draft.links.keys.iter().filter(|added| added.part.name == key.name);
+    let taken = BTreeSet::from_iter(namesakes.flat_map(|added| draft.target.ids_with_partitions(added.table_id)));
     for table in draft.target.with_partitions(existing.id) {
-        if table.constraints().any(|(_, name, _)| name == key.name) {
+        if taken.contains(&table.id) || table.constraints().any(|(_, name, _)| name == key.name) {
             return Err(obstacle("its name is taken"));
         }
         let columns = table.matching_ids(&existing, &key.columns);
@@ -106,7 +109,10 @@ fn check_part(draft: &Draft<'_>, old: &Table, part: Part) -> Result<Arc<Table>, 
 
     let object = Descriptor::Table(Box::new(old.descriptor().clone()));
     let mut used = BTreeSet::new();
-    for edge in object.edges().iter().filter(|edge| edge.dependent.part == part) {
+    // A partition gets a part of its own only if it has left its parent.
+    for edge in
+        object.edges().iter().filter(|edge| edge.dependent.part == part && edge.kind != DependencyKind::Partition)
+    {
         let id = draft.source.provider(old.id, edge.referenced.descriptor);
         if id >= FIRST_USER_ID && !draft.ids.objects.contains_key(&id) {
             let name = draft.source.descriptor(id).as_ref().map_or_else(|| format!("object {id}"), describe);

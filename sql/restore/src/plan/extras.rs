@@ -92,7 +92,7 @@ impl Extras {
                 let is_whole = is_view || source.routine(holder).is_some();
                 let dependent = if is_whole { ObjectAddress::whole(holder) } else { dependent };
                 if draft.selected.contains(&holder)
-                    || source.partition_owner(dependent).is_some()
+                    || follows_parent(draft, dependent)
                     || database_of(source, holder) != Some(database_id)
                     || !seen.insert(dependent)
                 {
@@ -118,6 +118,18 @@ impl Extras {
             self.left_out.insert((describe_part(draft.source, object), reason.to_owned()));
         }
     }
+}
+
+/// Whether a part of a partition returns with its parent's. It does not if the partition was detached since the backup.
+fn follows_parent(draft: &Draft<'_>, part: ObjectAddress) -> bool {
+    let source = draft.source;
+    let existing = |part: ObjectAddress| draft.counterparts.get(&part.descriptor).map(|other| other.new.id);
+    let mut owners = std::iter::successors(source.partition_owner(part), |owner| source.partition_owner(*owner));
+    let Some(partition) = existing(part) else { return owners.next().is_some() };
+
+    let parent_of = |id: &u32| draft.target.table(*id)?.parents.first().copied();
+    let ancestors = Vec::from_iter(std::iter::successors(parent_of(&partition), parent_of));
+    owners.filter_map(existing).any(|id| ancestors.contains(&id))
 }
 
 /// Whether a routine may have been replaced or dropped on purpose, so that its return would break other code.
