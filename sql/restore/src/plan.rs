@@ -32,7 +32,7 @@ use self::extras::{Extra, Extras};
 use self::links::Links;
 use self::staleness::Staleness;
 use crate::ids::{IdMap, defined_ids};
-use crate::request::{RestoreRequest, SCHEMA_ONLY, Selection};
+use crate::request::{REHEARSAL, RestoreRequest, SCHEMA_ONLY, Selection};
 
 /// The result of a restore, apart from the rows.
 pub(crate) struct Plan {
@@ -105,7 +105,11 @@ impl Plan {
         }
 
         accepted.retain(|extra| !matches!(extra, Extra::Object(id) if !best.draft.objects.contains_key(id)));
-        best.draft.notices.extend(accepted.iter().map(|extra| format!("also restoring {}", extra.describe(source))));
+        if !request.has(REHEARSAL) {
+            best.draft
+                .notices
+                .extend(accepted.iter().map(|extra| format!("also restoring {}", extra.describe(source))));
+        }
         let left_out = Vec::from_iter(left_out.iter().map(|(name, reason)| format!("leaving out {name}: {reason}")));
         best.draft.notices.extend_from_slice(&left_out);
         best.draft.links.left_out = left_out;

@@ -14,7 +14,8 @@ use crate::request::{self, Connections, RestoreRequest, Selection};
 use crate::surroundings;
 
 /// A backup of some tables need not have the relations that they refer to.
-const TABLE_FLAGS: [&str; 6] = [
+const TABLE_FLAGS: [&str; 7] = [
+    request::REHEARSAL,
     request::SKIP_FOREIGN_KEYS,
     request::SKIP_SEQUENCES,
     request::SKIP_SEQUENCE_OWNERS,

@@ -17,7 +17,7 @@ pub(crate) struct RestoreRequest {
     /// `into_db`.
     #[serde(rename = "into_database")]
     pub into_database: Option<String>,
-    /// Those of the [`FLAGS`] that were given.
+    /// Those of the [`FLAGS`] that were given, and [`REHEARSAL`].
     #[serde(rename = "flags")]
     pub flags: BTreeSet<String>,
     /// The OID of the role that restores.
@@ -73,6 +73,8 @@ pub(crate) const SKIP_SEQUENCE_OWNERS: &str = "skip_missing_sequence_owners";
 pub(crate) const SKIP_VIEWS: &str = "skip_missing_views";
 pub(crate) const SKIP_ROUTINES: &str = "skip_missing_udfs";
 pub(crate) const SKIP_POLICIES: &str = "skip_missing_policies";
+/// Marks the verification of a backup of tables, which reports only what they lack. No statement can set it.
+pub(crate) const REHEARSAL: &str = "rehearsal";
 pub(crate) const SKIP_ROLES: &str = "skip_missing_roles";
 pub(crate) const SKIP_LOCALITIES: &str = "skip_localities_check";
 pub(crate) const REMOVE_REGIONS: &str = "remove_regions";

@@ -14,6 +14,7 @@ use sql_error::{SqlError, code};
 use sql_types::PgType;
 
 use super::draft::{Counterpart, Draft, database_of, describe};
+use crate::request::SKIP_FOREIGN_KEYS;
 
 /// Connects the restored objects. REQUIRES: they have their new OIDs in the draft's map.
 pub(super) fn connect(draft: &mut Draft<'_>) -> Result<(), SqlError> {
@@ -140,6 +141,12 @@ fn connect_key(draft: &mut Draft<'_>, table: &TableDescriptor, key: &mut Foreign
 
     draft.ids.objects.insert(key.referenced_index, index.id);
     draft.links.referenced.insert(referenced.id);
+    if draft.request.new_name.is_some() && key.parent.is_none() {
+        draft.notices.push(format!(
+            "foreign key \"{}\" ties the copy to the existing table \"{}\"; {SKIP_FOREIGN_KEYS} leaves it out",
+            key.name, referenced.name
+        ));
+    }
     if !key.not_valid && key.parent.is_none() {
         draft.links.unvalidated.push((draft.ids.object(table.id), draft.ids.object(key.id)));
     }

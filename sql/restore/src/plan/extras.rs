@@ -9,7 +9,9 @@ use sql_catalog::{Catalog, Descriptor, ParameterMode, RoutineDescriptor};
 
 use super::draft::{Draft, database_of, describe, is_relation, needs_of};
 use super::matching::has_same_meaning;
-use crate::request::{SCHEMA_ONLY, SKIP_FOREIGN_KEYS, SKIP_POLICIES, SKIP_ROUTINES, SKIP_SEQUENCES, SKIP_VIEWS};
+use crate::request::{
+    REHEARSAL, SCHEMA_ONLY, SKIP_FOREIGN_KEYS, SKIP_POLICIES, SKIP_ROUTINES, SKIP_SEQUENCES, SKIP_VIEWS,
+};
 
 /// Something to restore if possible, by its OIDs in the backup.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,7 +46,7 @@ impl Extras {
         for (database_id, objects) in draft.tables_by_database() {
             extras.add_needed(draft, database_id, &objects);
             // The dependents of a copy belong to the original.
-            if draft.request.new_name.is_none() {
+            if draft.request.new_name.is_none() && !draft.request.has(REHEARSAL) {
                 extras.add_dependents(draft, database_id, &objects);
             }
         }
@@ -73,7 +75,11 @@ impl Extras {
             } else if !is_relation(draft.source, id) || (draft.can_bring(id) && !draft.request.has(option)) {
                 self.wanted.insert(Extra::Object(id));
             } else {
-                self.leave_out(draft, ObjectAddress::whole(id), "a restored routine, trigger or value names it");
+                self.leave_out(
+                    draft,
+                    ObjectAddress::whole(id),
+                    "routines, triggers or values that name it will not find it",
+                );
             }
         }
     }
