@@ -258,6 +258,10 @@ async fn gzip_is_read_whole_and_mixed_dates_are_reported() -> Result<()> {
     let warning = String::from_utf8(output.stderr)?;
     assert!(output.status.success(), "{warning}");
     assert!(warning.contains("warning: column \"born\" mixes date orders") && !warning.contains("died"), "{warning}");
+
+    let misnamed = setup.file().with_extension("gz");
+    let output = meridian().args(["export", "--table", "t", "--port", &port]).arg(misnamed).output().await?;
+    assert!(String::from_utf8(output.stderr)?.contains("warning: the file is not compressed"));
     setup.node.kill().await
 }
 

@@ -77,6 +77,9 @@ impl Export {
 
         output.publish().with_context(|| format!("cannot write {:?}", self.file))?;
         eprintln!("Exported {}.", counted(rows, "row"));
+        if has_extension(&self.file, "gz") {
+            eprintln!("warning: the file is not compressed; export to - and pipe that into gzip");
+        }
         Ok(())
     }
 
