@@ -34,7 +34,8 @@ fn counts() -> BTreeMap<String, Count> {
             feature = record.lines().find_map(|line| line.strip_prefix("# feature: ")).or(feature);
             let feature = feature.unwrap_or_else(|| panic!("{} does not begin with \"# feature: \"", file.display()));
             let count = counts.entry(feature.to_owned()).or_default();
-            match record.lines().find(|line| !line.is_empty() && !line.starts_with('#')) {
+            let names_shortcut = |line: &str| line.starts_with("skipif ") && line.contains('=');
+            match record.lines().find(|line| !line.is_empty() && !line.starts_with('#') && !names_shortcut(line)) {
                 None | Some("onlyif meridian" | "skipif postgresql") => {}
                 Some("onlyif postgresql" | "skipif meridian") => count.postgresql += 1,
                 Some(_) => *count = Count { postgresql: count.postgresql + 1, meridian: count.meridian + 1 },
