@@ -91,7 +91,7 @@ pub(super) async fn copy_indexes(attempt: &Attempt<'_>, state: &mut RestoreState
 /// Runs on any node, and may be repeated.
 pub(super) async fn run_task(node: Arc<Node>, mut task: CopyTask) -> Result<u64, SqlError> {
     let mut rows = Rows::new(Store::open(&node, &task.access)?, std::mem::take(&mut task.piece));
-    let mut loader = Loader::new(&node, JobId(task.job), task.write_timestamp)?;
+    let mut loader = Loader::new(&node, JobId(task.job), task.write_timestamp).await?;
     let mut key = task.new_prefix.to_vec();
     let mut entries = 0;
 

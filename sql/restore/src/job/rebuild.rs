@@ -119,7 +119,7 @@ impl Rebuild<'_> {
         }
         let stored = Table::new(stored);
 
-        let mut loader = Loader::new(attempt.node, attempt.job.id(), attempt.write_timestamp)?;
+        let mut loader = Loader::new(attempt.node, attempt.job.id(), attempt.write_timestamp).await?;
         let mut counts = vec![0; indexes.len()];
         let mut slice = TimeSlice::begin();
         for piece in attempt.row_pieces(self.table)? {
@@ -157,7 +157,7 @@ impl Rebuild<'_> {
         let attempt = self.attempt;
         let mut builder =
             IndexBuilder::new(self.open_session().await?, begin_reader(attempt.node)?, &self.table.new, index);
-        let mut loader = Loader::new(attempt.node, attempt.job.id(), attempt.write_timestamp)?;
+        let mut loader = Loader::new(attempt.node, attempt.job.id(), attempt.write_timestamp).await?;
 
         let mut count = 0;
         while let Some(entries) = builder.next_entries().await? {
