@@ -104,7 +104,10 @@ impl Mentions {
 
         // The text may pass through a variable, so any expression can be it.
         for text in statements.iter().filter(|_| is_dynamic).filter_map(sql_bind::only_expression) {
-            self.sql(&dynamic_text(text));
+            let text = dynamic_text(text);
+            // A clause that is appended to a variable, as in `query || ' WHERE …'`, needs a start in order to parse.
+            let start = if text.starts_with(COMPUTED) { "SELECT " } else { "" };
+            self.sql(&format!("{start}{text}"));
         }
     }
 
@@ -274,10 +277,32 @@ fn dynamic_text(expr: &Expr) -> String {
             Expr::Function(call) if last_part(&call.name) == "format" => {
                 pending.extend(arguments(call).first().and_then(value_of));
             }
+            Expr::Function(call) if last_part(&call.name) == "concat" => {
+                pending.extend(arguments(call).iter().rev().filter_map(value_of));
+            }
             _ => text.push_str(literal(expr).as_deref().unwrap_or(COMPUTED)),
         }
     }
-    ["%I", "%L", "%s"].into_iter().fold(text, |text, specifier| text.replace(specifier, COMPUTED))
+    replace_specifiers(&text)
+}
+
+/// Replaces the specifiers of `format`, such as `%L` and `%1$I`, with [`COMPUTED`], and `%%` with `%`.
+fn replace_specifiers(mut rest: &str) -> String {
+    let mut text = String::new();
+    while let Some((before, after)) = rest.split_once('%') {
+        text.push_str(before);
+
+        let conversion = after.trim_start_matches(|c: char| c.is_ascii_digit() || matches!(c, '$' | '-' | '*'));
+        if let Some(tail) = conversion.strip_prefix(['I', 'L', 's']) {
+            text.push_str(COMPUTED);
+            rest = tail;
+        } else {
+            text.push('%');
+            rest = after.strip_prefix('%').unwrap_or(after);
+        }
+    }
+    text.push_str(rest);
+    text
 }
 
 /// The string that an expression consists of, apart from casts.
