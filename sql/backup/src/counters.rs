@@ -75,7 +75,7 @@ pub(crate) async fn read(node: &Node, selection: &Selection, manifest: &mut Mani
 impl Counter<'_> {
     /// Its values for the times in `[start, end]`, newest first.
     async fn values(&self, node: &Node, start: Timestamp, end: Timestamp) -> Result<Vec<CounterValue>, SqlError> {
-        let mut steps = self.history.steps(self.sequence)?;
+        let mut steps = self.history.steps(self.sequence, start)?;
         let mut successor = None;
         match CounterRecord::read(&node.database, self.sequence.counter().id).await? {
             Some(current) => self.add_current(node, &mut steps, current).await,

@@ -22,6 +22,7 @@ pub(super) struct History {
     keys: [Bytes; 3],
     /// Newest first.
     versions: Vec<Version>,
+    oldest_offset: Option<(Timestamp, Bytes)>,
 }
 
 /// The highest position among some consecutive versions.
@@ -38,7 +39,7 @@ struct Version {
 
 impl History {
     pub fn new(counter: u32) -> Self {
-        History { keys: CounterRecord::keys(counter), versions: Vec::new() }
+        History { keys: CounterRecord::keys(counter), versions: Vec::new(), oldest_offset: None }
     }
 
     /// REQUIRES: versions arrive by key, and then newest first.
@@ -53,6 +54,9 @@ impl History {
             return;
         }
 
+        if *key == self.keys[1][..] {
+            self.oldest_offset = Some((timestamp, Bytes::copy_from_slice(value)));
+        }
         for version in self.versions.iter_mut().take_while(|version| timestamp <= version.reached_at) {
             if *key == self.keys[1][..] {
                 version.offset.get_or_insert_with(|| Bytes::copy_from_slice(value));
@@ -62,13 +66,17 @@ impl History {
         }
     }
 
-    /// The states, oldest first, from the beginning of time.
-    pub fn steps(&self, sequence: &SequenceDescriptor) -> Result<Vec<Step>, SqlError> {
+    /// The states, oldest first, from the beginning of time. Each key has at most one version up to `start`.
+    pub fn steps(&self, sequence: &SequenceDescriptor, start: Timestamp) -> Result<Vec<Step>, SqlError> {
+        // `nextval` reads the offset by writing it again, so the only version left may be newer than the position's.
+        let initial_offset = self.oldest_offset.as_ref().filter(|(at, _)| *at <= start).map(|(_, offset)| offset);
+
         let mut steps = Vec::new();
         for version in self.versions.iter().rev() {
             let position = Bytes::copy_from_slice(&version.position.to_be_bytes());
             let (set_at, set) = version.set.clone().unzip();
-            let record = CounterRecord::decode(&[Some(position), version.offset.clone(), set])?;
+            let offset = version.offset.as_ref().or(initial_offset).cloned();
+            let record = CounterRecord::decode(&[Some(position), offset, set])?;
             steps.extend(record.map(|record| Step { since: version.since, set_at, record }));
         }
 
