@@ -115,7 +115,8 @@ async fn a_cluster_starts_without_flags_and_client_commands_accept_insecure() ->
     assert!(run(&["node", "status", "--host", &host]).await?.contains(&host));
     assert_fails(client(&["node", "status", "--certs-dir=certs"]).await, "cannot be used with");
     client(&["node", "decommission", "2", "--wait=none"]).await?;
-    assert!(run(&["node", "drain", "--insecure", "--host", &second_host]).await?.contains("drained"));
+    // The second node may already hold the only replica of a range.
+    assert!(run(&["node", "drain", "--force", "--insecure", "--host", &second_host]).await?.contains("drained"));
     assert!(client(&["node", "recommission", "2"]).await?.contains("n2 is active"));
     Ok(())
 }
