@@ -19,6 +19,13 @@ async fn every_record_passes_with_shortcuts_forced() -> Result<()> {
     run_with_shortcuts("forced").await
 }
 
+#[tokio::test]
+#[ignore = "slow"]
+async fn every_record_passes_with_shortcuts_off() -> Result<()> {
+    // Some records assert that an index is used.
+    run_with_shortcuts("off,secondary-indexes=default").await
+}
+
 async fn run_with_shortcuts(selection: &str) -> Result<()> {
     let data = tempfile::tempdir()?;
     let mut command = meridian();
