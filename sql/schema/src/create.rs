@@ -196,7 +196,7 @@ async fn write_new_table(
     commits_next: bool,
 ) -> Result<Arc<Table>, SqlError> {
     if !builder.table.has_primary_key {
-        set_row_id_key(&mut builder.table, ddl.node.manager.allocate_id().await?);
+        set_row_id_key(ddl, &mut builder.table).await?;
     }
     builder.verify()?;
     builder.notices.into_iter().for_each(|notice| ddl.notice(notice));

@@ -202,7 +202,7 @@ async fn remove_table_parts(
     }
 
     if parts.contains(&Part::Index(old.primary.id)) {
-        set_row_id_key(&mut table, ddl.node.manager.allocate_id().await?);
+        set_row_id_key(ddl, &mut table).await?;
         return put_with_row_work(ddl, &old, table).await;
     }
     ddl.put_table(table).await.map(drop)

@@ -107,8 +107,8 @@ async fn add_copy(
 
     if cause == Cause::NewPartition {
         // A row ID that the primary key has replaced leaves no gap among the column numbers.
-        let stored = changed.columns.iter().filter(|column| !column.is_virtual());
-        changed.next_column_id = stored.map(|column| column.id + 1).max().unwrap_or(1);
+        let numbered = changed.columns.iter().filter(|column| column.id < changed.next_column_id);
+        changed.next_column_id = numbered.map(|column| column.id + 1).max().unwrap_or(1);
         ddl.put_table(changed).await?;
     } else {
         put_with_row_work(ddl, table, changed).await?;
