@@ -35,7 +35,7 @@ const LICENCES: [&str; 18] = [
 
 /// Crates that are built in more than one version, with who holds on to the old one. Each costs build time and code; none is added
 /// unless both sides are beyond our reach.
-const DUPLICATES: [(&str, &str); 23] = [
+const DUPLICATES: [(&str, &str); 24] = [
     ("base64", "tonic and postgres-protocol are behind arrow and pgwire"),
     ("bitflags", "ClockBound's client holds on to an old nix"),
     ("block-buffer", "by way of digest"),
@@ -57,6 +57,7 @@ const DUPLICATES: [(&str, &str); 23] = [
     ("rand_chacha", "by way of rand"),
     ("rand_core", "by way of rand"),
     ("sha2", "openraft's quorum-set is behind DataFusion"),
+    ("signature", "x509-certificate is behind jsonwebtoken"),
     ("syn", "half of all procedural macros are behind the other half"),
     ("unicode-width", "sqllogictest's subst is behind arrow"),
 ];

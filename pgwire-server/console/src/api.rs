@@ -18,7 +18,8 @@ use crate::monitor::Monitor;
 use crate::sessions::Sessions;
 use crate::{assets, queries};
 
-const BODY_BYTES_MAX: usize = 4 << 10;
+/// Enough for an OIDC token that lists many groups.
+const BODY_BYTES_MAX: usize = 32 << 10;
 
 /// The console's routes: `/`, `/console/…` and `/api/…`.
 pub fn router(backend: Arc<dyn Backend>, monitor: Arc<Monitor>, exposure: Exposure) -> Router {

@@ -58,8 +58,8 @@ pub struct Identity {
     pub user: String,
     /// The database that its statements run in.
     pub database: String,
-    /// The stored hash that its password matched, if one was required. A new password invalidates the identity.
-    pub password_hash: Option<String>,
+    /// Its token, or the stored hash that its password matched. Each request checks it again.
+    pub credential: Option<String>,
 }
 
 /// The outcome of a statement.

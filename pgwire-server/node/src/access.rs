@@ -1,13 +1,16 @@
 //! Who comes in, and how they show who they are.
 //!
 //! ```text
-//!   TLS, if the client asks ─▶ the first rule that fits its address, database and user ─▶ certificate | password | trust | reject
+//!   TLS, if the client asks ─▶ the first rule that fits its address, database and user ─▶ certificate | password | token | trust | reject
 //! ```
 //!
 //! Knows nothing of the protocol's messages, nor of what a role may do once it is in.
 
 pub mod certificates;
+mod oidc;
 mod rules;
+mod syntax;
+mod throttle;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -20,7 +23,9 @@ use rustls::pki_types::pem::PemObject;
 use tokio_rustls::TlsAcceptor;
 use x509_certificate::{DigestAlgorithm, X509Certificate};
 
+pub(crate) use oidc::Issuer;
 pub use rules::{ClientCertificate, Method, Requirement, Rules, Visitor};
+use throttle::Throttle;
 
 /// A node's certificates and authentication rules, which can be reloaded from their files.
 pub struct Access {
@@ -29,6 +34,8 @@ pub struct Access {
     rules: Mutex<Arc<Rules>>,
     /// What the salts of roles without a password follow from. A reload keeps it, so that they stay as stable as real ones.
     pub secret: Vec<u8>,
+    /// Shared by the SQL port and the console.
+    pub(crate) throttle: Throttle,
 }
 
 /// The loaded contents of a certificate directory.
@@ -73,7 +80,14 @@ impl Access {
             }
             None => (None, Vec::from(sql::password::random_bytes::<32>()?)),
         };
-        Ok(Access { certificates, hba_file: hba_file.map(Path::to_owned), rules: Mutex::new(Arc::new(rules)), secret })
+        let throttle = Throttle::new(sql::password::random_bytes()?);
+        Ok(Access {
+            certificates,
+            hba_file: hba_file.map(Path::to_owned),
+            rules: Mutex::new(Arc::new(rules)),
+            secret,
+            throttle,
+        })
     }
 
     /// The current rules.

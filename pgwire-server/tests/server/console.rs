@@ -20,14 +20,14 @@ async fn http(node: &Node, request: &str, token: &str, body: &str) -> Result<(u1
 }
 
 /// Returns the token. The error is the response.
-async fn log_in(node: &Node, user: &str, password: &str) -> Result<String> {
+pub async fn log_in(node: &Node, user: &str, password: &str) -> Result<String> {
     let body = format!(r#"{{"user":"{user}","database":"postgres","password":"{password}"}}"#);
     let (_, response) = http(node, "POST /api/login", "", &body).await?;
     let (_, token) = response.split_once(r#"{"token":""#).with_context(|| response.clone())?;
     Ok(token.trim_end_matches("\"}").to_owned())
 }
 
-async fn query(node: &Node, token: &str, name: &str, argument: &str) -> Result<(u16, String)> {
+pub async fn query(node: &Node, token: &str, name: &str, argument: &str) -> Result<(u16, String)> {
     http(node, "POST /api/query", token, &format!(r#"{{"name":"{name}","argument":"{argument}"}}"#)).await
 }
 

@@ -11,6 +11,7 @@ mod console;
 mod corpus;
 mod debug_zip;
 mod health;
+mod log_in;
 mod long_keys;
 mod manual;
 mod object_stores;

@@ -38,7 +38,7 @@ function form({ default_user: user, accepts_password: acceptsPassword }) {
     h("p.muted", "Log in as a SQL user. You will see what that role may see."),
     field("User", { name: "user", value: user, autocomplete: "username", required: true, autofocus: true }),
     acceptsPassword
-      ? field("Password", { name: "password", type: "password", autocomplete: "current-password" })
+      ? field("Password or token", { name: "password", type: "password", autocomplete: "current-password" })
       : notice("This connection is not encrypted, so only users who need no password can log in.", "warn"),
     field("Database", { name: "database", value: DEFAULT_DATABASE, required: true }),
     state.error && notice(sentence(state.error), "bad"),

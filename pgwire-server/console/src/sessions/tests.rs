@@ -5,7 +5,7 @@ use tokio::time::advance;
 use super::*;
 
 fn open(sessions: &Sessions, user: &str) -> String {
-    sessions.open(Identity { user: user.to_owned(), database: "postgres".to_owned(), password_hash: None }).unwrap()
+    sessions.open(Identity { user: user.to_owned(), database: "postgres".to_owned(), credential: None }).unwrap()
 }
 
 #[tokio::test(start_paused = true)]

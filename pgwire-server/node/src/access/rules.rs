@@ -10,17 +10,20 @@
 //! encryption fit no client. Anything else that we cannot honour is an error when the file is read.
 
 mod network;
-mod syntax;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::Path;
+use std::sync::Arc;
 
 use anyhow::{Context, Result, bail, ensure};
 
 use network::Network;
-use syntax::{Field, Token};
+
+use super::oidc::{self, Issuer};
+use super::syntax::{self, Field, Token};
 
 /// All of them, in order.
 #[derive(Debug)]
@@ -37,12 +40,14 @@ struct Rule {
 }
 
 /// What a rule demands of a client.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Requirement {
     /// The authentication method.
     pub method: Method,
     /// The option `clientcert`, which applies in addition.
     pub certificate: Option<ClientCertificate>,
+    /// Set for the methods that take a token.
+    pub(crate) issuer: Option<Arc<Issuer>>,
 }
 
 /// The values of the option `clientcert`.
@@ -69,6 +74,10 @@ pub enum Method {
     Certificate,
     /// By that if it has one, else by SCRAM: CockroachDB's `cert-password`.
     CertificateOrScram,
+    /// It sends a token in place of a password.
+    Jwt,
+    /// It sends a token by SASL OAUTHBEARER, as to PostgreSQL 18.
+    OAuth,
 }
 
 /// Who wants to come in.
@@ -96,7 +105,7 @@ impl Rules {
     pub(super) fn parse(text: &str, path: &Path) -> Result<Rules> {
         let mut rules = Vec::new();
         for (line, fields) in syntax::lines(text, path, 0)? {
-            match Rule::parse(fields).with_context(|| format!("line {line}"))? {
+            match Rule::parse(fields, path.parent().unwrap_or(path)).with_context(|| format!("line {line}"))? {
                 Some(rule) => rules.push(rule),
                 None => tracing::info!(line, "a local or hostgssenc rule in --hba-file matches no client"),
             }
@@ -129,7 +138,7 @@ impl Rules {
                 && rule.databases.iter().any(is_database)
                 && rule.users.iter().any(is_user)
         };
-        self.0.iter().find(fits).map(|rule| rule.requirement)
+        self.0.iter().find(fits).map(|rule| rule.requirement.clone())
     }
 }
 
@@ -150,7 +159,7 @@ impl Fields {
 
 impl Rule {
     /// `None` for a kind of connection that the node does not offer.
-    fn parse(fields: Vec<Field>) -> Result<Option<Rule>> {
+    fn parse(fields: Vec<Field>, directory: &Path) -> Result<Option<Rule>> {
         let mut fields = Fields(fields.into_iter());
         let kind = fields.single("connection type")?;
         let is_encrypted = match kind.as_str() {
@@ -166,18 +175,36 @@ impl Rule {
         let network = Network::parse(&address, || fields.single("netmask"))?;
         let method = Method::parse(&fields.single("authentication method")?)?;
 
+        let requirement = Requirement::parse(method, fields, directory)?;
+        ensure!(requirement.certificate.is_none() || kind == "hostssl", "clientcert can only be set on hostssl lines");
+        Ok(Some(Rule { is_encrypted, databases, users, network, requirement }))
+    }
+}
+
+impl Requirement {
+    fn parse(method: Method, options: Fields, directory: &Path) -> Result<Requirement> {
+        let takes_token = matches!(method, Method::Jwt | Method::OAuth);
         let mut certificate = None;
-        for option in fields.0.flatten() {
-            certificate = Some(match option.text.as_str() {
-                "clientcert=verify-ca" => ClientCertificate::VerifyCa,
-                "clientcert=verify-full" => ClientCertificate::VerifyFull,
-                other => {
-                    bail!("option {other:?} is not supported: only clientcert=verify-ca and clientcert=verify-full are")
+        let mut of_issuer = BTreeMap::new();
+
+        for Token { text, .. } in options.0.flatten() {
+            match text.split_once('=') {
+                Some(("clientcert", "verify-ca")) => certificate = Some(ClientCertificate::VerifyCa),
+                Some(("clientcert", "verify-full")) => certificate = Some(ClientCertificate::VerifyFull),
+                Some((name, value)) if takes_token && oidc::OPTIONS.contains(&name) => {
+                    ensure!(!value.is_empty() || name == "scope", "the option {name} is empty");
+                    let previous = of_issuer.insert(name.to_owned(), value.to_owned());
+                    ensure!(previous.is_none(), "the option {name} is set twice");
                 }
-            });
-            ensure!(kind == "hostssl", "clientcert can only be set on hostssl lines");
+                _ => bail!(
+                    "option {text:?} is not supported: use clientcert=verify-ca, clientcert=verify-full or, for tokens, {}",
+                    oidc::OPTIONS.join(", ")
+                ),
+            }
         }
-        Ok(Some(Rule { is_encrypted, databases, users, network, requirement: Requirement { method, certificate } }))
+
+        let issuer = if takes_token { Some(Arc::new(Issuer::new(&of_issuer, directory)?)) } else { None };
+        Ok(Requirement { method, certificate, issuer })
     }
 }
 
@@ -190,8 +217,10 @@ impl Method {
             "scram-sha-256" | "md5" => Method::Scram,
             "cert" => Method::Certificate,
             "cert-password" => Method::CertificateOrScram,
+            "jwt" => Method::Jwt,
+            "oauth" => Method::OAuth,
             other => bail!(
-                "method {other:?} is not supported: use trust, reject, password, scram-sha-256, cert or cert-password"
+                "method {other:?} is not supported: use trust, reject, password, scram-sha-256, cert, cert-password, jwt or oauth"
             ),
         })
     }

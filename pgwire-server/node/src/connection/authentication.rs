@@ -1,10 +1,12 @@
-//! A client shows who it is: by its certificate, or by its password.
+//! A client shows who it is: by its certificate, its password or a token.
 //!
 //! It is never told whether a role exists, has a password, or has one that has run out: all of these go and end as a wrong password does.
 //!
-//! Source: the PostgreSQL manual, "SASL Authentication"; RFC 5802.
+//! Source: the PostgreSQL manual, "SASL Authentication"; RFC 5802; RFC 7628.
 
 use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -15,11 +17,12 @@ use sql::{SessionParams, SqlError, code};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::{PROTOCOL_VIOLATION, Shared};
-use crate::access::{ClientCertificate, Method, Visitor};
+use crate::access::{ClientCertificate, Issuer, Method, Visitor};
 use crate::wire::{Framed, Frontend};
 
 const SCRAM: &str = "SCRAM-SHA-256";
 const SCRAM_PLUS: &str = "SCRAM-SHA-256-PLUS";
+const OAUTHBEARER: &str = "OAUTHBEARER";
 
 /// What is known of a client before it says who it is.
 pub(super) struct Channel {
@@ -32,13 +35,30 @@ pub(super) struct Channel {
 }
 
 /// What a client that the rules do not reject must still prove.
-#[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Proof {
     /// It is trusted, or its certificate suffices.
     Nothing,
     Password,
     Scram,
+    /// A token in place of a password.
+    Jwt(Arc<Issuer>),
+    OAuth(Arc<Issuer>),
 }
+
+impl Proof {
+    /// Records the outcome of an attempt, and returns how long the client must not learn it.
+    pub(crate) fn delay(&self, shared: &Shared, address: IpAddr, user: &str, has_failed: bool) -> Duration {
+        let can_be_guessed = matches!(self, Proof::Password | Proof::Scram);
+        if can_be_guessed || has_failed {
+            shared.access.throttle.record(address, user, has_failed)
+        } else {
+            Duration::ZERO
+        }
+    }
+}
+
+/// The outcome of an exchange, of which nothing has been sent yet. A success may have a last message.
+type Verdict = Result<Option<Authentication>, SqlError>;
 
 /// Applies the authentication rules, for the SQL port and for the console. `certified` is the certificate's user.
 ///
@@ -59,8 +79,10 @@ pub(crate) fn required_proof(
         )
     };
 
-    let requirement = shared.access.rules().requirement(visitor, |role| shared.sql.is_member(user, role));
-    let lacks_certificate = match requirement.and_then(|requirement| requirement.certificate) {
+    let Some(requirement) = shared.access.rules().requirement(visitor, |role| shared.sql.is_member(user, role)) else {
+        return refused(format!("no authentication rule for {}", whom()));
+    };
+    let lacks_certificate = match requirement.certificate {
         Some(ClientCertificate::VerifyCa) => certified.is_none(),
         Some(ClientCertificate::VerifyFull) => !is_certified,
         None => false,
@@ -69,14 +91,16 @@ pub(crate) fn required_proof(
         return refused(format!("connection requires a valid client certificate for user \"{user}\""));
     }
 
-    match requirement.map(|requirement| requirement.method) {
-        None => refused(format!("no authentication rule for {}", whom())),
-        Some(Method::Reject) => refused(format!("an authentication rule rejects the connection for {}", whom())),
-        Some(Method::Trust) => Ok(Proof::Nothing),
-        Some(Method::Certificate | Method::CertificateOrScram) if is_certified => Ok(Proof::Nothing),
-        Some(Method::Certificate) => refused(format!("certificate authentication failed for user \"{user}\"")),
-        Some(Method::Password) => Ok(Proof::Password),
-        Some(Method::Scram | Method::CertificateOrScram) => Ok(Proof::Scram),
+    let issuer = || requirement.issuer.clone().ok_or_else(|| SqlError::internal("the rule has no issuer"));
+    match requirement.method {
+        Method::Reject => refused(format!("an authentication rule rejects the connection for {}", whom())),
+        Method::Trust => Ok(Proof::Nothing),
+        Method::Certificate | Method::CertificateOrScram if is_certified => Ok(Proof::Nothing),
+        Method::Certificate => refused(format!("certificate authentication failed for user \"{user}\"")),
+        Method::Password => Ok(Proof::Password),
+        Method::Scram | Method::CertificateOrScram => Ok(Proof::Scram),
+        Method::Jwt => issuer().map(Proof::Jwt),
+        Method::OAuth => issuer().map(Proof::OAuth),
     }
 }
 
@@ -87,6 +111,16 @@ pub(crate) fn verifier(shared: &Shared, user: &str) -> Verifier {
 
 pub(crate) fn wrong_password(user: &str) -> SqlError {
     SqlError::new(code::INVALID_PASSWORD, format!("password authentication failed for user \"{user}\""))
+}
+
+/// # Errors
+/// 28P01 unless the token lets its bearer log in as `user`.
+pub(crate) async fn check_token(shared: &Shared, issuer: &Issuer, token: &[u8], user: &str) -> Result<(), SqlError> {
+    issuer.verify(token, user, &shared.tasks).await.map_err(|reason| wrong_token(user, &reason))
+}
+
+fn wrong_token(user: &str, reason: &str) -> SqlError {
+    SqlError::new(code::INVALID_PASSWORD, format!("token authentication failed for user \"{user}\": {reason}"))
 }
 
 /// Returns once the client has shown that it is the user it says. `false`: it has left, as psql does to ask for a password.
@@ -101,19 +135,37 @@ where
 {
     let SessionParams { user, database, .. } = params;
     let visitor = Visitor { address: channel.address, is_encrypted: channel.is_encrypted, database, user };
-    let is_proved = match required_proof(shared, visitor, channel.certified.as_deref())? {
+    let proof = required_proof(shared, visitor, channel.certified.as_deref())?;
+    let verdict: Option<Verdict> = match &proof {
         Proof::Nothing => return Ok(true),
-        Proof::Password => {
-            let password = ask(framed, Authentication::CleartextPassword).await?;
-            let matches = |password: &[u8]| verifier(shared, user).matches(password);
-            password.map(|password| password.strip_suffix(&[0]).is_some_and(matches))
+        Proof::Password => ask(framed, Authentication::CleartextPassword).await?.map(|password| {
+            let matches = password.strip_suffix(&[0]).is_some_and(|password| verifier(shared, user).matches(password));
+            if matches { Ok(None) } else { Err(wrong_password(user)) }
+        }),
+        Proof::Scram => scram(framed, &verifier(shared, user), user, channel.end_point.as_deref()).await?,
+        Proof::Jwt(issuer) => {
+            let Some(answer) = ask(framed, Authentication::CleartextPassword).await? else { return Ok(false) };
+            let token = answer.strip_suffix(&[0]).unwrap_or_default();
+            Some(check_token(shared, issuer, token, user).await.map(|()| None))
         }
-        Proof::Scram => scram(framed, &verifier(shared, user), channel.end_point.as_deref()).await?,
+        Proof::OAuth(issuer) => oauth(framed, shared, issuer, user).await?,
     };
-    match is_proved {
-        Some(false) => Err(wrong_password(user)),
-        proved => Ok(proved.is_some()),
+    let Some(verdict) = verdict else { return Ok(false) };
+
+    withhold(framed, proof.delay(shared, channel.address, user, verdict.is_err())).await?;
+    if let Some(last) = verdict? {
+        framed.send(&last);
     }
+    Ok(true)
+}
+
+/// Waits before a verdict. A client that leaves or is evicted frees its socket at once, and never learns the verdict.
+async fn withhold<S: AsyncRead + AsyncWrite + Unpin>(framed: &mut Framed<S>, delay: Duration) -> Result<(), SqlError> {
+    if delay.is_zero() || tokio::time::timeout(delay, framed.read_small()).await.is_err() {
+        return Ok(());
+    }
+    let message = "the client did not wait for a log-in that was delayed after repeated failures";
+    Err(SqlError::new(code::INVALID_AUTHORIZATION_SPECIFICATION, message))
 }
 
 /// The client's answer to a request; none if it has left.
@@ -132,12 +184,54 @@ async fn ask<S: AsyncRead + AsyncWrite + Unpin>(
     }
 }
 
+/// Whether the client has a valid token; none if it has left.
+async fn oauth<S>(
+    framed: &mut Framed<S>,
+    shared: &Shared,
+    issuer: &Issuer,
+    user: &str,
+) -> Result<Option<Verdict>, SqlError>
+where
+    S: AsyncRead + AsyncWrite + Unpin,
+{
+    let Some(first) = ask(framed, Authentication::SASL(vec![OAUTHBEARER.to_owned()])).await? else { return Ok(None) };
+    let token =
+        bearer_token(&first).ok_or_else(|| SqlError::new(PROTOCOL_VIOLATION, "malformed OAUTHBEARER message"))?;
+    let challenge = || Authentication::SASLContinue(issuer.challenge().into());
+
+    // A client connects once without a token to learn the issuer. That is not counted as a failure.
+    if token.is_empty() {
+        ask(framed, challenge()).await?;
+        return Err(wrong_token(user, "the client sent no token"));
+    }
+
+    let checked = check_token(shared, issuer, token.as_bytes(), user).await;
+    if checked.is_err() {
+        ask(framed, challenge()).await?;
+    }
+    Ok(Some(checked.map(|()| None)))
+}
+
+/// The token in a SASLInitialResponse, which may be empty.
+fn bearer_token(message: &[u8]) -> Option<&str> {
+    // Four bytes of length follow the mechanism's name.
+    let response = message.strip_prefix(OAUTHBEARER.as_bytes())?.strip_prefix(&[0])?.get(4..)?;
+    let pairs = str::from_utf8(response).ok()?.strip_prefix(['n', 'y'])?.strip_prefix(",,\x01")?;
+    let value = pairs.strip_suffix("\x01\x01")?.split('\x01').find_map(|pair| pair.strip_prefix("auth="))?;
+
+    match value.split_once(' ') {
+        Some((scheme, token)) => scheme.eq_ignore_ascii_case("Bearer").then_some(token),
+        None => value.is_empty().then_some(value),
+    }
+}
+
 /// Whether the client knows the password; none if it has left.
 async fn scram<S>(
     framed: &mut Framed<S>,
     verifier: &Verifier,
+    user: &str,
     end_point: Option<&[u8]>,
-) -> Result<Option<bool>, SqlError>
+) -> Result<Option<Verdict>, SqlError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
@@ -156,7 +250,7 @@ where
         return Err(malformed());
     }
     let answer = verifier.answer(&format!("{bare},{challenge},{signed}"), proof);
-    Ok(Some(answer.map(|answer| framed.send(&Authentication::SASLFinal(answer.into()))).is_some()))
+    Ok(Some(answer.map(|answer| Some(Authentication::SASLFinal(answer.into()))).ok_or_else(|| wrong_password(user))))
 }
 
 /// Reads SASLInitialResponse: what the client's last message has to bind, its first without the header, and its nonce.

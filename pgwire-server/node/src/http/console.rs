@@ -51,30 +51,60 @@ impl ConsoleBackend {
         probe.clients().ok_or_else(|| Error::Unavailable("the node has stopped".to_owned()))
     }
 
+    /// Checks a password or a token, and returns the [`Identity::credential`].
+    async fn verify(
+        &self,
+        node: &Shared,
+        proof: &Proof,
+        user: &str,
+        password: &str,
+    ) -> Result<Option<String>, SqlError> {
+        let password = password.to_owned();
+        match proof {
+            Proof::Nothing => Ok(None),
+            Proof::Jwt(issuer) | Proof::OAuth(issuer) => {
+                authentication::check_token(node, issuer, password.as_bytes(), user).await?;
+                Ok(Some(password))
+            }
+            Proof::Password | Proof::Scram => {
+                let verifier = authentication::verifier(node, user);
+                let hash = verifier.to_string();
+
+                let turn = Arc::clone(&self.hashing).lock_owned().await;
+                let matches = move || {
+                    let _turn = turn;
+                    !password.is_empty() && verifier.matches(password.as_bytes())
+                };
+                if node.tasks.blocking(matches).await {
+                    Ok(Some(hash))
+                } else {
+                    Err(authentication::wrong_password(user))
+                }
+            }
+        }
+    }
+
     async fn authenticate(
         &self,
         node: &Arc<Shared>,
         client: &Client,
-        mut identity: Identity,
-        password: String,
+        user: &str,
+        database: &str,
+        password: &str,
     ) -> Result<Identity, SqlError> {
-        if needs_password(node, client, &identity.user, &identity.database)? {
-            let verifier = authentication::verifier(node, &identity.user);
-            identity.password_hash = Some(verifier.to_string());
+        let address = client.address.ip();
+        let audit_failure = |error: &SqlError| crate::audit::log_in(user, database, address, "console", Some(error));
+        let proof = required_proof(node, client, user, database).inspect_err(audit_failure)?;
 
-            let turn = Arc::clone(&self.hashing).lock_owned().await;
-            let matches = move || {
-                let _turn = turn;
-                !password.is_empty() && verifier.matches(password.as_bytes())
-            };
-            if !node.tasks.blocking(matches).await {
-                return Err(authentication::wrong_password(&identity.user));
-            }
-        }
+        // A failure is logged before the delay, because this future is dropped if the client leaves.
+        let verdict = self.verify(node, &proof, user, password).await.inspect_err(audit_failure);
+        tokio::time::sleep(proof.delay(node, address, user, verdict.is_err())).await;
+        let identity = Identity { user: user.to_owned(), database: database.to_owned(), credential: verdict? };
 
         // Opening a session checks LOGIN, CONNECT and the connection limits.
-        on_client_runtime(node, self.in_session(node, client, &identity, None)).await?;
-        Ok(identity)
+        let opened = on_client_runtime(node, self.in_session(node, client, &identity, None)).await;
+        crate::audit::log_in(user, database, address, "console", opened.as_ref().err());
+        opened.map(|_| identity)
     }
 
     /// Opens a session, runs the statement if there is one, and closes the session.
@@ -115,15 +145,12 @@ impl Backend for ConsoleBackend {
     fn default_user(&self, client: &Client) -> Result<Option<String>, Error> {
         let node = self.node()?;
         let user = client.certified_user.as_deref().unwrap_or(BOOTSTRAP_NAME);
-        Ok((needs_password(&node, client, user, BOOTSTRAP_NAME) == Ok(false)).then(|| user.to_owned()))
+        Ok(matches!(required_proof(&node, client, user, BOOTSTRAP_NAME), Ok(Proof::Nothing)).then(|| user.to_owned()))
     }
 
     async fn log_in(&self, client: &Client, user: &str, database: &str, password: &str) -> Result<Identity, Error> {
         let node = self.node()?;
-        let claimed = Identity { user: user.to_owned(), database: database.to_owned(), password_hash: None };
-        let result = self.authenticate(&node, client, claimed, password.to_owned()).await;
-
-        crate::audit::log_in(user, database, client.address.ip(), "console", result.as_ref().err());
+        let result = self.authenticate(&node, client, user, database, password).await;
         if let Err(error) = &result {
             node.metrics.clients.refused(error.code);
         }
@@ -132,9 +159,18 @@ impl Backend for ConsoleBackend {
 
     async fn query(&self, client: &Client, identity: &Identity, statement: &str) -> Result<QueryResult, Error> {
         let node = self.node()?;
-        if needs_password(&node, client, &identity.user, &identity.database).map_err(console_error)?
-            && identity.password_hash != Some(authentication::verifier(&node, &identity.user).to_string())
-        {
+        let credential = identity.credential.as_deref().unwrap_or_default();
+        let proof = required_proof(&node, client, &identity.user, &identity.database).map_err(console_error)?;
+        let is_valid = match proof {
+            Proof::Nothing => true,
+            Proof::Password | Proof::Scram => {
+                identity.credential == Some(authentication::verifier(&node, &identity.user).to_string())
+            }
+            Proof::Jwt(issuer) | Proof::OAuth(issuer) => {
+                issuer.verify(credential.as_bytes(), &identity.user, &node.tasks).await.is_ok()
+            }
+        };
+        if !is_valid {
             return Err(Error::Unauthenticated("the credentials have changed or expired".to_owned()));
         }
 
@@ -143,9 +179,9 @@ impl Backend for ConsoleBackend {
     }
 }
 
-fn needs_password(node: &Shared, client: &Client, user: &str, database: &str) -> Result<bool, SqlError> {
+fn required_proof(node: &Shared, client: &Client, user: &str, database: &str) -> Result<Proof, SqlError> {
     let visitor = Visitor { address: client.address.ip(), is_encrypted: client.is_encrypted, database, user };
-    Ok(authentication::required_proof(node, visitor, client.certified_user.as_deref())? != Proof::Nothing)
+    authentication::required_proof(node, visitor, client.certified_user.as_deref())
 }
 
 /// Keeps SQL off the thread that answers health checks. The work runs to its end even if the browser leaves.

@@ -17,6 +17,8 @@ const MAX_MESSAGE_BYTES: usize = 64 << 20;
 const MAX_CLAIMED_BYTES: usize = 0x3fff_fffe;
 /// The longest startup packet.
 pub(crate) const MAX_STARTUP_BYTES: usize = 10_000;
+/// The limit for a message with a password or a token, which may list many groups.
+const MAX_CREDENTIAL_BYTES: usize = 32 << 10;
 /// Output is sent once this much is buffered, so that a large result needs bounded memory.
 const SEND_ABOVE_BYTES: usize = 64 << 10;
 /// A message longer than this is counted before it is read, and its buffer goes with it.
@@ -126,7 +128,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Framed<S> {
     /// The next message of a client that has not logged in yet, and gets no room for a large one.
     pub async fn read_small(&mut self) -> Result<Option<Frontend>, WireError> {
         loop {
-            if let Some(whole) = self.next_length()?.filter(|whole| *whole > MAX_STARTUP_BYTES) {
+            if let Some(whole) = self.next_length()?.filter(|whole| *whole > MAX_CREDENTIAL_BYTES) {
                 return Err(WireError::Length(whole as i64));
             }
             if let Some(message) = self.take_buffered()? {

@@ -68,7 +68,12 @@ fn names_can_be_included_from_a_file() {
 
 #[test]
 fn an_error_names_the_line_and_the_cause() {
-    let cases: [(&[u8], &str); 11] = [
+    let cases: [(&[u8], &str); 16] = [
+        (b"host all all all jwt issuer=https://localhost", "audience is required"),
+        (b"host all all all oauth audience=a audience=b", "set twice"),
+        (b"host all all all jwt issuer=http://issuer.invalid audience=a", "use https"),
+        (b"host all all all jwt issuer=a audience=b jwks=missing.json", "key set missing.json"),
+        (b"host all all all password issuer=a", "option \"issuer=a\""),
         (b"HOST all all all trust", "connection type \"HOST\""),
         (b"host all all all", "ends before the authentication method"),
         (b"host all all all ldap", "method \"ldap\""),
