@@ -40,6 +40,7 @@ pub(super) async fn run(
         return Err(super::conflict::of_whole_transaction(error));
     }
     let abandoned = session.end_open().abandoned;
+    session.activity.state.lock().transaction = None;
     session.clear(abandoned);
     session.settle_temporary(None);
     session.release_advisory_locks().await;
