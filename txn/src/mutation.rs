@@ -21,6 +21,12 @@ clock::mutants! {
     MovedRowsUndone = "moved-rows-undone",
     /// What a leaf transaction has read is not refreshed with its root's reads.
     LeafReadsForgotten = "leaf-reads-forgotten",
+    /// A streaming READ COMMITTED query keeps later queries of its transaction at its snapshot.
+    ForkSkipped = "fork-skipped",
+    /// A fork does not see the buffered writes of its root.
+    ForkMissesWrites = "fork-misses-writes",
+    /// A commit does not wait for the versions that a fork has seen.
+    ForkReadsUnwaited = "fork-reads-unwaited",
     /// Below SERIALIZABLE, what the checks of constraints have read is not verified at the commit.
     ChecksNotVerified = "checks-not-verified",
     /// A commit goes on although a repeated constraint check has failed.

@@ -7,6 +7,8 @@
 //!
 //! A fork is a [leaf](super::leaf) on the gateway. It also sees the root's earlier buffered writes, and may move its own
 //! snapshot past an uncertain row. Its `state` is locked before the root's.
+//!
+//! Invariant: `fork_reads_for_root`.
 
 use std::sync::{Arc, Weak};
 
@@ -14,6 +16,7 @@ use kv_types::api::Isolation;
 
 use super::{State, Transaction, TxnOptions};
 use crate::Error;
+use crate::mutation::{self, Mutant};
 
 impl Transaction {
     /// The transaction for a query that may outlast the current statement: a fork at READ COMMITTED, otherwise this one.
@@ -22,7 +25,7 @@ impl Transaction {
     /// # Errors
     /// As [`Transaction::finish_bulk`].
     pub async fn fork(self: &Arc<Self>) -> Result<Arc<Transaction>, Error> {
-        if self.historical || self.isolation() != Isolation::ReadCommitted {
+        if self.historical || self.isolation() != Isolation::ReadCommitted || mutation::is(Mutant::ForkSkipped) {
             return Ok(self.clone());
         }
         self.finish_bulk().await?;
@@ -36,7 +39,9 @@ impl Transaction {
             let (mut state, mut root) = (fork.state.lock(), self.state.lock());
             root.forks += 1;
             state.is_leaf = true;
-            state.buffer = root.buffer.share();
+            if !mutation::is(Mutant::ForkMissesWrites) {
+                state.buffer = root.buffer.share();
+            }
             state.statement_sequence = root.meta.sequence;
             state.non_blocking = root.non_blocking;
             state.lock_timeout = root.lock_timeout;
@@ -57,6 +62,8 @@ impl Transaction {
     /// If the root has failed or ended, because its intents may be gone.
     pub(super) fn report_to_root(&self, state: &State) -> Result<(), Error> {
         let Some(transaction) = self.root.get() else { return Ok(()) };
+        assert!(state.locks.is_empty(), "fork_reads_for_root: a fork holds locks, which its root would not release");
+
         let transaction = transaction.upgrade().ok_or(Error::Finished)?;
         let mut root = transaction.state.lock();
         match root.check_active() {
@@ -64,6 +71,9 @@ impl Transaction {
             Err(error) => return Err(error),
         }
 
+        if mutation::is(Mutant::ForkReadsUnwaited) {
+            return Ok(());
+        }
         root.observed = root.observed.max(state.observed);
         root.observed_strict = root.observed_strict.max(state.observed_strict);
         root.visible_at = root.visible_at.max(state.visible_at);
